@@ -143,15 +143,13 @@ Result<ClientRequest> decode_request(const MessageHeader& header, ByteView body)
                                       std::to_string(header.type) + " is too short");
   }
   if (has_text(shape)) {
-    Result<std::string_view> text = read_text(reader);
-    if (!text) return text.status();
-    request.text = *text;
+    DQLITE_TRY_VALUE(std::string_view text, read_text(reader));
+    request.text = text;
   }
   if (shape == Shape::kAssign && reader.remaining() >= 8) request.role = reader.u64();
   if (has_parameters(shape)) {
-    Result<std::vector<Value>> parameters = read_parameters(reader, layout_of(header.schema));
-    if (!parameters) return parameters.status();
-    request.parameters = std::move(*parameters);
+    DQLITE_TRY_VALUE(std::vector<Value> parameters, read_parameters(reader, layout_of(header.schema)));
+    request.parameters = std::move(parameters);
   }
   return request;
 }

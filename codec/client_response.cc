@@ -136,9 +136,8 @@ Result<ClientFailure> decode_failure(ByteView body) {
   ClientFailure failure;
   failure.code = reader.u64();
   if (reader.failed()) return too_short();
-  Result<std::string_view> message = read_text(reader);
-  if (!message) return message.status();
-  failure.message = *message;
+  DQLITE_TRY_VALUE(std::string_view message, read_text(reader));
+  failure.message = message;
   return failure;
 }
 
@@ -147,9 +146,8 @@ Result<ClientMember> decode_server(ByteView body) {
   ClientMember member;
   member.id = reader.u64();
   if (reader.failed()) return too_short();
-  Result<std::string_view> address = read_text(reader);
-  if (!address) return address.status();
-  member.address = *address;
+  DQLITE_TRY_VALUE(std::string_view address, read_text(reader));
+  member.address = address;
   return member;
 }
 
@@ -169,9 +167,8 @@ Result<ClientRows> decode_rows(ByteView body) {
   ClientRows result;
   result.names.reserve(column_count);
   for (uint64_t i = 0; i < column_count; i++) {
-    Result<std::string_view> name = read_text(reader);
-    if (!name) return name.status();
-    result.names.push_back(*name);
+    DQLITE_TRY_VALUE(std::string_view name, read_text(reader));
+    result.names.push_back(name);
   }
   while (true) {
     if (const std::optional<bool> is_last = marker_at(reader)) {
@@ -179,9 +176,8 @@ Result<ClientRows> decode_rows(ByteView body) {
       return result;
     }
     if (column_count == 0 || reader.remaining() == 0) return too_short();
-    Result<std::vector<Value>> row = read_row(reader, column_count);
-    if (!row) return row.status();
-    result.rows.push_back(std::move(*row));
+    DQLITE_TRY_VALUE(std::vector<Value> row, read_row(reader, column_count));
+    result.rows.push_back(std::move(row));
   }
 }
 

@@ -194,7 +194,7 @@ class Decoder {
   template <typename Value>
   Result<Command> whole(Status (Decoder::*read)(Value&)) {
     Value value;
-    if (Status status = (this->*read)(value); !status) return status;
+    DQLITE_TRY((this->*read)(value));
     if (!reader_.finished()) return corrupt(std::to_string(reader_.remaining()) + " trailing bytes");
     return Command(std::move(value));
   }
@@ -225,13 +225,13 @@ class Decoder {
   }
 
   Status close(Transaction& transaction) {
-    if (Status status = set_and_number(transaction.set, transaction.fragment_count); !status) return status;
+    DQLITE_TRY(set_and_number(transaction.set, transaction.fragment_count));
     return changes(transaction, kChangeHeadSize, &Decoder::change_head);
   }
 
   Status part(TransactionFragment& part) {
-    if (Status status = set_and_number(part.set, part.number); !status) return status;
-    if (Status status = database_change(part.change, 0); !status) return status;
+    DQLITE_TRY(set_and_number(part.set, part.number));
+    DQLITE_TRY(database_change(part.change, 0));
     return part.change.pages.empty() ? corrupt("a transaction part has no pages") : Status::ok();
   }
 
@@ -261,7 +261,7 @@ class Decoder {
     transaction.changes.reserve(count);
     for (uint16_t i = 0; i < count; i++) {
       const DatabaseId last = transaction.changes.empty() ? 0 : transaction.changes.back().database;
-      if (Status status = (this->*read)(transaction.changes.emplace_back(), last); !status) return status;
+      DQLITE_TRY((this->*read)(transaction.changes.emplace_back(), last));
     }
     return Status::ok();
   }
@@ -280,7 +280,7 @@ class Decoder {
   }
 
   Status database_change(DatabaseChange& change, DatabaseId last) {
-    if (Status status = change_head(change, last); !status) return status;
+    DQLITE_TRY(change_head(change, last));
     const uint32_t count = reader_.u32();
     if (reader_.failed()) return truncated("a database change");
     if (count > reader_.remaining() / kPageChangeSize) return too_many("pages", count);
@@ -288,7 +288,7 @@ class Decoder {
     uint32_t last_page = 0;
     for (uint32_t i = 0; i < count; i++) {
       PageChange& page = change.pages.emplace_back();
-      if (Status status = page_change(page, last_page, change.page_count); !status) return status;
+      DQLITE_TRY(page_change(page, last_page, change.page_count));
       last_page = page.page_number;
     }
     return check_whole_pages(change);

@@ -59,15 +59,13 @@ Result<ByteView> read_blob(Reader& reader) {
 // `value` has its type already.
 Status read_value(Reader& reader, Value& value) {
   if (value.type == ValueType::kText || value.type == ValueType::kIso8601) {
-    Result<std::string_view> text = read_text(reader);
-    if (!text) return text.status();
-    value.bytes = {reinterpret_cast<const uint8_t*>(text->data()), text->size()};
+    DQLITE_TRY_VALUE(std::string_view text, read_text(reader));
+    value.bytes = {reinterpret_cast<const uint8_t*>(text.data()), text.size()};
     return Status::ok();
   }
   if (value.type == ValueType::kBlob) {
-    Result<ByteView> bytes = read_blob(reader);
-    if (!bytes) return bytes.status();
-    value.bytes = *bytes;
+    DQLITE_TRY_VALUE(ByteView bytes, read_blob(reader));
+    value.bytes = bytes;
     return Status::ok();
   }
   const uint64_t word = reader.u64();
@@ -95,7 +93,7 @@ Result<std::vector<Value>> read_values(Reader& reader, size_t count, TypeOf type
                                         " has unknown type " + std::to_string(type));
     }
     values[i].type = static_cast<ValueType>(type);
-    if (Status status = read_value(reader, values[i]); !status) return status;
+    DQLITE_TRY(read_value(reader, values[i]));
   }
   return values;
 }

@@ -87,4 +87,35 @@ class [[nodiscard]] Result {
   std::variant<T, Status> content_;
 };
 
+inline Status status_of(Status status) {
+  return status;
+}
+template <typename T>
+Status status_of(const Result<T>& result) {
+  return result.status();
+}
+
 }  // namespace dqlite
+
+// Evaluates a Status or a Result, and returns its error from the calling function.
+//
+//   DQLITE_TRY(file->sync());
+#define DQLITE_TRY(...) DQLITE_TRY_AS(DQLITE_NUMBERED(tried_, __COUNTER__), __VA_ARGS__)
+// Evaluates a Result, and returns its error or moves its value into a variable. It expands to several statements.
+//
+//   DQLITE_TRY_VALUE(const size_t size, file->read(0, bytes));
+#define DQLITE_TRY_VALUE(variable, ...) \
+  DQLITE_TRY_VALUE_AS(DQLITE_NUMBERED(tried_, __COUNTER__), variable, __VA_ARGS__)
+
+// NOLINTBEGIN(bugprone-macro-parentheses): the parameters are declarations
+#define DQLITE_JOINED(name, number) name##number
+#define DQLITE_NUMBERED(name, number) DQLITE_JOINED(name, number)
+#define DQLITE_TRY_AS(outcome, ...)                                                            \
+  do {                                                                                         \
+    if (::dqlite::Status outcome = ::dqlite::status_of(__VA_ARGS__); !outcome) return outcome; \
+  } while (false)
+#define DQLITE_TRY_VALUE_AS(result, variable, ...) \
+  auto result = (__VA_ARGS__);                     \
+  if (!result) return result.status();             \
+  variable = std::move(*result)
+// NOLINTEND(bugprone-macro-parentheses)

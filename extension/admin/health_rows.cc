@@ -104,12 +104,11 @@ SqlRows own_view(LocalNode& node) {
 // Returns no rows if the member runs but does not serve the request: it is older, or it serves no clients.
 Result<SqlRows> view_of_member(LocalNode& node, const SqlRow& member, const Pause& pause) {
   const bool is_known_silent = member[kSilentMs] != SqlValue();
-  Result<RemoteNode> remote =
-      RemoteNode::connect(text_at(member, kMemberAddress), node.security().settings(),
-                          is_known_silent ? kSilentMemberTimeout : kMemberTimeout, pause);
-  if (!remote) return remote.status();
-  Result<SqlRows> view = request_health(*remote, HealthScope::kOwnView);
-  const bool has_declined = remote->failure_code() != 0 || view.status().code() == Code::kUnknown;
+  DQLITE_TRY_VALUE(RemoteNode remote,
+                   RemoteNode::connect(text_at(member, kMemberAddress), node.security().settings(),
+                                       is_known_silent ? kSilentMemberTimeout : kMemberTimeout, pause));
+  Result<SqlRows> view = request_health(remote, HealthScope::kOwnView);
+  const bool has_declined = remote.failure_code() != 0 || view.status().code() == Code::kUnknown;
   return has_declined ? SqlRows{} : view;
 }
 
@@ -166,7 +165,7 @@ Result<SqlRows> health_rows(LocalNode& node, HealthScope scope, const Pause& pau
     if (member == rows.end()) break;
     asked.push_back((*member)[kMemberId]);
     SqlRows leader_view = ask_member(node, *member, pause);
-    if (Status wanted = pause(); !wanted) return wanted;
+    DQLITE_TRY(pause());
     if (!leader_view.empty()) take_leader_view(rows, std::move(leader_view));
   }
   return rows;
@@ -193,12 +192,11 @@ SqlValue from_protocol(const codec::Value& value) {
 const AdminCommand kHealthCommand = {"dqlite_health", collect_health};
 
 Result<Bytes> answer_health_request(LocalNode& node, HealthScope scope, const Pause& pause) {
-  const Result<SqlRows> rows = health_rows(node, scope, pause);
-  if (!rows) return rows.status();
+  DQLITE_TRY_VALUE(const SqlRows rows, health_rows(node, scope, pause));
   const std::vector<std::string> unnamed_columns(kHealthColumnCount);
   Bytes message;
   codec::RowsWriter writer(message, unnamed_columns);
-  for (const SqlRow& row : *rows) {
+  for (const SqlRow& row : rows) {
     std::vector<codec::Value> values(row.size());
     std::ranges::transform(row, values.begin(), to_protocol);
     writer.add(values);
@@ -208,11 +206,10 @@ Result<Bytes> answer_health_request(LocalNode& node, HealthScope scope, const Pa
 }
 
 Result<SqlRows> request_health(RemoteNode& node, HealthScope scope) {
-  const Result<ByteView> answer =
-      node.ask({.type = codec::RequestType::kHealth, .number = static_cast<uint64_t>(scope)},
-               codec::ResponseType::kRows);
-  if (!answer) return answer.status();
-  const Result<codec::ClientRows> decoded = codec::decode_rows(*answer);
+  DQLITE_TRY_VALUE(const ByteView answer,
+                   node.ask({.type = codec::RequestType::kHealth, .number = static_cast<uint64_t>(scope)},
+                            codec::ResponseType::kRows));
+  const Result<codec::ClientRows> decoded = codec::decode_rows(answer);
   if (!decoded) return decoded.status().in(node.name());
   SqlRows rows;
   for (const std::vector<codec::Value>& values : decoded->rows) {

@@ -46,7 +46,7 @@ Result<SqlRows> find_route(LocalNode& node, const CommandCall&) {
 
 Result<SqlRows> found_for_first_write(LocalNode& node, const CommandCall& call) {
   if (node.consensus().node_state() == raft::NodeState::kNew) {
-    if (Status founded = node.cluster_bootstrap().found(call.deadline()); !founded) return founded;
+    DQLITE_TRY(node.cluster_bootstrap().found(call.deadline()));
   }
   return find_route(node, call);
 }
@@ -60,10 +60,9 @@ bool gets_log_of(const raft::NodeStatus& status, const std::string& address) {
 Result<SqlRows> catch_up_with_leader(LocalNode& node, const CommandCall& call) {
   if (!gets_log_of(node.consensus().status(), text_at(call.arguments, 0))) return SqlRows{};
   const Deadline deadline = call.deadline();
-  const Result<raft::Index> index = node.consensus().read_index(deadline);
-  if (!index) return index.status();
+  DQLITE_TRY_VALUE(const raft::Index index, node.consensus().read_index(deadline));
   while (true) {
-    Status seen = node.consensus().wait_applied(*index, std::min(deadline, Clock::now() + kPauseInterval));
+    Status seen = node.consensus().wait_applied(index, std::min(deadline, Clock::now() + kPauseInterval));
     if (seen) return SqlRows{};
     if (seen.code() != Code::kTimeout || Clock::now() >= deadline || call.is_cancelled()) return seen;
   }

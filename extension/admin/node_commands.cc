@@ -26,12 +26,12 @@ Result<SqlRows> join_cluster(LocalNode& node, const CommandCall& call) {
                   "invalid argument to dqlite_join(): expected the address of a member as text, as in "
                   "dqlite_join('db1.example:9001')");
   }
-  if (Status status = node.cluster_bootstrap().join(*address, call.deadline()); !status) return status;
+  DQLITE_TRY(node.cluster_bootstrap().join(*address, call.deadline()));
   return one_value(node.consensus().status().leader_address);
 }
 
 Result<SqlRows> found_without_missing(LocalNode& node, const CommandCall& call) {
-  if (Status status = node.cluster_bootstrap().found_without_missing(call.deadline()); !status) return status;
+  DQLITE_TRY(node.cluster_bootstrap().found_without_missing(call.deadline()));
   return one_value(node.consensus().status().leader_address);
 }
 
@@ -48,18 +48,17 @@ Result<SqlRows> name_leader(LocalNode& node, const CommandCall&) {
 Result<SqlRows> checkpoint_cluster(LocalNode& node, const CommandCall& call) {
   const auto begin = std::chrono::steady_clock::now();
   const uint64_t before = node.consensus().status().log_bytes_dropped;
-  Result<vfs::CheckpointReport> report =
-      node.databases().checkpoint_cluster(call.deadline(), call.busy_handler);
-  if (!report) return report.status();
+  DQLITE_TRY_VALUE(vfs::CheckpointReport report,
+                   node.databases().checkpoint_cluster(call.deadline(), call.busy_handler));
   // The checkpoint is done. A part of the log that cannot be dropped in time is dropped later.
   const Result<uint64_t> dropped = node.consensus().drop_log_prefix(call.deadline());
   const uint64_t after = dropped ? *dropped : before;
   const std::chrono::duration<double, std::milli> duration = std::chrono::steady_clock::now() - begin;
   std::array<char, 200> json{};
-  std::snprintf(
-      json.data(), json.size(), R"({"index":%llu,"pages":%llu,"log_bytes_dropped":%llu,"milliseconds":%.1f})",
-      static_cast<unsigned long long>(report->index), static_cast<unsigned long long>(report->pages),
-      static_cast<unsigned long long>(after - std::min(before, after)), duration.count());
+  std::snprintf(json.data(), json.size(),
+                R"({"index":%llu,"pages":%llu,"log_bytes_dropped":%llu,"milliseconds":%.1f})",
+                static_cast<unsigned long long>(report.index), static_cast<unsigned long long>(report.pages),
+                static_cast<unsigned long long>(after - std::min(before, after)), duration.count());
   return one_value(std::string(json.data()));
 }
 
@@ -75,16 +74,14 @@ Result<SqlRows> drop_named_database(LocalNode& node, const CommandCall& call) {
                   "invalid argument to dqlite_drop(): expected the name of a database file in " +
                       node.directory() + ", as in dqlite_drop('tenant.db')");
   }
-  const Result<uint64_t> index = drop_database(node, name, call.deadline());
-  if (!index) return index.status();
-  return one_value(static_cast<int64_t>(*index));
+  DQLITE_TRY_VALUE(const uint64_t index, drop_database(node, name, call.deadline()));
+  return one_value(static_cast<int64_t>(index));
 }
 
 Result<SqlRows> recover_node(LocalNode& node, const CommandCall& call) {
   const bool force = text_at(call.arguments, 0) == "force";
-  Result<std::string> text = node.recover(force, call.deadline());
-  if (!text) return text.status();
-  return one_value(*text);
+  DQLITE_TRY_VALUE(std::string text, node.recover(force, call.deadline()));
+  return one_value(text);
 }
 
 // Reads the first argument, which names a member by its id or its address.
@@ -106,28 +103,24 @@ Status name_member(const SqlRow& arguments, const char* function, MemberChange& 
 Result<SqlRows> transfer_leadership(LocalNode& node, const CommandCall& call) {
   MemberChange change;
   change.action = MemberAction::kTransfer;
-  if (!call.arguments.empty()) {
-    if (Status status = name_member(call.arguments, "dqlite_transfer", change); !status) return status;
-  }
-  Result<raft::MemberAnswer> answer =
-      transfer_between_transactions(node, change, call.timeout_ms, call.deadline());
-  if (!answer) return answer.status();
-  return one_value(answer->leader_address);
+  if (!call.arguments.empty()) DQLITE_TRY(name_member(call.arguments, "dqlite_transfer", change));
+  DQLITE_TRY_VALUE(raft::MemberAnswer answer,
+                   transfer_between_transactions(node, change, call.timeout_ms, call.deadline()));
+  return one_value(answer.leader_address);
 }
 
 Result<SqlRows> remove_member(LocalNode& node, const CommandCall& call) {
   MemberChange change;
   change.action = MemberAction::kRemove;
-  if (Status status = name_member(call.arguments, "dqlite_remove", change); !status) return status;
-  Result<raft::MemberAnswer> answer = node.consensus().change_members(change, call.deadline());
-  if (!answer) return answer.status();
-  return one_value(static_cast<int64_t>(answer->member_count));
+  DQLITE_TRY(name_member(call.arguments, "dqlite_remove", change));
+  DQLITE_TRY_VALUE(raft::MemberAnswer answer, node.consensus().change_members(change, call.deadline()));
+  return one_value(static_cast<int64_t>(answer.member_count));
 }
 
 Result<SqlRows> set_role(LocalNode& node, const CommandCall& call) {
   MemberChange change;
   change.action = MemberAction::kSetRole;
-  if (Status status = name_member(call.arguments, "dqlite_role", change); !status) return status;
+  DQLITE_TRY(name_member(call.arguments, "dqlite_role", change));
   const std::string wanted = text_at(call.arguments, 1);
   bool is_known = false;
   for (MemberRole role : {MemberRole::kVoter, MemberRole::kStandby, MemberRole::kSpare}) {
@@ -138,8 +131,7 @@ Result<SqlRows> set_role(LocalNode& node, const CommandCall& call) {
   if (!is_known)
     return Status(Code::kInvalid,
                   "invalid argument to dqlite_role(): expected the role 'voter', 'standby' or 'spare'");
-  Result<raft::MemberAnswer> answer = node.consensus().change_members(change, call.deadline());
-  if (!answer) return answer.status();
+  DQLITE_TRY(node.consensus().change_members(change, call.deadline()));
   return one_value(wanted);
 }
 

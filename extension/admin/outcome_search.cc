@@ -31,10 +31,8 @@ Result<bool> OutcomeSearch::decide() {
   Status obstacle(Code::kTimeout, "timed out waiting for the leader to decide the outcome");
   for (Deadline ask_at = Clock::now();;) {
     const uint64_t applied_before = node_.consensus().status().applied_index;
-    if (Status searched = search(); !searched) return searched;
-    if (outcome_ == Outcome::kCommitted) {
-      if (Status applied = node_.consensus().wait_applied(index_, deadline_); !applied) return applied;
-    }
+    DQLITE_TRY(search());
+    if (outcome_ == Outcome::kCommitted) DQLITE_TRY(node_.consensus().wait_applied(index_, deadline_));
     if (is_decided()) return outcome_ == Outcome::kCommitted;
     if (has_gap_ && is_caught_up_)
       return Status(Code::kNotFound, "the transaction is older than this node's Raft log; try another node");
@@ -76,7 +74,7 @@ Status OutcomeSearch::search() {
   vfs::Outcomes& memory = node_.databases().outcomes();
   vfs::Outcomes::Finding found = memory.look_up(name_, after_);
   if (!found.is_complete && found.outcome != Outcome::kCommitted) {
-    if (Status read = read_log(); !read) return read;
+    DQLITE_TRY(read_log());
     found = memory.look_up(name_, after_);
   }
   if (found.is_complete || found.outcome == Outcome::kCommitted) take(found);

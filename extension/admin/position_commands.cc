@@ -63,7 +63,7 @@ Result<SqlRows> wait_until_applied(LocalNode& node, const CommandCall& call) {
     return Status(
         Code::kInvalid,
         "invalid argument to dqlite_wait(): expected a value returned by dqlite_position(), or NULL");
-  if (Status reached = reach(node, *position, call, call.deadline()); !reached) return reached;
+  DQLITE_TRY(reach(node, *position, call, call.deadline()));
   return one_value(int64_t{1});
 }
 

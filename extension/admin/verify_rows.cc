@@ -69,7 +69,7 @@ SqlRow row_of_finding(const raft::Member& member, const vfs::CopyFinding& findin
 
 Result<SqlRows> verify_copies(LocalNode& node, const CommandCall& call) {
   std::vector<Asked> all = ask_all(node.consensus(), call.timeout_ms);
-  if (Status status = wait_for_answers(call, all); !status) return status;
+  DQLITE_TRY(wait_for_answers(call, all));
   std::vector<vfs::CopyFinding*> found;
   for (Asked& asked : all) {
     for (vfs::CopyFinding& finding : asked.findings) found.push_back(&finding);

@@ -142,17 +142,15 @@ Result<std::optional<raft::EntryId>> ArchiveWriter::find_own_end(const Listing& 
 }
 
 Status ArchiveWriter::inspect() {
-  const Result<Listing> listing = list_cluster(objects_->store(), facts_.cluster, is_cancelled_);
-  if (!listing) return listing.status();
+  DQLITE_TRY_VALUE(const Listing listing, list_cluster(objects_->store(), facts_.cluster, is_cancelled_));
   const raft::ClusterId cluster = facts_.cluster;
   refresh();  // the node may have applied what was written during the listing
   if (facts_.cluster != cluster) return {Code::kBusy, "the cluster's ID has changed"};
   std::string objection;
-  const Result<std::optional<raft::EntryId>> end = find_own_end(*listing, &objection);
-  if (!end) return end.status();
+  DQLITE_TRY_VALUE(const std::optional<raft::EntryId> end, find_own_end(listing, &objection));
   if (!objection.empty())
     note_incident("the archive has a piece that this node cannot continue: " + objection);
-  const std::optional<Branch> branch = *end ? std::optional(Branch(*listing, **end)) : std::nullopt;
+  const std::optional<Branch> branch = end ? std::optional(Branch(listing, *end)) : std::nullopt;
   // A member that began with a snapshot may have left a gap, which this node can close.
   if (branch && base_ && progress_ && progress_->tip.index < branch->origin().index &&
       progress_->tip.index >= facts_.start.index) {
@@ -162,22 +160,22 @@ Status ArchiveWriter::inspect() {
   const std::optional<NewestBase> known = std::exchange(base_, std::nullopt);
   progress_.reset();
   if (branch) {
-    adopt(*listing, *branch);
+    adopt(listing, *branch);
     const bool has_lost_base = known && branch->first_time() > known->head.time + 1s;
     const bool has_lost_tip =
         restorable_ && restorable_->index <= branch->tip().index && !branch->contains(*restorable_);
     if (base_ && (has_lost_base || has_lost_tip)) note_incident(gap_before(branch->origin().index + 1));
   }
-  if (Status checked = check_key(); !checked) return checked;
-  had_base_ |= !listing->heads.empty();
-  orphan_parts_ = static_cast<size_t>(std::ranges::count_if(listing->parts, [&](const Object& part) {
-    return std::ranges::none_of(listing->heads, std::bind_front(is_same_base, part));
+  DQLITE_TRY(check_key());
+  had_base_ |= !listing.heads.empty();
+  orphan_parts_ = static_cast<size_t>(std::ranges::count_if(listing.parts, [&](const Object& part) {
+    return std::ranges::none_of(listing.heads, std::bind_front(is_same_base, part));
   }));
   needs_inspection_ = false;
   inspected_at_ = source_.now();
   inspected_index_ = facts_.applied;
   led_term_ = is_leader() ? facts_.term : 0;
-  Status status = read_drill_report(*listing);
+  Status status = read_drill_report(listing);
   publish();
   return status;
 }
@@ -228,10 +226,9 @@ Status ArchiveWriter::follow() {
   const Result<Listing> listing = list_cluster(objects_->store(), facts_.cluster, is_cancelled_,
                                                folder_of(facts_.cluster, ObjectKind::kPiece),
                                                name_of(facts_.cluster, {.last = {tip.index + 1, 0}}));
-  const Result<std::optional<raft::EntryId>> found =
-      listing ? find_own_end(*listing, nullptr) : listing.status();
-  if (!found) return found.status();
-  const std::optional<raft::EntryId>& end = *found;
+  DQLITE_TRY_VALUE(const std::optional<raft::EntryId> found,
+                   listing ? find_own_end(*listing, nullptr) : listing.status());
+  const std::optional<raft::EntryId>& end = found;
   if (!end) return Status::ok();
   const Branch branch(*listing, *end);
   if (branch.contains(tip)) {
@@ -247,7 +244,7 @@ Status ArchiveWriter::follow() {
 // --- pieces ---
 
 Status ArchiveWriter::copy_log(bool is_requested) {
-  if (Status inspected = is_inspection_due() ? inspect() : Status::ok(); !inspected) return inspected;
+  DQLITE_TRY(is_inspection_due() ? inspect() : Status::ok());
   const auto is_overdue = [this] {
     return base_ && progress_ && progress_->tip.index < facts_.applied && !needs_inspection_ &&
            monitor_.sample(source_.newest_change(), source_.now()).lag >= follower_delay();
@@ -256,7 +253,7 @@ Status ArchiveWriter::copy_log(bool is_requested) {
   if (!is_due && is_leader())
     is_due = age_of(piece_at_) >= status_.every || facts_.appended_bytes >= appended_at_piece_ + kPieceBytes;
   if (!is_due && !is_leader() && is_overdue()) {
-    if (Status followed = follow(); !followed) return followed;
+    DQLITE_TRY(follow());
     is_due = is_overdue();
   }
   return is_due ? write_pieces(facts_.applied) : Status::ok();
@@ -305,7 +302,7 @@ Result<bool> ArchiveWriter::has_turn_for_base() {
       age_of(*status_.base_due_since) < follower_delay() + (base_ ? kFollowerBaseDelay : 0h))
     return false;
   const size_t before = orphan_parts_;
-  if (Status inspected = inspect(); !inspected) return inspected;
+  DQLITE_TRY(inspect());
   return is_base_due() && orphan_parts_ <= before;
 }
 
@@ -330,7 +327,7 @@ Status ArchiveWriter::advance_tasks(bool is_base_requested) {
 
 Status ArchiveWriter::begin_base() {
   BaseWriter writer(facts_.cluster, is_cancelled_);
-  if (Status begun = writer.begin(source_); !begun) return begun;
+  DQLITE_TRY(writer.begin(source_));
   const Object head = base_writer_.emplace(std::move(writer)).head();
   base_advanced_at_ = source_.now();
   if (!base_ && (restorable_ || (had_base_ && is_leader()))) note_incident(gap_before(head.last.index + 1));
@@ -384,15 +381,14 @@ void ArchiveWriter::begin_drill() {
 
 Status ArchiveWriter::finish_drill() {
   interrupted_drills_++;
-  const Result<Drill::Outcome> outcome = drill_.get();
-  if (!outcome) return outcome.status();
+  DQLITE_TRY_VALUE(const Drill::Outcome outcome, drill_.get());
   interrupted_drills_ = 0;
   task_retry_.reset();
   tasks_.pop_front();
-  if (outcome->has_failed) tasks_ = {Task::kRepair};
+  if (outcome.has_failed) tasks_ = {Task::kRepair};
   needs_inspection_ = true;  // the deletion has moved the branch's origin
-  status_.drill_problem = outcome->problem;
-  if (outcome->problem.empty()) base::log_event(base::Level::kInfo, "drill passed");
+  status_.drill_problem = outcome.problem;
+  if (outcome.problem.empty()) base::log_event(base::Level::kInfo, "drill passed");
   return Status::ok();
 }
 

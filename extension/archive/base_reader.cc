@@ -40,9 +40,8 @@ raft::EntryId last_entry_of(const vfs::SnapshotHeader& header) {
 Result<vfs::SnapshotHeader> read_head(ObjectStore& store, const raft::ClusterId& cluster, const Object& head,
                                       const IsCancelled& is_cancelled) {
   const std::string name = name_of(cluster, head);
-  const Result<Bytes> content = store.read(name, is_cancelled);
-  if (!content) return content.status();
-  Result<vfs::SnapshotHeader> header = vfs::decode_snapshot_header(*content);
+  DQLITE_TRY_VALUE(const Bytes content, store.read(name, is_cancelled));
+  Result<vfs::SnapshotHeader> header = vfs::decode_snapshot_header(content);
   if (!header) return header.status().in(name);
   uint64_t bytes = 0;
   for (const vfs::CheckpointRecord& record : header->databases)
@@ -66,7 +65,7 @@ Status BaseReader::read(const IsCancelled& is_cancelled) {
     const vfs::CheckpointRecord& record = header_.databases[i];
     const uint64_t begin = std::exchange(end, end + vfs::pages_bytes(record));
     if (images_[i] == nullptr) continue;
-    if (Status read = read_pages(*images_[i], begin, end, is_cancelled); !read) return read;
+    DQLITE_TRY(read_pages(*images_[i], begin, end, is_cancelled));
     if (images_[i]->checksum() != record.checksum)
       return {Code::kCorrupt,
               name_ + " is corrupt: the pages of " + record.name + " do not add up to its checksum"};
@@ -81,9 +80,8 @@ Status BaseReader::read_pages(DatabaseImage& image, uint64_t begin, uint64_t end
   while (begin < end) {
     if (part_number_ != begin / kPartBytes) {
       part_ = Bytes();
-      Result<Bytes> part = fetcher_.next(is_cancelled);
-      if (!part) return part.status();
-      part_ = std::move(*part);
+      DQLITE_TRY_VALUE(Bytes part, fetcher_.next(is_cancelled));
+      part_ = std::move(part);
       part_number_ = begin / kPartBytes;
     }
     const size_t offset = begin % kPartBytes;
@@ -100,7 +98,7 @@ Status BaseReader::read_pages(DatabaseImage& image, uint64_t begin, uint64_t end
       if (split.size() < image.page_size()) continue;
       taken = split;
     }
-    if (Status appended = image.append(taken); !appended) return appended;
+    DQLITE_TRY(image.append(taken));
     split.clear();
   }
   return Status::ok();

@@ -24,10 +24,9 @@ Status BaseWriter::write_part(ObjectStore& objects) {
   const uint64_t offset = header_.size() + written_parts_ * kPartBytes;
   const Result<Bytes> pages = stream_->read(offset, kPartBytes);
   if (!pages) return pages.status().in("cannot read the databases for a base");
-  const Result<uint64_t> size = objects.write(part_name(written_parts_), *pages, is_cancelled_);
-  if (!size) return size.status();
+  DQLITE_TRY_VALUE(const uint64_t size, objects.write(part_name(written_parts_), *pages, is_cancelled_));
   written_parts_++;
-  head_.size_bytes += *size;
+  head_.size_bytes += size;
   if (offset + pages->size() == stream_->size_bytes()) stream_.reset();
   return Status::ok();
 }

@@ -23,10 +23,9 @@ uint64_t checksum_of_pages(uint32_t first, ByteView pages, uint32_t page_size) {
 Result<vfs::DataFile*> ImageCache::file_of(const std::string& name) {
   if (open_file_ == nullptr || open_name_ != name) {
     open_file_.reset();
-    Result<std::shared_ptr<vfs::DataFile>> file = open_(name);
-    if (!file) return file.status();
+    DQLITE_TRY_VALUE(std::shared_ptr<vfs::DataFile> file, open_(name));
     open_name_ = name;
-    open_file_ = std::move(*file);
+    open_file_ = std::move(file);
   }
   return open_file_.get();
 }
@@ -42,7 +41,7 @@ Status ImageCache::write(Page& page) {
 Status ImageCache::evict() {
   while (size_bytes_ > limit_bytes_) {
     const auto oldest = std::prev(pages_.end());
-    if (Status written = write(*oldest); !written) return written;
+    DQLITE_TRY(write(*oldest));
     oldest->image->forget(oldest);
   }
   return Status::ok();
@@ -68,7 +67,7 @@ Result<DatabaseImage::CachedPage> DatabaseImage::load(uint32_t number) {
     pages.splice(pages.begin(), pages, found->second);
     return found->second;
   }
-  if (Status evicted = cache_.evict(); !evicted) return evicted;
+  DQLITE_TRY(cache_.evict());
   Bytes bytes(page_size_);
   if (number <= page_count_) {
     const Result<vfs::DataFile*> file = cache_.file_of(name_);
@@ -98,10 +97,9 @@ Status DatabaseImage::clear() {
 }
 
 Status DatabaseImage::append(ByteView pages) {
-  const Result<vfs::DataFile*> file = cache_.file_of(name_);
-  if (!file) return file.status();
-  if (Status written = (*file)->write(size_bytes(), pages); !written) return written;
-  (*file)->begin_write_back();
+  DQLITE_TRY_VALUE(vfs::DataFile* const file, cache_.file_of(name_));
+  DQLITE_TRY(file->write(size_bytes(), pages));
+  file->begin_write_back();
   checksum_ ^= checksum_of_pages(page_count_ + 1, pages, page_size_);
   page_count_ += static_cast<uint32_t>(pages.size() / page_size_);
   return Status::ok();
@@ -112,16 +110,14 @@ Status DatabaseImage::apply_pages(const codec::DatabaseChange& change, const Pag
     return {Code::kCorrupt,
             "it does not continue the state of " + name_ + " after entry " + std::to_string(index_)};
   for (const codec::PageChange& changed : change.pages) {
-    const Result<CachedPage> loaded = load(changed.page_number);
-    if (!loaded) return loaded.status();
-    ImageCache::Page& page = **loaded;
-    Result<Bytes> bytes = codec::decode_page(changed.form, changed.bytes, *page.bytes, page_size_);
-    if (!bytes) return bytes.status();
-    if (Status told = observer ? observer(page.number, *page.bytes) : Status::ok(); !told) return told;
+    DQLITE_TRY_VALUE(const CachedPage loaded, load(changed.page_number));
+    ImageCache::Page& page = *loaded;
+    DQLITE_TRY_VALUE(Bytes bytes, codec::decode_page(changed.form, changed.bytes, *page.bytes, page_size_));
+    DQLITE_TRY(observer ? observer(page.number, *page.bytes) : Status::ok());
     checksum_ ^= page.hash;
-    page.hash = codec::page_hash(page.number, *bytes);
+    page.hash = codec::page_hash(page.number, bytes);
     checksum_ ^= page.hash;
-    page.bytes = std::make_shared<const Bytes>(std::move(*bytes));
+    page.bytes = std::make_shared<const Bytes>(std::move(bytes));
     page.is_dirty = true;
     page_count_ = std::max(page_count_, page.number);
   }
@@ -130,9 +126,7 @@ Status DatabaseImage::apply_pages(const codec::DatabaseChange& change, const Pag
 
 Status DatabaseImage::commit(const codec::DatabaseChange& change, uint64_t index,
                              const PageObserver& observer) {
-  if (Status status = change.page_count < page_count_ ? cut(change.page_count, observer) : Status::ok();
-      !status)
-    return status;
+  DQLITE_TRY(change.page_count < page_count_ ? cut(change.page_count, observer) : Status::ok());
   page_count_ = change.page_count;
   index_ = index;
   if (checksum_ == change.checksum_after) return Status::ok();
@@ -141,20 +135,17 @@ Status DatabaseImage::commit(const codec::DatabaseChange& change, uint64_t index
 
 Status DatabaseImage::cut(uint32_t page_count, const PageObserver& observer) {
   for (; page_count_ > page_count; page_count_--) {
-    const Result<CachedPage> page = load(page_count_);
-    if (!page) return page.status();
-    if (Status told = observer ? observer(page_count_, *(*page)->bytes) : Status::ok(); !told) return told;
-    checksum_ ^= (*page)->hash;
-    forget(*page);
+    DQLITE_TRY_VALUE(const CachedPage page, load(page_count_));
+    DQLITE_TRY(observer ? observer(page_count_, *page->bytes) : Status::ok());
+    checksum_ ^= page->hash;
+    forget(page);
   }
   const Result<vfs::DataFile*> file = cache_.file_of(name_);
   return file ? (*file)->truncate(size_bytes()) : file.status();
 }
 
 Status DatabaseImage::finish(const std::function<Status()>& pause) {
-  for (const auto& [number, page] : cached_) {
-    if (Status written = cache_.write(*page); !written) return written;
-  }
+  for (const auto& [number, page] : cached_) DQLITE_TRY(cache_.write(*page));
   const Result<SharedBytes> first = page(1);
   const Result<vfs::DataFile*> file = first ? cache_.file_of(name_) : first.status();
   Status status = file ? (*file)->truncate(size_bytes()) : file.status();

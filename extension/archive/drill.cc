@@ -51,9 +51,8 @@ std::future<Result<Drill::Outcome>> Drill::start() const {
 }
 
 Result<Drill::Outcome> Drill::run() const {
-  const Result<Listing> listing = list_cluster(objects->store(), cluster, is_cancelled);
-  if (!listing) return listing.status();
-  Result<Outcome> outcome = restore_and_delete(*listing);
+  DQLITE_TRY_VALUE(const Listing listing, list_cluster(objects->store(), cluster, is_cancelled));
+  Result<Outcome> outcome = restore_and_delete(listing);
   if (is_cancelled()) return cancelled();
   if (!outcome) return outcome;
   // The error is ignored, because a store that refuses the report also refuses the next piece, which is reported.
@@ -94,9 +93,8 @@ Status Drill::restore(const Listing& listing) const {
 Status Drill::delete_expired(const Listing& listing) const {
   const std::optional<std::chrono::milliseconds> keep = objects->settings().keep;
   if (!keep) return Status::ok();
-  const Result<std::vector<Object>> expired = expired_objects(listing, tip, now - *keep);
-  if (!expired) return expired.status();
-  for (const Object& object : *expired) {
+  DQLITE_TRY_VALUE(const std::vector<Object> expired, expired_objects(listing, tip, now - *keep));
+  for (const Object& object : expired) {
     Status removed =
         is_cancelled() ? cancelled() : objects->store().remove(name_of(cluster, object), is_cancelled);
     if (!removed) return removed;

@@ -57,14 +57,14 @@ Result<TimedEntry> EntryReader::next(const IsCancelled& is_cancelled) {
       return Status(Code::kCorrupt, damage_.message() + "; the last position that can be restored is " +
                                         position_text(branch_.cluster(), index_));
     }
-    if (Status loaded = load_piece(is_cancelled); !loaded) return loaded;
+    DQLITE_TRY(load_piece(is_cancelled));
   }
   return entries_[++index_ - entries_.front().id.index];
 }
 
 Status EntryReader::check_rest(const IsCancelled& is_cancelled) {
   while (fetcher_.upcoming() != nullptr) {
-    if (Status loaded = load_piece(is_cancelled); !loaded) return loaded;
+    DQLITE_TRY(load_piece(is_cancelled));
   }
   return Status::ok();
 }

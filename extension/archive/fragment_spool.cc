@@ -8,9 +8,8 @@ namespace dqlite::extension::archive {
 
 // A node removes files with this prefix from its directory when it starts (vfs/pages/spill_file.h).
 Result<std::shared_ptr<vfs::DataFile>> create_scratch_file(const std::string& directory) {
-  const Result<uint64_t> random = base::random_number();
-  if (!random) return random.status();
-  const std::string path = directory + "/spill-" + std::to_string(*random);
+  DQLITE_TRY_VALUE(const uint64_t random, base::random_number());
+  const std::string path = directory + "/spill-" + std::to_string(random);
   Result<std::shared_ptr<vfs::DataFile>> file = vfs::posix_files().create_copy(path, "");
   const Status removed = file ? vfs::posix_files().remove(path) : file.status();
   return removed ? std::move(file) : removed;
@@ -25,9 +24,8 @@ Status FragmentSpool::add(const codec::TransactionFragment& fragment, ByteView c
   }
   if (command.empty()) return Status::ok();
   if (file_ == nullptr) {
-    Result<std::shared_ptr<vfs::DataFile>> file = create_scratch_file(directory_);
-    if (!file) return file.status();
-    file_ = std::move(*file);
+    DQLITE_TRY_VALUE(std::shared_ptr<vfs::DataFile> file, create_scratch_file(directory_));
+    file_ = std::move(file);
   }
   set.kept.push_back({fragment.change.database, size_bytes_, command.size()});
   return file_->write(std::exchange(size_bytes_, size_bytes_ + command.size()), command);
@@ -41,12 +39,12 @@ Status FragmentSpool::replay(const codec::Transaction& transaction, codec::Datab
   for (const Kept& kept : set->second.kept) {
     if (kept.database != database) continue;
     Bytes bytes(kept.size_bytes);
-    if (Status read = file_->read(kept.offset, bytes).status(); !read) return read;
+    DQLITE_TRY(file_->read(kept.offset, bytes).status());
     const Result<codec::Command> command = codec::decode(bytes);
     const auto* fragment = command ? std::get_if<codec::TransactionFragment>(&*command) : nullptr;
     if (fragment == nullptr)
       return {Code::kIo, "a temporary file in " + directory_ + " has changed; check the disk"};
-    if (Status visited = visit(fragment->change); !visited) return visited;
+    DQLITE_TRY(visit(fragment->change));
   }
   return Status::ok();
 }

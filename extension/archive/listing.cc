@@ -31,7 +31,7 @@ Result<std::vector<Listing>> list_objects(Store& store, const std::string& prefi
     }
     return Status::ok();
   };
-  if (Status listed = store.list(prefix, after, visit, is_cancelled); !listed) return listed;
+  DQLITE_TRY(store.list(prefix, after, visit, is_cancelled));
   std::vector<Listing> listings;
   listings.reserve(clusters.size());
   for (auto& [id, listing] : clusters) listings.push_back(std::move(listing));
@@ -73,11 +73,10 @@ Result<bool> has_any_base(Store& store, const IsCancelled& is_cancelled) {
 
 Result<Listing> list_cluster(Store& store, const raft::ClusterId& cluster, const IsCancelled& is_cancelled,
                              const std::string& prefix, const std::string& after) {
-  Result<std::vector<Listing>> listings =
-      list_objects(store, prefix.empty() ? cluster.text() + "/" : prefix, after, is_cancelled);
-  if (!listings) return listings.status();
-  const auto own = std::ranges::find(*listings, cluster, &Listing::cluster);
-  return own != listings->end() ? std::move(*own) : Listing{cluster};
+  DQLITE_TRY_VALUE(std::vector<Listing> listings,
+                   list_objects(store, prefix.empty() ? cluster.text() + "/" : prefix, after, is_cancelled));
+  const auto own = std::ranges::find(listings, cluster, &Listing::cluster);
+  return own != listings.end() ? std::move(*own) : Listing{cluster};
 }
 
 Branch::Branch(const Listing& listing, raft::EntryId tip) : cluster_(listing.cluster) {

@@ -26,9 +26,8 @@ Result<std::optional<raft::EntryId>> LogCopier::find_own_end(const Listing& list
   });
   int comparisons = 0;
   for (const Object* end : ends) {
-    const Result<bool> is_own = is_in_log(end->last);
-    if (!is_own) return is_own.status();
-    if (!*is_own) continue;
+    DQLITE_TRY_VALUE(const bool is_own, is_in_log(end->last));
+    if (!is_own) continue;
     const Status same =
         objection != nullptr && end->kind == ObjectKind::kPiece ? compare(*end) : Status::ok();
     if (same) return std::optional(end->last);
@@ -41,20 +40,18 @@ Result<std::optional<raft::EntryId>> LogCopier::find_own_end(const Listing& list
 
 Result<bool> LogCopier::is_in_log(raft::EntryId entry) const {
   if (entry.index == facts.start.index) return entry == facts.start;
-  const Result<std::vector<raft::Entry>> entries = source.read(entry.index, 1);
-  if (!entries) return entries.status();
-  return !entries->empty() && entries->front().id() == entry;
+  DQLITE_TRY_VALUE(const std::vector<raft::Entry> entries, source.read(entry.index, 1));
+  return !entries.empty() && entries.front().id() == entry;
 }
 
 // Compares those entries of `piece` that the Raft log still has.
 Status LogCopier::compare(const Object& piece) const {
   const std::string name = name_of(facts.cluster, piece);
-  const Result<Bytes> content = objects.read(name, is_cancelled);
-  if (!content) return content.status();
-  const Result<std::vector<PieceEntry>> stored = decode_piece(piece, *content);
+  DQLITE_TRY_VALUE(const Bytes content, objects.read(name, is_cancelled));
+  const Result<std::vector<PieceEntry>> stored = decode_piece(piece, content);
   if (!stored) return stored.status().in(name + " is corrupt");
   const raft::Index first = std::max(piece.previous.index, facts.start.index) + 1;
-  const Result<std::vector<raft::Entry>> entries = source.read(first, content->size());
+  const Result<std::vector<raft::Entry>> entries = source.read(first, content.size());
   if (!entries) return {Code::kBusy, entries.status().message()};
   for (const raft::Entry& entry : *entries) {
     if (entry.index > piece.last.index) break;
@@ -70,14 +67,13 @@ Status LogCopier::compare(const Object& piece) const {
 }
 
 Result<Object> LogCopier::write_piece(raft::EntryId previous, raft::Index end) const {
-  Result<std::vector<raft::Entry>> read = source.read(previous.index + 1, kPieceBytes);
-  if (!read) return read.status();
-  if (read->empty()) return Status(Code::kBusy, "the Raft log is still being written");
+  DQLITE_TRY_VALUE(std::vector<raft::Entry> read, source.read(previous.index + 1, kPieceBytes));
+  if (read.empty()) return Status(Code::kBusy, "the Raft log is still being written");
   const auto is_beyond = [&](const raft::Entry& entry) {
-    return entry.term != read->front().term || entry.index > end ||
+    return entry.term != read.front().term || entry.index > end ||
            entry.index - previous.index > kMostPieceEntries;
   };
-  const std::span<const raft::Entry> entries(read->begin(), std::ranges::find_if(*read, is_beyond));
+  const std::span<const raft::Entry> entries(read.begin(), std::ranges::find_if(read, is_beyond));
   // The archive must have every transaction up to the time of a piece. Therefore only a leader that writes all its
   // applied entries may use the current time.
   const UtcTime marked = latest_time_of(entries).value_or(facts.time);
@@ -85,7 +81,7 @@ Result<Object> LogCopier::write_piece(raft::EntryId previous, raft::Index end) c
   Object piece{ObjectKind::kPiece, entries.back().id(), previous,
                is_complete ? std::max(facts.time, marked) : marked};
   const Bytes content = encode_piece(entries);
-  read->clear();  // frees their memory before the compression takes as much again
+  read.clear();  // frees their memory before the compression takes as much again
   const Result<uint64_t> size = objects.write(name_of(facts.cluster, piece), content, is_cancelled);
   if (!size) return Status(Code::kIo, size.status().message());
   piece.size_bytes = *size;

@@ -74,20 +74,19 @@ bool Replay::State::report_and_check(const Fetcher* parts) const {
 
 Status Replay::State::load_base(const Object& head) {
   while (!databases.empty()) {
-    if (Status removed = remove(databases.begin()->first); !removed) return removed;
+    DQLITE_TRY(remove(databases.begin()->first));
   }
-  const Result<vfs::SnapshotHeader> header =
-      read_head(objects, plan.branch.cluster(), head, options.is_cancelled);
-  if (!header) return header.status();
+  DQLITE_TRY_VALUE(const vfs::SnapshotHeader header,
+                   read_head(objects, plan.branch.cluster(), head, options.is_cancelled));
   std::vector<DatabaseImage*> images;
-  for (const vfs::CheckpointRecord& record : header->databases) {
-    const Result<DatabaseImage*> image = create(record.database, record.name, record.page_size, record.index);
-    if (!image) return image.status();
-    images.push_back(*image);
+  for (const vfs::CheckpointRecord& record : header.databases) {
+    DQLITE_TRY_VALUE(DatabaseImage* const image,
+                     create(record.database, record.name, record.page_size, record.index));
+    images.push_back(image);
   }
-  last_drop = header->last_drop.index;
+  last_drop = header.last_drop.index;
   reader = std::make_unique<EntryReader>(objects, plan.branch, head.previous.index, plan.end);
-  BaseReader base(objects, plan.branch.cluster(), head, *header, images);
+  BaseReader base(objects, plan.branch.cluster(), head, header, images);
   base_bytes = base.fetcher().total_bytes();
   total_bytes = base_bytes + reader->fetcher().total_bytes();
   return base.read([&] { return report_and_check(&base.fetcher()); });
@@ -119,10 +118,9 @@ DatabaseImage* Replay::State::image_of(codec::DatabaseId id) const {
 Status Replay::State::apply(const TimedEntry& entry) {
   if (std::exchange(term, entry.id.term) != entry.id.term) spool.end_all();
   if (entry.command.empty()) return Status::ok();
-  const Result<codec::Command> command = codec::decode(entry.command);
-  if (!command) return command.status();
+  DQLITE_TRY_VALUE(const codec::Command command, codec::decode(entry.command));
   if (codec::changes_databases(entry.command)) time = entry.time;
-  return std::visit([&](const auto& each) { return this->apply(entry, each); }, *command);
+  return std::visit([&](const auto& each) { return this->apply(entry, each); }, command);
 }
 
 // A name that is taken was created twice, or the base has this database or a later one already.
@@ -194,14 +192,13 @@ Status Replay::advance_to(raft::Index index) {
   EntryReader& reader = *state_->reader;
   while (reader.index() < index && !reader.is_at_end()) {
     if (reader.index() % kEntriesBetweenChecks == 0 && state_->is_cancelled()) return cancelled();
-    const Result<TimedEntry> entry = reader.next(state_->is_cancelled);
-    if (!entry) return entry.status();
-    Status applied = state_->apply(*entry);
+    DQLITE_TRY_VALUE(const TimedEntry entry, reader.next(state_->is_cancelled));
+    Status applied = state_->apply(entry);
     if (applied) continue;
     if (applied.code() != Code::kCorrupt) return applied;
-    return {Code::kCorrupt, "cannot replay entry " + raft::text(entry->id) + " of the archive: " +
+    return {Code::kCorrupt, "cannot replay entry " + raft::text(entry.id) + " of the archive: " +
                                 applied.message() + "; the last position that can be restored is " +
-                                position_text(state_->plan.branch.cluster(), entry->id.index - 1)};
+                                position_text(state_->plan.branch.cluster(), entry.id.index - 1)};
   }
   return reader.is_at_end() ? reader.check_rest(state_->is_cancelled) : Status::ok();
 }

@@ -110,13 +110,11 @@ class Planner {
 };
 
 Status Planner::list() {
-  Result<std::vector<Listing>> listings = list_clusters(objects_.store(), is_cancelled_);
-  if (!listings) return listings.status();
-  listings_ = std::move(*listings);
+  DQLITE_TRY_VALUE(std::vector<Listing> listings, list_clusters(objects_.store(), is_cancelled_));
+  listings_ = std::move(listings);
   for (const Listing& listing : listings_) {
-    Result<std::vector<Branch>> branches = find_branches(listing);
-    if (!branches) return branches.status();
-    for (Branch& branch : *branches) branches_.push_back(std::move(branch));
+    DQLITE_TRY_VALUE(std::vector<Branch> branches, find_branches(listing));
+    for (Branch& branch : branches) branches_.push_back(std::move(branch));
   }
   std::ranges::sort(branches_, {},
                     [](const Branch& branch) { return std::pair(branch.last_time(), branch.tip()); });
@@ -198,11 +196,10 @@ Result<Choice> Planner::locate(const Branch& branch, UtcTime time) {
     index = std::max(index, piece.previous.index);
   }
   for (EntryReader reader(objects_, branch, index, branch.tip().index); !reader.is_at_end();) {
-    const Result<TimedEntry> entry = reader.next(is_cancelled_);
-    if (!entry) return entry.status();
-    if (!codec::changes_databases(entry->command)) continue;
-    if (entry->latest > time) break;
-    index = entry->id.index;
+    DQLITE_TRY_VALUE(const TimedEntry entry, reader.next(is_cancelled_));
+    if (!codec::changes_databases(entry.command)) continue;
+    if (entry.latest > time) break;
+    index = entry.id.index;
   }
   return Choice{&branch, branch.entry_at(index).value_or(branch.tip())};
 }
@@ -212,23 +209,21 @@ Result<RestorePlan> Planner::plan(const Moment& moment, const std::string& own_c
     return Status(Code::kNotFound, "there is no archive in " + objects_.store().description() +
                                        "; pass the value of archive= that the nodes have");
   }
-  const Result<Choice> choice = moment.time                ? choose_time(*moment.time)
-                                : !moment.position.empty() ? choose_position(moment)
-                                                           : choose_latest();
-  if (!choice) return choice.status();
+  DQLITE_TRY_VALUE(const Choice choice, moment.time                ? choose_time(*moment.time)
+                                        : !moment.position.empty() ? choose_position(moment)
+                                                                   : choose_latest());
   const auto is_own = [&](const Branch& each) {
     return each.cluster().text() == own_cluster && each.first_time() <= moment.time.value_or(UtcTime::max());
   };
   const auto own = std::find_if(branches_.rbegin(), branches_.rend(), is_own);
-  if (moment.position.empty() && own != branches_.rend() && own->cluster() != choice->branch->cluster())
-    return only_one({{&*own, own->tip()}, *choice}).status();
-  Branch branch(listing_of(*choice->branch), choice->entry);
-  if (!branch.heads().empty())
-    return RestorePlan{std::move(branch), choice->entry.index, choice->entry.index};
-  if (!choice->branch->heads().empty()) return refuse("the archive has no base as old as " + choice->text());
+  if (moment.position.empty() && own != branches_.rend() && own->cluster() != choice.branch->cluster())
+    return only_one({{&*own, own->tip()}, choice}).status();
+  Branch branch(listing_of(*choice.branch), choice.entry);
+  if (!branch.heads().empty()) return RestorePlan{std::move(branch), choice.entry.index, choice.entry.index};
+  if (!choice.branch->heads().empty()) return refuse("the archive has no base as old as " + choice.text());
   const std::string piece = name_of(branch.cluster(), {.last = branch.origin()});
   constexpr size_t kEntryDigits = 2 * 17;  // an index and a term, each with its dash
-  return refuse("no base leads to " + choice->text() + ": its base, or the piece " +
+  return refuse("no base leads to " + choice.text() + ": its base, or the piece " +
                 piece.substr(0, piece.rfind('/') + 1 + kEntryDigits) + "*, is missing");
 }
 
@@ -286,25 +281,22 @@ std::string position_text(const raft::ClusterId& cluster, raft::Index index) {
 
 Result<RestorePlan> plan_restore(ObjectStore& objects, const std::string& at, const IsCancelled& is_cancelled,
                                  const std::string& own_cluster) {
-  const Result<Moment> moment = parse_moment(at);
-  if (!moment) return moment.status();
+  DQLITE_TRY_VALUE(const Moment moment, parse_moment(at));
   Planner planner(objects, is_cancelled);
   const Status listed = planner.list();
-  return listed ? planner.plan(*moment, own_cluster) : listed;
+  return listed ? planner.plan(moment, own_cluster) : listed;
 }
 
 Result<RestorePlan> plan_history(ObjectStore& objects, const std::string& from, const std::string& to,
                                  const IsCancelled& is_cancelled, const std::string& own_cluster) {
   const Result<Moment> begin = parse_moment(from);
-  const Result<Moment> end = begin ? parse_moment(to) : begin;
-  if (!end) return end.status();
+  DQLITE_TRY_VALUE(const Moment end, begin ? parse_moment(to) : begin);
   Planner planner(objects, is_cancelled);
   const Status listed = planner.list();
-  Result<RestorePlan> plan = listed ? planner.plan(*end, own_cluster) : listed;
-  const Result<raft::Index> index =
-      plan ? planner.begin_of_history(plan->branch, *begin, own_cluster) : plan.status();
-  if (!index) return index.status();
-  plan->from = *index;
+  Result<RestorePlan> plan = listed ? planner.plan(end, own_cluster) : listed;
+  DQLITE_TRY_VALUE(const raft::Index index,
+                   plan ? planner.begin_of_history(plan->branch, *begin, own_cluster) : plan.status());
+  plan->from = index;
   return plan;
 }
 

@@ -27,12 +27,11 @@ bool is_in_use(const Branch& branch, raft::EntryId own_tip, UtcTime oldest_kept)
 
 Result<std::vector<Object>> expired_objects(const Listing& listing, raft::EntryId own_tip,
                                             UtcTime oldest_kept) {
-  const Result<std::vector<Branch>> branches = find_branches(listing);
-  if (!branches) return branches.status();
+  DQLITE_TRY_VALUE(const std::vector<Branch> branches, find_branches(listing));
   const auto is_old = [oldest_kept](const Object& object) { return object.time <= oldest_kept; };
 
   std::set<ObjectKey> bases;  // those that are retained
-  for (const Branch& branch : *branches) {
+  for (const Branch& branch : branches) {
     if (!is_in_use(branch, own_tip, oldest_kept)) continue;
     for (auto head = branch.heads().rbegin(); head != branch.heads().rend(); ++head) {
       bases.insert(key_of(*head));
@@ -58,7 +57,7 @@ Result<std::vector<Object>> expired_objects(const Listing& listing, raft::EntryI
       expired.push_back(part);
   }
   std::set<ObjectKey> pieces;  // those that are retained
-  for (const Branch& branch : *branches) {
+  for (const Branch& branch : branches) {
     const bool awaits_base = branch.heads().empty() && is_in_use(branch, own_tip, oldest_kept);
     raft::Index needed_after = awaits_base ? 0 : branch.tip().index;
     for (const Object& head : branch.heads()) {

@@ -55,7 +55,7 @@ Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point dead
     }
     if (now >= deadline)
       return Status(Code::kTimeout, "timed out resolving the host name '" + host.host + "'");
-    if (Status status = pause ? pause() : Status::ok(); !status) return status;
+    DQLITE_TRY(pause ? pause() : Status::ok());
   }
 }
 
@@ -137,19 +137,17 @@ Result<int> Race::run(Clock::time_point deadline, const Pause& pause) {
     if (::poll(runners_.data(), runners_.size(), static_cast<int>(wait.count())) > 0) {
       if (const std::optional<int> descriptor = winner()) return *descriptor;
     }
-    if (Status status = pause ? pause() : Status::ok(); !status) return status;
+    DQLITE_TRY(pause ? pause() : Status::ok());
   }
 }
 
 }  // namespace
 
 Result<int> connect_to(const std::string& address, Clock::time_point deadline, const Pause& pause) {
-  const Result<std::string> whole = raft::net::complete_address(address);
-  if (!whole) return whole.status();
-  const Result<raft::net::Address> host = raft::net::parse_address(*whole);
-  Result<Addresses> addresses = look_up(*host, deadline, pause);
-  if (!addresses) return addresses.status();
-  return connect_to_any(*whole, std::move(*addresses), deadline, pause);
+  DQLITE_TRY_VALUE(const std::string whole, raft::net::complete_address(address));
+  const Result<raft::net::Address> host = raft::net::parse_address(whole);
+  DQLITE_TRY_VALUE(Addresses addresses, look_up(*host, deadline, pause));
+  return connect_to_any(whole, std::move(addresses), deadline, pause);
 }
 
 Result<int> connect_to_any(const std::string& name, std::vector<sockaddr_storage> addresses,
@@ -162,7 +160,7 @@ Status wait_with_pauses(int socket, short events, const std::string& name, Deadl
   while (Clock::now() < deadline) {
     if (base::wait_for_socket(socket, events, std::min(deadline, Clock::now() + kPauseInterval)))
       return Status::ok();
-    if (Status status = pause ? pause() : Status::ok(); !status) return status;
+    DQLITE_TRY(pause ? pause() : Status::ok());
   }
   return {Code::kTimeout, "timed out waiting for a response from " + name};
 }

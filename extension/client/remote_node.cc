@@ -17,9 +17,8 @@ constexpr size_t kAnswerPart = 1 << 20;
 
 Result<RemoteNode> RemoteNode::connect(const std::string& address, const raft::tls::Security& security,
                                        Clock::duration timeout, Pause pause) {
-  Result<OpenedSocket> socket = connect_securely(address, security, Clock::now() + timeout, pause);
-  if (!socket) return socket.status();
-  return over(std::move(*socket), address, timeout, std::move(pause));
+  DQLITE_TRY_VALUE(OpenedSocket socket, connect_securely(address, security, Clock::now() + timeout, pause));
+  return over(std::move(socket), address, timeout, std::move(pause));
 }
 
 Result<RemoteNode> RemoteNode::over(OpenedSocket socket, const std::string& name, Clock::duration timeout,
@@ -27,7 +26,7 @@ Result<RemoteNode> RemoteNode::over(OpenedSocket socket, const std::string& name
   RemoteNode node(std::move(socket), name, timeout, std::move(pause));
   Bytes protocol;
   codec::Writer(protocol).u64(codec::kClientProtocol);
-  if (Status sent = node.send(protocol); !sent) return sent;
+  DQLITE_TRY(node.send(protocol));
   return node;
 }
 
@@ -75,21 +74,20 @@ Status RemoteNode::read(Bytes& out, uint64_t size) {
     if (got > 0) continue;
     if (got == 0) return {Code::kUnknown, name_ + " closed the connection without responding"};
     if (errno != EAGAIN) return lost(errno);
-    if (Status ready = wait_for(POLLIN); !ready) return ready;
+    DQLITE_TRY(wait_for(POLLIN));
   }
   return Status::ok();
 }
 
 Result<ByteView> RemoteNode::receive(codec::ResponseType expected) {
-  const Result<uint64_t> size = receive_head(expected);
-  if (!size) return size.status();
-  if (Status status = read(body_, *size); !status) return status;
+  DQLITE_TRY_VALUE(const uint64_t size, receive_head(expected));
+  DQLITE_TRY(read(body_, size));
   return ByteView(body_);
 }
 
 // Returns the size of the body that follows.
 Result<uint64_t> RemoteNode::receive_head(codec::ResponseType expected) {
-  if (Status status = read(body_, codec::kMessageHeaderSize); !status) return status;
+  DQLITE_TRY(read(body_, codec::kMessageHeaderSize));
   const codec::MessageHeader header = codec::read_message_header(body_);
   if (header.type == static_cast<uint8_t>(expected)) return header.body_size;
   if (header.type != static_cast<uint8_t>(codec::ResponseType::kFailure)) {
@@ -97,7 +95,7 @@ Result<uint64_t> RemoteNode::receive_head(codec::ResponseType expected) {
                                       std::to_string(header.type) + ", expected " +
                                       std::to_string(static_cast<int>(expected)));
   }
-  if (Status status = read(body_, header.body_size); !status) return status;
+  DQLITE_TRY(read(body_, header.body_size));
   const Result<codec::ClientFailure> failure = codec::decode_failure(body_);
   if (!failure) return failure.status().in(name_);
   failure_code_ = failure->code;
@@ -105,13 +103,13 @@ Result<uint64_t> RemoteNode::receive_head(codec::ResponseType expected) {
 }
 
 Result<ByteView> RemoteNode::ask(const codec::ClientRequest& request, codec::ResponseType expected) {
-  if (Status status = send(codec::encode(request)); !status) return status;
+  DQLITE_TRY(send(codec::encode(request)));
   return receive(expected);
 }
 
 Result<uint64_t> RemoteNode::ask_for_parts(const codec::ClientRequest& request,
                                            codec::ResponseType expected) {
-  if (Status status = send(codec::encode(request)); !status) return status;
+  DQLITE_TRY(send(codec::encode(request)));
   return receive_head(expected);
 }
 

@@ -46,9 +46,8 @@ class Attempt {
 };
 
 Status Attempt::connect() {
-  const Result<int> socket = connect_to(address_, deadline_, pause_);
-  if (!socket) return socket.status();
-  socket_ = *socket;
+  DQLITE_TRY_VALUE(const int socket, connect_to(address_, deadline_, pause_));
+  socket_ = socket;
   const int yes = 1;
   ::setsockopt(socket_, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
   return Status::ok();
@@ -79,7 +78,7 @@ Status Attempt::send_output(SecureChannel& channel) {
 
 // A node says nothing before it is asked, so the handshake brings no plain text.
 Status Attempt::receive_input(SecureChannel& channel) {
-  if (Status ready = wait_with_pauses(socket_, POLLIN, address_, deadline_, pause_); !ready) return ready;
+  DQLITE_TRY(wait_with_pauses(socket_, POLLIN, address_, deadline_, pause_));
   uint8_t wire[4096];
   const ssize_t size = ::recv(socket_, wire, sizeof(wire), 0);
   if (size < 0) return errno == EAGAIN || errno == EINTR ? Status::ok() : lost(std::strerror(errno));
@@ -95,7 +94,7 @@ Status Attempt::receive_input(SecureChannel& channel) {
 Result<OpenedSocket> connect_securely(const std::string& address, const raft::tls::Security& security,
                                       Deadline deadline, const Pause& pause) {
   Attempt attempt(address, deadline, pause);
-  if (Status connected = attempt.connect(); !connected) return connected;
+  DQLITE_TRY(attempt.connect());
   if (!security.keyring) return OpenedSocket{attempt.take_socket()};
   auto channel = std::make_unique<SecureChannel>(security.keyring, SecureChannel::Side::kConnector, address);
   const Status shaken = attempt.shake_hands(*channel);

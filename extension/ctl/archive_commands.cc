@@ -50,27 +50,25 @@ Result<Table> query_archive(Target& target, Target::Database which, const std::s
 Result<std::string> moment_of(Target& target, const std::string& typed) {
   const std::optional<int> seconds = vfs::amount_of(typed, 0, kLargestAmount, kAgeUnits);
   if (!seconds) return typed;
-  const Result<Table> time =
-      target.connection().query("SELECT strftime('%Y-%m-%d %H:%M:%f', 'now', ?) AS time",
-                                {"-" + std::to_string(*seconds) + " seconds"});
-  if (!time) return time.status();
-  return time->at(0, "time").text;
+  DQLITE_TRY_VALUE(const Table time,
+                   target.connection().query("SELECT strftime('%Y-%m-%d %H:%M:%f', 'now', ?) AS time",
+                                             {"-" + std::to_string(*seconds) + " seconds"}));
+  return time.at(0, "time").text;
 }
 
 }  // namespace
 
 Status show_archive(const Invocation& invocation) {
-  const Result<Table> spans =
-      query_archive(invocation.target, Target::Database::kAny, "listing the archive",
-                    "SELECT * FROM dqlite_archive(nullif(?1, '')) WHERE ?2 IS NOT NULL");
-  if (!spans) return spans.status();
-  if (spans->rows.empty())
+  DQLITE_TRY_VALUE(const Table spans,
+                   query_archive(invocation.target, Target::Database::kAny, "listing the archive",
+                                 "SELECT * FROM dqlite_archive(nullif(?1, '')) WHERE ?2 IS NOT NULL"));
+  if (spans.rows.empty())
     return {Code::kNotFound, "nothing can be restored: the archive has no complete base"};
   Table shown{{"CLUSTER", "FROM", "TO", "POSITION", "SIZE", "DRILL"}};
   std::string warnings;
   bool has_problem = false;  // the drill of the newest span
-  for (size_t row = 0; row < spans->rows.size(); row++) {
-    const auto value = [&](const char* column) { return spans->at(row, column); };
+  for (size_t row = 0; row < spans.rows.size(); row++) {
+    const auto value = [&](const char* column) { return spans.at(row, column); };
     const std::string cluster = value("cluster_id").text.substr(0, 8);
     has_problem = value("drill_problem").type != Cell::Type::kNull;
     if (has_problem) warnings += "warning: " + one_line(cluster + ": " + value("drill_problem").text) + "\n";
@@ -83,7 +81,7 @@ Status show_archive(const Invocation& invocation) {
                           {Cell::Type::kText, size_text(std::stoull(value("bytes").text))},
                           drill});
   }
-  std::cout << (invocation.wants_json() ? json_array(*spans) + "\n" : aligned_text(shown) + warnings);
+  std::cout << (invocation.wants_json() ? json_array(spans) + "\n" : aligned_text(shown) + warnings);
   return has_problem ? Status(Code::kRefused, "") : Status::ok();  // the reason was printed above
 }
 
@@ -98,22 +96,23 @@ Status show_history(const Invocation& invocation) {
   const Result<std::string> since = moment_of(invocation.target, invocation.option("since", "1h"));
   const Result<std::string> until = moment_of(invocation.target, invocation.option("until", "latest"));
   if (!since || !until) return since ? until.status() : since.status();
-  const Result<Table> changes = query_archive(
-      invocation.target, Target::Database::kOnly, "reading the history",
-      "SELECT * FROM dqlite_history(?3, ?4, nullif(?1, ''), nullif(?2, '')) WHERE (?5 = '' OR name = ?5 COLLATE NOCASE)" +
-          (most.empty() ? "" : " AND " + most + " > 0 ORDER BY " + most + " DESC") + " LIMIT " +
-          std::to_string(*limit),
-      {*since, *until, invocation.option("table")});
-  if (!changes) return changes.status();
+  DQLITE_TRY_VALUE(
+      const Table changes,
+      query_archive(
+          invocation.target, Target::Database::kOnly, "reading the history",
+          "SELECT * FROM dqlite_history(?3, ?4, nullif(?1, ''), nullif(?2, '')) WHERE (?5 = '' OR name = ?5 COLLATE NOCASE)" +
+              (most.empty() ? "" : " AND " + most + " > 0 ORDER BY " + most + " DESC") + " LIMIT " +
+              std::to_string(*limit),
+          {*since, *until, invocation.option("table")}));
   Table shown{{"TIME", "TABLE", "INSERTED", "UPDATED", "DELETED", "BEFORE"}};
-  for (size_t row = 0; row < changes->rows.size(); row++) {
-    const auto value = [&](const char* column) { return changes->at(row, column); };
+  for (size_t row = 0; row < changes.rows.size(); row++) {
+    const auto value = [&](const char* column) { return changes.at(row, column); };
     shown.rows.push_back({value("time"), value("name"), value("inserted"), value("updated"), value("deleted"),
                           value("before")});
   }
   if (shown.rows.empty() && !invocation.wants_json())
     std::cerr << "no such changes since " << one_line(*since) << "\n";
-  std::cout << (invocation.wants_json() ? json_array(*changes) + "\n" : aligned_text(shown));
+  std::cout << (invocation.wants_json() ? json_array(changes) + "\n" : aligned_text(shown));
   return Status::ok();
 }
 
@@ -122,19 +121,19 @@ Status restore_moment(const Invocation& invocation) {
   if (path.empty() || invocation.option("at").empty() || !invocation.arguments.empty())
     return {Code::kInvalid,
             "a restore from the archive writes a new file; give --at MOMENT and --to FILE, and no argument"};
-  const Result<Table> json =
-      query_archive(invocation.target, Target::Database::kOnly, "restoring " + one_line(path),
-                    "SELECT dqlite_restore(?3, ?4, nullif(?1, ''), nullif(?2, '')) AS json",
-                    {path, invocation.option("at")});
-  if (!json) return json.status();
-  const Result<Table> result = invocation.target.connection().query(
-      "SELECT ?1 AS file, json_extract(?2, '$.position') AS position, json_extract(?2, '$.time') AS time, "
-      "json_extract(?2, '$.checksum') AS checksum",
-      {path, json->at(0, "json").text});
-  if (!result) return result.status();
-  const std::string time = result->at(0, "time").text;
-  invocation.report(*result, "wrote " + path + ", the state at " + result->at(0, "position").text +
-                                 (time.empty() ? "" : "; its last transaction was at " + time + " UTC"));
+  DQLITE_TRY_VALUE(const Table json,
+                   query_archive(invocation.target, Target::Database::kOnly, "restoring " + one_line(path),
+                                 "SELECT dqlite_restore(?3, ?4, nullif(?1, ''), nullif(?2, '')) AS json",
+                                 {path, invocation.option("at")}));
+  DQLITE_TRY_VALUE(
+      const Table result,
+      invocation.target.connection().query(
+          "SELECT ?1 AS file, json_extract(?2, '$.position') AS position, json_extract(?2, '$.time') AS time, "
+          "json_extract(?2, '$.checksum') AS checksum",
+          {path, json.at(0, "json").text}));
+  const std::string time = result.at(0, "time").text;
+  invocation.report(result, "wrote " + path + ", the state at " + result.at(0, "position").text +
+                                (time.empty() ? "" : "; its last transaction was at " + time + " UTC"));
   return Status::ok();
 }
 

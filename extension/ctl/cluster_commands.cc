@@ -109,7 +109,7 @@ Status show_status(const Invocation& invocation) {
   Target& target = invocation.target;
   const Result<Table> health = with_progress(
       "asking the members", [&target] { target.interrupt(); }, [&target] { return target.health(); });
-  if (!health) return health.status();
+  DQLITE_TRY(health);
   if (invocation.wants_json()) {
     std::cout << "{\"healthy\": " << (is_healthy(*health) ? "true" : "false") << ", \"members\":\n"
               << json_array(*health) << "}\n";
@@ -133,7 +133,7 @@ Status wait_until_ready(const Invocation& invocation) {
 }
 
 Status transfer_leadership(const Invocation& invocation) {
-  if (Status opened = invocation.target.open_database(Target::Database::kAny); !opened) return opened;
+  DQLITE_TRY(invocation.target.open_database(Target::Database::kAny));
   const std::vector<std::string>& member = invocation.arguments;
   const Result<Table> result = change_cluster(
       invocation.target,
@@ -164,7 +164,7 @@ Status set_role(const Invocation& invocation) {
   if (role != "voter" && role != "standby" && role != "spare")
     return {Code::kInvalid,
             "unknown role '" + invocation.arguments[1] + "'; expected voter, standby or spare"};
-  if (Status opened = invocation.target.open_database(Target::Database::kAny); !opened) return opened;
+  DQLITE_TRY(invocation.target.open_database(Target::Database::kAny));
   const Result<Table> result = change_cluster(
       invocation.target, "SELECT dqlite_role(" + member_argument(member) + ", ?) AS role", {member, role});
   if (result) invocation.report(*result, "member " + member + " is now a " + role);
@@ -185,14 +185,14 @@ Status found_cluster(const Invocation& invocation) {
 }
 
 Status recover_cluster(const Invocation& invocation) {
-  if (Status opened = invocation.target.open_database_as_host(); !opened) return opened;
+  DQLITE_TRY(invocation.target.open_database_as_host());
   if (!invocation.line.flags.contains("yes")) {
-    const Result<Table> plan =
-        change_cluster(invocation.target, "SELECT dqlite_recover() AS plan, dqlite_leader() AS leader");
-    if (!plan) return plan.status();
+    DQLITE_TRY_VALUE(
+        const Table plan,
+        change_cluster(invocation.target, "SELECT dqlite_recover() AS plan, dqlite_leader() AS leader"));
     // A node that knows a leader refuses to recover, and the plan says so.
-    if (!plan->at(0, "leader").text.empty()) return {Code::kRefused, plan->at(0, "plan").text};
-    std::cerr << base::printable_utf8(plan->at(0, "plan").text) << "\n";
+    if (!plan.at(0, "leader").text.empty()) return {Code::kRefused, plan.at(0, "plan").text};
+    std::cerr << base::printable_utf8(plan.at(0, "plan").text) << "\n";
   }
   if (Status confirmed = invocation.confirm("Make this node a new cluster, and give up the other members?");
       !confirmed) {

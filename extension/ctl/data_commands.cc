@@ -44,7 +44,7 @@ Result<SqlConnection> open_backup(const std::string& typed) {
   const Progress progress("checking " + one_line(typed), [&backup] { backup->interrupt(); });
   Result<Table> check = backup->query("BEGIN");
   if (check) check = backup->query("PRAGMA quick_check(1)");
-  if (!check) return check.status();
+  DQLITE_TRY(check);
   const std::string finding = check->at(0, "quick_check").text;
   if (finding != "ok") return Status(Code::kCorrupt, "the file is corrupt: " + one_line(finding));
   return backup;
@@ -83,11 +83,11 @@ Result<std::string> statements_of(const Invocation& invocation) {
 }  // namespace
 
 Status checkpoint(const Invocation& invocation) {
-  if (Status opened = invocation.target.open_database(Target::Database::kAny); !opened) return opened;
+  DQLITE_TRY(invocation.target.open_database(Target::Database::kAny));
   const Result<Table> result = with_progress("waiting for the checkpoint", {}, [&] {
     return invocation.target.long_query("SELECT dqlite_checkpoint() AS json");
   });
-  if (!result) return result.status();
+  DQLITE_TRY(result);
   std::cout << (invocation.wants_json() ? result->at(0, "json").text : "the checkpoint is complete") << "\n";
   return Status::ok();
 }
@@ -95,16 +95,14 @@ Status checkpoint(const Invocation& invocation) {
 Status back_up(const Invocation& invocation) {
   Target& target = invocation.target;
   const std::string path = vfs::with_home(invocation.arguments[0]);
-  if (Status opened = target.open_database(Target::Database::kOnly); !opened) return opened;
+  DQLITE_TRY(target.open_database(Target::Database::kOnly));
   const Result<std::string> why_stale = target.why_not_ready();  // a node before 0.3.0 cannot tell
-  if (Status wanted = check_not_stopped(); !wanted) return wanted;
+  DQLITE_TRY(check_not_stopped());
   {
     const Progress progress(
         "writing " + one_line(path), [&target] { target.interrupt(); },
         [&path] { return size_text(size_of_file(path + ".part")); });
-    const Result<Table> done =
-        target.connection().query("SELECT dqlite_backup(?, ?)", {path, target.backup_source()});
-    if (!done) return done.status();
+    DQLITE_TRY(target.connection().query("SELECT dqlite_backup(?, ?)", {path, target.backup_source()}));
   }
   if (why_stale && !why_stale->empty())
     std::cerr << "warning: the backup may lack recent transactions: " << one_line(*why_stale) << "\n";
@@ -119,7 +117,7 @@ Status restore(const Invocation& invocation) {
     return {Code::kInvalid, "wrong number of arguments; give either FILE, or --at MOMENT and --to FILE"};
   Target& target = invocation.target;
   const std::string path = vfs::with_home(invocation.arguments[0]);
-  if (Status opened = target.open_database(Target::Database::kOnly); !opened) return opened;
+  DQLITE_TRY(target.open_database(Target::Database::kOnly));
   Result<SqlConnection> backup = open_backup(path);
   const Status usable = backup ? check_page_sizes(*backup, target.connection()) : backup.status();
   if (!usable) return usable.in("cannot restore " + path);
@@ -129,7 +127,7 @@ Status restore(const Invocation& invocation) {
       !confirmed) {
     return confirmed;
   }
-  if (Status copied = copy_with_progress(*backup, target.connection()); !copied) return copied;
+  DQLITE_TRY(copy_with_progress(*backup, target.connection()));
   invocation.report(file_result(path), "restored " + name + " from " + path);
   return Status::ok();
 }
@@ -152,11 +150,11 @@ Status drop_database(const Invocation& invocation) {
 
 Status verify(const Invocation& invocation) {
   Target& target = invocation.target;
-  if (Status opened = target.open_database(Target::Database::kAny); !opened) return opened;
+  DQLITE_TRY(target.open_database(Target::Database::kAny));
   const Result<Table> result = with_progress(
       "verifying", [&target] { target.interrupt(); },
       [&target] { return target.long_query("SELECT * FROM dqlite_verify"); });
-  if (!result) return result.status();
+  DQLITE_TRY(result);
   if (result->rows.empty())
     return {Code::kNotFound, "nothing was verified: the node has no cluster or no database"};
   Table shown{{"ID", "ADDRESS", "DATABASE", "PAGES", "RESULT"}};
@@ -179,7 +177,7 @@ Status create_key(const Invocation& invocation) {
   std::string call = "dqlite_key(?)";
   SqlConnection::Parameters parameters = {path};
   if (client != invocation.line.values.end()) {
-    if (Status opened = invocation.target.open_database(Target::Database::kAny); !opened) return opened;
+    DQLITE_TRY(invocation.target.open_database(Target::Database::kAny));
     call = is_read_only ? "dqlite_client_key(?, ?, 'read')" : "dqlite_client_key(?, ?)";
     parameters.push_back(client->second);
   } else if (is_read_only) {
@@ -197,16 +195,15 @@ Status create_key(const Invocation& invocation) {
 
 Status run_sql(const Invocation& invocation) {
   Target& target = invocation.target;
-  const Result<std::string> sql = statements_of(invocation);
-  if (!sql) return sql.status();
-  if (Status opened = target.open_database(Target::Database::kOnly); !opened) return opened;
+  DQLITE_TRY_VALUE(const std::string sql, statements_of(invocation));
+  DQLITE_TRY(target.open_database(Target::Database::kOnly));
   std::string output;
   const auto take = [&](const Table& table) {
     if (!table.rows.empty())
       output += invocation.wants_json() ? json_array(table) + "\n" : aligned_text(table);
   };
   Status done = with_progress(
-      "running", [&target] { target.interrupt(); }, [&] { return target.run_script(*sql, take); });
+      "running", [&target] { target.interrupt(); }, [&] { return target.run_script(sql, take); });
   std::cout << (output.empty() && done && invocation.wants_json() ? "[]\n" : output);
   if (!done && stop_signal() != 0)
     return {Code::kUnknown, "interrupted; statements that had finished may have been committed"};

@@ -116,40 +116,37 @@ Status run_subcommand(const Subcommand& subcommand, const launcher::CommandLine&
             "wrong number of arguments; name the node with --database or --node, and quote an "
             "argument that contains spaces\n" +
                 usage_of(subcommand)};
-  const Result<std::optional<int>> timeout_ms = read_timeout(line);
-  if (!timeout_ms) return timeout_ms.status();
+  DQLITE_TRY_VALUE(const std::optional<int> timeout_ms, read_timeout(line));
   const Result<Location> location = location_for(subcommand, line);
   if (!location) return {Code::kInvalid, location.status().message()};
   prepare_environment(subcommand.node == Subcommand::Node::kLocalOrOwn);
-  if (Status loaded = load_sqlite(); !loaded) return loaded;
-  Result<Target> target = Target::open(*location, *timeout_ms);
-  if (!target) return target.status();
+  DQLITE_TRY(load_sqlite());
+  DQLITE_TRY_VALUE(Target target, Target::open(*location, timeout_ms));
   catch_stop_signals();
-  Status outcome = subcommand.run({*target, line, std::move(arguments)});
+  Status outcome = subcommand.run({target, line, std::move(arguments)});
   if (outcome.message().find("TLS required") == std::string::npos) return outcome;
   return {outcome.code(), "TLS required: the cluster is encrypted; add --tls KEY"};
 }
 
 Status run(const std::vector<std::string>& arguments) {
-  Result<launcher::CommandLine> line = launcher::read_command_line(
-      arguments, {.flags = {"json", "yes", "read_only"},
-                  .options = {"database", "node", "tls", "timeout", "client", "archive", "at", "to", "since",
-                              "until", "most", "limit", "table"}});
-  if (!line) return line.status();
-  if (line->wants_version) return std::cout << "dqlite-ctl " DQLITE_VERSION "\n", Status::ok();
-  std::vector<std::string> words = line->words;
+  DQLITE_TRY_VALUE(launcher::CommandLine line,
+                   launcher::read_command_line(
+                       arguments, {.flags = {"json", "yes", "read_only"},
+                                   .options = {"database", "node", "tls", "timeout", "client", "archive",
+                                               "at", "to", "since", "until", "most", "limit", "table"}}));
+  if (line.wants_version) return std::cout << "dqlite-ctl " DQLITE_VERSION "\n", Status::ok();
+  std::vector<std::string> words = line.words;
   if (!words.empty() && words[0] == "help") {
     words.erase(words.begin());
-    line->wants_help = true;
+    line.wants_help = true;
   }
   if (words.empty()) {
-    (line->wants_help ? std::cout : std::cerr) << general_help();
-    return line->wants_help ? Status::ok() : Status(Code::kInvalid, "");
+    (line.wants_help ? std::cout : std::cerr) << general_help();
+    return line.wants_help ? Status::ok() : Status(Code::kInvalid, "");
   }
-  const Result<const Subcommand*> subcommand = find_subcommand(words[0]);
-  if (!subcommand) return subcommand.status();
-  if (line->wants_help) return std::cout << help_of(**subcommand), Status::ok();
-  return run_subcommand(**subcommand, *line, {words.begin() + 1, words.end()});
+  DQLITE_TRY_VALUE(const Subcommand* const subcommand, find_subcommand(words[0]));
+  if (line.wants_help) return std::cout << help_of(*subcommand), Status::ok();
+  return run_subcommand(*subcommand, line, {words.begin() + 1, words.end()});
 }
 
 int exit_status_of(Status outcome) {

@@ -141,10 +141,9 @@ Result<Table> SqlConnection::query_with_progress(const std::string& sql, const P
 Status SqlConnection::run_script(const std::string& sql, const std::function<void(const Table&)>& take) {
   for (const char* rest = sql.c_str(); *rest != '\0';) {
     // SQLite forgets an interrupt between two statements.
-    if (Status wanted = check_not_stopped(); !wanted) return wanted;
-    const Result<Table> table = run_first(rest, {});
-    if (!table) return table.status();
-    take(*table);
+    DQLITE_TRY(check_not_stopped());
+    DQLITE_TRY_VALUE(const Table table, run_first(rest, {}));
+    take(table);
   }
   return Status::ok();
 }

@@ -172,7 +172,7 @@ void Invocation::report(const Table& result, const std::string& sentence) const 
 }
 
 Status Invocation::confirm(const std::string& question) const {
-  if (Status wanted = check_not_stopped(); !wanted) return wanted;
+  DQLITE_TRY(check_not_stopped());
   if (line.flags.contains("yes")) return Status::ok();
   if (!can_ask())
     return {Code::kInvalid, "confirmation required: standard input is not a terminal; add --yes to proceed"};

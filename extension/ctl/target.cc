@@ -20,9 +20,8 @@ constexpr int kDefaultTimeoutMs = 10000;
 constexpr int kLongAnswerMs = 3600000;
 
 Result<Location> local_location(const std::string& typed) {
-  const Result<std::string> absolute = vfs::absolute_database_path(typed);
-  if (!absolute) return absolute.status();
-  const std::filesystem::path path = vfs::without_links(*absolute);
+  DQLITE_TRY_VALUE(const std::string absolute, vfs::absolute_database_path(typed));
+  const std::filesystem::path path = vfs::without_links(absolute);
   return Location{.directory = path.parent_path(), .database = path.filename()};
 }
 
@@ -107,11 +106,9 @@ void prepare_environment(bool may_host) {
 }
 
 Result<Target> Target::open(Location location, std::optional<int> timeout_ms) {
-  Result<SqlConnection> memory = SqlConnection::open(":memory:");
-  if (!memory) return memory.status();
-  const Result<Table> set = set_answer_timeout(*memory, timeout_ms.value_or(0));
-  if (!set) return set.status();
-  return Target(std::move(location), timeout_ms, std::move(*memory));
+  DQLITE_TRY_VALUE(SqlConnection memory, SqlConnection::open(":memory:"));
+  DQLITE_TRY(set_answer_timeout(memory, timeout_ms.value_or(0)));
+  return Target(std::move(location), timeout_ms, std::move(memory));
 }
 
 std::string Target::remote_name() const {
@@ -130,7 +127,7 @@ Status Target::check_directory() const {
 }
 
 Status Target::attach_to_node() {
-  if (Status found = check_directory(); !found) return found;
+  DQLITE_TRY(check_directory());
   Status attached = memory_.query("SELECT dqlite_start(?)", {location_.directory}).status();
   // A host of 0.1.0 takes the request for the open of a file. It has no code for that, and its text cannot change.
   if (attached.message().find("dqlite-node failed: Is a directory") == std::string::npos) return attached;
@@ -142,7 +139,7 @@ Status Target::attach_to_node() {
 
 Result<Table> Target::query_health(const std::string& sql) {
   if (!location_.is_local()) return memory_.query(sql, {remote_name()});
-  if (Status attached = attach_to_node(); !attached) return attached;
+  DQLITE_TRY(attach_to_node());
   return memory_.query(sql, {location_.directory});
 }
 
@@ -154,11 +151,11 @@ Result<Table> Target::health() {
 
 // A new node is ready to create a cluster. But if it has a warning, it may be a member that has lost its directory.
 Result<std::string> Target::why_not_ready() {
-  const Result<Table> reason = query_health(
-      "SELECT ifnull(problem, 'it is a ' || role) AS reason FROM dqlite_health(?) "
-      "WHERE is_self AND (NOT is_ready OR (state = 'new' AND problem IS NOT NULL))");
-  if (!reason) return reason.status();
-  return reason->at(0, "reason").text;
+  DQLITE_TRY_VALUE(
+      const Table reason,
+      query_health("SELECT ifnull(problem, 'it is a ' || role) AS reason FROM dqlite_health(?) "
+                   "WHERE is_self AND (NOT is_ready OR (state = 'new' AND problem IS NOT NULL))"));
+  return reason.at(0, "reason").text;
 }
 
 Status Target::choose_database(Database which) {
@@ -198,9 +195,9 @@ Status Target::open_file(const std::string& parameters) {
 
 Status Target::open_database(Database which) {
   if (location_.database.empty()) {
-    if (Status chosen = choose_database(which); !chosen) return chosen;
+    DQLITE_TRY(choose_database(which));
   } else if (!location_.is_local() && which == Database::kOnly) {
-    if (Status known = check_name(); !known) return known;
+    DQLITE_TRY(check_name());
   }
   if (location_.is_local()) {
     Status opened = attach_to_node();
@@ -232,10 +229,10 @@ Result<Table> Target::query(const std::string& sql, const SqlConnection::Paramet
     arguments.push_back(parameter);
     call += ", ?";
   }
-  const Result<Table> values = memory_.query(
-      "SELECT q.rowid, j.key, j.value FROM " + call + ") AS q, json_each(q.row) AS j", arguments);
-  if (!values) return values.status();
-  return table_of_values(*values);
+  DQLITE_TRY_VALUE(const Table values, memory_.query("SELECT q.rowid, j.key, j.value FROM " + call +
+                                                         ") AS q, json_each(q.row) AS j",
+                                                     arguments));
+  return table_of_values(values);
 }
 
 Result<Table> Target::long_query(const std::string& sql) {

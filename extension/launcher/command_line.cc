@@ -76,7 +76,7 @@ Result<CommandLine> read_command_line(const std::vector<std::string>& arguments,
     if (!has_value && (next == arguments.end() || next->starts_with("--")))
       return Status(Code::kInvalid, option + " requires a value");
     const std::string value = has_value ? argument.substr(equals + 1) : *next++;
-    if (Status added = add_value(option, vfs::clean_value(value), line); !added) return added;
+    DQLITE_TRY(add_value(option, vfs::clean_value(value), line));
   }
   line.words.insert(line.words.end(), next, arguments.end());
   return line;

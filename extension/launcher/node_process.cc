@@ -127,12 +127,11 @@ bool wait_for_open(int opened, const std::filesystem::path& database) {
 // `program`: the process with which the node stops, or 0. `opened`: a descriptor that gets a byte when the node runs,
 // or -1.
 Status serve(const std::string& database, const std::string& extension, pid_t program, int opened) {
-  const Result<void*> library = load_system_sqlite(extension);
-  if (!library) return library.status();
+  DQLITE_TRY_VALUE(void* const library, load_system_sqlite(extension));
 
   // The open has its own thread: it may wait long for the other machines, and a signal must end that, too.
   const sigset_t ends = block_ending_signals();
-  std::thread(open_database, *library, database, program == 0, opened).detach();
+  std::thread(open_database, library, database, program == 0, opened).detach();
   if (program != 0) std::thread(end_with, program).detach();
   int signal = 0;
   sigwait(&ends, &signal);

@@ -34,21 +34,20 @@ Result<Options> read_options(const std::vector<std::string>& arguments, const st
                        .options = {"database"},
                        .stops_at_first_word = true};
   syntax.options.insert(syntax.options.end(), vfs::kParameterNames.begin(), vfs::kParameterNames.end());
-  const Result<CommandLine> line = read_command_line(arguments, syntax);
-  if (!line) return line.status();
+  DQLITE_TRY_VALUE(const CommandLine line, read_command_line(arguments, syntax));
   Options options;
-  options.wants_help = line->wants_help;
-  options.wants_version = line->wants_version;
+  options.wants_help = line.wants_help;
+  options.wants_version = line.wants_version;
   if (options.wants_help || options.wants_version) return options;
-  options.serves = line->flags.contains("serve");
-  options.checks = line->flags.contains("check");
-  options.allows_unreplicated = line->flags.contains("allow_unreplicated");
-  options.program = line->words;
+  options.serves = line.flags.contains("serve");
+  options.checks = line.flags.contains("check");
+  options.allows_unreplicated = line.flags.contains("allow_unreplicated");
+  options.program = line.words;
   if (options.checks && options.program.empty())
     return Status(Code::kInvalid,
                   "--check requires a program or a library, as in: dqlite-run --check -- PROGRAM");
   if (options.checks) return options;
-  for (const auto& [name, value] : line->values) options.variables.emplace(vfs::variable_of(name), value);
+  for (const auto& [name, value] : line.values) options.variables.emplace(vfs::variable_of(name), value);
   // An option comes before the environment, also where that has the parameter's other name.
   if (options.variables.contains("DQLITE_TIMEOUT")) options.variables.emplace("DQLITE_COMMIT_TIMEOUT", "");
   // The program may change its directory before it opens the database.

@@ -31,9 +31,8 @@ const vfs::KnownFile* find(const Files& files, uint64_t database) {
 // Fails if the entry changed a database in a way that its file does not show yet.
 Status check_entry(const Files& files, uint64_t last_drop, const raft::Entry& entry) {
   if (entry.kind != raft::EntryKind::kCommand || !entry.payload) return Status::ok();
-  const Result<codec::Command> command = codec::decode(*entry.payload);
-  if (!command) return command.status();
-  if (const auto* transaction = std::get_if<codec::Transaction>(&*command)) {
+  DQLITE_TRY_VALUE(const codec::Command command, codec::decode(*entry.payload));
+  if (const auto* transaction = std::get_if<codec::Transaction>(&command)) {
     for (const codec::DatabaseChange& change : transaction->changes) {
       const vfs::KnownFile* file = find(files, change.database);
       if (file != nullptr ? file->record.index >= entry.index : change.database < last_drop) continue;
@@ -41,7 +40,7 @@ Status check_entry(const Files& files, uint64_t last_drop, const raft::Entry& en
                     " is a transaction that had not been checkpointed when the node stopped");
     }
   }
-  if (std::holds_alternative<codec::CreateDatabase>(*command) && entry.index > last_drop &&
+  if (std::holds_alternative<codec::CreateDatabase>(command) && entry.index > last_drop &&
       find(files, entry.index) == nullptr) {
     return refuse("Raft log entry " + std::to_string(entry.index) +
                   " creates a database that has no file yet");
@@ -54,10 +53,9 @@ Result<Files> find_changed(const Files& files) {
   Files changed;
   for (const vfs::KnownFile& file : files) {
     if (base::inode_at(file.path) == 0) continue;
-    if (Status settled = vfs::settle_with_sqlite(file.path); !settled) return settled;
-    const Result<bool> is_changed = vfs::was_changed_by_sqlite(vfs::posix_files(), file);
-    if (!is_changed) return is_changed.status();
-    if (!*is_changed) continue;
+    DQLITE_TRY(vfs::settle_with_sqlite(file.path));
+    DQLITE_TRY_VALUE(const bool is_changed, vfs::was_changed_by_sqlite(vfs::posix_files(), file));
+    if (!is_changed) continue;
     if (Status whole = vfs::check_with_sqlite(file.path); !whole) return refuse(whole.message());
     changed.push_back(file);
   }
@@ -83,11 +81,11 @@ bool has_other_members(const vfs::NodePaths& paths, const raft::IdentityFile& id
 }
 
 Result<OpenedDatabases> replace_changed_files(const vfs::NodePaths& paths) {
-  Result<std::unique_ptr<vfs::DatabaseSet>> databases =
-      vfs::DatabaseSet::open(vfs::posix_files(), paths, vfs::DatabaseSet::IfChanged::kMoveAside);
-  if (!databases) return databases.status();
+  DQLITE_TRY_VALUE(
+      std::unique_ptr<vfs::DatabaseSet> databases,
+      vfs::DatabaseSet::open(vfs::posix_files(), paths, vfs::DatabaseSet::IfChanged::kMoveAside));
   std::vector<std::string> notices;
-  for (const vfs::SharedDatabase& database : (*databases)->databases()) {
+  for (const vfs::SharedDatabase& database : databases->databases()) {
     const vfs::DatabaseFile& file = database->versions().file();
     if (file.aside_path().empty() && !file.is_lost()) continue;
     notices.push_back(
@@ -101,28 +99,26 @@ Result<OpenedDatabases> replace_changed_files(const vfs::NodePaths& paths) {
   }
   const std::string notice = joined(abridged(std::move(notices)));
   if (!notice.empty()) vfs::report_warning_to_launcher(notice);
-  return OpenedDatabases{std::move(*databases), notice};
+  return OpenedDatabases{std::move(databases), notice};
 }
 
 // Returns what was taken over, as a message. kRefused: nothing was, and the message says why.
 Result<std::string> take_changed_files(const vfs::NodePaths& paths, raft::IdentityFile& identity) {
   if (!is_member(identity)) return refuse("it is not a cluster member, or its node directory is a copy");
-  const Result<Files> files = vfs::known_files(vfs::posix_files(), paths.directory, paths.node_directory);
-  if (!files) return files.status();
+  DQLITE_TRY_VALUE(const Files files,
+                   vfs::known_files(vfs::posix_files(), paths.directory, paths.node_directory));
   vfs::Catalog catalog(vfs::posix_files(), paths.node_directory);
-  if (Status loaded = catalog.load(); !loaded) return loaded;
+  DQLITE_TRY(catalog.load());
   const Result<raft::OfflineLog> log = read_log(paths, identity.identity(), [&](const raft::Entry& entry) {
-    return check_entry(*files, catalog.last_drop().index, entry);
+    return check_entry(files, catalog.last_drop().index, entry);
   });
-  if (!log) return log.status();
+  DQLITE_TRY(log);
   if (!log->is_alone) return refuse("its cluster has other members, whose copies would diverge");
-  const Result<Files> changed = find_changed(*files);
-  if (!changed) return changed.status();
-  if (changed->empty()) return refuse("no file change counter indicates a write by SQLite");
-  if (const Result<raft::Identity> decided = raft::decide_new_cluster(identity); !decided)
-    return decided.status();
+  DQLITE_TRY_VALUE(const Files changed, find_changed(files));
+  if (changed.empty()) return refuse("no file change counter indicates a write by SQLite");
+  DQLITE_TRY(raft::decide_new_cluster(identity));
   std::string names;
-  for (const vfs::KnownFile& file : *changed) {
+  for (const vfs::KnownFile& file : changed) {
     Status taken = vfs::take_changed_file(vfs::posix_files(), paths.directory, paths.node_directory, file,
                                           log->last.index + 1, std::max<raft::Term>(log->last.term, 1));
     if (!taken) return taken;
@@ -148,7 +144,7 @@ Result<OpenedDatabases> open_databases(const vfs::NodePaths& paths, raft::Identi
       !read_log(paths, identity.identity(), [](const raft::Entry&) { return Status::ok(); }))
     return Status(refusal.code(), refusal.message() + why_not);
   databases = vfs::DatabaseSet::open(vfs::posix_files(), paths, vfs::DatabaseSet::IfChanged::kLeave);
-  if (!databases) return databases.status();
+  DQLITE_TRY(databases);
   return OpenedDatabases{std::move(*databases), taken ? *taken : "", why_not};
 }
 

@@ -40,9 +40,8 @@ Status ClusterBootstrap::maybe_restore(Deadline deadline) {
 Status ClusterBootstrap::found_by_force(Deadline deadline) {
   if (node_.node_state() != NodeState::kNew || databases_.has_data()) return found_now(deadline);
   const Deadline began = Clock::now();
-  const Result<raft::Index> restored = restore_.wait(deadline);
-  if (!restored) return restored.status();
-  return found_now(*restored != 0 ? Deadline::max() : deadline + (Clock::now() - began));
+  DQLITE_TRY_VALUE(const raft::Index restored, restore_.wait(deadline));
+  return found_now(restored != 0 ? Deadline::max() : deadline + (Clock::now() - began));
 }
 
 Status ClusterBootstrap::found_now(Deadline deadline) {
@@ -65,11 +64,11 @@ Result<bool> ClusterBootstrap::adopt(vfs::Database& database, Deadline deadline)
   if (node_.node_state() != NodeState::kNew || joining_ > 0 || empty_founded_ || databases_.has_data())
     return false;
   const std::string& name = database.name();
-  if (Status unclaimed = check_unclaimed(true, deadline); !unclaimed) return unclaimed;
+  DQLITE_TRY(check_unclaimed(true, deadline));
   if (Status stored = gate_.expect_founding(); !stored) return stored.in("cannot adopt " + name);
   if (Status status = databases_.adopt(name); !status) return status.in("cannot adopt " + name);
   databases_.applied(1, 1);
-  if (Status founded = node_.bootstrap(true, deadline); !founded) return founded;
+  DQLITE_TRY(node_.bootstrap(true, deadline));
   return true;
 }
 
@@ -90,10 +89,9 @@ Status ClusterBootstrap::join(const std::string& typed, Deadline deadline) {
   const Deadline checked = part_of_time(deadline, 1, 2);
   for (const raft::net::Address& target : *targets) {
     if (node_.node_state() != NodeState::kNew) break;
-    if (Status status = raft::net::check_reachable_from(target.text(), listen_, checked); !status)
-      return status;
+    DQLITE_TRY(raft::net::check_reachable_from(target.text(), listen_, checked));
   }
-  if (Status status = begin_join(targets->size()); !status) return status;
+  DQLITE_TRY(begin_join(targets->size()));
   Status joined = node_.join(address, deadline);
   if (joined) joined = await_leader(deadline);
   const MutexLock lock(mutex_);
@@ -117,8 +115,7 @@ Status ClusterBootstrap::await_leader(Deadline deadline) {
 Status ClusterBootstrap::found_without_missing(Deadline deadline) {
   if (gate_.is_closed()) return gate_.open();
   // The founding continues after a time-out, and must not end at a closed gate then.
-  if (Status opened = node_.node_state() == NodeState::kJoining ? gate_.open() : Status::ok(); !opened)
-    return opened;
+  DQLITE_TRY(node_.node_state() == NodeState::kJoining ? gate_.open() : Status::ok());
   const Status founded = node_.node_state() == NodeState::kNew ? found_by_force(deadline)
                                                                : node_.found_without_missing(deadline);
   return founded ? gate_.open() : founded;

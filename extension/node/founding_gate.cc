@@ -46,17 +46,17 @@ Status FoundingGate::expect_join(size_t addresses) {
 Status FoundingGate::expect(size_t machines) {
   const MutexLock lock(mutex_);
   if (machines == machines_) return Status::ok();
-  if (Status stored = store(machines); !stored) return stored;
+  DQLITE_TRY(store(machines));
   machines_ = machines;
   reconsider();
   return Status::ok();
 }
 
 Status FoundingGate::store(size_t machines) {
-  Result<RememberedParameters> remembered = RememberedParameters::read(databases_.paths().node_directory);
-  if (!remembered) return remembered.status();
-  remembered->set(kAwaitedMachines, machines == 0 ? "" : std::to_string(machines));
-  return remembered->save();
+  DQLITE_TRY_VALUE(RememberedParameters remembered,
+                   RememberedParameters::read(databases_.paths().node_directory));
+  remembered.set(kAwaitedMachines, machines == 0 ? "" : std::to_string(machines));
+  return remembered.save();
 }
 
 void FoundingGate::leadership_gained(raft::Term term) {

@@ -140,18 +140,17 @@ Result<raft::Index> FoundingRestore::attempt(const std::string& at, bool may_be_
 Result<raft::Index> FoundingRestore::restore(archive::ObjectStore& objects, const std::string& at) {
   const std::string what = "this node is restoring its databases from the archive " + archive_;
   enter(Phase::kDownloading, what);
-  if (Status stored = files_.remember(at); !stored) return stored;
+  DQLITE_TRY(files_.remember(at));
   archive::ReplayOptions options;
   options.is_cancelled = [this] { return is_cancelled_.load(); };
   options.progress = [&](uint64_t done, uint64_t total) {
     enter(Phase::kDownloading,
           what + " (" + std::to_string(done * 100 / std::max<uint64_t>(total, 1)) + " %)");
   };
-  Result<archive::RestorePlan> plan = archive::plan_restore(objects, at, options.is_cancelled);
-  if (!plan) return plan.status();
-  base::queue_log(what + " at position " + archive::position_text(plan->branch.cluster(), plan->end),
+  DQLITE_TRY_VALUE(archive::RestorePlan plan, archive::plan_restore(objects, at, options.is_cancelled));
+  base::queue_log(what + " at position " + archive::position_text(plan.branch.cluster(), plan.end),
                   base::Level::kInfo);
-  return files_.download(objects, std::move(*plan), std::move(options));
+  return files_.download(objects, std::move(plan), std::move(options));
 }
 
 Status FoundingRestore::unanswered(const std::string& cause) const {

@@ -106,7 +106,7 @@ Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
   Result<LeaseSocket> socket = std::move(*result);
   result.reset();
   attempts_->term = 0;
-  if (!socket) return socket.status();
+  DQLITE_TRY(socket);
   const codec::sharing::Hello hello{.who = "member " + status.address,
                                     .cluster = status.identity.cluster_id.text(),
                                     .member = status.identity.node_id};

@@ -60,11 +60,10 @@ Status refuse_copy(const std::string& node_directory) {
 
 // Makes a copied directory a node of its own. The original belonged to no cluster when it was copied.
 Status settle_copy_of_new(raft::IdentityFile& file) {
-  Result<uint64_t> instance = base::random_number();
-  if (!instance) return instance.status();
+  DQLITE_TRY_VALUE(uint64_t instance, base::random_number());
   raft::Identity identity = file.identity();
-  identity.instance = *instance;
-  if (Status status = file.save(identity); !status) return status;
+  identity.instance = instance;
+  DQLITE_TRY(file.save(identity));
   return file.accept_location();
 }
 
@@ -77,7 +76,7 @@ auto parameters_of(auto& identity) {
 }  // namespace
 
 Result<bool> LocalNode::start(const vfs::OpenParameters& parameters, Start how) {
-  if (Status status = check_addresses(parameters); !status) return status;
+  DQLITE_TRY(check_addresses(parameters));
   if (how != Start::kCreate && !is_directory(node_directory())) {
     return Status(Code::kNotFound, "no node exists in " + directory() +
                                        " yet, and this open mode cannot create one; "
@@ -85,12 +84,12 @@ Result<bool> LocalNode::start(const vfs::OpenParameters& parameters, Start how) 
   }
   if (parameters.is_parameter_error_severe && !is_directory(node_directory()))
     return refuse_parameter_error(parameters);
-  if (Status status = security_.take_from_uri(parameters); !status) return status;
+  DQLITE_TRY(security_.take_from_uri(parameters));
   Result<std::unique_ptr<raft::IdentityFile>> file =
       raft::IdentityFile::open(raft::posix_disk(), node_directory());
   if (file.status().code() == Code::kBusy) return false;
-  if (!file) return file.status();
-  if (Status status = start_locked(std::move(*file), parameters, how); !status) return status;
+  DQLITE_TRY(file);
+  DQLITE_TRY(start_locked(std::move(*file), parameters, how));
   return true;
 }
 
@@ -115,49 +114,44 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   inode_ = file->at_current_location().inode;
   bool is_copy = file->was_copied();
   if (is_copy && file->identity().belongs_to_nothing()) {
-    if (Status status = settle_copy_of_new(*file); !status) return status;
+    DQLITE_TRY(settle_copy_of_new(*file));
     is_copy = false;
   }
   // A copy of a member is judged by the other members or, if there are none, by its operator: see
   // raft/recovery/member_files.h.
   if (is_copy && file->identity().node_id == 0) return refuse_copy(node_directory());
-  Result<RememberedParameters> remembered = RememberedParameters::read(node_directory());
-  if (!remembered) return remembered.status();
-  if (Status status = security_.settle(*remembered); !status) return status;
-  Result<NodeAddresses> addresses = settle_addresses(parameters, file->identity().listen, *remembered);
-  if (!addresses) return addresses.status();
-  addresses_ = std::move(*addresses);
-  if (!addresses_.http_port.empty()) {
-    if (Status status = hooks_.listen_for_http(addresses_.http_port); !status) return status;
-  }
-  if (Status status = remember_parameters(*file, parameters); !status) return status;
+  DQLITE_TRY_VALUE(RememberedParameters remembered, RememberedParameters::read(node_directory()));
+  DQLITE_TRY(security_.settle(remembered));
+  DQLITE_TRY_VALUE(NodeAddresses addresses,
+                   settle_addresses(parameters, file->identity().listen, remembered));
+  addresses_ = std::move(addresses);
+  if (!addresses_.http_port.empty()) DQLITE_TRY(hooks_.listen_for_http(addresses_.http_port));
+  DQLITE_TRY(remember_parameters(*file, parameters));
   client_limits_.clients = parameters.clients.value_or(client_limits_.clients);
   client_limits_.idle_ms = parameters.idle_ms.value_or(client_limits_.idle_ms);
   is_meant_to_join_ = parameters.join.has_value();
 
-  Result<OpenedDatabases> opened = open_databases(paths_, *file, how != Start::kTakeOver);
-  if (!opened) return opened.status();
-  if (!opened->notice.empty()) add_notice(opened->notice);
-  databases_ = std::move(opened->databases);
+  DQLITE_TRY_VALUE(OpenedDatabases opened, open_databases(paths_, *file, how != Start::kTakeOver));
+  if (!opened.notice.empty()) add_notice(opened.notice);
+  databases_ = std::move(opened.databases);
   databases_->attach(replicator_);  // before anything can fail, because the destructor stops the checkpointer
-  adoption_refusal_ = std::move(opened->refusal);
+  adoption_refusal_ = std::move(opened.refusal);
   founding_restore_ = std::make_unique<FoundingRestore>(
-      *databases_, parameters.archive.value_or(remembered->value(kArchiveParameter)));
-  if (Status status = founding_restore_->begin(file->identity(), parameters.restore); !status) return status;
-  if (parameters.on_delete) remembered->set("on_delete", parameters.on_delete == "drop" ? "drop" : "");
-  const bool drops_deleted = remembered->value("on_delete") == "drop";
-  if (Status status = vfs::OpenMark::enable(directory(), drops_deleted); !status) return status;
+      *databases_, parameters.archive.value_or(remembered.value(kArchiveParameter)));
+  DQLITE_TRY(founding_restore_->begin(file->identity(), parameters.restore));
+  if (parameters.on_delete) remembered.set("on_delete", parameters.on_delete == "drop" ? "drop" : "");
+  const bool drops_deleted = remembered.value("on_delete") == "drop";
+  DQLITE_TRY(vfs::OpenMark::enable(directory(), drops_deleted));
   databases_->defer_restores(drops_deleted);
   inherits_guests_ = how == Start::kTakeOver || hooks_.has_guests();
   if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
   founding_gate_ =
-      std::make_unique<FoundingGate>(*databases_, *remembered, file->identity().voters, parameters.join);
+      std::make_unique<FoundingGate>(*databases_, remembered, file->identity().voters, parameters.join);
   state_machine_ = std::make_unique<ReplicatedDatabases>(*databases_, *founding_gate_);
-  if (Status status = settle_archive(parameters, *remembered, file->identity().belongs_to_nothing()); !status)
-    return status;
+  DQLITE_TRY(settle_archive(parameters, remembered, file->identity().belongs_to_nothing()));
 
-  if (Status status = start_consensus(std::move(file)); !status) return status;
-  if (Status status = remembered->save(); !status) return status;
+  DQLITE_TRY(start_consensus(std::move(file)));
+  DQLITE_TRY(remembered.save());
   founding_gate_->begin(*consensus_);
   log_start();
   start_lease_server();
@@ -247,9 +241,9 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   if (archive_) options.log_hold = [archive = archive_.get()] { return archive->hold(); };
   const bool is_new = file->identity().node_id == 0 && file->identity().join_target.empty();
   const raft::ClusterId cluster = file->identity().cluster_id;
-  Result<std::unique_ptr<raft::Node>> node = raft::Node::open(options, std::move(file), *state_machine_);
-  if (!node) return node.status();
-  consensus_ = std::move(*node);
+  DQLITE_TRY_VALUE(std::unique_ptr<raft::Node> node,
+                   raft::Node::open(options, std::move(file), *state_machine_));
+  consensus_ = std::move(node);
   if (const raft::ClusterId now = consensus_->status().identity.cluster_id; now != cluster) {
     base::queue_log(
         node_directory() +
@@ -267,7 +261,7 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
 }
 
 Status LocalNode::check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin) {
-  if (Status status = check_addresses(parameters); !status) return status;
+  DQLITE_TRY(check_addresses(parameters));
   note_parameter_error(archive_mismatch(parameters.archive, archive_ ? archiver()->location() : ""));
   note_parameter_error(parameters.parameter_error);
   const std::string listen = listen_address(parameters, listen_);
@@ -352,19 +346,19 @@ void LocalNode::check_health() {
 Status LocalNode::open_database(const vfs::OpenRequest& request, bool create) {
   const int timeout_ms = request.parameters.timeout_ms.value_or(timeout_ms_);
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
-  if (Status restored = maybe_restore(request.parameters); !restored) return restored;
+  DQLITE_TRY(maybe_restore(request.parameters));
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
-  if (Status settled = settle_file(request.path.name); !settled) return settled;
+  DQLITE_TRY(settle_file(request.path.name));
   if (adopter_->is_needed(request.path.name)) {
-    if (Status found = find_cluster(request.parameters); !found) return found;
-    if (Status adopted = adopter_->adopt(request, timeout_ms); !adopted) return adopted;
+    DQLITE_TRY(find_cluster(request.parameters));
+    DQLITE_TRY(adopter_->adopt(request, timeout_ms));
   }
   return vfs::open_on_node(*databases_, request, create, timeout_ms, prepare);
 }
 
 Status LocalNode::maybe_restore(const vfs::OpenParameters& parameters) {
   if (consensus_->node_state() > raft::NodeState::kJoining) return Status::ok();
-  if (Status requested = founding_restore_->request(parameters.restore); !requested) return requested;
+  DQLITE_TRY(founding_restore_->request(parameters.restore));
   return parameters.join || is_meant_to_join_ ? Status::ok() : cluster_bootstrap_->maybe_restore(deadline());
 }
 

@@ -94,9 +94,8 @@ Result<NodeAddresses> settle_addresses(const vfs::OpenParameters& parameters, co
                           .http_port = http == "off" ? "" : http,
                           .http_at_listen = http.empty()};
   if (!addresses.advertise.empty() || listen.empty() || !raft::net::is_wildcard(listen)) return addresses;
-  const Result<std::string> guessed = guess(listen, parameters, remembered);
-  if (!guessed) return guessed.status();
-  addresses.advertise = *guessed;
+  DQLITE_TRY_VALUE(const std::string guessed, guess(listen, parameters, remembered));
+  addresses.advertise = guessed;
   addresses.is_guessed = true;
   return addresses;
 }

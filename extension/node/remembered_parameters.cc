@@ -33,7 +33,7 @@ Result<RememberedParameters> RememberedParameters::read(const std::string& node_
     parameters.values_.emplace(kTls, kNoTls);
     return parameters;
   }
-  if (!file) return file.status();
+  DQLITE_TRY(file);
   const std::string_view text(reinterpret_cast<const char*>(file->data()), file->size());
   if (read_lines(text, parameters.values_) && !parameters.value(kTls).empty()) return parameters;
   return Status(Code::kCorrupt,

@@ -68,16 +68,14 @@ raft::EntryId ReplicatedDatabases::newest_held() {
 }
 
 Result<std::unique_ptr<raft::SnapshotSource>> ReplicatedDatabases::open_snapshot(raft::EntryId log_start) {
-  Result<std::unique_ptr<vfs::SnapshotReader>> reader =
-      vfs::SnapshotReader::open(databases_, {log_start.index, log_start.term});
-  if (!reader) return reader.status();
-  return std::unique_ptr<raft::SnapshotSource>(std::make_unique<DatabasesSource>(std::move(*reader)));
+  DQLITE_TRY_VALUE(std::unique_ptr<vfs::SnapshotReader> reader,
+                   vfs::SnapshotReader::open(databases_, {log_start.index, log_start.term}));
+  return std::unique_ptr<raft::SnapshotSource>(std::make_unique<DatabasesSource>(std::move(reader)));
 }
 
 Result<std::unique_ptr<raft::SnapshotSink>> ReplicatedDatabases::begin_install(raft::EntryId, uint64_t) {
-  Result<std::unique_ptr<vfs::SnapshotWriter>> writer = vfs::SnapshotWriter::open(databases_);
-  if (!writer) return writer.status();
-  return std::unique_ptr<raft::SnapshotSink>(std::make_unique<DatabasesSink>(std::move(*writer)));
+  DQLITE_TRY_VALUE(std::unique_ptr<vfs::SnapshotWriter> writer, vfs::SnapshotWriter::open(databases_));
+  return std::unique_ptr<raft::SnapshotSink>(std::make_unique<DatabasesSink>(std::move(writer)));
 }
 
 void ReplicatedDatabases::inquire(Bytes question, std::function<void(Result<Bytes>)> answer) {

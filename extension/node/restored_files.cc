@@ -17,22 +17,20 @@ constexpr const char* kRestoringFile = "restoring";
 constexpr const char* kRestoredPrefix = "restored-";
 
 Status read_restored_page(vfs::DataFile& file, uint32_t number, std::span<uint8_t> out) {
-  const Result<size_t> got = file.read(uint64_t{number - 1} * out.size(), out);
-  if (!got) return got.status();
-  if (*got != out.size()) return {Code::kCorrupt, "the file is truncated"};
+  DQLITE_TRY_VALUE(const size_t got, file.read(uint64_t{number - 1} * out.size(), out));
+  if (got != out.size()) return {Code::kCorrupt, "the file is truncated"};
   if (number == 1) codec::make_canonical_page1(out);
   return Status::ok();
 }
 
 Result<std::vector<uint64_t>> hash_restored_pages(vfs::Files& files, const std::string& path,
                                                   const vfs::CheckpointRecord& record) {
-  const Result<std::shared_ptr<vfs::DataFile>> file = files.open(path, false);
-  if (!file) return file.status();
+  DQLITE_TRY_VALUE(const std::shared_ptr<vfs::DataFile> file, files.open(path, false));
   std::vector<uint64_t> hashes;
   Bytes page(record.page_size);
   while (hashes.size() < record.page_count) {
     const auto number = static_cast<uint32_t>(hashes.size() + 1);
-    if (Status status = read_restored_page(**file, number, page); !status) return status;
+    DQLITE_TRY(read_restored_page(*file, number, page));
     hashes.push_back(codec::page_hash(number, page));
   }
   return hashes;
@@ -52,9 +50,9 @@ Result<std::string> RestoredFiles::recover(const raft::ClusterId& cluster) {
   raft::Disk& disk = raft::posix_disk();
   const Result<Bytes> at = raft::read_whole_file(disk, node_directory() + "/" + kRestoringFile);
   if (at.status().code() == Code::kNotFound) return std::string();
-  if (!at) return at.status();
+  DQLITE_TRY(at);
   if (!cluster.is_set()) {
-    if (Status discarded = discard(); !discarded) return discarded;
+    DQLITE_TRY(discard());
     return std::string(at->begin(), at->end());
   }
   const Result<Bytes> listed =
@@ -64,7 +62,7 @@ Result<std::string> RestoredFiles::recover(const raft::ClusterId& cluster) {
     if (!header) return header.status().in("cannot read the list of the restored databases");
     header_ = std::move(*header);
   }
-  if (Status installed = install(); !installed) return installed;
+  DQLITE_TRY(install());
   return std::string();
 }
 
@@ -98,13 +96,12 @@ Status RestoredFiles::replay_all(archive::ObjectStore& objects, archive::Restore
   };
   options.open_image = open;
   options.scratch_directory = node_directory();
-  const auto replay = archive::Replay::begin(objects, std::move(plan), std::move(options));
-  if (!replay) return replay.status();
-  if (Status finished = (*replay)->finish(); !finished) return finished;
+  DQLITE_TRY_VALUE(const auto replay, archive::Replay::begin(objects, std::move(plan), std::move(options)));
+  DQLITE_TRY(replay->finish());
   header_ = {};
-  for (const archive::DatabaseImage* image : (*replay)->images()) {
+  for (const archive::DatabaseImage* image : replay->images()) {
     const Result<std::shared_ptr<vfs::DataFile>> file = open(image->name());
-    if (Status synced = file ? (*file)->sync() : file.status(); !synced) return synced;
+    DQLITE_TRY(file ? (*file)->sync() : file.status());
     header_.databases.push_back({ids[image->name()], image->name(), image->page_size(), image->page_count(),
                                  0, 1, image->checksum()});
   }
@@ -128,7 +125,7 @@ Status RestoredFiles::install() {
   }
   if (!header_.databases.empty()) databases_.installed(header_.last);
   header_ = {};
-  if (Status discarded = discard(); !discarded) return discarded;
+  DQLITE_TRY(discard());
   return raft::remove_file(raft::posix_disk(), node_directory(), kRestoringFile);
 }
 
@@ -138,25 +135,22 @@ Status RestoredFiles::install(const vfs::CheckpointRecord& record) {
   if (known != nullptr && known->committed().mark.index >= record.index) return Status::ok();
   const std::string path = path_of(record.database);
   if (record.page_count != 0) {
-    Result<std::vector<uint64_t>> hashes = hash_restored_pages(databases_.files(), path, record);
-    if (!hashes) return hashes.status();
-    Status renamed = databases_.install_file(record, path, std::move(*hashes));
+    DQLITE_TRY_VALUE(std::vector<uint64_t> hashes, hash_restored_pages(databases_.files(), path, record));
+    Status renamed = databases_.install_file(record, path, std::move(hashes));
     if (renamed.code() != Code::kUnsupported) return renamed;
   }
-  const Result<std::shared_ptr<vfs::DataFile>> file = databases_.files().open(path, false);
-  if (!file) return file.status();
+  DQLITE_TRY_VALUE(const std::shared_ptr<vfs::DataFile> file, databases_.files().open(path, false));
   const Result<bool> copied = databases_.install(record, [&](uint32_t number, std::span<uint8_t> out) {
-    return read_restored_page(**file, number, out);
+    return read_restored_page(*file, number, out);
   });
   return copied ? databases_.files().remove(path) : copied.status();
 }
 
 Status RestoredFiles::discard() {
-  const Result<std::vector<std::string>> names = databases_.files().list(node_directory());
-  if (!names) return names.status();
-  for (const std::string& name : *names) {
+  DQLITE_TRY_VALUE(const std::vector<std::string> names, databases_.files().list(node_directory()));
+  for (const std::string& name : names) {
     if (!name.starts_with(kRestoredPrefix)) continue;
-    if (Status removed = databases_.files().remove(node_directory() + "/" + name); !removed) return removed;
+    DQLITE_TRY(databases_.files().remove(node_directory() + "/" + name));
   }
   return Status::ok();
 }

@@ -137,7 +137,7 @@ Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadl
     deadline = Clock::now() + kOpenMargin;
     return guest_.wait({codec::sharing::Wait::kCaughtUp}, Clock::now()).status().code() != Code::kTimeout;
   });
-  if (!host) return host.status();
+  DQLITE_TRY(host);
   if (is_deleted && !vfs::OpenMark::is_enabled(directory())) {
     const Result<vfs::FileInfo> file = vfs::posix_files().path_info(path);
     if (file && file->size_bytes != 0) vfs::report_warning_to_launcher(vfs::restored_warning(path));
@@ -290,7 +290,7 @@ void HostWatcher::take_over() {
 }
 
 Result<NodeServer*> HostWatcher::try_start() {
-  if (Status same = dialer_.check_directory(); !same) return same;
+  DQLITE_TRY(dialer_.check_directory());
   const MutexLock lock(mutex_);
   const vfs::OpenParameters parameters = own_parameters_;
   try {

@@ -98,26 +98,24 @@ void stop_each(const std::vector<std::shared_ptr<NodeEntry>>& entries, Deadline 
 }  // namespace
 
 Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool create) {
-  Result<std::string> path = canonical(request.path.directory);
-  if (!path) return path.status();
+  DQLITE_TRY_VALUE(std::string path, canonical(request.path.directory));
   bool is_first = false;
-  const Result<std::shared_ptr<NodeEntry>> entry = enter_once(*path, request, create, is_first);
-  if (!entry) return entry.status();
-  const bool is_guest = (*entry)->is_guest();
-  HostWatcher* watcher = (*entry)->watcher();
-  NodeServer* server = (*entry)->server();
+  DQLITE_TRY_VALUE(const std::shared_ptr<NodeEntry> entry, enter_once(path, request, create, is_first));
+  const bool is_guest = entry->is_guest();
+  HostWatcher* watcher = entry->watcher();
+  NodeServer* server = entry->server();
   if (is_guest ? watcher->is_stopped() : server->node().has_left()) {
-    return Status(Code::kRefused, "the node of " + *path +
+    return Status(Code::kRefused, "the node of " + path +
                                       " was shut down by dqlite_stop(); start a new process to restart it");
   }
   if (is_guest) {
     Result<vfs::OpenedNode> opened = watcher->open(request, create);
-    if (opened) opened->owner = *entry;
+    if (opened) opened->owner = entry;
     return opened;
   }
   if (request.parameters.may_host == false) {
     return Status(Code::kRefused, "cannot apply may_host=0: this process is already running the node of " +
-                                      *path +
+                                      path +
                                       "; pass the parameter in the first open, or set DQLITE_MAY_HOST");
   }
   LocalNode& node = server->node();
@@ -127,7 +125,7 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
   if (!status) return status;
   return vfs::OpenedNode{.node = &node.access(),
                          .timeout_ms = request.parameters.timeout_ms.value_or(node.timeout_ms()),
-                         .owner = *entry};
+                         .owner = entry};
 }
 
 std::shared_ptr<NodeEntry> NodeRegistry::current(const std::string& canonical_directory) {
@@ -150,7 +148,7 @@ Result<std::shared_ptr<NodeEntry>> NodeRegistry::enter_once(const std::string& d
     return known;
   };
   if (auto known = find_or_claim(false); known != nullptr && known->is_in_place()) return known;
-  if (Status freed = free_path(directory, request.path.name); !freed) return freed;
+  DQLITE_TRY(free_path(directory, request.path.name));
   // The new node may need the port of a deleted one. A client of the gateway creates nothing, and must not destroy the
   // node that owns its thread.
   if (create) sweep();
@@ -174,7 +172,7 @@ Result<std::shared_ptr<NodeEntry>> NodeRegistry::enter_once(const std::string& d
   }
 
   const vfs::NodePaths paths{directory, directory + "/dqlite-node"};
-  if (Status permitted = await_permissions(paths, request.path.name); !permitted) return permitted;
+  DQLITE_TRY(await_permissions(paths, request.path.name));
   const bool is_new = base::inode_at(paths.node_directory) == 0;
   Status entered = enter(*entry, request, create);
   if (entered) {
@@ -236,13 +234,13 @@ Result<NodeServer*> NodeRegistry::start(NodeEntry& entry, const vfs::OpenParamet
     HostWatcher* watcher = entry.watcher();
     return watcher == nullptr || watcher->backoff().allows(cause, Clock::now());
   };
-  Result<std::unique_ptr<NodeServer>> started =
+  DQLITE_TRY_VALUE(
+      std::unique_ptr<NodeServer> started,
       NodeServer::open(entry.directory(), parameters, how,
-                       {may_resign, std::bind_front(&NodeRegistry::resign, this, std::ref(entry))});
-  if (!started) return started.status();
-  if (*started == nullptr) return nullptr;
+                       {may_resign, std::bind_front(&NodeRegistry::resign, this, std::ref(entry))}));
+  if (started == nullptr) return nullptr;
   base::fill_reserve();
-  return entry.add(std::move(*started));
+  return entry.add(std::move(started));
 }
 
 std::unique_ptr<HostWatcher> NodeRegistry::new_watcher(NodeEntry& entry,

@@ -112,7 +112,7 @@ Status GenerationView::refresh() {
   const int descriptor = base::open_file(path_, O_RDONLY | O_NOFOLLOW);
   void* address =
       descriptor < 0 ? MAP_FAILED : ::mmap(nullptr, kGenerationBytes, PROT_READ, MAP_SHARED, descriptor, 0);
-  if (Status status = close_generation_file(descriptor, address != MAP_FAILED, path_); !status) return status;
+  DQLITE_TRY(close_generation_file(descriptor, address != MAP_FAILED, path_));
   mapped_.push_back(address);
   inode_ = file.st_ino;
   number_ = static_cast<const std::atomic<uint64_t>*>(address);

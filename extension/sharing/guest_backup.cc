@@ -69,11 +69,11 @@ class BackupSnapshot {
 
   Status copy(uint32_t number, Bytes& page, vfs::BackupFile& file) {
     if (number == vfs::lock_byte_page(view_.page_size)) return Status::ok();
-    if (Status status = read(number, page); !status) return status;
+    DQLITE_TRY(read(number, page));
     checksum_ ^= codec::page_hash(number, page);
     if (number == 1) codec::stamp_page1(page, codec::stamp_of(view_.mark.index));
     if (std::all_of(page.begin(), page.end(), [](uint8_t byte) { return byte == 0; })) return Status::ok();
-    if (Status status = file.write(uint64_t{number - 1} * page.size(), page); !status) return status;
+    DQLITE_TRY(file.write(uint64_t{number - 1} * page.size(), page));
     return file.maybe_sync();
   }
 
@@ -88,7 +88,7 @@ class BackupSnapshot {
 Result<uint64_t> write_guest_backup(vfs::StateAccess& state, const std::string& original,
                                     const std::string& path, const std::function<Status()>& pause) {
   for (int attempt = 1;; attempt++) {
-    if (Status served = state.availability(); !served) return served;
+    DQLITE_TRY(state.availability());
     Result<uint64_t> index = BackupSnapshot(state).write(original, path, pause);
     if (index.status().code() != Code::kBusy || attempt == kBackupAttempts || !pause()) return index;
   }

@@ -79,10 +79,9 @@ bool accept_guest(int listener, vfs::LeaseServer& lease_server) {
 
 Result<std::unique_ptr<GuestListener>> GuestListener::open(const std::string& node_directory) {
   remove(node_directory);
-  Result<vfs::HeldDescriptor> socket = open_socket(node_directory, ::bind);
-  if (!socket) return socket.status();
+  DQLITE_TRY_VALUE(vfs::HeldDescriptor socket, open_socket(node_directory, ::bind));
   base::settle_socket(socket_path(node_directory));
-  return std::make_unique<GuestListener>(std::move(*socket));
+  return std::make_unique<GuestListener>(std::move(socket));
 }
 
 bool GuestListener::exists(const std::string& node_directory) {

@@ -55,13 +55,13 @@ Result<vfs::HeldDescriptor> HostDialer::connect_to_host() {
 }
 
 Result<std::unique_ptr<vfs::Link>> HostDialer::dial(Deadline) {
-  if (Status same = check_directory(); !same) return same;
+  DQLITE_TRY(check_directory());
   Result<vfs::HeldDescriptor> socket = connect_to_host();
   if (socket.status().code() == Code::kFull) return socket.status();
   listener_ = socket ? GuestListener::process_of(socket->number()) : -1;
   if (!socket) return Status(Code::kBusy, silence());
   // A host raises the host generation before it listens.
-  if (Status mapped = generation_.refresh(); !mapped) return mapped;
+  DQLITE_TRY(generation_.refresh());
   const codec::sharing::Hello hello{.who = "process " + std::to_string(::getpid())};
   return std::make_unique<vfs::Link>(std::move(*socket), hello);
 }

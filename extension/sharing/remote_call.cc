@@ -176,7 +176,7 @@ Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& command, co
     guest.lease_client().links().pause(end);
     answer = ask_one_host(guest, command, call);
   }
-  if (!answer) return answer.status();
+  DQLITE_TRY(answer);
   if (answer->code != 0) return codec::sharing::status_of(answer->code, answer->message);
   SqlRows rows;
   rows.reserve(answer->rows.size());
@@ -185,19 +185,18 @@ Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& command, co
 }
 
 Result<Bytes> answer_call(LocalNode& node, ByteView rest, const std::function<bool()>& is_gone) {
-  const Result<CommandRequest> request = codec::sharing::decode_fields<CommandRequest>(rest);
-  if (!request) return request.status();
-  const AdminCommand* command = find_command(request->name);
+  DQLITE_TRY_VALUE(const CommandRequest request, codec::sharing::decode_fields<CommandRequest>(rest));
+  const AdminCommand* command = find_command(request.name);
   if (command == nullptr) {
     return Status(Code::kRefused, "process " + std::to_string(::getpid()) + " runs the node with dqlite " +
-                                      DQLITE_VERSION + ", which does not support " + request->name +
+                                      DQLITE_VERSION + ", which does not support " + request.name +
                                       "; stop the programs that use the older version first");
   }
   // A host that was stopped finds requests that their senders have cancelled long ago.
   const auto is_over = [&] { return node.lease_server().is_leaving() || is_gone(); };
   if (is_over()) return codec::sharing::encode_fields(CommandAnswer{.is_leaving = 1});
   const Result<SqlRows> rows = run_locally(
-      *command, node, {from_sent(request->arguments), static_cast<int>(request->timeout_ms), is_over});
+      *command, node, {from_sent(request.arguments), static_cast<int>(request.timeout_ms), is_over});
   if (command->effect == AdminCommand::Effect::kIdempotent && is_over())
     return codec::sharing::encode_fields(CommandAnswer{.is_leaving = 1});
   CommandAnswer answer{.code = static_cast<uint32_t>(rows.status().code()),

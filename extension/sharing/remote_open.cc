@@ -39,9 +39,8 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   if (parameters.tls) call.tls.push_back(*parameters.tls);
   call.is_read_only = request.is_read_only ? 1 : 0;
   const Bytes bytes = codec::sharing::encode_fields(call, {kOpenCall});
-  const Result<Bytes> answer = guest.call(bytes, deadline, continues);
-  if (!answer) return answer.status();
-  return codec::sharing::decode_fields<HostSettings>(*answer);
+  DQLITE_TRY_VALUE(const Bytes answer, guest.call(bytes, deadline, continues));
+  return codec::sharing::decode_fields<HostSettings>(answer);
 }
 
 Result<Bytes> answer_open(LocalNode& node, ByteView rest) {

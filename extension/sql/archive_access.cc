@@ -15,9 +15,8 @@ namespace dqlite::extension {
 namespace {
 
 Result<OpenedArchive> open_location(const std::string& location, const std::string& own_cluster = "") {
-  Result<std::unique_ptr<archive::ObjectStore>> objects = archive::ObjectStore::open(location);
-  if (!objects) return objects.status();
-  return OpenedArchive{std::move(*objects), own_cluster};
+  DQLITE_TRY_VALUE(std::unique_ptr<archive::ObjectStore> objects, archive::ObjectStore::open(location));
+  return OpenedArchive{std::move(objects), own_cluster};
 }
 
 Result<OpenedArchive> open_given_archive(const std::string& typed) {
@@ -100,7 +99,7 @@ Result<std::string> database_to_restore(sqlite3* handle, const std::optional<std
                              {.database = "",
                               .scratch_directory = std::filesystem::temp_directory_path(ignored),
                               .is_cancelled = is_cancelled});
-  if (Status status = replay ? (*replay)->advance_to(plan.end) : replay.status(); !status) return status;
+  DQLITE_TRY(replay ? (*replay)->advance_to(plan.end) : replay.status());
   const std::vector<std::string> names = (*replay)->names();
   if (names.size() == 1) return names.front();
   return Status(Code::kRefused,

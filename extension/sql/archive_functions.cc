@@ -33,11 +33,10 @@ struct RestoredFile {
 Result<RestoredFile> replay_into_file(archive::ObjectStore& objects, const archive::RestorePlan& plan,
                                       const std::string& name, archive::ReplayOptions options) {
   options.database = name;
-  const Result<std::unique_ptr<archive::Replay>> begun =
-      archive::Replay::begin(objects, plan, std::move(options));
-  if (!begun) return begun.status();
-  archive::Replay& replay = **begun;
-  if (Status status = replay.finish(); !status) return status;
+  DQLITE_TRY_VALUE(const std::unique_ptr<archive::Replay> begun,
+                   archive::Replay::begin(objects, plan, std::move(options)));
+  archive::Replay& replay = *begun;
+  DQLITE_TRY(replay.finish());
   const std::string position = archive::position_text(plan.branch.cluster(), plan.end);
   if (replay.images().empty()) return no_such_database(name, position, replay.names());
   const archive::DatabaseImage& image = *replay.images().front();
@@ -54,12 +53,12 @@ Result<RestoredFile> replay_into_file(archive::ObjectStore& objects, const archi
 
 Result<SqlRows> rows_of_spans(sqlite3* handle, const std::optional<std::string>& location,
                               const archive::IsCancelled& is_cancelled) {
-  const Result<OpenedArchive> opened = open_archive(handle, location, is_cancelled, ArchiveFirst::kNo);
-  if (!opened) return opened.status();
-  const Result<std::vector<archive::Span>> spans = archive::list_spans(*opened->objects, is_cancelled);
-  if (!spans) return spans.status();
+  DQLITE_TRY_VALUE(const OpenedArchive opened,
+                   open_archive(handle, location, is_cancelled, ArchiveFirst::kNo));
+  DQLITE_TRY_VALUE(const std::vector<archive::Span> spans,
+                   archive::list_spans(*opened.objects, is_cancelled));
   SqlRows rows;
-  for (const archive::Span& span : *spans) {
+  for (const archive::Span& span : spans) {
     rows.push_back({span.cluster.text(), archive::time_text(span.first_time),
                     archive::time_text(span.last_time), span.position, static_cast<int64_t>(span.size_bytes),
                     span.drill_time ? archive::time_text(*span.drill_time) : SqlValue(),
@@ -111,40 +110,36 @@ Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_valu
         "invalid arguments to dqlite_restore(): expected the path of a new file, a time or position, and "
         "optionally an archive and a database name, all as text, as in dqlite_restore('/tmp/old.db', 'latest')");
   }
-  const Result<std::string> target = check_backup_target(path);
-  if (!target) return target.status();
-  vfs::BackupFile file(vfs::posix_files(), *target);
-  if (Status status = file.begin(); !status) return status;
+  DQLITE_TRY_VALUE(const std::string target, check_backup_target(path));
+  vfs::BackupFile file(vfs::posix_files(), target);
+  DQLITE_TRY(file.begin());
 
-  const Result<OpenedArchive> opened = open_archive(handle, archive_argument(arguments, 2), is_cancelled);
-  if (!opened) return opened.status();
-  const Result<archive::RestorePlan> plan =
-      archive::plan_restore(*opened->objects, at, is_cancelled, opened->own_cluster);
-  if (!plan) return plan.status();
-  const Result<std::string> name =
-      database_to_restore(handle, database, *opened->objects, *plan, is_cancelled);
-  if (!name) return name.status();
+  DQLITE_TRY_VALUE(const OpenedArchive opened,
+                   open_archive(handle, archive_argument(arguments, 2), is_cancelled));
+  DQLITE_TRY_VALUE(const archive::RestorePlan plan,
+                   archive::plan_restore(*opened.objects, at, is_cancelled, opened.own_cluster));
+  DQLITE_TRY_VALUE(const std::string name,
+                   database_to_restore(handle, database, *opened.objects, plan, is_cancelled));
   const auto progress = [&file, report = progress_reporter(handle)](uint64_t done, uint64_t total) {
     file.data()
         ->begin_write_back();  // so that a Raft log on the same disk does not wait behind the last sync
     report(done, total);
   };
   const Result<RestoredFile> restored =
-      replay_into_file(*opened->objects, *plan, *name,
+      replay_into_file(*opened.objects, plan, name,
                        {.open_image = [&file](const std::string&) { return Result(file.data()); },
-                        .scratch_directory = std::filesystem::path(*target).parent_path(),
+                        .scratch_directory = std::filesystem::path(target).parent_path(),
                         .is_cancelled = is_cancelled,
                         .progress = progress});
-  if (!restored) return restored.status();
-  if (Status status = file.finish(restored->size_bytes); !status) return status;
+  DQLITE_TRY(restored);
+  DQLITE_TRY(file.finish(restored->size_bytes));
   return restored->json;
 }
 
 Result<std::string> archive_on_node(sqlite3* handle, std::span<sqlite3_value*>,
                                     const archive::IsCancelled& is_cancelled) {
-  const Result<ConnectionNode> node = node_of_connection(handle);
-  if (!node) return node.status();
-  const Result<SqlRows> rows = node->run(kArchiveNowCommand, {.is_cancelled = is_cancelled});
+  DQLITE_TRY_VALUE(const ConnectionNode node, node_of_connection(handle));
+  const Result<SqlRows> rows = node.run(kArchiveNowCommand, {.is_cancelled = is_cancelled});
   // SQLITE_FULL would tell the application that its own disk is full.
   if (!rows) return Status(Code::kRefused, rows.status().message());
   if (rows->empty()) return Status(Code::kRefused, "this node has no archive; start it with archive=");

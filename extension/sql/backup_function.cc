@@ -21,7 +21,7 @@ const char kNodeDirectory[] = "dqlite-node";
 // before, and with read=linearizable until it has applied all that is committed.
 Status wait_to_read(const ConnectionNode& node, const vfs::DatabaseAccess& database) {
   (void)database.state->wait_timed_out();
-  if (Status there = database.state->has_state(); !there) return there;
+  DQLITE_TRY(database.state->has_state());
   if (!node.connection->options().linearizable) return Status::ok();
   const std::chrono::milliseconds timeout(node.connection->options().timeout_ms);
   return database.node->read_barrier(Clock::now() + timeout).in("read=linearizable");
@@ -44,9 +44,8 @@ Result<std::string> check_backup_target(const std::string& path) {
                                       directory + ": " + std::strerror(errno));
   }
   const std::string parent = resolved;
-  Result<bool> is_node = vfs::posix_files().exists(parent + "/" + kNodeDirectory);
-  if (!is_node) return is_node.status();
-  if (*is_node || (parent + "/").find(std::string("/") + kNodeDirectory + "/") != std::string::npos) {
+  DQLITE_TRY_VALUE(bool is_node, vfs::posix_files().exists(parent + "/" + kNodeDirectory));
+  if (is_node || (parent + "/").find(std::string("/") + kNodeDirectory + "/") != std::string::npos) {
     return Status(Code::kRefused,
                   "cannot write the backup: " + parent +
                       " is the directory of a node, which owns every file in it; choose another directory");
@@ -56,15 +55,13 @@ Result<std::string> check_backup_target(const std::string& path) {
 
 Result<uint64_t> back_up_remote(sqlite3* handle, const std::string& path, const std::string& location,
                                 const Pause& pause) {
-  const Result<std::string> target = check_backup_target(path);
-  if (!target) return target.status();
+  DQLITE_TRY_VALUE(const std::string target, check_backup_target(path));
   std::string database = location;
-  const Result<raft::tls::Security> security = take_security(handle, database);
-  if (!security) return security.status();
+  DQLITE_TRY_VALUE(const raft::tls::Security security, take_security(handle, database));
   if (!is_remote_database(database))
     return Status(Code::kInvalid,
                   "database name missing: add it to the address, as in 'db1.example:9001/app.db'");
-  return fetch_backup(database, *security, *target, pause);
+  return fetch_backup(database, security, target, pause);
 }
 
 Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::string& schema,
@@ -75,25 +72,23 @@ Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::st
                                       "': it is not a replicated database on this connection; "
                                       "pass 'main' or the schema name given in ATTACH");
   }
-  Result<std::string> target = check_backup_target(path);
-  if (!target) return target.status();
+  DQLITE_TRY_VALUE(std::string target, check_backup_target(path));
   const ConnectionNode node{connection};  // an attached database may belong to another node than the main one
-  const Result<vfs::DatabaseAccess> access = connection->node().access_id(
-      connection->name(), connection->database_id(), connection->options().timeout_ms);
-  if (!access) return access.status();
-  if (Status status = wait_to_read(node, *access); !status) return status;
-  if (access->state->committed().mark.page_count == 0 && access->state->availability())
+  DQLITE_TRY_VALUE(const vfs::DatabaseAccess access,
+                   connection->node().access_id(connection->name(), connection->database_id(),
+                                                connection->options().timeout_ms));
+  DQLITE_TRY(wait_to_read(node, access));
+  if (access.state->committed().mark.page_count == 0 && access.state->availability())
     return refuse_unwritten(connection->node().directory(), connection->name());
   // A process that has just become the host reads as a guest until its node has caught up.
   LocalNode* local = node.local();
-  if (local == nullptr || access->node != &local->access()) {
+  if (local == nullptr || access.node != &local->access()) {
     const std::string original = connection->node().directory() + "/" + connection->name();
-    return write_guest_backup(*access->state, original, *target, pause);
+    return write_guest_backup(*access.state, original, target, pause);
   }
-  const Result<vfs::SharedDatabase> database =
-      vfs::find_database(local->databases(), connection->name(), access->write->id());
-  if (!database) return database.status();
-  return vfs::write_backup(vfs::posix_files(), **database, *target, pause);
+  DQLITE_TRY_VALUE(const vfs::SharedDatabase database,
+                   vfs::find_database(local->databases(), connection->name(), access.write->id()));
+  return vfs::write_backup(vfs::posix_files(), *database, target, pause);
 }
 
 }  // namespace dqlite::extension

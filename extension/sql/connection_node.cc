@@ -7,7 +7,7 @@
 namespace dqlite::extension {
 
 Result<ConnectionNode> node_of_connection(sqlite3* handle) {
-  if (Status reopened = vfs::reopen_inherited(handle); !reopened) return reopened;
+  DQLITE_TRY(vfs::reopen_inherited(handle));
   vfs::Connection* connection = vfs::connection_of(handle, "main");
   if (connection == nullptr) {
     std::vector<vfs::Connection*> attached = vfs::ConnectionRegistry::of(handle);

@@ -23,16 +23,14 @@ constexpr std::chrono::milliseconds kNodeTimeout{2000};
 constexpr std::chrono::seconds kCollectionTimeout{20};
 
 Result<SqlRows> health_at_address(sqlite3* handle, std::string address, const Pause& pause) {
-  const Result<raft::tls::Security> security = take_security(handle, address);
-  if (!security) return security.status();
+  DQLITE_TRY_VALUE(const raft::tls::Security security, take_security(handle, address));
   address = address.substr(0, address.find('/'));  // dqlite_query() takes a database's name there
-  Result<RemoteNode> node = RemoteNode::connect(address, *security, kNodeTimeout, pause);
-  if (!node) return node.status();
+  DQLITE_TRY_VALUE(RemoteNode node, RemoteNode::connect(address, security, kNodeTimeout, pause));
   // The first request takes no time, so that a node that hangs is noticed early.
-  Result<SqlRows> rows = request_health(*node, HealthScope::kOwnView);
-  node->set_timeout(kCollectionTimeout);
-  if (rows) rows = request_health(*node, HealthScope::kAllMembers);
-  if (node->failure_code() != kUnknownRequest) return rows;
+  Result<SqlRows> rows = request_health(node, HealthScope::kOwnView);
+  node.set_timeout(kCollectionTimeout);
+  if (rows) rows = request_health(node, HealthScope::kAllMembers);
+  if (node.failure_code() != kUnknownRequest) return rows;
   return Status(Code::kRefused,
                 "dqlite_health is not supported by " + address +
                     ": it runs a version before 0.3.0; upgrade it, or ask a member that is upgraded");

@@ -131,22 +131,21 @@ class HistoryCursor : public sqlite3_vtab_cursor {
     if (!from) return {Code::kInvalid, kHistoryUsage};
     sqlite3* handle = table().handle;
     const archive::IsCancelled is_cancelled = [this] { return probe_->is_interrupted(); };
-    Result<OpenedArchive> opened = open_archive(handle, location, is_cancelled);
-    if (!opened) return opened.status();
-    objects_ = std::move(opened->objects);
-    const Result<archive::RestorePlan> plan =
-        archive::plan_history(*objects_, *from, to.value_or("latest"), is_cancelled, opened->own_cluster);
-    if (!plan) return plan.status();
-    const Result<std::string> name = database_to_restore(handle, database, *objects_, *plan, is_cancelled);
-    if (!name) return name.status();
-    cluster_ = plan->branch.cluster();
-    database_ = *name;
+    DQLITE_TRY_VALUE(OpenedArchive opened, open_archive(handle, location, is_cancelled));
+    objects_ = std::move(opened.objects);
+    DQLITE_TRY_VALUE(
+        const archive::RestorePlan plan,
+        archive::plan_history(*objects_, *from, to.value_or("latest"), is_cancelled, opened.own_cluster));
+    DQLITE_TRY_VALUE(const std::string name,
+                     database_to_restore(handle, database, *objects_, plan, is_cancelled));
+    cluster_ = plan.branch.cluster();
+    database_ = name;
     reader_ = std::make_unique<archive::HistoryReader>(
         archive::ReplayOptions{.database = database_,
                                .scratch_directory = temporary_directory(),
                                .is_cancelled = is_cancelled,
                                .progress = progress_reporter(handle)});
-    return reader_->begin(*objects_, *plan);
+    return reader_->begin(*objects_, plan);
   }
 
   std::unique_ptr<InterruptProbe> probe_;

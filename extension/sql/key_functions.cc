@@ -30,12 +30,11 @@ Result<Security> read_security(const std::string& path, bool allows_plaintext) {
   }
   if (known != nullptr && known->path() == path && known->is_up_to_date())
     return Security{known, allows_plaintext};
-  Result<std::shared_ptr<raft::tls::Keyring>> keyring =
-      raft::tls::Keyring::open(path, Credentials::Use::kClient);
-  if (!keyring) return keyring.status();
+  DQLITE_TRY_VALUE(std::shared_ptr<raft::tls::Keyring> keyring,
+                   raft::tls::Keyring::open(path, Credentials::Use::kClient));
   const MutexLock lock(last.mutex);
-  last.keyring = *keyring;
-  return Security{std::move(*keyring), allows_plaintext};
+  last.keyring = keyring;
+  return Security{std::move(keyring), allows_plaintext};
 }
 
 }  // namespace
@@ -61,26 +60,24 @@ Result<std::string> make_client_key(const ConnectionNode& node, const SqlRow& ar
         "invalid arguments to dqlite_client_key(): expected the path of a new file, a client name and, "
         "for a read-only client, 'read', as in dqlite_client_key('/tmp/report.pem', 'report', 'read')");
   }
-  const Result<Security> security = security_of(node);
-  if (!security) return security.status();
-  if (!security->keyring) {
+  DQLITE_TRY_VALUE(const Security security, security_of(node));
+  if (!security.keyring) {
     return Status(Code::kRefused,
                   "cannot create a client key: this node does not use TLS, so its clients need no key; "
                   "to enable TLS, start the node with tls=");
   }
-  const std::shared_ptr<const Credentials> credentials = security->keyring->current();
+  const std::shared_ptr<const Credentials> credentials = security.keyring->current();
   const auto rights = only_reads ? raft::tls::Rights::kReader : raft::tls::Rights::kClient;
-  if (Status written = credentials->write_client_key(path, name, rights); !written) return written;
+  DQLITE_TRY(credentials->write_client_key(path, name, rights));
   return credentials->fingerprint();
 }
 
 Result<Security> security_of(const ConnectionNode& node) {
   if (LocalNode* local = node.local()) return local->security().settings();
-  const Result<SqlRows> rows = node.run(kSecurityCommand);
-  if (!rows) return rows.status();
-  if (rows->empty()) return Security{};
-  const auto* allows_plaintext = value_at<int64_t>(rows->front(), 1);
-  return read_security(text_at(rows->front(), 0), allows_plaintext != nullptr && *allows_plaintext != 0);
+  DQLITE_TRY_VALUE(const SqlRows rows, node.run(kSecurityCommand));
+  if (rows.empty()) return Security{};
+  const auto* allows_plaintext = value_at<int64_t>(rows.front(), 1);
+  return read_security(text_at(rows.front(), 0), allows_plaintext != nullptr && *allows_plaintext != 0);
 }
 
 Result<Security> take_security(sqlite3* handle, std::string& location) {

@@ -10,7 +10,7 @@ namespace dqlite::extension {
 namespace {
 
 Result<LeaderConnection> connected(Result<RemoteNode> node) {
-  if (!node) return node.status();
+  DQLITE_TRY(node);
   return LeaderConnection{nullptr, std::move(*node)};
 }
 
@@ -18,13 +18,13 @@ Result<LeaderConnection> connect_here(const ConnectionNode& own, Clock::time_poi
                                       const Pause& pause) {
   NodeServer* server = node_registry().server_of(own.connection->node());
   auto session = server == nullptr ? std::make_unique<GuestSession>() : nullptr;
-  const Result<int> descriptor = server != nullptr ? server->gateway().connect_own()
-                                                   : session->start(own.connection->node().directory(),
-                                                                    own.connection->options().timeout_ms);
-  if (!descriptor) return descriptor.status();
-  Result<RemoteNode> node = RemoteNode::over({*descriptor}, "this node", deadline - Clock::now(), pause);
-  if (!node) return node.status();
-  return LeaderConnection{std::move(session), std::move(*node), true};
+  DQLITE_TRY_VALUE(const int descriptor, server != nullptr
+                                             ? server->gateway().connect_own()
+                                             : session->start(own.connection->node().directory(),
+                                                              own.connection->options().timeout_ms));
+  DQLITE_TRY_VALUE(RemoteNode node,
+                   RemoteNode::over({descriptor}, "this node", deadline - Clock::now(), pause));
+  return LeaderConnection{std::move(session), std::move(node), true};
 }
 
 // Asks the other members for the leader, since a spare is not told of it. Each gets an equal share of the
@@ -47,10 +47,9 @@ Result<LeaderConnection> ask_others(const SqlRow& route, const raft::tls::Securi
 
 Result<LeaderConnection> connect_to_leader_of(const std::string& member, const raft::tls::Security& security,
                                               Clock::time_point deadline, const Pause& pause) {
-  Result<RemoteNode> node = RemoteNode::connect(member, security, deadline - Clock::now(), pause);
-  if (!node) return node.status();
+  DQLITE_TRY_VALUE(RemoteNode node, RemoteNode::connect(member, security, deadline - Clock::now(), pause));
   const Result<ByteView> answer =
-      node->ask({.type = codec::RequestType::kLeader}, codec::ResponseType::kServer);
+      node.ask({.type = codec::RequestType::kLeader}, codec::ResponseType::kServer);
   if (!answer) return answer.status().in(member);
   const Result<codec::ClientMember> leader = codec::decode_server(*answer);
   if (!leader) return leader.status().in(member);
@@ -62,11 +61,10 @@ Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const 
                                               Clock::time_point deadline, const Pause& pause) {
   const std::string way = text_at(route, 0);
   if (way == kRouteHere) return connect_here(node, deadline, pause);
-  const Result<raft::tls::Security> security = security_of(node);
-  if (!security) return security.status();
+  DQLITE_TRY_VALUE(const raft::tls::Security security, security_of(node));
   if (way == kRouteLeader)
-    return connected(RemoteNode::connect(text_at(route, 1), *security, deadline - Clock::now(), pause));
-  if (way == kRouteMembers) return ask_others(route, *security, deadline, pause);
+    return connected(RemoteNode::connect(text_at(route, 1), security, deadline - Clock::now(), pause));
+  if (way == kRouteMembers) return ask_others(route, security, deadline, pause);
   return Status(Code::kRefused,
                 "cannot find the leader: this node does not belong to a cluster yet; create a cluster by "
                 "writing to the database, or join one with dqlite_join('host:port')");

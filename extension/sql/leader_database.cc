@@ -99,9 +99,8 @@ Result<LeaderDatabase::Target> LeaderDatabase::find(std::optional<std::string> l
     target.timeout = milliseconds(own->connection->options().timeout_ms);
   }
   if (!location) return own ? Result<Target>(target) : own.status();
-  const Result<raft::tls::Security> security = take_security(handle_, *location);
-  if (!security) return security.status();
-  target.security = *security;
+  DQLITE_TRY_VALUE(const raft::tls::Security security, take_security(handle_, *location));
+  target.security = security;
   const size_t slash = location->find('/');
   target.address = location->substr(0, slash);
   if (slash != std::string::npos) target.database = location->substr(slash + 1);
@@ -150,18 +149,16 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
   const Pause on_pause = [this] { return pause(); };
   node_.reset();
   session_.reset();
-  const Result<SqlRows> route = target_.address.empty() ? find_route() : SqlRows{};
-  if (!route) return route.status();
+  DQLITE_TRY_VALUE(const SqlRows route, target_.address.empty() ? find_route() : SqlRows{});
   // A leader that hangs may use half of the time; the next one gets the rest.
   const Clock::time_point now = Clock::now();
   const Clock::time_point half = now + std::max<Clock::duration>((deadline - now) / 2, kShortestAttempt);
-  Result<LeaderConnection> leader =
-      route->empty() ? connect_to_leader_of(target_.address, target_.security, half, on_pause)
-                     : connect_to_leader_of(*own_, route->front(), half, on_pause);
-  if (!leader) return leader.status();
-  is_here_ = leader->is_here;
-  node_ = std::make_unique<RemoteNode>(std::move(leader->node));
-  session_ = std::move(leader->session);
+  DQLITE_TRY_VALUE(LeaderConnection leader,
+                   route.empty() ? connect_to_leader_of(target_.address, target_.security, half, on_pause)
+                                 : connect_to_leader_of(*own_, route.front(), half, on_pause));
+  is_here_ = leader.is_here;
+  node_ = std::make_unique<RemoteNode>(std::move(leader.node));
+  session_ = std::move(leader.session);
   Status opened =
       node_->ask({.type = RequestType::kOpen, .text = target_.database}, ResponseType::kDatabase).status();
   // A statement there may wait for the write lock, and then for a majority. A connection without a node has no
@@ -175,7 +172,7 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
 Status LeaderDatabase::ask(const ClientRequest& request, ResponseType expected, ByteView& answer,
                            Clock::time_point deadline) {
   was_asked_ = false;
-  if (Status connected = connect(deadline); !connected) return connected;
+  DQLITE_TRY(connect(deadline));
   was_asked_ = true;
   const Result<ByteView> got = node_->ask(request, expected);
   if (got) answer = *got;

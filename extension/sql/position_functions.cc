@@ -31,10 +31,9 @@ vfs::Connection* writing_connection(const ConnectionNode& node) {
 
 // kNotFound: the node belongs to no cluster.
 Result<LogPosition> position_of_node(const ConnectionNode& node, const CommandCall& call) {
-  const Result<SqlRows> rows = node.run(kPositionCommand, call);
-  if (!rows) return rows.status();
+  DQLITE_TRY_VALUE(const SqlRows rows, node.run(kPositionCommand, call));
   const std::optional<LogPosition> position =
-      LogPosition::parse(rows->empty() ? "" : text_at(rows->front(), 0));
+      LogPosition::parse(rows.empty() ? "" : text_at(rows.front(), 0));
   if (!position) return Status(Code::kNotFound, "this node does not belong to a cluster yet");
   return *position;
 }
@@ -56,7 +55,7 @@ Result<SqlRows> position_of_connection(const ConnectionNode& node, const Command
   }
   Result<LogPosition> position = position_of_node(node, call);
   if (position.status().code() == Code::kNotFound) return SqlRows{};
-  if (!position) return position.status();
+  DQLITE_TRY(position);
   position->index = 0;
   for (vfs::Connection* each : connections_to(node))
     position->index = std::max(position->index, each->position());
@@ -84,16 +83,14 @@ Result<SqlRows> name_of_transaction(const ConnectionNode& node, const CommandCal
                   "no write transaction is open; call dqlite_transaction() after BEGIN IMMEDIATE, or after "
                   "the first write");
   }
-  const Result<LogPosition> position = position_of_node(node, call);
-  if (!position) return position.status();
+  DQLITE_TRY_VALUE(const LogPosition position, position_of_node(node, call));
   vfs::TransactionName named = writing->transaction_name();
   if (named.name == 0) {
-    const Result<uint64_t> random = base::random_number();
-    if (!random) return random.status();
-    named = {vfs::Outcomes::name_of(*random), std::max<uint64_t>(position->index, 1)};
+    DQLITE_TRY_VALUE(const uint64_t random, base::random_number());
+    named = {vfs::Outcomes::name_of(random), std::max<uint64_t>(position.index, 1)};
     writing->name_transaction(named);
   }
-  return one_value(LogPosition{position->cluster, named.after, named.name}.text());
+  return one_value(LogPosition{position.cluster, named.after, named.name}.text());
 }
 
 Result<SqlRows> outcome_of_transaction(const ConnectionNode& node, const CommandCall& call) {

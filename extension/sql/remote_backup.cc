@@ -22,21 +22,21 @@ class FilesAnswer {
   FilesAnswer(RemoteNode& node, uint64_t size) : node_(node), left_(size) {}
 
   Result<uint64_t> number() {
-    if (Status status = take(kWord); !status) return status;
+    DQLITE_TRY(take(kWord));
     codec::Reader reader(bytes_);
     return reader.u64();
   }
   // A name ends with a NUL, and is padded to whole words.
   Status skip_name() {
     for (size_t size = 0; size < kLongestName; size += kWord) {
-      if (Status status = take(kWord); !status) return status;
+      DQLITE_TRY(take(kWord));
       if (std::memchr(bytes_.data(), 0, kWord) != nullptr) return Status::ok();
     }
     return {Code::kCorrupt, "malformed backup response: a file name is not terminated"};
   }
   // Returns the next piece of the content, of at most `size` bytes.
   Result<ByteView> content(uint64_t size) {
-    if (Status status = take(std::min(size, kBytesAtOnce)); !status) return status;
+    DQLITE_TRY(take(std::min(size, kBytesAtOnce)));
     return ByteView(bytes_);
   }
 
@@ -63,36 +63,34 @@ bool is_remote_database(const std::string& text) {
 Result<uint64_t> fetch_backup(const std::string& location, const raft::tls::Security& security,
                               const std::string& path, const std::function<Status()>& pause) {
   vfs::BackupFile file(vfs::posix_files(), path);
-  if (Status status = file.begin(); !status) return status;
+  DQLITE_TRY(file.begin());
   const size_t slash = location.find('/');
   const std::string name = location.substr(slash + 1);
-  Result<RemoteNode> node = RemoteNode::connect(location.substr(0, slash), security, kConnectTimeout, pause);
-  if (!node) return node.status();
-  node->set_timeout(kFirstByteTimeout);
+  DQLITE_TRY_VALUE(RemoteNode node,
+                   RemoteNode::connect(location.substr(0, slash), security, kConnectTimeout, pause));
+  node.set_timeout(kFirstByteTimeout);
   const Result<uint64_t> body =
-      node->ask_for_parts({.type = codec::RequestType::kDump, .text = name}, codec::ResponseType::kFiles);
+      node.ask_for_parts({.type = codec::RequestType::kDump, .text = name}, codec::ResponseType::kFiles);
   if (!body) return body.status().in(location);
-  FilesAnswer answer(*node, *body);
+  FilesAnswer answer(node, *body);
   // Only the first file counts. Others may follow, such as an empty WAL.
   if (const Result<uint64_t> count = answer.number(); !count || *count == 0) {
     return count ? Status(Code::kNotFound, "backup failed: " + location + " sent no file") : count.status();
   }
-  if (Status status = answer.skip_name(); !status) return status;
-  const Result<uint64_t> size = answer.number();
-  if (!size) return size.status();
+  DQLITE_TRY(answer.skip_name());
+  DQLITE_TRY_VALUE(const uint64_t size, answer.number());
   // A node of an older version sends such a database.
-  if (*size == 0)
+  if (size == 0)
     return Status(Code::kNotFound, "no such database: " + location +
                                        " does not exist on that node or has never been written to");
-  for (uint64_t offset = 0; offset < *size;) {
-    const Result<ByteView> part = answer.content(*size - offset);
-    if (!part) return part.status();
-    if (Status status = file.write(offset, *part); !status) return status;
-    if (Status status = file.maybe_sync(); !status) return status;
-    offset += part->size();
+  for (uint64_t offset = 0; offset < size;) {
+    DQLITE_TRY_VALUE(const ByteView part, answer.content(size - offset));
+    DQLITE_TRY(file.write(offset, part));
+    DQLITE_TRY(file.maybe_sync());
+    offset += part.size();
   }
-  if (Status status = file.finish(*size); !status) return status;
-  return *size;
+  DQLITE_TRY(file.finish(size));
+  return size;
 }
 
 }  // namespace dqlite::extension

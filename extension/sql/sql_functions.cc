@@ -142,7 +142,7 @@ Status backup(sqlite3_context* context, Arguments arguments) {
   const bool has_texts = value_at<std::string>(row, 0) != nullptr && database != nullptr;
   if (has_texts && is_remote_database(*database) && sqlite3_db_filename(handle, database->c_str()) == nullptr)
     return run_backup(context, row, back_up_remote);
-  if (const Result<ConnectionNode> node = node_of_connection(handle); !node) return node.status();
+  DQLITE_TRY(node_of_connection(handle));
   if (has_texts) return run_backup(context, row, back_up);
   return {Code::kInvalid,
           "invalid arguments to dqlite_backup(): expected the path of a new file and an optional "
@@ -185,15 +185,14 @@ Status start(sqlite3_context*, Arguments arguments) {
             "invalid arguments to dqlite_start(): expected the directory of a node and optionally 'found', "
             "as in dqlite_start('/var/lib/app')"};
   }
-  const Result<vfs::OpenedNode> opened = vfs::open_node(text_at(row, 0));
-  if (!opened) return opened.status();
-  node_registry().entry_of(*opened->node).set_serving(true);
-  if (HostWatcher* watcher = node_registry().watcher_of(*opened->node)) watcher->set_serving(true);
-  NodeServer* server = node_registry().server_of(*opened->node);
+  DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(text_at(row, 0)));
+  node_registry().entry_of(*opened.node).set_serving(true);
+  if (HostWatcher* watcher = node_registry().watcher_of(*opened.node)) watcher->set_serving(true);
+  NodeServer* server = node_registry().server_of(*opened.node);
   if (!founds || server == nullptr) return Status::ok();
   LocalNode& node = server->node();
   if (node.is_meant_to_join() || node.consensus().node_state() != raft::NodeState::kNew) return Status::ok();
-  return node.cluster_bootstrap().found(Clock::now() + std::chrono::milliseconds(opened->timeout_ms));
+  return node.cluster_bootstrap().found(Clock::now() + std::chrono::milliseconds(opened.timeout_ms));
 }
 
 Status exec_on_leader(sqlite3_context* context, Arguments arguments) {
@@ -204,10 +203,9 @@ Status exec_on_leader(sqlite3_context* context, Arguments arguments) {
   }
   codec::ClientRequest request{.type = codec::RequestType::kExecSql, .schema = 1};
   request.text = reinterpret_cast<const char*>(sqlite3_value_text(arguments[0]));
-  Result<std::vector<codec::Value>> parameters =
-      statement_parameters(static_cast<int>(arguments.size()), arguments.data(), 1);
-  if (!parameters) return parameters.status();
-  request.parameters = std::move(*parameters);
+  DQLITE_TRY_VALUE(std::vector<codec::Value> parameters,
+                   statement_parameters(static_cast<int>(arguments.size()), arguments.data(), 1));
+  request.parameters = std::move(parameters);
 
   LeaderDatabase leader(sqlite3_context_db_handle(context));
   ByteView answer;

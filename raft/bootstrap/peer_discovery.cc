@@ -89,11 +89,11 @@ void PeerDiscovery::find_member(const net::Address& address, unsigned choice,
 }
 
 Status PeerDiscovery::judge_sighting(const Result<net::ProbeAnswer>& answer) {
-  if (!answer) return answer.status();
+  DQLITE_TRY(answer);
   const net::Hello& hello = answer->hello;
   if (membership_() == Membership::kNone || hello.node_id == handshake_.identity().node_id)
     return Status::ok();
-  if (Status judged = handshake_.judge_sighting(hello); !judged) return judged;
+  DQLITE_TRY(handshake_.judge_sighting(hello));
   Result<net::Address> address = net::parse_address(hello.address);
   if (!address) return Status::ok();
   transport_.set_peer(hello.node_id, *address);

@@ -18,11 +18,11 @@ Status write_promise_marker(Disk& disk, const std::string& directory, const Foun
 
 Result<FoundingPromise> read_promise_marker(Disk& disk, const std::string& directory) {
   const std::string path = directory + "/" + kPromiseName;
-  const Result<std::optional<CheckedContent>> content = read_checked_if_exists(disk, kPromiseMagic, path);
-  if (!content) return content.status();
-  if (!*content) return FoundingPromise{};
+  DQLITE_TRY_VALUE(const std::optional<CheckedContent> content,
+                   read_checked_if_exists(disk, kPromiseMagic, path));
+  if (!content) return FoundingPromise{};
   FoundingPromise promise;
-  if (!read_fields((*content)->body, promise.instance, promise.address) || promise.instance == 0) {
+  if (!read_fields(content->body, promise.instance, promise.address) || promise.instance == 0) {
     return Status(Code::kCorrupt,
                   path +
                       ": malformed bootstrap promise file; this node has no data yet, so empty its "

@@ -21,7 +21,7 @@ std::string order(const char* lower, Index a, const char* upper, Index b) {
 
 Status Core::State::check_invariants() const {
   if (fault) return *fault;
-  if (Status status = log.check_invariants(); !status) return status;
+  DQLITE_TRY(log.check_invariants());
   const Index durable = storage.durable_index();
   const Index last = log.last_index();
   if (log.start().index > commit) return broken(order("start", log.start().index, "commit", commit));

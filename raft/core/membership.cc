@@ -41,7 +41,7 @@ Status Core::State::may_change_membership() const {
 }
 
 Result<Index> Core::State::change_configuration(Configuration next) {
-  if (Status refusal = may_change_membership(); !refusal) return refusal;
+  DQLITE_TRY(may_change_membership());
   size_t changed_voters = 0;
   for (const Member& member : next.members) {
     if (next.is_voter(member.id) != configuration().is_voter(member.id)) changed_voters++;

@@ -23,8 +23,8 @@ class BatchEncoder {
     buffer_.resize(at + kRecordHeaderBytes);
     previous_ = encode_record_header(header, segment_.header.salt, std::span(buffer_).subspan(at));
     if (payload.size() >= kFlushBytes) {
-      if (Status status = flush(); !status) return status;
-      if (Status status = segment_.file->write(flushed_, payload); !status) return status;
+      DQLITE_TRY(flush());
+      DQLITE_TRY(segment_.file->write(flushed_, payload));
       flushed_ += payload.size();
     } else {
       buffer_.insert(buffer_.end(), payload.begin(), payload.end());
@@ -75,9 +75,7 @@ Result<WrittenBatch> write_batch(const Segment& segment, const BatchPosition& po
                                  std::span<const NewRecord> records) {
   WrittenBatch written;
   BatchEncoder encoder(segment, position);
-  if (part.begins) {
-    if (Status status = put_begin(encoder, segment, part); !status) return status;
-  }
+  if (part.begins) DQLITE_TRY(put_begin(encoder, segment, part));
   for (size_t i = 0; i < records.size(); i++) {
     const NewRecord& record = records[i];
     RecordHeader header;
@@ -88,17 +86,17 @@ Result<WrittenBatch> write_batch(const Segment& segment, const BatchPosition& po
     header.ends_batch = i + 1 == records.size() && !part.seals;
     written.offsets.push_back(encoder.end());
     ByteView payload = record.payload ? ByteView(*record.payload) : ByteView();
-    if (Status status = encoder.put(header, payload); !status) return status;
+    DQLITE_TRY(encoder.put(header, payload));
   }
   if (part.seals) {
     RecordHeader header;
     header.type = RecordType::kFooter;
     header.index = part.next_after;
     header.ends_batch = true;
-    if (Status status = encoder.put(header, {}); !status) return status;
+    DQLITE_TRY(encoder.put(header, {}));
   }
   written.end = encoder.end();
-  if (Status status = encoder.finish(); !status) return status;
+  DQLITE_TRY(encoder.finish());
   if (part.seals) segment.file->end_appends();
   written.previous = encoder.previous();
   return written;

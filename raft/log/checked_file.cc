@@ -78,19 +78,16 @@ Result<CheckedContent> decode_checked(uint32_t magic, ByteView file, const std::
 }
 
 Result<Bytes> read_whole_file(Disk& disk, const std::string& path) {
-  Result<std::unique_ptr<File>> file = disk.open(path, false);
-  if (!file) return file.status();
-  Result<uint64_t> size = (*file)->size();
-  if (!size) return size.status();
-  if (*size > kMaxCheckedFileBytes) {
-    return Status(Code::kCorrupt, path + " is corrupt: it is " + std::to_string(*size) +
+  DQLITE_TRY_VALUE(std::unique_ptr<File> file, disk.open(path, false));
+  DQLITE_TRY_VALUE(uint64_t size, file->size());
+  if (size > kMaxCheckedFileBytes) {
+    return Status(Code::kCorrupt, path + " is corrupt: it is " + std::to_string(size) +
                                       " bytes long, but the maximum is " +
                                       std::to_string(kMaxCheckedFileBytes));
   }
-  Bytes bytes(*size);
-  Result<size_t> got = (*file)->read(0, bytes);
-  if (!got) return got.status();
-  bytes.resize(*got);
+  Bytes bytes(size);
+  DQLITE_TRY_VALUE(size_t got, file->read(0, bytes));
+  bytes.resize(got);
   return bytes;
 }
 
@@ -102,12 +99,10 @@ Result<CheckedContent> read_checked(Disk& disk, uint32_t magic, const std::strin
 
 Result<std::optional<CheckedContent>> read_checked_if_exists(Disk& disk, uint32_t magic,
                                                              const std::string& path) {
-  const Result<bool> exists = disk.exists(path);
-  if (!exists) return exists.status();
-  if (!*exists) return std::optional<CheckedContent>();
-  Result<CheckedContent> content = read_checked(disk, magic, path);
-  if (!content) return content.status();
-  return std::optional(std::move(*content));
+  DQLITE_TRY_VALUE(const bool exists, disk.exists(path));
+  if (!exists) return std::optional<CheckedContent>();
+  DQLITE_TRY_VALUE(CheckedContent content, read_checked(disk, magic, path));
+  return std::optional(std::move(content));
 }
 
 Status remove_file(Disk& disk, const std::string& directory, const std::string& name) {
@@ -120,32 +115,27 @@ Status remove_file(Disk& disk, const std::string& directory, const std::string& 
 Status replace_file(Disk& disk, const std::string& directory, const std::string& name, ByteView bytes) {
   std::string path = directory + "/" + name;
   std::string fresh = path + ".new";
-  Result<bool> left_over = disk.exists(fresh);
-  if (!left_over) return left_over.status();
-  if (*left_over) {
-    if (Status status = disk.remove(fresh); !status) return status;
-  }
-  Result<std::unique_ptr<File>> file = disk.open(fresh, true);
-  if (!file) return file.status();
-  if (Status status = (*file)->write(0, bytes); !status) return status;
-  if (Status status = (*file)->sync_data(); !status) return status;
-  if (Status status = disk.rename(fresh, path); !status) return status;
+  DQLITE_TRY_VALUE(bool left_over, disk.exists(fresh));
+  if (left_over) DQLITE_TRY(disk.remove(fresh));
+  DQLITE_TRY_VALUE(std::unique_ptr<File> file, disk.open(fresh, true));
+  DQLITE_TRY(file->write(0, bytes));
+  DQLITE_TRY(file->sync_data());
+  DQLITE_TRY(disk.rename(fresh, path));
   return disk.sync_directory(directory);
 }
 
 Status rewrite_copies(Disk& disk, const std::string& path, ByteView bytes) {
-  Result<std::unique_ptr<File>> file = disk.open(path, false);
-  if (!file) return file.status();
+  DQLITE_TRY_VALUE(std::unique_ptr<File> file, disk.open(path, false));
   size_t half = bytes.size() / 2;
   for (size_t at : {size_t{0}, half}) {
-    if (Status status = (*file)->write(at, bytes.subspan(at, half)); !status) return status;
-    if (Status status = (*file)->sync_data(); !status) return status;
+    DQLITE_TRY(file->write(at, bytes.subspan(at, half)));
+    DQLITE_TRY(file->sync_data());
   }
   return Status::ok();
 }
 
 Status ensure_directory(Disk& disk, const std::string& path) {
-  if (Status status = disk.make_directory(path); !status) return status;
+  DQLITE_TRY(disk.make_directory(path));
   std::string::size_type end = path.find_last_not_of('/');
   std::string::size_type slash = end == std::string::npos ? end : path.rfind('/', end);
   std::string parent = slash == std::string::npos ? "." : slash == 0 ? "/" : path.substr(0, slash);

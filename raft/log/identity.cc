@@ -65,22 +65,20 @@ int remembered_timeout_ms(Disk& disk, const std::string& directory) {
 }
 
 Result<std::unique_ptr<IdentityFile>> IdentityFile::open(Disk& disk, const std::string& directory) {
-  if (Status status = ensure_directory(disk, directory); !status) return status;
+  DQLITE_TRY(ensure_directory(disk, directory));
   std::unique_ptr<IdentityFile> file(new IdentityFile(disk, directory));
-  if (Status status = file->lock_.take(directory); !status) return status;
-  if (Status status = file->find_location(); !status) return status;
-  Result<bool> exists = disk.exists(directory + "/" + kIdentityName);
-  if (!exists) return exists.status();
-  if (Status status = *exists ? file->load() : file->create(); !status) return status;
-  if (Status status = file->load_peers(); !status) return status;
+  DQLITE_TRY(file->lock_.take(directory));
+  DQLITE_TRY(file->find_location());
+  DQLITE_TRY_VALUE(bool exists, disk.exists(directory + "/" + kIdentityName));
+  DQLITE_TRY(exists ? file->load() : file->create());
+  DQLITE_TRY(file->load_peers());
   // The previous start may have been killed before this.
-  if (Status status = disk.sync_directory(directory); !status) return status;
-  Result<uint64_t> nonce = base::random_number();
-  if (!nonce) return nonce.status();
+  DQLITE_TRY(disk.sync_directory(directory));
+  DQLITE_TRY_VALUE(uint64_t nonce, base::random_number());
   Identity identity = file->identity_;
-  identity.boot_nonce = *nonce;
+  identity.boot_nonce = nonce;
   identity.boot_counter++;
-  if (Status status = file->save(identity); !status) return status;
+  DQLITE_TRY(file->save(identity));
   return file;
 }
 
@@ -99,22 +97,20 @@ Status IdentityFile::find_location() {
 
 Status IdentityFile::load() {
   std::string path = directory_ + "/" + kIdentityName;
-  Result<Bytes> bytes = read_whole_file(disk_, path);
-  if (!bytes) return bytes.status();
-  Result<CheckedContent> content = decode_checked(kIdentityMagic, *bytes, path, kSupportedFeatureLevel);
+  DQLITE_TRY_VALUE(Bytes bytes, read_whole_file(disk_, path));
+  Result<CheckedContent> content = decode_checked(kIdentityMagic, bytes, path, kSupportedFeatureLevel);
   if (!content) {
     return content.status().code() == Code::kUnsupported
                ? content.status()
                : Status(content.status().code(),
                         content.status().message() + ", so the node's identity is unknown; " + kJoinAnew);
   }
-  Result<Identity> identity = decode_identity(content->body, path);
-  if (!identity) return identity.status();
+  DQLITE_TRY_VALUE(Identity identity, decode_identity(content->body, path));
   MutexLock writing_lock(writing_);
-  identity_ = std::move(*identity);
+  identity_ = std::move(identity);
   feature_level_ = content->version;
   sequence_ = content->sequence;
-  in_place_size_ = content->valid_copies == 2 ? bytes->size() : 0;
+  in_place_size_ = content->valid_copies == 2 ? bytes.size() : 0;
   was_copied_ = is_elsewhere(identity_);
   if (!was_copied_) identity_ = at_current_location();
   return Status::ok();
@@ -127,17 +123,15 @@ bool IdentityFile::is_elsewhere(const Identity& identity) const {
 // Creates an identity only in a directory without a past: a log or a vote whose identity was lost must not
 // get a new one.
 Status IdentityFile::create() {
-  Result<std::vector<std::string>> names = disk_.list(directory_);
-  if (!names) return names.status();
-  for (const std::string& name : *names) {
+  DQLITE_TRY_VALUE(std::vector<std::string> names, disk_.list(directory_));
+  for (const std::string& name : names) {
     if (parse_segment_name(name) || name == "state-0" || name == "state-1") {
       return {Code::kCorrupt, directory_ + " contains " + name + ", but the file '" + kIdentityName +
                                   "' is missing; " + kJoinAnew};
     }
   }
-  Result<uint64_t> instance = base::random_number();
-  if (!instance) return instance.status();
-  identity_.instance = *instance;
+  DQLITE_TRY_VALUE(uint64_t instance, base::random_number());
+  identity_.instance = instance;
   identity_.machine_id = machine_id_;
   identity_.device = device_;
   identity_.inode = inode_;
@@ -146,7 +140,7 @@ Status IdentityFile::create() {
 
 Status IdentityFile::save(const Identity& identity) {
   MutexLock writing_lock(writing_);
-  if (Status status = store(identity, feature_level()); !status) return status;
+  DQLITE_TRY(store(identity, feature_level()));
   identity_ = identity;
   was_copied_ = was_copied_ && is_elsewhere(identity);
   return Status::ok();
@@ -185,12 +179,10 @@ Identity IdentityFile::at_current_location() const {
 
 Status IdentityFile::load_peers() {
   std::string path = directory_ + "/" + kPeersName;
-  Result<bool> exists = disk_.exists(path);
-  if (!exists) return exists.status();
-  if (!*exists) return Status::ok();
-  Result<Bytes> bytes = read_whole_file(disk_, path);
-  if (!bytes) return bytes.status();
-  Result<CheckedContent> content = decode_checked(kPeersMagic, *bytes, path);
+  DQLITE_TRY_VALUE(bool exists, disk_.exists(path));
+  if (!exists) return Status::ok();
+  DQLITE_TRY_VALUE(Bytes bytes, read_whole_file(disk_, path));
+  Result<CheckedContent> content = decode_checked(kPeersMagic, bytes, path);
   if (content) {
     MutexLock writing_lock(writing_);
     MutexLock lock(mutex_);

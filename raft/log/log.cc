@@ -33,9 +33,9 @@ Result<std::unique_ptr<Log>> Log::open(Disk& disk, const std::string& directory,
   LogOptions checked = options;
   checked.segment_bytes = (std::max(options.segment_bytes, kMinSegmentBytes) + kSegmentHeaderBytes - 1) /
                           kSegmentHeaderBytes * kSegmentHeaderBytes;
-  if (Status status = ensure_directory(disk, directory); !status) return status;
+  DQLITE_TRY(ensure_directory(disk, directory));
   auto state = std::make_unique<State>(disk, directory, checked);
-  if (Status status = state->open(options); !status) return status;
+  DQLITE_TRY(state->open(options));
   if (options.on_damage == OnDamage::kKeepReadable && !state->damage.empty()) {
     (void)state->poison({Code::kCorrupt, state->damage});
   } else {
@@ -47,35 +47,25 @@ Result<std::unique_ptr<Log>> Log::open(Disk& disk, const std::string& directory,
 Status Log::State::open(const LogOptions& options) {
   MutexLock writer_lock(writer);
   MutexLock state_lock(state);
-  Result<bool> exists = state_file.load();
-  if (!exists) return exists.status();
-  if (!*exists) {
-    if (Status status = begin_new_log(); !status) return status;
-  }
-  if (options.on_damage == OnDamage::kMoveAside) {
-    if (Status status = prepare_for_damage(options.raise_term_to); !status) return status;
-  }
-  Result<RecoveredLog> log = recover_log(disk, directory, state_file.current(), options);
-  if (!log) return log.status();
-  if (log->segment_wanted != 0) {
-    if (Status status = add_segment(*log); !status) return status;
-  }
-  adopt(std::move(*log));
+  DQLITE_TRY_VALUE(bool exists, state_file.load());
+  if (!exists) DQLITE_TRY(begin_new_log());
+  if (options.on_damage == OnDamage::kMoveAside) DQLITE_TRY(prepare_for_damage(options.raise_term_to));
+  DQLITE_TRY_VALUE(RecoveredLog log, recover_log(disk, directory, state_file.current(), options));
+  if (log.segment_wanted != 0) DQLITE_TRY(add_segment(log));
+  adopt(std::move(log));
   return Status::ok();
 }
 
 // The first segment is created before the state file. So a state file without segments is damage, and
 // segments without a state file are the beginning of a log that never took a record, or damage.
 Status Log::State::begin_new_log() {
-  Result<std::vector<std::string>> names = disk.list(directory);
-  if (!names) return names.status();
-  for (const std::string& name : *names) {
+  DQLITE_TRY_VALUE(std::vector<std::string> names, disk.list(directory));
+  for (const std::string& name : names) {
     if (!parse_segment_name(name) && !is_spare_name(name)) continue;
     std::string path = directory + "/" + name;
     if (parse_segment_name(name)) {
-      Result<bool> used = segment_was_used(disk, path);
-      if (!used) return used.status();
-      if (*used) {
+      DQLITE_TRY_VALUE(bool used, segment_was_used(disk, path));
+      if (used) {
         return {Code::kCorrupt,
                 path + " contains a Raft log, but " + directory +
                     "/state-0 and state-1, which store the term and vote, are missing: this node may "
@@ -83,15 +73,14 @@ Status Log::State::begin_new_log() {
                     kJoinAnew};
       }
     }
-    if (Status status = disk.remove(path); !status) return status;
+    DQLITE_TRY(disk.remove(path));
   }
-  if (Status status = disk.sync_directory(directory); !status) return status;
-  Result<std::unique_ptr<Segment>> segment = spares.take(segment_bytes);
-  if (!segment) return segment.status();
-  if (Status status = rename_live(**segment, 1, 1); !status) return status;
+  DQLITE_TRY(disk.sync_directory(directory));
+  DQLITE_TRY_VALUE(std::unique_ptr<Segment> segment, spares.take(segment_bytes));
+  DQLITE_TRY(rename_live(*segment, 1, 1));
   // Both slots are written now, so that neither a later save nor the start of a node with a full disk needs
   // new space.
-  if (Status status = state_file.save(DurableState()); !status) return status;
+  DQLITE_TRY(state_file.save(DurableState()));
   return state_file.save(DurableState());
 }
 
@@ -103,9 +92,8 @@ Status Log::State::prepare_for_damage(Term term) {
 }
 
 Status Log::State::add_segment(RecoveredLog& log) {
-  Result<std::unique_ptr<Segment>> taken = spares.take(segment_bytes);
-  if (!taken) return taken.status();
-  std::shared_ptr<Segment> fresh = std::move(*taken);
+  DQLITE_TRY_VALUE(std::unique_ptr<Segment> taken, spares.take(segment_bytes));
+  std::shared_ptr<Segment> fresh = std::move(taken);
   fresh->first_batch = log.next_batch;
   Status renamed = rename_live(*fresh, log.segment_wanted, log.index.last_index() + 1);
   if (renamed) log.segments.push_back(std::move(fresh));
@@ -246,7 +234,7 @@ Status Log::reset(const LogStart& start) {
   {
     MutexLock writer_lock(state.writer);
     MutexLock state_lock(state.state);
-    if (Status status = state.fault_status(); !status) return status;
+    DQLITE_TRY(state.fault_status());
     if (state.unfinished) return {Code::kFull, "an earlier append is waiting for disk space"};
     Result<std::unique_ptr<Segment>> taken = state.spares.take(state.segment_bytes);
     if (!taken) return taken.status().code() == Code::kFull ? taken.status() : state.poison(taken.status());

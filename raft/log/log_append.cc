@@ -14,7 +14,7 @@ constexpr uint64_t kMaxConfigurationPayload = 16 << 20;  // recovery holds confi
 
 Status Log::append(const std::vector<Persist>& persists) {
   MutexLock writer_lock(state_->writer);
-  if (Status status = state_->fault_status(); !status) return status;
+  DQLITE_TRY(state_->fault_status());
   const State::Call call{persists.empty() ? 0 : persists.back().token, persists.size()};
   if (state_->unfinished) return state_->write_unfinished(call);
   Result<State::Work> work = state_->collect(persists);
@@ -24,7 +24,7 @@ Status Log::append(const std::vector<Persist>& persists) {
 
 Status Log::append_commit(Index commit) {
   MutexLock writer_lock(state_->writer);
-  if (Status status = state_->fault_status(); !status) return status;
+  DQLITE_TRY(state_->fault_status());
   if (state_->unfinished) return state_->write_unfinished({});
   Index last = last_index();
   State::Work work;
@@ -56,7 +56,7 @@ Result<Log::State::Work> Log::State::collect(const std::vector<Persist>& persist
       newest = wanted;
       work.hard_state = wanted;
     }
-    if (Status status = add_persist(persist, work); !status) return status;
+    DQLITE_TRY(add_persist(persist, work));
     work.committed = std::max(work.committed, persist.commit);
   }
   return work;
@@ -154,7 +154,7 @@ Result<std::vector<std::unique_ptr<Segment>>> Log::State::reserve(const std::vec
 // is still a spare.
 Status Log::State::rename_live(Segment& segment, uint64_t sequence, Index first) {
   const std::string path = directory + "/" + segment_name({sequence, first});
-  if (Status status = disk.rename(segment.path, path); !status) return status;
+  DQLITE_TRY(disk.rename(segment.path, path));
   Status synced = disk.sync_directory(directory);
   if (synced.code() == Code::kFull && disk.rename(path, segment.path))
     return synced;  // the rename was never synced
@@ -188,20 +188,19 @@ Status Log::State::write_part(const BatchPart& part, const std::shared_ptr<Segme
   position.batch = next_batch;
   position.previous = previous;
   position.commit = durable_commit(std::span(all).subspan(part.first_record));
-  Result<WrittenBatch> written = write_batch(*segment, position, part, records);
-  if (!written) return written.status();
+  DQLITE_TRY_VALUE(WrittenBatch written, write_batch(*segment, position, part, records));
   sync_count++;
   next_batch++;
-  previous = written->previous;
+  previous = written.previous;
   commit_recorded = position.commit;
   MutexLock lock(mutex);
   active = segment;
-  end = written->end;
+  end = written.end;
   for (size_t i = 0; i < records.size(); i++) {
     const NewRecord& record = records[i];
     if (record.type == RecordType::kTruncate) index.truncate(record.index);
     if (record.type == RecordType::kEntry) {
-      index.append(record.term, segment->sequence, written->offsets[i], record.bytes());
+      index.append(record.term, segment->sequence, written.offsets[i], record.bytes());
     }
   }
   return Status::ok();
@@ -224,7 +223,7 @@ Status Log::State::save_hard_state(const HardState& wanted) {
   MutexLock state_lock(state);
   DurableState next = state_file.current();
   next.hard_state = wanted;
-  if (Status status = state_file.save(next); !status) return status;
+  DQLITE_TRY(state_file.save(next));
   MutexLock lock(mutex);
   hard_state = wanted;
   return Status::ok();

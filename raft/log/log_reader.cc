@@ -65,26 +65,23 @@ Result<std::vector<Entry>> read_entries(const std::vector<EntryLocation>& locati
     left = left.subspan(run.size());
     const ByteView bytes = ByteView(scratch).first(*got);
     for (const EntryLocation& location : run) {
-      Result<Entry> entry =
-          decode_entry(location, bytes.subspan(std::min<size_t>(*got, location.offset - first.offset)));
-      if (!entry) return entry.status();
-      entries.push_back(std::move(*entry));
+      DQLITE_TRY_VALUE(
+          Entry entry,
+          decode_entry(location, bytes.subspan(std::min<size_t>(*got, location.offset - first.offset))));
+      entries.push_back(std::move(entry));
     }
   }
   return entries;
 }
 
 Result<bool> segment_was_used(Disk& disk, const std::string& path) {
-  Result<std::unique_ptr<File>> file = disk.open(path, false);
-  if (!file) return file.status();
-  Result<uint64_t> size = (*file)->size();
-  if (!size) return size.status();
-  SegmentReader reader(**file, *size);
-  for (uint64_t at = kSegmentHeaderBytes; at < *size;) {
-    size_t length = std::min<uint64_t>(SegmentReader::kBufferBytes, *size - at);
-    Result<ByteView> bytes = reader.view(at, length);
-    if (!bytes) return bytes.status();
-    if (std::any_of(bytes->begin(), bytes->end(), [](uint8_t byte) { return byte != 0; })) return true;
+  DQLITE_TRY_VALUE(std::unique_ptr<File> file, disk.open(path, false));
+  DQLITE_TRY_VALUE(uint64_t size, file->size());
+  SegmentReader reader(*file, size);
+  for (uint64_t at = kSegmentHeaderBytes; at < size;) {
+    size_t length = std::min<uint64_t>(SegmentReader::kBufferBytes, size - at);
+    DQLITE_TRY_VALUE(ByteView bytes, reader.view(at, length));
+    if (std::any_of(bytes.begin(), bytes.end(), [](uint8_t byte) { return byte != 0; })) return true;
     at += length;
   }
   return false;

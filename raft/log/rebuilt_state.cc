@@ -27,10 +27,9 @@ std::optional<RecordHeader> first_record(Disk& disk, const std::string& path) {
 }  // namespace
 
 Status rebuild_state(Disk& disk, const std::string& directory) {
-  Result<std::vector<std::string>> names = disk.list(directory);
-  if (!names) return names.status();
+  DQLITE_TRY_VALUE(std::vector<std::string> names, disk.list(directory));
   std::map<uint64_t, std::string> segments;
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     if (const std::optional<SegmentName> parsed = parse_segment_name(name)) segments[parsed->sequence] = name;
   }
   DurableState state;

@@ -57,12 +57,11 @@ class Recovery {
 };
 
 Status Recovery::find_files() {
-  Result<std::vector<std::string>> listed = disk_.list(directory_);
-  if (!listed) return listed.status();
-  std::sort(listed->begin(), listed->end());
+  DQLITE_TRY_VALUE(std::vector<std::string> listed, disk_.list(directory_));
+  std::sort(listed.begin(), listed.end());
   Status found;
   uint64_t damaged_from = UINT64_MAX;
-  for (const std::string& name : *listed) {
+  for (const std::string& name : listed) {
     std::optional<SegmentName> parsed = parse_segment_name(name);
     if (is_spare_name(name) || (parsed && parsed->sequence < state_.first_segment))
       left_overs_.push_back(name);
@@ -86,12 +85,11 @@ Status Recovery::find_files() {
 
 Status Recovery::open_segments() {
   for (const auto& [sequence, name] : names_) {
-    Result<std::unique_ptr<Segment>> segment =
-        open_segment(disk_, directory_ + "/" + name, options_.cluster_id_high, options_.cluster_id_low,
-                     options_.former_clusters);
-    if (!segment) return segment.status();
-    (*segment)->sequence = sequence;
-    segments_.push_back(std::move(*segment));
+    DQLITE_TRY_VALUE(std::unique_ptr<Segment> segment,
+                     open_segment(disk_, directory_ + "/" + name, options_.cluster_id_high,
+                                  options_.cluster_id_low, options_.former_clusters));
+    segment->sequence = sequence;
+    segments_.push_back(std::move(segment));
   }
   return Status::ok();
 }
@@ -100,9 +98,8 @@ Status Recovery::open_segments() {
 // takes the next batch.
 Result<size_t> Recovery::replay_segments() {
   for (size_t i = 0; i < segments_.size(); i++) {
-    Result<Replay::End> end = replay_.read(*segments_[i]);
-    if (!end) return end.status();
-    if (*end == Replay::End::kStopped) return i;
+    DQLITE_TRY_VALUE(Replay::End end, replay_.read(*segments_[i]));
+    if (end == Replay::End::kStopped) return i;
   }
   const std::string where = segments_.empty() ? directory_ : segments_.back()->path;
   return damage(where, "this segment is complete, but the next segment is missing", 0);
@@ -127,10 +124,9 @@ Status Recovery::judge(size_t stopped) {
   for (size_t i = stopped; i < segments_.size(); i++) {
     const Segment& segment = *segments_[i];
     uint64_t from = i == stopped ? replay_.stopped_at() : kSegmentHeaderBytes;
-    Result<uint64_t> dirty_end = survey(segment, from, evidence);
-    if (!dirty_end) return dirty_end.status();
+    DQLITE_TRY_VALUE(uint64_t dirty_end, survey(segment, from, evidence));
     // An incomplete batch may have valid records in front of `from`.
-    dirty_ends_[segment.sequence] = std::max(*dirty_end, from);
+    dirty_ends_[segment.sequence] = std::max(dirty_end, from);
   }
   const Segment& segment = *segments_[stopped];
   std::string where = segment.path + ", offset " + std::to_string(replay_.stopped_at());
@@ -209,7 +205,7 @@ Status Recovery::write_again(const Segment& segment, uint64_t from, uint64_t kee
                                ": cannot reread data that was readable before"};
       }
     }
-    if (Status status = segment.file->write(at, piece); !status) return status;
+    DQLITE_TRY(segment.file->write(at, piece));
   }
   return segment.file->sync_data();
 }
@@ -230,13 +226,11 @@ Status Recovery::make_durable(size_t active) {
   // Segments after the active one were made for a batch that was never completed. They are removed from the
   // newest on, each removal durable, so that no crash leaves a gap.
   while (segments_.size() > active + 1) {
-    if (Status status = disk_.remove(segments_.back()->path); !status) return status;
-    if (Status status = disk_.sync_directory(directory_); !status) return status;
+    DQLITE_TRY(disk_.remove(segments_.back()->path));
+    DQLITE_TRY(disk_.sync_directory(directory_));
     segments_.pop_back();
   }
-  for (const std::string& name : left_overs_) {
-    if (Status status = disk_.remove(directory_ + "/" + name); !status) return status;
-  }
+  for (const std::string& name : left_overs_) DQLITE_TRY(disk_.remove(directory_ + "/" + name));
   return disk_.sync_directory(directory_);  // names may have been in memory only, too
 }
 
@@ -287,15 +281,15 @@ Status Recovery::keep_readable(bool move_aside, RecoveredLog& log) {
       Status written = write_again(*segments_.back(), last.begin, last.end, last.end);
       if (!written) return written;
     }
-    if (Status status = move_damage_aside(disk_, directory_, readable); !status) return status;
+    DQLITE_TRY(move_damage_aside(disk_, directory_, readable));
     if (readable.segment != nullptr) {
       const SegmentHeader& header = readable.segment->header;
-      Result<std::unique_ptr<Segment>> copy =
-          open_segment(disk_, readable.segment->path, header.cluster_id_high, header.cluster_id_low);
-      if (!copy) return copy.status();
-      (*copy)->sequence = last.sequence;
-      (*copy)->first_batch = segments_.back()->first_batch;
-      segments_.back() = std::move(*copy);
+      DQLITE_TRY_VALUE(
+          std::unique_ptr<Segment> copy,
+          open_segment(disk_, readable.segment->path, header.cluster_id_high, header.cluster_id_low));
+      copy->sequence = last.sequence;
+      copy->first_batch = segments_.back()->first_batch;
+      segments_.back() = std::move(copy);
     } else {
       log.segment_wanted = is_usable ? last.sequence + 1 : state_.first_segment;
     }
@@ -341,8 +335,8 @@ Result<RecoveredLog> Recovery::run() {
     log.commit = std::min(log.commit, log.index.last_index());
     return log;
   }
-  if (!active) return active.status();
-  if (Status status = make_durable(*active); !status) return status;
+  DQLITE_TRY(active);
+  DQLITE_TRY(make_durable(*active));
   fill(log);
   log.end = replay_.accepted_end();
   return log;

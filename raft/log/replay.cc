@@ -34,15 +34,14 @@ Result<Replay::End> Replay::read(Segment& segment) {
   std::vector<Change> changes;  // from the batch that is being read
   Cursor at = accepted_;
   while (true) {
-    Result<std::optional<Change>> change = read_record(segment, reader, offset, at);
-    if (!change) return change.status();
-    if (!*change) {
+    DQLITE_TRY_VALUE(std::optional<Change> change, read_record(segment, reader, offset, at));
+    if (!change) {
       stopped_at_ = offset;
       return End::kStopped;
     }
-    RecordHeader record = (*change)->record;
+    RecordHeader record = change->record;
     offset += record_bytes(record.payload_length);
-    changes.push_back(std::move(**change));
+    changes.push_back(std::move(*change));
     if (!record.ends_batch) continue;
     accept(segment, changes, at, accepted_end_, offset);
     changes.clear();
@@ -71,10 +70,10 @@ Result<std::optional<Replay::Change>> Replay::read_record(const Segment& segment
                                       " bytes: the maximum is " + std::to_string(kMaxConfigurationBytes));
   }
   Bytes payload;
-  Result<bool> right = check_payload(segment, reader, change.record, offset, keep ? &payload : nullptr);
-  if (!right) return right.status();
-  if (!*right) return std::optional<Change>();
-  if (Status status = interpret(segment, change, payload, at); !status) return status;
+  DQLITE_TRY_VALUE(bool right,
+                   check_payload(segment, reader, change.record, offset, keep ? &payload : nullptr));
+  if (!right) return std::optional<Change>();
+  DQLITE_TRY(interpret(segment, change, payload, at));
   at.previous = decoded->checksum;
   at.has_previous = true;
   at.commit = std::max(at.commit, change.record.commit);

@@ -13,9 +13,8 @@ Result<std::string> free_name_aside(Disk& disk, const std::string& directory, co
   const std::string first = directory + "/damaged-" + name;
   std::string aside = first;
   for (int attempt = 2;; attempt++) {
-    Result<bool> taken = disk.exists(aside);
-    if (!taken) return taken.status();
-    if (!*taken) return aside;
+    DQLITE_TRY_VALUE(bool taken, disk.exists(aside));
+    if (!taken) return aside;
     aside = first;
     aside.append("-").append(std::to_string(attempt));
   }
@@ -29,8 +28,7 @@ Status rename_aside(Disk& disk, const std::string& directory, const std::string&
 // Copies the readable part. The copy has the salt of the original, so that the records stay valid, and zeros
 // after them.
 Status copy_readable(Disk& disk, const ReadablePart& readable, const std::string& path) {
-  Result<std::unique_ptr<Segment>> copy = create_segment(disk, path, readable.segment->header);
-  if (!copy) return copy.status();
+  DQLITE_TRY_VALUE(std::unique_ptr<Segment> copy, create_segment(disk, path, readable.segment->header));
   Bytes piece;
   for (uint64_t at = kSegmentHeaderBytes; at < readable.end; at += piece.size()) {
     piece.resize(std::min<uint64_t>(SegmentReader::kBufferBytes, readable.end - at));
@@ -39,21 +37,20 @@ Status copy_readable(Disk& disk, const ReadablePart& readable, const std::string
       return {Code::kIo, readable.segment->path + ", offset " + std::to_string(at) +
                              ": cannot reread data that was readable before"};
     }
-    if (Status status = (*copy)->file->write(at, piece); !status) return status;
+    DQLITE_TRY(copy->file->write(at, piece));
   }
-  return (*copy)->file->sync_data();
+  return copy->file->sync_data();
 }
 
 }  // namespace
 
 Status move_damage_aside(Disk& disk, const std::string& directory, const ReadablePart& readable) {
-  Result<std::vector<std::string>> names = disk.list(directory);
-  if (!names) return names.status();
+  DQLITE_TRY_VALUE(std::vector<std::string> names, disk.list(directory));
   // Files are renamed from the newest on, so that a crash leaves a log whose end is missing, never one with a
   // gap.
-  std::sort(names->begin(), names->end(), std::greater<>());
+  std::sort(names.begin(), names.end(), std::greater<>());
   const std::string prefix = directory + "/";
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     std::optional<SegmentName> parsed = parse_segment_name(name);
     Status moved;
     if (is_spare_name(name) || (parsed && parsed->sequence < readable.first_segment)) {
@@ -65,15 +62,14 @@ Status move_damage_aside(Disk& disk, const std::string& directory, const Readabl
   }
   if (readable.segment != nullptr) {
     const std::string copy = directory + "/" + spare_name(0);
-    if (Status status = copy_readable(disk, readable, copy); !status) return status;
+    DQLITE_TRY(copy_readable(disk, readable, copy));
     const std::string& path = readable.segment->path;
     const std::string name = path.substr(path.rfind('/') + 1);
-    Result<std::string> aside = free_name_aside(disk, directory, name);
-    if (!aside) return aside.status();
+    DQLITE_TRY_VALUE(std::string aside, free_name_aside(disk, directory, name));
     // The damaged segment's second name is durable before it loses the first, so it is never without a name.
-    if (Status status = disk.link(path, *aside); !status) return status;
-    if (Status status = disk.sync_directory(directory); !status) return status;
-    if (Status status = disk.rename(copy, path); !status) return status;
+    DQLITE_TRY(disk.link(path, aside));
+    DQLITE_TRY(disk.sync_directory(directory));
+    DQLITE_TRY(disk.rename(copy, path));
   }
   return disk.sync_directory(directory);
 }

@@ -58,14 +58,14 @@ Result<SegmentHeader> decode_header(ByteView bytes, const std::string& path) {
 }
 
 Status fill(File& file, const SegmentHeader& header) {
-  if (Status status = file.write(0, encode_header(header)); !status) return status;
+  DQLITE_TRY(file.write(0, encode_header(header)));
   Bytes zeros(std::min<uint64_t>(kFillBytes, header.size_bytes - kSegmentHeaderBytes));
   for (uint64_t at = kSegmentHeaderBytes; at < header.size_bytes; at += zeros.size()) {
     ByteView piece = ByteView(zeros).first(std::min<uint64_t>(zeros.size(), header.size_bytes - at));
-    if (Status status = file.write(at, piece); !status) return status;
+    DQLITE_TRY(file.write(at, piece));
     // Every piece is synced: if the disk had the whole file to write at once, the syncs of commits would wait
     // for it.
-    if (Status status = file.sync_data(); !status) return status;
+    DQLITE_TRY(file.sync_data());
   }
   return Status::ok();
 }
@@ -82,9 +82,8 @@ Result<std::unique_ptr<Segment>> create_segment(Disk& disk, const std::string& p
   auto segment = std::make_unique<Segment>();
   segment->path = path;
   segment->header = header;
-  Result<std::unique_ptr<File>> file = disk.open(path, true);
-  if (!file) return file.status();
-  segment->file = std::move(*file);
+  DQLITE_TRY_VALUE(std::unique_ptr<File> file, disk.open(path, true));
+  segment->file = std::move(file);
   if (Status status = fill(*segment->file, header); !status) {
     segment->file.reset();
     // The space is needed elsewhere. If the removal fails, too, the next start repeats it; the first failure
@@ -99,27 +98,24 @@ Result<std::unique_ptr<Segment>> open_segment(Disk& disk, const std::string& pat
                                               uint64_t cluster_id_low, const std::vector<ClusterId>& former) {
   auto segment = std::make_unique<Segment>();
   segment->path = path;
-  Result<std::unique_ptr<File>> file = disk.open(path, false);
-  if (!file) return file.status();
-  segment->file = std::move(*file);
-  Result<SegmentHeader> header = read_segment_header(*segment->file, path);
-  if (!header) return header.status();
-  segment->header = *header;
-  Result<uint64_t> size = segment->file->size();
-  if (!size) return size.status();
-  if (*size != header->size_bytes || *size < kMinSegmentBytes) {
-    return Status(Code::kCorrupt, path + ": the file is " + std::to_string(*size) +
+  DQLITE_TRY_VALUE(std::unique_ptr<File> file, disk.open(path, false));
+  segment->file = std::move(file);
+  DQLITE_TRY_VALUE(SegmentHeader header, read_segment_header(*segment->file, path));
+  segment->header = header;
+  DQLITE_TRY_VALUE(uint64_t size, segment->file->size());
+  if (size != header.size_bytes || size < kMinSegmentBytes) {
+    return Status(Code::kCorrupt, path + ": the file is " + std::to_string(size) +
                                       " bytes long, but its header specifies " +
-                                      std::to_string(header->size_bytes));
+                                      std::to_string(header.size_bytes));
   }
-  const ClusterId found{header->cluster_id_high, header->cluster_id_low};
+  const ClusterId found{header.cluster_id_high, header.cluster_id_low};
   const bool is_ours = !found.is_set() || found == ClusterId{cluster_id_high, cluster_id_low} ||
                        std::find(former.begin(), former.end(), found) != former.end();
   if (!is_ours) {
     char ids[80];
     std::snprintf(ids, sizeof(ids), "%016llx%016llx, not to %016llx%016llx",
-                  static_cast<unsigned long long>(header->cluster_id_high),
-                  static_cast<unsigned long long>(header->cluster_id_low),
+                  static_cast<unsigned long long>(header.cluster_id_high),
+                  static_cast<unsigned long long>(header.cluster_id_low),
                   static_cast<unsigned long long>(cluster_id_high),
                   static_cast<unsigned long long>(cluster_id_low));
     return Status(Code::kRefused,

@@ -127,9 +127,8 @@ Result<std::unique_ptr<Segment>> SpareSegments::make(uint64_t size_bytes) {
     header.cluster_id_high = cluster_id_high_;
     header.cluster_id_low = cluster_id_low_;
   }
-  Result<uint64_t> salt = new_salt(salt_seed_, number);
-  if (!salt) return salt.status();
-  header.salt = *salt;
+  DQLITE_TRY_VALUE(uint64_t salt, new_salt(salt_seed_, number));
+  header.salt = salt;
   return create_segment(disk_, directory_ + "/" + spare_name(number), header);
 }
 

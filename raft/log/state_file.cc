@@ -36,9 +36,8 @@ Result<DurableState> decode_state(ByteView bytes, const std::string& path) {
 }  // namespace
 
 Status StateFile::open_slot(int slot) {
-  Result<std::unique_ptr<File>> file = disk_.open(directory_ + "/" + name(slot), false);
-  if (!file) return file.status();
-  slots_[slot].file = std::move(*file);
+  DQLITE_TRY_VALUE(std::unique_ptr<File> file, disk_.open(directory_ + "/" + name(slot), false));
+  slots_[slot].file = std::move(file);
   return Status::ok();
 }
 
@@ -47,10 +46,9 @@ Result<bool> StateFile::load() {
   std::string reasons;
   for (int slot = 0; slot < 2; slot++) {
     std::string path = directory_ + "/" + name(slot);
-    Result<bool> exists = disk_.exists(path);
-    if (!exists) return exists.status();
-    if (!*exists) continue;
-    if (Status status = open_slot(slot); !status) return status;
+    DQLITE_TRY_VALUE(bool exists, disk_.exists(path));
+    if (!exists) continue;
+    DQLITE_TRY(open_slot(slot));
     Result<CheckedContent> content = read_checked(disk_, kStateMagic, path);
     if (content) {
       contents[slot] = std::move(*content);
@@ -69,9 +67,8 @@ Result<bool> StateFile::load() {
   }
   newest_ = !contents[0] || (contents[1] && contents[1]->sequence > contents[0]->sequence) ? 1 : 0;
   const CheckedContent& content = *contents[newest_];
-  Result<DurableState> state = decode_state(content.body, directory_ + "/" + name(newest_));
-  if (!state) return state.status();
-  current_ = std::move(*state);
+  DQLITE_TRY_VALUE(DurableState state, decode_state(content.body, directory_ + "/" + name(newest_)));
+  current_ = std::move(state);
   sequence_ = content.sequence;
   // The newest slot may be in the page cache only. If the older slot is valid, it is durable, since it was
   // synced before the newest was begun; so equal bytes can be written over the newest without harm. If it is
@@ -88,10 +85,10 @@ Result<bool> StateFile::load() {
 
 Status StateFile::write_slot(int slot, ByteView bytes) {
   if (!slots_[slot].file) {
-    if (Status status = replace_file(disk_, directory_, name(slot), bytes); !status) return status;
+    DQLITE_TRY(replace_file(disk_, directory_, name(slot), bytes));
     return open_slot(slot);
   }
-  if (Status status = slots_[slot].file->write(0, bytes); !status) return status;
+  DQLITE_TRY(slots_[slot].file->write(0, bytes));
   return slots_[slot].file->sync_data();
 }
 

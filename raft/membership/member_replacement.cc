@@ -52,7 +52,7 @@ Status MemberReplacement::make_room(const Member& predecessor, const net::JoinRe
     return {Code::kBusy, text(predecessor) +
                              " has this address, and the leader cannot reach this node at that address yet"};
   }
-  if (Status refusal = services_.may_go_without(predecessor.id); !refusal) return refusal;
+  DQLITE_TRY(services_.may_go_without(predecessor.id));
   const std::string name = text(predecessor);  // `predecessor` is gone after the change
   const Result<Index> removed = core_.remove_member(predecessor.id);
   if (removed) joiner_due_ms_ = now_ms_ + kJoinerReturnsMs;

@@ -12,9 +12,8 @@ Result<std::vector<Address>> parse_address_list(std::string_view text) {
     const std::string_view typed = text.substr(0, comma);
     text.remove_prefix(std::min(comma + 1, text.size()));
     if (is_list && typed.find_first_not_of(" \t\r\n") == std::string_view::npos) continue;
-    const Result<std::string> whole = complete_address(typed);
-    if (!whole) return whole.status();
-    addresses.push_back(*parse_address(*whole));
+    DQLITE_TRY_VALUE(const std::string whole, complete_address(typed));
+    addresses.push_back(*parse_address(whole));
   }
   if (addresses.empty()) return Status(Code::kInvalid, "the address list is empty");
   return as_list(std::move(addresses));

@@ -21,9 +21,8 @@ Result<Any> decode_any(const Frame& frame) {
   } else {
     using M = std::variant_alternative_t<kIndex, Any>;
     if (frame.type != M::kType) return decode_any<Any, kIndex + 1>(frame);
-    Result<M> message = decode<M>(frame.body);
-    if (!message) return message.status();
-    return Any(std::move(*message));
+    DQLITE_TRY_VALUE(M message, decode<M>(frame.body));
+    return Any(std::move(message));
   }
 }
 

@@ -69,9 +69,8 @@ Result<Hello> decode_hello(ByteView body) {
 }
 
 Result<HelloAck> decode_hello_ack(ByteView body) {
-  Result<Hello> hello = read_hello(body, "handshake response");
-  if (!hello) return hello.status();
-  return HelloAck{std::move(*hello)};
+  DQLITE_TRY_VALUE(Hello hello, read_hello(body, "handshake response"));
+  return HelloAck{std::move(hello)};
 }
 
 std::optional<LagReport> decode_lag_report(ByteView body) {

@@ -131,7 +131,7 @@ Result<Message> decode_message(ByteView bytes) {
   reader(message.from, message.to, message.term);
   const uint8_t kind = reader.u8();
   if (reader.failed()) return Status(Code::kCorrupt, "malformed Raft message: the header is truncated");
-  if (Status read = read_body(kind, reader, message.body); !read) return read;
+  DQLITE_TRY(read_body(kind, reader, message.body));
   if (!reader.is_well_formed()) {
     return Status(Code::kCorrupt, "malformed Raft message of kind " + std::to_string(kind));
   }

@@ -289,22 +289,20 @@ Status RealNode::listen() {
 Status RealNode::begin_as_what_it_is() {
   const Identity& identity = file_->identity();
   if (identity.node_id != 0) {
-    Result<MemberFiles> files = open_member_files(posix_disk(), options_, *file_, state_machine_);
-    if (!files) return files.status();
-    failed_ = files->failed;
-    if (!failed_ && files->may_force_new_cluster) failed_plan_ = plan_for(files->identity, *files);
-    if (files->log == nullptr) {
+    DQLITE_TRY_VALUE(MemberFiles files, open_member_files(posix_disk(), options_, *file_, state_machine_));
+    failed_ = files.failed;
+    if (!failed_ && files.may_force_new_cluster) failed_plan_ = plan_for(files.identity, files);
+    if (files.log == nullptr) {
       driver_.joiner().begin_as_failed();
       return Status::ok();
     }
-    replay_to_ = files->recovered.commit;
-    driver_.joiner().become_member(*files);
+    replay_to_ = files.recovered.commit;
+    driver_.joiner().become_member(files);
   } else if (!identity.join_target.empty()) {
     Result<net::Addresses> targets = net::parse_address_list(identity.join_target);
     if (!targets) return targets.status().in("the saved join target");
-    Result<FoundingPromise> promise = read_promise_marker(posix_disk(), options_.directory);
-    if (!promise) return promise.status();
-    driver_.joiner().resume_join(*targets, *promise);
+    DQLITE_TRY_VALUE(FoundingPromise promise, read_promise_marker(posix_disk(), options_.directory));
+    driver_.joiner().resume_join(*targets, promise);
   }
   return Status::ok();
 }
@@ -401,16 +399,16 @@ Result<std::string> RealNode::recover(bool force, Deadline deadline) {
   if (!failed_) return recover_failed(force);
   const auto completion = call_on_loop<Result<NewClusterAnswer>>(&Driver::recover, force);
   const Deadline timeout = std::max(deadline, Clock::now() + kDecision);
-  Result<NewClusterAnswer> answer = completion->wait(timeout).value_or(
-      Status(Code::kUnknown,
-             "timed out waiting for the node: it may or may not become a single-node cluster; "
-             "check cluster_id in dqlite_status"));
-  if (!answer) return answer.status();
-  if (!answer->leads) return answer->text;
+  DQLITE_TRY_VALUE(NewClusterAnswer answer,
+                   completion->wait(timeout).value_or(Status(
+                       Code::kUnknown,
+                       "timed out waiting for the node: it may or may not become a single-node cluster; "
+                       "check cluster_id in dqlite_status")));
+  if (!answer.leads) return answer.text;
   // `bootstrap` founds nothing here: it waits until this member leads its cluster of one.
   Status leads = bootstrap(false, timeout);
   if (!leads && leads.code() != Code::kTimeout) return leads;
-  return answer->text;
+  return answer.text;
 }
 
 // Makes a node that failed at its start a cluster of one. Such a node can ask no other member, so this is

@@ -82,7 +82,7 @@ Status LogWriter::raise_level_for_batch() {
 }
 
 Status LogWriter::write_batch() {
-  if (Status raised = raise_level_for_batch(); !raised) return raised;
+  DQLITE_TRY(raise_level_for_batch());
   const Deadline began = base::is_logging() ? Clock::now() : Deadline::max();
   Status written = log_->append(batch_);
   if (began != Deadline::max()) report_if_slow(Clock::now() - began, batch_bytes_);

@@ -57,11 +57,10 @@ Result<OpenedLog> move_aside(Disk& disk, const NodeOptions& options, const Ident
   readable.reset();
   Status marked = write_repair_marker(disk, options.directory, marker);
   if (!marked) return marked;
-  Result<std::unique_ptr<Log>> log =
-      open_log(disk, options, identity, OnDamage::kMoveAside, marker.vote_suspended_below);
-  if (!log) return log.status();
+  DQLITE_TRY_VALUE(std::unique_ptr<Log> log,
+                   open_log(disk, options, identity, OnDamage::kMoveAside, marker.vote_suspended_below));
   OpenedLog opened;
-  opened.log = std::move(*log);
+  opened.log = std::move(log);
   opened.vote_suspended_below = marker.vote_suspended_below;
   opened.damage = being_repaired(marker);
   opened.lost = marker.damage;
@@ -89,7 +88,7 @@ Result<OpenedLog> open_damaged(Disk& disk, const NodeOptions& options, const Ide
   if (opened || opened.status().code() != Code::kFull) return opened;
   const std::string full = opened.status().message();
   readable = open_log(disk, options, identity, OnDamage::kKeepReadable);
-  if (!readable) return readable.status();
+  DQLITE_TRY(readable);
   return as_far_as_readable(
       std::move(*readable), "There is not enough disk space to repair it (" + full + ")",
       "Free disk space and restart the node; the Raft log is then repaired from the other members");
@@ -129,36 +128,34 @@ Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, con
                                      bool knows_peers) {
   bool has_state = false;
   for (const char* name : {"/state-0", "/state-1"}) {
-    Result<bool> exists = disk.exists(options.directory + name);
-    if (!exists) return exists.status();
-    has_state = has_state || *exists;
+    DQLITE_TRY_VALUE(bool exists, disk.exists(options.directory + name));
+    has_state = has_state || exists;
   }
   if (!has_state) {
     return without_votes(options.directory + " belongs to member " + std::to_string(identity.node_id) +
                          " of a cluster, but its Raft log is missing, including the record of its votes; " +
                          kJoinAnew);
   }
-  Result<std::optional<RepairMarker>> marker = read_repair_marker(disk, options.directory);
-  if (!marker) return marker.status();
+  DQLITE_TRY_VALUE(std::optional<RepairMarker> marker, read_repair_marker(disk, options.directory));
   Result<std::unique_ptr<Log>> log = open_log(disk, options, identity, OnDamage::kRefuse);
   if (log.status().code() == Code::kCorrupt) {
-    return open_damaged(disk, options, identity, knows_peers, log.status().message(), *marker);
+    return open_damaged(disk, options, identity, knows_peers, log.status().message(), marker);
   }
-  if (!log) return log.status();
-  if (*marker && (*marker)->is_restored && (*log)->hard_state().term < (*marker)->vote_suspended_below) {
+  DQLITE_TRY(log);
+  if (marker && marker->is_restored && (*log)->hard_state().term < marker->vote_suspended_below) {
     // The process ended between steps 1 and 2. Opening the log shows no damage that would begin the repair
     // again, so step 2 is done here.
     log->reset();
-    log = open_log(disk, options, identity, OnDamage::kMoveAside, (*marker)->vote_suspended_below);
-    if (!log) return log.status();
+    log = open_log(disk, options, identity, OnDamage::kMoveAside, marker->vote_suspended_below);
+    DQLITE_TRY(log);
   }
   OpenedLog opened;
-  if (*marker && (*log)->hard_state().term >= (*marker)->vote_suspended_below) {
-    opened.vote_suspended_below = (*marker)->vote_suspended_below;
-    opened.damage = being_repaired(**marker);
-    opened.was_restored = (*marker)->is_restored;
-    opened.lost = (*marker)->damage;
-  } else if (*marker) {
+  if (marker && (*log)->hard_state().term >= marker->vote_suspended_below) {
+    opened.vote_suspended_below = marker->vote_suspended_below;
+    opened.damage = being_repaired(*marker);
+    opened.was_restored = marker->is_restored;
+    opened.lost = marker->damage;
+  } else if (marker) {
     // The process ended between steps 1 and 2, and all of the log is readable again: nothing was lost.
     Status removed = remove_repair_marker(disk, options.directory);
     if (!removed) return removed;

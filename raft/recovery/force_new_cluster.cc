@@ -125,19 +125,16 @@ std::string text_of_report(const NewClusterPlan& plan, const ClusterId& cluster)
 }
 
 Result<ClusterId> random_cluster_id() {
-  Result<uint64_t> high = base::random_number();
-  if (!high) return high.status();
-  Result<uint64_t> low = base::random_number();
-  if (!low) return low.status();
-  return ClusterId{*high, *low};
+  DQLITE_TRY_VALUE(uint64_t high, base::random_number());
+  DQLITE_TRY_VALUE(uint64_t low, base::random_number());
+  return ClusterId{high, low};
 }
 
 Result<Identity> decide_new_cluster(IdentityFile& file) {
-  Result<ClusterId> cluster = random_cluster_id();
-  if (!cluster) return cluster.status();
+  DQLITE_TRY_VALUE(ClusterId cluster, random_cluster_id());
   Identity identity = file.at_current_location();
   identity.former_clusters.push_back(identity.cluster_id);
-  identity.cluster_id = *cluster;
+  identity.cluster_id = cluster;
   identity.forces_new_cluster = true;
   Status saved = file.save(identity);
   if (!saved) return saved;
@@ -150,9 +147,8 @@ Result<Identity> decide_new_cluster(IdentityFile& file) {
 Status finish_new_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
                           StateMachine& state_machine) {
   {
-    Result<std::unique_ptr<Log>> log = open_what_is_left(disk, options, file.identity());
-    if (!log) return log.status();
-    Status appended = append_configuration(**log, file, options, state_machine.newest_held());
+    DQLITE_TRY_VALUE(std::unique_ptr<Log> log, open_what_is_left(disk, options, file.identity()));
+    Status appended = append_configuration(*log, file, options, state_machine.newest_held());
     if (!appended) return appended;
   }
   // Markers of the old cluster go: neither its repair nor its snapshot will be completed.

@@ -18,12 +18,12 @@ Status write_install_marker(Disk& disk, const std::string& directory, const LogS
 
 Result<std::optional<LogStart>> read_install_marker(Disk& disk, const std::string& directory) {
   const std::string path = directory + "/" + kName;
-  const Result<std::optional<CheckedContent>> content = read_checked_if_exists(disk, kMarkerMagic, path);
-  if (!content) return content.status();
-  if (!*content) return std::optional<LogStart>();
+  DQLITE_TRY_VALUE(const std::optional<CheckedContent> content,
+                   read_checked_if_exists(disk, kMarkerMagic, path));
+  if (!content) return std::optional<LogStart>();
   LogStart start;
   Bytes encoded;
-  const bool is_whole = read_fields((*content)->body, start.last, start.configuration_index, encoded);
+  const bool is_whole = read_fields(content->body, start.last, start.configuration_index, encoded);
   Result<Configuration> configuration = decode_configuration(encoded);
   if (!configuration) return configuration.status().in(path);
   if (!is_whole) return Status(Code::kCorrupt, path + ": malformed snapshot installation marker");

@@ -16,10 +16,9 @@ namespace {
 // start after it. A log that has got there by itself stays as it is, since it continues with entries that this
 // node may have acknowledged.
 Status repair_interrupted_install(Disk& disk, const NodeOptions& options, Log& log, EntryId durable) {
-  Result<std::optional<LogStart>> note = read_install_marker(disk, options.directory);
-  if (!note) return note.status();
-  if (!*note) return Status::ok();
-  const LogStart& start = **note;
+  DQLITE_TRY_VALUE(std::optional<LogStart> note, read_install_marker(disk, options.directory));
+  if (!note) return Status::ok();
+  const LogStart& start = *note;
   const bool log_lacks_it =
       log.start().last.index < start.last.index && log.term_at(start.last.index) != start.last.term;
   if (durable.index >= start.last.index && log_lacks_it) {
@@ -85,9 +84,8 @@ Index replay_behind(const Log& log, EntryId durable, bool is_damaged) {
 // depends on it.
 Status discard_unfinished_log(Disk& disk, const NodeOptions& options, const Identity& identity) {
   if (identity.node_id != 0 || !identity.cluster_id.is_set()) return Status::ok();
-  Result<std::vector<std::string>> names = disk.list(options.directory);
-  if (!names) return names.status();
-  for (const std::string& name : *names) {
+  DQLITE_TRY_VALUE(std::vector<std::string> names, disk.list(options.directory));
+  for (const std::string& name : names) {
     const bool is_logs = name.starts_with("state-") || name.starts_with("log-") || name.starts_with("spare-");
     if (!is_logs) continue;
     Status removed = disk.remove(options.directory + "/" + name);
@@ -194,7 +192,7 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
   MemberFiles files;
   files.identity = identity;
   Result<OpenedLog> opened = open_log_of_member(disk, options, identity, knows_peers);
-  if (!opened) return opened.status();
+  DQLITE_TRY(opened);
   files.failed = opened->failed;
   files.held = state_machine.newest_held().index;
   files.damage = opened->damage;
@@ -209,16 +207,16 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
   }
   if (opened->log->start().last.index != start_before) {
     opened->log.reset();
-    Result<std::unique_ptr<Log>> again = Log::open(disk, options.directory, log_options(options, identity));
-    if (!again) return again.status();
-    opened->log = std::move(*again);
+    DQLITE_TRY_VALUE(std::unique_ptr<Log> again,
+                     Log::open(disk, options.directory, log_options(options, identity)));
+    opened->log = std::move(again);
   }
   if (const std::string mixture = find_mixture(options, *opened->log, durable);
       opened->vote_suspended_below == 0 && !mixture.empty()) {
     const Term seen = std::max({opened->log->highest_term(), opened->log->hard_state().term, durable.term});
     opened->log.reset();
     opened = open_restored_log(disk, options, identity, seen, mixture);
-    if (!opened) return opened.status();
+    DQLITE_TRY(opened);
     files.damage = opened->damage;
     files.lost = opened->lost;
   }
@@ -242,25 +240,20 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
 Result<MemberFiles> found_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
                                   const std::string& address, bool adopted, StateMachine& state_machine,
                                   Index supplied) {
-  Result<ClusterId> cluster = random_cluster_id();
-  if (!cluster) return cluster.status();
+  DQLITE_TRY_VALUE(ClusterId cluster, random_cluster_id());
   {
-    Result<std::unique_ptr<Log>> log = begin_log(disk, options, file, *cluster);
-    if (!log) return log.status();
-    Status made = make_first_entry(**log, address, file.identity().instance, adopted ? 1 : supplied);
+    DQLITE_TRY_VALUE(std::unique_ptr<Log> log, begin_log(disk, options, file, cluster));
+    Status made = make_first_entry(*log, address, file.identity().instance, adopted ? 1 : supplied);
     if (!made) return made;
   }
   if (supplied == 0) return become_member(disk, options, file, 1, state_machine);
-  if (Status prepared = options.first_state->prepare(*cluster); !prepared) return prepared;
+  DQLITE_TRY(options.first_state->prepare(cluster));
   return become_member(disk, options, file, 1, state_machine, options.first_state);
 }
 
 Result<MemberFiles> enter_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
                                   const ClusterId& cluster, NodeId node_id, StateMachine& state_machine) {
-  {
-    Result<std::unique_ptr<Log>> log = begin_log(disk, options, file, cluster);
-    if (!log) return log.status();
-  }
+  DQLITE_TRY(begin_log(disk, options, file, cluster));
   return become_member(disk, options, file, node_id, state_machine);
 }
 

@@ -16,20 +16,16 @@ Result<OfflineLog> read_offline_log(Disk& disk, const NodeOptions& options, cons
                                     const std::function<Status(const Entry&)>& visit) {
   LogOptions for_a_moment = log_options(options, identity);
   for_a_moment.spare_segments = 0;  // prepared when the member opens its log
-  const Result<std::unique_ptr<Log>> opened = Log::open(disk, options.directory, for_a_moment);
-  if (!opened) return opened.status();
-  Log& log = **opened;
+  DQLITE_TRY_VALUE(const std::unique_ptr<Log> opened, Log::open(disk, options.directory, for_a_moment));
+  Log& log = *opened;
   const Configuration& members = newest_configuration(log.recovered());
   OfflineLog result;
   result.is_alone = members.members.size() == 1 && members.find(identity.node_id) != nullptr;
   result.last = {log.last_index(), log.term_at(log.last_index())};
   for (Index next = log.start().last.index + 1; next <= log.last_index();) {
-    Result<std::vector<Entry>> entries = log.read(next, log.last_index(), kBytesAtOnce);
-    if (!entries) return entries.status();
-    for (const Entry& entry : *entries) {
-      if (Status status = visit(entry); !status) return status;
-    }
-    next = entries->back().index + 1;
+    DQLITE_TRY_VALUE(std::vector<Entry> entries, log.read(next, log.last_index(), kBytesAtOnce));
+    for (const Entry& entry : entries) DQLITE_TRY(visit(entry));
+    next = entries.back().index + 1;
   }
   return result;
 }

@@ -21,12 +21,12 @@ Status write_repair_marker(Disk& disk, const std::string& directory, const Repai
 
 Result<std::optional<RepairMarker>> read_repair_marker(Disk& disk, const std::string& directory) {
   const std::string path = directory + "/" + kRepairName;
-  const Result<std::optional<CheckedContent>> content = read_checked_if_exists(disk, kRepairMagic, path);
-  if (!content) return content.status();
-  if (!*content) return std::optional<RepairMarker>();
+  DQLITE_TRY_VALUE(const std::optional<CheckedContent> content,
+                   read_checked_if_exists(disk, kRepairMagic, path));
+  if (!content) return std::optional<RepairMarker>();
   RepairMarker marker;
-  marker.is_restored = (*content)->sequence == kRestored;
-  if (!read_fields((*content)->body, marker.vote_suspended_below, marker.damage) ||
+  marker.is_restored = content->sequence == kRestored;
+  if (!read_fields(content->body, marker.vote_suspended_below, marker.damage) ||
       marker.vote_suspended_below == 0)
     return Status(Code::kCorrupt, path + ": malformed Raft log repair marker");
   return std::optional<RepairMarker>(std::move(marker));

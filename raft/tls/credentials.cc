@@ -85,26 +85,26 @@ std::vector<std::string> Credentials::files_of(const std::string& path) {
 
 Result<std::shared_ptr<const Credentials>> Credentials::read(const std::string& path, Use use) {
   const std::shared_ptr<Credentials> made(new Credentials);
-  if (Status read = is_directory(path) ? made->read_folder(path) : made->read_file(path, use); !read)
-    return read;
+  DQLITE_TRY(is_directory(path) ? made->read_folder(path) : made->read_file(path, use));
   if (use == Use::kNode && !made->is_node_)
     return Status(Code::kInvalid, path + " is a client key, but a node requires the cluster key");
   return std::shared_ptr<const Credentials>(made);
 }
 
 Status Credentials::read_file(const std::string& path, Use use) {
-  Result<PemFile> file = read_pem_file(
-      path,
-      use == Use::kNode
-          ? "Create it once with SELECT dqlite_key(" + sql_quoted(path) + "), and copy it to every node"
-          : "Create it on a node with SELECT dqlite_client_key(path, name), and copy it to this machine");
-  if (!file) return file.status();
-  if (file->keys.empty()) return no_cluster_key(path);
+  DQLITE_TRY_VALUE(
+      PemFile file,
+      read_pem_file(
+          path,
+          use == Use::kNode
+              ? "Create it once with SELECT dqlite_key(" + sql_quoted(path) + "), and copy it to every node"
+              : "Create it on a node with SELECT dqlite_client_key(path, name), and copy it to this machine"));
+  if (file.keys.empty()) return no_cluster_key(path);
   const OpenSslScope scope;
-  std::vector<Certificate>& certificates = file->certificates;
+  std::vector<Certificate>& certificates = file.certificates;
   if (certificates.empty()) {
-    if (!std::all_of(file->keys.begin(), file->keys.end(), is_ed25519)) return no_cluster_key(path);
-    if (file->keys.size() <= kMostClusterKeys) return use_cluster_keys(std::move(file->keys));
+    if (!std::all_of(file.keys.begin(), file.keys.end(), is_ed25519)) return no_cluster_key(path);
+    if (file.keys.size() <= kMostClusterKeys) return use_cluster_keys(std::move(file.keys));
     return {Code::kInvalid, path + " contains more than " + std::to_string(kMostClusterKeys) +
                                 " keys; delete the oldest keys, which are at the end of the file"};
   }
@@ -117,30 +117,28 @@ Status Credentials::read_file(const std::string& path, Use use) {
   const std::vector<Certificate> accepted = copy_of(certificates.back());
   if (certificates.size() > 1) certificates.pop_back();
   authorities_path_ = path;
-  if (Status used = this->use(file->keys.front(), certificates, accepted); !used) return used.in(path);
+  if (Status used = this->use(file.keys.front(), certificates, accepted); !used) return used.in(path);
   dates_ = ChainDates({path, certificates}, {path, accepted});
   return Status::ok();
 }
 
 Status Credentials::read_folder(const std::string& path) {
   const std::vector<std::string> files = files_of(path);
-  Result<PemFile> own = read_pem_file(files[0], kDirectoryAdvice);
-  if (!own) return own.status();
-  if (own->certificates.empty()) return {Code::kInvalid, files[0] + " contains no certificate in PEM format"};
-  const Result<PemFile> key = read_pem_file(files[1], kDirectoryAdvice);
-  if (!key) return key.status();
-  if (key->keys.empty()) return {Code::kInvalid, files[1] + " contains no private key in PEM format"};
+  DQLITE_TRY_VALUE(PemFile own, read_pem_file(files[0], kDirectoryAdvice));
+  if (own.certificates.empty()) return {Code::kInvalid, files[0] + " contains no certificate in PEM format"};
+  DQLITE_TRY_VALUE(const PemFile key, read_pem_file(files[1], kDirectoryAdvice));
+  if (key.keys.empty()) return {Code::kInvalid, files[1] + " contains no private key in PEM format"};
   Result<PemFile> authorities = read_pem_file(files[2], kDirectoryAdvice);
   const OpenSslScope scope;
   is_own_authority_ = authorities.status().code() == Code::kNotFound;
-  if (is_own_authority_) authorities = PemFile{{}, copy_of(own->certificates.front())};
-  if (!authorities) return authorities.status();
+  if (is_own_authority_) authorities = PemFile{{}, copy_of(own.certificates.front())};
+  DQLITE_TRY(authorities);
   if (authorities->certificates.empty())
     return {Code::kInvalid, files[2] + " contains no certificate in PEM format"};
-  if (Status used = use(key->keys.front(), own->certificates, authorities->certificates); !used)
+  if (Status used = use(key.keys.front(), own.certificates, authorities->certificates); !used)
     return used.in(path);
   if (!is_own_authority_) authorities_path_ = files[2];
-  dates_ = ChainDates({files[0], own->certificates}, {authorities_path_, authorities->certificates});
+  dates_ = ChainDates({files[0], own.certificates}, {authorities_path_, authorities->certificates});
   return Status::ok();
 }
 

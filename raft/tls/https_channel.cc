@@ -36,7 +36,7 @@ Result<HttpsChannel> HttpsChannel::begin(const HttpsTrust& trust, const std::str
     return openssl_failure("start a connection");
   SSL_set_connect_state(ssl);
   Bytes nothing;
-  if (Status hello = channel.decrypt({}, nothing); !hello) return hello;
+  DQLITE_TRY(channel.decrypt({}, nothing));
   return channel;
 }
 

@@ -27,10 +27,9 @@ std::string stamp_of_files(const std::string& path) {
 Result<std::shared_ptr<Keyring>> Keyring::open(const std::string& path, Credentials::Use use) {
   std::shared_ptr<Keyring> keyring(new Keyring(path, use));
   keyring->seen_stamp_ = keyring->taken_stamp_ = stamp_of_files(path);
-  Result<std::shared_ptr<const Credentials>> read = Credentials::read(path, use);
-  if (!read) return read.status();
+  DQLITE_TRY_VALUE(std::shared_ptr<const Credentials> read, Credentials::read(path, use));
   MutexLock lock(keyring->mutex_);
-  keyring->current_ = std::move(*read);
+  keyring->current_ = std::move(read);
   return keyring;
 }
 

@@ -135,19 +135,16 @@ Status cannot_write(const std::string& path, int error) {
 }  // namespace
 
 Result<PemFile> parse_pem(const std::string& path, Bytes& text) {
-  const Result<std::vector<PemBlock>> blocks = split_pem(path, text);
-  if (!blocks) return blocks.status();
+  DQLITE_TRY_VALUE(const std::vector<PemBlock> blocks, split_pem(path, text));
   PemFile file;
   const OpenSslScope scope;
-  for (const PemBlock& block : *blocks) {
-    if (Status added = add_block(path, block, file); !added) return added;
-  }
+  for (const PemBlock& block : blocks) DQLITE_TRY(add_block(path, block, file));
   return file;
 }
 
 Result<PemFile> read_pem_file(const std::string& path, const std::string& advice) {
   FileText text;
-  if (Status read = read_text(path, advice, text); !read) return read;
+  DQLITE_TRY(read_text(path, advice, text));
   Result<PemFile> file = parse_pem(path, text.bytes);
   if (file && !file->keys.empty() && (text.mode & S_IRWXO) != 0)
     return Status(Code::kRefused, "insecure permissions: every user of this machine can access " + path +
@@ -158,7 +155,7 @@ Result<PemFile> read_pem_file(const std::string& path, const std::string& advice
 // The file is not made by base::create_file, which would give root's key to the owner of the directory.
 Status write_pem_file(const std::string& path, const PemFile& content) {
   FileText text;
-  if (Status encoded = encode_pem(content, text); !encoded) return encoded;
+  DQLITE_TRY(encode_pem(content, text));
   const int descriptor = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
   if (descriptor < 0) return cannot_write(path, errno);
   const FileCloser closer{descriptor};

@@ -52,9 +52,8 @@ Result<std::vector<PemBlock>> split_pem(const std::string& path, Bytes& text) {
   std::string_view rest = normalize_pem(text);
   while (!(rest = without_indentation(rest)).empty()) {
     if (rest.starts_with(kPemBegin)) {
-      const Result<PemBlock> block = take_pem_block(path, rest);
-      if (!block) return block.status();
-      blocks.push_back(*block);
+      DQLITE_TRY_VALUE(const PemBlock block, take_pem_block(path, rest));
+      blocks.push_back(block);
       continue;
     }
     if (kPemBegin.starts_with(rest) || rest.starts_with(kPemEnd)) return damaged_pem(path);

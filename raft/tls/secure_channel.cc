@@ -128,12 +128,11 @@ Status SecureChannel::start() {
 
 Status SecureChannel::judge(const Credentials& credentials, X509* certificate, STACK_OF(X509) * chain,
                             std::optional<time_t> now) {
-  Result<Peer> peer = credentials.judge(certificate, chain, other_, now);
-  if (!peer) return peer.status();
-  if (side_ == Side::kConnector && peer->rights != Rights::kNode) return showed_client_key(other_);
-  if (is_established_ && peer->rights != peer_.rights)
+  DQLITE_TRY_VALUE(Peer peer, credentials.judge(certificate, chain, other_, now));
+  if (side_ == Side::kConnector && peer.rights != Rights::kNode) return showed_client_key(other_);
+  if (is_established_ && peer.rights != peer_.rights)
     return {Code::kRefused, "the permissions of " + other_ + " have changed; reconnect"};
-  peer_ = std::move(*peer);
+  peer_ = std::move(peer);
   return Status::ok();
 }
 

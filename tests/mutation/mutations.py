@@ -302,9 +302,9 @@ mutation("a damaged log that goes on alone is in a term that it was in before", 
          "std::max({log.hard_state().term, log.highest_term(), held.term}) + 1;", "log.hard_state().term + 1;")
 mutation("new entries lie below what the databases hold", LONE, "  if (is_beyond(log, held)) {", "  if (false && is_beyond(log, held)) {")
 mutation("the end of a decision comes before the log says so", LONE,
-         "    Status appended = append_configuration(**log, file, options, state_machine.newest_held());",
+         "    Status appended = append_configuration(*log, file, options, state_machine.newest_held());",
          "    Status appended = end_new_cluster(file);\n"
-         "    if (appended) appended = append_configuration(**log, file, options, state_machine.newest_held());")
+         "    if (appended) appended = append_configuration(*log, file, options, state_machine.newest_held());")
 mutation("the old cluster's id is forgotten with its segments in the log", LONE,
          "  identity.former_clusters.push_back(identity.cluster_id);\n", "")
 mutation("a moved directory that is alone leads", "raft/recovery/member_files.cc", "!file.was_copied()) return files;", "true) return files;")
@@ -364,7 +364,7 @@ mutation("a node that ends goes on waiting for space", STAGE, " && is_running_()
 mutation("an old set that is given up takes newer ones with it", PARTS, "set.second.term < write_term", "set.second.term != write_term")
 mutation("no space is left for the checkpoint of parts", SET, "stage_.size_bytes() + ", "")
 mutation("the closing entry is proposed before the parts are applied", PARTS,
-         "    if (Status status = sender.finish(); !status) return status;\n", "")
+         "    DQLITE_TRY(sender.finish());\n", "")
 mutation("a set that fails is not aborted", PARTS, "    if (set_ != 0) committer_.give_up(set_);\n", "")
 mutation("a set whose closing entry is refused is not aborted", "vfs/commit/committer.cc",
          "  if (pending->closed_set != 0) give_up(pending->closed_set);\n", "")
@@ -373,11 +373,11 @@ mutation("an abort that is refused is not tried again", SET,
 mutation("a part of unknown fate makes COMMIT one of unknown fate", "vfs/commit/committer.cc",
          "if (unknown && !pending.is_of_set) {", "if (unknown) {")
 mutation("a spilled page is not checked when it is read", "vfs/pages/spill_file.cc",
-         "if (*got == out.size() && codec::page_hash(page_number, out) == hashes_[slot]) return", "if (*got == out.size()) return")
+         "if (got == out.size() && codec::page_hash(page_number, out) == hashes_[slot]) return", "if (got == out.size()) return")
 mutation("a spill file keeps its name", "vfs/pages/spill_file.cc",
-         "    if (Status status = files.remove(path); !status) return status;\n    return std::shared_ptr", "    return std::shared_ptr")
+         "    DQLITE_TRY(files.remove(path));\n    return std::shared_ptr", "    return std::shared_ptr")
 mutation("what a crash left of spill files stays", "vfs/pages/spill_file.cc",
-         "    if (Status status = files.remove(path.append(\"/\").append(name)); !status) return status;\n", "")
+         "    DQLITE_TRY(files.remove(path.append(\"/\").append(name)));\n", "")
 mutation("a copy that differs is served", "vfs/database/database.cc", "  is_quarantined_ = true;\n", "")
 mutation("a lent state changes with the file", "vfs/replica/state_export.cc",
          "  (void)database_.begin_file_read(reader_, index, term);\n", "  (void)index, (void)term;\n")
@@ -422,8 +422,8 @@ mutation("frames are published over another entry than they stand on", COMMITTER
 mutation("a refused proposal stays on the tip", COMMITTER, "  discard(*pending, id);\n", "")
 mutation("the outcomes that a snapshot hides count as refusals", COMMITTER, "outcome(*pending, true, reason)", "outcome(*pending, false, reason)")
 mutation("the next writer waits for the commit of the one before", COMMITTER,
-         "  }\n  if (Status status = wait(*pending, deadline); !status) return status;\n  for",
-         "  if (Status status = wait(*pending, deadline); !status) return status;\n  }\n  for")
+         "  }\n  DQLITE_TRY(wait(*pending, deadline));\n  for",
+         "  DQLITE_TRY(wait(*pending, deadline));\n  }\n  for")
 mutation("of two databases one keeps what the other did not take", PARTS,
          "      discard(*pending, id);\n      return part.database->is_dropped()", "      return part.database->is_dropped()")
 mutation("a database that was locked in an old term counts as locked", "vfs/access/host_access.cc",

@@ -52,7 +52,7 @@ void HostWriter::cancel_lease() {
 Result<WriteGrant> HostWriter::request_lease(Deadline deadline, int timeout_ms, Need need) {
   if (lease_client_ == nullptr || databases_.replicator().node_state() != NodeState::kFollower)
     return Status(Code::kTimeout, "");
-  if (Status obstacle = lease_client_->links().dialer().obstacle(); !obstacle) return obstacle;
+  DQLITE_TRY(lease_client_->links().dialer().obstacle());
   // The leader would commit, but whoever replaced the file here expects the rows to go into that one.
   if (FileWatcher& watcher = database_.file_watcher(); watcher.check().code() == Code::kRefused) {
     if (const Status placed = watcher.lasting_error(); !placed)
@@ -65,17 +65,16 @@ Result<WriteGrant> HostWriter::request_lease(Deadline deadline, int timeout_ms, 
   if (need != Need::kLock && !database_.wait_published(lacked_, deadline)) return behind();
   has_requested_ = true;
   std::shared_ptr<Lease> lease = lease_client_->pending_lease(*this, timeout_ms);
-  const Result<sharing::Grant> granted = await_as_follower(*lease, deadline);
-  if (!granted) return granted.status();
+  DQLITE_TRY_VALUE(const sharing::Grant granted, await_as_follower(*lease, deadline));
   const Deadline given_up =
       lease->granted_at() + databases_.timings().catch_up * (1 << std::min<int>(misses_, kMostDoublings));
   deadline = std::max(deadline, lease->asked_at() + databases_.timings().first_reply);
-  if (need == Need::kLock || catch_up(*lease, granted->newest, std::min(deadline, given_up))) {
+  if (need == Need::kLock || catch_up(*lease, granted.newest, std::min(deadline, given_up))) {
     misses_ = 0;
-    return WriteGrant{granted->term, std::move(lease)};
+    return WriteGrant{granted.term, std::move(lease)};
   }
   if (Clock::now() >= given_up) {
-    lacked_ = granted->newest;
+    lacked_ = granted.newest;
     misses_++;
     lease_client_->cancel(*this);
   }
@@ -158,11 +157,10 @@ std::shared_ptr<WriteAccess> HostAccess::find_writer(const WriteAccess* address)
 }
 
 Result<DatabaseAccess> HostAccess::access_id(const std::string& name, uint64_t id, int timeout_ms) {
-  const Result<SharedDatabase> database =
-      id != 0 ? find_database(databases_, name, id) : databases_.open_database(name, false);
-  if (!database) return database.status();
-  const std::shared_ptr<HostWriter> shared = writer(**database);
-  return DatabaseAccess{this, std::make_unique<LocalSnapshot>(databases_, **database, timeout_ms, shared),
+  DQLITE_TRY_VALUE(const SharedDatabase database,
+                   id != 0 ? find_database(databases_, name, id) : databases_.open_database(name, false));
+  const std::shared_ptr<HostWriter> shared = writer(*database);
+  return DatabaseAccess{this, std::make_unique<LocalSnapshot>(databases_, *database, timeout_ms, shared),
                         shared.get()};
 }
 
@@ -331,11 +329,11 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
     admit = [this, named = TransactionName{terms.name, terms.named_after}] {
       return databases_.outcomes().admit(named);
     };
-  const Result<Committer::After> after = databases_.committer().commit(
-      std::move(changes), term, deadline, unchanged, terms.name, std::move(admit));
-  if (!after) return after.status();
+  DQLITE_TRY_VALUE(const Committer::After after,
+                   databases_.committer().commit(std::move(changes), term, deadline, unchanged, terms.name,
+                                                 std::move(admit)));
   for (CommitPart& part : parts) {
-    if (const auto found = after->find(&database_of(part)); found != after->end()) part.after = found->second;
+    if (const auto found = after.find(&database_of(part)); found != after.end()) part.after = found->second;
   }
   return Status::ok();
 }

@@ -47,10 +47,9 @@ Status Lease::send_request(Deadline deadline) {
   sharing::Acquire request = request_;
   access_->identify(request);
   if (access_->is_dropped()) return dropped_error(access_->name());
-  Result<std::shared_ptr<Link>> link = links_.take(deadline);
-  if (!link) return link.status();
-  (void)(*link)->send(request, deadline);  // a refusal may have arrived although this fails [G44]
-  link_ = std::move(*link);
+  DQLITE_TRY_VALUE(std::shared_ptr<Link> link, links_.take(deadline));
+  (void)(link)->send(request, deadline);  // a refusal may have arrived although this fails [G44]
+  link_ = std::move(link);
   heard_at_ = heartbeat_at_ = Clock::now();
   return Status::ok();
 }

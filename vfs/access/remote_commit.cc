@@ -47,7 +47,7 @@ Status send_frames(Link& link, uint64_t lease, std::span<const PageImage> frames
     sharing::Pages pages{lease, std::vector<uint32_t>(count), Bytes(count * size)};
     for (size_t i = 0; i < count; i++) {
       pages.numbers[i] = frames[i].number;
-      if (Status read = frames[i].read(std::span(pages.content).subspan(i * size, size)); !read) return read;
+      DQLITE_TRY(frames[i].read(std::span(pages.content).subspan(i * size, size)));
     }
     link.queue(pages);
     frames = frames.subspan(count);
@@ -59,15 +59,14 @@ Status send_frames(Link& link, uint64_t lease, std::span<const PageImage> frames
 // `base`: null, or the database on whose tip the page may depend. That tip can change meanwhile if the lease is lost.
 // The leader notices this by the hash.
 Result<sharing::Pages::Encoded> encode_frame(const PageImage& frame, Database* base) {
-  const Result<SharedPage> page = frame.load();
-  if (!page) return page.status();
+  DQLITE_TRY_VALUE(const SharedPage page, frame.load());
   const Result<SharedPage> previous = base != nullptr ? base->tip_page(frame.number) : SharedPage();
   // A page of zeros is no base, because the leader may have no version of it.
-  const bool has_previous = previous && *previous != nullptr && (*previous)->size() == (*page)->size() &&
+  const bool has_previous = previous && *previous != nullptr && (*previous)->size() == page->size() &&
                             codec::page_hash(frame.number, **previous) != 0;
-  sharing::Pages::Encoded encoded{.number = frame.number, .hash = codec::page_hash(frame.number, **page)};
+  sharing::Pages::Encoded encoded{.number = frame.number, .hash = codec::page_hash(frame.number, *page)};
   encoded.form = static_cast<uint32_t>(
-      codec::encode_page(**page, has_previous ? ByteView(**previous) : ByteView(), encoded.bytes));
+      codec::encode_page(*page, has_previous ? ByteView(**previous) : ByteView(), encoded.bytes));
   return encoded;
 }
 
@@ -82,10 +81,9 @@ Status send_encoded(Link& link, uint64_t lease, const CommitPart& part, bool may
     const auto size = static_cast<uint32_t>(change.frames.front().size());
     sharing::Pages pages{.lease = lease, .database = part.access->name(), .page_size = size};
     for (; next < order.size() && pages.encoded.size() < sharing::kMostPagesBytes / size; next++) {
-      Result<sharing::Pages::Encoded> encoded =
-          encode_frame(change.frames[order[next]], has_base ? change.database.get() : nullptr);
-      if (!encoded) return encoded.status();
-      pages.encoded.push_back(std::move(*encoded));
+      DQLITE_TRY_VALUE(sharing::Pages::Encoded encoded,
+                       encode_frame(change.frames[order[next]], has_base ? change.database.get() : nullptr));
+      pages.encoded.push_back(std::move(encoded));
     }
     link.queue(pages);
     if (next < order.size() && !link.flush(Clock::now() + timeout)) break;
@@ -118,8 +116,7 @@ Status RemoteCommit::lease_again() {
   for (CommitPart* part : ordered) {
     part->grant.lease = client_.lease_for_retry(*part->access, terms_.timeout_ms);
     last_leased_ = part->access;
-    if (const Result<sharing::Grant> granted = part->grant.lease->await(deadline_); !granted)
-      return granted.status();
+    DQLITE_TRY(part->grant.lease->await(deadline_));
   }
   return Status::ok();
 }

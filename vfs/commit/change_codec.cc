@@ -34,9 +34,8 @@ using PageOf = Result<SharedPage> (Database::*)(uint32_t page_number);
 Status cut_checksum(Database& database, PageOf page_of, uint32_t from_count, uint32_t to_count,
                     uint64_t& checksum) {
   for (uint64_t number = static_cast<uint64_t>(to_count) + 1; number <= from_count; number++) {
-    Result<SharedPage> page = (database.*page_of)(static_cast<uint32_t>(number));
-    if (!page) return page.status();
-    checksum ^= hash_of(static_cast<uint32_t>(number), *page);
+    DQLITE_TRY_VALUE(SharedPage page, (database.*page_of)(static_cast<uint32_t>(number)));
+    checksum ^= hash_of(static_cast<uint32_t>(number), page);
   }
   return Status::ok();
 }
@@ -49,18 +48,16 @@ std::string difference_message(const Database& database, const std::string& what
 Status decode_on(Database& database, PageOf page_of, uint32_t page_size, const codec::DatabaseChange& change,
                  uint64_t index, uint64_t& checksum, const AddPage& add) {
   for (const codec::PageChange& page : change.pages) {
-    Result<SharedPage> previous = (database.*page_of)(page.page_number);
-    if (!previous) return previous.status();
-    uint64_t previous_hash = hash_of(page.page_number, *previous);
+    DQLITE_TRY_VALUE(SharedPage previous, (database.*page_of)(page.page_number));
+    uint64_t previous_hash = hash_of(page.page_number, previous);
     if (codec::needs_previous(page.form) && previous_hash != page.previous_hash) {
       return {Code::kCorrupt, difference_message(database, "page " + std::to_string(page.page_number) +
                                                                " is not the version that Raft log entry " +
                                                                std::to_string(index) + " expects")};
     }
-    Result<Bytes> bytes = codec::decode_page(page.form, page.bytes, view_of(*previous), page_size);
-    if (!bytes) return bytes.status();
-    checksum ^= previous_hash ^ codec::page_hash(page.page_number, *bytes);
-    if (Status status = add(page.page_number, std::move(*bytes)); !status) return status;
+    DQLITE_TRY_VALUE(Bytes bytes, codec::decode_page(page.form, page.bytes, view_of(previous), page_size));
+    checksum ^= previous_hash ^ codec::page_hash(page.page_number, bytes);
+    DQLITE_TRY(add(page.page_number, std::move(bytes)));
   }
   return Status::ok();
 }
@@ -100,7 +97,7 @@ Result<EncodedChange> ChangeEncoder::next(size_t fragment_bytes) {
   std::vector<size_t> ends;
   while (!is_done() && encoded.bytes.size() + ends.size() * kPageOverhead < fragment_bytes) {
     size_t end = 0;
-    if (Status status = add(frames_[order_[position_]], encoded, end); !status) return status;
+    DQLITE_TRY(add(frames_[order_[position_]], encoded, end));
     position_++;
     if (change.pages.size() > ends.size()) ends.push_back(end);
   }
@@ -116,24 +113,22 @@ Result<EncodedChange> ChangeEncoder::next(size_t fragment_bytes) {
 // `end`: where the bytes of the page end, if it has changed at all.
 Status ChangeEncoder::add(const PageImage& frame, EncodedChange& encoded, size_t& end) {
   const uint32_t number = frame.number;
-  Result<SharedPage> page = frame.load();
-  if (!page) return page.status();
-  Result<SharedPage> previous = database_.tip_page(number);
-  if (!previous) return previous.status();
-  if (*previous != nullptr && **previous == **page) return Status::ok();
-  if (number == 1) changes_schema_ = !is_same_schema(**page, view_of(*previous));
-  const uint64_t previous_hash = hash_of(number, *previous);
+  DQLITE_TRY_VALUE(SharedPage page, frame.load());
+  DQLITE_TRY_VALUE(SharedPage previous, database_.tip_page(number));
+  if (previous != nullptr && *previous == *page) return Status::ok();
+  if (number == 1) changes_schema_ = !is_same_schema(*page, view_of(previous));
+  const uint64_t previous_hash = hash_of(number, previous);
   const size_t begin = encoded.bytes.size();
   // A page of zeros is no base: another node may have no version of it.
-  const ByteView base = previous_hash != 0 ? ByteView(**previous) : ByteView();
-  const codec::PageForm form = codec::encode_page(**page, base, encoded.bytes);
+  const ByteView base = previous_hash != 0 ? ByteView(*previous) : ByteView();
+  const codec::PageForm form = codec::encode_page(*page, base, encoded.bytes);
   Result<Bytes> decoded = codec::decode_page(form, ByteView(encoded.bytes).subspan(begin), base,
-                                             static_cast<uint32_t>((*page)->size()));
-  if (!decoded || *decoded != **page) {
+                                             static_cast<uint32_t>(page->size()));
+  if (!decoded || *decoded != *page) {
     return {Code::kCorrupt, "transaction not committed: page " + std::to_string(number) + " of " +
                                 database_.name() + " changed when it was encoded and decoded again"};
   }
-  checksum_ ^= previous_hash ^ codec::page_hash(number, **page);
+  checksum_ ^= previous_hash ^ codec::page_hash(number, *page);
   encoded.change.pages.push_back({number, form, codec::needs_previous(form) ? previous_hash : 0, {}});
   end = encoded.bytes.size();
   return Status::ok();
@@ -165,7 +160,7 @@ Status check_base(Database& database, const codec::DatabaseChange& change, uint6
 
 Status decode_pages(Database& database, const codec::DatabaseChange& change, uint64_t index,
                     uint64_t& checksum, const AddPage& add) {
-  if (Status status = check_base(database, change, index, checksum); !status) return status;
+  DQLITE_TRY(check_base(database, change, index, checksum));
   return decode_on(database, &Database::newest_page, database.committed().page_size, change, index, checksum,
                    add);
 }
@@ -191,14 +186,13 @@ Result<CommitMark> check_change(Database& database, const codec::DatabaseChange&
 Result<CommitMark> decode_change(Database& database, const codec::DatabaseChange& change, uint64_t index,
                                  uint64_t term, const AddPage& add) {
   uint64_t checksum = database.committed().mark.checksum;
-  if (Status status = decode_pages(database, change, index, checksum, add); !status) return status;
+  DQLITE_TRY(decode_pages(database, change, index, checksum, add));
   return check_change(database, change, index, term, checksum);
 }
 
 Result<codec::DatabaseChange> decode_proposal(ByteView entry) {
-  Result<codec::Command> command = codec::decode(entry);
-  if (!command) return command.status();
-  auto* transaction = std::get_if<codec::Transaction>(&*command);
+  DQLITE_TRY_VALUE(codec::Command command, codec::decode(entry));
+  auto* transaction = std::get_if<codec::Transaction>(&command);
   if (transaction == nullptr || transaction->set != 0 || transaction->changes.size() != 1 ||
       transaction->changes[0].pages.empty()) {
     return Status(Code::kInvalid, "invalid proposal: it is not a whole transaction on one database");
@@ -220,9 +214,8 @@ Result<DecodedChange> decode_on_tip(Database& database, const DatabaseView& tip,
                          .is_remote = true}};
   const auto add = [&](uint32_t page_number, Bytes page) -> Status {
     if (page_number == 1) {
-      const Result<SharedPage> previous = database.tip_page(1);
-      if (!previous) return previous.status();
-      decoded.mark.changes_schema = !is_same_schema(page, view_of(*previous));
+      DQLITE_TRY_VALUE(const SharedPage previous, database.tip_page(1));
+      decoded.mark.changes_schema = !is_same_schema(page, view_of(previous));
     }
     decoded.frames.emplace_back(page_number, std::make_shared<const Bytes>(std::move(page)));
     return Status::ok();

@@ -81,7 +81,7 @@ Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, ui
     if (pending->decided.wait_until(Clock::now() + timings_.batch_delay)) pending->decided.wake();
     batch_.time_out(pending->marks[0].proposal, Clock::now());
   }
-  if (Status status = wait(*pending, deadline); !status) return status;
+  DQLITE_TRY(wait(*pending, deadline));
   for (size_t i = 0; i < pending->parts.size(); i++) {
     after.find(pending->parts[i].database.get())->second = pending->marks[i];
   }
@@ -155,9 +155,7 @@ Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
   try {
     {
       MutexLock lock(mutex_);
-      if (pending->admit) {
-        if (Status admitted = pending->admit(); !admitted) return admitted;
-      }
+      if (pending->admit) DQLITE_TRY(pending->admit());
       pending_[id] = pending;
     }
     pending->begins_batch =

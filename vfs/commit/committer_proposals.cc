@@ -31,7 +31,7 @@ class Committer::FragmentSender {
     if (piece.change.pages.empty()) return Status::ok();
     if (!has_begun()) begin();
     while (in_flight_.size() >= committer_.limits_.fragments_in_flight) {
-      if (Status status = wait_for_oldest(); !status) return status;
+      DQLITE_TRY(wait_for_oldest());
     }
     ReplicatedProposal proposal;
     proposal.id = next_proposal_id();
@@ -47,7 +47,7 @@ class Committer::FragmentSender {
   // Waits until all fragments are applied here: only then may the closing entry be proposed.
   Status finish() {
     while (!in_flight_.empty()) {
-      if (Status status = wait_for_oldest(); !status) return status;
+      DQLITE_TRY(wait_for_oldest());
     }
     return Status::ok();
   }
@@ -94,34 +94,30 @@ Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline
   for (const DatabaseCommit& part : pending->parts) {
     ChangeEncoder encoder(*part.database, part.base, part.frames, part.page_count);
     do {
-      Result<EncodedChange> piece = encoder.next(std::max<size_t>(limits_.fragment_bytes, 1));
-      if (!piece) return piece.status();
-      held_bytes += piece->bytes.size();
-      held.push_back(std::move(*piece));
+      DQLITE_TRY_VALUE(EncodedChange piece, encoder.next(std::max<size_t>(limits_.fragment_bytes, 1)));
+      held_bytes += piece.bytes.size();
+      held.push_back(std::move(piece));
       if (!sender.has_begun()) {
         if (encoder.is_done() && held_bytes < limits_.fragment_bytes) break;
-        if (Status status = wait_for_bases(pending->parts, deadline); !status) return status;
+        DQLITE_TRY(wait_for_bases(pending->parts, deadline));
       }
-      for (EncodedChange& each : held) {
-        if (Status status = sender.send(std::move(each)); !status) return status;
-      }
+      for (EncodedChange& each : held) DQLITE_TRY(sender.send(std::move(each)));
       held.clear();
     } while (!encoder.is_done());
-    Result<codec::DatabaseChange> whole = encoder.close();
-    if (!whole) return whole.status();
+    DQLITE_TRY_VALUE(codec::DatabaseChange whole, encoder.close());
     pending->marks.push_back({.sequence = 0,
                               .index = CommitMark::kProposed,
                               .term = term,
                               .page_count = part.page_count,
-                              .checksum = whole->checksum_after,
+                              .checksum = whole.checksum_after,
                               .changes_schema = encoder.changes_schema(),
                               .is_remote = part.is_remote});
-    transaction.changes.push_back(std::move(*whole));
+    transaction.changes.push_back(std::move(whole));
   }
   for (size_t i = 0; i < held.size(); i++) transaction.changes[i].pages = std::move(held[i].change.pages);
   proposal.id = next_proposal_id();
   if (sender.has_begun()) {
-    if (Status status = sender.finish(); !status) return status;
+    DQLITE_TRY(sender.finish());
     transaction.set = proposal.id = pending->closed_set = sender.set();
     transaction.fragment_count = sender.count();
     deadline = Clock::now() + timeout;
@@ -137,20 +133,18 @@ Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline
 
 Status Committer::propose_remote(RemoteProposal remote) {
   Database& database = *remote.database;
-  const Result<codec::DatabaseChange> change = decode_proposal(*remote.entry);
-  if (!change) return change.status();
-  if (Status placed = database.file_watcher().check(); !placed) return placed;
+  DQLITE_TRY_VALUE(const codec::DatabaseChange change, decode_proposal(*remote.entry));
+  DQLITE_TRY(database.file_watcher().check());
   DatabaseView tip = database.tip();
-  Result<DecodedChange> decoded = decode_on_tip(database, tip, *change, remote.term);
-  if (!decoded) return decoded.status();
+  DQLITE_TRY_VALUE(DecodedChange decoded, decode_on_tip(database, tip, change, remote.term));
   const auto pending = std::make_shared<Pending>();
-  pending->bytes = decoded->frames.size() * tip.page_size;
+  pending->bytes = decoded.frames.size() * tip.page_size;
   pending->total_bytes = &size_bytes_;
   size_bytes_ += pending->bytes;
   tip.file.reset();  // nobody reads from it, and no checkpoint should keep old pages for it
-  pending->parts.push_back({database.shared_from_this(), nullptr, std::move(tip), std::move(decoded->frames),
-                            change->page_count, true});
-  pending->marks.push_back(decoded->mark);
+  pending->parts.push_back({database.shared_from_this(), nullptr, std::move(tip), std::move(decoded.frames),
+                            change.page_count, true});
+  pending->marks.push_back(decoded.mark);
   pending->name = remote.name;
   pending->admit = std::move(remote.admit);
   pending->on_decided = std::move(remote.on_decided);

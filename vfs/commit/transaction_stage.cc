@@ -126,9 +126,8 @@ Status TransactionStage::wait_for_space(const std::function<Status()>& attempt) 
 Result<DecodedChange> TransactionStage::decode(Database& database, const codec::DatabaseChange& change,
                                                uint64_t index, uint64_t term) {
   FrameList frames = new_list();
-  Result<CommitMark> mark = decode_change(database, change, index, term, appender(frames));
-  if (!mark) return mark.status();
-  return DecodedChange{frames.take(), *mark};
+  DQLITE_TRY_VALUE(CommitMark mark, decode_change(database, change, index, term, appender(frames)));
+  return DecodedChange{frames.take(), mark};
 }
 
 Result<DecodedChange> TransactionStage::close(Database& database, const codec::Transaction& transaction,
@@ -143,16 +142,15 @@ Result<DecodedChange> TransactionStage::close(Database& database, const codec::T
   }
   // The closing entry depends on what is published, as its fragments do.
   uint64_t checksum = database.committed().mark.checksum;
-  if (Status status = check_base(database, change, index, checksum); !status) return status;
+  DQLITE_TRY(check_base(database, change, index, checksum));
   DecodedChange decoded;
   auto staged = found->second.changes.find(change.database);
   if (staged != found->second.changes.end()) {
     checksum = staged->second.checksum;
     decoded.frames = staged->second.frames.take();
   }
-  Result<CommitMark> mark = check_change(database, change, index, term, checksum);
-  if (!mark) return mark.status();
-  decoded.mark = *mark;
+  DQLITE_TRY_VALUE(CommitMark mark, check_change(database, change, index, term, checksum));
+  decoded.mark = mark;
   return decoded;
 }
 

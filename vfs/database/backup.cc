@@ -18,7 +18,7 @@ bool is_zero(ByteView page) {
 Result<uint64_t> write_backup(Files& files, Database& database, const std::string& path,
                               const std::function<Status()>& pause) {
   BackupFile file(files, path);
-  if (Status status = file.begin(database.versions().file().path()); !status) return status;
+  DQLITE_TRY(file.begin(database.versions().file().path()));
   const StateScan* begun = nullptr;
   StateScan scan(database, [&](uint32_t number, ByteView page, const Status& fault) -> Status {
     if (!fault) return fault;
@@ -31,7 +31,7 @@ Result<uint64_t> write_backup(Files& files, Database& database, const std::strin
     return is_zero(page) ? Status::ok() : file.write(offset, page);
   });
   begun = &scan;
-  if (Status status = scan.begin(); !status) return status;
+  DQLITE_TRY(scan.begin());
   Status status = scan.run([&] {
     Status synced = file.maybe_sync();
     return synced ? pause() : synced;

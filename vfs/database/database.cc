@@ -182,7 +182,7 @@ Result<SharedPage> Database::page_at(const CommitMark& (MemoryWal::*mark)() cons
   // No checkpoint changes the page meanwhile: it has no frame, and gets none while the caller has the
   // write lock or is the applier. Other callers may read a newer page: a connection that opens needs only the
   // header, and `find_page` compares the hash.
-  if (Status status = versions_.read(*version, page_number, *page); !status) return status;
+  DQLITE_TRY(versions_.read(*version, page_number, *page));
   return SharedPage(std::move(page));
 }
 
@@ -383,7 +383,7 @@ void Database::skip_entry(uint64_t index) {
 Status Database::create(uint64_t id, uint32_t page_size, uint64_t index, uint64_t term) {
   MutexLock work(file_watcher_.file_mutex());
   CheckpointRecord record{id, name_, page_size, 0, index, term, 0};
-  if (Status status = versions_.file().establish(record); !status) return status;
+  DQLITE_TRY(versions_.file().establish(record));
   MutexLock lock(mutex_);
   versions_.record_changed();
   wal_.reset(mark_of(record, wal_.newest().sequence));
@@ -406,10 +406,9 @@ void Database::close_unrecorded(const std::function<void()>& and_then) {
 Status Database::adopt(uint64_t id, uint64_t term) {
   MutexLock work(file_watcher_.file_mutex());
   const FoundFile& found = versions_.file().found();
-  Result<uint64_t> checksum = versions_.file().compute_checksum();
-  if (!checksum) return checksum.status();
-  CheckpointRecord record{id, name_, found.page_size, found.page_count, id, term, *checksum};
-  if (Status status = versions_.file().establish(record); !status) return status;
+  DQLITE_TRY_VALUE(uint64_t checksum, versions_.file().compute_checksum());
+  CheckpointRecord record{id, name_, found.page_size, found.page_count, id, term, checksum};
+  DQLITE_TRY(versions_.file().establish(record));
   MutexLock lock(mutex_);
   readers_.retire_observer();
   versions_.record_changed();
@@ -452,7 +451,7 @@ Status Database::prepare_replacing() {
 Status Database::replace(const CheckpointRecord& record, const DatabaseFile::PageSource& source,
                          Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
-  if (Status prepared = prepare_replacing(); !prepared) return prepared;
+  DQLITE_TRY(prepare_replacing());
   Status status = versions_.replace([&](const auto& before_copy) {
     return versions_.file().replace(record, source, deadline, before_copy).status();
   });
@@ -475,7 +474,7 @@ Status Database::take(const CheckpointRecord& record, const std::string& path, s
 Status Database::replace_state(const CheckpointRecord& record, const std::vector<PageImage>& pages,
                                Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
-  if (Status prepared = prepare_replacing(); !prepared) return prepared;
+  DQLITE_TRY(prepare_replacing());
   DatabaseFile& file = versions_.file();
   Status status;
   if (record.index != file.record().index) {

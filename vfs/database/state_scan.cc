@@ -14,7 +14,7 @@ constexpr uint32_t kPagesBetweenPauses = 64;
 }  // namespace
 
 Status StateScan::begin() {
-  if (Status served = database_.availability(); !served) return served;
+  DQLITE_TRY(database_.availability());
   // Registers as a keeper first, and takes the state second. A checkpoint that has asked the keepers before
   // moves only pages to the file which the state has as frames.
   if (!database_.versions().add_keeper(*this)) {
@@ -46,12 +46,12 @@ Status StateScan::visit_changes(const std::function<Status()>& pause) {
   Bytes page(page_size_);
   for (PageImage& image : changes_) {
     if (image.number == lock_page_) continue;
-    if (Status status = maybe_pause(pause); !status) return status;
+    DQLITE_TRY(maybe_pause(pause));
     // A frame that cannot be read ends the scan: another member could not give it back, as it could a page.
-    if (Status status = image.read(page); !status) return status;
-    if (Status status = visit(image.number, page, Status::ok()); !status) return status;
+    DQLITE_TRY(image.read(page));
+    DQLITE_TRY(visit(image.number, page, Status::ok()));
     image = {};
-    if (Status status = visit_queued(pause); !status) return status;
+    DQLITE_TRY(visit_queued(pause));
   }
   changes_.clear();
   return Status::ok();
@@ -62,14 +62,14 @@ Status StateScan::visit_file(const std::function<Status()>& pause) {
   Bytes page(page_size_);
   for (uint64_t i = 1; i <= mark_.page_count; i++) {
     const auto number = static_cast<uint32_t>(i);
-    if (Status status = visit_queued(pause); !status) return status;
+    DQLITE_TRY(visit_queued(pause));
     if (!needs(number)) continue;
-    if (Status status = maybe_pause(pause); !status) return status;
+    DQLITE_TRY(maybe_pause(pause));
     std::fill(page.begin(), page.end(), uint8_t{0});
     const Status fault = file.read(number, page);
     // A page is handed over before it is overwritten, so one that nobody took meanwhile was read untouched.
     if (!take(number)) continue;
-    if (Status status = visit(number, page, fault); !status) return status;
+    DQLITE_TRY(visit(number, page, fault));
   }
   return Status::ok();
 }
@@ -84,8 +84,8 @@ Status StateScan::visit_queued(const std::function<Status()>& pause) {
       next = std::move(queue_.front());
       queue_.pop_front();
     }
-    if (Status status = maybe_pause(pause); !status) return status;
-    if (Status status = visit(next.number, next.page, next.fault); !status) return status;
+    DQLITE_TRY(maybe_pause(pause));
+    DQLITE_TRY(visit(next.number, next.page, next.fault));
   }
 }
 

@@ -30,7 +30,7 @@ BackupFile::~BackupFile() {
 }
 
 Status BackupFile::begin(const std::string& original) {
-  if (Status status = check_names(); !status) return status;
+  DQLITE_TRY(check_names());
   Result<std::shared_ptr<DataFile>> created = files_.create_copy(part_, original);
   if (!created) return not_written(path_, created.status());
   file_ = std::move(*created);

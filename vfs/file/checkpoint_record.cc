@@ -47,10 +47,9 @@ std::optional<uint64_t> database_of(std::string_view name, std::string_view suff
 // Returns the databases that have a file with one of these suffixes, ascending.
 Result<std::vector<uint64_t>> databases_with(Files& files, const std::string& node_directory,
                                              std::initializer_list<std::string_view> suffixes) {
-  auto names = files.list(node_directory);
-  if (!names) return names.status();
+  DQLITE_TRY_VALUE(auto names, files.list(node_directory));
   std::vector<uint64_t> ids;
-  for (const std::string& name : *names) {
+  for (const std::string& name : names) {
     for (const std::string_view suffix : suffixes) {
       if (auto id = database_of(name, suffix)) ids.push_back(*id);
     }
@@ -172,9 +171,7 @@ Result<std::vector<uint64_t>> RecordStore::list_dropped(Files& files, const std:
 
 Result<FoundRecords> RecordStore::load() {
   FoundRecords found;
-  for (RecordSlot slot : {RecordSlot::kA, RecordSlot::kB}) {
-    if (Status status = load_slot(slot, found); !status) return status;
-  }
+  for (RecordSlot slot : {RecordSlot::kA, RecordSlot::kB}) DQLITE_TRY(load_slot(slot, found));
   if (found.whole.size() == 2 && found.whole[0].record.index > found.whole[1].record.index) {
     std::swap(found.whole[0], found.whole[1]);
   }
@@ -184,11 +181,10 @@ Result<FoundRecords> RecordStore::load() {
 Status RecordStore::load_slot(RecordSlot slot, FoundRecords& found) {
   auto file = files_.open(path(slot), false);
   if (file.status().code() == Code::kNotFound) return Status::ok();
-  if (!file) return file.status();
+  DQLITE_TRY(file);
   Bytes bytes(kBlockSize + kEndSize);
-  auto size = (*file)->read(0, bytes);
-  if (!size) return size.status();
-  bytes.resize(*size);
+  DQLITE_TRY_VALUE(auto size, (*file)->read(0, bytes));
+  bytes.resize(size);
   auto record = decode_record(ByteView(bytes).first(std::min(bytes.size(), kBlockSize)));
   if (!record) {
     if (record.status().code() == Code::kUnsupported)
@@ -223,25 +219,22 @@ Status RecordStore::write(RecordSlot slot, const CheckpointRecord& record) {
                                 std::to_string(kBlockSize - (bytes.size() - record.name.size()))};
   }
   const std::string unfinished = stem_ + ".new";
-  auto file = files_.open(unfinished, true);
-  if (!file) return file.status();
-  if (Status status = (*file)->write(0, bytes); !status) return status;
-  if (Status status = (*file)->sync(); !status) return status;
-  if (Status status = files_.rename(unfinished, path(slot)); !status) return status;
+  DQLITE_TRY_VALUE(auto file, files_.open(unfinished, true));
+  DQLITE_TRY(file->write(0, bytes));
+  DQLITE_TRY(file->sync());
+  DQLITE_TRY(files_.rename(unfinished, path(slot)));
   return files_.sync_directory(node_directory_);
 }
 
 Status RecordStore::write_end(RecordSlot slot, const CheckpointRecord& record, const FileInfo& info) {
-  auto file = files_.open(path(slot), false);
-  if (!file) return file.status();
-  return (*file)->write(kBlockSize, encode_end(record, info));
+  DQLITE_TRY_VALUE(auto file, files_.open(path(slot), false));
+  return file->write(kBlockSize, encode_end(record, info));
 }
 
 Status RecordStore::mark_repair(RecordSlot slot, const CheckpointRecord& record) {
-  auto file = files_.open(path(slot), false);
-  if (!file) return file.status();
-  Status status = (*file)->write(kBlockSize, encode_repair_mark(record));
-  return status ? (*file)->sync() : status;
+  DQLITE_TRY_VALUE(auto file, files_.open(path(slot), false));
+  Status status = file->write(kBlockSize, encode_repair_mark(record));
+  return status ? file->sync() : status;
 }
 
 Status RecordStore::remove(RecordSlot slot) {
@@ -251,9 +244,9 @@ Status RecordStore::remove(RecordSlot slot) {
 Status RecordStore::remove_all() {
   for (const std::string& each : {path(RecordSlot::kA), path(RecordSlot::kB), stem_ + ".new", sums_path(),
                                   copy_path(), copy_path() + ".new"}) {
-    if (Status status = files_.remove(each); !status) return status;
+    DQLITE_TRY(files_.remove(each));
   }
-  if (Status status = files_.sync_directory(node_directory_); !status) return status;
+  DQLITE_TRY(files_.sync_directory(node_directory_));
   return files_.remove(dropped_path());
 }
 

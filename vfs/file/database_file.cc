@@ -22,7 +22,7 @@ Result<std::unique_ptr<DatabaseFile>> DatabaseFile::open(Files& files, const std
                                                          const std::string& node_directory,
                                                          uint64_t database) {
   auto state = std::make_unique<State>(files, directory, node_directory);
-  if (Status status = state->open_recorded(database); !status) return status;
+  DQLITE_TRY(state->open_recorded(database));
   return std::unique_ptr<DatabaseFile>(new DatabaseFile(std::move(state)));
 }
 
@@ -31,7 +31,7 @@ Result<std::unique_ptr<DatabaseFile>> DatabaseFile::open_unrecorded(Files& files
                                                                     const std::string& node_directory,
                                                                     const std::string& name, bool create) {
   auto state = std::make_unique<State>(files, directory, node_directory);
-  if (Status status = state->open_unrecorded(name, create); !status) return status;
+  DQLITE_TRY(state->open_unrecorded(name, create));
   return std::unique_ptr<DatabaseFile>(new DatabaseFile(std::move(state)));
 }
 
@@ -70,15 +70,13 @@ const std::string& DatabaseFile::path() const {
 
 Result<uint64_t> DatabaseFile::compute_checksum() {
   State& state = *state_;
-  if (Status status = state.normalize_size(); !status) return status;
-  auto info = state.file->info();
-  if (!info) return info.status();
+  DQLITE_TRY(state.normalize_size());
+  DQLITE_TRY_VALUE(auto info, state.file->info());
   state.reads.assume_writer();
-  auto sums = state.sum_pages(state.page_size, state.page_count);
-  if (!sums) return sums.status();
-  uint64_t total = sums->total();
-  state.summed_at = *info;
-  state.end_copy(state.page_size, state.page_count, std::move(*sums));
+  DQLITE_TRY_VALUE(auto sums, state.sum_pages(state.page_size, state.page_count));
+  uint64_t total = sums.total();
+  state.summed_at = info;
+  state.end_copy(state.page_size, state.page_count, std::move(sums));
   return total;
 }
 

@@ -27,14 +27,13 @@ bool DatabaseFile::is_nameless() const {
 Status DatabaseFile::open_nameless() {
   State& state = *state_;
   const std::string path = state.node_directory + "/nameless";
-  Result<std::shared_ptr<DataFile>> opened = state.files.open_database(path, true);
-  if (!opened) return opened.status();
-  state.lock = std::make_unique<FileLock>(*opened);
+  DQLITE_TRY_VALUE(std::shared_ptr<DataFile> opened, state.files.open_database(path, true));
+  state.lock = std::make_unique<FileLock>(opened);
   // A locked file keeps its descriptor, which is all that is left of it.
-  if (Status locked = state.lock->take_reserved(Clock::now()); !locked) return locked;
-  if (Status removed = state.files.remove(path); !removed) return removed;
+  DQLITE_TRY(state.lock->take_reserved(Clock::now()));
+  DQLITE_TRY(state.files.remove(path));
   const ExclusiveLock guard(state.reads);
-  state.file = std::move(*opened);
+  state.file = std::move(opened);
   state.has_file = state.is_nameless = true;
   return Status::ok();
 }
@@ -44,9 +43,8 @@ Status DatabaseFile::lock_found() {
   State& state = *state_;
   Status locked = state.lock->take_exclusive(Clock::now() + kOpenTimeout);
   if (!locked && locked.code() != Code::kBusy) return locked;
-  const Result<bool> has_wal = state.wal_holds_something();
-  if (!has_wal) return has_wal.status();
-  if (locked && !*has_wal) return state.read_found();
+  DQLITE_TRY_VALUE(const bool has_wal, state.wal_holds_something());
+  if (locked && !has_wal) return state.read_found();
   return {Code::kBusy,
           "another program has " + state.path + " open; close the database in that program and try again"};
 }
@@ -55,20 +53,19 @@ Status DatabaseFile::lock_found() {
 Status DatabaseFile::read_found(const std::function<Status(uint32_t, Bytes)>& add) {
   State& state = *state_;
   const FoundFile& content = state.found;
-  const Result<FileHeader> header = read_file_header(*state.file);
-  if (!header) return header.status();
+  DQLITE_TRY_VALUE(const FileHeader header, read_file_header(*state.file));
   for (uint64_t number = 1; number <= content.page_count; number++) {
     if (number == lock_byte_page(content.page_size)) continue;
     Bytes page(content.page_size);
-    if (auto got = state.file->read((number - 1) * page.size(), page); !got) return got.status();
+    DQLITE_TRY(state.file->read((number - 1) * page.size(), page));
     if (number == 1) {
       codec::make_canonical_page1(page);
-      if (header->page_count == 0) codec::put_big_endian(&page[kPageCountOffset], content.page_count);
+      if (header.page_count == 0) codec::put_big_endian(&page[kPageCountOffset], content.page_count);
     }
-    if (Status added = add(static_cast<uint32_t>(number), std::move(page)); !added) return added;
+    DQLITE_TRY(add(static_cast<uint32_t>(number), std::move(page)));
   }
   const Result<FileInfo> after = state.file->info();
-  if (!after || after->size_bytes == header->file_size) return after.status();
+  if (!after || after->size_bytes == header.file_size) return after.status();
   return {Code::kBusy, "another program is still writing " + state.path + "; try again when it has finished"};
 }
 
@@ -77,20 +74,18 @@ Status DatabaseFile::read_found(const std::function<Status(uint32_t, Bytes)>& ad
 // same database before and after each of these writes, so they need no journal.
 Status DatabaseFile::State::normalize_size() {
   if (found.empty) return Status::ok();
-  const Result<FileHeader> before = read_file_header(*file);
-  if (!before) return before.status();
-  if (before->page_count != 0 && before->file_size % found.page_size == 0) return Status::ok();
-  if (Status status = lock->take_exclusive(Clock::now() + kOpenTimeout); !status) return status;
+  DQLITE_TRY_VALUE(const FileHeader before, read_file_header(*file));
+  if (before.page_count != 0 && before.file_size % found.page_size == 0) return Status::ok();
+  DQLITE_TRY(lock->take_exclusive(Clock::now() + kOpenTimeout));
   const auto write_size = [this]() -> Status {
     // A stock connection in WAL mode may have changed the file until now.
-    if (Status status = read_found(); !status) return status;
-    const Result<FileHeader> header = read_file_header(*file);
-    if (!header) return header.status();
-    if (Status status = set_size(uint64_t{found.page_count} * found.page_size); !status) return status;
-    if (header->page_count == 0) {
+    DQLITE_TRY(read_found());
+    DQLITE_TRY_VALUE(const FileHeader header, read_file_header(*file));
+    DQLITE_TRY(set_size(uint64_t{found.page_count} * found.page_size));
+    if (header.page_count == 0) {
       std::array<uint8_t, 4> count{};
       codec::put_big_endian(count.data(), found.page_count);
-      if (Status status = file->write(kPageCountOffset, count); !status) return status;
+      DQLITE_TRY(file->write(kPageCountOffset, count));
     }
     return file->sync();
   };
@@ -114,29 +109,28 @@ Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
                 std::to_string(found.page_count) + " pages of " + std::to_string(found.page_size) + " bytes"};
   }
   if (is_nameless) return write_first(first);
-  if (Status status = reopen_if_deleted(); !status) return status;
+  DQLITE_TRY(reopen_if_deleted());
   // A stock connection in WAL mode holds SHARED as long as it is open, and never asks for RESERVED: so EXCLUSIVE.
-  if (Status status = lock->take_exclusive(Clock::now() + kOpenTimeout); !status) return status;
+  DQLITE_TRY(lock->take_exclusive(Clock::now() + kOpenTimeout));
   if (Status status = check_adopted(first); !status) {
     Status released = lock->back_to_reserved();
     return released ? status : released;
   }
-  if (Status status = remove_empty_wal(); !status) return status;
+  DQLITE_TRY(remove_empty_wal());
   if (first.page_count != 0) {
     JournalMark mark{first.database, 0, first.index, first.page_size, first.page_count, 1};
     uint64_t bytes = 0;
-    if (Status status = write_journal(mark, {1}, bytes); !status) return status;
-    if (Status status = write_page1(*file, path, codec::stamp_of(first.index), first.page_size); !status)
-      return status;
-    if (Status status = file->sync(); !status) return status;
+    DQLITE_TRY(write_journal(mark, {1}, bytes));
+    DQLITE_TRY(write_page1(*file, path, codec::stamp_of(first.index), first.page_size));
+    DQLITE_TRY(file->sync());
   }
-  if (Status status = remove_journal(); !status) return status;
+  DQLITE_TRY(remove_journal());
   return write_first(first);
 }
 
 Status DatabaseFile::State::write_first(const CheckpointRecord& first) {
   records.emplace(files, node_directory, first.database);
-  if (Status status = records->write(RecordSlot::kA, first); !status) return status;
+  DQLITE_TRY(records->write(RecordSlot::kA, first));
   // A record in the other slot is from before plain SQLite wrote to the file. If its removal is lost, it is
   // found to be the older one.
   (void)records->remove(RecordSlot::kB);
@@ -158,19 +152,16 @@ Status DatabaseFile::State::reopen_if_deleted() {
 
 // Checks, under EXCLUSIVE, that the file is still what was found and summed up.
 Status DatabaseFile::State::check_adopted(const CheckpointRecord& first) {
-  auto wal = wal_holds_something();
-  if (!wal) return wal.status();
-  auto info = file->info();
-  if (!info) return info.status();
-  if (*wal || info->size_bytes != uint64_t{found.page_count} * found.page_size ||
-      (summed_at && !(*summed_at == *info))) {
+  DQLITE_TRY_VALUE(auto wal, wal_holds_something());
+  DQLITE_TRY_VALUE(auto info, file->info());
+  if (wal || info.size_bytes != uint64_t{found.page_count} * found.page_size ||
+      (summed_at && !(*summed_at == info))) {
     return {Code::kBusy, "another program changed " + path +
                              " while it was being adopted; close the database in that program and try again"};
   }
   if (!summed_at) {
-    auto summed = sum_pages(first.page_size, first.page_count);
-    if (!summed) return summed.status();
-    end_copy(first.page_size, first.page_count, std::move(*summed));
+    DQLITE_TRY_VALUE(auto summed, sum_pages(first.page_size, first.page_count));
+    end_copy(first.page_size, first.page_count, std::move(summed));
   }
   reads.assume_writer();
   if (uint64_t total = sums.total(); total != first.checksum) {

@@ -47,8 +47,8 @@ Result<CheckpointCost> DatabaseFile::checkpoint(const CheckpointRecord& next,
                                                 const std::function<void()>& before_copy) {
   State& state = *state_;
   if (!state.failure) return state.failure;
-  if (Status status = state.check_next(next); !status) return status;
-  if (Status status = state.check_pages(next, pages); !status) return status;
+  DQLITE_TRY(state.check_next(next));
+  DQLITE_TRY(state.check_pages(next, pages));
   NewPages changed;
   changed.before_copy = before_copy;
   state.reads.assume_writer();
@@ -75,11 +75,10 @@ Result<CheckpointCost> DatabaseFile::replace(const CheckpointRecord& next, const
                                              Deadline deadline, const std::function<void()>& before_copy) {
   State& state = *state_;
   if (!state.failure) return state.failure;
-  if (Status status = state.check_next(next); !status) return status;
-  auto changed = state.compare_all(next, source);
-  if (!changed) return changed.status();
-  changed->before_copy = before_copy;
-  return state.move_to(next, std::move(*changed), deadline);
+  DQLITE_TRY(state.check_next(next));
+  DQLITE_TRY_VALUE(auto changed, state.compare_all(next, source));
+  changed.before_copy = before_copy;
+  return state.move_to(next, std::move(changed), deadline);
 }
 
 Status DatabaseFile::State::check_next(const CheckpointRecord& next) const {
@@ -127,7 +126,7 @@ uint64_t DatabaseFile::expected_hash(uint32_t page_number) const {
 Status DatabaseFile::repair(const std::vector<PageImage>& pages) {
   State& state = *state_;
   if (!state.failure) return state.failure;
-  if (Status status = state.is_lost ? state.end_loss(pages) : Status::ok(); !status) return status;
+  DQLITE_TRY(state.is_lost ? state.end_loss(pages) : Status::ok());
   const CheckpointRecord& record = state.record;
   for (const PageImage& page : pages) {
     const bool is_it = page.number >= 1 && page.number <= record.page_count &&
@@ -137,11 +136,11 @@ Status DatabaseFile::repair(const std::vector<PageImage>& pages) {
     return {Code::kInvalid, "cannot repair page " + std::to_string(page.number) + " of " + state.path +
                                 ": the replacement does not match the last checkpoint"};
   }
-  if (Status status = state.begin_repair(); !status) return status;
+  DQLITE_TRY(state.begin_repair());
   Bytes bytes(record.page_size);
   for (const PageImage& page : pages) {
     if (page.number == lock_byte_page(record.page_size)) continue;
-    if (Status status = page.read(bytes); !status) return status;
+    DQLITE_TRY(page.read(bytes));
     if (page.number == 1) codec::stamp_page1(bytes, codec::stamp_of(record.index));
     Status status = state.file->write(uint64_t{page.number - 1} * record.page_size, bytes);
     if (!status) return status;
@@ -158,7 +157,7 @@ Status DatabaseFile::repair(const std::vector<PageImage>& pages) {
 Status DatabaseFile::begin_replacing() {
   State& state = *state_;
   if (!state.failure) return state.failure;
-  if (Status status = state.begin_repair(); !status) return status;
+  DQLITE_TRY(state.begin_repair());
   state.is_replacing = true;
   return state.set_size(uint64_t{state.record.page_count} * state.record.page_size);
 }
@@ -169,11 +168,11 @@ Status DatabaseFile::State::begin_repair() {
   auto table = files.open(records->sums_path(), false);
   if (table.status().code() == Code::kNotFound) {
     reads.assume_writer();
-    if (Status saved = sums.save(files, records->sums_path()); !saved) return saved;
+    DQLITE_TRY(sums.save(files, records->sums_path()));
     table = files.open(records->sums_path(), false);
   }
-  if (!table) return table.status();
-  if (Status status = (*table)->sync(); !status) return status;
+  DQLITE_TRY(table);
+  DQLITE_TRY((*table)->sync());
   return records->mark_repair(slot, record);
 }
 
@@ -187,7 +186,7 @@ Result<NewPages> DatabaseFile::State::compare_all(const CheckpointRecord& next, 
   for (uint64_t i = 1; i <= next.page_count; i++) {
     const uint32_t number = static_cast<uint32_t>(i);
     if (number == lock_page) continue;
-    if (Status status = source(number, theirs); !status) return status;
+    DQLITE_TRY(source(number, theirs));
     changed.sums_after.set(number, codec::page_hash(number, theirs));
     size_t size = 0;
     if (number <= record.page_count) {
@@ -214,13 +213,13 @@ Status DatabaseFile::State::check_sums(const CheckpointRecord& next, const PageS
 
 Result<CheckpointCost> DatabaseFile::State::move_to(const CheckpointRecord& next, NewPages pages,
                                                     Deadline deadline) {
-  if (Status status = check_sums(next, pages.sums_after); !status) return status;
-  if (Status status = check_page1(); !status) return status;
-  if (Status status = check_beside(); !status) return status;
-  if (Status status = lock->take_exclusive(deadline); !status) return status;
+  DQLITE_TRY(check_sums(next, pages.sums_after));
+  DQLITE_TRY(check_page1());
+  DQLITE_TRY(check_beside());
+  DQLITE_TRY(lock->take_exclusive(deadline));
   CheckpointCost cost;
   try {
-    if (Status status = carry_out(next, pages, cost); !status) return status;
+    DQLITE_TRY(carry_out(next, pages, cost));
   } catch (const std::bad_alloc&) {
     return give_up({Code::kIo, "out of memory"});
   }
@@ -260,12 +259,10 @@ Status DatabaseFile::State::check_page1() {
 // A journal or WAL of another program must not be overwritten, and stock SQLite would read the file through
 // it.
 Status DatabaseFile::State::check_beside() {
-  auto journal = inspect_journal(files, journal_path);
-  if (!journal) return journal.status();
-  auto has_wal = wal_holds_something();
-  if (!has_wal) return has_wal.status();
-  if (journal->state != JournalState::kForeign && !*has_wal) return Status::ok();
-  return {Code::kBusy, (*has_wal ? wal_path : journal_path) +
+  DQLITE_TRY_VALUE(auto journal, inspect_journal(files, journal_path));
+  DQLITE_TRY_VALUE(auto has_wal, wal_holds_something());
+  if (journal.state != JournalState::kForeign && !has_wal) return Status::ok();
+  return {Code::kBusy, (has_wal ? wal_path : journal_path) +
                            " does not belong to this node, and SQLite would apply it to " + path +
                            "; checkpoints are blocked until you move it away"};
 }
@@ -334,8 +331,7 @@ void DatabaseFile::State::moved_to(const CheckpointRecord& next, PageSums sums_a
 
 Status DatabaseFile::State::write_journal(const JournalMark& mark, const std::vector<uint32_t>& page_numbers,
                                           uint64_t& bytes) {
-  auto journal = JournalWriter::create(files, journal_path, mark);
-  if (!journal) return journal.status();
+  DQLITE_TRY_VALUE(auto journal, JournalWriter::create(files, journal_path, mark));
   const size_t pages_in_run = std::max<size_t>(1, kRunBytes / mark.page_size);
   Bytes run(std::min(pages_in_run, std::max<size_t>(1, page_numbers.size())) * mark.page_size);
   for (size_t i = 0; i < page_numbers.size();) {
@@ -346,21 +342,20 @@ Status DatabaseFile::State::write_journal(const JournalMark& mark, const std::ve
     }
     std::span<uint8_t> old = std::span(run).first(count * mark.page_size);
     const uint64_t offset = uint64_t{page_numbers[i] - 1} * mark.page_size;
-    auto got = read_old(offset, old, mark.page_size);
-    if (!got) return got.status();
-    if (*got != old.size()) {
-      return {Code::kCorrupt, path + " is truncated: it ends at byte " + std::to_string(offset + *got) +
+    DQLITE_TRY_VALUE(auto got, read_old(offset, old, mark.page_size));
+    if (got != old.size()) {
+      return {Code::kCorrupt, path + " is truncated: it ends at byte " + std::to_string(offset + got) +
                                   ", expected " +
                                   std::to_string(uint64_t{mark.base_page_count} * mark.page_size)};
     }
     for (size_t k = 0; k < count; k++) {
-      Status added = journal->add(page_numbers[i + k], old.subspan(k * mark.page_size, mark.page_size));
+      Status added = journal.add(page_numbers[i + k], old.subspan(k * mark.page_size, mark.page_size));
       if (!added) return added;
     }
     i += count;
   }
-  if (Status status = journal->finish(); !status) return status;
-  bytes += journal->size_bytes();
+  DQLITE_TRY(journal.finish());
+  bytes += journal.size_bytes();
   // The journal must be found after a power loss before the first page is overwritten [B12].
   return files.sync_directory(directory);
 }
@@ -425,40 +420,36 @@ Status DatabaseFile::State::copy_pages(const CheckpointRecord& next, NewPages& p
     cost.pages++;
     cost.bytes += size;
   }
-  if (Status status = set_size(uint64_t{next.page_count} * size); !status) return status;
+  DQLITE_TRY(set_size(uint64_t{next.page_count} * size));
   return file->sync();
 }
 
 Status DatabaseFile::State::write_page1(DataFile& target, const std::string& name, uint32_t stamp,
                                         uint32_t size) {
   Bytes page(size);
-  auto got = target.read(0, page);
-  if (!got) return got.status();
-  if (*got != page.size())
-    return {Code::kCorrupt, name + " is truncated: it ends at byte " + std::to_string(*got) + ", in page 1"};
+  DQLITE_TRY_VALUE(auto got, target.read(0, page));
+  if (got != page.size())
+    return {Code::kCorrupt, name + " is truncated: it ends at byte " + std::to_string(got) + ", in page 1"};
   codec::make_canonical_page1(page);
   codec::stamp_page1(page, stamp);
   return target.write(0, page);
 }
 
 Status DatabaseFile::State::set_size(uint64_t size) {
-  auto info = file->info();
-  if (!info) return info.status();
-  return info->size_bytes == size ? Status::ok() : file->truncate(size);
+  DQLITE_TRY_VALUE(auto info, file->info());
+  return info.size_bytes == size ? Status::ok() : file->truncate(size);
 }
 
 Status DatabaseFile::State::remove_journal() {
-  if (Status status = files.remove(journal_path); !status) return status;
+  DQLITE_TRY(files.remove(journal_path));
   return files.sync_directory(directory);
 }
 
 // Restores the last checkpoint. The journal goes last: until then it leads there, too.
 Status DatabaseFile::State::undo(const JournalMark& mark, bool copied) {
-  if (copied) {
-    if (Status status = roll_back(files, journal_path, mark, *file); !status) return status;
-  }
-  if (Status status = records->remove(other(slot)); !status) return status;
-  if (Status status = remove_journal(); !status) return status;
+  if (copied) DQLITE_TRY(roll_back(files, journal_path, mark, *file));
+  DQLITE_TRY(records->remove(other(slot)));
+  DQLITE_TRY(remove_journal());
   begin_copy({});
   write_hints(nullptr);
   return lock->back_to_reserved();

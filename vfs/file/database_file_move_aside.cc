@@ -27,7 +27,7 @@ Result<std::unique_ptr<DatabaseFile>> DatabaseFile::open_or_move_aside(Files& fi
                                                                        const std::string& node_directory,
                                                                        uint64_t database) {
   auto state = std::make_unique<State>(files, directory, node_directory);
-  if (Status status = state->open_or_move_aside(database); !status) return status;
+  DQLITE_TRY(state->open_or_move_aside(database));
   return std::unique_ptr<DatabaseFile>(new DatabaseFile(std::move(state)));
 }
 
@@ -72,25 +72,23 @@ bool DatabaseFile::was_lost() const {
 Status DatabaseFile::State::open_or_move_aside(uint64_t database) {
   Status opened = open_recorded(database);
   if (opened || path.empty() || !is_foreign(opened)) return opened;
-  const Result<FoundRecords> stored = records->load();
-  if (!stored) return stored.status();
-  if (stored->whole.empty() || !stored->damage.empty()) return opened;
+  DQLITE_TRY_VALUE(const FoundRecords stored, records->load());
+  if (stored.whole.empty() || !stored.damage.empty()) return opened;
   // The log may have dropped the entries up to the newer of two records.
-  record = stored->whole.back().record;
-  slot = stored->whole.back().slot;
-  const Result<bool> had_copy = files.exists(records->copy_path());
-  if (!had_copy) return had_copy.status();
+  record = stored.whole.back().record;
+  slot = stored.whole.back().slot;
+  DQLITE_TRY_VALUE(const bool had_copy, files.exists(records->copy_path()));
   // If the copy fails, as on a full disk, the pages come from another member.
-  const bool is_copied = *had_copy || (has_pages_of_record() && save_copy(true).is_ok());
+  const bool is_copied = had_copy || (has_pages_of_record() && save_copy(true).is_ok());
   if (Status status = move_aside(); !status)
     return status.in("cannot move the changed file " + path + " aside");
   lock.reset();
   if (is_copied) return open_recorded(database);
-  if (Status status = records->remove(other(slot)); !status) return status;
+  DQLITE_TRY(records->remove(other(slot)));
   // An open that rolls an interrupted replacement back would believe the page sums, and take zeros for the record.
-  if (Status status = files.remove(records->sums_path()); !status) return status;
-  if (Status status = files.sync_directory(node_directory); !status) return status;
-  if (Status status = open_file(record.name, true); !status) return status;
+  DQLITE_TRY(files.remove(records->sums_path()));
+  DQLITE_TRY(files.sync_directory(node_directory));
+  DQLITE_TRY(open_file(record.name, true));
   // Best effort: the foreign file may belong to another user.
   if (!aside_path.empty()) (void)files.copy_owner(aside_path, path);
   found = {record.page_count == 0, record.page_size, record.page_count};
@@ -130,21 +128,19 @@ Status DatabaseFile::State::move_aside() {
   const auto is_taken = [this](const char* suffix) { return files.path_info(aside_path + suffix).is_ok(); };
   for (int number = 1; number == 1 || std::ranges::any_of(kSuffixesToMove, is_taken); number++)
     aside_path = path + ".changed-" + std::to_string(number);
-  for (const std::string& suffix : present) {
-    if (Status status = files.rename_new(path + suffix, aside_path + suffix); !status) return status;
-  }
+  for (const std::string& suffix : present) DQLITE_TRY(files.rename_new(path + suffix, aside_path + suffix));
   return files.sync_directory(directory);
 }
 
 // Takes the page sums from `pages`, which must be all pages of the record. The file then counts as one whose pages
 // are corrupt, until they are repaired.
 Status DatabaseFile::State::end_loss(const std::vector<PageImage>& pages) {
-  if (Status status = check_pages(record, pages); !status) return status;
+  DQLITE_TRY(check_pages(record, pages));
   PageSums fetched;
   fetched.resize(record.page_count);
   for (const PageImage& page : pages) fetched.set(page.number, page.hash());
-  if (Status status = check_sums(record, fetched); !status) return status;
-  if (Status status = fetched.save(files, records->sums_path()); !status) return status;
+  DQLITE_TRY(check_sums(record, fetched));
+  DQLITE_TRY(fetched.save(files, records->sums_path()));
   end_copy(record.page_size, record.page_count, std::move(fetched));
   is_lost = false;
   return Status::ok();

@@ -85,11 +85,10 @@ void DatabaseFile::State::set_paths(const std::string& name) {
 
 Status DatabaseFile::State::open_file(const std::string& name, bool create) {
   if (path.empty()) set_paths(name);
-  auto opened = files.open_database(path, create);
-  if (!opened) return opened.status();
+  DQLITE_TRY_VALUE(auto opened, files.open_database(path, create));
   {
     const ExclusiveLock guard(reads);
-    file = std::move(*opened);
+    file = std::move(opened);
   }
   lock.reset();  // first, since the new lock may be on the same file
   lock = std::make_unique<FileLock>(file);
@@ -98,57 +97,52 @@ Status DatabaseFile::State::open_file(const std::string& name, bool create) {
 
 Status DatabaseFile::State::open_recorded(uint64_t database) {
   records.emplace(files, node_directory, database);
-  auto records_found = records->load();
-  if (!records_found) return records_found.status();
-  const auto& whole = records_found->whole;
-  if (whole.empty() && !records_found->damage.empty()) return {Code::kCorrupt, records_found->damage};
+  DQLITE_TRY_VALUE(auto records_found, records->load());
+  const auto& whole = records_found.whole;
+  if (whole.empty() && !records_found.damage.empty()) return {Code::kCorrupt, records_found.damage};
   if (whole.empty()) {
     return {Code::kNotFound,
             node_directory + " has no checkpoint record of database " + std::to_string(database)};
   }
   // A missing file may be created again only if it held nothing.
   const bool create = whole.back().record.page_count == 0 && whole.front().record.page_count == 0;
-  auto copy = files.exists(records->copy_path());
-  if (!copy) return copy.status();
+  DQLITE_TRY_VALUE(auto copy, files.exists(records->copy_path()));
   const std::string& name = whole.back().record.name;
-  Status opened = open_file(name, create && !*copy);
-  if (opened.code() == Code::kNotFound && *copy) {
-    if (Status returned = finish_restore(); !returned) return returned;
+  Status opened = open_file(name, create && !copy);
+  if (opened.code() == Code::kNotFound && copy) {
+    DQLITE_TRY(finish_restore());
     opened = open_file(name, false);
   }
   if (opened.code() == Code::kNotFound) {
     return {Code::kRefused, "the database file " + path + " is missing; put it back"};
   }
   if (!opened) return opened;
-  Status recovered = recover(*records_found);
-  if (*copy && recovered) return files.remove(records->copy_path());
-  return *copy && recovered.code() == Code::kRefused ? taken_by_another() : recovered;
+  Status recovered = recover(records_found);
+  if (copy && recovered) return files.remove(records->copy_path());
+  return copy && recovered.code() == Code::kRefused ? taken_by_another() : recovered;
 }
 
 Status DatabaseFile::State::recover(const FoundRecords& records_found) {
-  auto wal = wal_holds_something();
-  if (!wal) return wal.status();
-  if (*wal) {
+  DQLITE_TRY_VALUE(auto wal, wal_holds_something());
+  if (wal) {
     return {Code::kRefused,
             wal_path + " contains transactions that another program wrote to " + path +
                 " while the node was not running. To discard them, remove the -wal file. Otherwise, " +
                 kRemedy};
   }
-  auto empty_wal = files.exists(wal_path);
-  if (!empty_wal) return empty_wal.status();
+  DQLITE_TRY_VALUE(auto empty_wal, files.exists(wal_path));
   auto journal = inspect_journal(files, journal_path);
-  if (!journal) return journal.status();
+  DQLITE_TRY(journal);
   const bool must_write =
-      *empty_wal || (journal->state != JournalState::kNone && journal->state != JournalState::kInert);
+      empty_wal || (journal->state != JournalState::kNone && journal->state != JournalState::kInert);
   if (must_write) {
     // A stock connection may be rolling the file back at this moment: it holds EXCLUSIVE then, and deletes
     // the journal.
-    if (Status status = lock->take_exclusive(Clock::now() + kOpenTimeout); !status) return status;
+    DQLITE_TRY(lock->take_exclusive(Clock::now() + kOpenTimeout));
     journal = inspect_journal(files, journal_path);
-    if (!journal) return journal.status();
+    DQLITE_TRY(journal);
   }
-  auto header = read_file_header(*file);
-  if (!header) return header.status();
+  DQLITE_TRY_VALUE(auto header, read_file_header(*file));
 
   std::vector<StoredRecord> whole = records_found.whole;
   // The journal belongs to the checkpoint after the newer record. So the older one is a leftover, whose
@@ -161,7 +155,7 @@ Status DatabaseFile::State::recover(const FoundRecords& records_found) {
   const StoredRecord& newer = whole.back();
   Recovery recovery =
       decide_recovery(classify(*journal, older.record),
-                      whole.size() == 2 ? RecordsLeft::kTwo : RecordsLeft::kOne, classify(*header, whole));
+                      whole.size() == 2 ? RecordsLeft::kTwo : RecordsLeft::kOne, classify(header, whole));
   const std::string damage = records_found.damage.empty() ? "" : " (and " + records_found.damage + ")";
   const StoredRecord* kept = &older;
   switch (recovery) {
@@ -173,14 +167,14 @@ Status DatabaseFile::State::recover(const FoundRecords& records_found) {
       kept = &newer;
       break;
     case Recovery::kRollBack:
-      if (Status status = roll_back(files, journal_path, journal->mark, *file); !status) return status;
+      DQLITE_TRY(roll_back(files, journal_path, journal->mark, *file));
       break;
     case Recovery::kRefuseJournal:
       return foreign_journal(journal_path, path);
     case Recovery::kRefuseChange:
       return {Code::kRefused, "another program changed " + path +
                                   " while the node was not running: the stamp in its header is " +
-                                  std::to_string(header->stamp) + ", expected " +
+                                  std::to_string(header.stamp) + ", expected " +
                                   std::to_string(codec::stamp_of(older.record.index)) + damage + "; " +
                                   kRemedy};
     case Recovery::kGiveUp:
@@ -188,35 +182,33 @@ Status DatabaseFile::State::recover(const FoundRecords& records_found) {
                                   journal->damage + damage +
                                   "; this copy of the database must be fetched again from another member"};
   }
-  if (Status status = verify(*kept, recovery); !status) return status;
-  if (Status status = clean_up(*kept, records_found, journal->state != JournalState::kNone); !status)
-    return status;
+  DQLITE_TRY(verify(*kept, recovery));
+  DQLITE_TRY(clean_up(*kept, records_found, journal->state != JournalState::kNone));
   if (!must_write) return Status::ok();
-  if (Status status = remove_empty_wal(); !status) return status;
+  DQLITE_TRY(remove_empty_wal());
   return lock->back_to_reserved();
 }
 
 // Checks that the file is the one that `kept` describes: by inode, size and ctime if the record has them,
 // else by reading all pages.
 Status DatabaseFile::State::verify(const StoredRecord& kept, Recovery recovery) {
-  auto info = file->info();
-  if (!info) return info.status();
+  DQLITE_TRY_VALUE(auto info, file->info());
   const CheckpointRecord& wanted = kept.record;
-  if (info->size_bytes != size_of(wanted)) {
+  if (info.size_bytes != size_of(wanted)) {
     return {Code::kRefused, "another program changed " + path +
                                 " while the node was not running: the file has " +
-                                std::to_string(info->size_bytes) + " bytes, expected " +
+                                std::to_string(info.size_bytes) + " bytes, expected " +
                                 std::to_string(size_of(wanted)) + "; " + kRemedy};
   }
   const bool rolled_back = recovery == Recovery::kRollBack;
   const bool keep = recovery == Recovery::kKeepOlder || recovery == Recovery::kKeepNewer;
   const bool in_repair = keep && kept.is_in_repair;
-  const bool untouched = keep && kept.end && is_same_state(*kept.end, *info);
+  const bool untouched = keep && kept.end && is_same_state(*kept.end, info);
   auto loaded = PageSums::load(files, records->sums_path(), wanted.page_count);
   const bool has_table = loaded.is_ok() && loaded->total() == wanted.checksum;
   if (!has_table || (!untouched && !rolled_back && !in_repair)) {
     loaded = sum_pages(wanted.page_size, wanted.page_count);
-    if (!loaded) return loaded.status();
+    DQLITE_TRY(loaded);
     if (uint64_t total = loaded->total(); total != wanted.checksum) {
       return {
           keep ? Code::kRefused : Code::kCorrupt,
@@ -240,85 +232,78 @@ Status DatabaseFile::State::verify(const StoredRecord& kept, Recovery recovery) 
 // Removes the journal, durably, before the record that tells where it leads [A12].
 Status DatabaseFile::State::clean_up(const StoredRecord& kept, const FoundRecords& records_found,
                                      bool journal_there) {
-  if (journal_there) {
-    if (Status status = files.remove(journal_path); !status) return status;
-  }
-  if (journal_there || records_found.whole.size() == 2) {
-    if (Status status = files.sync_directory(directory); !status) return status;
-  }
+  if (journal_there) DQLITE_TRY(files.remove(journal_path));
+  if (journal_there || records_found.whole.size() == 2) DQLITE_TRY(files.sync_directory(directory));
   if (records_found.whole.size() == 1 && records_found.damage.empty()) return Status::ok();
   return records->remove(other(kept.slot));
 }
 
 Status DatabaseFile::State::open_unrecorded(const std::string& name, bool create) {
-  if (Status status = open_file(name, create); !status) return status;
-  auto wal = wal_holds_something();
-  if (!wal) return wal.status();
-  if (*wal) {
+  DQLITE_TRY(open_file(name, create));
+  DQLITE_TRY_VALUE(auto wal, wal_holds_something());
+  if (wal) {
     return {
         Code::kRefused,
         wal_path + " contains transactions that are not in " + path +
             " yet; open the database once with sqlite3 and run PRAGMA journal_mode=DELETE, then try again"};
   }
-  if (Status status = undo_adoption(); !status) return status;
+  DQLITE_TRY(undo_adoption());
   return read_found();
 }
 
 // Undoes an interrupted adoption: its journal leads back to the file as it was before.
 Status DatabaseFile::State::undo_adoption() {
   auto journal = inspect_journal(files, journal_path);
-  if (!journal) return journal.status();
+  DQLITE_TRY(journal);
   if (journal->state == JournalState::kNone || journal->state == JournalState::kInert) return Status::ok();
-  if (Status status = lock->take_exclusive(Clock::now() + kOpenTimeout); !status) return status;
+  DQLITE_TRY(lock->take_exclusive(Clock::now() + kOpenTimeout));
   journal = inspect_journal(files, journal_path);
-  if (!journal) return journal.status();
+  DQLITE_TRY(journal);
   if (journal->state == JournalState::kNone) return lock->back_to_reserved();
-  auto header = read_file_header(*file);
-  if (!header) return header.status();
+  DQLITE_TRY_VALUE(auto header, read_file_header(*file));
   if (journal->state != JournalState::kWhole || journal->mark.base_index != 0 ||
-      header->page_size != journal->mark.page_size ||
-      header->file_size != uint64_t{journal->mark.base_page_count} * journal->mark.page_size) {
+      header.page_size != journal->mark.page_size ||
+      header.file_size != uint64_t{journal->mark.base_page_count} * journal->mark.page_size) {
     return {Code::kRefused,
             journal_path + " shows that a write to " + path +
                 " was interrupted; open the database once with sqlite3, which completes or rolls back that "
                 "write, then try again"};
   }
-  if (Status status = roll_back(files, journal_path, journal->mark, *file); !status) return status;
-  if (Status status = remove_journal(); !status) return status;
+  DQLITE_TRY(roll_back(files, journal_path, journal->mark, *file));
+  DQLITE_TRY(remove_journal());
   return lock->back_to_reserved();
 }
 
 Status DatabaseFile::State::read_found() {
-  auto header = read_file_header(*file);
-  if (!header) return header.status();
-  if (header->file_size == 0) return Status::ok();
+  DQLITE_TRY_VALUE(auto header, read_file_header(*file));
+  if (header.file_size == 0) return Status::ok();
   const std::string refusal = "cannot replicate " + path + ": ";
-  if (!header->is_sqlite) {
+  if (!header.is_sqlite) {
     return {Code::kRefused,
             refusal +
                 "the file is not a database (it does not begin with \"SQLite format 3\" and a valid page "
                 "size); choose another name"};
   }
-  if (header->write_version > 2 || header->read_version > 2) {
+  if (header.write_version > 2 || header.read_version > 2) {
     return {Code::kRefused, refusal + "its format versions (offsets 18 and 19) are " +
-                                std::to_string(header->write_version) + " and " +
-                                std::to_string(header->read_version) + ", but only 1 and 2 are supported"};
+                                std::to_string(header.write_version) + " and " +
+                                std::to_string(header.read_version) + ", but only 1 and 2 are supported"};
   }
-  const uint64_t whole_pages = header->file_size / header->page_size;
-  if (whole_pages < header->page_count) {
-    return {Code::kRefused, refusal + "it is truncated: it has " + std::to_string(header->file_size) +
-                                " bytes, but its header specifies " + std::to_string(header->page_count) +
-                                " pages of " + std::to_string(header->page_size) +
+  const uint64_t whole_pages = header.file_size / header.page_size;
+  if (whole_pages < header.page_count) {
+    return {Code::kRefused, refusal + "it is truncated: it has " + std::to_string(header.file_size) +
+                                " bytes, but its header specifies " + std::to_string(header.page_count) +
+                                " pages of " + std::to_string(header.page_size) +
                                 " bytes; copy it again, or repair it with sqlite3's .recover"};
   }
   // Bytes after the pages that the header counts mean nothing to SQLite. They are kept, as a further page.
-  const uint64_t pages = (header->file_size + header->page_size - 1) / header->page_size;
-  if ((pages != whole_pages && header->page_count == 0) || pages > UINT32_MAX) {
-    return {Code::kRefused, refusal + "it has " + std::to_string(header->file_size) +
+  const uint64_t pages = (header.file_size + header.page_size - 1) / header.page_size;
+  if ((pages != whole_pages && header.page_count == 0) || pages > UINT32_MAX) {
+    return {Code::kRefused, refusal + "it has " + std::to_string(header.file_size) +
                                 " bytes, which is not a multiple of its page size " +
-                                std::to_string(header->page_size) + "; repair it with sqlite3's .recover"};
+                                std::to_string(header.page_size) + "; repair it with sqlite3's .recover"};
   }
-  found = {false, header->page_size, static_cast<uint32_t>(pages)};
+  found = {false, header.page_size, static_cast<uint32_t>(pages)};
   const ExclusiveLock guard(reads);
   page_size = found.page_size;
   page_count = found.page_count;
@@ -328,19 +313,17 @@ Status DatabaseFile::State::read_found() {
 Result<bool> DatabaseFile::State::wal_holds_something() {
   auto wal = files.open(wal_path, false);
   if (wal.status().code() == Code::kNotFound) return false;
-  if (!wal) return wal.status();
-  auto info = (*wal)->info();
-  if (!info) return info.status();
-  return info->size_bytes > kWalHeaderSize;
+  DQLITE_TRY(wal);
+  DQLITE_TRY_VALUE(auto info, (*wal)->info());
+  return info.size_bytes > kWalHeaderSize;
 }
 
 // Stock SQLite uses a WAL that it finds, even an empty one, and then never asks for RESERVED.
 Status DatabaseFile::State::remove_empty_wal() {
-  auto exists = files.exists(wal_path);
-  if (!exists) return exists.status();
-  if (!*exists) return Status::ok();
-  if (Status status = files.remove(wal_path); !status) return status;
-  if (Status status = files.remove(path + "-shm"); !status) return status;
+  DQLITE_TRY_VALUE(auto exists, files.exists(wal_path));
+  if (!exists) return Status::ok();
+  DQLITE_TRY(files.remove(wal_path));
+  DQLITE_TRY(files.remove(path + "-shm"));
   return files.sync_directory(directory);
 }
 
@@ -352,11 +335,10 @@ Result<PageSums> DatabaseFile::State::sum_pages(uint32_t size, uint32_t count) {
   for (uint32_t first = 1; first <= count; first += pages_in_run) {
     const uint32_t pages = std::min(pages_in_run, count - first + 1);
     std::span<uint8_t> bytes = std::span(run).first(size_t{pages} * size);
-    auto got = file->read(uint64_t{first - 1} * size, bytes);
-    if (!got) return got.status();
-    if (*got != bytes.size()) {
+    DQLITE_TRY_VALUE(auto got, file->read(uint64_t{first - 1} * size, bytes));
+    if (got != bytes.size()) {
       return Status(Code::kCorrupt, path + " is truncated: it ends at byte " +
-                                        std::to_string(uint64_t{first - 1} * size + *got) + ", expected " +
+                                        std::to_string(uint64_t{first - 1} * size + got) + ", expected " +
                                         std::to_string(uint64_t{count} * size));
     }
     if (first == 1) codec::make_canonical_page1(bytes.first(size));

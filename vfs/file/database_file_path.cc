@@ -84,8 +84,8 @@ Result<bool> DatabaseFile::State::ensure_path() {
                       saved.message() + "); if its directory was moved, move it back");
   }
   has_copy = true;
-  if (Status put = restore_copy(); !put) return put;
-  if (Status kept = check_kept(); !kept) return kept;
+  DQLITE_TRY(restore_copy());
+  DQLITE_TRY(check_kept());
   return true;
 }
 
@@ -112,35 +112,32 @@ Status DatabaseFile::State::check_kept() {
 Status DatabaseFile::State::save_copy(bool restamps) {
   if (!failure) return failure;  // it may hold a mixture
   const std::string unfinished = records->copy_path() + ".new";
-  auto copy = files.open(unfinished, true);
-  if (!copy) return copy.status();
-  if (Status status = file->copy_owner_to(unfinished); !status) return status;
+  DQLITE_TRY_VALUE(auto copy, files.open(unfinished, true));
+  DQLITE_TRY(file->copy_owner_to(unfinished));
   const uint64_t size = uint64_t{record.page_count} * record.page_size;
   Bytes run(std::min<uint64_t>(size, std::max<size_t>(kRunBytes, record.page_size)));
   for (uint64_t offset = 0; offset < size; offset += run.size()) {
     const std::span<uint8_t> part = std::span(run).first(std::min<uint64_t>(run.size(), size - offset));
-    auto got = read_old(offset, part, record.page_size);
-    if (!got) return got.status();
-    if (Status status = (*copy)->write(offset, part.first(*got)); !status) return status;
-    if (*got != part.size()) break;  // it was truncated, too: `check_kept` finds that in the copy
-    (*copy)->begin_write_back();
+    DQLITE_TRY_VALUE(auto got, read_old(offset, part, record.page_size));
+    DQLITE_TRY(copy->write(offset, part.first(got)));
+    if (got != part.size()) break;  // it was truncated, too: `check_kept` finds that in the copy
+    copy->begin_write_back();
   }
   if (restamps) {
-    Status stamped = write_page1(**copy, unfinished, codec::stamp_of(record.index), record.page_size);
+    Status stamped = write_page1(*copy, unfinished, codec::stamp_of(record.index), record.page_size);
     if (!stamped) return stamped;
   }
-  if (Status status = (*copy)->sync(); !status) return status;
-  copy->reset();
-  if (Status status = files.rename(unfinished, records->copy_path()); !status) return status;
+  DQLITE_TRY(copy->sync());
+  copy.reset();
+  DQLITE_TRY(files.rename(unfinished, records->copy_path()));
   return files.sync_directory(node_directory);
 }
 
 Status DatabaseFile::State::restore_copy() {
-  auto restored = files.open_database(records->copy_path(), false);
-  if (!restored) return restored.status();
-  auto restored_lock = std::make_unique<FileLock>(*restored);
-  if (Status status = restored_lock->take_reserved(Clock::now() + kOpenTimeout); !status) return status;
-  if (Status status = remove_if_empty(); !status) return status;
+  DQLITE_TRY_VALUE(auto restored, files.open_database(records->copy_path(), false));
+  auto restored_lock = std::make_unique<FileLock>(restored);
+  DQLITE_TRY(restored_lock->take_reserved(Clock::now() + kOpenTimeout));
+  DQLITE_TRY(remove_if_empty());
   if (Status status = files.rename_new(records->copy_path(), path); !status) {
     return files.path_info(path) ? taken_by_another() : status;
   }
@@ -149,7 +146,7 @@ Status DatabaseFile::State::restore_copy() {
   former_files.push_back(file);
   {
     const ExclusiveLock guard(reads);
-    file = std::move(*restored);
+    file = std::move(restored);
     generation++;  // a read of the former file may fail once that is unlocked, and is retried
   }
   lock = std::move(restored_lock);
@@ -181,8 +178,8 @@ Status DatabaseFile::State::taken_by_another() const {
 
 // Finishes, at a start, the way back of a copy that the end of the process cut off.
 Status DatabaseFile::State::finish_restore() {
-  if (Status status = files.rename_new(records->copy_path(), path); !status) return status;
-  if (Status status = files.sync_directory(directory); !status) return status;
+  DQLITE_TRY(files.rename_new(records->copy_path(), path));
+  DQLITE_TRY(files.sync_directory(directory));
   return files.sync_directory(node_directory);
 }
 

@@ -11,11 +11,8 @@
 namespace dqlite::vfs {
 
 Status DatabaseFile::finish_removals(Files& files, const std::string& node_directory) {
-  const Result<std::vector<uint64_t>> ids = RecordStore::list_dropped(files, node_directory);
-  if (!ids) return ids.status();
-  for (const uint64_t id : *ids) {
-    if (Status status = RecordStore(files, node_directory, id).remove_all(); !status) return status;
-  }
+  DQLITE_TRY_VALUE(const std::vector<uint64_t> ids, RecordStore::list_dropped(files, node_directory));
+  for (const uint64_t id : ids) DQLITE_TRY(RecordStore(files, node_directory, id).remove_all());
   return Status::ok();
 }
 
@@ -23,11 +20,10 @@ Status DatabaseFile::remove() {
   State& state = *state_;
   if (state.record.database == 0) return state.remove_unwritten();
   const bool has_name = !state.is_absent && state.is_at_path(*state.file);
-  if (Status status = state.mark_dropped(has_name); !status) return status;
+  DQLITE_TRY(state.mark_dropped(has_name));
   // A failed checkpoint leaves its journal, which would be taken for that of the next file with this name.
-  if (Status status = has_name ? state.files.remove(state.journal_path) : Status::ok(); !status)
-    return status;
-  if (Status status = state.files.sync_directory(state.directory); !status) return status;
+  DQLITE_TRY(has_name ? state.files.remove(state.journal_path) : Status::ok());
+  DQLITE_TRY(state.files.sync_directory(state.directory));
   return state.records->remove_all();
 }
 
@@ -41,8 +37,8 @@ Status DatabaseFile::State::mark_dropped(bool has_name) {
   const std::string marker = records->dropped_path();
   // The rename fails if the node's directory is a file system of its own.
   if (!has_name || !files.rename(path, marker)) {
-    if (Status status = has_name ? files.remove(path) : Status::ok(); !status) return status;
-    if (Status status = files.sync_directory(directory); !status) return status;
+    DQLITE_TRY(has_name ? files.remove(path) : Status::ok());
+    DQLITE_TRY(files.sync_directory(directory));
     Status created = files.create_new(marker).status();
     if (!created && created.code() != Code::kRefused) return created;  // kRefused: an earlier attempt made it
   }

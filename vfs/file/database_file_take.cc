@@ -26,23 +26,22 @@ Status DatabaseFile::take(const CheckpointRecord& next, const std::string& path,
                           Deadline deadline, const std::function<void()>& before_copy) {
   State& state = *state_;
   if (!state.failure) return state.failure;
-  if (Status status = state.check_next(next); !status) return status;
+  DQLITE_TRY(state.check_next(next));
   if (state.record.page_count != 0) return cannot_take(state.path, "it is not empty");
   if (state.file->is_open_elsewhere()) return cannot_take(state.path, "it is open elsewhere");
   PageSums sums(std::move(hashes));
-  if (Status status = state.check_sums(next, sums); !status) return status;
+  DQLITE_TRY(state.check_sums(next, sums));
   if (Status status = state.files.copy_owner(state.path, path); !status)
     return cannot_take(state.path, status.message());
-  auto arrived = state.files.open_database(path, false);
-  if (!arrived) return arrived.status();
-  auto arrived_lock = std::make_unique<FileLock>(*arrived);
-  if (Status status = arrived_lock->take_reserved(deadline); !status) return status;
-  if (Status status = state.prepare(**arrived, path, next); !status) return status;
-  if (Status status = state.lock->take_exclusive(deadline); !status) return status;
-  if (Status status = state.exchange_paths(next, path, before_copy); !status) return status;
+  DQLITE_TRY_VALUE(auto arrived, state.files.open_database(path, false));
+  auto arrived_lock = std::make_unique<FileLock>(arrived);
+  DQLITE_TRY(arrived_lock->take_reserved(deadline));
+  DQLITE_TRY(state.prepare(*arrived, path, next));
+  DQLITE_TRY(state.lock->take_exclusive(deadline));
+  DQLITE_TRY(state.exchange_paths(next, path, before_copy));
   {
     const ExclusiveLock guard(state.reads);
-    state.file = std::move(*arrived);
+    state.file = std::move(arrived);
   }
   state.lock = std::move(arrived_lock);
   state.moved_to(next, std::move(sums), nullptr);
@@ -52,7 +51,7 @@ Status DatabaseFile::take(const CheckpointRecord& next, const std::string& path,
 // Gives the arrived file the size and the stamp of a checkpoint's file.
 Status DatabaseFile::State::prepare(DataFile& arrived, const std::string& arrived_path,
                                     const CheckpointRecord& next) {
-  if (Status status = arrived.truncate(uint64_t{next.page_count} * next.page_size); !status) return status;
+  DQLITE_TRY(arrived.truncate(uint64_t{next.page_count} * next.page_size));
   Status stamped = write_page1(arrived, arrived_path, codec::stamp_of(next.index), next.page_size);
   return stamped ? arrived.sync() : stamped;
 }

@@ -15,18 +15,16 @@ constexpr char kSqliteMagic[] = "SQLite format 3";  // with its final zero
 }  // namespace
 
 Result<FileHeader> read_file_header(DataFile& file) {
-  auto info = file.info();
-  if (!info) return info.status();
+  DQLITE_TRY_VALUE(auto info, file.info());
   std::array<uint8_t, kFileHeaderSize> bytes{};
-  auto got = file.read(0, bytes);
-  if (!got) return got.status();
+  DQLITE_TRY_VALUE(auto got, file.read(0, bytes));
   FileHeader header;
-  header.file_size = info->size_bytes;
+  header.file_size = info.size_bytes;
   header.is_blank = std::all_of(bytes.begin(), bytes.end(), [](uint8_t byte) { return byte == 0; });
   // Big-endian at offset 16; 1 stands for 65536.
   uint32_t page_size = static_cast<uint32_t>(bytes[16] << 8 | bytes[17]);
   if (page_size == 1) page_size = 65536;
-  header.is_sqlite = *got == bytes.size() &&
+  header.is_sqlite = got == bytes.size() &&
                      std::memcmp(bytes.data(), kSqliteMagic, sizeof kSqliteMagic) == 0 &&
                      codec::is_page_size(page_size);
   if (header.is_sqlite) header.page_size = page_size;

@@ -27,18 +27,17 @@ Status FileLock::take_reserved(Deadline deadline) {
 }
 
 Status FileLock::take_exclusive(Deadline deadline) {
-  if (Status pending = take(kPendingByte, 1, deadline); !pending) return pending;
+  DQLITE_TRY(take(kPendingByte, 1, deadline));
   Status shared = take(kSharedFirst, kGuestByte - kSharedFirst, deadline);
   if (shared) return shared;
-  if (Status released = file_->lock(kPendingByte, 1, LockKind::kNone); !released) return released;
+  DQLITE_TRY(file_->lock(kPendingByte, 1, LockKind::kNone));
   if (shared.code() != Code::kBusy) return shared;
   return {Code::kBusy,
           shared.message() + ", which is still reading it; the checkpoint waits until the read finishes"};
 }
 
 Status FileLock::back_to_reserved() {
-  if (Status status = file_->lock(kSharedFirst, kGuestByte - kSharedFirst, LockKind::kNone); !status)
-    return status;
+  DQLITE_TRY(file_->lock(kSharedFirst, kGuestByte - kSharedFirst, LockKind::kNone));
   return file_->lock(kPendingByte, 1, LockKind::kNone);
 }
 

@@ -63,7 +63,7 @@ Status FileVersions::read_run(const FileVersion& version, uint32_t first_page, s
     return Status::ok();
   }
   for (; !out.empty(); out = out.subspan(page_size)) {
-    if (Status status = read(version, first_page++, out.first(page_size)); !status) return status;
+    DQLITE_TRY(read(version, first_page++, out.first(page_size)));
   }
   return Status::ok();
 }
@@ -84,11 +84,9 @@ using PageUse = std::function<Status(uint32_t page_number)>;
 // Calls `use` for every page that a checkpoint takes away: those it overwrites and those it truncates.
 Status for_each_replaced(const CheckpointRecord& present, const CheckpointRecord& next,
                          const std::vector<PageImage>& pages, const PageUse& use) {
-  for (const PageImage& image : pages) {
-    if (Status status = use(image.number); !status) return status;
-  }
+  for (const PageImage& image : pages) DQLITE_TRY(use(image.number));
   for (uint64_t number = uint64_t{next.page_count} + 1; number <= present.page_count; number++) {
-    if (Status status = use(static_cast<uint32_t>(number)); !status) return status;
+    DQLITE_TRY(use(static_cast<uint32_t>(number)));
   }
   return Status::ok();
 }
@@ -162,9 +160,7 @@ Result<CheckpointCost> FileVersions::advance(const CheckpointRecord& next,
                                              const std::vector<PageImage>& pages, bool older_pinned,
                                              Deadline deadline, bool is_present_pinned) {
   prepare_next(next);
-  if (older_pinned) {
-    if (Status status = keep_old_pages(next, pages, is_present_pinned); !status) return status;
-  }
+  if (older_pinned) DQLITE_TRY(keep_old_pages(next, pages, is_present_pinned));
   give_to_keepers(next, pages);
   // Set only when the copy begins: before, the checkpoint may have to wait for other programs, or fail.
   const auto before_copy = [this] { current()->is_replaced_ = true; };

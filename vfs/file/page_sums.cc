@@ -25,14 +25,12 @@ Bytes PageSums::encode(size_t first, size_t count) const {
 }
 
 Result<PageSums> PageSums::load(Files& files, const std::string& path, uint32_t page_count) {
-  auto file = files.open(path, false);
-  if (!file) return file.status();
+  DQLITE_TRY_VALUE(auto file, files.open(path, false));
   Bytes bytes(size_t{page_count} * kSumSize);
-  auto got = (*file)->read(0, bytes);
-  if (!got) return got.status();
-  if (*got != bytes.size()) {
+  DQLITE_TRY_VALUE(auto got, file->read(0, bytes));
+  if (got != bytes.size()) {
     return Status(Code::kCorrupt,
-                  path + " has " + std::to_string(*got) + " bytes, expected " + std::to_string(bytes.size()));
+                  path + " has " + std::to_string(got) + " bytes, expected " + std::to_string(bytes.size()));
   }
   std::vector<uint64_t> sums(page_count);
   codec::Reader in(bytes);
@@ -41,23 +39,22 @@ Result<PageSums> PageSums::load(Files& files, const std::string& path, uint32_t 
 }
 
 Status PageSums::save(Files& files, const std::string& path) const {
-  auto file = files.open(path, true);
-  if (!file) return file.status();
-  return (*file)->write(0, encode(0, sums_.size()));
+  DQLITE_TRY_VALUE(auto file, files.open(path, true));
+  return file->write(0, encode(0, sums_.size()));
 }
 
 Status PageSums::save_changed(Files& files, const std::string& path,
                               const std::vector<uint32_t>& page_numbers) const {
   auto file = files.open(path, false);
   if (file.status().code() == Code::kNotFound) return save(files, path);
-  if (!file) return file.status();
+  DQLITE_TRY(file);
   size_t next = 0;  // the first sum that is not written yet
   for (uint32_t number : page_numbers) {
     if (number > sums_.size()) break;
     size_t first = (number - 1) / kSumsInBlock * kSumsInBlock;
     if (first < next) continue;
     size_t count = std::min(kSumsInBlock, sums_.size() - first);
-    if (Status status = (*file)->write(first * kSumSize, encode(first, count)); !status) return status;
+    DQLITE_TRY((*file)->write(first * kSumSize, encode(first, count)));
     next = first + count;
   }
   return (*file)->truncate(sums_.size() * kSumSize);

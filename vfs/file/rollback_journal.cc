@@ -99,16 +99,15 @@ Result<uint64_t> for_each_record(DataFile& journal, const std::string& path, con
   uint64_t checksum = 0;
   for (uint32_t i = 0; i < mark.record_count; i++) {
     const uint64_t offset = kJournalHeaderSize + uint64_t{i} * size;
-    auto got = journal.read(offset, record);
-    if (!got) return got.status();
+    DQLITE_TRY_VALUE(auto got, journal.read(offset, record));
     ByteView page = ByteView(record).subspan(4, mark.page_size);
     uint32_t page_number = codec::get_big_endian(record.data());
-    if (*got != size || page_number == 0 || page_number > mark.base_page_count ||
+    if (got != size || page_number == 0 || page_number > mark.base_page_count ||
         codec::get_big_endian(&record[size - 4]) != sum_of(page, nonce)) {
       return damaged(path, "checksum mismatch in the record at offset " + std::to_string(offset));
     }
     checksum = codec::checksum(record, checksum);
-    if (Status status = visit(page_number, page); !status) return status;
+    DQLITE_TRY(visit(page_number, page));
   }
   return checksum;
 }
@@ -127,7 +126,7 @@ Status check_whole(DataFile& journal, const std::string& path, ByteView header, 
                    "it has " + std::to_string(file_size) + " bytes, expected " + std::to_string(expected));
   }
   auto checksum = for_each_record(journal, path, mark, [](uint32_t, ByteView) { return Status::ok(); });
-  if (!checksum) return checksum.status();
+  DQLITE_TRY(checksum);
   if (*checksum != codec::Reader(header.subspan(kRecordsChecksumOffset)).u64()) {
     return damaged(path, "checksum mismatch in its records");
   }
@@ -143,16 +142,13 @@ JournalWriter::JournalWriter(std::shared_ptr<DataFile> file, const JournalMark& 
 }
 
 Result<JournalWriter> JournalWriter::create(Files& files, const std::string& path, const JournalMark& mark) {
-  auto file = files.open(path, true);
-  if (!file) return file.status();
-  return JournalWriter(std::move(*file), mark);
+  DQLITE_TRY_VALUE(auto file, files.open(path, true));
+  return JournalWriter(std::move(file), mark);
 }
 
 Status JournalWriter::add(uint32_t page_number, ByteView page) {
   const size_t size = mark_.page_size + kRecordOverhead;
-  if (!buffer_.empty() && buffer_.size() + size > kBufferSize) {
-    if (Status status = flush(); !status) return status;
-  }
+  if (!buffer_.empty() && buffer_.size() + size > kBufferSize) DQLITE_TRY(flush());
   const size_t start = buffer_.size();
   buffer_.resize(start + size);
   codec::put_big_endian(&buffer_[start], page_number);
@@ -165,7 +161,7 @@ Status JournalWriter::add(uint32_t page_number, ByteView page) {
 
 Status JournalWriter::flush() {
   if (buffer_.empty()) return Status::ok();
-  if (Status status = file_->write(written_, buffer_); !status) return status;
+  DQLITE_TRY(file_->write(written_, buffer_));
   written_ += buffer_.size();
   buffer_.clear();
   return Status::ok();
@@ -176,14 +172,14 @@ Status JournalWriter::finish() {
     return {Code::kInvalid, "a checkpoint journal was given " + std::to_string(added_) + " pages, expected " +
                                 std::to_string(mark_.record_count)};
   }
-  if (Status status = flush(); !status) return status;
+  DQLITE_TRY(flush());
   auto header = header_of(mark_, records_checksum_);
   auto unfinished = header;
   std::memset(unfinished.data(), 0, kCountEnd);
-  if (Status status = file_->write(0, unfinished); !status) return status;
-  if (Status status = file_->truncate(padded_size(mark_)); !status) return status;
-  if (Status status = file_->sync(); !status) return status;
-  if (Status status = file_->write(0, ByteView(header).first(kCountEnd)); !status) return status;
+  DQLITE_TRY(file_->write(0, unfinished));
+  DQLITE_TRY(file_->truncate(padded_size(mark_)));
+  DQLITE_TRY(file_->sync());
+  DQLITE_TRY(file_->write(0, ByteView(header).first(kCountEnd)));
   return file_->sync();
 }
 
@@ -195,21 +191,19 @@ Result<FoundJournal> inspect_journal(Files& files, const std::string& path) {
   FoundJournal found;
   auto file = files.open(path, false);
   if (file.status().code() == Code::kNotFound) return found;
-  if (!file) return file.status();
-  auto info = (*file)->info();
-  if (!info) return info.status();
+  DQLITE_TRY(file);
+  DQLITE_TRY_VALUE(auto info, (*file)->info());
   std::array<uint8_t, kJournalHeaderSize> header{};
-  auto got = (*file)->read(0, header);
-  if (!got) return got.status();
+  DQLITE_TRY_VALUE(auto got, (*file)->read(0, header));
   if (std::memcmp(header.data(), kJournalMagic.data(), kJournalMagic.size()) != 0) {
     found.state = JournalState::kInert;
     return found;
   }
-  if (*got < kJournalHeaderSize || std::memcmp(&header[kMarkOffset], kJournalMarkMagic, 8) != 0) {
+  if (got < kJournalHeaderSize || std::memcmp(&header[kMarkOffset], kJournalMarkMagic, 8) != 0) {
     found.state = JournalState::kForeign;
     return found;
   }
-  Status whole = check_whole(**file, path, header, info->size_bytes, found.mark);
+  Status whole = check_whole(**file, path, header, info.size_bytes, found.mark);
   if (!whole && whole.code() != Code::kCorrupt) return whole;
   found.state = whole ? JournalState::kWhole : JournalState::kDamaged;
   found.damage = whole.message();
@@ -217,20 +211,15 @@ Result<FoundJournal> inspect_journal(Files& files, const std::string& path) {
 }
 
 Status roll_back(Files& files, const std::string& path, const JournalMark& mark, DataFile& database) {
-  auto journal = files.open(path, false);
-  if (!journal) return journal.status();
+  DQLITE_TRY_VALUE(auto journal, files.open(path, false));
   // SQLite syncs a hot journal first. This one was synced before the first page was overwritten.
   auto put_back = [&](uint32_t page_number, ByteView page) {
     return database.write(uint64_t{page_number - 1} * mark.page_size, page);
   };
-  auto done = for_each_record(**journal, path, mark, put_back);
-  if (!done) return done.status();
-  auto info = database.info();
-  if (!info) return info.status();
+  DQLITE_TRY(for_each_record(*journal, path, mark, put_back));
+  DQLITE_TRY_VALUE(auto info, database.info());
   const uint64_t size = uint64_t{mark.base_page_count} * mark.page_size;
-  if (info->size_bytes != size) {
-    if (Status status = database.truncate(size); !status) return status;
-  }
+  if (info.size_bytes != size) DQLITE_TRY(database.truncate(size));
   return database.sync();
 }
 

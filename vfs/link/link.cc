@@ -120,13 +120,13 @@ Status Link::fill(size_t size, Deadline deadline) {
     if (input_.size() < std::max(end_ + 1, kInputStep)) input_.resize(std::max(2 * end_, kInputStep));
     if (!stream_.wait_for_input(socket_.number(), deadline))
       return {Code::kTimeout, "timed out waiting for a response"};
-    if (Status status = read_some(); !status) return status;
+    DQLITE_TRY(read_some());
   }
   return Status::ok();
 }
 
 Result<sharing::Hello> Link::receive_hello(Deadline deadline) {
-  if (Status status = fill(sharing::kPreamble.size(), deadline); !status) return status;
+  DQLITE_TRY(fill(sharing::kPreamble.size(), deadline));
   if (!std::equal(sharing::kPreamble.begin(), sharing::kPreamble.end(), input_.data() + begin_))
     return broken("the peer uses a different protocol");
   begin_ += sharing::kPreamble.size();
@@ -135,10 +135,10 @@ Result<sharing::Hello> Link::receive_hello(Deadline deadline) {
 }
 
 Result<sharing::Frame> Link::receive(Deadline deadline) {
-  if (Status status = fill(sharing::kFrameHeadBytes, deadline); !status) return status;
+  DQLITE_TRY(fill(sharing::kFrameHeadBytes, deadline));
   const Result<size_t> size = sharing::frame_size(ByteView(input_).subspan(begin_, end_ - begin_));
   if (!size) return broken(size.status().message());
-  if (Status status = fill(*size, deadline); !status) return status;
+  DQLITE_TRY(fill(*size, deadline));
   Result<sharing::Frame> frame = sharing::open_frame(ByteView(input_).subspan(begin_, *size));
   if (!frame) return broken(frame.status().message());
   begin_ += *size;

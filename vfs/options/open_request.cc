@@ -23,14 +23,14 @@ constexpr size_t kLongestUrl = 1000;
 // Puts a value that was read into `out`, or returns its error.
 template <typename Value>
 Status take(Result<std::optional<Value>> read, std::optional<Value>& out) {
-  if (!read) return read.status();
+  DQLITE_TRY(read);
   out = std::move(*read);
   return Status::ok();
 }
 
 Status read_tls(const UriParameters& uri, OpenParameters& out) {
-  if (Status status = take(uri.boolean("may_host"), out.may_host); !status) return status;
-  if (Status status = take(uri.boolean("plaintext"), out.plaintext); !status) return status;
+  DQLITE_TRY(take(uri.boolean("may_host"), out.may_host));
+  DQLITE_TRY(take(uri.boolean("plaintext"), out.plaintext));
   if (Status status = take(uri.text("tls"), out.tls); !status || !out.tls) return status;
   Result<std::string> path = key_path_of(*out.tls);
   if (!path) return path.status().in("tls=" + source_of("tls", uri.variables().contains("tls")));
@@ -58,7 +58,7 @@ Status read_on_delete(const UriParameters& uri, std::optional<std::string>& out)
 }
 
 Status read_archive(const UriParameters& uri, OpenParameters& out) {
-  if (Status status = take(uri.text("restore"), out.restore); !status) return status;
+  DQLITE_TRY(take(uri.text("restore"), out.restore));
   if (Status status = take(uri.text("archive"), out.archive); !status || !out.archive) return status;
   Result<std::string> location = archive_location_of(*out.archive);
   if (!location)
@@ -99,13 +99,13 @@ Status read_page_size(const UriParameters& uri, uint32_t& out) {
 }
 
 Status read_connection(const UriParameters& uri, OpenRequest& out) {
-  if (Status status = read_page_size(uri, out.page_size); !status) return status;
+  DQLITE_TRY(read_page_size(uri, out.page_size));
   if (Status status = take(uri.size_mb("max_transaction", 1, kHighestTransactionMb), out.max_transaction_mb);
       !status) {
     return status;
   }
   std::optional<std::string> read;
-  if (Status status = take(uri.text("read"), read); !status) return status;
+  DQLITE_TRY(take(uri.text("read"), read));
   if (read) read = lower_case(*read);
   out.linearizable = read == "linearizable";
   if (!read || out.linearizable || read == "local") return Status::ok();

@@ -117,10 +117,9 @@ Result<std::optional<std::string>> UriParameters::text(const std::string& name) 
 
 Result<std::optional<int>> UriParameters::measure(const std::string& name, int lowest, int highest,
                                                   std::span<const Unit> units, const char* examples) const {
-  const Result<std::optional<std::string>> text = this->text(name);
-  if (!text) return text.status();
-  if (!*text) return std::optional<int>();
-  const std::string& typed = **text;
+  DQLITE_TRY_VALUE(const std::optional<std::string> text, this->text(name));
+  if (!text) return std::optional<int>();
+  const std::string& typed = *text;
   if (const std::optional<int> amount = amount_of(typed, lowest, highest, units)) return amount;
   return invalid(
       name, typed,
@@ -132,12 +131,11 @@ Result<std::optional<int>> UriParameters::number(const std::string& name, int lo
 }
 
 Result<std::optional<bool>> UriParameters::boolean(const std::string& name) const {
-  const Result<std::optional<std::string>> text = this->text(name);
-  if (!text) return text.status();
-  if (!*text) return std::optional<bool>();
-  const std::string word = lower_case(**text);
+  DQLITE_TRY_VALUE(const std::optional<std::string> text, this->text(name));
+  if (!text) return std::optional<bool>();
+  const std::string word = lower_case(*text);
   if (means_on(word) || means_off(word)) return std::optional(means_on(word));
-  return invalid(name, **text, ": expected 1 or 0");
+  return invalid(name, *text, ": expected 1 or 0");
 }
 
 Result<std::optional<int>> UriParameters::duration_ms(const std::string& name, int lowest,

@@ -51,10 +51,9 @@ Result<std::shared_ptr<DataFile>> DescriptorCache::open(const std::string& path,
   if (known == nullptr) {
     make_room();
     InodeKey key;
-    Result<std::unique_ptr<PosixFile>> descriptor = open_descriptor(path, open_path, key);
-    if (!descriptor) return descriptor.status();
+    DQLITE_TRY_VALUE(std::unique_ptr<PosixFile> descriptor, open_descriptor(path, open_path, key));
     const auto opened = std::make_shared<VirtualFile>(*this, key, path);
-    opened->attach(std::move(*descriptor));
+    opened->attach(std::move(descriptor));
     const MutexLock lock(mutex_);
     std::weak_ptr<VirtualFile>& listed = files_[key];
     known = listed.lock();  // another thread may have been faster

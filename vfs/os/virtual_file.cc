@@ -254,11 +254,11 @@ Status VirtualFile::lock(uint64_t offset, uint64_t length, LockKind kind) {
   if (kind == LockKind::kNone) {
     if (Status unlocked = unlock_pinned(range); !unlocked || file_ == nullptr) return unlocked;
   } else {
-    if (Status opened = ensure_open(); !opened) return opened;
+    DQLITE_TRY(ensure_open());
     is_used_ = true;
     locks_.reserve(locks_.size() + 1);
   }
-  if (Status locked = file_->lock(offset, length, kind); !locked) return locked;
+  DQLITE_TRY(file_->lock(offset, length, kind));
   std::erase_if(locks_, [&](const Range& held) { return range.contains(held); });
   if (kind != LockKind::kNone) locks_.push_back(range);
   return Status::ok();

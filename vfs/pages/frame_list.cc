@@ -7,7 +7,7 @@ namespace dqlite::vfs {
 Status FrameList::append(uint32_t page_number, Bytes&& page) {
   const auto slot = static_cast<uint32_t>(frames_.size());
   if (in_memory_ + page.size() > memory_bytes_) {
-    if (Status status = spill(slot, page_number, page); !status) return status;
+    DQLITE_TRY(spill(slot, page_number, page));
     frames_.emplace_back(page_number, file_, slot);
     return Status::ok();
   }
@@ -26,9 +26,8 @@ Status FrameList::replace(size_t position, Bytes page) {
 
 Status FrameList::spill(uint32_t slot, uint32_t page_number, ByteView page) {
   if (file_ == nullptr) {
-    auto created = SpillFile::create(files_, directory_, static_cast<uint32_t>(page.size()));
-    if (!created) return created.status();
-    file_ = std::move(*created);
+    DQLITE_TRY_VALUE(auto created, SpillFile::create(files_, directory_, static_cast<uint32_t>(page.size())));
+    file_ = std::move(created);
   }
   return file_->write(slot, page_number, page);
 }

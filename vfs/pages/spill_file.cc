@@ -26,18 +26,17 @@ Result<std::shared_ptr<SpillFile>> SpillFile::create(Files& files, const std::st
       // Anything else, such as a missing permission, counts as a lack of space: the operator can fix both.
       return Status(Code::kFull, file.status().message());
     }
-    if (Status status = files.remove(path); !status) return status;
+    DQLITE_TRY(files.remove(path));
     return std::shared_ptr<SpillFile>(new SpillFile(std::move(*file), page_size));
   }
 }
 
 Status SpillFile::sweep(Files& files, const std::string& directory) {
-  Result<std::vector<std::string>> names = files.list(directory);
-  if (!names) return names.status();
-  for (const std::string& name : *names) {
+  DQLITE_TRY_VALUE(std::vector<std::string> names, files.list(directory));
+  for (const std::string& name : names) {
     if (!name.starts_with(kSpillPrefix)) continue;
     std::string path = directory;
-    if (Status status = files.remove(path.append("/").append(name)); !status) return status;
+    DQLITE_TRY(files.remove(path.append("/").append(name)));
   }
   return Status::ok();
 }
@@ -50,9 +49,8 @@ Status SpillFile::write(uint32_t slot, uint32_t page_number, ByteView page) {
 }
 
 Status SpillFile::read(uint32_t slot, uint32_t page_number, std::span<uint8_t> out) const {
-  Result<size_t> got = file_->read(uint64_t{slot} * page_size_, out);
-  if (!got) return got.status();
-  if (*got == out.size() && codec::page_hash(page_number, out) == hashes_[slot]) return Status::ok();
+  DQLITE_TRY_VALUE(size_t got, file_->read(uint64_t{slot} * page_size_, out));
+  if (got == out.size() && codec::page_hash(page_number, out) == hashes_[slot]) return Status::ok();
   return {Code::kCorrupt,
           "page " + std::to_string(page_number) +
               " of a large transaction is corrupt in the spill file: this node's disk did not return the "
@@ -80,7 +78,7 @@ Status PageImage::read(std::span<uint8_t> out) const {
 Result<SharedPage> PageImage::load() const {
   if (!is_spilled()) return bytes();
   auto page = std::make_shared<Bytes>(file().page_size());
-  if (Status status = file().read(slot_, number, *page); !status) return status;
+  DQLITE_TRY(file().read(slot_, number, *page));
   return SharedPage(std::move(page));
 }
 

@@ -25,9 +25,9 @@ Bytes encode_last_drop(LogPoint drop) {
 Status Catalog::load() {
   const Result<std::shared_ptr<DataFile>> file = files_.open(path(), false);
   if (file.status().code() == Code::kNotFound) return Status::ok();
-  if (!file) return file.status();
+  DQLITE_TRY(file);
   Bytes bytes(encode_last_drop({}).size());
-  if (const Result<size_t> size = (*file)->read(0, bytes); !size) return size.status();
+  DQLITE_TRY((*file)->read(0, bytes));
   codec::Reader reader(ByteView(bytes).subspan(kLastDropMagic.size()));
   const LogPoint drop{reader.u64(), reader.u64()};
   if (bytes != encode_last_drop(drop)) {
@@ -132,12 +132,11 @@ bool Catalog::was_dropped(uint64_t id) {
 Status Catalog::store_last_drop(LogPoint drop) {
   if (drop.index <= last_drop().index) return Status::ok();
   const std::string unfinished = path() + ".new";
-  const Result<std::shared_ptr<DataFile>> file = files_.open(unfinished, true);
-  if (!file) return file.status();
-  if (Status status = (*file)->write(0, encode_last_drop(drop)); !status) return status;
-  if (Status status = (*file)->sync(); !status) return status;
-  if (Status status = files_.rename(unfinished, path()); !status) return status;
-  if (Status status = files_.sync_directory(node_directory_); !status) return status;
+  DQLITE_TRY_VALUE(const std::shared_ptr<DataFile> file, files_.open(unfinished, true));
+  DQLITE_TRY(file->write(0, encode_last_drop(drop)));
+  DQLITE_TRY(file->sync());
+  DQLITE_TRY(files_.rename(unfinished, path()));
+  DQLITE_TRY(files_.sync_directory(node_directory_));
   MutexLock lock(mutex_);
   last_drop_ = drop;
   return Status::ok();

@@ -52,19 +52,17 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
   if (if_changed == IfChanged::kMoveAside) open_file = DatabaseFile::open_or_move_aside;
   if (if_changed == IfChanged::kLeave) open_file = DatabaseFile::open_or_leave;
   std::unique_ptr<DatabaseSet> set(new DatabaseSet(files, std::move(paths), timings));
-  if (Status status = SpillFile::sweep(files, set->paths_.node_directory); !status) return status;
-  if (Status status = DatabaseFile::finish_removals(files, set->paths_.node_directory); !status)
-    return status;
-  if (Status status = set->catalog_.load(); !status) return status;
-  Result<std::vector<uint64_t>> ids = DatabaseFile::list(files, set->paths_.node_directory);
-  if (!ids) return ids.status();
-  for (uint64_t id : *ids) {
+  DQLITE_TRY(SpillFile::sweep(files, set->paths_.node_directory));
+  DQLITE_TRY(DatabaseFile::finish_removals(files, set->paths_.node_directory));
+  DQLITE_TRY(set->catalog_.load());
+  DQLITE_TRY_VALUE(std::vector<uint64_t> ids, DatabaseFile::list(files, set->paths_.node_directory));
+  for (uint64_t id : ids) {
     Result<std::unique_ptr<DatabaseFile>> file =
         open_file(files, set->paths_.directory, set->paths_.node_directory, id);
     // A file that cannot be moved aside makes only its own database unavailable.
     if (if_changed == IfChanged::kMoveAside && file.status().code() == Code::kRefused)
       file = DatabaseFile::open_or_leave(files, set->paths_.directory, set->paths_.node_directory, id);
-    if (!file) return file.status();
+    DQLITE_TRY(file);
     std::string name = (*file)->record().name;
     if (set->knows(name)) {
       return Status(Code::kCorrupt, "two checkpoint records in " + set->paths_.node_directory +
@@ -78,9 +76,9 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
     set->permissions_.remember(name);
     set->catalog_.add(database);
   }
-  if (!ids->empty()) set->permissions_.refresh();
-  if (Status status = set->strays_.load(); !status) return status;
-  if (Status status = finish_installation(*set); !status) return status;
+  if (!ids.empty()) set->permissions_.refresh();
+  DQLITE_TRY(set->strays_.load());
+  DQLITE_TRY(finish_installation(*set));
   set->strays_.settle();
   return set;
 }
@@ -193,11 +191,11 @@ Result<SharedDatabase> DatabaseSet::open_database(const std::string& name, bool 
     if (opened || (!create && opened.code() == Code::kNotFound)) return known;
     return opened;
   }
-  Result<std::unique_ptr<DatabaseFile>> file =
-      DatabaseFile::open_unrecorded(files_, paths_.directory, paths_.node_directory, name, create);
-  if (!file) return file.status();
+  DQLITE_TRY_VALUE(
+      std::unique_ptr<DatabaseFile> file,
+      DatabaseFile::open_unrecorded(files_, paths_.directory, paths_.node_directory, name, create));
   permissions_.follow(name, is_new);
-  return add(name, std::move(*file));
+  return add(name, std::move(file));
 }
 
 Status DatabaseSet::reopen(Database& absent) {
@@ -275,9 +273,9 @@ Status DatabaseSet::drop_unwritten(Database& database) {
 }
 
 Status DatabaseSet::remove(Database& database) {
-  if (Status status = check_directory(); !status) return status;
+  DQLITE_TRY(check_directory());
   MutexLock opening(opening_);
-  if (Status status = strays_.give_up(database.name()); !status) return status;
+  DQLITE_TRY(strays_.give_up(database.name()));
   if (Status status = database.drop(); !status)
     return status.in("cannot remove the files of " + database.name());
   catalog_.remove(database);
@@ -314,13 +312,11 @@ Status DatabaseSet::apply(uint64_t index, uint64_t term, ByteView payload,
   enter_term(term);
   outcomes_.applying(index, term);
   if (own_proposal) {
-    Result<bool> settled = committer_->settle(*own_proposal, index, term);
-    if (!settled) return settled.status();
-    if (*settled) {
+    DQLITE_TRY_VALUE(bool settled, committer_->settle(*own_proposal, index, term));
+    if (settled) {
       if (!stage_.empty()) {
-        Result<codec::Command> own = codec::decode(payload);
-        if (!own) return own.status();
-        if (const auto* transaction = std::get_if<codec::Transaction>(&*own)) end_sets(*transaction);
+        DQLITE_TRY_VALUE(codec::Command own, codec::decode(payload));
+        if (const auto* transaction = std::get_if<codec::Transaction>(&own)) end_sets(*transaction);
       }
       checkpointer_->frames_published(pending_frames());
       return Status::ok();
@@ -363,7 +359,7 @@ Status DatabaseSet::apply_create(uint64_t index, uint64_t term, const codec::Cre
 }
 
 Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Point content) {
-  if (Status status = check_directory(); !status) return status;
+  DQLITE_TRY(check_directory());
   Result<SharedDatabase> database = claim_name(command.name);
   // A file that cannot be moved keeps only this database from being written here.
   const bool is_blocked = !database && database.status().code() != Code::kFull &&
@@ -372,9 +368,9 @@ Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Po
     base::queue_log(database.status().message());
     database = without_foreign_file(command.name);
     MutexLock opening(opening_);
-    if (Status opened = (*database)->versions().file().open_nameless(); !opened) return opened;
+    DQLITE_TRY((*database)->versions().file().open_nameless());
   }
-  if (!database) return database.status();
+  DQLITE_TRY(database);
   if ((*database)->id() != 0) {
     return {Code::kCorrupt, "Raft log entry " + std::to_string(id) + " creates " + command.name +
                                 ", which entry " + std::to_string((*database)->id()) + " already created"};
@@ -394,7 +390,7 @@ Status DatabaseSet::apply_drop(Point entry, const codec::DropDatabase& command) 
   stage_.end_sets_of(command.database);
   const SharedDatabase database = find_id(command.database);
   if (database == nullptr) return Status::ok();
-  if (Status status = check_directory(); !status) return status;
+  DQLITE_TRY(check_directory());
   return stage_.wait_for_space([&] {
     const Status stored = catalog_.store_last_drop(entry);
     return stored ? remove(*database) : stored;
@@ -430,7 +426,7 @@ Status DatabaseSet::apply_transaction(uint64_t index, uint64_t term, const codec
       database->skip_entry(index);
       continue;
     }
-    if (!result) return result.status();
+    DQLITE_TRY(result);
     decoded.push_back({database, std::move(*result)});
   }
   for (Decoded& part : decoded) part.database->publish(part.change.frames, part.change.mark);
@@ -443,7 +439,7 @@ Status DatabaseSet::apply_transaction(uint64_t index, uint64_t term, const codec
 // Fails for a quarantined copy: its entries are skipped.
 Result<DecodedChange> DatabaseSet::decode(Database& database, const codec::Transaction& command,
                                           const codec::DatabaseChange& change, Point entry) {
-  if (Status served = database.availability(); !served) return served;
+  DQLITE_TRY(database.availability());
   return command.set != 0 ? stage_.close(database, command, change, entry.index, entry.term)
                           : stage_.decode(database, change, entry.index, entry.term);
 }
@@ -574,14 +570,13 @@ Result<SharedDatabase> DatabaseSet::find_or_create(const CheckpointRecord& recor
 Result<bool> DatabaseSet::install(const CheckpointRecord& record, const DatabaseFile::PageSource& source) {
   MutexLock applying(applying_);
   if (catalog_.was_dropped(record.database)) return false;
-  Result<SharedDatabase> database = find_or_create(record);
-  if (!database) return database.status();
+  DQLITE_TRY_VALUE(SharedDatabase database, find_or_create(record));
   // Compares with the file, and not with what is published: the log that could rebuild the rest goes with the
   // old state.
-  if (record.index <= (*database)->committed().file->record().index) return false;
-  (*database)->file_watcher().keep("a snapshot arrived for it");
+  if (record.index <= database->committed().file->record().index) return false;
+  database->file_watcher().keep("a snapshot arrived for it");
   const uint64_t corrupt_pages = repairer_.pages_found();
-  Status replaced = (*database)->replace(record, source, Clock::now() + kInstallTimeout);
+  Status replaced = database->replace(record, source, Clock::now() + kInstallTimeout);
   repairer_.maybe_read_again(corrupt_pages);
   if (!replaced) return replaced;
   return true;
@@ -590,9 +585,8 @@ Result<bool> DatabaseSet::install(const CheckpointRecord& record, const Database
 Status DatabaseSet::install_file(const CheckpointRecord& record, const std::string& path,
                                  std::vector<uint64_t> hashes) {
   MutexLock applying(applying_);
-  Result<SharedDatabase> database = find_or_create(record);
-  if (!database) return database.status();
-  return (*database)->take(record, path, std::move(hashes), Clock::now() + kInstallTimeout);
+  DQLITE_TRY_VALUE(SharedDatabase database, find_or_create(record));
+  return database->take(record, path, std::move(hashes), Clock::now() + kInstallTimeout);
 }
 
 void DatabaseSet::installed(Point last) {
@@ -605,17 +599,16 @@ void DatabaseSet::installed(Point last) {
 Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline,
                                                          const AppBusyHandler& busy_handler) {
   if (replicator_->node_state() == NodeState::kNew) return CheckpointReport{};  // nothing was written yet
-  Result<uint64_t> index = replicator_->request_checkpoint(deadline);
-  if (!index) return index.status();
-  if (!busy_handler) return checkpointer_->wait(*index, deadline);
+  DQLITE_TRY_VALUE(uint64_t index, replicator_->request_checkpoint(deadline));
+  if (!busy_handler) return checkpointer_->wait(index, deadline);
   Result<CheckpointReport> report =
-      checkpointer_->wait(*index, std::min(deadline, Clock::now() + timings_.brief_wait));
+      checkpointer_->wait(index, std::min(deadline, Clock::now() + timings_.brief_wait));
   bool may_wait = true;
   while (report.status().code() == Code::kTimeout && Clock::now() < deadline) {
     may_wait = may_wait && busy_handler();
     // A reader in the way may be of this process, and need what the application keeps locked during this call.
     if (!may_wait && !checkpointer_->last_failure()) break;
-    report = checkpointer_->wait(*index, may_wait ? Clock::now() : std::min(deadline, Clock::now() + kWatch));
+    report = checkpointer_->wait(index, may_wait ? Clock::now() : std::min(deadline, Clock::now() + kWatch));
   }
   return report;
 }

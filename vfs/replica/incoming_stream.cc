@@ -29,7 +29,7 @@ class PagesInFile {
       Result<size_t> got = file_->read(begin_ + static_cast<uint64_t>(number - 1) * page_size_, ahead_);
       pages_ = got ? *got / page_size_ : 0;
       first_ = number;
-      if (!got) return got.status();
+      DQLITE_TRY(got);
       if (pages_ == 0) return unusable_snapshot("it is truncated in page " + std::to_string(number));
     }
     std::memcpy(out.data(), ahead_.data() + size_t{number - first_} * page_size_, page_size_);
@@ -52,9 +52,8 @@ class PagesInFile {
 }  // namespace
 
 Status IncomingStream::open_files(const std::string& head_path, bool create) {
-  Result<std::shared_ptr<DataFile>> head = files_.open(head_path, create);
-  if (!head) return head.status();
-  head_ = std::move(*head);
+  DQLITE_TRY_VALUE(std::shared_ptr<DataFile> head, files_.open(head_path, create));
+  head_ = std::move(head);
   const std::string path = pages_path(node_directory_);
   Result<std::shared_ptr<DataFile>> pages = files_.open(path, create);
   if (!pages && pages.status().code() != Code::kNotFound) return pages.status();
@@ -65,41 +64,39 @@ Status IncomingStream::open_files(const std::string& head_path, bool create) {
 Result<std::unique_ptr<IncomingStream>> IncomingStream::open(Files& files,
                                                              const std::string& node_directory) {
   std::unique_ptr<IncomingStream> stream(new IncomingStream(files, node_directory));
-  Result<bool> is_there = files.exists(part_path(node_directory));
-  if (!is_there) return is_there.status();
-  if (*is_there) {
-    if (Status status = stream->open_files(part_path(node_directory), false); !status) return status;
+  DQLITE_TRY_VALUE(bool is_there, files.exists(part_path(node_directory)));
+  if (is_there) {
+    DQLITE_TRY(stream->open_files(part_path(node_directory), false));
     stream->find_parts();
     // Without the whole header nobody knows what the pages are, so the stream begins anew.
     if (!stream->parts_.empty() && stream->pages_ != nullptr) return stream;
     stream.reset(new IncomingStream(files, node_directory));
   }
-  if (Status status = stream->open_files(part_path(node_directory), true); !status) return status;
+  DQLITE_TRY(stream->open_files(part_path(node_directory), true));
   return stream;
 }
 
 Result<std::unique_ptr<IncomingStream>> IncomingStream::open_complete(Files& files,
                                                                       const std::string& node_directory) {
-  Result<bool> is_there = files.exists(complete_path(node_directory));
-  if (!is_there) return is_there.status();
+  DQLITE_TRY_VALUE(bool is_there, files.exists(complete_path(node_directory)));
   std::unique_ptr<IncomingStream> stream;
-  if (!*is_there) return stream;
+  if (!is_there) return stream;
   stream.reset(new IncomingStream(files, node_directory));
-  if (Status status = stream->open_files(complete_path(node_directory), false); !status) return status;
+  DQLITE_TRY(stream->open_files(complete_path(node_directory), false));
   stream->find_parts();
   return stream;
 }
 
 Status IncomingStream::discard(Files& files, const std::string& node_directory) {
   // The header goes first: pages without one count as nothing.
-  if (Status status = files.remove(part_path(node_directory)); !status) return status;
+  DQLITE_TRY(files.remove(part_path(node_directory)));
   return files.remove(pages_path(node_directory));
 }
 
 // Removes the header first: a stream that counts as complete could not be installed without its pages.
 Status IncomingStream::remove_complete(Files& files, const std::string& node_directory) {
-  if (Status status = files.remove(complete_path(node_directory)); !status) return status;
-  if (Status status = files.sync_directory(node_directory); !status) return status;
+  DQLITE_TRY(files.remove(complete_path(node_directory)));
+  DQLITE_TRY(files.sync_directory(node_directory));
   return files.remove(pages_path(node_directory));
 }
 
@@ -115,18 +112,17 @@ Status IncomingStream::sweep(Files& files, const std::string& node_directory) {
 Result<Bytes> IncomingStream::read_header() {
   Bytes prefix(kSnapshotPrefixBytes);
   Result<size_t> got = head_->read(0, prefix);
-  if (!got) return got.status();
+  DQLITE_TRY(got);
   Bytes bytes(std::max(snapshot_header_size(prefix), prefix.size()));
   got = head_->read(0, bytes);
-  if (!got) return got.status();
+  DQLITE_TRY(got);
   bytes.resize(*got);
   return bytes;
 }
 
 Result<SnapshotHeader> IncomingStream::header() {
-  const Result<Bytes> bytes = read_header();
-  if (!bytes) return bytes.status();
-  return decode_snapshot_header(*bytes);
+  DQLITE_TRY_VALUE(const Bytes bytes, read_header());
+  return decode_snapshot_header(bytes);
 }
 
 // Fills in parts_, if the header is complete.
@@ -173,19 +169,17 @@ Status IncomingStream::begin(ByteView bytes) {
 }
 
 Status IncomingStream::write(uint64_t offset, ByteView bytes) {
-  if (offset == 0) {
-    if (Status status = begin(bytes); !status) return status;
-  }
+  if (offset == 0) DQLITE_TRY(begin(bytes));
   if (offset < header_size_) {
     const ByteView part = bytes.first(std::min<uint64_t>(bytes.size(), header_size_ - offset));
-    if (Status status = head_->write(offset, part); !status) return status;
+    DQLITE_TRY(head_->write(offset, part));
     bytes = bytes.subspan(part.size());
     offset += part.size();
     if (offset == header_size_) find_parts();
   }
   if (bytes.empty()) return Status::ok();
   offset -= header_size_;
-  if (Status status = pages_->write(offset, bytes); !status) return status;
+  DQLITE_TRY(pages_->write(offset, bytes));
   hash(offset, bytes);
   not_on_its_way_ += bytes.size();
   if (not_on_its_way_ >= DataFile::kWriteBackBytes) {
@@ -243,9 +237,8 @@ DatabaseFile::PageSource IncomingStream::pages_of(size_t database) {
 Result<std::vector<uint64_t>> IncomingStream::hashes_of(size_t database) {
   Part& part = parts_[database];
   if (pages_ == nullptr) return unusable_snapshot("its pages are missing");
-  Result<FileInfo> info = pages_->info();
-  if (!info) return info.status();
-  if (info->size_bytes < part.begin + pages_bytes(part.record)) {
+  DQLITE_TRY_VALUE(FileInfo info, pages_->info());
+  if (info.size_bytes < part.begin + pages_bytes(part.record)) {
     return unusable_snapshot("it is truncated in " + part.record.name);
   }
   part.hashes.resize(part.record.page_count);
@@ -256,7 +249,7 @@ Result<std::vector<uint64_t>> IncomingStream::hashes_of(size_t database) {
     uint64_t& hash = part.hashes[i];
     if (hash == 0) {
       const auto number = static_cast<uint32_t>(i + 1);
-      if (Status status = pages(number, page); !status) return status;
+      DQLITE_TRY(pages(number, page));
       hash = codec::page_hash(number, page);
     }
     checksum ^= hash;
@@ -266,12 +259,11 @@ Result<std::vector<uint64_t>> IncomingStream::hashes_of(size_t database) {
 }
 
 Status IncomingStream::complete() {
-  if (Status status = pages_->sync(); !status) return status;
-  if (Status status = head_->sync(); !status) return status;
+  DQLITE_TRY(pages_->sync());
+  DQLITE_TRY(head_->sync());
   // Makes the present names durable, before the new one says that the files are there.
-  if (Status status = files_.sync_directory(node_directory_); !status) return status;
-  if (Status status = files_.rename(part_path(node_directory_), complete_path(node_directory_)); !status)
-    return status;
+  DQLITE_TRY(files_.sync_directory(node_directory_));
+  DQLITE_TRY(files_.rename(part_path(node_directory_), complete_path(node_directory_)));
   is_complete_ = true;
   return files_.sync_directory(node_directory_);
 }

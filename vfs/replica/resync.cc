@@ -47,18 +47,17 @@ uint64_t Resync::needed_index() const {
 }
 
 Status Resync::ask_for_export() {
-  Result<Bytes> answer = databases_.replicator().ask_others(
-      encode_state_question({database_.id(), needed_index()}), Clock::now() + kExportTime);
-  if (!answer) return answer.status();
-  Result<StateSums> sums = decode_sums(*answer, export_id_);
-  if (!sums) return sums.status();
+  DQLITE_TRY_VALUE(Bytes answer,
+                   databases_.replicator().ask_others(encode_state_question({database_.id(), needed_index()}),
+                                                      Clock::now() + kExportTime));
+  DQLITE_TRY_VALUE(StateSums sums, decode_sums(answer, export_id_));
   const uint32_t page_size = database_.committed().page_size;
-  if (sums->state.page_size != page_size) {
+  if (sums.state.page_size != page_size) {
     return {Code::kCorrupt, "a member sent " + database_.name() + " with a page size of " +
-                                std::to_string(sums->state.page_size) + " bytes, expected " +
+                                std::to_string(sums.state.page_size) + " bytes, expected " +
                                 std::to_string(page_size)};
   }
-  sums_ = std::move(*sums);
+  sums_ = std::move(sums);
   sums_.state.database = database_.id();
   sums_.state.name = database_.name();
   return Status::ok();
@@ -109,33 +108,31 @@ Status Resync::fetch_missing() {
     }
     missing.push_back(number);
     if (missing.size() < pages_at_once) continue;
-    if (Status status = fetch(missing, list); !status) return status;
+    DQLITE_TRY(fetch(missing, list));
     missing.clear();
   }
-  if (!missing.empty()) {
-    if (Status status = fetch(missing, list); !status) return status;
-  }
+  if (!missing.empty()) DQLITE_TRY(fetch(missing, list));
   for (PageImage& image : list.take()) fetched_[image.number] = std::move(image);
   return Status::ok();
 }
 
 Status Resync::fetch(const std::vector<uint32_t>& page_numbers, FrameList& list) {
   if (!is_running_()) return {Code::kBusy, "the node is shutting down"};
-  Result<Bytes> pages = databases_.replicator().ask_others(
-      encode_exported_pages_question({export_id_, page_numbers}), Clock::now() + kExportTime);
-  if (!pages) return pages.status();
+  DQLITE_TRY_VALUE(Bytes pages, databases_.replicator().ask_others(
+                                    encode_exported_pages_question({export_id_, page_numbers}),
+                                    Clock::now() + kExportTime));
   const size_t size = sums_.state.page_size;
-  if (pages->size() != page_numbers.size() * size) {
-    return {Code::kCorrupt, "a member sent " + std::to_string(pages->size()) + " bytes for " +
+  if (pages.size() != page_numbers.size() * size) {
+    return {Code::kCorrupt, "a member sent " + std::to_string(pages.size()) + " bytes for " +
                                 std::to_string(page_numbers.size()) + " pages of " + database_.name()};
   }
   for (size_t i = 0; i < page_numbers.size(); i++) {
-    const ByteView page = ByteView(*pages).subspan(i * size, size);
+    const ByteView page = ByteView(pages).subspan(i * size, size);
     if (codec::page_hash(page_numbers[i], page) != sums_.hashes[page_numbers[i] - 1]) {
       return {Code::kCorrupt, "page " + std::to_string(page_numbers[i]) + " of " + database_.name() +
                                   " was received with a checksum mismatch"};
     }
-    if (Status status = list.append(page_numbers[i], Bytes(page.begin(), page.end())); !status) return status;
+    DQLITE_TRY(list.append(page_numbers[i], Bytes(page.begin(), page.end())));
   }
   return Status::ok();
 }

@@ -44,7 +44,7 @@ Status remove_dropped(DatabaseSet& databases, const SnapshotHeader& header, size
     moved++;
     // A COMMIT that waits for this drop must not conclude that it is missing from the log.
     databases.outcomes().skipped_to(std::max(header.last.index, header.last_drop.index));
-    if (Status status = databases.remove(*database); !status) return status;
+    DQLITE_TRY(databases.remove(*database));
   }
   return Status::ok();
 }
@@ -52,43 +52,40 @@ Status remove_dropped(DatabaseSet& databases, const SnapshotHeader& header, size
 // Moves every database to a stream that is complete and durable, and removes the stream. `moved`: how many
 // have moved.
 Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> stream, size_t& moved) {
-  const Result<SnapshotHeader> header = stream->header();
-  if (!header) return header.status();
-  if (Status status = remove_dropped(databases, *header, moved); !status) return status;
+  DQLITE_TRY_VALUE(const SnapshotHeader header, stream->header());
+  DQLITE_TRY(remove_dropped(databases, header, moved));
   const auto copy = [&](size_t i) {
-    Result<bool> installed = databases.install(header->databases[i], stream->pages_of(i));
+    Result<bool> installed = databases.install(header.databases[i], stream->pages_of(i));
     if (installed && *installed) moved++;
     return installed.status();
   };
-  const std::optional<size_t> reusable = find_reusable(databases, *header);
-  for (size_t i = 0; i < header->databases.size(); i++) {
+  const std::optional<size_t> reusable = find_reusable(databases, header);
+  for (size_t i = 0; i < header.databases.size(); i++) {
     if (i == reusable) continue;  // last, since the pages of the others go with the file
-    if (Status status = copy(i); !status) return status;
+    DQLITE_TRY(copy(i));
   }
   if (reusable) {
     const std::string& directory = directory_of(databases);
-    Result<std::vector<uint64_t>> hashes = stream->hashes_of(*reusable);
-    if (!hashes) return hashes.status();
+    DQLITE_TRY_VALUE(std::vector<uint64_t> hashes, stream->hashes_of(*reusable));
     // The descriptor of a database file may never be closed [V-C6]. Here it still can be, before the file
     // becomes one.
     stream.reset();
-    Status taken = databases.install_file(header->databases[*reusable], IncomingStream::pages_path(directory),
-                                          std::move(*hashes));
+    Status taken = databases.install_file(header.databases[*reusable], IncomingStream::pages_path(directory),
+                                          std::move(hashes));
     if (taken) moved++;
     if (taken.code() == Code::kUnsupported) {
-      Result<std::unique_ptr<IncomingStream>> again =
-          IncomingStream::open_complete(databases.files(), directory);
-      if (!again) return again.status();
-      stream = std::move(*again);
+      DQLITE_TRY_VALUE(std::unique_ptr<IncomingStream> again,
+                       IncomingStream::open_complete(databases.files(), directory));
+      stream = std::move(again);
       taken = copy(*reusable);
     }
     if (!taken) return taken;
   }
-  if (header->last_drop.index > databases.catalog().last_drop().index) {
-    if (Status status = databases.strays().give_up_all(); !status) return status;
-    if (Status status = databases.catalog().store_last_drop(header->last_drop); !status) return status;
+  if (header.last_drop.index > databases.catalog().last_drop().index) {
+    DQLITE_TRY(databases.strays().give_up_all());
+    DQLITE_TRY(databases.catalog().store_last_drop(header.last_drop));
   }
-  databases.installed(header->last);
+  databases.installed(header.last);
   return IncomingStream::remove_complete(databases.files(), directory_of(databases));
 }
 
@@ -134,11 +131,10 @@ Status SnapshotReader::read_pages(const Part& part, uint64_t offset, std::span<u
     const size_t within = offset % page_size;
     size_t size = within == 0 ? out.size() / page_size * page_size : 0;  // whole pages
     if (size > 0) {
-      if (Status status = part.database->versions().read_run(*part.file, number, out.first(size)); !status)
-        return status;
+      DQLITE_TRY(part.database->versions().read_run(*part.file, number, out.first(size)));
     } else {
       size = std::min<size_t>(out.size(), page_size - within);
-      if (Status status = read_split(part, number); !status) return status;
+      DQLITE_TRY(read_split(part, number));
       std::memcpy(out.data(), split_.bytes.data() + within, size);
     }
     out = out.subspan(size);
@@ -174,7 +170,7 @@ Result<Bytes> SnapshotReader::read(uint64_t offset, size_t size) {
     const uint64_t end = end_of(part);
     if (offset >= end) continue;  // it has no pages
     size_t here = std::min<uint64_t>(rest.size(), end - offset);
-    if (Status status = read_pages(*part, offset - part->begin, rest.first(here)); !status) return status;
+    DQLITE_TRY(read_pages(*part, offset - part->begin, rest.first(here)));
     rest = rest.subspan(here);
     offset += here;
   }
@@ -185,12 +181,11 @@ SnapshotWriter::SnapshotWriter(DatabaseSet& databases, std::unique_ptr<IncomingS
     : databases_(databases), stream_(std::move(stream)) {}
 
 Result<std::unique_ptr<SnapshotWriter>> SnapshotWriter::open(DatabaseSet& databases) {
-  Result<std::unique_ptr<IncomingStream>> stream =
-      IncomingStream::open(databases.files(), directory_of(databases));
-  if (!stream) return stream.status();
-  std::unique_ptr<SnapshotWriter> writer(new SnapshotWriter(databases, std::move(*stream)));
+  DQLITE_TRY_VALUE(std::unique_ptr<IncomingStream> stream,
+                   IncomingStream::open(databases.files(), directory_of(databases)));
+  std::unique_ptr<SnapshotWriter> writer(new SnapshotWriter(databases, std::move(stream)));
   if (databases.needs_empty_stream().exchange(false) || !writer->stream_->is_empty()) return writer;
-  if (Status status = writer->copy_local_state(); !status) return status;
+  DQLITE_TRY(writer->copy_local_state());
   return writer;
 }
 
@@ -198,13 +193,13 @@ Status SnapshotWriter::copy_local_state() {
   Result<std::unique_ptr<SnapshotReader>> own = SnapshotReader::open(databases_);
   // Nothing is taken from a copy that differs from the cluster's.
   if (own.status().code() == Code::kCorrupt) return Status::ok();
-  if (!own) return own.status();
+  DQLITE_TRY(own);
   if ((*own)->is_empty()) return Status::ok();
   for (uint64_t offset = 0; offset < (*own)->size_bytes(); offset += kCopyBytes) {
     Result<Bytes> bytes = (*own)->read(offset, kCopyBytes);
     // A page that is corrupt here comes from the sender.
     if (!bytes) return bytes.status().code() == Code::kCorrupt ? Status::ok() : bytes.status();
-    if (Status status = stream_->write(offset, *bytes); !status) return status;
+    DQLITE_TRY(stream_->write(offset, *bytes));
   }
   return Status::ok();
 }
@@ -213,10 +208,9 @@ Result<std::vector<uint64_t>> SnapshotWriter::held(size_t piece_bytes) {
   std::vector<uint64_t> checksums;
   Bytes piece(piece_bytes);
   for (uint64_t offset = 0;; offset += piece_bytes) {
-    Result<size_t> got = stream_->read(offset, piece);
-    if (!got) return got.status();
-    if (*got > 0) checksums.push_back(codec::checksum(ByteView(piece).first(*got)));
-    if (*got < piece_bytes) return checksums;
+    DQLITE_TRY_VALUE(size_t got, stream_->read(offset, piece));
+    if (got > 0) checksums.push_back(codec::checksum(ByteView(piece).first(got)));
+    if (got < piece_bytes) return checksums;
   }
 }
 
@@ -237,11 +231,8 @@ Status SnapshotWriter::write(uint64_t offset, ByteView bytes) {
 }
 
 Status SnapshotWriter::install() {
-  Result<SnapshotHeader> header = stream_->header();
-  if (!header) return header.status();
-  for (size_t i = 0; i < header->databases.size(); i++) {
-    if (Status sound = stream_->hashes_of(i).status(); !sound) return sound;
-  }
+  DQLITE_TRY_VALUE(SnapshotHeader header, stream_->header());
+  for (size_t i = 0; i < header.databases.size(); i++) DQLITE_TRY(stream_->hashes_of(i).status());
   Status status = stream_->complete();
   stays_ = stream_->is_complete();
   if (!status) return status;
@@ -265,12 +256,11 @@ Status discard_kept_stream(DatabaseSet& databases) {
 
 Status finish_installation(DatabaseSet& databases) {
   Files& files = databases.files();
-  Result<std::unique_ptr<IncomingStream>> stream =
-      IncomingStream::open_complete(files, directory_of(databases));
-  if (!stream) return stream.status();
-  if (*stream == nullptr) return IncomingStream::sweep(files, directory_of(databases));
+  DQLITE_TRY_VALUE(std::unique_ptr<IncomingStream> stream,
+                   IncomingStream::open_complete(files, directory_of(databases)));
+  if (stream == nullptr) return IncomingStream::sweep(files, directory_of(databases));
   size_t moved = 0;
-  return install_complete(databases, std::move(*stream), moved);
+  return install_complete(databases, std::move(stream), moved);
 }
 
 }  // namespace dqlite::vfs

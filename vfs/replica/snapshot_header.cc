@@ -96,7 +96,7 @@ Result<SnapshotHeader> decode_snapshot_header(ByteView bytes) {
   header.last.index = reader.u64();
   header.last.term = reader.u64();
   if (version == kVersionWithDrops) header.last_drop = {reader.u64(), reader.u64()};
-  if (Status status = read_databases(reader, header); !status) return status;
+  DQLITE_TRY(read_databases(reader, header));
   return header;
 }
 

@@ -86,15 +86,14 @@ Result<Bytes> StateExport::read(const std::vector<uint32_t>& page_numbers) {
 }
 
 Result<Bytes> StateExports::begin_export(Database& database, uint64_t at_least) {
-  Result<std::unique_ptr<StateExport>> state = StateExport::open(database, at_least);
-  if (!state) return state.status();
+  DQLITE_TRY_VALUE(std::unique_ptr<StateExport> state, StateExport::open(database, at_least));
   if (states_.size() == kMaxExports) {
     const auto is_older = [](const auto& a, const auto& b) { return a.second.used_at < b.second.used_at; };
     states_.erase(std::min_element(states_.begin(), states_.end(), is_older));
   }
   const uint64_t number = new_number();
-  Bytes answer = encode_sums(number, (*state)->sums());
-  states_[number] = {std::move(*state), Clock::now()};
+  Bytes answer = encode_sums(number, state->sums());
+  states_[number] = {std::move(state), Clock::now()};
   return answer;
 }
 

@@ -51,7 +51,7 @@ Status StrayFiles::load() {
     const std::string path = directory_ + "/" + name;
     // The node's own file is created after the last side file has moved.
     if (files_.path_info(path).status().code() == Code::kNotFound) {
-      if (Status moved = move_side_files(path, candidate_path(path)); !moved) return moved;
+      DQLITE_TRY(move_side_files(path, candidate_path(path)));
     }
     note_candidate(name);
   }
@@ -67,19 +67,15 @@ Status StrayFiles::move_away(const std::string& name) {
     open_files_.push_back(std::move(*file));
   guard_open_files();
   if (!is_occupied(files_, path)) return move_aside(path, path);
-  if (files_.path_info(candidate)) {
-    if (Status moved = move_aside(candidate, path); !moved) return moved;
-  }
-  if (Status moved = files_.rename_new(path, candidate); !moved) return moved;
+  if (files_.path_info(candidate)) DQLITE_TRY(move_aside(candidate, path));
+  DQLITE_TRY(files_.rename_new(path, candidate));
   note_candidate(name);
-  if (Status synced = files_.sync_directory(directory_); !synced) return synced;
+  DQLITE_TRY(files_.sync_directory(directory_));
   return move_side_files(path, candidate);
 }
 
 Status StrayFiles::move_side_files(const std::string& from, const std::string& to) {
-  for (const char* suffix : kSideFiles) {
-    if (Status moved = rename_if_there(files_, from + suffix, to + suffix); !moved) return moved;
-  }
+  for (const char* suffix : kSideFiles) DQLITE_TRY(rename_if_there(files_, from + suffix, to + suffix));
   return files_.sync_directory(directory_);
 }
 
@@ -92,8 +88,8 @@ Status StrayFiles::move_aside(const std::string& from, const std::string& path) 
   for (int number = 1; number == 1 || files_.path_info(aside) || std::ranges::any_of(kSideFiles, collides);
        number++)
     aside = path + ".aside-" + std::to_string(number);
-  if (Status moved = move_side_files(from, aside); !moved) return moved;
-  if (Status moved = rename_if_there(files_, from, aside); !moved) return moved;
+  DQLITE_TRY(move_side_files(from, aside));
+  DQLITE_TRY(rename_if_there(files_, from, aside));
   for (const char* suffix : {"", "-wal", "-journal"}) {
     if (!files_.path_info(aside + suffix)) continue;
     note({aside + suffix, moved_aside_warning(path + suffix, aside + suffix)});
@@ -140,19 +136,17 @@ Status StrayFiles::give_up_all() {
   mutex_.lock();
   const std::map<std::string, Deadline> candidates = std::exchange(candidates_, {});
   mutex_.unlock();
-  for (const auto& [name, since] : candidates) {
-    if (Status moved = give_up(name); !moved) return moved;
-  }
+  for (const auto& [name, since] : candidates) DQLITE_TRY(give_up(name));
   return Status::ok();
 }
 
 // The removal is durable, because a candidate that came back after a drop would be adopted again.
 Status StrayFiles::remove_if_same(const std::string& name, const DatabaseView& state) {
-  const Result<std::unique_ptr<DatabaseFile>> opened =
-      DatabaseFile::open_unrecorded(files_, directory_, node_directory_, candidate_path(name), false);
-  if (!opened) return opened.status();
-  DatabaseFile& file = **opened;
-  if (Status locked = file.lock_found(); !locked) return locked;
+  DQLITE_TRY_VALUE(
+      const std::unique_ptr<DatabaseFile> opened,
+      DatabaseFile::open_unrecorded(files_, directory_, node_directory_, candidate_path(name), false));
+  DatabaseFile& file = *opened;
+  DQLITE_TRY(file.lock_found());
   if (file.found().page_count != state.mark.page_count) return {Code::kRefused, "it has another size"};
   uint64_t checksum = 0;
   Status read = file.read_found([&checksum](uint32_t number, const Bytes& page) {
@@ -163,10 +157,8 @@ Status StrayFiles::remove_if_same(const std::string& name, const DatabaseView& s
   if (checksum != state.mark.checksum) return {Code::kRefused, "it has other pages"};
   // Best effort: the file may belong to another user.
   (void)files_.copy_owner(file.path(), directory_ + "/" + name);
-  for (const char* suffix : kSideFiles) {
-    if (Status removed = files_.remove(file.path() + suffix); !removed) return removed;
-  }
-  if (Status removed = files_.remove(file.path()); !removed) return removed;
+  for (const char* suffix : kSideFiles) DQLITE_TRY(files_.remove(file.path() + suffix));
+  DQLITE_TRY(files_.remove(file.path()));
   return files_.sync_directory(directory_);
 }
 

@@ -14,8 +14,7 @@ constexpr std::chrono::milliseconds kFollowTime{100};
 // Before it returns, proposals of the host's own threads get the time to be committed (failover_grace.h).
 Result<WriteGrant> GuestDatabase::request_grant(Deadline deadline, int timeout_ms) {
   std::shared_ptr<Lease> lease = node_.lease_client().pending_lease(*this, timeout_ms);
-  const Result<sharing::Grant> granted = lease->await(deadline);
-  if (!granted) return granted.status();
+  DQLITE_TRY_VALUE(const sharing::Grant granted, lease->await(deadline));
   node_.note_answer();
   if (is_dropped()) return dropped_error(name_);  // a request without an ID may have met the next database
   const std::shared_ptr<Mapping> known = newest();
@@ -23,7 +22,7 @@ Result<WriteGrant> GuestDatabase::request_grant(Deadline deadline, int timeout_m
       lease->granted_at() + node_.timings().grace_for_host_commit.load(), [&](const PublishedState& state) {
         return state.newest.sequence >= std::min(state.tip.sequence, known->published().own_until.load());
       });
-  return WriteGrant{granted->term, std::move(lease)};  // the term comes with the grant [G66]
+  return WriteGrant{granted.term, std::move(lease)};  // the term comes with the grant [G66]
 }
 
 void GuestDatabase::release(WriteLock::Owner owner) {
@@ -62,10 +61,10 @@ Status GuestDatabase::wait(sharing::Wait::What what, Deadline deadline) {
 Result<uint64_t> GuestDatabase::outcome_after_drop(uint64_t name, uint64_t sent_after, Deadline deadline) {
   (void)newest()->wait_until(deadline, [](const PublishedState& state) { return state.database != 0; });
   if (id() == 0) return Status(Code::kUnknown, "");
-  const Result<sharing::Done> done =
-      node_.wait({.database = name_, .database_id = id(), .name = name, .sent_after = sent_after}, deadline);
-  if (!done) return done.status();
-  return done->number;
+  DQLITE_TRY_VALUE(
+      const sharing::Done done,
+      node_.wait({.database = name_, .database_id = id(), .name = name, .sent_after = sent_after}, deadline));
+  return done.number;
 }
 
 std::shared_ptr<Mapping> GuestDatabase::newest() {
@@ -84,7 +83,7 @@ Status GuestDatabase::renew(const std::shared_ptr<Mapping>& outdated, Deadline d
   read_identity();
   is_dropped_ = is_dropped_ || is_drop(mapped.status());
   if (is_dropped_) return dropped_error(name_);
-  if (!mapped) return mapped.status();
+  DQLITE_TRY(mapped);
   silent_at_ = UINT64_MAX;
   const std::shared_ptr<Mapping>& next = *mapped;
   if (asked != id_ && (*mapped)->state().database != id_) return {Code::kBusy, ""};  // it has just got its ID

@@ -35,11 +35,10 @@ Result<DatabaseAccess> GuestNode::access_id(const std::string& name, uint64_t id
     presence.emplace(this);
   }
   if (!presence) return successor()->access_id(name, id, timeout_ms);
-  const Result<std::shared_ptr<GuestDatabase>> database = open(name, id, timeout_ms);
-  if (!database) return database.status();
-  if (MutexLock lock(mutex_); successor_ == nullptr) recent_.add(*database, Clock::now());
-  return DatabaseAccess{this, std::make_unique<SharedState>(std::move(*presence), *database, timeout_ms),
-                        database->get()};
+  DQLITE_TRY_VALUE(const std::shared_ptr<GuestDatabase> database, open(name, id, timeout_ms));
+  if (MutexLock lock(mutex_); successor_ == nullptr) recent_.add(database, Clock::now());
+  return DatabaseAccess{this, std::make_unique<SharedState>(std::move(*presence), database, timeout_ms),
+                        database.get()};
 }
 
 std::shared_ptr<GuestDatabase> GuestNode::find(const std::string& name) {
@@ -57,7 +56,7 @@ Result<std::shared_ptr<GuestDatabase>> GuestNode::open(const std::string& name, 
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms) + timings_.reply_margin;
   Result<std::shared_ptr<Mapping>> mapping = map(name, id, deadline);
   while (id == 0 && is_drop(mapping.status()) && Clock::now() < deadline) mapping = map(name, id, deadline);
-  if (!mapping) return mapping.status();
+  DQLITE_TRY(mapping);
   auto created = std::make_shared<GuestDatabase>(*this, name, std::move(*mapping));
   MutexLock lock(mutex_);
   known = databases_.find(name);
@@ -144,10 +143,9 @@ Result<std::shared_ptr<ReadLink>> GuestNode::read_link(Deadline deadline) {
 
 Result<std::shared_ptr<Mapping>> GuestNode::map(const std::string& name, uint64_t id, Deadline deadline) {
   for (;; lease_client_.links().pause(deadline)) {
-    const Result<std::shared_ptr<ReadLink>> link = read_link(deadline);
-    if (!link) return link.status();
+    DQLITE_TRY_VALUE(const std::shared_ptr<ReadLink> link, read_link(deadline));
     Result<std::shared_ptr<Mapping>> mapping =
-        Mapping::open(host_, *link, files_, paths_.directory, name, id, deadline);
+        Mapping::open(host_, link, files_, paths_.directory, name, id, deadline);
     if (mapping && (*mapping)->is_current()) return mapping;
     const bool is_unanswered = mapping || mapping.status().code() == Code::kTimeout;
     if (!is_unanswered && mapping.status().code() != Code::kBusy) return mapping;
@@ -221,10 +219,9 @@ Result<sharing::Done> GuestNode::ask(const Request& request, Deadline deadline,
 
 Result<Bytes> GuestNode::call(ByteView request, Deadline deadline,
                               const std::function<bool()>& keeps_waiting) {
-  Result<sharing::Done> done =
-      ask(sharing::Call{Bytes(request.begin(), request.end())}, deadline, keeps_waiting);
-  if (!done) return done.status();
-  return std::move(done->bytes);
+  DQLITE_TRY_VALUE(sharing::Done done,
+                   ask(sharing::Call{Bytes(request.begin(), request.end())}, deadline, keeps_waiting));
+  return std::move(done.bytes);
 }
 
 Result<sharing::Done> GuestNode::wait(sharing::Wait request, Deadline deadline,

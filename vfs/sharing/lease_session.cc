@@ -22,10 +22,9 @@ Status host_is_exiting() {
 Result<Bytes> decode_sent_page(Database* database, const sharing::Pages::Encoded& sent, uint32_t page_size) {
   if (database == nullptr) return Status(Code::kBusy, "the leader does not have this database");
   const auto form = static_cast<codec::PageForm>(static_cast<uint8_t>(sent.form));
-  const Result<SharedPage> previous =
-      codec::needs_previous(form) ? database->tip_page(sent.number) : SharedPage();
-  if (!previous) return previous.status();
-  const ByteView base = *previous != nullptr ? ByteView(**previous) : ByteView();
+  DQLITE_TRY_VALUE(const SharedPage previous,
+                   codec::needs_previous(form) ? database->tip_page(sent.number) : SharedPage());
+  const ByteView base = previous != nullptr ? ByteView(*previous) : ByteView();
   Result<Bytes> page = codec::decode_page(form, sent.bytes, base, page_size);
   if (page && codec::page_hash(sent.number, *page) == sent.hash) return page;
   return Status(Code::kBusy,
@@ -99,7 +98,7 @@ Status LeaseSession::wait_in_queue(LeasedLock& leased, const sharing::Acquire& r
   BlockingWriteLock& write_lock = leased.writer.write_lock();
   while (!server_.is_leaving()) {
     if (leased.writer.is_dropped()) return dropped_error(leased.writer.name());
-    if (Status writable = become_writable(leased, request); !writable) return writable;
+    DQLITE_TRY(become_writable(leased, request));
     const Deadline step = Clock::now() + databases_.timings().queue_report;
     const bool has_lock =
         write_lock.acquire(&leased) || write_lock.wait(&leased, step, BlockingWriteLock::kUnlimited);
@@ -345,12 +344,11 @@ Status LeaseSession::commit_as_leader(const sharing::Commit& request, std::span<
   }
   FailoverGrace& grace = databases_.failover_grace();
   const uint64_t term = databases_.write_term();
-  const Result<uint64_t> earlier =
-      admit_commit(request, leased, databases_.outcomes(), term, grace.lasts(Clock::now()));
-  if (!earlier) return earlier.status();
+  DQLITE_TRY_VALUE(const uint64_t earlier,
+                   admit_commit(request, leased, databases_.outcomes(), term, grace.lasts(Clock::now())));
   grace.prolong(Clock::now());
-  if (*earlier != 0) {
-    for (CommitPart& part : parts) part.after = {.index = *earlier};
+  if (earlier != 0) {
+    for (CommitPart& part : parts) part.after = {.index = earlier};
     return Status::ok();
   }
   const Status outcome = server_.node().commit(parts, terms);

@@ -38,16 +38,16 @@ Result<std::shared_ptr<Mapping>> Mapping::open(Dialer& host, const std::shared_p
                                                Files& files, const std::string& directory,
                                                const std::string& name, uint64_t id, Deadline deadline) {
   std::vector<HeldDescriptor> descriptors;
-  const Result<sharing::Done> done = link->call(sharing::Map{name, id_to_send(id)}, deadline, descriptors);
-  if (!done) return done.status();
+  DQLITE_TRY_VALUE(const sharing::Done done,
+                   link->call(sharing::Map{name, id_to_send(id)}, deadline, descriptors));
   Result<std::shared_ptr<Mapping>> mapping = map(host, link, files, directory, name, descriptors);
   if (!mapping) {
-    link->release(done->number);
+    link->release(done.number);
     return mapping;
   }
-  (*mapping)->number_ = done->number;
-  (*mapping)->is_caught_up = !done->bytes.empty();
-  (*mapping)->may_be_behind = done->bytes.empty();
+  (*mapping)->number_ = done.number;
+  (*mapping)->is_caught_up = !done.bytes.empty();
+  (*mapping)->may_be_behind = done.bytes.empty();
   return mapping;
 }
 
@@ -58,16 +58,14 @@ Result<std::shared_ptr<Mapping>> Mapping::map(Dialer& host, const std::shared_pt
   if (descriptors.size() != 2)
     return Status(Code::kFull, "cannot open " + name +
                                    ": too many open files; close some files or raise the limit (ulimit -n)");
-  Result<SharedMemory> memory =
-      SharedMemory::map(descriptors[0], Published::kHeadBytes, Published::kWritableBytes);
-  if (!memory) return memory.status();
-  Result<SharedMemory> slots = SharedMemory::map(descriptors[1], sizeof(ReaderSlots));
-  if (!slots) return slots.status();
+  DQLITE_TRY_VALUE(SharedMemory memory,
+                   SharedMemory::map(descriptors[0], Published::kHeadBytes, Published::kWritableBytes));
+  DQLITE_TRY_VALUE(SharedMemory slots, SharedMemory::map(descriptors[1], sizeof(ReaderSlots)));
   Result<std::shared_ptr<DataFile>> file = files.open_database(directory + "/" + name, false);
-  if (!file && memory->as<Published>().is_dropped) return dropped_error(name);
-  if (!file) return file.status();
-  if (Status guarded = (*file)->lock(kGuestByte, 1, LockKind::kRead); !guarded) return guarded;
-  auto mapping = std::make_shared<Mapping>(host, link, std::move(*memory), std::move(*slots));
+  if (!file && memory.as<Published>().is_dropped) return dropped_error(name);
+  DQLITE_TRY(file);
+  DQLITE_TRY((*file)->lock(kGuestByte, 1, LockKind::kRead));
+  auto mapping = std::make_shared<Mapping>(host, link, std::move(memory), std::move(slots));
   mapping->name_ = name;
   mapping->file_ = std::move(*file);
   return mapping;
@@ -162,23 +160,20 @@ Status Mapping::page_numbers(const ReaderSlot& slot, uint64_t from, uint64_t to,
   if (ring_page_numbers(from, to, out)) return check_valid(slot, to);
   for (out.clear(); from < to; from += kPageNumbersAtOnce) {
     const uint64_t end = std::min(to, from + kPageNumbersAtOnce);
-    const Result<sharing::Done> done =
-        ask({.what = sharing::Read::kPageNumbers, .from = from, .to = end}, timeout_ms);
-    if (!done) return done.status();
-    if (done->bytes.size() != (end - from) * sizeof(uint32_t)) return lost();
-    for (codec::Reader reader(done->bytes); !reader.finished();) out.push_back(reader.u32());
+    DQLITE_TRY_VALUE(const sharing::Done done,
+                     ask({.what = sharing::Read::kPageNumbers, .from = from, .to = end}, timeout_ms));
+    if (done.bytes.size() != (end - from) * sizeof(uint32_t)) return lost();
+    for (codec::Reader reader(done.bytes); !reader.finished();) out.push_back(reader.u32());
   }
   return check_valid(slot, to);
 }
 
 Result<PageImage> Mapping::ask_frame(const ReaderSlot& slot, const sharing::Read& request, uint32_t page_size,
                                      int timeout_ms) {
-  Result<sharing::Done> done = ask(request, timeout_ms);
-  if (!done) return done.status();
-  if (Status valid = check_valid(slot, request.to); !valid) return valid;
-  done->bytes.resize(page_size);
-  return PageImage(static_cast<uint32_t>(done->number),
-                   std::make_shared<const Bytes>(std::move(done->bytes)));
+  DQLITE_TRY_VALUE(sharing::Done done, ask(request, timeout_ms));
+  DQLITE_TRY(check_valid(slot, request.to));
+  done.bytes.resize(page_size);
+  return PageImage(static_cast<uint32_t>(done.number), std::make_shared<const Bytes>(std::move(done.bytes)));
 }
 
 Result<PageImage> Mapping::frame(const ReaderSlot& slot, uint64_t sequence, uint32_t page_size,
@@ -188,7 +183,7 @@ Result<PageImage> Mapping::frame(const ReaderSlot& slot, uint64_t sequence, uint
     PageImage frame(published_.page_numbers[sequence % Published::kFrames],
                     std::make_shared<const Bytes>(ring_page, ring_page + page_size));
     if (is_in_ring(sequence, Published::ring_pages(page_size))) {
-      if (Status valid = check_valid(slot, sequence); !valid) return valid;
+      DQLITE_TRY(check_valid(slot, sequence));
       return frame;
     }
   }
@@ -206,7 +201,7 @@ Result<PageImage> Mapping::newest_frame(const ReaderSlot& slot, uint32_t page_nu
   if (!is_in_ring(sequence, Published::kFrames))
     return ask_frame(slot, {0, sharing::Read::kNewestFrame, page_number, backfill, until}, page_size,
                      timeout_ms);
-  if (Status valid = check_valid(slot, until); !valid) return valid;
+  DQLITE_TRY(check_valid(slot, until));
   if (sequence <= backfill) return PageImage();
   Result<PageImage> found = frame(slot, sequence, page_size, timeout_ms);
   return found && found->number == 0 ? lost() : found;
@@ -238,11 +233,10 @@ bool Mapping::read_checked(uint32_t page_number, uint64_t hash, std::span<uint8_
 
 Status Mapping::ask_file(uint64_t file_version, uint32_t page_number, std::span<uint8_t> out,
                          int timeout_ms) {
-  const Result<sharing::Done> done =
-      ask({0, sharing::Read::kFilePage, page_number, 0, file_version}, timeout_ms);
-  if (!done) return done.status();
-  if (done->bytes.size() != out.size()) return lost();
-  std::copy(done->bytes.begin(), done->bytes.end(), out.begin());
+  DQLITE_TRY_VALUE(const sharing::Done done,
+                   ask({0, sharing::Read::kFilePage, page_number, 0, file_version}, timeout_ms));
+  if (done.bytes.size() != out.size()) return lost();
+  std::copy(done.bytes.begin(), done.bytes.end(), out.begin());
   return Status::ok();
 }
 

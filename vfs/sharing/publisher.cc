@@ -26,7 +26,7 @@ std::optional<PageImage> find_frame(Database& database, const sharing::Read& req
 Result<sharing::Done> frame_answer(const PageImage& frame) {
   sharing::Done done{frame.number, Bytes(frame.size())};
   if (frame.number == 0) return done;
-  if (Status read = frame.read(done.bytes); !read) return read;
+  DQLITE_TRY(frame.read(done.bytes));
   return done;
 }
 
@@ -36,11 +36,9 @@ struct Region {
 };
 
 Result<Region> make_region(size_t size, const std::string& directory) {
-  Result<HeldDescriptor> descriptor = SharedMemory::create(size, directory);
-  if (!descriptor) return descriptor.status();
-  Result<SharedMemory> memory = SharedMemory::map(*descriptor, Published::kHeadBytes);
-  if (!memory) return memory.status();
-  return Region{std::move(*descriptor), std::move(*memory)};
+  DQLITE_TRY_VALUE(HeldDescriptor descriptor, SharedMemory::create(size, directory));
+  DQLITE_TRY_VALUE(SharedMemory memory, SharedMemory::map(descriptor, Published::kHeadBytes));
+  return Region{std::move(descriptor), std::move(memory)};
 }
 
 // Guests must find no PublishedFilePage that the host cannot write. Those of older versions need the whole
@@ -69,11 +67,11 @@ Publisher::Publisher(Database& database, HeldDescriptor descriptor, SharedMemory
 // has a frame for each page that it writes.
 Result<std::shared_ptr<Publisher>> Publisher::start(Database& database, const std::string& node_directory) {
   const size_t growth = base::address_space_limit() ? kFileGrowthUnderLimit : kFileGrowth;
-  Result<Region> region =
-      make_largest_region(2 * size_t{database.committed().mark.page_count} + growth, node_directory);
-  if (!region) return region.status();
+  DQLITE_TRY_VALUE(
+      Region region,
+      make_largest_region(2 * size_t{database.committed().mark.page_count} + growth, node_directory));
   auto publisher =
-      std::make_shared<Publisher>(database, std::move(region->descriptor), std::move(region->memory));
+      std::make_shared<Publisher>(database, std::move(region.descriptor), std::move(region.memory));
   publisher->published_.writable.write_predictor.learn_from(database.write_predictor());
   publisher->published_.takes_release = true;
   MutexLock lock(publisher->file_mutex_);
@@ -261,7 +259,7 @@ Result<sharing::Done> Publisher::read_file(uint64_t file_version, uint32_t page_
   if (MutexLock lock(mutex_); versions_.contains(file_version)) file = versions_.at(file_version).file;
   if (file == nullptr) return gone_from(database_);
   sharing::Done done{page_number, Bytes(file->record().page_size)};
-  if (Status read = database_.versions().read(*file, page_number, done.bytes); !read) return read;
+  DQLITE_TRY(database_.versions().read(*file, page_number, done.bytes));
   return done;
 }
 

@@ -90,12 +90,11 @@ Result<SharedPage> SharedState::page_at(CommitMark PublishedState::*mark, uint32
     const PublishedState state = shown->state();
     if (!shown->hold(*slot, state, (state.*mark).sequence)) continue;
     if (page_number > (state.*mark).page_count) return SharedPage();
-    const Result<PageImage> frame =
-        shown->newest_frame(*slot, page_number, slot->sequence, state.page_size, timeout_ms_);
-    if (!frame) return frame.status();
-    if (frame->number != 0 || page_number > state.file_page_count) return frame->bytes();
+    DQLITE_TRY_VALUE(const PageImage frame,
+                     shown->newest_frame(*slot, page_number, slot->sequence, state.page_size, timeout_ms_));
+    if (frame.number != 0 || page_number > state.file_page_count) return frame.bytes();
     auto page = std::make_shared<Bytes>(state.page_size);
-    if (Status read = shown->read_file(*slot, page_number, *page, timeout_ms_); !read) return read;
+    DQLITE_TRY(shown->read_file(*slot, page_number, *page, timeout_ms_));
     return SharedPage(std::move(page));
   }
 }

@@ -53,12 +53,12 @@ Result<std::unique_ptr<DatabaseFile>> open_sound_file(DatabaseSet& databases, co
                                                       const std::string& name) {
   const NodePaths& paths = databases.paths();
   const std::string path = paths.directory + "/" + name;
-  if (Status settled = settle_for(request, path); !settled) return settled;
+  DQLITE_TRY(settle_for(request, path));
   Result<std::unique_ptr<DatabaseFile>> file =
       DatabaseFile::open_unrecorded(databases.files(), paths.directory, paths.node_directory, name, false);
   if (!file) return file;
-  if (Status locked = (*file)->lock_found(); !locked) return locked;
-  if (Status sound = request.may_call_sqlite ? check_locked_file(path) : Status::ok(); !sound) return sound;
+  DQLITE_TRY((*file)->lock_found());
+  DQLITE_TRY(request.may_call_sqlite ? check_locked_file(path) : Status::ok());
   return file;
 }
 
@@ -125,20 +125,17 @@ Result<bool> Adopter::adopt_in_place(const OpenRequest& request) {
     return Status(Code::kNoQuorum, "cannot adopt " + path_of(name) + ": the join has not begun; try again");
   if (!is_occupied(databases.files(), path_of(name))) return false;
   if (const SharedDatabase known = databases.find_name(name)) known->close_unrecorded();
-  if (Status settled = settle_for(request, path_of(name)); !settled) return settled;
-  const Result<SharedDatabase> database = databases.open_database(name, false);
-  if (!database) return database.status();
-  Result<bool> founded = found_(**database);
-  (*database)->close_unrecorded();
+  DQLITE_TRY(settle_for(request, path_of(name)));
+  DQLITE_TRY_VALUE(const SharedDatabase database, databases.open_database(name, false));
+  Result<bool> founded = found_(*database);
+  database->close_unrecorded();
   return founded;
 }
 
 Status Adopter::attempt(const OpenRequest& request, int timeout_ms, Deadline deadline) {
   DatabaseSet& databases = node_.databases();
   const std::string& name = request.path.name;
-  if (!request.is_read_only) {
-    if (Status writable = node_.become_writable(true, timeout_ms, {}); !writable) return writable;
-  }
+  if (!request.is_read_only) DQLITE_TRY(node_.become_writable(true, timeout_ms, {}));
   if (Status current = node_.read_barrier(deadline); !current || !is_needed(name)) return current;
   if (request.is_read_only) {
     return {Code::kRefused,
@@ -150,11 +147,11 @@ Status Adopter::attempt(const OpenRequest& request, int timeout_ms, Deadline dea
   AdoptionLock lock(*writer);
   // The holder of the lock may be adopting the same file on another machine.
   const auto bytes = static_cast<int64_t>(bytes_to_adopt(databases.files(), path_of(name)));
-  Result<WriteGrant> grant = lock.acquire(deadline + bytes * node_.timings().reply_per_byte, timeout_ms);
-  if (!grant) return grant.status();
-  CommitPart part{writer.get(), std::move(*grant), {database, &lock, database->committed(), {}}};
+  DQLITE_TRY_VALUE(WriteGrant grant,
+                   lock.acquire(deadline + bytes * node_.timings().reply_per_byte, timeout_ms));
+  CommitPart part{writer.get(), std::move(grant), {database, &lock, database->committed(), {}}};
   if (part.change.base.mark.page_count != 0) return Status::ok();
-  if (Status committed = commit_file(request, part, timeout_ms); !committed) return committed;
+  DQLITE_TRY(commit_file(request, part, timeout_ms));
   if (has_pages(*database)) return Status::ok();
   return {Code::kTimeout,
           "the cluster has committed the file, but this node has not applied it yet; try again"};
@@ -167,10 +164,9 @@ Status Adopter::commit_file(const OpenRequest& request, CommitPart& part, int ti
   const std::string path = path_of(name);
   DatabaseCommit& change = part.change;
   const bool has_name = change.base.database == 0 && is_occupied(files, path);
-  Result<std::unique_ptr<DatabaseFile>> file =
-      open_sound_file(databases, request, has_name ? name : candidate_path(name));
-  if (!file) return file.status();
-  const FoundFile found = (*file)->found();
+  DQLITE_TRY_VALUE(std::unique_ptr<DatabaseFile> file,
+                   open_sound_file(databases, request, has_name ? name : candidate_path(name)));
+  const FoundFile found = file->found();
   if (found.empty) return {Code::kBusy, "another program is changing the file"};
   if (change.base.page_size != 0 && change.base.page_size != found.page_size) {
     return {Code::kRefused,
@@ -179,13 +175,13 @@ Status Adopter::commit_file(const OpenRequest& request, CommitPart& part, int ti
                 " bytes; call dqlite_drop(), which moves the file aside, then rename the file back"};
   }
   FrameList frames = node_.frame_list();
-  Status read = (*file)->read_found([&](uint32_t number, Bytes page) {
+  Status read = file->read_found([&](uint32_t number, Bytes page) {
     if (part.grant.lease != nullptr) part.grant.lease->touch();
     return frames.append(number, std::move(page));
   });
   if (!read) return read;
-  if (const Result<SharedDatabase> claimed = databases.claim_name(name); !claimed) return claimed.status();
-  if (Status owned = files.copy_owner(candidate_path(path), path); !owned) return owned;
+  DQLITE_TRY(databases.claim_name(name));
+  DQLITE_TRY(files.copy_owner(candidate_path(path), path));
   change.frames = frames.take();
   change.page_count = found.page_count;
   // Another program must not write to the candidate until the outcome is known, so `file` stays open.

@@ -145,9 +145,7 @@ Status CommitGroup::prepare(const std::vector<PendingWrite*>& changed) {
                                      write->database().write->name() +
                                      " from an earlier transaction that failed or timed out"};
   }
-  for (const PendingWrite* write : changed) {
-    if (Status whole = write->verify_frames(); !whole) return whole;
-  }
+  for (const PendingWrite* write : changed) DQLITE_TRY(write->verify_frames());
   return Status::ok();
 }
 

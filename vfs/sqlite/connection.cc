@@ -339,10 +339,10 @@ Status Connection::follow_node() {
   if (access_.write->is_dropped()) return dropped_error(name());
   NodeAccess* newest = access_.node->successor();
   while (newest->successor() != nullptr) newest = newest->successor();
-  Result<DatabaseAccess> access = newest->access_id(name(), access_.write->id(), options_.timeout_ms);
-  if (!access) return access.status();
+  DQLITE_TRY_VALUE(DatabaseAccess access,
+                   newest->access_id(name(), access_.write->id(), options_.timeout_ms));
   lock_.release();
-  access_ = std::move(*access);
+  access_ = std::move(access);
   lock_.reset();
   view_.invalidate();  // the same epoch and sequence may be another state there [G9]
   return Status::ok();

@@ -262,33 +262,32 @@ bool is_passed_on(const char* name) {
 Status open_main(const char* name, sqlite3_file* file, int flags, int attempts = 3) {
   note_replicated_open(name);
   const bool node_runs = node_provider->runs(split_path(name).directory);
-  Result<OpenRequest> request = read_open_request(name, node_runs);
-  if (!request) return request.status();
-  request->is_read_only = (flags & SQLITE_OPEN_READONLY) != 0;
+  DQLITE_TRY_VALUE(OpenRequest request, read_open_request(name, node_runs));
+  request.is_read_only = (flags & SQLITE_OPEN_READONLY) != 0;
   bool create = (flags & SQLITE_OPEN_CREATE) != 0;
-  Result<OpenedNode> node = node_provider->open(*request, create);
-  if (!node) return naming_variable(node.status(), *request);
-  Result<DatabaseAccess> access = node->node->access(request->path.name, node->timeout_ms);
+  Result<OpenedNode> node = node_provider->open(request, create);
+  if (!node) return naming_variable(node.status(), request);
+  Result<DatabaseAccess> access = node->node->access(request.path.name, node->timeout_ms);
   // The database may have been dropped between the two steps. An open that may create it then does so.
   if (create && attempts > 1 && access.status().code() == Code::kNotFound)
     return open_main(name, file, flags, attempts - 1);
-  if (!access) return access.status();
+  DQLITE_TRY(access);
   uint32_t page_size = access->state->committed().page_size;
-  if (request->page_size != 0 && page_size != 0 && page_size != request->page_size) {
-    const std::string source = source_of("page_size", request->variables.contains("page_size"));
-    return {Code::kInvalid, "page_size=" + std::to_string(request->page_size) + source + ", but " +
-                                request->path.name + " has a page size of " + std::to_string(page_size) +
+  if (request.page_size != 0 && page_size != 0 && page_size != request.page_size) {
+    const std::string source = source_of("page_size", request.variables.contains("page_size"));
+    return {Code::kInvalid, "page_size=" + std::to_string(request.page_size) + source + ", but " +
+                                request.path.name + " has a page size of " + std::to_string(page_size) +
                                 " bytes; the page size cannot be changed after the database is created"};
   }
-  ConnectionOptions options{node->timeout_ms, request->page_size, request->linearizable};
+  ConnectionOptions options{node->timeout_ms, request.page_size, request.linearizable};
   options.renumber_after = node->renumber_after;
-  options.idle_ms = static_cast<uint32_t>(request->parameters.idle_ms.value_or(0));
-  if (request->max_transaction_mb) {
-    options.max_transaction_mb = static_cast<uint64_t>(*request->max_transaction_mb);
+  options.idle_ms = static_cast<uint32_t>(request.parameters.idle_ms.value_or(0));
+  if (request.max_transaction_mb) {
+    options.max_transaction_mb = static_cast<uint64_t>(*request.max_transaction_mb);
   }
-  request->parameters.parameter_error.clear();  // was logged
-  request->parameters.is_parameter_error_severe = false;
-  auto* opened = new Connection(file, node->owner, std::move(*access), options, std::move(*request));
+  request.parameters.parameter_error.clear();  // was logged
+  request.parameters.is_parameter_error_severe = false;
+  auto* opened = new Connection(file, node->owner, std::move(*access), options, std::move(request));
   *reinterpret_cast<ConnectionFile*>(file) = {{&kMainMethods}, opened, sqlite3_filename_wal(name)};
   return Status::ok();
 }
@@ -389,11 +388,10 @@ sqlite3_vfs dqlite_vfs = {};
 
 Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool create, int timeout_ms,
                     const std::function<Status(Database&)>& opened) {
-  Result<SharedDatabase> database = databases.open_database(request.path.name, create);
-  if (!database) return database.status();
+  DQLITE_TRY_VALUE(SharedDatabase database, databases.open_database(request.path.name, create));
   const Status placed =
-      (*database)->file_watcher().check_name(Clock::now() + std::chrono::milliseconds(timeout_ms));
-  return placed ? opened(**database) : placed;
+      database->file_watcher().check_name(Clock::now() + std::chrono::milliseconds(timeout_ms));
+  return placed ? opened(*database) : placed;
 }
 
 Result<OpenedNode> open_node(const std::string& directory) {
@@ -402,10 +400,9 @@ Result<OpenedNode> open_node(const std::string& directory) {
   const std::unique_ptr<const char, decltype(free_name)> name(
       sqlite3_create_filename(path.c_str(), "", "", 0, nullptr));
   if (name == nullptr) throw std::bad_alloc();
-  const Result<OpenRequest> request = read_open_request(name.get(), node_provider->runs(directory));
-  if (!request) return request.status();
-  Result<OpenedNode> node = node_provider->open(*request, true);
-  return node ? node : naming_variable(node.status(), *request);
+  DQLITE_TRY_VALUE(const OpenRequest request, read_open_request(name.get(), node_provider->runs(directory)));
+  Result<OpenedNode> node = node_provider->open(request, true);
+  return node ? node : naming_variable(node.status(), request);
 }
 
 bool is_replicated_here(const char* path) {
@@ -422,9 +419,7 @@ bool is_replicated_wal(const char* name) {
 // created: the directory may have been removed since [G33].
 Status reopen_inherited(sqlite3* handle) {
   const std::vector<Connection*> inherited = ConnectionRegistry::of(handle, true);
-  for (const Connection* each : inherited) {
-    if (Status status = each->check_reopen(); !status) return status;
-  }
+  for (const Connection* each : inherited) DQLITE_TRY(each->check_reopen());
   for (Connection* each : inherited) {
     const std::string& name = each->request().path.name;
     const Result<OpenedNode> node = node_provider->open(each->request(), false);

@@ -89,15 +89,14 @@ class StockDatabase {
 Result<bool> has_content(const std::string& wal_path) {
   const Result<FileInfo> wal = posix_files().path_info(wal_path);
   if (wal.status().code() == Code::kNotFound) return false;
-  if (!wal) return wal.status();
+  DQLITE_TRY(wal);
   return wal->size_bytes > kEmptyWalBytes;
 }
 
 Status check(StockDatabase& database, const std::string& what) {
   // CHECK constraints may need the application's own functions, and a violated one is not the damage that
   // this checks for.
-  if (Result<std::string> set = database.ask("PRAGMA ignore_check_constraints = 1"); !set)
-    return set.status();
+  DQLITE_TRY(database.ask("PRAGMA ignore_check_constraints = 1"));
   Result<std::string> found = database.ask("PRAGMA integrity_check(1)");
   if (database.needs_application()) {
     database.clear_error();
@@ -112,11 +111,10 @@ Status settle(const std::string& path) {
   Status whole =
       check(database, path + " and its -wal file failed the integrity check and may not belong together");
   if (!whole) return whole;
-  const Result<std::string> mode = database.ask("PRAGMA journal_mode = DELETE");
-  if (!mode) return mode.status();
-  if (*mode == "delete") return Status::ok();
+  DQLITE_TRY_VALUE(const std::string mode, database.ask("PRAGMA journal_mode = DELETE"));
+  if (mode == "delete") return Status::ok();
   return {Code::kRefused,
-          "cannot change the journal mode of " + path + ": it is still '" + *mode + "', expected 'delete'"};
+          "cannot change the journal mode of " + path + ": it is still '" + mode + "', expected 'delete'"};
 }
 
 }  // namespace
@@ -128,9 +126,8 @@ bool is_opening_for_settlement() {
 Result<bool> needs_settlement(const std::string& path) {
   Result<bool> has_wal = has_content(path + "-wal");
   if (!has_wal || *has_wal) return has_wal;
-  const Result<FoundJournal> journal = inspect_journal(posix_files(), path + "-journal");
-  if (!journal) return journal.status();
-  return journal->state != JournalState::kNone && journal->state != JournalState::kInert;
+  DQLITE_TRY_VALUE(const FoundJournal journal, inspect_journal(posix_files(), path + "-journal"));
+  return journal.state != JournalState::kNone && journal.state != JournalState::kInert;
 }
 
 Status check_with_sqlite(const std::string& path) {

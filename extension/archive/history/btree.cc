@@ -75,9 +75,8 @@ Status TreeReader::open(uint32_t page_count, ReadPage read) {
   read_ = std::move(read);
   visited_.clear();
   if (page_count == 0) return Status::ok();
-  const Result<SharedBytes> first = read_(1);
-  if (!first) return first.status();
-  const ByteView page = **first;
+  DQLITE_TRY_VALUE(const SharedBytes first, read_(1));
+  const ByteView page = *first;
   usable_size_ = static_cast<uint32_t>(page.size()) - page[20];
   text_encoding_ = big_endian(page.subspan(56, 4));
   return usable_size_ < kLeastUsableBytes ? malformed_page(1, "reserves too many bytes") : Status::ok();
@@ -98,11 +97,10 @@ Status TreeReader::link(uint32_t parent, uint32_t child) {
 }
 
 Result<TreePage> TreeReader::tree_page(uint32_t number, size_t depth) const {
-  if (Status status = check_number(number); !status) return status;
+  DQLITE_TRY(check_number(number));
   if (depth >= kMostTreeDepth) return malformed_page(number, "is too deep in its b-tree");
-  Result<SharedBytes> bytes = read_(number);
-  if (!bytes) return bytes.status();
-  TreePage page{.bytes = std::move(*bytes), .number = number, .usable_size = usable_size_};
+  DQLITE_TRY_VALUE(SharedBytes bytes, read_(number));
+  TreePage page{.bytes = std::move(bytes), .number = number, .usable_size = usable_size_};
   const uint32_t header = number == 1 ? kFileHeaderBytes : 0;
   const uint8_t type = (*page.bytes)[header];
   page.is_leaf = type == 10 || type == 13;
@@ -124,15 +122,14 @@ Status TreeReader::read_record(const TreeRow& row, const std::function<void(Byte
   take(row.local);
   uint32_t number = row.overflow;
   for (uint64_t missing = row.size - row.local.size(); missing > 0;) {
-    if (Status status = visit(number); !status) return status;
-    const Result<SharedBytes> page = read_(number);
-    if (!page) return page.status();
+    DQLITE_TRY(visit(number));
+    DQLITE_TRY_VALUE(const SharedBytes page, read_(number));
     const size_t size = std::min<uint64_t>(missing, usable_size_ - 4);
-    take(ByteView(**page).subspan(4, size));
+    take(ByteView(*page).subspan(4, size));
     missing -= size;
     if (missing == 0) break;
-    const uint32_t next = page_number_at((*page)->data());
-    if (Status status = link(number, next); !status) return status;
+    const uint32_t next = page_number_at(page->data());
+    DQLITE_TRY(link(number, next));
     number = next;
   }
   return Status::ok();
@@ -154,30 +151,26 @@ Result<uint64_t> TreeReader::hash_record(const TreeRow& row) {
 }
 
 Status TreeCursor::enter(uint32_t number) {
-  Result<TreePage> page = reader_.tree_page(number, path_.size());
-  if (!page) return page.status();
-  if (!path_.empty() && page->has_rowid != path_.back().page.has_rowid)
+  DQLITE_TRY_VALUE(TreePage page, reader_.tree_page(number, path_.size()));
+  if (!path_.empty() && page.has_rowid != path_.back().page.has_rowid)
     return malformed_page(number, "belongs to another kind of b-tree");
-  path_.push_back({.page = std::move(*page)});
+  path_.push_back({.page = std::move(page)});
   return reader_.visit(number);
 }
 
 Status TreeCursor::move_to(Level& level, uint32_t cell) {
   const TreePage& page = level.page;
-  const Result<TreeRow> found = page.row(cell);
-  if (!found) return found.status();
-  level.record_bytes += found->local.size();
+  DQLITE_TRY_VALUE(const TreeRow found, page.row(cell));
+  level.record_bytes += found.local.size();
   if (level.record_bytes > page.usable_size) return malformed_page(page.number, "has overlapping cells");
-  if (page.has_rowid && row_ && found->rowid <= row_->rowid)
+  if (page.has_rowid && row_ && found.rowid <= row_->rowid)
     return malformed_page(page.number, "has a rowid out of order");
-  row_ = *found;
-  return found->overflow == 0 ? Status::ok() : reader_.link(page.number, found->overflow);
+  row_ = found;
+  return found.overflow == 0 ? Status::ok() : reader_.link(page.number, found.overflow);
 }
 
 Status TreeCursor::next() {
-  if (const std::optional<uint32_t> root = std::exchange(root_, std::nullopt)) {
-    if (Status status = enter(*root); !status) return status;
-  }
+  if (const std::optional<uint32_t> root = std::exchange(root_, std::nullopt)) DQLITE_TRY(enter(*root));
   while (!path_.empty()) {
     Level& level = path_.back();
     const TreePage& page = level.page;
@@ -188,7 +181,7 @@ Status TreeCursor::next() {
       return move_to(level, step);
     } else if (step % 2 == 0) {
       const uint32_t child = page.child(step / 2);
-      if (Status status = reader_.link(page.number, child); !status) return status;
+      DQLITE_TRY(reader_.link(page.number, child));
       if (is_skipped_ && is_skipped_(child)) {
         has_skipped_ = true;
       } else if (Status status = enter(child); !status) {

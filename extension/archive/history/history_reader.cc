@@ -14,16 +14,13 @@ HistoryReader::HistoryReader(ReplayOptions options)
 Status HistoryReader::begin(ObjectStore& objects, const RestorePlan& plan) {
   cluster_ = plan.branch.cluster();
   const Result<std::shared_ptr<vfs::DataFile>> file = create_scratch_file(options_.scratch_directory);
-  if (!file) return file.status();
+  DQLITE_TRY(file);
   options_.open_image = [file = *file](const std::string&) { return file; };
-  Result<std::unique_ptr<Replay>> begun = Replay::begin(objects, plan, options_);
-  if (!begun) return begun.status();
-  replay_ = std::move(*begun);
-  if (Status status = replay_->advance_to(plan.from); !status) return status;
+  DQLITE_TRY_VALUE(std::unique_ptr<Replay> begun, Replay::begin(objects, plan, options_));
+  replay_ = std::move(begun);
+  DQLITE_TRY(replay_->advance_to(plan.from));
   // The counter learns the first state as one transaction, whose rows are not reported.
-  for (DatabaseImage* image : replay_->images()) {
-    if (Status status = committed(*image, plan.from, {}); !status) return status;
-  }
+  for (DatabaseImage* image : replay_->images()) DQLITE_TRY(committed(*image, plan.from, {}));
   rows_.clear();
   replay_->observe(*this);
   return Status::ok();
@@ -32,8 +29,8 @@ Status HistoryReader::begin(ObjectStore& objects, const RestorePlan& plan) {
 Result<std::optional<HistoryRow>> HistoryReader::next() {
   while (rows_.empty()) {
     if (replay_->is_at_end()) return std::optional<HistoryRow>();
-    if (Status status = pause(); !status) return status;
-    if (Status status = replay_->advance_to(replay_->index() + 1); !status) return status;
+    DQLITE_TRY(pause());
+    DQLITE_TRY(replay_->advance_to(replay_->index() + 1));
   }
   std::optional<HistoryRow> row = std::move(rows_.front());
   rows_.pop_front();

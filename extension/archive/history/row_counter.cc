@@ -8,7 +8,7 @@ namespace {
 
 // Reads the overflow pages of the cursor's row, so that their parents are known, and moves on.
 Status pass_row(TreeReader& reader, TreeCursor& cursor) {
-  if (Status status = reader.read_record(*cursor.row(), [](ByteView) {}); !status) return status;
+  DQLITE_TRY(reader.read_record(*cursor.row(), [](ByteView) {}));
   return cursor.next();
 }
 
@@ -23,10 +23,9 @@ Status count_rows(TreeReader& reader, uint32_t root, uint64_t& count) {
 
 Status hash_rows(TreeReader& reader, TreeCursor& cursor, DuplicateCounter& hashes, uint64_t& count) {
   for (; cursor.row() != nullptr; count++) {
-    const Result<uint64_t> hash = reader.hash_record(*cursor.row());
-    if (!hash) return hash.status();
-    if (Status status = hashes.add(*hash); !status) return status;
-    if (Status status = cursor.next(); !status) return status;
+    DQLITE_TRY_VALUE(const uint64_t hash, reader.hash_record(*cursor.row()));
+    DQLITE_TRY(hashes.add(hash));
+    DQLITE_TRY(cursor.next());
   }
   return Status::ok();
 }
@@ -45,36 +44,33 @@ Status RowCounter::page_changing(uint32_t number, ByteView previous) {
 
 Status RowCounter::open_states(uint32_t page_count, const ReadPage& read) {
   const auto read_after = [this, &read](uint32_t number) -> Result<SharedBytes> {
-    if (Status status = scratch_.pause(); !status) return status;
+    DQLITE_TRY(scratch_.pause());
     return read(number);
   };
   const auto read_before = [this, &read](uint32_t number) -> Result<SharedBytes> {
-    if (Status status = scratch_.pause(); !status) return status;
+    DQLITE_TRY(scratch_.pause());
     Result<SharedBytes> saved = saved_.find(number);
     return saved && *saved == nullptr ? read(number) : saved;
   };
-  if (Status status = before_.open(after_.page_count(), read_before); !status) return status;
+  DQLITE_TRY(before_.open(after_.page_count(), read_before));
   return after_.open(page_count, read_after);
 }
 
 Result<std::vector<TableChange>> RowCounter::commit(uint32_t page_count, const ReadPage& read) {
-  if (Status status = open_states(page_count, read); !status) return status;
-  const Result<Difference> schema_rows =
-      compare_trees(before_.page_count() > 0 ? 1 : 0, page_count > 0 ? 1 : 0);
-  if (!schema_rows) return schema_rows.status();
+  DQLITE_TRY(open_states(page_count, read));
+  DQLITE_TRY_VALUE(const Difference schema_rows,
+                   compare_trees(before_.page_count() > 0 ? 1 : 0, page_count > 0 ? 1 : 0));
   std::vector<TableChange> changes;
-  if (schema_rows->counts == RowCounts{}) {
+  if (schema_rows.counts == RowCounts{}) {
     for (const auto& [key, object] : schema_) {
       if (!flagged_.contains(object.root)) continue;
-      if (Status status = compare_tables(key.first, object.root, key.first, object.root, changes); !status)
-        return status;
+      DQLITE_TRY(compare_tables(key.first, object.root, key.first, object.root, changes));
     }
   } else {
     after_.forget_visits();
-    Result<Schema> schema = read_schema(after_);
-    if (!schema) return schema.status();
-    if (Status status = compare_schemas(*schema, changes); !status) return status;
-    schema_ = std::move(*schema);
+    DQLITE_TRY_VALUE(Schema schema, read_schema(after_));
+    DQLITE_TRY(compare_schemas(schema, changes));
+    schema_ = std::move(schema);
   }
   flagged_.clear();
   saved_.clear();
@@ -108,7 +104,7 @@ Status RowCounter::compare_schemas(const Schema& schema, std::vector<TableChange
   for (const auto& [place, old] : vanished) {
     objects.deleted++;
     const std::string& name = old->first.first;
-    if (Status status = compare_tables(name, old->second.root, name, 0, changes); !status) return status;
+    DQLITE_TRY(compare_tables(name, old->second.root, name, 0, changes));
   }
   add_change(changes, "sqlite_schema", objects);
   return Status::ok();
@@ -131,44 +127,41 @@ Status RowCounter::compare_tables(const std::string& old_name, uint32_t old_root
 Result<RowCounter::Difference> RowCounter::compare_trees(uint32_t old_root, uint32_t root) {
   if (old_root == root && !flagged_.contains(root)) return Difference{.has_unchanged_row = true};
   if (old_root != 0 && root != 0) {
-    const Result<TreePage> old_top = before_.tree_page(old_root, 0);
-    if (!old_top) return old_top.status();
-    const Result<TreePage> top = after_.tree_page(root, 0);
-    if (!top) return top.status();
-    if (old_top->has_rowid == top->has_rowid) {
+    DQLITE_TRY_VALUE(const TreePage old_top, before_.tree_page(old_root, 0));
+    DQLITE_TRY_VALUE(const TreePage top, after_.tree_page(root, 0));
+    if (old_top.has_rowid == top.has_rowid) {
       met_before_.clear();
       met_after_.clear();
-      if (Status status = descend(before_, old_root, 0, met_before_); !status) return status;
-      if (Status status = descend(after_, root, 0, met_after_); !status) return status;
+      DQLITE_TRY(descend(before_, old_root, 0, met_before_));
+      DQLITE_TRY(descend(after_, root, 0, met_after_));
       const auto is_shared = [this](uint32_t number) {
         return !flagged_.contains(number) && met_before_.contains(number) && met_after_.contains(number);
       };
       TreeCursor old_rows(before_, old_root, is_shared);
       TreeCursor rows(after_, root, is_shared);
-      if (Status status = old_rows.next(); !status) return status;
-      if (Status status = rows.next(); !status) return status;
+      DQLITE_TRY(old_rows.next());
+      DQLITE_TRY(rows.next());
       Result<Difference> difference =
-          top->has_rowid ? compare_by_rowid(old_rows, rows) : compare_by_hash(old_rows, rows);
+          top.has_rowid ? compare_by_rowid(old_rows, rows) : compare_by_hash(old_rows, rows);
       if (difference && rows.has_skipped()) difference->has_unchanged_row = true;
       return difference;
     }
   }
   Difference difference;
-  if (Status status = count_rows(before_, old_root, difference.counts.deleted); !status) return status;
-  if (Status status = count_rows(after_, root, difference.counts.inserted); !status) return status;
+  DQLITE_TRY(count_rows(before_, old_root, difference.counts.deleted));
+  DQLITE_TRY(count_rows(after_, root, difference.counts.inserted));
   return difference;
 }
 
 // Adds to `met` the flagged pages below `number`, and the unflagged children of those.
 Status RowCounter::descend(const TreeReader& reader, uint32_t number, size_t depth, PageSet& met) const {
-  const Result<TreePage> page = reader.tree_page(number, depth);
-  if (!page) return page.status();
-  for (uint32_t position = 0; !page->is_leaf && position <= page->cell_count; position++) {
-    const uint32_t child = page->child(position);
+  DQLITE_TRY_VALUE(const TreePage page, reader.tree_page(number, depth));
+  for (uint32_t position = 0; !page.is_leaf && position <= page.cell_count; position++) {
+    const uint32_t child = page.child(position);
     if (child > reader.page_count()) return malformed_page(child, "does not exist");
     if (!met.insert(child)) return malformed_page(child, "is used twice");
     if (!flagged_.contains(child)) continue;
-    if (Status status = descend(reader, child, depth + 1, met); !status) return status;
+    DQLITE_TRY(descend(reader, child, depth + 1, met));
   }
   return Status::ok();
 }
@@ -180,17 +173,16 @@ Result<RowCounter::Difference> RowCounter::compare_by_rowid(TreeCursor& old_rows
     const TreeRow* row = rows.row();
     if (row == nullptr || (old_row != nullptr && old_row->rowid < row->rowid)) {
       difference.counts.deleted++;
-      if (Status status = old_rows.next(); !status) return status;
+      DQLITE_TRY(old_rows.next());
     } else if (old_row == nullptr || row->rowid < old_row->rowid) {
       difference.counts.inserted++;
-      if (Status status = pass_row(after_, rows); !status) return status;
+      DQLITE_TRY(pass_row(after_, rows));
     } else {
-      const Result<bool> is_same = is_same_record(*old_row, *row);
-      if (!is_same) return is_same.status();
-      difference.has_unchanged_row |= *is_same;
-      difference.counts.updated += *is_same ? 0 : 1;
-      if (Status status = old_rows.next(); !status) return status;
-      if (Status status = rows.next(); !status) return status;
+      DQLITE_TRY_VALUE(const bool is_same, is_same_record(*old_row, *row));
+      difference.has_unchanged_row |= is_same;
+      difference.counts.updated += is_same ? 0 : 1;
+      DQLITE_TRY(old_rows.next());
+      DQLITE_TRY(rows.next());
     }
   }
   return difference;
@@ -200,11 +192,9 @@ Result<RowCounter::Difference> RowCounter::compare_by_rowid(TreeCursor& old_rows
 Result<bool> RowCounter::is_same_record(const TreeRow& old_row, const TreeRow& row) {
   if (old_row.overflow == row.overflow && !flagged_.contains(row.overflow) && old_row.size == row.size)
     return std::equal(old_row.local.begin(), old_row.local.end(), row.local.begin(), row.local.end());
-  const Result<uint64_t> old_hash = before_.hash_record(old_row);
-  if (!old_hash) return old_hash.status();
-  const Result<uint64_t> hash = after_.hash_record(row);
-  if (!hash) return hash.status();
-  return *old_hash == *hash;
+  DQLITE_TRY_VALUE(const uint64_t old_hash, before_.hash_record(old_row));
+  DQLITE_TRY_VALUE(const uint64_t hash, after_.hash_record(row));
+  return old_hash == hash;
 }
 
 // The rows of one state differ in their keys, so a hash that occurs twice is that of an unchanged row.
@@ -212,11 +202,10 @@ Result<RowCounter::Difference> RowCounter::compare_by_hash(TreeCursor& old_rows,
   DuplicateCounter hashes(scratch_);
   uint64_t old_count = 0;
   uint64_t count = 0;
-  if (Status status = hash_rows(before_, old_rows, hashes, old_count); !status) return status;
-  if (Status status = hash_rows(after_, rows, hashes, count); !status) return status;
-  const Result<uint64_t> duplicates = hashes.count();
-  if (!duplicates) return duplicates.status();
-  const uint64_t unchanged = std::min({*duplicates, old_count, count});
+  DQLITE_TRY(hash_rows(before_, old_rows, hashes, old_count));
+  DQLITE_TRY(hash_rows(after_, rows, hashes, count));
+  DQLITE_TRY_VALUE(const uint64_t duplicates, hashes.count());
+  const uint64_t unchanged = std::min({duplicates, old_count, count});
   return Difference{{.inserted = count - unchanged, .deleted = old_count - unchanged}, unchanged > 0};
 }
 

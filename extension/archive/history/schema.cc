@@ -54,11 +54,11 @@ Result<Schema> read_schema(TreeReader& reader) {
   if (reader.page_count() == 0) return schema;
   TreeCursor cursor(reader, 1);
   while (true) {
-    if (Status status = cursor.next(); !status) return status;
+    DQLITE_TRY(cursor.next());
     if (cursor.row() == nullptr) return schema;
     Bytes record;
     const auto append = [&record](ByteView part) { record.insert(record.end(), part.begin(), part.end()); };
-    if (Status status = reader.read_record(*cursor.row(), append); !status) return status;
+    DQLITE_TRY(reader.read_record(*cursor.row(), append));
     const std::optional<SchemaColumns> columns = split_schema_record(record);
     if (!columns) return Status(Code::kCorrupt, "malformed database: sqlite_schema has an incomplete row");
     const auto& [type, name, table_name, root, sql] = *columns;

@@ -11,9 +11,8 @@ namespace {
 Status write_scratch(const Scratch& scratch, std::shared_ptr<vfs::DataFile>& file, uint64_t offset,
                      ByteView bytes) {
   if (file == nullptr) {
-    Result<std::shared_ptr<vfs::DataFile>> created = scratch.create_file();
-    if (!created) return created.status();
-    file = std::move(*created);
+    DQLITE_TRY_VALUE(std::shared_ptr<vfs::DataFile> created, scratch.create_file());
+    file = std::move(created);
   }
   return file->write(offset, bytes);
 }
@@ -44,7 +43,7 @@ Result<SharedBytes> SavedPages::find(uint32_t number) const {
   if (const auto found = in_memory_.find(number); found != in_memory_.end()) return found->second;
   if (!in_file_.contains(number)) return SharedBytes();
   Bytes page(page_size_);
-  if (Status status = read_scratch(*file_, uint64_t{number - 1} * page_size_, page); !status) return status;
+  DQLITE_TRY(read_scratch(*file_, uint64_t{number - 1} * page_size_, page));
   return std::make_shared<const Bytes>(std::move(page));
 }
 
@@ -72,7 +71,7 @@ Status DuplicateCounter::read_block(Run& run) {
   run.block.resize(std::min(kBlockBytes, run.end - run.offset) / sizeof(uint64_t));
   run.position = 0;
   if (run.block.empty()) return Status::ok();
-  if (Status status = scratch_.pause(); !status) return status;
+  DQLITE_TRY(scratch_.pause());
   const std::span<uint8_t> bytes = bytes_of_hashes(run.block);
   return read_scratch(*file_, std::exchange(run.offset, run.offset + bytes.size()), bytes);
 }
@@ -88,14 +87,12 @@ Result<uint64_t> DuplicateCounter::count() {
     if (!run.block.empty()) heads.emplace(run.block[run.position++], number);
     return status;
   };
-  for (size_t number = 0; number < runs_.size(); number++) {
-    if (Status status = advance(number); !status) return status;
-  }
+  for (size_t number = 0; number < runs_.size(); number++) DQLITE_TRY(advance(number));
   uint64_t duplicates = 0;
   while (!heads.empty()) {
     const auto [hash, number] = heads.top();
     heads.pop();
-    if (Status status = advance(number); !status) return status;
+    DQLITE_TRY(advance(number));
     if (!heads.empty() && heads.top().first == hash) duplicates++;
   }
   return duplicates;

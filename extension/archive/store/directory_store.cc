@@ -103,9 +103,8 @@ Status DirectoryStore::check_root() const {
 }
 
 Status DirectoryStore::put(const std::string& name, ByteView bytes, const IsCancelled&) {
-  const Result<uint64_t> random = base::random_number();
-  if (!random) return random.status();
-  const std::string temporary = kTemporaryPrefix + std::to_string(*random);
+  DQLITE_TRY_VALUE(const uint64_t random, base::random_number());
+  const std::string temporary = kTemporaryPrefix + std::to_string(random);
   const std::optional<base::Writers> writers = base::writers_of(root_);
   const int error = !writers ? ENOENT
                              : write_below(open_below(AT_FDCWD, root_, O_RDONLY | O_DIRECTORY), name,

@@ -31,13 +31,11 @@ std::string system_bundle() {
 }
 
 Result<raft::tls::HttpsTrust> load_https_trust(const std::string& path) {
-  Result<Bytes> text = read_whole_file(path, kMostBundleBytes);
-  if (!text) return text.status();
-  const Result<raft::tls::PemFile> file = raft::tls::parse_pem(path, *text);
-  if (!file) return file.status();
-  if (file->certificates.empty())
+  DQLITE_TRY_VALUE(Bytes text, read_whole_file(path, kMostBundleBytes));
+  DQLITE_TRY_VALUE(const raft::tls::PemFile file, raft::tls::parse_pem(path, text));
+  if (file.certificates.empty())
     return Status(Code::kInvalid, path + " contains no certificate in PEM format");
-  return raft::tls::make_https_trust(file->certificates);
+  return raft::tls::make_https_trust(file.certificates);
 }
 
 }  // namespace
@@ -50,7 +48,7 @@ Result<HttpResponse> HttpClient::request(std::string_view head, ByteView body, s
                                          const IsCancelled& is_cancelled) {
   Result<std::unique_ptr<HttpConnection>> connection = take_idle();
   if (*connection == nullptr) connection = connect(is_cancelled);
-  if (!connection) return connection.status();
+  DQLITE_TRY(connection);
   ResponseParser parser(most_response_bytes);
   const Status status = (*connection)->exchange(head, body, parser, options_.timeout, is_cancelled);
   std::vector<std::unique_ptr<HttpConnection>> suspect;  // these two are freed after the lock
@@ -86,9 +84,9 @@ Result<std::unique_ptr<HttpConnection>> HttpClient::connect(const IsCancelled& i
     if (!trusted)
       return Status(Code::kRefused,
                     "no certificate authorities: " + trusted.status().message() + "; check ca=");
-    Result<raft::tls::HttpsChannel> channel = raft::tls::HttpsChannel::begin(*trusted, options_.server.host);
-    if (!channel) return channel.status();
-    tls = std::move(*channel);
+    DQLITE_TRY_VALUE(raft::tls::HttpsChannel channel,
+                     raft::tls::HttpsChannel::begin(*trusted, options_.server.host));
+    tls = std::move(channel);
   }
   const Result<int> socket = connect_to(options_.server.text(), Clock::now() + options_.timeout, [&] {
     return is_cancelled && is_cancelled() ? cancelled() : Status::ok();

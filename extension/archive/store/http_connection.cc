@@ -42,15 +42,14 @@ Status HttpConnection::exchange(std::string_view head, ByteView body, ResponsePa
   Deadline deadline = began + timeout;
   Deadline next_check = began + kCancelCheckInterval;
   for (size_t moved = 0; !parser.is_complete();) {
-    if (Status filled = fill_wire(); !filled) return filled;
+    DQLITE_TRY(fill_wire());
     base::wait_for_socket(socket_.number(), can_send_ && !wire_.empty() ? POLLIN | POLLOUT : POLLIN,
                           next_check);
     const size_t sent = send_some();
-    const Result<size_t> received = receive_some(parser);
-    if (!received) return received.status();
+    DQLITE_TRY_VALUE(const size_t received, receive_some(parser));
     const Deadline now = Clock::now();
-    if (sent + *received > 0) {
-      moved += sent + *received;
+    if (sent + received > 0) {
+      moved += sent + received;
       deadline = timeout + std::min(now, began + std::chrono::milliseconds(moved / kLeastBytesPerMs));
     }
     if (parser.is_complete() || now < next_check) continue;
@@ -97,7 +96,7 @@ Result<size_t> HttpConnection::receive_some(ResponseParser& parser) {
     return Status(Code::kIo, "connection lost: the server closed it without a complete response");
   bytes.resize(size);
   const Status decrypted = tls_ && size > 0 ? tls_->decrypt(std::exchange(bytes, {}), bytes) : Status::ok();
-  if (Status parsed = parser.feed(bytes); !parsed) return parsed;
+  DQLITE_TRY(parser.feed(bytes));
   if (!decrypted && !parser.is_complete()) return decrypted;
   return bytes.size();
 }

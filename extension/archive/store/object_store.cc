@@ -40,9 +40,8 @@ Bytes header_and_name(ByteView object, const std::string& name) {
 }
 
 Result<Bytes> unpack_object(const std::vector<Bytes>& keys, const std::string& name, ByteView stored) {
-  Result<codec::ArchiveObject> object = codec::decode_archive_object(name, stored, kMostObjectBytes);
-  if (!object) return object.status();
-  const uint64_t fingerprint = object->header.fingerprint;
+  DQLITE_TRY_VALUE(codec::ArchiveObject object, codec::decode_archive_object(name, stored, kMostObjectBytes));
+  const uint64_t fingerprint = object.header.fingerprint;
   const auto key = std::find_if(keys.begin(), keys.end(), [&](const Bytes& each) {
     return archive_key_fingerprint(each) == fingerprint;
   });
@@ -55,11 +54,11 @@ Result<Bytes> unpack_object(const std::vector<Bytes>& keys, const std::string& n
     return Status(Code::kRefused,
                   "the object is encrypted with a key that the settings lack; add that key as a key= line");
   }
-  if (key->empty()) return codec::archive_object_content(*object);
-  Bytes block(object->block.begin(), object->block.end());
-  if (!raft::tls::gcm_decrypt(object_secret(*key, object->header.salt), header_and_name(stored, name), block))
+  if (key->empty()) return codec::archive_object_content(object);
+  Bytes block(object.block.begin(), object.block.end());
+  if (!raft::tls::gcm_decrypt(object_secret(*key, object.header.salt), header_and_name(stored, name), block))
     return Status(Code::kCorrupt, "corrupt object: authentication failed; it was changed or renamed");
-  return codec::archive_object_content({object->header, block});
+  return codec::archive_object_content({object.header, block});
 }
 
 }  // namespace
@@ -107,9 +106,8 @@ Result<uint64_t> ObjectStore::write(const std::string& name, ByteView content,
   if (content.size() > kMostObjectBytes) return too_large;
   std::array<uint8_t, 32> salt{};
   for (size_t i = 0; i < salt.size(); i += sizeof(uint64_t)) {
-    const Result<uint64_t> random = base::random_number();
-    if (!random) return random.status();
-    std::memcpy(&salt[i], &*random, sizeof(uint64_t));
+    DQLITE_TRY_VALUE(const uint64_t random, base::random_number());
+    std::memcpy(&salt[i], &random, sizeof(uint64_t));
   }
   const Bytes& key = settings_.keys.front();
   Bytes object = codec::begin_archive_object(archive_key_fingerprint(key), salt, content);
@@ -118,7 +116,7 @@ Result<uint64_t> ObjectStore::write(const std::string& name, ByteView content,
                            codec::kArchiveHeaderBytes);
   codec::finish_archive_object(name, object);
   if (object.size() > kMostObjectBytes) return too_large;
-  if (Status put = store_->put(name, object, is_cancelled); !put) return put;
+  DQLITE_TRY(store_->put(name, object, is_cancelled));
   return object.size();
 }
 
@@ -135,9 +133,8 @@ Result<Bytes> ObjectStore::fetch(const std::string& name, const IsCancelled& is_
 }
 
 Result<Bytes> ObjectStore::read(const std::string& name, const IsCancelled& is_cancelled) {
-  const Result<Bytes> stored = fetch(name, is_cancelled);
-  if (!stored) return stored.status();
-  return unpack(name, *stored);
+  DQLITE_TRY_VALUE(const Bytes stored, fetch(name, is_cancelled));
+  return unpack(name, stored);
 }
 
 }  // namespace dqlite::extension::archive

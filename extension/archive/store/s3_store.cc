@@ -29,9 +29,8 @@ bool is_worth_retrying(const Result<HttpResponse>& response) {
 }  // namespace
 
 Result<std::unique_ptr<Store>> S3Store::open(const Settings& settings, std::chrono::milliseconds timeout) {
-  Result<Bucket> bucket = bucket_of(settings);
-  if (!bucket) return bucket.status();
-  return std::unique_ptr<Store>(std::make_unique<S3Store>(settings, std::move(*bucket), timeout));
+  DQLITE_TRY_VALUE(Bucket bucket, bucket_of(settings));
+  return std::unique_ptr<Store>(std::make_unique<S3Store>(settings, std::move(bucket), timeout));
 }
 
 S3Store::S3Store(Settings settings, Bucket bucket, std::chrono::milliseconds timeout)
@@ -64,9 +63,8 @@ Status S3Store::list(const std::string& prefix, const std::string& after, const 
   if (!after.empty()) request.query["start-after"] = bucket_.prefix + after;
   std::set<uint64_t> seen_pages;  // by their first keys, or by their tokens if they are empty
   for (size_t count = 0; count <= kMostListedObjects && seen_pages.size() < kMostListingPages;) {
-    const Result<Bytes> xml = send("list", prefix, request, is_cancelled);
-    if (!xml) return xml.status();
-    const Result<ListingPage> page = parse_listing_page(as_text(*xml));
+    DQLITE_TRY_VALUE(const Bytes xml, send("list", prefix, request, is_cancelled));
+    const Result<ListingPage> page = parse_listing_page(as_text(xml));
     if (!page) return page.status().in(context);
     const bool is_empty = page->entries.empty();
     if (!seen_pages
@@ -77,7 +75,7 @@ Status S3Store::list(const std::string& prefix, const std::string& after, const 
       if (!entry.key.starts_with(key_prefix)) continue;
       const std::string name = entry.key.substr(bucket_.prefix.size());
       if (name <= after || !is_object_name(name)) continue;
-      if (Status visited = visit(name, entry.size_bytes); !visited) return visited;
+      DQLITE_TRY(visit(name, entry.size_bytes));
     }
     if (page->next_token.empty()) return Status::ok();
     count += page->entries.size();

@@ -81,20 +81,19 @@ Status read_setting(std::string_view line, std::set<std::string>& given, Setting
   const size_t equals = line.find('=');
   if (equals == std::string_view::npos || equals == 0) return bad_setting("expected name=value");
   std::string name = vfs::lower_case(std::string(vfs::trimmed(line.substr(0, equals))));
-  const Result<std::string> value = setting_value(line.substr(equals + 1));
-  if (!value) return value.status();
-  if (name == "key") return add_archive_key(*value, settings);
+  DQLITE_TRY_VALUE(const std::string value, setting_value(line.substr(equals + 1)));
+  if (name == "key") return add_archive_key(value, settings);
   const auto* text =
       std::find_if(std::begin(kTextSettings), std::end(kTextSettings), [&](const TextSetting& each) {
         return !name.empty() && (name == each.name || name == vfs::lower_case(each.variable));
       });
   if (text != std::end(kTextSettings)) name = text->name;
   if (!given.insert(name).second) return bad_setting(name + "= is given twice; remove one");
-  if (name == "every") return set_every(*value, settings);
-  if (name == "keep") return set_keep(*value, settings);
+  if (name == "every") return set_every(value, settings);
+  if (name == "keep") return set_keep(value, settings);
   if (text == std::end(kTextSettings))
     return bad_setting("unknown name; use store, region, id, secret, token, ca, key, every or keep");
-  settings.*text->field = *value;
+  settings.*text->field = value;
   return Status::ok();
 }
 
