@@ -44,7 +44,7 @@ Status unexpected(const Frame& frame) {
 
 Status status_of(uint32_t code, std::string message) {
   const bool is_known = code != 0 && code <= static_cast<uint32_t>(Code::kPoisoned);
-  return {is_known ? static_cast<Code>(code) : Code::kUnsupported, std::move(message)};
+  return Status::received(is_known ? static_cast<Code>(code) : Code::kUnsupported, std::move(message));
 }
 
 }  // namespace dqlite::codec::sharing

@@ -44,25 +44,47 @@ constexpr FailureClass failure_class(Code code) {
   return FailureClass::kFatal;
 }
 
+// Distinguishes failures that have the same code. Programs decide by the code and the reason, never by the message.
+enum class Reason : uint8_t {
+  kNone,
+  kDropped,      // the database was dropped
+  kUnexplained,  // there is no message, because the caller knows better what it was waiting for
+};
+
+// Part of every message with Reason::kDropped. Other versions recognize the reason by it, so it must not change.
+constexpr const char* kWasDropped = " was dropped; ";
+
 class [[nodiscard]] Status {
  public:
   Status() = default;
-  Status(Code code, std::string message) : code_(code), message_(std::move(message)) {}
+  Status(Code code, std::string message, Reason reason = Reason::kNone)
+      : code_(code), reason_(reason), message_(std::move(message)) {}
 
   static Status ok() { return {}; }
+  static Status unexplained(Code code) { return {code, "", Reason::kUnexplained}; }
+  // Returns a failure that another process has sent. The protocols have no field for the reason.
+  static Status received(Code code, std::string message) {
+    if (message.empty()) return unexplained(code);
+    const bool is_drop = code == Code::kNotFound && message.find(kWasDropped) != std::string::npos;
+    return {code, std::move(message), is_drop ? Reason::kDropped : Reason::kNone};
+  }
 
   [[nodiscard]] bool is_ok() const { return code_ == Code::kOk; }
   explicit operator bool() const { return is_ok(); }
   [[nodiscard]] Code code() const { return code_; }
+  [[nodiscard]] Reason reason() const { return reason_; }
   [[nodiscard]] const std::string& message() const { return message_; }
 
   // Adds context in front of the message: "<context>: <message>".
   [[nodiscard]] Status in(const std::string& context) const {
-    return is_ok() ? *this : Status(code_, context + ": " + message_);
+    if (is_ok()) return *this;
+    return reason_ == Reason::kUnexplained ? Status(code_, context)
+                                           : Status(code_, context + ": " + message_, reason_);
   }
 
  private:
   Code code_ = Code::kOk;
+  Reason reason_ = Reason::kNone;
   std::string message_;
 };
 

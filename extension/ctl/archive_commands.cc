@@ -82,7 +82,7 @@ Status show_archive(const Invocation& invocation) {
                           drill});
   }
   std::cout << (invocation.wants_json() ? json_array(spans) + "\n" : aligned_text(shown) + warnings);
-  return has_problem ? Status(Code::kRefused, "") : Status::ok();  // the reason was printed above
+  return has_problem ? Status::unexplained(Code::kRefused) : Status::ok();  // the reason was printed above
 }
 
 Status show_history(const Invocation& invocation) {

@@ -117,7 +117,8 @@ Status show_status(const Invocation& invocation) {
     std::cout << aligned_text(status_table(*health));
     print_warnings(*health);
   }
-  return is_healthy(*health) ? Status::ok() : Status(Code::kRefused, "");  // the warnings have said why
+  return is_healthy(*health) ? Status::ok()
+                             : Status::unexplained(Code::kRefused);  // the warnings have said why
 }
 
 Status wait_until_ready(const Invocation& invocation) {

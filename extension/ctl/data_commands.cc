@@ -167,7 +167,7 @@ Status verify(const Invocation& invocation) {
       warnings += "warning: " + one_line(value("address").text + ": " + value("problem").text) + "\n";
   }
   std::cout << (invocation.wants_json() ? json_array(*result) + "\n" : aligned_text(shown) + warnings);
-  return warnings.empty() ? Status::ok() : Status(Code::kRefused, "");  // the rows have said why
+  return warnings.empty() ? Status::ok() : Status::unexplained(Code::kRefused);  // the rows have said why
 }
 
 Status create_key(const Invocation& invocation) {

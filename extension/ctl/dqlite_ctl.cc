@@ -142,7 +142,7 @@ Status run(const std::vector<std::string>& arguments) {
   }
   if (words.empty()) {
     (line.wants_help ? std::cout : std::cerr) << general_help();
-    return line.wants_help ? Status::ok() : Status(Code::kInvalid, "");
+    return line.wants_help ? Status::ok() : Status::unexplained(Code::kInvalid);
   }
   DQLITE_TRY_VALUE(const Subcommand* const subcommand, find_subcommand(words[0]));
   if (line.wants_help) return std::cout << help_of(*subcommand), Status::ok();
@@ -152,7 +152,7 @@ Status run(const std::vector<std::string>& arguments) {
 int exit_status_of(Status outcome) {
   if (!std::cout.flush() && outcome) outcome = {Code::kIo, "cannot write the result to standard output"};
   if (outcome) return 0;
-  if (!outcome.message().empty())
+  if (!outcome && outcome.reason() != Reason::kUnexplained)
     std::cerr << "dqlite-ctl: " + base::printable_utf8(outcome.message()) + "\n";
   if (stop_signal() != 0) return kSignalBase + stop_signal();
   return outcome.code() == Code::kInvalid ? kUsage : kFailure;

@@ -139,7 +139,7 @@ class FieldReader : public codec::Reader {
   }
   void read(StatusText<Status> part) {
     std::string message = text();
-    if (!part.status) part.status = Status(part.status.code(), std::move(message));
+    if (!part.status) part.status = Status::received(part.status.code(), std::move(message));
   }
   template <typename T>
   void read(std::vector<T>& list) {

@@ -5,7 +5,6 @@
 #include <string>
 
 #include "codec/sharing.h"
-#include "vfs/database/dropped_error.h"
 #include "vfs/replica/database_set.h"
 
 namespace dqlite::vfs {

@@ -51,7 +51,7 @@ void HostWriter::cancel_lease() {
 
 Result<WriteGrant> HostWriter::request_lease(Deadline deadline, int timeout_ms, Need need) {
   if (lease_client_ == nullptr || databases_.replicator().node_state() != NodeState::kFollower)
-    return Status(Code::kTimeout, "");
+    return Status::unexplained(Code::kTimeout);
   DQLITE_TRY(lease_client_->links().dialer().obstacle());
   // The leader would commit, but whoever replaced the file here expects the rows to go into that one.
   if (FileWatcher& watcher = database_.file_watcher(); watcher.check().code() == Code::kRefused) {

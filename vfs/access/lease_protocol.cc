@@ -59,7 +59,7 @@ Result<uint64_t> admit_commit(const codec::sharing::Commit& request,
   const auto has_changed = [&](const LeasedDatabase& database) {
     return database.newest_index > request.sent_after;
   };
-  Result<uint64_t> earlier = Status(Code::kNotFound, "");
+  Result<uint64_t> earlier = Status::unexplained(Code::kNotFound);
   if (request.sent_term != 0 && std::ranges::any_of(databases, has_changed))
     earlier = outcomes.find(request.name, request.sent_after);
   if (earlier) return earlier;

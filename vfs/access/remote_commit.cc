@@ -9,7 +9,6 @@
 #include "codec/page_diff.h"
 #include "vfs/access/lease_protocol.h"
 #include "vfs/commit/change_codec.h"
-#include "vfs/database/dropped_error.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -101,9 +100,11 @@ Status RemoteCommit::run(uint64_t name) {
     const Status leased = has_time ? lease_again() : result.status;
     if (terms_.is_gone && terms_.is_gone())
       return {Code::kUnknown, "the guest process closed its connection"};
-    if (has_time && is_drop(leased) && retry_.may_be_committed()) return outcome_after_drop(name, leased);
+    if (has_time && leased.reason() == Reason::kDropped && retry_.may_be_committed())
+      return outcome_after_drop(name, leased);
     if (!has_time || !leased)
-      return retry_.give_up(leased.message().empty() ? client_.links().dialer().silence() : leased.message());
+      return retry_.give_up(leased.reason() == Reason::kUnexplained ? client_.links().dialer().silence()
+                                                                    : leased.message());
   }
 }
 

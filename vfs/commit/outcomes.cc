@@ -45,7 +45,7 @@ Outcomes::Finding Outcomes::look_up(uint64_t name, uint64_t after) {
 Result<uint64_t> Outcomes::find(uint64_t name, uint64_t after) {
   const Finding found = look_up(name, after);
   if (found.outcome == Outcome::kCommitted) return found.index;
-  if (found.is_complete) return Status(Code::kNotFound, "");
+  if (found.is_complete) return Status::unexplained(Code::kNotFound);
   return Status(
       Code::kUnknown,
       "transaction outcome unknown: it was sent, but the leader's history of outcomes does not go back "

@@ -60,7 +60,7 @@ Status GuestDatabase::wait(sharing::Wait::What what, Deadline deadline) {
 // A follower may learn the ID after the leader has refused the retry.
 Result<uint64_t> GuestDatabase::outcome_after_drop(uint64_t name, uint64_t sent_after, Deadline deadline) {
   (void)newest()->wait_until(deadline, [](const PublishedState& state) { return state.database != 0; });
-  if (id() == 0) return Status(Code::kUnknown, "");
+  if (id() == 0) return Status::unexplained(Code::kUnknown);
   DQLITE_TRY_VALUE(
       const sharing::Done done,
       node_.wait({.database = name_, .database_id = id(), .name = name, .sent_after = sent_after}, deadline));
@@ -81,12 +81,13 @@ Status GuestDatabase::renew(const std::shared_ptr<Mapping>& outdated, Deadline d
   const Code code = mapped.status().code();
   if (code != Code::kTimeout) refusal_ = code == Code::kPoisoned ? Status::ok() : mapped.status();
   read_identity();
-  is_dropped_ = is_dropped_ || is_drop(mapped.status());
+  is_dropped_ = is_dropped_ || mapped.status().reason() == Reason::kDropped;
   if (is_dropped_) return dropped_error(name_);
   DQLITE_TRY(mapped);
   silent_at_ = UINT64_MAX;
   const std::shared_ptr<Mapping>& next = *mapped;
-  if (asked != id_ && (*mapped)->state().database != id_) return {Code::kBusy, ""};  // it has just got its ID
+  if (asked != id_ && (*mapped)->state().database != id_)
+    return Status::unexplained(Code::kBusy);  // it has just got its ID
   const bool is_older =
       next->link()->generation() < newest_->link()->generation() || next->published().is_retired != 0;
   if (newest_ != outdated && (newest_->is_current() || is_older)) return Status::ok();  // another was faster

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "vfs/access/remote_commit.h"
-#include "vfs/database/dropped_error.h"
 #include "vfs/sharing/guest_database.h"
 #include "vfs/sharing/shared_state.h"
 
@@ -55,7 +54,8 @@ Result<std::shared_ptr<GuestDatabase>> GuestNode::open(const std::string& name, 
   if (is_meant(known)) return known;
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms) + timings_.reply_margin;
   Result<std::shared_ptr<Mapping>> mapping = map(name, id, deadline);
-  while (id == 0 && is_drop(mapping.status()) && Clock::now() < deadline) mapping = map(name, id, deadline);
+  while (id == 0 && mapping.status().reason() == Reason::kDropped && Clock::now() < deadline)
+    mapping = map(name, id, deadline);
   DQLITE_TRY(mapping);
   auto created = std::make_shared<GuestDatabase>(*this, name, std::move(*mapping));
   MutexLock lock(mutex_);

@@ -49,7 +49,8 @@ Result<SharedDatabase> LeaseSession::requested_database(const sharing::Acquire& 
   Result<SharedDatabase> database =
       server_.open_database(request.database, request.database_id, peer_.origin);
   // A node that is installing a snapshot takes a database which it has not received yet for a dropped one.
-  if (is_member() && is_drop(database.status()) && !server_.node().leads_here()) return leader_changed();
+  if (is_member() && database.status().reason() == Reason::kDropped && !server_.node().leads_here())
+    return leader_changed();
   return database;
 }
 
@@ -284,7 +285,7 @@ Result<sharing::Outcome> LeaseSession::commit(const sharing::Commit& request, co
   std::vector<CommitPart> parts(locks.size());
   size_t upstream_leases = 0;
   for (size_t i = 0; i < parts.size(); i++) {
-    if (locks[i] == nullptr) return Status(Code::kBusy, "");
+    if (locks[i] == nullptr) return Status::unexplained(Code::kBusy);
     const sharing::Commit::Part& sent = request.parts[i];
     parts[i] = {&locks[i]->writer, std::move(locks[i]->grant)};
     upstream_leases += parts[i].grant.lease != nullptr ? 1 : 0;

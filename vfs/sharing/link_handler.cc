@@ -152,7 +152,8 @@ bool LinkHandler::serve_outcome(const sharing::Wait& request) {
                               Clock::now() + std::chrono::milliseconds(request.timeout_ms));
   if (index) return server_.reply<sharing::Done>(link_, sharing::Done{*index});
   // The guest would retry after kUnknown.
-  return refuse({index.status().code() == Code::kNotCommitted ? Code::kNotCommitted : Code::kTimeout, ""});
+  return refuse(Status::unexplained(index.status().code() == Code::kNotCommitted ? Code::kNotCommitted
+                                                                                 : Code::kTimeout));
 }
 
 bool LinkHandler::serve(const sharing::Wait& request) {
@@ -161,7 +162,8 @@ bool LinkHandler::serve(const sharing::Wait& request) {
   Status status;
   if (request.what == sharing::Wait::kCaughtUp) {
     const bool has_timed_out = timeout.count() != 0 && databases_.wait_timed_out(timeout);
-    if (!databases_.replicator().is_caught_up()) status = {has_timed_out ? Code::kNoQuorum : Code::kBusy, ""};
+    if (!databases_.replicator().is_caught_up())
+      status = Status::unexplained(has_timed_out ? Code::kNoQuorum : Code::kBusy);
   } else if (request.what == sharing::Wait::kReadBarrier) {
     status = server_.node().read_barrier(Clock::now() + timeout);
   } else if (request.what == sharing::Wait::kCheckpoint) {

@@ -21,12 +21,12 @@ class ReadLink {
   Result<sharing::Done> call(const auto& request, Deadline deadline,
                              std::vector<HeldDescriptor>& descriptors) {
     MutexLock lock(mutex_);
-    if (!skip_late_answer(deadline)) return Status(Code::kTimeout, "");
+    if (!skip_late_answer(deadline)) return Status::unexplained(Code::kTimeout);
     queue_releases();
     (void)link_->send(request, deadline);  // a refusal may be there to read
     is_answer_due_ = true;
     const Result<sharing::Frame> frame = link_->receive(deadline);
-    if (!frame) return Status(Code::kTimeout, "");
+    if (!frame) return Status::unexplained(Code::kTimeout);
     is_answer_due_ = false;
     descriptors = link_->take_descriptors();
     return sharing::decode<sharing::Done>(*frame);

@@ -57,7 +57,7 @@ Status SharedState::has_state() {
     return *said_of_state_;
   const std::chrono::milliseconds timeout(said_of_state_ ? 0 : timeout_ms_);
   Status answer = database_->wait(sharing::Wait::kHasState, Clock::now() + timeout);
-  if (is_drop(answer)) return Status::ok();  // `availability` reports it
+  if (answer.reason() == Reason::kDropped) return Status::ok();  // `availability` reports it
   if (!said_of_state_ || answer.code() != Code::kTimeout) said_of_state_ = std::move(answer);
   return *said_of_state_;
 }

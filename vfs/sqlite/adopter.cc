@@ -24,11 +24,11 @@ struct AdoptionLock : LockOwner {
   // Returns when the lock is held and the tip is committed.
   Result<WriteGrant> acquire(Deadline deadline, int timeout_ms) {
     BlockingWriteLock& lock = writer.write_lock();
-    Result<WriteGrant> grant = Status(Code::kTimeout, "");
+    Result<WriteGrant> grant = Status::unexplained(Code::kTimeout);
     if (lock.acquire(this) ||
         (lock.wait(this, deadline, BlockingWriteLock::kUnlimited) && lock.acquire(this)))
       grant = writer.request_grant(deadline, timeout_ms);
-    if (!grant && grant.status().message().empty())
+    if (grant.status().reason() == Reason::kUnexplained)
       return Status(Code::kTimeout, "timed out waiting for the write lock of " + writer.name());
     if (!grant) return grant;
     writer.claim(*grant);

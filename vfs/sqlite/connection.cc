@@ -280,7 +280,8 @@ int Connection::move_snapshot() {
   write_.lock_read();
   pass_on_log_lines();  // messages of the node's threads, for sqlite3_log
   if (access_.node->successor() != nullptr) {
-    if (const Status moved = follow_node(); is_drop(moved)) return handle_.fail(kDropped, moved.message());
+    if (const Status moved = follow_node(); moved.reason() == Reason::kDropped)
+      return handle_.fail(kDropped, moved.message());
   }
   if (access_.node->is_retired()) {
     return handle_.fail(
@@ -309,7 +310,7 @@ int Connection::move_snapshot() {
 int Connection::check_available() {
   const Status served = lock_.has_seen_drop() ? dropped_error(name()) : access_.state->availability();
   if (served) return SQLITE_OK;
-  return handle_.fail(is_drop(served) ? kDropped : kSnapshotLost, served.message());
+  return handle_.fail(served.reason() == Reason::kDropped ? kDropped : kSnapshotLost, served.message());
 }
 
 // Waits until the node has what a new transaction has to see.

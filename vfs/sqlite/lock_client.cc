@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <exception>
 
-#include "vfs/database/dropped_error.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::vfs {
@@ -163,7 +162,7 @@ Status LockClient::begin_request() {
 }
 
 LockClient::Attempt LockClient::try_acquire() {
-  if (!write_lock().acquire(this, may_overtake_)) return {false, Status(Code::kTimeout, "")};
+  if (!write_lock().acquire(this, may_overtake_)) return {false, Status::unexplained(Code::kTimeout)};
   const Deadline begin = Clock::now();
   Result<WriteGrant> grant = access_.write->request_grant({}, timeout_ms_);
   if (!grant) credit_ += Clock::now() - begin;
@@ -175,7 +174,8 @@ LockClient::Attempt LockClient::acquire_after_reading() {
   const Clock::duration think_time = Clock::now() - prediction_.reads_since;
   prediction_.writes_later = false;
   const bool is_holder = write_lock().acquire(this) || wait_for_lock(true);
-  Result<WriteGrant> grant = is_holder ? wait_for_grant(Deadline::max(), true) : Status(Code::kTimeout, "");
+  Result<WriteGrant> grant =
+      is_holder ? wait_for_grant(Deadline::max(), true) : Status::unexplained(Code::kTimeout);
   const bool has_lock = grant && write_lock().acquire(this);
   return {has_lock, std::move(grant), think_time};
 }
@@ -203,7 +203,7 @@ void LockClient::begin_write(const WriteGrant& grant) {
 
 int LockClient::refuse(const Status& reason) {
   release();
-  has_seen_drop_ |= is_drop(reason);
+  has_seen_drop_ |= reason.reason() == Reason::kDropped;
   if (has_seen_drop_) return handle_.fail(kDropped, reason.message());
   switch (reason.code()) {
     case Code::kNoQuorum:
@@ -236,7 +236,9 @@ void LockClient::queue_next_transaction() {
 }
 
 int LockClient::refuse_busy(const Status& reason) {
-  const std::string message = reason.message().empty() ? access_.write->why_busy() : reason.message();
+  const std::string message = reason.is_ok() || reason.reason() == Reason::kUnexplained
+                                  ? access_.write->why_busy()
+                                  : reason.message();
   return message.empty() ? handle_.busy(access_.write->name()) : handle_.fail(SQLITE_BUSY, message);
 }
 
@@ -344,7 +346,7 @@ Result<WriteGrant> LockClient::wait_for_grant(Deadline end, bool will_write) {
   }
   end = std::min(end, short_deadline(will_write).value_or(end));
   write_lock().reserve(this, BlockingWriteLock::kUnlimited);
-  Result<WriteGrant> grant = Status(Code::kTimeout, "");
+  Result<WriteGrant> grant = Status::unexplained(Code::kTimeout);
   try {
     for (bool retries = true; retries;) {
       const Status writable = end == Deadline::max() ? become_writable() : Status::ok();

@@ -11,7 +11,6 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/memory_retry.h"
-#include "vfs/database/dropped_error.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
 #include "vfs/options/parameter_names.h"
@@ -62,7 +61,7 @@ int guarded(Function&& function) noexcept {
   return guarded([&] {
     const Status status = reopen_inherited(handle);
     if (status) return SQLITE_OK;
-    const int code = is_drop(status) ? kDropped : SQLITE_IOERR;
+    const int code = status.reason() == Reason::kDropped ? kDropped : SQLITE_IOERR;
     report_error(handle, code, status.message());
     return code;
   });
