@@ -2,6 +2,8 @@
 
 #include <thread>
 
+#include "vfs/database/dropped_error.h"
+
 namespace dqlite::vfs {
 
 Result<SharedDatabase> find_database(DatabaseSet& databases, const std::string& name, uint64_t id) {

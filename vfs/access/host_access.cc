@@ -7,6 +7,7 @@
 #include "vfs/access/database_identity.h"
 #include "vfs/access/local_snapshot.h"
 #include "vfs/access/remote_commit.h"
+#include "vfs/database/dropped_error.h"
 
 namespace dqlite::vfs {
 namespace {

@@ -1,6 +1,7 @@
 #include "vfs/sharing/guest_database.h"
 
 #include "vfs/access/database_identity.h"
+#include "vfs/database/dropped_error.h"
 #include "vfs/file/file_lock.h"
 
 namespace dqlite::vfs {

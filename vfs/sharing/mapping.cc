@@ -7,6 +7,7 @@
 #include "codec/checksum.h"
 #include "codec/page.h"
 #include "vfs/access/database_identity.h"
+#include "vfs/database/dropped_error.h"
 #include "vfs/file/file_lock.h"
 #include "vfs/file/page_cache.h"
 
