@@ -1,9 +1,9 @@
 #!/usr/bin/python3
-"""Writes a small archive with the current build, once plain and once encrypted, and records what it must give.
+"""Writes a small archive with the current build or with EXTENSION, once plain and once encrypted, and records what it must give.
 
-    archive_write.py FOLDER
+    archive_write.py FOLDER [EXTENSION]
 
-Run it once for each new format of the archive. archive_format_test.py reads the archives with every later build.
+Run it once for each release and each new format. archive_format_test.py reads the archives with every later build.
 """
 
 import hashlib
@@ -14,12 +14,17 @@ import sys
 from states import HERE, pack
 
 sys.path.insert(0, str(HERE.parent / "process"))
-from archiving import DAY, MINUTE, ArchiveTest  # noqa: E402
+from archiving import DAY, EXTENSION, MINUTE, ArchiveTest  # noqa: E402
 
 SETTINGS = {"plain": {}, "encrypted": {"key": bytes(range(32)).hex()}}
 # Several entries of the Raft log, which compress well because all rows are equal.
 LARGE = ("WITH once AS MATERIALIZED (SELECT randomblob(3600) AS x), s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < 700) "
          "INSERT INTO third.t SELECT x FROM once, s")
+
+
+class Writer(ArchiveTest):
+    def process(self, machine, prefix=(), extension=EXTENSION):
+        return super().process(machine, prefix, pathlib.Path(sys.argv[2]).resolve() if sys.argv[2:] else extension)
 
 
 def digest(content: bytes) -> str:
@@ -74,7 +79,7 @@ def main() -> None:
     folder = pathlib.Path(sys.argv[1])
     folder.mkdir()
     for name, settings in SETTINGS.items():
-        test = ArchiveTest()
+        test = Writer()
         test.setUp()
         try:
             test.configure(every="1h", **settings)

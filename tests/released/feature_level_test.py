@@ -5,8 +5,9 @@ import unittest
 
 from cluster import Cluster
 from processes import EXTENSION, ScratchTest, wait_until
-from upgrade_test import COMMITS, NEWEST, released
+from upgrade_test import FIRST, SECOND, released
 
+AT_LEVEL_1 = (FIRST, SECOND)
 DROP = "SELECT dqlite_drop('tenant.db') > 0;"
 
 
@@ -54,14 +55,14 @@ class FeatureLevelTest(ScratchTest):
 
     def check_directory_is_refused(self, name):
         before = self.hashes(name)
-        for commit in COMMITS:
+        for commit in AT_LEVEL_1:
             said = self.open(name, released(commit)) + self.cluster.run(name, "SELECT dqlite_last_error();")
             self.assertRegex(str(said), "identity has .*format version 2.*use the newer build", commit)
             self.cluster.quit(name)
             self.assertEqual(before, self.hashes(name), commit)
 
     def test_a_drop_waits_for_the_last_upgrade_and_ends_downgrades(self):
-        cluster, old = self.cluster, released(NEWEST)
+        cluster, old = self.cluster, released(SECOND)
         self.form(old, EXTENSION, old)
         self.check_drop_names("n2", "n1")  # the leader
         self.restart("n1", EXTENSION)
@@ -86,7 +87,7 @@ class FeatureLevelTest(ScratchTest):
         cluster = self.cluster
         self.form(EXTENSION)
         self.assertEqual(["1"], cluster.run("n1", DROP))
-        for commit in COMMITS:
+        for commit in AT_LEVEL_1:
             self.assertEqual([], self.open("n2", released(commit)))
             self.assertIn("does not support the cluster's feature level 2; upgrade",
                           str(cluster.run("n2", f"SELECT dqlite_join('{cluster.address('n1')}');")), commit)
@@ -107,7 +108,7 @@ class FeatureLevelTest(ScratchTest):
         self.form(EXTENSION, EXTENSION, EXTENSION)
         cluster.quit("n3")
         self.assertEqual(["1"], cluster.run("n2", DROP))
-        for commit in COMMITS:
+        for commit in AT_LEVEL_1:
             self.assertEqual([], self.open("n3", released(commit)))
             for name in ("n3", "n1"):
                 wait_until(lambda: "does not support the cluster's feature level 2; upgrade"

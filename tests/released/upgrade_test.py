@@ -17,7 +17,8 @@ from states import HERE
 NAMES = ("n1", "n2", "n3")
 COMMITS = sorted(path.parent.name for path in HERE.glob("*/states.json"))
 FIRST = "ab23dff"  # has no guests, no writes on followers, no lists of machines and no TLS
-NEWEST = "ea8df26"
+SECOND = "ea8df26"  # has no proposals, no drops and no archive
+NEWEST = "d088f451"
 
 
 def released(commit):
@@ -53,7 +54,7 @@ class MixedTest(ScratchTest):
             said = run(other, f".open 'file:{other}/app.db?vfs=dqlite&read=linearizable'\nSELECT count(*), max(id) FROM t;")
             self.assertEqual(expected, said, other)
 
-    def test_an_older_version_joins_and_continues_a_cluster_that_was_restored_from_an_archive(self):
+    def check_an_older_version_joins_and_continues_a_cluster_that_was_restored_from_an_archive(self, old):
         cluster = self.cluster
         (self.directory / "store").mkdir()
         archive = f"archive={self.directory}/store"
@@ -63,11 +64,11 @@ class MixedTest(ScratchTest):
                     "CREATE TABLE second.u AS SELECT 'there' AS x; SELECT dqlite_archive_now();")
         cluster.kill("lost")
         self.assertEqual([], cluster.open("n1", f"listen={cluster.address('n1')}&{archive}&restore=latest"))
-        self.open("n2", released(NEWEST), join="n1")
+        self.open("n2", old, join="n1")
         self.write_and_read("n1", ["n2"])
         self.assertEqual(["there"], cluster.run("n2", attach.format("n2") + "SELECT x FROM u;"))
         cluster.kill("n1")
-        self.open("n1", released(NEWEST))
+        self.open("n1", old)
         self.assertEqual(["there", "too"], cluster.run("n1", attach.format("n1") + "INSERT INTO u VALUES('too'); SELECT x FROM u;"))
         self.write_and_read("n1", ["n2"])
 
@@ -90,7 +91,7 @@ class MixedTest(ScratchTest):
         cluster = self.cluster
         self.open("n1", EXTENSION)
         cluster.run("n1", "CREATE TABLE t(x);")
-        for name, commit in (("n2", FIRST), ("n3", NEWEST)):
+        for name, commit in (("n2", FIRST), ("n3", SECOND)):
             self.open(name, released(commit), "n1")
         cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
         cluster.kill("n1")
@@ -164,12 +165,12 @@ class MixedTest(ScratchTest):
             self.open("n2", library)
             check_versions()
 
-    def test_a_host_and_a_guest_of_neighbouring_versions_share_a_node(self):
+    def check_a_host_and_a_guest_of_neighbouring_versions_share_a_node(self, old):
         cluster, run = self.cluster, self.cluster.run
-        self.open("n1", released(NEWEST))
+        self.open("n1", old)
         run("n1", "CREATE TABLE t(x);")
         host = "n1"
-        for guest, library in (("new", EXTENSION), ("old", released(NEWEST))):
+        for guest, library in (("new", EXTENSION), ("old", old)):
             cluster.extensions[guest] = library
             cluster.start_shell(guest)
             self.assertEqual([], run(guest, f".open 'file:n1/app.db?vfs=dqlite&timeout=30s'\nINSERT INTO t VALUES('{guest} guest');"))
@@ -179,8 +180,8 @@ class MixedTest(ScratchTest):
             host = guest
         self.assertEqual(["new guest", "new host", "old guest", "old host"], run(host, "SELECT x FROM t;"))
 
-    def test_an_older_leader_takes_a_file_that_a_follower_adopts(self):
-        self.open("n1", released(NEWEST))
+    def check_an_older_leader_takes_a_file_that_a_follower_adopts(self, old):
+        self.open("n1", old)
         self.cluster.run("n1", "CREATE TABLE t(x);")
         self.open("n2", EXTENSION, "n1")
         self.stock("n2/new.db", "CREATE TABLE t AS SELECT randomblob(3000) FROM generate_series(1, 1000)")
@@ -189,7 +190,7 @@ class MixedTest(ScratchTest):
             self.assertEqual(["1000"], said, name)
 
     def test_a_copy_stays_private_if_the_leader_cannot_tell_the_mode_of_the_original(self):
-        self.open("n1", released(NEWEST))
+        self.open("n1", released(SECOND))
         self.cluster.run("n1", "CREATE TABLE t AS SELECT 7 AS x;")
         self.open("n2", EXTENSION, "n1")
         self.cluster.wait_answer("n2", "SELECT x FROM t;", ["7"])
@@ -334,7 +335,7 @@ class ProposalsTest(GuestCampaignTest):
         self.start_writing(name, after)
 
     def test_w20_every_mix_of_leaders_followers_hosts_and_guests_keeps_each_outcome(self):
-        old = released(NEWEST)
+        old = released(SECOND)
         self.form(old)
         for name in NAMES:
             self.start_writing(name, old)
@@ -376,6 +377,11 @@ def add_tests(commit):
         self.check_there_and_back(released(commit), EXTENSION)
     setattr(MixedTest, f"test_mixed_with_{commit}", mixed)
     setattr(UpgradeTest, f"test_upgrade_from_{commit}", upgrade)
+    if commit != FIRST:
+        for check in (MixedTest.check_an_older_version_joins_and_continues_a_cluster_that_was_restored_from_an_archive,
+                      MixedTest.check_a_host_and_a_guest_of_neighbouring_versions_share_a_node,
+                      MixedTest.check_an_older_leader_takes_a_file_that_a_follower_adopts):
+            setattr(MixedTest, check.__name__.replace("check", f"test_{commit}", 1), lambda self, check=check: check(self, released(commit)))
 
 
 for each in COMMITS:
