@@ -18,7 +18,6 @@ namespace {
 
 constexpr int kDayMs = 86400000;
 constexpr int kHighestTransactionMb = 1 << 20;  // 1 TB
-constexpr size_t kLongestUrl = 1000;
 
 // Puts a value that was read into `out`, or returns its error.
 template <typename Value>
@@ -210,11 +209,14 @@ Result<OpenRequest> read_open_request(const char* file_name, bool node_runs) {
   UriParameters uri(file_name);
   // The log comes first, so that it gets the refusal of this very open.
   if (const auto log = uri.find("log")) base::set_event_destination(log_destination_of(*log));
+  const std::string foreign = uri.drop_foreign();
   ParameterMistake mistake = drop_values_of_drivers(uri);
   add_environment(file_name, node_runs, uri);
   request.variables = uri.variables();
   if (ParameterMistake other = uri.find_mistake(); other.is_severe || mistake.message.empty())
     mistake = std::move(other);
+  if (!foreign.empty() && !mistake.is_severe)
+    mistake.message += (mistake.message.empty() ? "" : "; ") + foreign;
   request.parameters.parameter_error = std::move(mistake.message);
   request.parameters.is_parameter_error_severe = mistake.is_severe;
   Status status = read_parameters(uri, request);

@@ -1,5 +1,7 @@
 #include "vfs/options/uri_parameters.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
 #include <cstring>
@@ -12,6 +14,9 @@ namespace dqlite::vfs {
 namespace {
 
 constexpr std::string_view kEssentialNames[] = {"listen", "join", "tls"};
+// Ordinary words that are one letter away from `listen` or `join`.
+constexpr std::string_view kWordsNearEssential[] = {"coin",   "loin",   "john",   "joint",
+                                                    "listed", "lister", "glisten"};
 
 constexpr Unit kCount[] = {{"", 1}};
 constexpr Unit kBytes[] = {{"", 1}, {"b", 1}, {"k", 1024}, {"kb", 1024}, {"kib", 1024}};
@@ -22,6 +27,41 @@ bool is_known(std::string_view name) {
   return std::ranges::count(kParameterNames, name) != 0;
 }
 
+// The next functions take a value in lower case.
+bool is_all_digits(std::string_view word) {
+  return !word.empty() && word.find_first_not_of("0123456789") == word.npos;
+}
+
+bool is_decimal_number(std::string_view word) {
+  return word.find_first_not_of("-0123456789.") == word.npos && std::ranges::count(word, '.') <= 1;
+}
+
+// True if `word` is one of the keywords, or a typo of one.
+bool resembles(std::string_view word, std::initializer_list<std::string_view> keywords) {
+  return std::ranges::any_of(keywords, [word](std::string_view keyword) {
+    return edit_distance(word, keyword) <= keyword.size() / 3;
+  });
+}
+
+bool resembles_boolean(std::string_view word) {
+  return is_all_digits(word) || resembles(word, {"on", "off", "true", "false", "yes", "no"});
+}
+
+bool resembles_address(std::string_view word) {
+  return word == "localhost" || (word.find_first_of(":.") != word.npos && !is_decimal_number(word));
+}
+
+bool resembles_restore(std::string_view word) {
+  const bool is_time = is_all_digits(word.substr(0, 1)) && word.find_first_of("-:") != word.npos;
+  return is_time || word.starts_with("p-") || resembles(word, {"latest", "none"});
+}
+
+// Takes the value as it was typed. A single word, such as `zip`, is a path only if it names a file.
+bool resembles_archive(const std::string& value) {
+  if (means_on(lower_case(value))) return false;
+  return value.find_first_of("/.:~") != value.npos || ::access(value.c_str(), F_OK) == 0;
+}
+
 // Tells a misspelled `listen`, `join` or `tls` from a parameter of the application, such as `json=1`,
 // `login=ann` or `ssl=false`.
 bool is_severe_typo(std::string_view name, std::string_view meant, const std::string& value) {
@@ -29,10 +69,11 @@ bool is_severe_typo(std::string_view name, std::string_view meant, const std::st
   if (!is_essential_parameter(meant) || word.empty() || means_off(word)) return false;
   if (meant == "tls") return true;
   // An address ends with a port or is numeric. A host name alone looks like any other word.
-  const bool is_address = word.find_first_of(":.") != std::string::npos &&
-                          word.find_first_of("@/") == std::string::npos &&
+  const bool is_address = resembles_address(word) && word.find_first_of("@/") == std::string::npos &&
                           word.find_last_of("0123456789]") == word.size() - 1;
-  return is_address || (edit_distance(without_entity(name), meant) <= 1 && !means_on(word));
+  const bool is_typo =
+      edit_distance(without_entity(name), meant) <= 1 && std::ranges::count(kWordsNearEssential, name) == 0;
+  return is_address || (is_typo && !means_on(word));
 }
 
 // Returns the essential parameter that a wrong separator has made part of `text`: `_fk=1;join=db1`. Empty if
@@ -90,6 +131,43 @@ std::vector<std::string> UriParameters::inexact_names() const {
 
 void UriParameters::drop_inexact(std::string_view name) {
   std::erase_if(parameters_, [name](const Parameter& each) { return each.name == name && !each.is_exact; });
+}
+
+// A URI that an earlier release has opened must still open, so every new parameter needs a line here. `log` accepts
+// any value. `tls` is always ours, because a node must not run unencrypted by mistake.
+bool UriParameters::is_foreign(const Parameter& parameter) const {
+  const std::string& name = parameter.name;
+  const std::string word = lower_case(parameter.value);
+  if (name == "url") return word.size() > kLongestUrl || word.find('\n') != word.npos;
+  if (word.find('=') != word.npos) return false;  // a wrong separator, which hides another parameter
+  if (name == "commit_timeout") return !is_all_digits(word.substr(0, 1));
+  if (name == "plaintext") return !resembles_boolean(word) && !find("tls");
+  if (name == "advertise") return means_on(word) || means_off(word);
+  if (name == "http") return !word.empty() && !resembles_boolean(word) && !resembles_address(word);
+  if (name == "may_host") return !resembles_boolean(word);
+  if (name == "on_delete") return !resembles(word, {"restore", "drop"});
+  // If one of the next two is ours, so is the other.
+  if (name == "archive")
+    return !means_off(word) && !resembles_archive(parameter.value) &&
+           !resembles_restore(lower_case(find("restore").value_or("")));
+  return name == "restore" && !resembles_restore(word) && !resembles_archive(find("archive").value_or(""));
+}
+
+// The warning has no values, because those of an application may be secret.
+std::string UriParameters::drop_foreign() {
+  std::vector<Parameter> kept;
+  std::string names;
+  for (const Parameter& parameter : parameters_) {
+    if (is_foreign(parameter)) {
+      names += (names.empty() ? "" : ", ") + parameter.name + "=";
+    } else {
+      kept.push_back(parameter);
+    }
+  }
+  parameters_ = std::move(kept);
+  if (names.empty()) return "";
+  return "ignored " + names +
+         " in the URI: dqlite cannot use the value; correct it, or rename the parameter if it belongs to the application";
 }
 
 UriParameters UriParameters::only(std::string_view name) const {

@@ -28,6 +28,8 @@ struct ParameterMistake {
       false;  // it concerns `listen`, `join` or `tls`, without which a new node would be misconfigured
 };
 
+constexpr size_t kLongestUrl = 1000;
+
 // True for `listen`, `join` and `tls`.
 bool is_essential_parameter(std::string_view name);
 
@@ -47,6 +49,9 @@ class UriParameters {
   [[nodiscard]] std::vector<std::string> inexact_names() const;
   // Drops the parameters of this name that are not spelt as in the manual.
   void drop_inexact(std::string_view name);
+  // Drops the parameters that have one of our names but belong to the application, such as `on_delete=cascade`.
+  // Returns a warning that names them, or an empty text. Call it before `add`: a variable is always ours.
+  std::string drop_foreign();
   // Returns a copy with the parameters of this name alone.
   [[nodiscard]] UriParameters only(std::string_view name) const;
 
@@ -80,6 +85,7 @@ class UriParameters {
     bool is_exact = false;  // the name was typed in lower case and without spaces
   };
 
+  [[nodiscard]] bool is_foreign(const Parameter& parameter) const;
   [[nodiscard]] ParameterMistake parameter_error_of(const Parameter& parameter) const;
   [[nodiscard]] Result<std::optional<int>> measure(const std::string& name, int lowest, int highest,
                                                    std::span<const Unit> units, const char* examples) const;
