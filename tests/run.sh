@@ -86,7 +86,7 @@ files_with() {
 
 # -Wthread-safety checks only the mutexes of codec/base/mutex.h, so the product has no others.
 check_names() {
-  tests/lib/scenarios.py && tests/lib/references.py && tests/lib/layers.py && tests/mutation/run --check &&
+  tests/lib/scenarios.py && tests/lib/references.py && tests/lib/layers.py && tests/lib/message_texts.py && tests/mutation/run --check &&
     ! grep -rnE 'std::[a-z_]*mutex' codec raft vfs extension --exclude=mutex.h
 }
 
@@ -94,7 +94,7 @@ check_names() {
 check_scripts() {
   { find . -path './build*' -prune -o -name '*.py' -print && files_with '^#!.*python'; } | sort -u |
     xargs flake8 --max-line-length 160 --per-file-ignores "tests/process/prologue.py:E,F" &&
-    mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/references.py tests/lib/layers.py &&
+    mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/references.py tests/lib/layers.py tests/lib/message_texts.py &&
     mypy --cache-dir build/mypy --strict packaging/python/build_wheel.py packaging/python/sqlite_quorum &&
     files_with '^#!(/usr)?/bin/(env )?(ba)?sh' | xargs shellcheck -S warning -x
 }
