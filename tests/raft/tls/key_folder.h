@@ -36,8 +36,9 @@ class KeyFolder {
   // Makes a folder with tls.crt and tls.key. With the name of such a folder as `signer` it gets its chain and
   // ca.crt from there; without, the certificate signs itself.
   void make_folder(const std::string& name, const Wanted& wanted, const std::string& signer = "") const;
+  // The authority outlives its certificates, so that it is never the first to expire.
   void make_authority(const std::string& name) const {
-    make_folder(name, {.usage = "", .begin = -100 * kDay, .is_authority = true});
+    make_folder(name, {.usage = "", .begin = -100 * kDay, .end = 1000 * kDay, .is_authority = true});
   }
 
   [[nodiscard]] std::shared_ptr<Keyring> open(const std::string& name) const;
