@@ -281,7 +281,8 @@ Status HandshakePolicy::learn(const net::BootReport& report, bool from_leader) {
     if (start.instance == identity_.instance) {
       if (!from_leader || !is_older_than({start.counter, start.nonce})) continue;
       // A hello says the same (`ended_start`), but the leader may have connected before it knew of that start.
-      if (start.nonce != 0 && !start.is_alive) {
+      // The nonce is 0 if that start is known only from a member's disk.
+      if (!start.is_alive) {
         peer_records_.succeed({start.counter, start.nonce});
         continue;
       }

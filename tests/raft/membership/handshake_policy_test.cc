@@ -245,7 +245,16 @@ TEST(HandshakePolicy, M13_of_two_processes_with_one_start_the_leaders_counts_and
   FAILS_WITH(Code::kPoisoned, "a copy of its directory was started",
              handshake->learn({{{own.instance, own.boot_counter, own.boot_nonce + 1, true}}}, true));
   FAILS_WITH(Code::kPoisoned, "a copy of its directory was started",
-             handshake->learn({{{own.instance, own.boot_counter + 1, 0, false}}}, true));
+             handshake->learn({{{own.instance, own.boot_counter + 1, 7, true}}}, true));
+}
+
+TEST(HandshakePolicy, A13_a_newer_start_that_the_leader_knows_only_from_disk_is_succeeded) {
+  uint64_t ended = 0;
+  handshake->set_peer_record_hooks(
+      {.succeed = [&](const net::MemberStart& start) { ended = start.counter; }});
+  const Identity& own = file->identity();
+  WORKS(handshake->learn({{{own.instance, own.boot_counter + 1, 0, false}}}, true));
+  LONGS_EQUAL(own.boot_counter + 1, ended);
 }
 
 TEST(HandshakePolicy, A13_who_was_started_from_an_older_directory_learns_which_start_it_replaces) {
