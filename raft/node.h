@@ -131,7 +131,7 @@ struct MemberStatus {
 struct NodeStatus {
   NodeState node_state = NodeState::kNew;
   Identity identity;
-  uint32_t feature_level = kFirstFeatureLevel;  // the cluster's, as far as this node knows it to be committed
+  uint32_t feature_level = kFirstFeatureLevel;  // the cluster's, as far as it is committed and stored here
   Term term = 0;
   NodeId leader = 0;
   std::string leader_address;

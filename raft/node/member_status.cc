@@ -166,7 +166,10 @@ std::string MemberRuntime::problem_of(const Member& member) const {
 }
 
 void MemberRuntime::fill(NodeStatus& status) const {
-  status.feature_level = core_.committed_configuration().feature_level;
+  // The directory is marked with a level before the entry that raises it is durable here.
+  if (const Result<LogStart> stored =
+          core_.log_start_at(std::min(core_.commit_index(), core_.durable_index())))
+    status.feature_level = stored->configuration.feature_level;
   status.term = core_.term();
   const std::optional<Member> leader = removed_ ? std::nullopt : known_leader(core_, services_.network);
   status.leader = leader ? leader->id : 0;

@@ -130,13 +130,13 @@ bool SnapshotReceiver::take(const SnapshotChunk& chunk) {
     return false;
   }
   stream.whole = chunk.done;
-  stream.feature_level = chunk.feature_level;
-  reader_.post(
-      [this, id = stream.id, incoming = stream.incoming, offset = chunk.offset, size, data = chunk.data] {
-        Status& status = incoming->failure;
-        if (status && data) status = incoming->sink->write(offset, *data);
-        loop_.post([this, id, stored = offset + size, status] { piece_stored(id, stored, status); });
-      });
+  reader_.post([this, id = stream.id, incoming = stream.incoming, offset = chunk.offset, size,
+                data = chunk.data, level = chunk.feature_level] {
+    Status& status = incoming->failure;
+    if (status && level != kFirstFeatureLevel) status = events_.raise_level(level);
+    if (status && data) status = incoming->sink->write(offset, *data);
+    loop_.post([this, id, stored = offset + size, status] { piece_stored(id, stored, status); });
+  });
   return true;
 }
 
@@ -174,9 +174,8 @@ void SnapshotReceiver::acknowledge(NodeId to, const SnapshotAck& ack) {
 }
 
 void SnapshotReceiver::begin_install() {
-  reader_.post([this, incoming = stream_->incoming, start = stream_->start, level = stream_->feature_level] {
-    Status noted = level == kFirstFeatureLevel ? Status::ok() : events_.raise_level(level);
-    if (noted) noted = write_install_marker(disk_, directory_, start);
+  reader_.post([this, incoming = stream_->incoming, start = stream_->start] {
+    const Status noted = write_install_marker(disk_, directory_, start);
     if (!noted) {
       loop_.post([this, start, noted] { finished(start, noted); });
       return;

@@ -69,7 +69,6 @@ class SnapshotReceiver {
     uint64_t id = 0;
     NodeId from = 0;
     LogStart start;
-    uint32_t feature_level = kFirstFeatureLevel;  // of the newest piece
     uint64_t total = 0;
     uint64_t taken = 0;  // handed to the reader
     uint64_t stored = 0;

@@ -54,6 +54,7 @@ class MemberFixture : public Utest {
   NoMemory no_memory;
   HandshakePolicy handshake{no_memory, reader};
   Status failure;
+  RaiseDirectoryLevel raise_level;
   std::shared_ptr<Log> log;
   std::unique_ptr<MemberRuntime> member;
 
@@ -80,10 +81,23 @@ class MemberFixture : public Utest {
     files.log = log;
     files.recovered = log->recovered();
     files.recovered.start.configuration = Cluster(3).first_configuration;
-    member = std::make_unique<MemberRuntime>(
-        MemberServices{options, state_machine, shared, loop, reader, writer, applier, network, disk,
-                       handshake, [this](const Status& reason) { failure = reason; }, [] {}},
-        files.identity, "here:1", files);
+    member =
+        std::make_unique<MemberRuntime>(MemberServices{options,
+                                                       state_machine,
+                                                       shared,
+                                                       loop,
+                                                       reader,
+                                                       writer,
+                                                       applier,
+                                                       network,
+                                                       disk,
+                                                       handshake,
+                                                       [this](const Status& reason) { failure = reason; },
+                                                       [] {},
+                                                       {},
+                                                       {},
+                                                       [this](uint32_t level) { return raise_level(level); }},
+                                        files.identity, "here:1", files);
     send_hello(2);
     send_hello(3);
   }

@@ -37,6 +37,36 @@ TEST(MemberRuntime, E7_a_vote_leaves_when_the_log_writer_is_done_and_not_before)
   CHECK(last_sent<VoteResponse>() != nullptr && last_sent<VoteResponse>()->granted);
 }
 
+TEST(MemberRuntime, a_feature_level_is_not_reported_stored_or_applied_before_the_directory_is_marked) {
+  const auto check = [this](uint32_t level, Index last) {
+    iterate();
+    applier_executor->run();
+    NodeStatus status;
+    member->fill(status);
+    LONGS_EQUAL(level, status.feature_level);
+    LONGS_EQUAL(last, log->last_index());
+    LONGS_EQUAL(last, shared.applied.load());
+  };
+  bool is_marked = false;
+  raise_level = [&](uint32_t) {
+    LONGS_EQUAL(0, log->last_index());
+    is_marked = true;
+    return Status::ok();
+  };
+  Configuration raised = Cluster(3).first_configuration;
+  raised.feature_level = kFeatureLevelEndedStreams;
+  const Entry raise{4, 5, EntryKind::kConfiguration, std::make_shared<const Bytes>(encode(raised))};
+  member->step(
+      append(3, 1, 5, {0, 0},
+             {command_entry(1, 5), command_entry(2, 5), command_entry(3, 5), raise, command_entry(5, 5)}, 5));
+  member->expect_entry(5);
+  LONGS_EQUAL(5, member->commit_index());
+  check(kFirstFeatureLevel, 0);  // the log writer is stalled
+  CHECK_TRUE(writer_executor->run());
+  CHECK(is_marked);
+  check(kFeatureLevelEndedStreams, 5);
+}
+
 // Member 4 joined and was elected while this one was away. The entries that name it are still to come.
 TEST(MemberRuntime, a_follower_names_a_leader_that_its_configuration_lacks) {
   network.set_peer(4, *net::parse_address("newcomer:4"));

@@ -64,6 +64,7 @@ TEST_GROUP(SnapshotReceiver) {
   std::unique_ptr<SnapshotReceiver> receiver;
   std::optional<LogStart> installed;
   Status failure;
+  uint32_t directory_level = kFirstFeatureLevel;
 
   void setup() override {
     WORKS(reader.start("reader", [](const Status&) {}));
@@ -87,7 +88,11 @@ TEST_GROUP(SnapshotReceiver) {
     };
     receiver = std::make_unique<SnapshotReceiver>(
         core, network, loop, reader, applier, state_machine, disk, log, "node",
-        SnapshotReceiver::Events{note, [this](const Status& reason) { failure = reason; }});
+        SnapshotReceiver::Events{note, [this](const Status& reason) { failure = reason; },
+                                 [this](uint32_t level) {
+                                   directory_level = level;
+                                   return Status::ok();
+                                 }});
   }
   void run_all() {
     while (reader_executor->run() || applier_executor->run() || loop.run()) {
@@ -299,4 +304,12 @@ TEST(SnapshotReceiver, S10_pieces_that_are_right_but_not_of_one_snapshot_are_giv
   LONGS_EQUAL(0, log->start().last.index);
   // The receiver accepts the next snapshot, and entries.
   takes_entries();
+}
+
+TEST(SnapshotReceiver, the_directory_is_marked_with_the_first_piece_of_a_higher_feature_level) {
+  SnapshotChunk first = piece(0);
+  first.feature_level = kFeatureLevelEndedStreams;
+  receiver->handle_chunk({kLeader, kReceiver, 1, first});
+  run_all();
+  LONGS_EQUAL(kFeatureLevelEndedStreams, directory_level);
 }
