@@ -10,6 +10,7 @@ namespace {
 
 constexpr size_t kCopyHeaderBytes = 32;
 constexpr size_t kCopyGuardedFrom = 16;
+constexpr const char* kMirrorSuffix = ".copy";
 
 uint64_t seed_of(uint32_t magic, uint32_t version) {
   return (uint64_t{magic} << 32) | version;
@@ -23,7 +24,7 @@ std::optional<CheckedContent> decode_copy(uint32_t magic, ByteView bytes) {
   uint64_t checksum = reader.u64();
   copy.sequence = reader.u64();
   uint32_t length = reader.u32();
-  reader.u32();
+  copy.flags = reader.u32();
   ByteView body = reader.raw(length);  // fails without allocating if the length is wrong
   if (reader.failed()) return std::nullopt;
   ByteView guarded = bytes.subspan(kCopyGuardedFrom, kCopyHeaderBytes - kCopyGuardedFrom + length);
@@ -34,12 +35,12 @@ std::optional<CheckedContent> decode_copy(uint32_t magic, ByteView bytes) {
 
 }  // namespace
 
-Bytes encode_checked(uint32_t magic, uint64_t sequence, ByteView body, uint32_t version) {
+Bytes encode_checked(uint32_t magic, uint64_t sequence, ByteView body, uint32_t version, uint32_t flags) {
   Bytes guarded;
   codec::Writer inner(guarded);
   inner.u64(sequence);
   inner.u32(static_cast<uint32_t>(body.size()));
-  inner.u32(0);
+  inner.u32(flags);
   inner.raw(body);
   Bytes file;
   codec::Writer writer(file);
@@ -122,6 +123,29 @@ Status replace_file(Disk& disk, const std::string& directory, const std::string&
   DQLITE_TRY(file->sync_data());
   DQLITE_TRY(disk.rename(fresh, path));
   return disk.sync_directory(directory);
+}
+
+Status replace_mirrored(Disk& disk, const std::string& directory, const std::string& name, ByteView bytes) {
+  DQLITE_TRY(replace_file(disk, directory, name, bytes));
+  return replace_file(disk, directory, name + kMirrorSuffix, bytes);
+}
+
+Result<std::vector<CheckedContent>> read_mirrored(Disk& disk, uint32_t magic, const std::string& path) {
+  std::vector<CheckedContent> valid;
+  Status failure;
+  for (const std::string& each : {path, path + kMirrorSuffix}) {
+    Result<std::optional<CheckedContent>> content = read_checked_if_exists(disk, magic, each);
+    if (content.status().code() == Code::kUnsupported) return content.status();
+    if (!content) failure = content.status();
+    if (content && *content) valid.push_back(std::move(**content));
+  }
+  if (valid.empty()) DQLITE_TRY(failure);
+  return valid;
+}
+
+Status remove_mirrored(Disk& disk, const std::string& directory, const std::string& name) {
+  DQLITE_TRY(remove_file(disk, directory, name + kMirrorSuffix));
+  return remove_file(disk, directory, name);
 }
 
 Status rewrite_copies(Disk& disk, const std::string& path, ByteView bytes) {

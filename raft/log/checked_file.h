@@ -11,17 +11,19 @@
 //        8      8  checksum of all that follows, seeded with magic and version
 //       16      8  sequence number of the writing
 //       24      4  length of the body
+//       28      4  flags (0, except in `identity`), which older versions ignore and write as 0
 //
 // Example: the first copy of `peers` (magic "DLQP", body: a count of 0), written for the seventh time:
 //
 //   44 4c 51 50  01 00 00 00  51 e5 39 41 d1 2b c7 29   magic, version, checksum
-//   07 00 00 00 00 00 00 00  04 00 00 00  00 00 00 00   sequence number, length, zeros
+//   07 00 00 00 00 00 00 00  04 00 00 00  00 00 00 00   sequence number, length, flags
 //   00 00 00 00                                         body
 #pragma once
 
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "raft/log/disk.h"
 #include "raft/log/fields.h"
@@ -36,10 +38,12 @@ struct CheckedContent {
   Bytes body;
   int valid_copies = 0;
   uint32_t version = 1;
+  uint32_t flags = 0;
 };
 
 // Returns the content of the whole file: both copies, each on blocks of its own.
-Bytes encode_checked(uint32_t magic, uint64_t sequence, ByteView body, uint32_t version = 1);
+Bytes encode_checked(uint32_t magic, uint64_t sequence, ByteView body, uint32_t version = 1,
+                     uint32_t flags = 0);
 
 // Returns kCorrupt if no copy is valid, and kUnsupported if a valid copy has a version above `newest_version`.
 // `path` is for the message.
@@ -58,6 +62,18 @@ Status remove_file(Disk& disk, const std::string& directory, const std::string& 
 
 // Replaces `<directory>/<name>` by `bytes`, durably and atomically: new file, sync, rename, directory sync.
 Status replace_file(Disk& disk, const std::string& directory, const std::string& name, ByteView bytes);
+
+// A mirrored file is stored as `<name>` and `<name>.copy`, because its loss could not be noticed otherwise. The two may
+// differ after a crash or a failure, and older versions maintain only the first.
+Status replace_mirrored(Disk& disk, const std::string& directory, const std::string& name, ByteView bytes);
+// Returns the contents that are valid, that of `path` first. Returns an error if a file exists and none is valid.
+Result<std::vector<CheckedContent>> read_mirrored(Disk& disk, uint32_t magic, const std::string& path);
+Status remove_mirrored(Disk& disk, const std::string& directory, const std::string& name);
+
+// True if a read failed because the content is corrupt or the medium unreadable, and not for lack of a resource.
+inline bool is_file_damage(const Status& status) {
+  return status.code() == Code::kCorrupt || status.code() == Code::kIo;
+}
 
 // Rewrites a file without taking new space. It must exist with both copies valid, have the size of `bytes`,
 // and have a durable name. One copy is written and synced after the other, so that one is valid at every

@@ -78,9 +78,6 @@ Status Log::State::begin_new_log() {
   DQLITE_TRY(disk.sync_directory(directory));
   DQLITE_TRY_VALUE(std::unique_ptr<Segment> segment, spares.take(segment_bytes));
   DQLITE_TRY(rename_live(*segment, 1, 1));
-  // Both slots are written now, so that neither a later save nor the start of a node with a full disk needs
-  // new space.
-  DQLITE_TRY(state_file.save(DurableState()));
   return state_file.save(DurableState());
 }
 

@@ -1,7 +1,7 @@
 // The durable log of one member: its entries, with its term and vote.
 //
 // Files in the node directory:
-//   state-0, state-1      hard state and log start in alternating slots (raft/log/state_file.h)
+//   state-0, state-1      hard state and log start in two slots (raft/log/state_file.h)
 //   log-<seq>-<first>     segments: a header, then records (raft/log/record.h), zero-filled to their size
 //   spare-<n>             segments being prepared, or ready, without a record
 //
@@ -85,7 +85,7 @@ class Log {
   [[nodiscard]] Term highest_term() const;
 
   // Writes all Persists as one batch, with one sync; if they need several segments, one batch and one sync for
-  // each. If the hard state changed, it goes first, with a sync of its own. Durable on return. After a crash
+  // each. If the hard state changed, it goes first, with syncs of its own. Durable on return. After a crash
   // before that, each segment's part is there completely or not at all, in order. A new commit index alone
   // needs no write: it is stored with the next batch. The stored one is never above what was durable here
   // before that batch [A2, A8].

@@ -50,8 +50,7 @@ Status rebuild_state(Disk& disk, const std::string& directory) {
   // The old slots stay as they are until the new ones exist, whatever is wrong with them.
   Result<bool> loaded = file.load();
   if (loaded.status().code() == Code::kUnsupported) return loaded.status();
-  Status saved = file.save(state);
-  return saved ? file.save(state) : saved;
+  return file.save(state);
 }
 
 }  // namespace dqlite::raft

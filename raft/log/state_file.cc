@@ -1,5 +1,6 @@
 #include "raft/log/state_file.h"
 
+#include <algorithm>
 #include <optional>
 
 #include "raft/log/checked_file.h"
@@ -35,6 +36,16 @@ Result<DurableState> decode_state(ByteView bytes, const std::string& path) {
 
 }  // namespace
 
+Term stored_term(Disk& disk, const std::string& directory) {
+  Term term = 0;
+  for (const std::string& path : {directory + "/state-0", directory + "/state-1"}) {
+    const Result<CheckedContent> content = read_checked(disk, kStateMagic, path);
+    const Result<DurableState> state = content ? decode_state(content->body, path) : content.status();
+    if (state) term = std::max(term, state->hard_state.term);
+  }
+  return term;
+}
+
 Status StateFile::open_slot(int slot) {
   DQLITE_TRY_VALUE(std::unique_ptr<File> file, disk_.open(directory_ + "/" + name(slot), false));
   slots_[slot].file = std::move(file);
@@ -48,18 +59,19 @@ Result<bool> StateFile::load() {
     std::string path = directory_ + "/" + name(slot);
     DQLITE_TRY_VALUE(bool exists, disk_.exists(path));
     if (!exists) continue;
-    DQLITE_TRY(open_slot(slot));
     Result<CheckedContent> content = read_checked(disk_, kStateMagic, path);
+    // A torn slot is rewritten in place, which needs no space. An unreadable slot is replaced by a new file.
+    if (content.status().code() != Code::kIo) DQLITE_TRY(open_slot(slot));
     if (content) {
       contents[slot] = std::move(*content);
-    } else if (content.status().code() == Code::kUnsupported) {
+    } else if (!is_file_damage(content.status())) {
       return content.status();
     } else {
       reasons += (reasons.empty() ? "" : "; ") + content.status().message();
     }
   }
-  if (!slots_[0].file && !slots_[1].file) return false;
   if (!contents[0] && !contents[1]) {
+    if (reasons.empty()) return false;
     return Status(Code::kCorrupt,
                   "cannot read the term and vote (" + reasons +
                       "): this node may have voted and must not vote again under the same identity; " +
@@ -74,12 +86,10 @@ Result<bool> StateFile::load() {
   // synced before the newest was begun; so equal bytes can be written over the newest without harm. If it is
   // not, the newest slot is durable itself (the power failed while the other one was being written) and must
   // not be touched.
-  if (contents[1 - newest_]) {
-    Status status = write_slot(newest_, encode_checked(kStateMagic, sequence_, content.body));
-    if (!status) return status;
-  } else if (Status status = save(DurableState(current_)); !status) {
-    return status;
-  }
+  const std::optional<CheckedContent>& older = contents[1 - newest_];
+  if (older) DQLITE_TRY(write_slot(newest_, encode_checked(kStateMagic, sequence_, content.body)));
+  if (!older || older->body != content.body || older->valid_copies < 2)
+    DQLITE_TRY(write_older_slot(content.body));
   return true;
 }
 
@@ -92,14 +102,18 @@ Status StateFile::write_slot(int slot, ByteView bytes) {
   return slots_[slot].file->sync_data();
 }
 
-Status StateFile::save(const DurableState& state) {
+Status StateFile::write_older_slot(ByteView body) {
   int slot = 1 - newest_;
-  if (Status status = write_slot(slot, encode_checked(kStateMagic, sequence_ + 1, encode_state(state)));
-      !status) {
-    return status.in("saving the term and vote");
-  }
+  DQLITE_TRY(
+      write_slot(slot, encode_checked(kStateMagic, sequence_ + 1, body)).in("saving the term and vote"));
   newest_ = slot;
   sequence_++;
+  return Status::ok();
+}
+
+Status StateFile::save(const DurableState& state) {
+  const Bytes body = encode_state(state);
+  for (int written = 0; written < 2; written++) DQLITE_TRY(write_older_slot(body));
   current_ = state;
   return Status::ok();
 }

@@ -1,10 +1,10 @@
-// Term and vote, and where the log begins, in two alternating slots: the files `state-0` and `state-1`.
+// Term and vote, and where the log begins, in two slots: the files `state-0` and `state-1`.
 //
-// Every save goes into the slot that does not hold the newest state, with one write and one sync, so that a
-// torn write leaves the state before it. Each slot is a checked file (raft/log/checked_file.h), as long as
-// the configuration needs; the slots are separate files, so that no write to one touches the other. A slot is
-// created by a rename. So one that exists and is not valid was torn or has rotted, and is never just "not
-// written yet". Used by Log, one thread at a time. A failure other than kFull is final for the log.
+// A save writes and syncs one slot and then the other, so that a torn write leaves a valid slot, and the loss of
+// either file forgets no vote. The slot with the higher sequence number counts; older versions write only one
+// slot for each save. Each slot is a checked file (raft/log/checked_file.h), as long as the configuration needs.
+// A slot is created by a rename. So one that exists and is not valid was torn or has rotted, and is never just
+// "not written yet". Used by Log, one thread at a time. A failure other than kFull is final for the log.
 //
 // Body, little-endian: u64 term, u64 vote, u64 index and u64 term of the last entry before the log's start,
 // u64 configuration index, u64 first segment, u64 first batch, u32 length, configuration
@@ -31,12 +31,15 @@ struct DurableState {
   uint64_t first_batch = 1;
 };
 
+// Returns the highest term in a readable slot, or 0. Changes nothing.
+Term stored_term(Disk& disk, const std::string& directory);
+
 class StateFile {
  public:
   StateFile(Disk& disk, std::string directory) : disk_(disk), directory_(std::move(directory)) {}
 
-  // Loads the newest valid slot into `current()`, and makes it durable, since what survived `kill -9` in the
-  // page cache is not durable yet [A12]. Returns false if there is no slot: this is a new directory. Returns
+  // Loads the newest valid slot into `current()`, and makes it durable in both slots, since what survived
+  // `kill -9` in the page cache is not durable yet [A12]. Returns false if there is no slot: this is a new directory. Returns
   // kCorrupt if no slot is valid: a vote may be forgotten, so the node must not continue under its identity.
   Result<bool> load();
   // Durable on return.
@@ -45,11 +48,12 @@ class StateFile {
 
  private:
   struct Slot {
-    std::unique_ptr<File> file;  // null: does not exist
+    std::unique_ptr<File> file;  // null: missing or unreadable
   };
   [[nodiscard]] std::string name(int slot) const { return "state-" + std::to_string(slot); }
   Status open_slot(int slot);
   Status write_slot(int slot, ByteView bytes);
+  Status write_older_slot(ByteView body);
 
   Disk& disk_;
   std::string directory_;

@@ -69,11 +69,11 @@ TEST(Log, an_unchanged_term_and_vote_take_no_write) {
   LONGS_EQUAL(0, node.disk.calls() - calls);
 }
 
-TEST(Log, a_term_takes_one_write_and_one_sync) {
+TEST(Log, a_term_takes_one_write_and_one_sync_for_each_slot) {
   OK(node.vote(1, 1));
   uint64_t calls = node.disk.calls();
   OK(node.vote(2, 1));
-  LONGS_EQUAL(2, node.disk.calls() - calls);
+  LONGS_EQUAL(4, node.disk.calls() - calls);
 }
 
 TEST(Log, E7_a_vote_cannot_be_taken_back_or_given_twice) {
@@ -292,7 +292,7 @@ TEST(Log, compaction_below_the_start_does_nothing_and_beyond_the_end_is_refused)
 
 TEST(Log, B12_a_segment_that_cannot_be_removed_is_left_over_and_harmless) {
   for (int i = 0; i < 20; i++) OK(node.write(1, 3000));
-  node.disk.fail_call(3, Code::kIo);  // calls 1 and 2 store the state; call 3 is the first removal
+  node.disk.fail_call(5, Code::kIo);  // calls 1 to 4 store the state; call 5 is the first removal
   FAILS(Code::kIo, "obsolete", node.compact_to(11));
   OK(node.write(1));
   std::string text = node.text();

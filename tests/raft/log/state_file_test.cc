@@ -89,17 +89,35 @@ TEST(StateFile, a_configuration_of_many_blocks_fits) {
 TEST(StateFile, D9_meta_slot_torn_uses_other) {
   OK(save_term(1));
   OK(save_term(2));
-  OK(save_term(3));  // in slot 0
   ruin(0);
   term_is(2);  // the damaged slot is written again, so the other one may be lost next
   ruin(1);
   term_is(2);
 }
 
+TEST(StateFile, no_vote_is_forgotten_if_one_slot_is_deleted_emptied_reverted_or_unreadable) {
+  Term term = 1;
+  OK(save_term(term));
+  for (int fault = 0; fault < 4; fault++) {
+    for (int slot = 0; slot < 2; slot++) {
+      const Bytes older = disk.content(path(slot));
+      OK(save_term(++term));
+      if (fault == 0) disk.drop_file(path(slot));
+      if (fault == 1) disk.resize(path(slot), 0);
+      if (fault == 2) disk.put(path(slot), 0, older);
+      if (fault == 3) disk.fail_reads(path(slot), 0, older.size());
+      term_is(term);
+      ruin(1 - slot);
+      term_is(term);
+    }
+  }
+}
+
 TEST(StateFile, D9_every_byte_at_which_a_save_can_be_torn_leaves_the_state_before_or_after) {
   OK(save_term(1));
   OK(save_term(2));
   Bytes before = disk.content(path(0));
+  const Bytes other = disk.content(path(1));
   OK(save_term(3));
   Bytes after = disk.content(path(0));
   for (size_t cut = 0; cut <= after.size(); cut += cut < 200 || (cut > 4090 && cut < 4300) ? 1 : 97) {
@@ -108,6 +126,7 @@ TEST(StateFile, D9_every_byte_at_which_a_save_can_be_torn_leaves_the_state_befor
               torn.begin() + static_cast<ptrdiff_t>(cut));
     std::unique_ptr<FaultDisk> copy = disk.clone();
     copy->put(path(0), 0, torn);
+    copy->put(path(1), 0, other);
     StateFile torn_file(*copy, kDirectory);
     CHECK(torn_file.load().is_ok());
     Term term = torn_file.current().hard_state.term;
@@ -152,22 +171,16 @@ TEST(StateFile, A12_a_state_that_survived_a_kill_is_durable_when_loaded) {
   term_is(3);
 }
 
-TEST(StateFile, a_save_never_touches_the_slot_of_the_newest_state) {
-  OK(save_term(1));
-  OK(save_term(2));
-  for (Term term = 3; term <= 6; term++) {
-    Bytes first = disk.content(path(0));
-    OK(save_term(term));
-    int newest = disk.content(path(0)) != first ? 0 : 1;
-    Bytes content = disk.content(path(newest));
-    std::unique_ptr<FaultDisk> copy = disk.clone();
-    StateFile other(*copy, kDirectory);
-    CHECK(other.load().is_ok());
-    DurableState state;
-    state.hard_state = {99, 1};
-    OK(other.save(state));
-    CHECK(content == copy->content(path(newest)));
-    CHECK(content != copy->content(path(1 - newest)));
+TEST(StateFile, a_save_changes_only_one_slot_at_a_time) {
+  for (uint64_t call = 1; call <= 4; call++) {
+    OK(save_term(call));
+    const Bytes before[2] = {disk.content(path(0)), disk.content(path(1))};
+    disk.fail_call(call, Code::kIo);
+    CHECK_FALSE(save_term(99).is_ok());
+    LONGS_EQUAL(call <= 2 ? 1 : 0,
+                (before[0] == disk.content(path(0))) + (before[1] == disk.content(path(1))));
+    disk.power_loss(Survival::kNothing);
+    term_is(call <= 2 ? call : 99);
   }
 }
 
