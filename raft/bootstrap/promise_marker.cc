@@ -13,16 +13,17 @@ constexpr char kPromiseName[] = "promised";
 
 Status write_promise_marker(Disk& disk, const std::string& directory, const FoundingPromise& promise) {
   const Bytes body = write_fields(promise.instance, promise.address);
-  return replace_file(disk, directory, kPromiseName, encode_checked(kPromiseMagic, 1, body));
+  return replace_mirrored(disk, directory, kPromiseName, encode_checked(kPromiseMagic, 1, body));
 }
 
 Result<FoundingPromise> read_promise_marker(Disk& disk, const std::string& directory) {
   const std::string path = directory + "/" + kPromiseName;
-  DQLITE_TRY_VALUE(const std::optional<CheckedContent> content,
-                   read_checked_if_exists(disk, kPromiseMagic, path));
-  if (!content) return FoundingPromise{};
+  const Result<std::vector<CheckedContent>> contents = read_mirrored(disk, kPromiseMagic, path);
+  if (!is_file_damage(contents.status())) DQLITE_TRY(contents);
   FoundingPromise promise;
-  if (!read_fields(content->body, promise.instance, promise.address) || promise.instance == 0) {
+  if (contents && contents->empty()) return promise;
+  if (!contents || !read_fields(contents->front().body, promise.instance, promise.address) ||
+      promise.instance == 0) {
     return Status(Code::kCorrupt,
                   path +
                       ": malformed bootstrap promise file; this node has no data yet, so empty its "

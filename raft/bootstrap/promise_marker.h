@@ -1,7 +1,7 @@
 // Promise of a node without a cluster to follow another node and to found nothing (raft/bootstrap/founding.h): the
 // file `<node directory>/promised`. It means nothing once this node is a member.
 //
-// Body of the checked file (raft/log/checked_file.h), with a promise to instance 7 at db1:9001 as an example:
+// Body of the mirrored file (raft/log/checked_file.h), with a promise to instance 7 at db1:9001 as an example:
 //   u64   instance of the other node   07 00 00 00 00 00 00 00
 //   text  its address                  08 00 00 00 "db1:9001"
 // Blocking: the reader thread, or the thread that opens the node.

@@ -54,13 +54,34 @@ Status write_owner(int descriptor, const std::string& path) {
   return Status::ok();
 }
 
+bool is_locked_by_other(int descriptor) {
+  struct flock lock = whole_file(F_WRLCK);
+  return fcntl(descriptor, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+}
+
+void unlock_and_close(int& descriptor) {
+  if (descriptor < 0) return;
+  struct flock unlock = whole_file(F_UNLCK);
+  fcntl(descriptor, F_OFD_SETLK, &unlock);  // closing alone would leave the lock with a forked child
+  base::close_file(descriptor);
+  descriptor = -1;
+}
+
+// A directory cannot be write-locked. Each process locks before it tests, so at most one finds no other lock. On a
+// file system without locks on directories, only the lock file protects the node.
+Status lock_directory(const std::string& directory, int& descriptor) {
+  descriptor = base::open_file(directory, O_RDONLY | O_DIRECTORY);
+  if (descriptor < 0) return failed("opening", directory);
+  struct flock lock = whole_file(F_RDLCK);
+  fcntl(descriptor, F_OFD_SETLK, &lock);
+  return is_locked_by_other(descriptor) ? DirectoryLock::held_by(directory, 0) : Status::ok();
+}
+
 }  // namespace
 
 DirectoryLock::~DirectoryLock() {
-  if (descriptor_ < 0) return;
-  struct flock unlock = whole_file(F_UNLCK);
-  fcntl(descriptor_, F_OFD_SETLK, &unlock);  // closing alone would leave the lock with a forked child
-  base::close_file(descriptor_);
+  unlock_and_close(directory_descriptor_);
+  unlock_and_close(descriptor_);
 }
 
 Status DirectoryLock::take(const std::string& directory) {
@@ -73,9 +94,11 @@ Status DirectoryLock::take(const std::string& directory) {
     bool held = errno == EAGAIN || errno == EACCES;
     status = held ? held_by(directory, read_owner(descriptor)) : failed("locking", path);
   } else {
-    status = write_owner(descriptor, path);
+    status = lock_directory(directory, directory_descriptor_);
   }
+  if (status) status = write_owner(descriptor, path);
   if (!status) {
+    unlock_and_close(directory_descriptor_);
     base::close_file(descriptor);  // another open file description, so the holder keeps its lock
     return status;
   }
@@ -84,13 +107,15 @@ Status DirectoryLock::take(const std::string& directory) {
 }
 
 std::optional<pid_t> DirectoryLock::holder(const std::string& directory) {
-  const int descriptor = base::open_file(lock_path(directory), O_RDWR);
-  if (descriptor < 0) return std::nullopt;
-  struct flock lock = whole_file(F_WRLCK);
-  std::optional<pid_t> owner;
-  if (fcntl(descriptor, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK) owner = read_owner(descriptor);
-  base::close_file(descriptor);
-  return owner;
+  for (const std::string& path : {lock_path(directory), directory}) {
+    const int descriptor = base::open_file(path, O_RDONLY);
+    if (descriptor < 0) continue;
+    std::optional<pid_t> owner;
+    if (is_locked_by_other(descriptor)) owner = read_owner(descriptor);
+    base::close_file(descriptor);
+    if (owner) return owner;
+  }
+  return std::nullopt;
 }
 
 Status DirectoryLock::held_by(const std::string& directory, pid_t holder) {
@@ -107,7 +132,8 @@ Status DirectoryLock::held_by(const std::string& directory, pid_t holder) {
 
 void DirectoryLock::close_after_fork() {
   if (descriptor_ >= 0) close(descriptor_);
-  descriptor_ = -1;
+  if (directory_descriptor_ >= 0) close(directory_descriptor_);
+  descriptor_ = directory_descriptor_ = -1;
 }
 
 }  // namespace dqlite::raft

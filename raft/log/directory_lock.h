@@ -3,6 +3,7 @@
 // It is an open-file-description lock on `<directory>/lock`, which contains the owner's pid as text. A POSIX
 // lock would vanish when any descriptor of the file closes anywhere in the process; this one ends with its
 // last descriptor. A forked child may hold that beyond its parent's death, and the message says so then [B6].
+// The owner also read-locks the directory itself, so that deleting or replacing the file admits no second owner.
 // Used by IdentityFile, by callers that are about to open a node, and in a forked child.
 #pragma once
 
@@ -24,16 +25,17 @@ class DirectoryLock {
 
   // Never waits. Returns kBusy if another process holds the lock, with its pid in the message.
   Status take(const std::string& directory);
-  // Returns the pid of the process that holds the lock, or 0 if that has not written it yet. Nothing: the lock
+  // Returns the pid of the process that holds the lock, or 0 if that is unknown. Nothing: the lock
   // is free, or `take` reports why it cannot be had.
   static std::optional<pid_t> holder(const std::string& directory);
   // The kBusy of `take`.
   static Status held_by(const std::string& directory, pid_t holder);
-  // In a forked child: closes the inherited descriptor. The parent keeps its lock.
+  // In a forked child: closes the inherited descriptors. The parent keeps its lock.
   void close_after_fork();
 
  private:
   int descriptor_ = -1;
+  int directory_descriptor_ = -1;
 };
 
 }  // namespace dqlite::raft

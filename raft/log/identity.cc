@@ -9,9 +9,11 @@
 #include <cstdio>
 #include <cstring>
 
+#include "codec/base/log_queue.h"
 #include "codec/base/random.h"
 #include "raft/log/checked_file.h"
 #include "raft/log/segment.h"
+#include "raft/log/state_file.h"
 
 namespace dqlite::raft {
 
@@ -27,6 +29,17 @@ constexpr uint32_t kIdentityMagic = 0x49514C44;  // "DLQI"
 constexpr uint32_t kPeersMagic = 0x50514C44;     // "DLQP"
 constexpr const char* kIdentityName = "identity";
 constexpr const char* kPeersName = "peers";
+constexpr uint32_t kUpgradedFlag = 1;
+// The term of a founder's first entry. Only a member stores a higher term.
+constexpr Term kFoundingTerm = 1;
+
+Status lost_identity(const Status& cause) {
+  return {cause.code(),
+          "the node's identity is unknown: " + cause.message() +
+              "; restore that file from a recent copy of this node's directory, or " + kJoinAnew +
+              ". If there is no other member, move only dqlite-node away; the database files, as of "
+              "their last checkpoint, then become a new cluster"};
+}
 
 Result<Identity> decode_identity(ByteView bytes, const std::string& path) {
   Identity identity;
@@ -64,6 +77,12 @@ int remembered_timeout_ms(Disk& disk, const std::string& directory) {
   return identity ? identity->timeout_ms : Identity().timeout_ms;
 }
 
+bool was_run_by_older_version(Disk& disk, const std::string& directory) {
+  const Result<CheckedContent> content =
+      read_checked(disk, kIdentityMagic, directory + "/" + kIdentityName, kSupportedFeatureLevel);
+  return content && (content->flags & kUpgradedFlag) == 0;
+}
+
 Result<std::unique_ptr<IdentityFile>> IdentityFile::open(Disk& disk, const std::string& directory) {
   DQLITE_TRY(ensure_directory(disk, directory));
   std::unique_ptr<IdentityFile> file(new IdentityFile(disk, directory));
@@ -97,20 +116,21 @@ Status IdentityFile::find_location() {
 
 Status IdentityFile::load() {
   std::string path = directory_ + "/" + kIdentityName;
-  DQLITE_TRY_VALUE(Bytes bytes, read_whole_file(disk_, path));
-  Result<CheckedContent> content = decode_checked(kIdentityMagic, bytes, path, kSupportedFeatureLevel);
-  if (!content) {
-    return content.status().code() == Code::kUnsupported
-               ? content.status()
-               : Status(content.status().code(),
-                        content.status().message() + ", so the node's identity is unknown; " + kJoinAnew);
-  }
+  const Result<Bytes> bytes = read_whole_file(disk_, path);
+  const Result<CheckedContent> content =
+      bytes ? decode_checked(kIdentityMagic, *bytes, path, kSupportedFeatureLevel) : bytes.status();
+  if (is_file_damage(content.status())) return lost_identity(content.status());
+  DQLITE_TRY(content);
   DQLITE_TRY_VALUE(Identity identity, decode_identity(content->body, path));
+  // A node without an id would discard the Raft log, and found or join a cluster.
+  if (identity.node_id == 0 && stored_term(disk_, directory_) > kFoundingTerm)
+    return lost_identity({Code::kCorrupt, path + " dates from before the node became a member"});
   MutexLock writing_lock(writing_);
   identity_ = std::move(identity);
   feature_level_ = content->version;
   sequence_ = content->sequence;
-  in_place_size_ = content->valid_copies == 2 ? bytes.size() : 0;
+  in_place_size_ = content->valid_copies == 2 ? bytes->size() : 0;
+  flags_ = content->flags & kUpgradedFlag;
   was_copied_ = is_elsewhere(identity_);
   if (!was_copied_) identity_ = at_current_location();
   return Status::ok();
@@ -126,11 +146,13 @@ Status IdentityFile::create() {
   DQLITE_TRY_VALUE(std::vector<std::string> names, disk_.list(directory_));
   for (const std::string& name : names) {
     if (parse_segment_name(name) || name == "state-0" || name == "state-1") {
-      return {Code::kCorrupt, directory_ + " contains " + name + ", but the file '" + kIdentityName +
-                                  "' is missing; " + kJoinAnew};
+      return lost_identity({Code::kCorrupt, directory_ + " contains " + name + ", but the file '" +
+                                                kIdentityName + "' is missing"});
     }
   }
   DQLITE_TRY_VALUE(uint64_t instance, base::random_number());
+  MutexLock writing_lock(writing_);
+  flags_ = kUpgradedFlag;
   identity_.instance = instance;
   identity_.machine_id = machine_id_;
   identity_.device = device_;
@@ -152,8 +174,15 @@ Status IdentityFile::raise_feature_level(uint32_t level) {
   return store(identity_, std::max(level, feature_level()));
 }
 
+Status IdentityFile::mark_upgraded() {
+  MutexLock writing_lock(writing_);
+  if (flags_ == kUpgradedFlag) return Status::ok();
+  flags_ = kUpgradedFlag;
+  return store(identity_, feature_level());
+}
+
 Status IdentityFile::store(const Identity& identity, uint32_t level) {
-  Bytes bytes = encode_checked(kIdentityMagic, sequence_ + 1, write_fields(identity), level);
+  Bytes bytes = encode_checked(kIdentityMagic, sequence_ + 1, write_fields(identity), level, flags_);
   Status status = bytes.size() == in_place_size_
                       ? rewrite_copies(disk_, directory_ + "/" + kIdentityName, bytes)
                       : replace_file(disk_, directory_, kIdentityName, bytes);
@@ -177,14 +206,14 @@ Identity IdentityFile::at_current_location() const {
 
 // --- peers ---
 
+// A damaged file counts as empty, because the other members report the boot counters that they know.
 Status IdentityFile::load_peers() {
   std::string path = directory_ + "/" + kPeersName;
   DQLITE_TRY_VALUE(bool exists, disk_.exists(path));
   if (!exists) return Status::ok();
-  DQLITE_TRY_VALUE(Bytes bytes, read_whole_file(disk_, path));
-  Result<CheckedContent> content = decode_checked(kPeersMagic, bytes, path);
+  const Result<CheckedContent> content = read_checked(disk_, kPeersMagic, path);
+  MutexLock writing_lock(writing_);
   if (content) {
-    MutexLock writing_lock(writing_);
     MutexLock lock(mutex_);
     codec::Reader reader(content->body);
     uint32_t count = reader.u32();
@@ -194,13 +223,13 @@ Status IdentityFile::load_peers() {
     }
     peers_sequence_ = content->sequence;
     if (reader.finished()) return Status::ok();
-  } else if (content.status().code() == Code::kUnsupported) {
+    peers_.clear();
+  } else if (!is_file_damage(content.status())) {
     return content.status();
   }
-  return {Code::kCorrupt,
-          path +
-              " is corrupt: without the boot counters of its peers, this node cannot detect a "
-              "restored directory; delete the file to continue without those counters"};
+  base::queue_log(path + " is corrupt or unreadable; its content is fetched from the other members");
+  (void)store_peers({});  // after a failure, the next hello replaces the file
+  return Status::ok();
 }
 
 Status IdentityFile::remember_peer(uint64_t instance, uint64_t boot_counter) {

@@ -65,6 +65,10 @@ struct Identity {
 // directory; the default if it cannot be read.
 int remembered_timeout_ms(Disk& disk, const std::string& directory);
 
+// True if an older version has run the node of `directory` since the last `IdentityFile::mark_upgraded`, so that files
+// which that version ignores may be stale. False if the identity cannot be read.
+bool was_run_by_older_version(Disk& disk, const std::string& directory);
+
 // What a node remembers of its peers' boot counters. Any thread may call the methods.
 class BootMemory {
  public:
@@ -80,7 +84,8 @@ class IdentityFile final : public BootMemory {
  public:
   // Takes the lock, creates or reads the identity, and raises the boot counter. Returns kBusy if another
   // process holds the lock; the message names its pid, or "a child of exited process N" if that process is gone.
-  // Returns kCorrupt if neither copy of the identity is valid, or if the file is missing where a log is.
+  // Returns kCorrupt if neither copy of the identity is valid, or if the file is missing where a log is, or dates
+  // from before the node became a member.
   static Result<std::unique_ptr<IdentityFile>> open(Disk& disk, const std::string& directory);
   ~IdentityFile() override;  // releases the lock
 
@@ -104,6 +109,9 @@ class IdentityFile final : public BootMemory {
   [[nodiscard]] uint32_t feature_level() const { return feature_level_.load(); }
   // Does nothing at or below the present level. Durable on return.
   Status raise_feature_level(uint32_t level);
+
+  // Sets a flag in `identity` that every start of an older version clears. Durable on return.
+  Status mark_upgraded();
 
   // Any thread may call these two, in parallel with each other and with everything else.
   Status remember_peer(uint64_t instance, uint64_t boot_counter) override;
@@ -144,6 +152,7 @@ class IdentityFile final : public BootMemory {
   uint64_t sequence_ DQLITE_GUARDED_BY(writing_) = 0;  // sequence number of the last write of `identity`
   size_t in_place_size_ DQLITE_GUARDED_BY(writing_) =
       0;  // size of `identity` if both its copies are valid, else 0
+  uint32_t flags_ DQLITE_GUARDED_BY(writing_) = 0;
   uint64_t peers_sequence_ DQLITE_GUARDED_BY(writing_) = 0;
 };
 

@@ -85,9 +85,11 @@ Status Recovery::find_files() {
 
 Status Recovery::open_segments() {
   for (const auto& [sequence, name] : names_) {
-    DQLITE_TRY_VALUE(std::unique_ptr<Segment> segment,
-                     open_segment(disk_, directory_ + "/" + name, options_.cluster_id_high,
-                                  options_.cluster_id_low, options_.former_clusters));
+    Result<std::unique_ptr<Segment>> opened =
+        open_segment(disk_, directory_ + "/" + name, options_.cluster_id_high, options_.cluster_id_low,
+                     options_.former_clusters);
+    if (opened.status().code() == Code::kIo) return damage(directory_, opened.status().message(), 0);
+    DQLITE_TRY_VALUE(std::unique_ptr<Segment> segment, std::move(opened));
     segment->sequence = sequence;
     segments_.push_back(std::move(segment));
   }

@@ -26,6 +26,15 @@ Result<uint64_t> new_salt(uint64_t seed, uint64_t number) {
   return codec::checksum(bytes, seed);
 }
 
+// A spare may wait for days. Records that are written to a deleted or damaged spare could not be recovered.
+bool is_spare_intact(Disk& disk, const Segment& spare) {
+  const Result<bool> exists = disk.exists(spare.path);
+  if (exists && !*exists) return false;
+  const Result<SegmentHeader> header = read_segment_header(*spare.file, spare.path);
+  const Result<uint64_t> size = spare.file->size();
+  return header && header->salt == spare.header.salt && size && *size == spare.header.size_bytes;
+}
+
 }  // namespace
 
 SpareSegments::SpareSegments(Disk& disk, std::string directory, const LogOptions& options)
@@ -134,6 +143,7 @@ Result<std::unique_ptr<Segment>> SpareSegments::make(uint64_t size_bytes) {
 
 Result<std::unique_ptr<Segment>> SpareSegments::take(uint64_t size_bytes) {
   if (is_started_) start();
+  std::unique_ptr<Segment> spare;
   {
     MutexLock lock(mutex_);
     if (size_bytes <= segment_bytes_) {
@@ -143,11 +153,15 @@ Result<std::unique_ptr<Segment>> SpareSegments::take(uint64_t size_bytes) {
     auto fits = [size_bytes](const auto& segment) { return segment->header.size_bytes == size_bytes; };
     auto found = std::find_if(ready_.begin(), ready_.end(), fits);
     if (found != ready_.end()) {
-      std::unique_ptr<Segment> segment = std::move(*found);
+      spare = std::move(*found);
       ready_.erase(found);
       changed_.notify_all();
-      return segment;
     }
+  }
+  if (spare) {
+    if (is_spare_intact(disk_, *spare)) return spare;
+    (void)disk_.remove(spare->path);  // if that fails, the next start removes it
+    spare.reset();
   }
   return make(size_bytes);
 }

@@ -164,11 +164,10 @@ Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, con
   return opened;
 }
 
-Result<OpenedLog> open_restored_log(Disk& disk, const NodeOptions& options, const Identity& identity,
-                                    Term seen, const std::string& reason) {
-  const RepairMarker marker{seen + kUnheardTerms, reason, true};
-  Status marked = write_repair_marker(disk, options.directory, marker);
-  if (!marked) return marked;
+Result<OpenedLog> open_outdated_log(Disk& disk, const NodeOptions& options, const Identity& identity,
+                                    const RepairMarker& marker) {
+  DQLITE_TRY(write_repair_marker(disk, options.directory, marker));
+  DQLITE_TRY(open_log(disk, options, identity, OnDamage::kMoveAside, marker.vote_suspended_below));
   return open_log_of_member(disk, options, identity, true);
 }
 

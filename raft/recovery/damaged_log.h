@@ -42,10 +42,9 @@ struct OpenedLog {
   std::string lost;
 };
 
-// Opens a log that is sound but older than what the member had confirmed, as `reason` says: steps 1 and 2.
-// `seen`: the highest term known of.
-Result<OpenedLog> open_restored_log(Disk& disk, const NodeOptions& options, const Identity& identity,
-                                    Term seen, const std::string& reason);
+// Opens a log that is sound but older than what the member had confirmed, as `marker` says: steps 1 and 2.
+Result<OpenedLog> open_outdated_log(Disk& disk, const NodeOptions& options, const Identity& identity,
+                                    const RepairMarker& marker);
 // Message for the status of a member whose vote is suspended.
 std::string being_repaired(const RepairMarker& marker);
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "raft/log/checked_file.h"
 #include "raft/recovery/damaged_log.h"
 #include "raft/recovery/first_state.h"
 #include "raft/recovery/force_new_cluster.h"
@@ -16,7 +17,10 @@ namespace {
 // start after it. A log that has got there by itself stays as it is, since it continues with entries that this
 // node may have acknowledged.
 Status repair_interrupted_install(Disk& disk, const NodeOptions& options, Log& log, EntryId durable) {
-  DQLITE_TRY_VALUE(std::optional<LogStart> note, read_install_marker(disk, options.directory));
+  const Result<std::optional<LogStart>> marker = read_install_marker(disk, options.directory);
+  // Without the marker, `find_mixture` notices a state machine that is ahead of the log.
+  if (is_file_damage(marker.status())) return remove_install_marker(disk, options.directory);
+  DQLITE_TRY_VALUE(std::optional<LogStart> note, marker);
   if (!note) return Status::ok();
   const LogStart& start = *note;
   const bool log_lacks_it =
@@ -55,10 +59,9 @@ Status check_agreement(const Log& log, EntryId durable, bool is_damaged) {
 
 // Finds databases, log, term and vote of different moments, as in a copy that was made while the node ran:
 // the newest of them shows that the others are older than what the node had confirmed. Returns a message.
-// Empty: they agree, or no other member could send what is missing.
+// Empty: they agree.
 std::string find_mixture(const NodeOptions& options, const Log& log, EntryId durable) {
-  if (newest_configuration(log.recovered()).members.size() < 2 || durable.index < log.start().last.index)
-    return {};
+  if (durable.index < log.start().last.index) return {};
   const Index last = log.last_index();
   const bool has_newer_databases =
       durable.index > last || (durable.index > 0 && log.term_at(durable.index) != durable.term);
@@ -183,6 +186,9 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, Id
   }
   Result<MemberFiles> files =
       open_member_files(disk, options, file.identity(), file.knows_peers(), state_machine);
+  // An identity that was replaced by an older copy may lack the level of the log.
+  if (files && files->failed)
+    DQLITE_TRY(file.raise_feature_level(newest_configuration(files->recovered).feature_level));
   if (!files || !files->failed || !file.was_copied()) return files;
   return settle_copy(disk, options, file, state_machine, std::move(*files));
 }
@@ -211,11 +217,14 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
                      Log::open(disk, options.directory, log_options(options, identity)));
     opened->log = std::move(again);
   }
+  const Configuration& members = newest_configuration(opened->log->recovered());
+  const bool has_others = members.members.size() != 1 || members.find(identity.node_id) == nullptr;
   if (const std::string mixture = find_mixture(options, *opened->log, durable);
-      opened->vote_suspended_below == 0 && !mixture.empty()) {
+      opened->vote_suspended_below == 0 && !mixture.empty() && (has_others || knows_peers)) {
     const Term seen = std::max({opened->log->highest_term(), opened->log->hard_state().term, durable.term});
     opened->log.reset();
-    opened = open_restored_log(disk, options, identity, seen, mixture);
+    // A log from before the others joined counts as corrupt, because a restored sole voter would elect itself.
+    opened = open_outdated_log(disk, options, identity, {seen + kUnheardTerms, mixture, has_others});
     DQLITE_TRY(opened);
     files.damage = opened->damage;
     files.lost = opened->lost;

@@ -3,7 +3,7 @@
 //
 // The marker is written before anything of a damaged log is touched, and removed when the member may vote
 // again (see `Core::State::maybe_resume_voting`). While it is there the vote is suspended, also after a
-// restart.
+// restart. The file is mirrored, because a member without it would vote although it lacks entries.
 //
 // Body of the checked file (raft/log/checked_file.h), with the term 9 and "log-1 is damaged" as an example:
 //   u64   term below which the vote is suspended   09 00 00 00 00 00 00 00

@@ -150,6 +150,14 @@ class TakingOver(SharingTest):
         host.do(f"enter({URI!r})")
         self.assertEqual(([1, 2], "guest"), (host.rows(), host.status("process")))
 
+    def test_a_process_becomes_a_guest_although_the_lock_file_was_deleted(self):
+        host = self.found()
+        (self.node_directory / "lock").unlink()
+        guest = self.enter()
+        self.assertEqual("guest", guest.status("process"))
+        host.kill()
+        guest.insert(1)
+
     def test_a_deleted_or_truncated_generation_file_is_rewritten(self):
         self.found().end()
         (self.node_directory / "life").write_bytes(b"x")
@@ -226,12 +234,13 @@ class Unable(SharingTest):
         host, guest = self.found(), self.enter()
         guest.stop()
         host.kill()
-        peers = self.node_directory / "peers"
-        peers.write_bytes(b"another format")
+        identity = self.node_directory / "identity"
+        before = identity.read_bytes()
+        identity.write_bytes(b"another format")
         guest.resume()
-        self.wait_for_fault(guest, "peers")
-        self.assertEqual(b"another format", peers.read_bytes())
-        peers.unlink()
+        self.wait_for_fault(guest, "identity")
+        self.assertEqual(b"another format", identity.read_bytes())
+        identity.write_bytes(before)
         self.enter().insert(1)
         self.assertEqual([1], guest.rows())
 

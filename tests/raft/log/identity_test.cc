@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "raft/log/state_file.h"
 #include "tests/raft/log/check.h"
 
 using namespace dqlite;
@@ -239,13 +240,34 @@ TEST(Identity, a_log_without_an_identity_gets_no_new_one) {
   FAILS(Code::kCorrupt, "the file 'identity' is missing", try_open());
 }
 
-TEST(Identity, ruined_boot_counters_of_peers_are_told_with_what_to_do) {
+TEST(Identity, an_identity_from_before_the_membership_is_refused) {
+  OK(try_open());
+  DurableState voted;
+  voted.hard_state = {2, 1};
+  OK(StateFile(posix_disk(), directory.path()).save(voted));
+  FAILS(Code::kCorrupt, "before the node became a member", try_open());
+}
+
+TEST(Identity, deleting_the_lock_file_admits_no_second_owner) {
+  OK(try_open());
+  std::filesystem::remove(path("lock"));
+  CHECK(DirectoryLock::holder(directory.path()).has_value());
+  FAILS(Code::kBusy, "in use", IdentityFile::open(posix_disk(), directory.path()).status());
+  OK(try_open());
+}
+
+TEST(Identity, damaged_boot_counters_of_peers_are_learned_again) {
   FaultDisk disk;
   prepare(disk);
   OK(try_open(disk));
   OK(file->remember_peer(1, 1));
   disk.put(path("peers"), 0, Bytes(8192, 0xFF));
-  FAILS(Code::kCorrupt, "delete the file", try_open(disk));
+  OK(try_open(disk));
+  disk.fail_reads(path("peers"), 0, 8192);
+  OK(try_open(disk));
+  OK(file->remember_peer(1, 2));
+  OK(try_open(disk));
+  LONGS_EQUAL(2, file->peer_boot_counter(1));
 }
 
 TEST(Identity, a_node_with_a_full_disk_starts) {

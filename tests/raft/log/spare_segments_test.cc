@@ -106,3 +106,15 @@ TEST(SpareSegments, a_log_with_spares_rolls_without_making_any_itself) {
   OPENS(node.reopen_after_power_loss());
   STRCMP_EQUAL(text.c_str(), node.text().c_str());
 }
+
+TEST(SpareSegments, a_spare_that_was_deleted_or_damaged_is_not_used) {
+  begin(false);
+  for (int fault = 0; fault < 3; fault++) {
+    std::unique_ptr<Segment> spare = std::move(*spares->take(16384));
+    if (fault == 0) disk.drop_file(spare->path);
+    if (fault == 1) disk.resize(spare->path, 8192);
+    if (fault == 2) disk.flip_bit(spare->path, 20);
+    spares->give_back(std::move(spare));
+    OK(open_segment(disk, (*spares->take(16384))->path, 0, 0).status());
+  }
+}

@@ -287,3 +287,46 @@ TEST(MemberFiles, D13_a_sector_that_can_be_read_again_has_cost_nothing) {
   Result<std::optional<RepairMarker>> marker = read_repair_marker(disk(), directory.path());
   CHECK(marker.is_ok() && !*marker);
 }
+
+TEST(MemberFiles, a_vote_stays_suspended_whichever_file_is_lost_during_the_repair) {
+  options.spare_segments = 0;
+  WORKS(start_process());
+  WORKS(enter_cluster(disk(), options, *identity, {7, 7}, 5, *state_machine).status());
+  WORKS(write_repair_marker(disk(), directory.path(), {9, "restored", true}));
+  WORKS(open_member_files(disk(), options, *identity, *state_machine).status());
+  for (const std::string& path : disk().files()) {
+    for (const bool is_deleted : {true, false}) {
+      const std::unique_ptr<FaultDisk> copy = disk().clone();
+      is_deleted ? copy->drop_file(path) : copy->resize(path, 0);
+      const Result<MemberFiles> files =
+          open_member_files(*copy, options, identity->identity(), true, *state_machine);
+      WORKS(files.status());
+      WORKS(files->failed);
+      CHECK_TEXT(files->recovered.vote_suspended_below >= 9, path.c_str());
+    }
+  }
+}
+
+TEST(MemberFiles, a_joiner_with_a_damaged_install_marker_is_repaired_by_the_others) {
+  WORKS(start_process());
+  WORKS(enter_cluster(disk(), options, *identity, {7, 7}, 5, *state_machine).status());
+  WORKS(write_install_marker(disk(), directory.path(), {{100, 4}, {}, 50}));
+  disk().resize(directory.path() + "/installing", 0);
+  file.last = {100, 4};
+  WORKS(start_process());
+  const Result<MemberFiles> files = open_member_files(disk(), options, *identity, *state_machine);
+  WORKS(files.status());
+  CHECK(files->recovered.vote_suspended_below > 4);
+}
+
+TEST(MemberFiles, a_founder_whose_log_dates_from_before_the_others_joined_does_not_elect_itself) {
+  WORKS(start_process());
+  WORKS(found_cluster(disk(), options, *identity, "here:1", false, *state_machine).status());
+  WORKS(identity->remember_peer(22, 1));
+  file.last = {100, 4};
+  WORKS(start_process());
+  const Result<MemberFiles> files = open_member_files(disk(), options, *identity, *state_machine);
+  WORKS(files.status());
+  CHECK(files->recovered.vote_suspended_below > 4);
+  CHECK_FALSE(files->recovered.was_restored);
+}
