@@ -85,6 +85,7 @@ Result<bool> LocalNode::start(const vfs::OpenParameters& parameters, Start how) 
   if (parameters.is_parameter_error_severe && !is_directory(node_directory()))
     return refuse_parameter_error(parameters);
   DQLITE_TRY(security_.take_from_uri(parameters));
+  vfs::restore_access(node_directory());
   Result<std::unique_ptr<raft::IdentityFile>> file =
       raft::IdentityFile::open(raft::posix_disk(), node_directory());
   if (file.status().code() == Code::kBusy) return false;
@@ -121,6 +122,7 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   // raft/recovery/member_files.h.
   if (is_copy && file->identity().node_id == 0) return refuse_copy(node_directory());
   DQLITE_TRY_VALUE(RememberedParameters remembered, RememberedParameters::read(node_directory()));
+  remembered.repair(*file);
   DQLITE_TRY(security_.settle(remembered));
   DQLITE_TRY_VALUE(NodeAddresses addresses,
                    settle_addresses(parameters, file->identity().listen, remembered));

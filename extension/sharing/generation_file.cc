@@ -77,6 +77,12 @@ bool has_volunteer(const std::string& node_directory) {
 Status prepare_generation(const std::string& node_directory, uint64_t boot_counter) {
   const std::string path = generation_path(node_directory);
   int descriptor = base::open_file(path, O_RDWR | O_NOFOLLOW);
+  uint64_t stored = 0;
+  if ((descriptor < 0 || ::pread(descriptor, &stored, kGenerationBytes, 0) < 0) && errno == EIO) {
+    if (descriptor >= 0) base::close_file(descriptor);
+    ::unlink(path.c_str());
+    descriptor = base::create_node_file(path, O_RDWR);
+  }
   if (descriptor < 0 && errno == ENOENT) descriptor = base::create_node_file(path, O_RDWR);
   const uint64_t first = 2 * boot_counter;
   const bool is_whole =

@@ -42,8 +42,8 @@ ResignationCause announced_resignation(const std::string& node_directory);
 // True if a guest offers to take the node from that host.
 bool has_volunteer(const std::string& node_directory);
 
-// These two are for the holder of the directory's lock. `prepare_generation` writes a file that is missing or short,
-// with a number above all earlier ones.
+// These two are for the holder of the directory's lock. `prepare_generation` writes a file that is missing, short
+// or unreadable, with a number above all earlier ones.
 Status prepare_generation(const std::string& node_directory, uint64_t boot_counter);
 Status raise_generation(const std::string& node_directory);
 

@@ -45,11 +45,12 @@ class AdvertiseTest(WebTest):
             node.end()
 
     def test_a_node_that_was_killed_while_it_moved_forgets_it_too(self):
-        moved, parameters = f"127.0.0.1:{free_port()}", self.directory / "n1" / "dqlite-node" / "parameters"
+        moved = f"127.0.0.1:{free_port()}"
         self.open("n1", "advertise=db1.example:7000").end()
-        before = parameters.read_bytes()
+        before = {name: (self.node_directory / name).read_bytes() for name in ("parameters", "settings", "settings.copy")}
         self.enter(f"file:n1/app.db?vfs=dqlite&listen={moved}").end()
-        parameters.write_bytes(before)  # it is saved after the identity
+        for name, content in before.items():  # they are saved after the identity
+            (self.node_directory / name).write_bytes(content)
         self.assertEqual(moved, self.enter("file:n1/app.db?vfs=dqlite").status("advertise"))
 
     def test_an_invalid_address_gets_an_error_message(self):

@@ -49,6 +49,15 @@ class RefusingDiskTest(DiskTest):
         self.assertGreaterEqual(rows, 100)
         self.assertEqual("ok", node.ask("PRAGMA integrity_check"))
 
+    def test_a_node_restores_the_permissions_of_its_own_files(self):
+        self.as_nobody()
+        self.begin().kill()
+        for path in (self.directory / "n1" / "dqlite-node").iterdir():
+            path.chmod(0)
+        node = self.node()
+        self.check_whole(node)
+        self.assertEqual("done", node.ask("rows 101 110"))
+
     def test_without_permission_it_refuses_writes_until_there_is_some(self):
         self.as_nobody()
         node = self.begin()

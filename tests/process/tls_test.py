@@ -128,9 +128,26 @@ class NodesTest(EncryptedTest):
         port = self.addresses["n1"].partition(":")[2]
         self.assertIn("own address", self.open("n1").fails(f"sql(\"SELECT dqlite_join('localhost:{port}')\")")[1])
 
+    def remove_checked_parameters(self):
+        for name in ("settings", "settings.copy"):
+            (self.node_directory / name).unlink()
+
+    def test_k32_the_key_is_remembered_if_one_file_is_lost(self):
+        self.found(self.uri("n1", "tls=off")).end()
+        older = {path: path.read_bytes() for path in self.node_directory.iterdir() if path.is_file() and b"tls=off" in path.read_bytes()}
+        self.open("n1").end()
+        for path, reverted in older.items():
+            for content in (None, b"", reverted, path.read_bytes().replace(b"n1.key", b"n1.kex")):
+                path.unlink() if content is None else path.write_bytes(content)
+                node = self.enter()
+                self.assertEqual("on", node.status("encryption"), path)
+                node.end()
+                self.assertIn(b"n1.key", path.read_bytes())
+
     def test_k32_the_key_is_remembered_until_it_is_turned_off(self):
         self.found(self.uri("n1")).end()
         parameters, elsewhere = self.node_directory / "parameters", f"file:{self.directory}/n1/app.db?vfs=dqlite"
+        self.remove_checked_parameters()
         parameters.write_text("later=kept\n" + parameters.read_text())
         node = self.enter(elsewhere, before="os.chdir('/')\n")
         self.assertEqual("on", node.status("encryption"))
@@ -143,6 +160,7 @@ class NodesTest(EncryptedTest):
                              (node.status("encryption"), node.status("key")))
             node.end()
         self.assertEqual("awaited_machines=1\nlater=kept\ntls=off\n", parameters.read_text())
+        self.remove_checked_parameters()
         parameters.write_text("")
         self.assertIn("parameters is corrupt", self.refusal(elsewhere))
 

@@ -7,6 +7,7 @@
 #include <cerrno>
 
 #include "codec/base/node_files.h"
+#include "codec/base/posix_io.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -114,6 +115,16 @@ Status check_permissions(const std::string& database_path, const std::string& no
               ", which is restricted to the users who had write permission on all of the node's databases "
               "when the node last ran; run chown -R and chmod -R on it to match the databases, or open a "
               "database once as root"};
+}
+
+void restore_access(const std::string& node_directory) {
+  const std::optional<base::Writers> writers = base::writers_of(node_directory);
+  if (!writers || is_denied(node_directory, W_OK)) return;
+  const std::string prefix = node_directory + "/";
+  int error = 0;
+  for (const std::string& name : base::names_in(node_directory, error)) {
+    if (is_denied(prefix + name, R_OK | W_OK)) give_writers(prefix + name, *writers, 0);
+  }
 }
 
 }  // namespace dqlite::vfs

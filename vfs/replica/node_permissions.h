@@ -56,4 +56,8 @@ class NodePermissions {
 // the node's directory: the process that has just created that directory is about to open it to others.
 Status check_permissions(const std::string& database_path, const std::string& node_directory);
 
+// Gives the permissions of `node_directory` to those of its files that this process cannot read or write. Best effort:
+// only the owner of a file can do that. A read-only directory is left as it is.
+void restore_access(const std::string& node_directory);
+
 }  // namespace dqlite::vfs
