@@ -33,6 +33,8 @@ const char* Counters::name(Count count) {
       "poisoned",
       "full disks",
       "bit flips",
+      "single files lost",
+      "single files lost without loss of entries",
       "damage found",
       "repairs",
       "hung disks",

@@ -37,6 +37,8 @@ enum class Count : uint8_t {
   kPoisoned,
   kFullDisks,
   kBitFlips,
+  kFilesLost,
+  kFilesLostWithoutHarm,
   kDamageFound,
   kRepairs,
   kHungDisks,

@@ -46,6 +46,7 @@ constexpr std::array<const char*, kFaults> kNames{
     "lease",
     "drop",
     "change-version",
+    "lose-file",
 };
 
 // Range of the mean time between two events of a class, and how many seeds of a thousand have that class.
@@ -55,7 +56,7 @@ struct Usual {
   Micros most;
   uint64_t seeds;
 };
-constexpr std::array<Usual, 29> kUsual{{
+constexpr std::array<Usual, 30> kUsual{{
     {Fault::kKill, 2 * kSecond, 15 * kSecond, 400},
     {Fault::kPowerLoss, 2 * kSecond, 15 * kSecond, 400},
     {Fault::kCrashInTheMiddle, 2 * kSecond, 15 * kSecond, 500},
@@ -85,6 +86,7 @@ constexpr std::array<Usual, 29> kUsual{{
     {Fault::kLease, 80 * kMillisecond, 1200 * kMillisecond, 600},
     {Fault::kDrop, 200 * kMillisecond, 3 * kSecond, 500},
     {Fault::kChangeVersion, 300 * kMillisecond, 3 * kSecond, 400},
+    {Fault::kLoseFile, 300 * kMillisecond, 3 * kSecond, 400},
 }};
 
 // Faults that a seed with restore-many may have besides. With hosts that are away as well, or members that

@@ -57,6 +57,7 @@ enum class Fault : uint8_t {
   kLease,          // some transactions want the write lock
   kDrop,           // a database is dropped, mostly after a request to raise the feature level
   kChangeVersion,  // some hosts begin with an older version; a host is upgraded or downgraded
+  kLoseFile,       // one file is deleted, emptied, flipped, reverted or made unreadable
   kEnd,
 };
 

@@ -100,6 +100,7 @@ Status SimHost::open_process() {
       open_member_files(disk, options, identity, !peer_boots.empty(), process_->state_machine());
   if (!files) return files.status();
   if (Status judged = judge_damage(*files); !judged) return judged;
+  if (end_before_loss_) judge_lost_file(*files);
   if (!files->log->recovery_note().empty()) world.counters[Count::kTailsCut]++;
   const HardState stored = files->log->hard_state();
   if (!is_restored_ && stored.term < world.checker.promised_term(identity.node_id))
@@ -119,6 +120,22 @@ Status SimHost::judge_damage(const MemberFiles& files) {
   if (files.failed) return Status::ok();
   is_lost_ = !is_full_;  // with a full disk, it repairs itself when there is space
   return files.failed;
+}
+
+// A lost file never costs a term. Unless `lose_file` has allowed for it, it costs entries only with a suspended vote.
+void SimHost::judge_lost_file(const MemberFiles& files) {
+  const EntryId end = *std::exchange(end_before_loss_, std::nullopt);
+  const std::string who = "h" + std::to_string(number_);
+  if (files.log->hard_state().term < world.checker.promised_term(identity.node_id))
+    world.checker.fail(who + " lost its term with a single file");
+  if (!files.damage.empty()) return;
+  is_damaged_ = false;
+  if (files.log->last_index() >= end.index) {
+    is_restored_ = false;
+    world.counters[Count::kFilesLostWithoutHarm]++;
+  } else if (!is_restored_) {
+    world.checker.fail(who + " lost entry " + text(end) + " with a single file, and does not notice");
+  }
 }
 
 void SimHost::note_vote_suspended() {
@@ -146,7 +163,7 @@ Status SimHost::judge_start(const Status& status) {
   world.trace.line(number_, status.message());
   // The next process tries again: it waits for space.
   if (is_full_ && status.code() == Code::kFull) return status;
-  if (is_damaged_) {
+  if (is_damaged_ && (is_full_ || !end_before_loss_)) {
     is_lost_ = is_lost_ || !is_full_;
   } else {
     world.checker.fail("h" + std::to_string(number_) + " does not start: " + status.message());
@@ -262,6 +279,33 @@ bool SimHost::flip_bit() {
   disk.flip_bit(path, offset, static_cast<int>(random.below(8)));
   is_damaged_ = true;
   return true;
+}
+
+bool SimHost::may_lose_file() const {
+  return is_running() && process_->member() != nullptr && !process_->is_poisoned() && !is_stopping_ &&
+         !disk_failed_;
+}
+
+void SimHost::lose_file(const std::string& path, FileLoss loss) {
+  const uint64_t size = disk.content(path).size();
+  if (size == 0 || (loss == FileLoss::kReverted && !*snapshot_->disk->exists(path))) return;
+  const Log& log = process_->log();
+  end_before_loss_ = {log.last_index(), log.term_at(log.last_index())};
+  is_damaged_ = true;
+  if (loss == FileLoss::kReverted || loss == FileLoss::kFlipped) {
+    confirmed_to_ = std::max<Index>(log.last_index(), 1);
+    is_restored_ = true;
+  }
+  end(End::kKill, false);
+  disk.power_loss(test::FaultDisk::Survival::kEverything);  // so that no pending write undoes the loss
+  world.trace.note(number_, "lost file", static_cast<uint64_t>(loss));
+  world.trace.line(number_, path);
+  world.counters[Count::kFilesLost]++;
+  if (loss == FileLoss::kDeleted) return disk.drop_file(path);
+  if (loss == FileLoss::kFlipped) return disk.flip_bit(path, random.below(size));
+  if (loss == FileLoss::kUnreadable) return disk.fail_reads(path, 0, size);
+  disk.resize(path, 0);
+  if (loss == FileLoss::kReverted) disk.put(path, 0, snapshot_->disk->content(path));
 }
 
 void SimHost::take_snapshot() {

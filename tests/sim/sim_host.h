@@ -54,6 +54,7 @@ class SimHost {
   ~SimHost();
 
   enum class End : uint8_t { kKill, kPowerLoss };
+  enum class FileLoss : uint8_t { kDeleted, kEmptied, kFlipped, kReverted, kUnreadable, kEnd };
 
   // --- becoming a member ---
   void found(const ClusterId& cluster, bool adopted);
@@ -94,6 +95,10 @@ class SimHost {
   // --- faults ---
   // Flips one bit of a segment that is not among the newest. False: there is none.
   bool flip_bit();
+  // False if a failed write may have torn a file already.
+  [[nodiscard]] bool may_lose_file() const;
+  // Kills the process and damages one file. `kReverted` takes the content of the last `take_snapshot`.
+  void lose_file(const std::string& path, FileLoss loss);
   void fail_disk_at(uint64_t call);
   void fill_disk();
   void empty_disk();
@@ -141,6 +146,7 @@ class SimHost {
   };
   void run(uint64_t generation, const std::function<void()>& event);
   Status open_process();
+  void judge_lost_file(const MemberFiles& files);
   Status judge_start(const Status& status);
   Status judge_damage(const MemberFiles& files);
   [[nodiscard]] bool may_be_poisoned(const Status& reason) const;
@@ -155,9 +161,10 @@ class SimHost {
   bool is_damaged_ = false;
   std::optional<Snapshot> snapshot_;
   bool is_restored_ = false;
-  bool is_told_ = false;    // other members have told it
-  Index confirmed_to_ = 0;  // last entry that it confirmed before it was restored
-  bool is_found_ = false;   // the damage was found, and is being repaired
+  bool is_told_ = false;                    // other members have told it
+  Index confirmed_to_ = 0;                  // last entry that it confirmed before it was restored
+  bool is_found_ = false;                   // the damage was found, and is being repaired
+  std::optional<EntryId> end_before_loss_;  // of the Raft log, from `lose_file` until the next start
   bool is_stopping_ = false;
   bool has_successor_ = false;
   bool is_full_ = false;

@@ -17,6 +17,14 @@ std::array<Random, sizeof...(kNumbers)> random_streams(uint64_t seed, std::index
   return {Random(Random(seed ^ (kNumbers << 32)).next())...};
 }
 
+// A member that goes back to when it was the only voter needs nobody to lead. It is told only if the others
+// reach it in time, which cuts and crashes prevent.
+void maybe_take_snapshot(SimHost& host) {
+  const bool is_alone = host.is_running() && host.process()->member() != nullptr &&
+                        host.process()->core().committed_configuration().voter_count() < 2;
+  if (host.is_running() && !host.is_damaged() && !is_alone) host.take_snapshot();
+}
+
 }  // namespace
 
 Simulation::Simulation(const SimulationOptions& options)
@@ -100,6 +108,7 @@ void Simulation::happen(Fault fault, Random& random) {
   SimHost& host = any_host(random);
   cluster_.world.trace.note(host.number(), name(fault));
   if (fault == Fault::kRestore) return restore(host, random);
+  if (fault == Fault::kLoseFile) return lose_file(host, random);
   if (fault == Fault::kRestoreMany) return restore_many(random);
   if (fault == Fault::kReplace) return host.replace_process(random.below(3) == 0);
   if (fault == Fault::kChangeVersion)
@@ -156,15 +165,21 @@ void Simulation::harm_disk(Fault fault, SimHost& host, Random& random) {
 }
 
 void Simulation::restore(SimHost& host, Random& random) {
-  if (!host.may_be_restored() || random.below(4) == 0) {
-    // A member that goes back to when it was the only voter needs nobody to lead. It is told only if the others
-    // reach it in time, which cuts and crashes prevent.
-    const bool is_alone = host.is_running() && host.process()->member() != nullptr &&
-                          host.process()->core().committed_configuration().voter_count() < 2;
-    if (host.is_running() && !host.is_damaged() && !is_alone) host.take_snapshot();
-    return;
-  }
+  if (!host.may_be_restored() || random.below(4) == 0) return maybe_take_snapshot(host);
   if (may_be_damaged() && others_know_all(host)) host.restore();
+}
+
+void Simulation::lose_file(SimHost& host, Random& random) {
+  using enum SimHost::FileLoss;
+  if (random.below(4) == 0) return maybe_take_snapshot(host);
+  if (!host.may_lose_file() || !may_be_damaged()) return;
+  const std::vector<std::string> paths = host.disk.files();
+  const std::string& path = paths.at(random.below(paths.size()));
+  const auto loss = static_cast<SimHost::FileLoss>(random.below(static_cast<uint64_t>(kEnd)));
+  // An older end of the Raft log is valid, and a flipped bit in its last batch looks like a torn write. Only the
+  // other members can notice these losses, as they do after a restore.
+  if ((loss == kReverted || loss == kFlipped) && !(host.may_be_restored() && others_know_all(host))) return;
+  host.lose_file(path, loss);
 }
 
 // True if the others can make up for all that this host forgets when it is restored. They must have every

@@ -49,6 +49,7 @@ class Simulation {
   void clients();
   SimHost& any_host(Random& random);
   void restore(SimHost& host, Random& random);
+  void lose_file(SimHost& host, Random& random);
   void restore_many(Random& random);
   void note_loss(const std::set<int>& gone_back);
   [[nodiscard]] bool is_whole();
