@@ -5,6 +5,7 @@
 #include <utility>
 #include <variant>
 
+#include "raft/log/checked_file.h"
 #include "raft/recovery/damaged_log.h"
 #include "raft/recovery/repair_marker.h"
 
@@ -481,7 +482,9 @@ void MemberRuntime::watch_progress() {
 void MemberRuntime::give_way() {
   const bool has_others = core_.configuration().voter_count() > 1;
   const bool is_unfit = unfit_ticks_ > kLongestUnfit * services_.options.election_ticks;
-  const bool gives_way = (!corruption_.empty() || is_unfit || space_.is_lasting()) && has_others;
+  if (core_.log_start().index >= unreadable_from_) log_read_failure_.clear();
+  const bool is_corrupt = !corruption_.empty() || !log_read_failure_.empty();
+  const bool gives_way = (is_corrupt || is_unfit || space_.is_lasting()) && has_others;
   unled_ticks_ = gives_way && !hears_leader() ? unled_ticks_ + 1 : 0;
   const bool nobody_leads = unled_ticks_ > kLongestWithoutLeader * services_.options.election_ticks;
   core_.set_may_campaign(!removed_ && (!gives_way || nobody_leads));
@@ -550,9 +553,22 @@ void MemberRuntime::read_log(const LogReadRequest& request) {
     Result<std::vector<Entry>> read = log_->read(request.from, request.to, request.max_bytes);
     auto entries = std::make_shared<std::vector<Entry>>();
     if (read) *entries = std::move(*read);
-    services_.loop.post(
-        [this, peer = request.peer, entries] { core_.entries_read(peer, std::move(*entries)); });
+    services_.loop.post([this, request, entries, outcome = read.status()] {
+      note_log_read(request.from, outcome);
+      core_.entries_read(request.peer, std::move(*entries));
+    });
   });
+}
+
+// A leader that cannot read its log would stall the follower, so it gives way. It does not fail, because it can still
+// commit, and may be the only voter.
+void MemberRuntime::note_log_read(Index from, const Status& outcome) {
+  if (outcome && from == unreadable_from_) log_read_failure_.clear();
+  if (!is_file_damage(outcome)) return;
+  unreadable_from_ = from;
+  log_read_failure_ =
+      "cannot send Raft log entries to another member: " + outcome.message() +
+      "; if there are other voters, restart this node, which then repairs its Raft log from them";
 }
 
 void MemberRuntime::read_committed(Index from, size_t max_bytes, const EntriesCompletion& completion) {

@@ -167,6 +167,7 @@ class MemberRuntime {
   void process_persist(Persist& persist);
   void process_proposal(const ProposalOutcome& outcome);
   void apply_to(Index to);
+  void note_log_read(Index from, const Status& outcome);
   void read_log(const LogReadRequest& request);
   void installed(const LogStart& start);
   void repaired();
@@ -220,6 +221,8 @@ class MemberRuntime {
   std::string damage_;                 // message about the damaged log, while the vote is suspended
   std::string lost_;                   // message about the damage alone
   Index held_ = 0;                     // newest entry that the state machine held at the start
+  std::string log_read_failure_;       // why entries for a follower cannot be read; empty if they can
+  Index unreadable_from_ = 0;          // first entry of that read
   std::string corruption_;             // reason why the state machine's state is corrupt
   int unled_ticks_ = 0;                // without a leader, while others should lead
   int unfit_ticks_ = 0;                // for which this member could not have committed as the leader

@@ -146,7 +146,7 @@ std::string MemberRuntime::own_trouble() const {
   std::string all = damage_;
   // The log of a removed node is expected to lack the cluster's newer entries.
   for (const std::string& trouble :
-       {corruption_, space_.trouble(), removed_ ? "" : peer_records_.trouble()}) {
+       {corruption_, log_read_failure_, space_.trouble(), removed_ ? "" : peer_records_.trouble()}) {
     if (!trouble.empty()) all += (all.empty() ? "" : "; ") + trouble;
   }
   return all;

@@ -81,3 +81,23 @@ TEST(SimDisks, B5_D12_with_the_disks_of_a_majority_full_nothing_is_acknowledged_
   CHECK(cluster.settle());
   check_acked_writes();
 }
+
+TEST(SimDisks, a_leader_that_cannot_read_its_log_does_not_stall_a_follower) {
+  cluster.form(3);
+  SimHost& broken = *cluster.leader();
+  SimHost& lagging = cluster.follower();
+  lagging.end(SimHost::End::kKill, false);
+  CHECK(cluster.write(10));
+  broken.replace_process(true);  // the next process has no entries in memory
+  cluster.run_for(5 * kSecond);
+  CHECK(cluster.leader() == &broken);
+  for (const std::string& path : broken.disk.files())
+    broken.disk.fail_reads(path, 0, broken.disk.content(path).size());
+  lagging.start();
+  CHECK(cluster.settle());
+  CHECK(cluster.leader() != &broken);
+  NodeStatus status;
+  broken.process()->member()->fill(status);
+  STRCMP_CONTAINS("cannot send Raft log entries", status.warning.c_str());
+  check_acked_writes();
+}
