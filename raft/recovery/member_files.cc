@@ -61,10 +61,10 @@ Status check_agreement(const Log& log, EntryId durable, bool is_damaged) {
 // the newest of them shows that the others are older than what the node had confirmed. Returns a message.
 // Empty: they agree.
 std::string find_mixture(const NodeOptions& options, const Log& log, EntryId durable) {
-  if (durable.index < log.start().last.index) return {};
   const Index last = log.last_index();
   const bool has_newer_databases =
-      durable.index > last || (durable.index > 0 && log.term_at(durable.index) != durable.term);
+      durable.index > last || (durable.index > 0 && durable.index >= log.start().last.index &&
+                               log.term_at(durable.index) != durable.term);
   const bool has_newer_log = last > log.start().last.index && log.term_at(last) > log.hard_state().term;
   if (!has_newer_databases && !has_newer_log) return {};
   return "the files in " + options.directory +

@@ -1,6 +1,7 @@
 // A node becomes a member, or installs a snapshot, and the power fails at every call to the disk.
 #include "raft/recovery/member_files.h"
 
+#include "raft/log/state_file.h"
 #include "raft/recovery/install_marker.h"
 #include "raft/recovery/repair_marker.h"
 #include "tests/raft/log/fault_disk.h"
@@ -329,4 +330,25 @@ TEST(MemberFiles, a_founder_whose_log_dates_from_before_the_others_joined_does_n
   WORKS(files.status());
   CHECK(files->recovered.vote_suspended_below > 4);
   CHECK_FALSE(files->recovered.was_restored);
+}
+
+// Older versions keep the newest term in only one slot.
+TEST(MemberFiles, a_term_that_is_older_than_the_log_is_repaired_although_no_database_has_a_checkpoint) {
+  WORKS(start_process());
+  {
+    Result<MemberFiles> files = enter_cluster(disk(), options, *identity, {7, 7}, 5, *state_machine);
+    WORKS(files->log->reset({{10, 2}, {}, 0}));
+    Persist persist;
+    persist.hard_state = HardState{4, 0};
+    persist.entries.push_back({11, 4, EntryKind::kNoop, nullptr});
+    WORKS(files->log->append({persist}));
+  }
+  StateFile slots(disk(), directory.path());
+  WORKS(slots.load().status());
+  DurableState older = slots.current();
+  older.hard_state.term = 3;
+  WORKS(slots.save(older));
+  const Result<MemberFiles> files = open_member_files(disk(), options, *identity, *state_machine);
+  WORKS(files.status());
+  CHECK(files->recovered.vote_suspended_below > 4);
 }
