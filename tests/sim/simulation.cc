@@ -357,6 +357,8 @@ void Simulation::change_members(Fault fault, SimHost& asked, Random& random) {
 // one with a damaged log may be made a voter.
 bool Simulation::may_be_damaged() {
   if (cluster_.world.timeline.now() < vote_is_lost_until_) return false;
+  // A host that has moved unnoticed and lost its configuration needs join=, which is not simulated.
+  if (cluster_.world.counters[Count::kMoves] > 0 && !everybody_knows_the_addresses()) return false;
   for (const auto& [number, each] : cluster_.hosts()) {
     if (each->is_damaged()) return false;
     // A host that is down may come back with any configuration.
