@@ -16,7 +16,7 @@ constexpr uint32_t kPagesBetweenChecks = 4096;
 
 }  // namespace
 
-// Applies commands by the rules of vfs::DatabaseSet::apply.
+// Applies commands by the rules of vfs::LogApplier::apply.
 struct Replay::State {
   struct Database {
     std::string name;

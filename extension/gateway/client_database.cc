@@ -200,12 +200,12 @@ Failure ClientDatabase::check_leader() {
   // The databases learn of a lost leadership after the node, which may have confirmed its transfer to a
   // client already.
   if (node_->consensus().node_state() == raft::NodeState::kFollower) return not_leader();
-  if (node_->databases().write_term() != 0) return {};
+  if (node_->databases().leadership().write_term() != 0) return {};
   const Deadline deadline = Clock::now() + milliseconds(timeout_ms_);
   while (!service_.is_over() && node_->consensus().node_state() == raft::NodeState::kLeader &&
          Clock::now() < deadline) {
     if (!node_->consensus().read_barrier(deadline)) break;
-    if (node_->databases().write_term() != 0) return {};
+    if (node_->databases().leadership().write_term() != 0) return {};
     std::this_thread::sleep_for(kUntilKnown);
   }
   return not_leader();

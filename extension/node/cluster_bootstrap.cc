@@ -52,7 +52,7 @@ Status ClusterBootstrap::found_now(Deadline deadline) {
     if (Status stored = gate_.expect_founding(); !stored) return stored.in("cannot create a cluster");
   }
   if (adopted) {
-    databases_.applied(1, 1);
+    databases_.applier().applied(1, 1);
   } else {
     empty_founded_ = true;
   }
@@ -67,7 +67,7 @@ Result<bool> ClusterBootstrap::adopt(vfs::Database& database, Deadline deadline)
   DQLITE_TRY(check_unclaimed(true, deadline));
   if (Status stored = gate_.expect_founding(); !stored) return stored.in("cannot adopt " + name);
   if (Status status = databases_.adopt(name); !status) return status.in("cannot adopt " + name);
-  databases_.applied(1, 1);
+  databases_.applier().applied(1, 1);
   DQLITE_TRY(node_.bootstrap(true, deadline));
   return true;
 }

@@ -94,7 +94,7 @@ void FoundingGate::reconsider() {
     }
   }
   if (held_term_ == 0 || required_voters() > 1) return;
-  std::lock_guard applying(databases_.applying());  // this may be another thread than the applier
+  std::lock_guard applying(databases_.applier().applying());  // this may be another thread than the applier
   databases_.leadership_gained(held_term_.exchange(0));
 }
 

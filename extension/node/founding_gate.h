@@ -55,7 +55,7 @@ class FoundingGate {
 
   vfs::DatabaseSet& databases_;
   const size_t voters_;
-  Mutex mutex_;  // serializes changes of the atomics, too; taken before DatabaseSet::applying
+  Mutex mutex_;  // serializes changes of the atomics, too; taken before LogApplier::applying
   const raft::Node* node_ DQLITE_GUARDED_BY(mutex_) = nullptr;
   std::atomic<size_t> machines_{0};       // 0: the gate is open permanently
   std::atomic<raft::Term> held_term_{0};  // a term of this leader that the databases do not know yet

@@ -306,7 +306,7 @@ HealthFacts LocalNode::health_facts() {
   facts.is_meant_to_join = is_meant_to_join_;
   facts.missing_voters = founding_gate_->obstacle();
   facts.expired_certificate = security_.expiry();
-  facts.storage_faults.push_back(databases_->apply_waits_for());
+  facts.storage_faults.push_back(databases_->applier().apply_waits_for());
   facts.problems.push_back(why_unreachable(facts.status));
   if (facts.status.node_state == raft::NodeState::kNew)
     facts.problems.push_back(founding_restore_->progress());

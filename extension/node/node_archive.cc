@@ -35,7 +35,7 @@ raft::LogHold NodeArchive::hold() {
 archive::LogFacts NodeArchive::facts() {
   using Role = archive::LogFacts::Role;
   const bool is_caught_up = node_->is_caught_up();
-  const bool leads = databases_.write_term() != 0;
+  const bool leads = databases_.leadership().write_term() != 0;
   const raft::NodeStatus status = node_->status();
   if (std::exchange(log_start_, status.log_start) != status.log_start)
     stored_change_ = databases_.newest_checkpoint().index;
@@ -47,7 +47,7 @@ archive::LogFacts NodeArchive::facts() {
                           .term = status.term,
                           .rank = static_cast<size_t>(self - status.members.begin()),
                           .start = {status.log_start, status.log_start_term},
-                          .applied = databases_.applied_point().index,
+                          .applied = databases_.applier().applied_point().index,
                           .appended_bytes = status.log_bytes + status.log_bytes_dropped,
                           .time = now()};
   if (!is_caught_up || facts.applied == 0) facts.role = Role::kStarting;
@@ -60,7 +60,8 @@ Result<std::vector<raft::Entry>> NodeArchive::read(raft::Index from, size_t max_
   const Deadline deadline = Clock::now() + kLogReadTime;
   for (Backoff backoff;;) {
     Result<std::vector<raft::Entry>> entries = node_->read_committed(from, max_bytes, deadline);
-    if (!entries || !entries->empty() || from > databases_.applied_point().index || !backoff.pause(deadline))
+    if (!entries || !entries->empty() || from > databases_.applier().applied_point().index ||
+        !backoff.pause(deadline))
       return entries;
   }
 }

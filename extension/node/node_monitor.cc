@@ -106,7 +106,7 @@ void NodeMonitor::take_sample(vfs::HostAccess& access, vfs::DatabaseSet& databas
   if (counters_ && Clock::now() < counters_->at + kInterval) return;
   const vfs::CommitStatistics& statistics = access.statistics();
   const vfs::CommitStatistics::Buckets buckets = statistics.buckets();
-  const Counters now{Clock::now(), is_caught_up, databases.applied_transactions(),
+  const Counters now{Clock::now(), is_caught_up, databases.applier().applied_transactions(),
                      std::accumulate(buckets.begin(), buckets.end(), uint64_t{0}), statistics.total_us()};
   const std::optional<Counters> before = std::exchange(counters_, now);
   if (!before) return;

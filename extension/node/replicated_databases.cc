@@ -38,10 +38,10 @@ Status ReplicatedDatabases::apply(const raft::Entry& entry, std::optional<raft::
   if (entry.kind == raft::EntryKind::kCommand) {
     ByteView payload = entry.payload ? ByteView(*entry.payload) : ByteView();
     if (codec::changes_databases(payload)) newest_change_.store(entry.index, std::memory_order_relaxed);
-    Status status = databases_.apply(entry.index, entry.term, payload, own);
+    Status status = databases_.applier().apply(entry.index, entry.term, payload, own);
     if (!status) return status;
   }
-  databases_.applied(entry.index, entry.term);
+  databases_.applier().applied(entry.index, entry.term);
   if (entry.kind == raft::EntryKind::kConfiguration) gate_.members_changed();
   return Status::ok();
 }
@@ -58,12 +58,12 @@ void ReplicatedDatabases::poisoned(const Status& reason) {
 }
 
 raft::EntryId ReplicatedDatabases::durable_point() {
-  vfs::DatabaseSet::Point point = databases_.durable_point();
+  vfs::LogPoint point = databases_.durable_point();
   return {point.index, point.term};
 }
 
 raft::EntryId ReplicatedDatabases::newest_held() {
-  vfs::DatabaseSet::Point point = databases_.newest_checkpoint();
+  vfs::LogPoint point = databases_.newest_checkpoint();
   return {point.index, point.term};
 }
 

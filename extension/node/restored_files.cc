@@ -123,7 +123,7 @@ Status RestoredFiles::install() {
                                     installed.message() + "; the next start of this node continues with it"};
     }
   }
-  if (!header_.databases.empty()) databases_.installed(header_.last);
+  if (!header_.databases.empty()) databases_.applier().installed(header_.last);
   header_ = {};
   DQLITE_TRY(discard());
   return raft::remove_file(raft::posix_disk(), node_directory(), kRestoringFile);

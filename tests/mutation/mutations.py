@@ -341,35 +341,36 @@ mutation("a lost piece of a snapshot is not sent again", SENDER,
 # --- large transactions ---
 STAGE = "vfs/commit/transaction_stage.cc"
 SET = "vfs/replica/database_set.cc"
+LOG_APPLIER = "vfs/replica/log_applier.cc"
 PARTS = "vfs/commit/committer_proposals.cc"
-mutation("the log may lose parts of a set that is open", SET,
+mutation("the log may lose parts of a set that is open", LOG_APPLIER,
          "return retention_point && retention_point->index < applied.index ? *retention_point : applied;", "return applied;")
 mutation("a snapshot passes the first part of a set that is open", "vfs/replica/snapshot.cc",
-         "last = databases.settled_point();", "last = databases.applied_point();")
+         "last = databases.applier().settled_point();", "last = databases.applier().applied_point();")
 mutation("parts outlive the term of their leader", STAGE, "return set.term < term;", "return set.term + 100 < term;")
-mutation("parts outlive a snapshot", SET,
+mutation("parts outlive a snapshot", LOG_APPLIER,
          "  stage_.clear();\n", "")
-mutation("an abort is passed over", SET, "    stage_.end(abort->set);\n", "")
-mutation("parts outlive another change of their database", SET,
+mutation("an abort is passed over", LOG_APPLIER, "    stage_.end(abort->set);\n", "")
+mutation("parts outlive another change of their database", LOG_APPLIER,
          "stage_.end_sets_of(change.database);\n}", ";\n}")
 mutation("a closing entry takes what parts there are", STAGE, "if (count != transaction.fragment_count) {", "if (count == 0) {")
 mutation("a part that is missing is not noticed by the next", STAGE, "if (part.number != set.count + 1) {", "if (false) {")
 mutation("pages of a set may go back", STAGE, "if (first_page <= change.last_page) {", "if (false) {")
 mutation("a part is not checked before the close", STAGE,
          "return status ? check_checksum_after(database, part.change, index, change.checksum) : status;", "return status;")
-mutation("parts of what is in the file are staged", SET,
+mutation("parts of what is in the file are staged", LOG_APPLIER,
          " && index > database->committed().mark.index && database->availability()", " && database->availability()")
 mutation("a node whose disk is full stops at once", STAGE, "while (status.code() == Code::kFull && is_running_())", "if (false)")
 mutation("a node that ends goes on waiting for space", STAGE, " && is_running_()", "")
 mutation("an old set that is given up takes newer ones with it", PARTS, "set.second.term < write_term", "set.second.term != write_term")
-mutation("no space is left for the checkpoint of parts", SET, "stage_.size_bytes() + ", "")
+mutation("no space is left for the checkpoint of parts", SET, "applier_.staged_bytes() + ", "")
 mutation("the closing entry is proposed before the parts are applied", PARTS,
          "    DQLITE_TRY(sender.finish());\n", "")
 mutation("a set that fails is not aborted", PARTS, "    if (set_ != 0) committer_.give_up(set_);\n", "")
 mutation("a set whose closing entry is refused is not aborted", "vfs/commit/committer.cc",
          "  if (pending->closed_set != 0) give_up(pending->closed_set);\n", "")
-mutation("an abort that is refused is not tried again", SET,
-         "  if (!stage_.empty()) committer_->retry_aborts(write_term());\n", "")
+mutation("an abort that is refused is not tried again", LOG_APPLIER,
+         "  if (!stage_.empty()) databases_.committer().retry_aborts(leadership_.write_term());\n", "")
 mutation("a part of unknown fate makes COMMIT one of unknown fate", "vfs/commit/committer.cc",
          "if (unknown && !pending.is_of_set) {", "if (unknown) {")
 mutation("a spilled page is not checked when it is read", "vfs/pages/spill_file.cc",
@@ -477,10 +478,10 @@ mutation("a proposal is matched by its checksums instead of its name", "vfs/data
          "proposals_[count].key.checksum_before == keys[count].checksum_before && proposals_[count].key.checksum_after == keys[count].checksum_after")
 mutation("a foreign entry leaves the proposals on the tip", TIP, "  discard_all_but(0);\n  append(frames, mark);", "  append(frames, mark);")
 # FollowerTip.G46_nothing_is_committed_under_the_lease_of_a_deposed_leader_W6
-mutation("a new term leaves the proposals on a follower's tip", SET,
-         "  for (const SharedDatabase& database : databases()) database->discard_all();\n  follow_term_.store(term);", "  follow_term_.store(term);")
+mutation("a new term leaves the proposals on a follower's tip", "vfs/replica/leadership.cc",
+         "database->discard_all();\n  follow_term_.store(term);", "(void)database;\n  follow_term_.store(term);")
 # FollowerTip.commits_whose_proposals_a_quarantine_discards_learn_their_outcomes_W13
-mutation("a quarantine leaves the proposals on a follower's tip", SET, "  if (write_term() == 0) database.discard_all();\n", "")
+mutation("a quarantine leaves the proposals on a follower's tip", SET, "  if (leadership_.write_term() == 0) database.discard_all();\n", "")
 # LinkHandler.G45_a_proposal_that_is_damaged_or_made_on_another_copy_is_refused_W19
 mutation("the leader ignores the checksum before a proposal", CHANGE_CODEC, " || change.checksum_before != tip.mark.checksum", "")
 mutation("the leader ignores the checksum after a proposal", CHANGE_CODEC, "if (status && checksum == change.checksum_after)", "if (status)")
@@ -488,7 +489,7 @@ mutation("the link stays open after the leader refuses a proposal", SESSION,
          "    return false;\n  }\n  server_.committed_for(", "    return true;\n  }\n  server_.committed_for(")
 # LinkHandler.a_proposal_needs_the_lease_of_a_member_in_the_present_term_W2
 mutation("a proposal is taken under the lease of an earlier term", SESSION,
-         "leased->grant.term, request.name,", "databases_.write_term(), request.name,",
+         "leased->grant.term, request.name,", "databases_.leadership().write_term(), request.name,",
          "!write_lock.reserve(leased.get(), BlockingWriteLock::kUnlimited) || ", "!(write_lock.reserve(leased.get(), BlockingWriteLock::kUnlimited), true) || ")
 # LinkHandler.the_link_is_closed_if_the_cluster_refuses_a_proposal_later_W9
 mutation("the link stays open after the cluster refuses a proposal", SESSION, "open->shut_down();", "(void)open;")

@@ -121,8 +121,9 @@ TEST(AdoptionCrash, a_stray_file_and_its_wal_stay_together_after_a_stop_at_any_c
       DatabaseSet& databases = process.node.databases();
       disk.fail_call(call, Fault::kStop);
       for (size_t i = 0; i < log.size(); i++) {
-        if (log[i].payload && !databases.apply(i + 1, log[i].term, *log[i].payload, std::nullopt)) break;
-        databases.applied(i + 1, log[i].term);
+        if (log[i].payload && !databases.applier().apply(i + 1, log[i].term, *log[i].payload, std::nullopt))
+          break;
+        databases.applier().applied(i + 1, log[i].term);
       }
       in_time = disk.stopped();
     }

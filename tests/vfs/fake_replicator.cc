@@ -29,10 +29,10 @@ FakeReplicator::FakeReplicator(DatabaseSet& databases, std::vector<LogEntry> log
     }
     if (i < dropped) continue;
     if (log_[i].payload != nullptr) {
-      Status status = databases_.apply(i + 1, log_[i].term, *log_[i].payload, std::nullopt);
+      Status status = databases_.applier().apply(i + 1, log_[i].term, *log_[i].payload, std::nullopt);
       if (!status) queue_.push_back({0, 0, [status, this] { databases_.failed(status); }});
     }
-    databases_.applied(i + 1, log_[i].term);
+    databases_.applier().applied(i + 1, log_[i].term);
     if (log_[i].is_checkpoint()) checkpoint = i + 1;
   }
   // The requested checkpoint ends here. Later it would also move to the files what the test writes next.
@@ -95,10 +95,10 @@ void FakeReplicator::commit(const Step& step) {
   if (listener && !step.is_held) listener(step.index, entry);
   if (entry.payload != nullptr) {
     std::optional<uint64_t> own = step.own != 0 ? std::optional<uint64_t>(step.own) : std::nullopt;
-    Status status = databases_.apply(step.index, entry.term, *entry.payload, own);
+    Status status = databases_.applier().apply(step.index, entry.term, *entry.payload, own);
     if (!status) databases_.failed(status);
   }
-  databases_.applied(step.index, entry.term);
+  databases_.applier().applied(step.index, entry.term);
   if (listener && step.is_held) listener(step.index, entry);
   std::lock_guard lock(mutex_);
   applied_ = step.index;

@@ -138,7 +138,8 @@ TEST(OutOfMemory, B13_a_commit_in_parts_fails_whole_or_succeeds) {
   sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x); PRAGMA cache_size = 2; PRAGMA cache_spill = 1");
   exhaust(sql, "INSERT INTO t(x) VALUES(randomblob(20000))", 1);
   node->cluster().wait_idle();
-  CHECK_EQUAL(node->databases().applied_point().index, node->databases().settled_point().index);
+  CHECK_EQUAL(node->databases().applier().applied_point().index,
+              node->databases().applier().settled_point().index);
 }
 
 TEST(OutOfMemory, what_depends_on_a_proposal_fails_whole_or_succeeds) {

@@ -23,14 +23,14 @@ Result<uint64_t> find_outcome_after_drop(DatabaseSet& databases, uint64_t id, ui
   const auto is_applied = [&] {
     if (!catalog.was_dropped(id)) return false;
     const uint64_t last_drop = catalog.last_drop().index;
-    return databases.applied_point().index >= last_drop;
+    return databases.applier().applied_point().index >= last_drop;
   };
   if (id == 0) return Status::unexplained(Code::kUnknown);
   while (!is_applied()) {
     if (Clock::now() >= deadline) return Status::unexplained(Code::kUnknown);
     std::this_thread::sleep_for(databases.timings().retry_pause);
   }
-  Result<uint64_t> index = databases.outcomes().find(name, sent_after);
+  Result<uint64_t> index = databases.applier().outcomes().find(name, sent_after);
   return index.status().code() == Code::kNotFound ? Status::unexplained(Code::kNotCommitted) : index;
 }
 

@@ -42,9 +42,9 @@ bool FollowerTip::try_adopt(const sharing::Grant& grant, Deadline deadline) {
     keys.push_back(ProposalKey::of(listed.name, *change));
     changes.push_back(std::move(*change));
   }
-  if (!databases_.applying().try_lock_until(deadline)) return false;
-  const MutexLock applying(databases_.applying(), std::adopt_lock);
-  if (databases_.write_term() != 0) return false;
+  if (!databases_.applier().applying().try_lock_until(deadline)) return false;
+  const MutexLock applying(databases_.applier().applying(), std::adopt_lock);
+  if (databases_.leadership().write_term() != 0) return false;
   // Counting is the only way to tell which of the list are committed here, because a checksum may occur twice [G70].
   // If a checkpoint has passed `newest`, all are taken to be.
   const size_t committed = std::min(database_.commits_after(grant.newest).value_or(SIZE_MAX), keys.size());
@@ -54,7 +54,7 @@ bool FollowerTip::try_adopt(const sharing::Grant& grant, Deadline deadline) {
     Result<DecodedChange> decoded = decode_on_tip(database_, tip, changes[i], grant.term);
     if (!decoded) return false;
     const uint64_t id = decoded->mark.proposal = Committer::next_proposal_id();
-    if (!database_.put_on_tip(tip.mark, decoded->frames, decoded->mark, databases_.follow_term(),
+    if (!database_.put_on_tip(tip.mark, decoded->frames, decoded->mark, databases_.leadership().follow_term(),
                               {id, keys[i]}))
       return false;
   }
@@ -119,7 +119,7 @@ bool FollowerTip::send(LeaseClient& client, CommitPart& part, const sharing::Gra
     MutexLock lock(mutex_);
     open_.insert(sent.id);
   }
-  if (!database_.put_on_tip(change.base.mark, change.frames, mark, databases_.follow_term(),
+  if (!database_.put_on_tip(change.base.mark, change.frames, mark, databases_.leadership().follow_term(),
                             {sent.id, key, nullptr, sent.waiter})) {
     return false;
   }

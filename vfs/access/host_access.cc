@@ -40,7 +40,7 @@ Result<WriteGrant> HostWriter::request_grant(Deadline deadline, int timeout_ms, 
   if (is_dropped()) return dropped_error(name());
   if (databases_.committer().has_overdue(database_) && !database_.wait_drained(deadline))
     return awaits_majority();
-  const uint64_t term = databases_.write_term();
+  const uint64_t term = databases_.leadership().write_term();
   if (term == 0) return request_lease(deadline, timeout_ms, need);
   cancel_lease();
   return WriteGrant{term};
@@ -100,7 +100,8 @@ Result<sharing::Grant> HostWriter::await_as_follower(Lease& lease, Deadline dead
   for (;;) {
     Result<sharing::Grant> granted =
         lease.await(std::min(deadline, Clock::now() + databases_.timings().leader_check));
-    if (granted.status().code() != Code::kTimeout || Clock::now() >= deadline || databases_.write_term() != 0)
+    if (granted.status().code() != Code::kTimeout || Clock::now() >= deadline ||
+        databases_.leadership().write_term() != 0)
       return granted;
   }
 }
@@ -131,7 +132,7 @@ void HostWriter::release(WriteLock::Owner owner) {
 // Reads the ID last, so that a database without one has had none at `applied`.
 void HostWriter::identify(sharing::Acquire& request) {
   request.database = name();
-  request.applied = databases_.applied_point().index;
+  request.applied = databases_.applier().applied_point().index;
   request.last_drop = databases_.catalog().last_drop().index;
   request.database_id = id_to_send(id());
 }
@@ -182,10 +183,10 @@ bool HostAccess::can_write(bool may_lease) {
 bool HostAccess::is_writable(bool may_lease) {
   if (!can_write(may_lease)) return false;
   if (const Deadline until = expects_guests_until_; until != Deadline::min()) {
-    if (!leads_here() && Clock::now() < until) databases_.failover_grace().begin(Clock::now());
+    if (!leads_here() && Clock::now() < until) databases_.leadership().failover_grace().begin(Clock::now());
     expects_guests_until_ = Deadline::min();
   }
-  return !databases_.failover_grace().lasts(Clock::now());
+  return !databases_.leadership().failover_grace().lasts(Clock::now());
 }
 
 Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler) {
@@ -196,12 +197,12 @@ Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHan
     if (!status)
       return status.code() == Code::kNotLeader ? status : Status(Code::kNoQuorum, status.message());
   } else if (busy_handler) {
-    databases_.wait_for_leader(timeout, busy_handler);
+    databases_.leadership().wait_for_leader(timeout, busy_handler);
   }
   // The grace period affects liveness only, so a write that has waited for its whole timeout goes ahead.
   if (!is_writable(may_lease) && can_write(may_lease))
-    databases_.failover_grace().wait(Clock::now() +
-                                     std::max<Clock::duration>(timeout, timings().grace_period));
+    databases_.leadership().failover_grace().wait(Clock::now() +
+                                                  std::max<Clock::duration>(timeout, timings().grace_period));
   if (can_write(may_lease)) return Status::ok();
   Status refusal = refuse_write();
   // A leader may have appeared in between.
@@ -273,10 +274,10 @@ Status HostAccess::commit_anywhere(std::span<CommitPart> parts, const CommitTerm
 // been kept for the open transaction of another guest (failover_grace.h). Returns false, and has changed nothing, unless
 // the transaction is committed.
 bool HostAccess::find_in_own_log(CommitPart& part, const CommitTerms& terms) {
-  FailoverGrace& grace = databases_.failover_grace();
+  FailoverGrace& grace = databases_.leadership().failover_grace();
   if (terms.sent_term == 0 || !grace.lasts(Clock::now())) return false;
   (void)writer_of(part).wait_applied(part.grant.lease->grant().newest, Clock::now() + timings().catch_up);
-  const Result<uint64_t> index = databases_.outcomes().find(terms.name, terms.sent_after);
+  const Result<uint64_t> index = databases_.applier().outcomes().find(terms.name, terms.sent_after);
   if (!index) return false;
   part.after = {.index = *index};
   grace.begin(Clock::now());
@@ -309,7 +310,7 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(terms.timeout_ms);
   const uint64_t term = parts.front().grant.term;
   // A grant of an older term is invalid, because another leader may have written since [A1].
-  bool is_stale = term != databases_.write_term();
+  bool is_stale = term != databases_.leadership().write_term();
   std::vector<DatabaseCommit> changes;
   std::vector<HeldLock> unchanged;
   for (CommitPart& part : parts) {
@@ -328,7 +329,7 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
   std::function<Status()> admit;
   if (terms.named_after != 0)
     admit = [this, named = TransactionName{terms.name, terms.named_after}] {
-      return databases_.outcomes().admit(named);
+      return databases_.applier().outcomes().admit(named);
     };
   DQLITE_TRY_VALUE(const Committer::After after,
                    databases_.committer().commit(std::move(changes), term, deadline, unchanged, terms.name,

@@ -92,10 +92,10 @@ class HostAccess final : public NodeAccess {
   AppThreads& app_threads() override { return databases_.app_threads(); }
   NodeAccess* successor() override { return successor_; }
   bool is_retired() override { return is_released_ && successor_ != nullptr; }
-  bool leads_here() override { return databases_.write_term() != 0; }
+  bool leads_here() override { return databases_.leadership().write_term() != 0; }
   bool is_writable(bool may_lease) override;
   Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler) override;
-  void await_leader(Deadline deadline) override { databases_.await_leader(deadline); }
+  void await_leader(Deadline deadline) override { databases_.leadership().await_leader(deadline); }
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
   Status read_barrier(Deadline deadline) override;
   Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) override;

@@ -18,7 +18,7 @@ class LocalSnapshot final : public StateAccess {
   LocalSnapshot& operator=(const LocalSnapshot&) = delete;
 
   Status has_state() override { return databases_.has_state(database_); }
-  bool wait_timed_out() override { return databases_.wait_timed_out(timeout_); }
+  bool wait_timed_out() override { return databases_.leadership().wait_timed_out(timeout_); }
   Status availability() override { return database_.availability(); }
   DatabaseView committed() override { return database_.committed(); }
   Result<SharedPage> newest_page(uint32_t page_number) override { return database_.newest_page(page_number); }

@@ -20,7 +20,7 @@ class StateAccess {
 
   // --- before a snapshot ---
   virtual Status has_state() = 0;     // DatabaseSet::has_state
-  virtual bool wait_timed_out() = 0;  // DatabaseSet::wait_timed_out
+  virtual bool wait_timed_out() = 0;  // Leadership::wait_timed_out
   virtual Status availability() = 0;
   virtual DatabaseView committed() = 0;
   virtual Result<SharedPage> newest_page(uint32_t page_number) = 0;

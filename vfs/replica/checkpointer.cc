@@ -124,7 +124,7 @@ Checkpointer::Time Checkpointer::next_attempt() const {
 
 Checkpointer::Time Checkpointer::next_wake(Time now) const {
   if (requested_ > report_.index) return next_attempt();
-  if (!armed_ || databases_.write_term() == 0) return Time::max();
+  if (!armed_ || databases_.leadership().write_term() == 0) return Time::max();
   if (proposed_) return proposed_at_ + kProposalTimeout;
   return schedule_.next_check(due_known_, now);
 }
@@ -132,11 +132,11 @@ Checkpointer::Time Checkpointer::next_wake(Time now) const {
 void Checkpointer::propose_if_due(Time now) {
   {
     MutexLock lock(mutex_);
-    if (!armed_ || databases_.write_term() == 0) return;
+    if (!armed_ || databases_.leadership().write_term() == 0) return;
     if (proposed_ && now < proposed_at_ + kProposalTimeout) return;
   }
   PendingFrames pending = databases_.pending_frames();
-  const uint64_t newest = databases_.applied_point().index;
+  const uint64_t newest = databases_.applier().applied_point().index;
   const Result<uint64_t> free = databases_.files().free_bytes(databases_.paths().directory);
   {
     MutexLock lock(mutex_);
@@ -166,7 +166,7 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested, bool follows_
   // Entries that are durable but not applied yet are in no frame, so a later request for them must not count
   // as done. A request arrives while its own entry, which changes nothing, is being applied: so that one
   // counts as applied.
-  uint64_t applied = std::max(databases_.applied_point().index, requested);
+  uint64_t applied = std::max(databases_.applier().applied_point().index, requested);
   const uint64_t durable = std::min(replicator_.durable_index(), applied);
   report.index = durable;
   Status failure;

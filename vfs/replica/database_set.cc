@@ -6,31 +6,16 @@
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
 #include "codec/command.h"
-#include "vfs/commit/change_codec.h"
 #include "vfs/pages/spill_file.h"
 #include "vfs/replica/snapshot.h"
 
 namespace dqlite::vfs {
 namespace {
 
-// Attempts to create a database whose file another program has locked; each waits for half a second.
-constexpr int kCreateAttempts = 60;
-// How often a write that waits for a leader checks whether another node leads.
+// How often a wait for a checkpoint checks whether that has failed.
 constexpr std::chrono::milliseconds kWatch{100};
 // How long the replacement of a file waits until stock SQLite does not read it any more.
 constexpr std::chrono::seconds kInstallTimeout{5};
-
-// True if a change could not be decoded because of this node's copy: it is not the one that the change depends
-// on, or a page of it cannot be read.
-bool is_about_the_copy(const Status& status) {
-  return status.code() == Code::kCorrupt || status.code() == Code::kIo;
-}
-
-// Returns when the first caller began to wait, which is `now` if none did before.
-Deadline first_of(std::atomic<Deadline>& waiting_since, Deadline now) {
-  Deadline first = Deadline::min();
-  return waiting_since.compare_exchange_strong(first, now) ? now : first;
-}
 
 Status loss_of(const DatabaseFile& file) {
   return {Code::kCorrupt,
@@ -85,8 +70,9 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
 
 void DatabaseSet::attach(Replicator& replicator) {
   replicator_ = &replicator;
+  leadership_.attach(replicator);
   checks_.on_failure([&replicator](const Status& reason) { replicator.fail(reason); });
-  committer_ = std::make_unique<Committer>(replicator, write_term_, limits_, timings_);
+  committer_ = std::make_unique<Committer>(replicator, leadership_.write_term(), limits_, timings_);
   for (const SharedDatabase& database : databases()) watch(*database);
   checkpointer_ = std::make_unique<Checkpointer>(*this, replicator);
 }
@@ -105,16 +91,6 @@ void DatabaseSet::release_files() {
   for (const SharedDatabase& database : databases()) database->versions().file().release();
 }
 
-bool DatabaseSet::wait_timed_out(std::chrono::milliseconds timeout) {
-  if (replicator_->is_caught_up()) return false;
-  const Deadline now = Clock::now();
-  const Deadline first = first_of(first_wait_, now);
-  const NodeState node_state = replicator_->node_state();
-  const bool is_led = node_state == NodeState::kLeader || node_state == NodeState::kFollower;
-  const Deadline deadline = (is_led ? now : first) + timeout;
-  return deadline > now && !replicator_->wait_caught_up(deadline);
-}
-
 Status DatabaseSet::has_state(Database& database) {
   if (!replicator_->awaits_first_state() || database.committed().mark.page_count != 0) return Status::ok();
   if (replicator_->node_state() == NodeState::kNew)
@@ -122,33 +98,6 @@ Status DatabaseSet::has_state(Database& database) {
   const std::string in_the_way = replicator_->node_state() == NodeState::kJoining ? replicator_->fault() : "";
   return {Code::kBusy, "this node is joining a cluster and has not received its data yet" +
                            (in_the_way.empty() ? "" : ": " + in_the_way)};
-}
-
-bool DatabaseSet::may_lead_soon() {
-  const NodeState node_state = replicator_->node_state();
-  return write_term() == 0 && (node_state == NodeState::kLeaderless || node_state == NodeState::kLeader);
-}
-
-void DatabaseSet::wait_for_leader(std::chrono::milliseconds timeout, const AppBusyHandler& busy_handler) {
-  if (!may_lead_soon()) return leaderless_.store(Deadline::min());
-  const Deadline now = Clock::now();
-  const Deadline deadline = first_of(leaderless_, now) + timeout;
-  await_leader(std::min(deadline, now + timings_.brief_wait));
-  while (may_lead_soon() && Clock::now() < deadline && busy_handler()) {
-  }
-  await_leader(deadline);
-}
-
-void DatabaseSet::await_leader(Deadline deadline) {
-  while (may_lead_soon() && Clock::now() < deadline) {
-    if (!replicator_->wait_leader(deadline)) return;
-    // If this node is the leader, it may write when the first entry of its term is applied, unless another
-    // one takes over before.
-    MutexLock lock(leading_);
-    const Deadline until = std::min(deadline, Clock::now() + kWatch);
-    while (may_lead_soon() && led_.wait_until(leading_, until)) {
-    }
-  }
 }
 
 // Corrupt pages are found by whoever reads them: a connection, the applier, a checkpoint, a snapshot, a backup
@@ -199,7 +148,7 @@ Result<SharedDatabase> DatabaseSet::open_database(const std::string& name, bool 
 }
 
 Status DatabaseSet::reopen(Database& absent) {
-  MutexLock applying(applying_);
+  MutexLock applying(applier_.applying());
   MutexLock opening(opening_);
   if (find_name(absent.name()).get() != &absent) return Status::ok();
   Result<std::unique_ptr<DatabaseFile>> file =
@@ -267,7 +216,7 @@ Status DatabaseSet::adopt(const std::string& name) {
 }
 
 Status DatabaseSet::drop_unwritten(Database& database) {
-  MutexLock applying(applying_);
+  MutexLock applying(applier_.applying());
   if (database.id() != 0) return {Code::kBusy, database.name() + " has just been created; try again"};
   return database.is_dropped() ? Status::ok() : remove(database);
 }
@@ -292,73 +241,7 @@ bool DatabaseSet::has_data() {
   return false;
 }
 
-// A proposal of an earlier term that was not committed before this term's first entry never will be [G69].
-void DatabaseSet::enter_term(uint64_t term) {
-  stage_.enter_term(term);
-  if (term == entered_term_) return;
-  if (write_term() == 0) follow(term);
-  entered_term_ = term;
-}
-
-void DatabaseSet::follow(uint64_t term) {
-  follow_term_.store(0);  // first: see Database::put_on_tip
-  for (const SharedDatabase& database : databases()) database->discard_all();
-  follow_term_.store(term);
-}
-
-Status DatabaseSet::apply(uint64_t index, uint64_t term, ByteView payload,
-                          std::optional<uint64_t> own_proposal) {
-  MutexLock applying(applying_);
-  enter_term(term);
-  outcomes_.applying(index, term);
-  if (own_proposal) {
-    DQLITE_TRY_VALUE(bool settled, committer_->settle(*own_proposal, index, term));
-    if (settled) {
-      if (!stage_.empty()) {
-        DQLITE_TRY_VALUE(codec::Command own, codec::decode(payload));
-        if (const auto* transaction = std::get_if<codec::Transaction>(&own)) end_sets(*transaction);
-      }
-      checkpointer_->frames_published(pending_frames());
-      return Status::ok();
-    }
-  }
-  Result<codec::Command> command = codec::decode(payload);
-  if (!command) return command.status().in("Raft log entry " + std::to_string(index));
-  Status status;
-  if (const auto* create = std::get_if<codec::CreateDatabase>(&*command)) {
-    status = apply_create(index, term, *create);
-  } else if (const auto* transaction = std::get_if<codec::Transaction>(&*command)) {
-    status = apply_transaction(index, term, *transaction);
-  } else if (const auto* drop = std::get_if<codec::DropDatabase>(&*command)) {
-    status = apply_drop({index, term}, *drop);
-  } else if (std::holds_alternative<codec::Checkpoint>(*command)) {
-    checkpointer_->request(index);
-  } else if (const auto* fragment = std::get_if<codec::TransactionFragment>(&*command)) {
-    status = apply_fragment(index, term, *fragment, own_proposal.has_value());
-  } else if (const auto* abort = std::get_if<codec::TransactionAbort>(&*command)) {
-    outcomes_.announced(abort->set, index, term);
-    if (Outcomes::is_fence(abort->set)) committer_->close_name(Outcomes::name_of(abort->set));
-    stage_.end(abort->set);
-  }
-  if (status && own_proposal) committer_->settled_elsewhere(*own_proposal);
-  return status;
-}
-
-Status DatabaseSet::apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command) {
-  if (find_id(index) != nullptr || catalog_.was_dropped(index)) return Status::ok();  // applied before
-  // A second CREATE was proposed by somebody who had no answer to the first one in time, or by another
-  // leader. The first one counts.
-  SharedDatabase known = find_name(command.name);
-  if (known != nullptr && known->id() != 0 && known->id() < index) return Status::ok();
-  Status status;
-  for (int i = 0; i < kCreateAttempts; i++) {
-    status = stage_.wait_for_space([&] { return create(index, command, {index, term}); });
-    if (status.code() != Code::kBusy) break;  // another program looks at the file; each attempt waits for it
-  }
-  return status;
-}
-
-Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Point content) {
+Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, LogPoint content) {
   DQLITE_TRY(check_directory());
   Result<SharedDatabase> database = claim_name(command.name);
   // A file that cannot be moved keeps only this database from being written here.
@@ -375,7 +258,7 @@ Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Po
     return {Code::kCorrupt, "Raft log entry " + std::to_string(id) + " creates " + command.name +
                                 ", which entry " + std::to_string((*database)->id()) + " already created"};
   }
-  const bool is_own_proposal = content.term != 0 && content.term == write_term();
+  const bool is_own_proposal = content.term != 0 && content.term == leadership_.write_term();
   if (!is_own_proposal && !is_blocked) copy_modes_.restrict_copy(command.name, replicator_);
   if (!is_blocked) permissions_.follow(command.name, false);
   Status created = (*database)->create(id, command.page_size, content.index, content.term);
@@ -385,92 +268,11 @@ Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Po
   return created;
 }
 
-// Stores the drop first, because a replay skips the entries of a missing database only up to there.
-Status DatabaseSet::apply_drop(Point entry, const codec::DropDatabase& command) {
-  stage_.end_sets_of(command.database);
-  const SharedDatabase database = find_id(command.database);
-  if (database == nullptr) return Status::ok();
-  DQLITE_TRY(check_directory());
-  return stage_.wait_for_space([&] {
-    const Status stored = catalog_.store_last_drop(entry);
-    return stored ? remove(*database) : stored;
-  });
-}
-
-Status DatabaseSet::apply_transaction(uint64_t index, uint64_t term, const codec::Transaction& command) {
-  struct Decoded {
-    SharedDatabase database;
-    DecodedChange change;
-  };
-  std::vector<Decoded> decoded;
-  for (const codec::DatabaseChange& change : command.changes) {
-    const SharedDatabase database = find_id(change.database);
-    if (database == nullptr && index < catalog_.last_drop().index) continue;  // it was dropped later
-    if (database == nullptr) {
-      return {Code::kCorrupt, "Raft log entry " + std::to_string(index) + " changes database " +
-                                  std::to_string(change.database) + ", which this node does not have"};
-    }
-    if (index <= database->committed().mark.index) continue;  // in the file already [A5]
-    if (write_term() == 0) {
-      const ProposalKey key = ProposalKey::of(outcomes_.name_at(index, term), change);
-      if (command.set == 0 && command.changes.size() == 1 && database->commit_if_oldest(key, index, term))
-        continue;
-    } else if (database->has_proposed()) {
-      return {Code::kCorrupt, "Raft log entry " + std::to_string(index) +
-                                  " is from another node, but this node still has pending proposals for " +
-                                  database->name()};
-    }
-    Result<DecodedChange> result = decode(*database, command, change, {index, term});
-    if (is_about_the_copy(result.status())) {
-      quarantine(*database, result.status());
-      database->skip_entry(index);
-      continue;
-    }
-    DQLITE_TRY(result);
-    decoded.push_back({database, std::move(*result)});
-  }
-  for (Decoded& part : decoded) part.database->publish(part.change.frames, part.change.mark);
-  others_transactions_.fetch_add(1, std::memory_order_relaxed);
-  end_sets(command);
-  checkpointer_->frames_published(pending_frames());
-  return Status::ok();
-}
-
-// Fails for a quarantined copy: its entries are skipped.
-Result<DecodedChange> DatabaseSet::decode(Database& database, const codec::Transaction& command,
-                                          const codec::DatabaseChange& change, Point entry) {
-  DQLITE_TRY(database.availability());
-  return command.set != 0 ? stage_.close(database, command, change, entry.index, entry.term)
-                          : stage_.decode(database, change, entry.index, entry.term);
-}
-
 void DatabaseSet::quarantine(Database& database, const Status& reason) {
   if (database.is_dropped()) return;
   database.quarantine(reason.message());
-  if (write_term() == 0) database.discard_all();
+  if (leadership_.write_term() == 0) database.discard_all();
   repairer_.resync(database, reason);
-}
-
-Status DatabaseSet::apply_fragment(uint64_t index, uint64_t term, const codec::TransactionFragment& command,
-                                   bool is_own) {
-  const SharedDatabase database = find_id(command.change.database);
-  if (database == nullptr && !catalog_.was_dropped(command.change.database)) {
-    return {Code::kCorrupt, "Raft log entry " + std::to_string(index) + " contains pages of database " +
-                                std::to_string(command.change.database) + ", which this node does not have"};
-  }
-  const bool is_needed =
-      database != nullptr && !is_own && index > database->committed().mark.index && database->availability();
-  Status added = stage_.add(command, index, term, applied_point(), is_needed ? database.get() : nullptr);
-  if (!is_about_the_copy(added)) return added;
-  stage_.end(command.set);
-  quarantine(*database, added);
-  return Status::ok();
-}
-
-// Called after a transaction took effect. Ends its own set, and those of others that it makes impossible.
-void DatabaseSet::end_sets(const codec::Transaction& command) {
-  stage_.end(command.set);
-  for (const codec::DatabaseChange& change : command.changes) stage_.end_sets_of(change.database);
 }
 
 std::vector<SharedDatabase> DatabaseSet::active_databases() {
@@ -480,41 +282,14 @@ std::vector<SharedDatabase> DatabaseSet::active_databases() {
 
 uint64_t DatabaseSet::checkpoint_space() {
   constexpr uint64_t kRecords = 1 << 20;  // records and page sums
-  uint64_t bytes = kRecords + 2 * (stage_.size_bytes() + committer_->size_bytes());
+  uint64_t bytes = kRecords + 2 * (applier_.staged_bytes() + committer_->size_bytes());
   for (const SharedDatabase& database : active_databases()) bytes += database->checkpoint_space();
   return bytes;
 }
 
-void DatabaseSet::applied(uint64_t index, uint64_t term) {
-  enter_term(term);
-  outcomes_.applied(index);
-  strays_.settle();
-  if (!stage_.empty()) committer_->retry_aborts(write_term());
-  if (leaderless_.load() != Deadline::min()) leaderless_.store(Deadline::min());  // somebody leads, or did
-  MutexLock lock(mutex_);
-  applied_ = {index, term};
-}
-
 void DatabaseSet::leadership_gained(uint64_t term) {
-  if (write_term() == 0) follow(0);
-  if (outcomes_.has_seen_names()) failover_grace_.begin(Clock::now());
-  {
-    MutexLock lock(leading_);
-    write_term_.store(term);
-    leaderless_.store(Deadline::min());
-  }
-  led_.notify_all();
+  leadership_.gain(term, applier_.outcomes().has_seen_names());
   checkpointer_->leadership_gained();
-}
-
-void DatabaseSet::leadership_lost() {
-  write_term_.store(0);  // first: see Database::put_on_tip
-  follow_term_.store(0);
-  for (const SharedDatabase& database : databases()) {
-    database->discard_all();
-    database->write_lock().end_term();
-  }
-  failover_grace_.end();
 }
 
 void DatabaseSet::failed(const Status& reason) {
@@ -522,22 +297,9 @@ void DatabaseSet::failed(const Status& reason) {
   committer_->drop_all(reason);
 }
 
-DatabaseSet::Point DatabaseSet::applied_point() {
-  MutexLock lock(mutex_);
-  return applied_;
-}
-
-// Reads the applied point first. If a set was open then, and is closed when the retention point is read, its frames are
-// published, and not in a file yet.
-DatabaseSet::Point DatabaseSet::settled_point() {
-  const Point applied = applied_point();
-  const std::optional<LogPoint> retention_point = stage_.retention_point();
-  return retention_point && retention_point->index < applied.index ? *retention_point : applied;
-}
-
-DatabaseSet::Point DatabaseSet::durable_point() {
-  Point applied = settled_point();
-  Point point = applied;
+LogPoint DatabaseSet::durable_point() {
+  LogPoint applied = applier_.settled_point();
+  LogPoint point = applied;
   for (const SharedDatabase& database : active_databases()) {
     if (database->id() == 0) continue;
     uint64_t term = applied.term;
@@ -547,8 +309,8 @@ DatabaseSet::Point DatabaseSet::durable_point() {
   return point;
 }
 
-DatabaseSet::Point DatabaseSet::newest_checkpoint() {
-  Point newest = catalog_.last_drop();
+LogPoint DatabaseSet::newest_checkpoint() {
+  LogPoint newest = catalog_.last_drop();
   for (const SharedDatabase& database : databases()) {
     if (database->id() == 0) continue;
     const DatabaseView view = database->committed();
@@ -568,7 +330,7 @@ Result<SharedDatabase> DatabaseSet::find_or_create(const CheckpointRecord& recor
 }
 
 Result<bool> DatabaseSet::install(const CheckpointRecord& record, const DatabaseFile::PageSource& source) {
-  MutexLock applying(applying_);
+  MutexLock applying(applier_.applying());
   if (catalog_.was_dropped(record.database)) return false;
   DQLITE_TRY_VALUE(SharedDatabase database, find_or_create(record));
   // Compares with the file, and not with what is published: the log that could rebuild the rest goes with the
@@ -584,16 +346,9 @@ Result<bool> DatabaseSet::install(const CheckpointRecord& record, const Database
 
 Status DatabaseSet::install_file(const CheckpointRecord& record, const std::string& path,
                                  std::vector<uint64_t> hashes) {
-  MutexLock applying(applying_);
+  MutexLock applying(applier_.applying());
   DQLITE_TRY_VALUE(SharedDatabase database, find_or_create(record));
   return database->take(record, path, std::move(hashes), Clock::now() + kInstallTimeout);
-}
-
-void DatabaseSet::installed(Point last) {
-  stage_.clear();
-  outcomes_.skipped_to(last.index);
-  if (write_term() == 0) follow(last.term);
-  applied(last.index, last.term);
 }
 
 Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline,
@@ -632,7 +387,7 @@ Status DatabaseSet::checkpoint_locally(Deadline deadline) {
 }
 
 uint64_t DatabaseSet::checkpoint_bound() {
-  return std::min(replicator_->durable_index(), applied_point().index);
+  return std::min(replicator_->durable_index(), applier_.applied_point().index);
 }
 
 std::vector<DatabaseStatus> DatabaseSet::status() {

@@ -1,5 +1,4 @@
-// All databases of one node. Committed entries, changes of role and outcomes of proposals arrive here, in one
-// order.
+// All databases of one node. It opens, creates and removes them, and owns the parts that work on all of them.
 //
 // The extension calls a set on the node's applier thread; connections find their database here. A set lives
 // as long as the process, since it is leaked with its node.
@@ -18,16 +17,15 @@
 #include "codec/base/mutex.h"
 #include "codec/base/node_files.h"
 #include "vfs/commit/committer.h"
-#include "vfs/commit/outcomes.h"
 #include "vfs/commit/replicator.h"
-#include "vfs/commit/transaction_stage.h"
 #include "vfs/database/database.h"
 #include "vfs/database/transaction_limits.h"
 #include "vfs/lock/app_threads.h"
-#include "vfs/lock/failover_grace.h"
 #include "vfs/replica/catalog.h"
 #include "vfs/replica/checkpointer.h"
 #include "vfs/replica/copy_modes.h"
+#include "vfs/replica/leadership.h"
+#include "vfs/replica/log_applier.h"
 #include "vfs/replica/node_permissions.h"
 #include "vfs/replica/repairer.h"
 #include "vfs/replica/stray_files.h"
@@ -80,8 +78,8 @@ class DatabaseSet {
   [[nodiscard]] Replicator& replicator() { return *replicator_; }
   [[nodiscard]] Catalog& catalog() { return catalog_; }
   [[nodiscard]] Committer& committer() { return *committer_; }
-  [[nodiscard]] Outcomes& outcomes() { return outcomes_; }
-  [[nodiscard]] FailoverGrace& failover_grace() { return failover_grace_; }
+  [[nodiscard]] Leadership& leadership() { return leadership_; }
+  [[nodiscard]] LogApplier& applier() { return applier_; }
   [[nodiscard]] Checkpointer& checkpointer() { return *checkpointer_; }
   [[nodiscard]] AppThreads& app_threads() { return app_threads_; }
   [[nodiscard]] Verifier& verifier() { return verifier_; }
@@ -121,29 +119,13 @@ class DatabaseSet {
   Status adopt(const std::string& name);
   // True if any database here has a record, or a database was dropped: such a node cannot join another cluster.
   [[nodiscard]] bool has_data();
-  // The term in which this node may write, or 0.
-  [[nodiscard]] uint64_t write_term() const { return write_term_.load(std::memory_order_acquire); }
-  // The term whose proposals this node may put on its tips as a follower, or 0: that of the last entry applied.
-  [[nodiscard]] const std::atomic<uint64_t>& follow_term() const { return follow_term_; }
-  // Lets the application's busy handler wait for a moment. False: there is none, or it has given up.
-  using AppBusyHandler = std::function<bool()>;
-  // Lets a write wait while no leader is known, as after a restart or a failure: in its busy handler, and
-  // without one here. The time counts from the first write that waited, so those that come later learn at
-  // once that nobody leads.
-  void wait_for_leader(std::chrono::milliseconds timeout, const AppBusyHandler& busy_handler);
-  // Waits until this node may write, or another one leads.
-  void await_leader(Deadline deadline);
 
   // --- the applier thread, in log order ---
-  Status apply(uint64_t index, uint64_t term, ByteView payload, std::optional<uint64_t> own_proposal);
-  void applied(uint64_t index, uint64_t term);  // any entry, also those without a command
   void leadership_gained(uint64_t term);
-  void leadership_lost();
+  void leadership_lost() { leadership_.lose(); }
   void proposal_dropped(uint64_t id, const Status& reason) { committer_->drop(id, reason); }
   void failed(const Status& reason);
 
-  // Mutex that is held while an entry or a snapshot is applied.
-  [[nodiscard]] Mutex& applying() { return applying_; }
   // Stops serving a copy that differs from the cluster's, and has it fetched again. Any thread.
   void quarantine(Database& database, const Status& reason);
 
@@ -155,10 +137,6 @@ class DatabaseSet {
   // orderly end, after which stock SQLite finds it there. A database file that has lost its name does not
   // keep the others from that; the failure is returned.
   Status checkpoint_locally(Deadline deadline);
-  // Waits after a restart until this node knows as much as it had acknowledged before, for at most `timeout`
-  // [A2]. While nobody leads, that time is granted once and not to every caller, since SQLite repeats a
-  // refused statement as long as its busy handler likes. True if there was a wait, and it timed out.
-  bool wait_timed_out(std::chrono::milliseconds timeout);
   // Returns kBusy while this node joins a cluster and has not got the data of `database` yet.
   [[nodiscard]] Status has_state(Database& database);
   // Disk space that the next checkpoint may take at most, for its journal and the growth of the files.
@@ -168,21 +146,10 @@ class DatabaseSet {
   // Returns how far a checkpoint may go: entries up to here are published, and durable on this node.
   uint64_t checkpoint_bound();
   // The newest entry whose effects on every database are in the files.
-  using Point = LogPoint;
-  Point durable_point();
+  LogPoint durable_point();
   // The newest checkpoint of any database, or the newest drop: an entry at or below it could be skipped [A5].
-  Point newest_checkpoint();
-  [[nodiscard]] Point applied_point();
-  // The applied point, but never within a transaction whose fragments are still arriving: whoever has the
-  // effects up to here needs the log from here on [A3].
-  [[nodiscard]] Point settled_point();
+  LogPoint newest_checkpoint();
   [[nodiscard]] std::vector<DatabaseStatus> status();
-  // Says why the applier waits; empty if it does not.
-  [[nodiscard]] std::string apply_waits_for() const { return stage_.waiting_for(); }
-  // Transactions of any node that have taken effect here since the start.
-  [[nodiscard]] uint64_t applied_transactions() const {
-    return committer_->committed_count() + others_transactions_;
-  }
   [[nodiscard]] std::vector<SharedDatabase> databases() { return catalog_.list().databases; }
   // These two return null if there is no such database.
   [[nodiscard]] SharedDatabase find_id(uint64_t id) { return catalog_.find_id(id); }
@@ -199,38 +166,19 @@ class DatabaseSet {
   Result<bool> install(const CheckpointRecord& record, const DatabaseFile::PageSource& source);
   // Gives the file at `path` to a database that has no page here: see DatabaseFile::take.
   Status install_file(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes);
+  // Fails if the paths do not lead to this node any more. They may lead to the files of another one.
+  [[nodiscard]] Status check_directory() const;
+  // Gives a database its file and its first record, as of the entry `content`. Called with `applying` held.
+  Status create(uint64_t id, const codec::CreateDatabase& command, LogPoint content);
   // Removes a database that the cluster has dropped. Called on the applier thread, with `applying` held.
   Status remove(Database& database);
-  // Called when all databases have moved. The log continues after `last`, which is before the first fragment of
-  // any open set.
-  void installed(Point last);
 
  private:
   DatabaseSet(Files& files, NodePaths paths, const LockTimings& timings)
-      : files_(files),
-        paths_(std::move(paths)),
-        timings_(timings),
-        stage_(files_, paths_.node_directory, limits_,
-               [this] { return replicator_->node_state() != NodeState::kFailed; }) {}
+      : files_(files), paths_(std::move(paths)), timings_(timings) {}
 
   Result<SharedDatabase> move_file_away(const std::string& name);
-  Status apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command);
-  Status create(uint64_t id, const codec::CreateDatabase& command, Point content);
-  Status apply_drop(Point entry, const codec::DropDatabase& command);
-  Status apply_transaction(uint64_t index, uint64_t term, const codec::Transaction& command);
-  Status apply_fragment(uint64_t index, uint64_t term, const codec::TransactionFragment& command,
-                        bool is_own);
-  Result<DecodedChange> decode(Database& database, const codec::Transaction& command,
-                               const codec::DatabaseChange& change, Point entry);
-  void enter_term(uint64_t term);
-  // Discards the proposals of a follower, and admits only those of `term` from now on.
-  void follow(uint64_t term);
-  void end_sets(const codec::Transaction& command);
   Result<SharedDatabase> find_or_create(const CheckpointRecord& record);
-  // True if nobody leads, or if this node does and may not write yet.
-  [[nodiscard]] bool may_lead_soon();
-  // Fails if the paths do not lead to this node any more. They may lead to the files of another one.
-  [[nodiscard]] Status check_directory() const;
   void watch(Database& database);
   SharedDatabase add(const std::string& name, std::unique_ptr<DatabaseFile> file);
 
@@ -243,30 +191,17 @@ class DatabaseSet {
   CopyModes copy_modes_{paths_.directory};
   TransactionLimits limits_;
   const std::shared_ptr<PendingDatabases> pending_ = std::make_shared<PendingDatabases>();
-  TransactionStage stage_;
   Catalog catalog_{files_, paths_.node_directory};
   StrayFiles strays_{files_, paths_.directory, paths_.node_directory, catalog_};
-  std::atomic<uint64_t> others_transactions_{0};
   std::atomic<bool> needs_empty_stream_{false};
   std::atomic<bool> defers_restores_{false};
-  Outcomes outcomes_;
-  FailoverGrace failover_grace_{timings_};
+  Leadership leadership_{catalog_, timings_};
   Replicator* replicator_ = nullptr;
   AppThreads app_threads_;
   std::unique_ptr<Committer> committer_;
   std::unique_ptr<Checkpointer> checkpointer_;
-  std::atomic<uint64_t> write_term_{0};
-  std::atomic<uint64_t> follow_term_{0};
-  uint64_t entered_term_ = 0;  // belongs to the applier thread
-  Mutex leading_;              // orders the start of a term with the waits on led_
-  Condition led_;
-  // Since when writes have waited for a leader; min: none does.
-  std::atomic<Deadline> leaderless_{Deadline::min()};
-  std::atomic<Deadline> first_wait_{Deadline::min()};  // when wait_timed_out() first had to wait; min: never
-  Mutex applying_;  // serializes entries and snapshots; taken before the others here
-  Mutex opening_;   // held while a database enters or leaves the catalog
-  Mutex mutex_;
-  Point applied_ DQLITE_GUARDED_BY(mutex_);
+  LogApplier applier_{*this};
+  Mutex opening_;  // held while a database enters or leaves the catalog
   // Last members: their threads use the others, and the verifier's uses the repairer.
   Repairer repairer_{*this};
   Verifier verifier_{*this};

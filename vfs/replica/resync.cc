@@ -21,11 +21,11 @@ constexpr std::chrono::seconds kResyncLockWait{5};
 
 Status Resync::run() {
   for (int attempt = 0;; attempt++) {
-    std::unique_lock applying(databases_.applying(), std::defer_lock);
+    std::unique_lock applying(databases_.applier().applying(), std::defer_lock);
     if (attempt == kAttemptsBesideApplier) applying.lock();
     Status status = ask_for_export();
     // A leader may have commits of its own under way. Its copy is corrupt, so another member will take the lead.
-    if (status && was_served() && databases_.write_term() != 0)
+    if (status && was_served() && databases_.leadership().write_term() != 0)
       return {Code::kBusy, "this node is the leader"};
     if (status && corrupt_.empty()) status = find_corrupt();
     if (status) status = fetch_missing();

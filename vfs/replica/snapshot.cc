@@ -37,13 +37,13 @@ std::optional<size_t> find_reusable(DatabaseSet& databases, const SnapshotHeader
 Status remove_dropped(DatabaseSet& databases, const SnapshotHeader& header, size_t& moved) {
   std::set<uint64_t> listed;
   for (const CheckpointRecord& record : header.databases) listed.insert(record.database);
-  MutexLock applying(databases.applying());
+  MutexLock applying(databases.applier().applying());
   for (const SharedDatabase& database : databases.databases()) {
     const uint64_t id = database->id();
     if (id == 0 || id >= header.last_drop.index || listed.contains(id)) continue;
     moved++;
     // A COMMIT that waits for this drop must not conclude that it is missing from the log.
-    databases.outcomes().skipped_to(std::max(header.last.index, header.last_drop.index));
+    databases.applier().outcomes().skipped_to(std::max(header.last.index, header.last_drop.index));
     DQLITE_TRY(databases.remove(*database));
   }
   return Status::ok();
@@ -85,17 +85,16 @@ Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> 
     DQLITE_TRY(databases.strays().give_up_all());
     DQLITE_TRY(databases.catalog().store_last_drop(header.last_drop));
   }
-  databases.installed(header.last);
+  databases.applier().installed(header.last);
   return IncomingStream::remove_complete(databases.files(), directory_of(databases));
 }
 
 }  // namespace
 
-Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(DatabaseSet& databases,
-                                                             DatabaseSet::Point log_start) {
+Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(DatabaseSet& databases, LogPoint log_start) {
   std::unique_ptr<SnapshotReader> reader(new SnapshotReader);
   // Read first: entries that are applied afterwards only make the files newer than this says.
-  DatabaseSet::Point last = databases.settled_point();
+  LogPoint last = databases.applier().settled_point();
   const Catalog::Listing listing = databases.catalog().list();
   reader->header_.last_drop = listing.last_drop;
   for (const SharedDatabase& database : listing.databases) {

@@ -34,11 +34,10 @@ class IncomingStream;
 class SnapshotReader {
  public:
   // `log_start`: an entry whose effects are known to be in the files. `last` is not before it.
-  static Result<std::unique_ptr<SnapshotReader>> open(DatabaseSet& databases,
-                                                      DatabaseSet::Point log_start = {});
+  static Result<std::unique_ptr<SnapshotReader>> open(DatabaseSet& databases, LogPoint log_start = {});
   ~SnapshotReader();
 
-  [[nodiscard]] DatabaseSet::Point last() const { return header_.last; }
+  [[nodiscard]] LogPoint last() const { return header_.last; }
   [[nodiscard]] uint64_t size_bytes() const { return size_bytes_; }
   [[nodiscard]] bool is_empty() const { return size_bytes_ == encoded_header_.size(); }  // no page at all
   // Returns `size` bytes at `offset`, or fewer at the end. May be called again for the same offset.

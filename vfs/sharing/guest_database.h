@@ -39,7 +39,7 @@ class GuestDatabase final : public WriteAccess {
   std::shared_ptr<Mapping> mapping(int timeout_ms);
   // Returns why the memory of a host that answers cannot be read. The old one may lack its commits.
   Status refusal();
-  // See DatabaseSet::wait_timed_out.
+  // See Leadership::wait_timed_out.
   bool wait_timed_out(int timeout_ms);
   // Maps a new generation ahead of the connections, and frees old ones. False: there is more to do later.
   bool follow(const std::shared_ptr<ReadLink>& link);

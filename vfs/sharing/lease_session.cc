@@ -40,7 +40,7 @@ Deadline LeaseSession::silent_since() const {
 
 Result<SharedDatabase> LeaseSession::requested_database(const sharing::Acquire& request) {
   if (is_member() && request.database_id == sharing::kAnyDatabase &&
-      (request.last_drop > databases_.applied_point().index ||
+      (request.last_drop > databases_.applier().applied_point().index ||
        request.applied < databases_.catalog().last_drop().index)) {
     databases_.replicator().tell_commit();
     return Status(Code::kBusy,
@@ -91,7 +91,7 @@ sharing::Grant LeaseSession::describe_lease(const LeasedLock& leased, bool with_
   } else {
     grant.newest = database.committed().mark.index;
   }
-  grant.applied = std::max(databases_.applied_point().index, grant.newest);
+  grant.applied = std::max(databases_.applier().applied_point().index, grant.newest);
   return grant;
 }
 
@@ -134,7 +134,7 @@ Status LeaseSession::become_writable(LeasedLock& leased, const sharing::Acquire&
     node.await_leader(Clock::now() + databases_.timings().queue_report);
     return report_waiting(databases_.replicator().why_no_leader());
   };
-  databases_.wait_for_leader(std::chrono::milliseconds(request.timeout_ms), busy_handler);
+  databases_.leadership().wait_for_leader(std::chrono::milliseconds(request.timeout_ms), busy_handler);
   return may_write() ? Status::ok() : node.become_writable(true, static_cast<int>(request.timeout_ms), {});
 }
 
@@ -152,13 +152,13 @@ Result<WriteGrant> LeaseSession::request_grant(LeasedLock& leased, const sharing
   // The follower asks again until this node has its copy, or another one leads.
   if (Status served = leased.writer.database().availability(); !served)
     return Status(Code::kBusy, "the leader cannot commit: " + served.message());
-  const uint64_t term = databases_.write_term();
+  const uint64_t term = databases_.leadership().write_term();
   Database& database = leased.writer.database();
   databases_.committer().hurry();
   const bool sends_tip = request.takes_tip != 0 && database.proposals_fit_grant() &&
                          !databases_.committer().has_overdue(database);
   if (!sends_tip && !database.wait_drained(deadline)) return awaits_majority();
-  if (term == 0 || term != databases_.write_term()) return leader_changed();
+  if (term == 0 || term != databases_.leadership().write_term()) return leader_changed();
   databases_.replicator().tell_commit();
   return WriteGrant{term};
 }
@@ -193,7 +193,7 @@ bool LeaseSession::serve(const sharing::Proposal& request) {
   Committer::RemoteProposal proposal{&leased->writer.database(), leased->grant.term, request.name,
                                      std::make_shared<const Bytes>(request.entry)};
   if (request.named_after != 0) {
-    proposal.admit = [&outcomes = databases_.outcomes(),
+    proposal.admit = [&outcomes = databases_.applier().outcomes(),
                       named = TransactionName{request.name, request.named_after}] {
       return outcomes.admit(named);
     };
@@ -343,17 +343,17 @@ Status LeaseSession::commit_as_leader(const sharing::Commit& request, std::span<
     part.change.is_held = request.sent_term != 0;
     has_changes |= !part.change.frames.empty();
   }
-  FailoverGrace& grace = databases_.failover_grace();
-  const uint64_t term = databases_.write_term();
-  DQLITE_TRY_VALUE(const uint64_t earlier,
-                   admit_commit(request, leased, databases_.outcomes(), term, grace.lasts(Clock::now())));
+  FailoverGrace& grace = databases_.leadership().failover_grace();
+  const uint64_t term = databases_.leadership().write_term();
+  DQLITE_TRY_VALUE(const uint64_t earlier, admit_commit(request, leased, databases_.applier().outcomes(),
+                                                        term, grace.lasts(Clock::now())));
   grace.prolong(Clock::now());
   if (earlier != 0) {
     for (CommitPart& part : parts) part.after = {.index = earlier};
     return Status::ok();
   }
   const Status outcome = server_.node().commit(parts, terms);
-  return reply_to_commit(outcome, has_changes, term != databases_.write_term());
+  return reply_to_commit(outcome, has_changes, term != databases_.leadership().write_term());
 }
 
 }  // namespace dqlite::vfs

@@ -161,7 +161,7 @@ bool LinkHandler::serve(const sharing::Wait& request) {
   const std::chrono::milliseconds timeout(request.timeout_ms);
   Status status;
   if (request.what == sharing::Wait::kCaughtUp) {
-    const bool has_timed_out = timeout.count() != 0 && databases_.wait_timed_out(timeout);
+    const bool has_timed_out = timeout.count() != 0 && databases_.leadership().wait_timed_out(timeout);
     if (!databases_.replicator().is_caught_up())
       status = Status::unexplained(has_timed_out ? Code::kNoQuorum : Code::kBusy);
   } else if (request.what == sharing::Wait::kReadBarrier) {

@@ -64,10 +64,11 @@ class PartsFixture : public Utest {
   static Status apply(TestNode& node, const std::vector<LogEntry>& log, size_t from, size_t to) {
     for (size_t i = from; i <= to; i++) {
       if (log[i - 1].payload != nullptr) {
-        Status status = node.databases().apply(i, log[i - 1].term, *log[i - 1].payload, std::nullopt);
+        Status status =
+            node.databases().applier().apply(i, log[i - 1].term, *log[i - 1].payload, std::nullopt);
         if (!status) return status;
       }
-      node.databases().applied(i, log[i - 1].term);
+      node.databases().applier().applied(i, log[i - 1].term);
     }
     return Status::ok();
   }
@@ -95,7 +96,8 @@ class PartsFixture : public Utest {
     CHECK_EQUAL(expected, found);
   }
   static void check_settled(TestNode& node) {
-    CHECK_EQUAL(node.databases().applied_point().index, node.databases().settled_point().index);
+    CHECK_EQUAL(node.databases().applier().applied_point().index,
+                node.databases().applier().settled_point().index);
   }
   // Checks that a follower which applies the leader's log has the same database file.
   void check_follower(TestNode& leader) {

@@ -32,7 +32,7 @@ TEST(Parts, readers_see_the_old_state_until_the_closing_entry) {
   for (size_t i = 5; i < log.size(); i++) {
     CHECK_TRUE(apply(*follower, log, i, i).is_ok());
     STRCMP_EQUAL("1000|old\n", reader.rows("SELECT * FROM t").c_str());
-    CHECK_EQUAL(4U, follower->databases().settled_point().index);
+    CHECK_EQUAL(4U, follower->databases().applier().settled_point().index);
   }
   CHECK(faults.writes > 0);
   CHECK_TRUE(apply(*follower, log, log.size(), log.size()).is_ok());
@@ -187,7 +187,8 @@ TEST(Parts, A3_an_abort_that_is_refused_is_tried_again_with_the_next_entry) {
   const int code = sql.attempt(kLarge);
   CHECK_EQUAL(kNotCommitted, code);
   node->cluster().wait_idle();
-  CHECK(node->databases().settled_point().index < node->databases().applied_point().index);
+  CHECK(node->databases().applier().settled_point().index <
+        node->databases().applier().applied_point().index);
   unrelated.run("INSERT INTO t VALUES(1, 1)");
   node->cluster().wait_idle();
   check_settled(*node);

@@ -26,9 +26,10 @@ TEST(TransactionStage, A3_a_change_of_the_same_database_ends_a_set_that_nobody_a
   }
   auto follower = node_in(elsewhere);
   CHECK_TRUE(apply(*follower, log, 1, 6).is_ok());
-  CHECK_EQUAL(4U, follower->databases().settled_point().index);
-  CHECK_TRUE(follower->databases().apply(7, log[5].term, *other.back().payload, std::nullopt).is_ok());
-  follower->databases().applied(7, log[5].term);
+  CHECK_EQUAL(4U, follower->databases().applier().settled_point().index);
+  CHECK_TRUE(
+      follower->databases().applier().apply(7, log[5].term, *other.back().payload, std::nullopt).is_ok());
+  follower->databases().applier().applied(7, log[5].term);
   check_settled(*follower);
   STRCMP_EQUAL("1|3\n", rows(*follower).c_str());
 }
@@ -131,7 +132,7 @@ TEST(TransactionStage, A3_a_snapshot_that_cannot_be_installed_for_now_leaves_the
     faults.journals_full = false;
   }
   // The node continues with its own log.
-  CHECK_EQUAL(4U, receiver->databases().settled_point().index);
+  CHECK_EQUAL(4U, receiver->databases().applier().settled_point().index);
   CHECK_TRUE(apply(*receiver, log, 7, log.size()).is_ok());
   STRCMP_EQUAL("18|66303\n", rows(*receiver).c_str());
 }
@@ -180,7 +181,8 @@ TEST(TransactionStage, a_part_that_does_not_fit_this_copy_is_found_out_before_it
     Result<codec::Command> command = codec::decode(*log[entry - 1].payload);
     alter(std::get<codec::TransactionFragment>(*command));
     const Bytes payload = codec::encode(*command);
-    const Status applied = follower->databases().apply(entry, log[entry - 1].term, payload, std::nullopt);
+    const Status applied =
+        follower->databases().applier().apply(entry, log[entry - 1].term, payload, std::nullopt);
     const Status status = applied ? follower->database().availability() : applied;
     CHECK_TRUE(status.code() == Code::kCorrupt);
     return status.message();
@@ -203,10 +205,10 @@ TEST(TransactionStage, a_node_whose_disk_is_full_waits_for_space) {
   auto applied = std::async(std::launch::async, [&] { return apply(*follower, log, 5, log.size()); });
   const auto is_done = [&] { return applied.wait_for(std::chrono::seconds(0)) == std::future_status::ready; };
   while (faults.writes < writes + 500 && !is_done()) std::this_thread::yield();
-  STRCMP_CONTAINS("No space left", follower->databases().apply_waits_for().c_str());
+  STRCMP_CONTAINS("No space left", follower->databases().applier().apply_waits_for().c_str());
   faults.full = false;
   CHECK_TRUE(applied.get().is_ok());
-  STRCMP_EQUAL("", follower->databases().apply_waits_for().c_str());
+  STRCMP_EQUAL("", follower->databases().applier().apply_waits_for().c_str());
   STRCMP_EQUAL("18|66303\n", rows(*follower).c_str());
 }
 
@@ -216,13 +218,13 @@ TEST(TransactionStage, a_node_that_ends_waits_for_no_space) {
   CHECK_TRUE(apply(*follower, log, 1, 4).is_ok());
   faults.full = true;
   auto applied = std::async(std::launch::async, [&] { return apply(*follower, log, 5, log.size()); });
-  while (follower->databases().apply_waits_for().empty()) std::this_thread::yield();
+  while (follower->databases().applier().apply_waits_for().empty()) std::this_thread::yield();
   follower->cluster().set_node_state(NodeState::kFailed);
   const bool has_ended = applied.wait_for(std::chrono::seconds(20)) == std::future_status::ready;
   faults.full = false;
   CHECK_TRUE(has_ended);
   CHECK_TRUE(applied.get().code() == Code::kFull);
-  STRCMP_EQUAL("", follower->databases().apply_waits_for().c_str());
+  STRCMP_EQUAL("", follower->databases().applier().apply_waits_for().c_str());
 }
 
 TEST(TransactionStage, what_is_short_in_the_log_and_large_here_is_spilled_too) {

@@ -187,7 +187,7 @@ TEST(Snapshot, A5_each_database_has_its_own_index_and_skips_what_its_copy_holds)
   std::vector<LogEntry> log = sender.cluster().log();
   for (size_t i = 0; i < log.size(); i++) {
     if (log[i].payload == nullptr) continue;
-    Status status = receiver.databases().apply(i + 1, log[i].term, *log[i].payload, std::nullopt);
+    Status status = receiver.databases().applier().apply(i + 1, log[i].term, *log[i].payload, std::nullopt);
     if (!status) FAIL(status.message().c_str());
   }
   Sql copy_of_first(receiver, "first.db");
@@ -248,7 +248,7 @@ TEST(Snapshot, A5_a_state_that_is_only_in_memory_is_moved_to_the_file_by_the_cop
   std::vector<LogEntry> log = sender.cluster().log();
   for (size_t i = 0; i < log.size(); i++) {
     if (log[i].payload == nullptr) continue;
-    CHECK(receiver.databases().apply(i + 1, log[i].term, *log[i].payload, std::nullopt).is_ok());
+    CHECK(receiver.databases().applier().apply(i + 1, log[i].term, *log[i].payload, std::nullopt).is_ok());
   }
   checkpoint(sender);
   CHECK(arrive(receiver, snapshot_of(sender)).is_ok());
@@ -274,9 +274,9 @@ TEST(Snapshot, A5_a_commit_without_a_changed_page_does_not_make_the_copy_newer_t
       moved = follower.database().checkpoint(i, std::chrono::steady_clock::now() + std::chrono::seconds(5));
     }
     if (log[i].payload != nullptr) {
-      CHECK(follower.databases().apply(i + 1, log[i].term, *log[i].payload, std::nullopt).is_ok());
+      CHECK(follower.databases().applier().apply(i + 1, log[i].term, *log[i].payload, std::nullopt).is_ok());
     }
-    follower.databases().applied(i + 1, log[i].term);
+    follower.databases().applier().applied(i + 1, log[i].term);
   }
   CHECK(moved.is_ok());
   CHECK_EQUAL(0U, follower.database().wal_size().frames);
@@ -349,7 +349,7 @@ TEST(Snapshot, B8_an_adopted_file_arrives_though_no_entry_ever_changed_it) {
   TestNode sender(sender_directory.path());
   CHECK(sender.databases().open_database("app.db", true).is_ok());
   CHECK(sender.databases().adopt("app.db").is_ok());
-  sender.databases().applied(1, 1);
+  sender.databases().applier().applied(1, 1);
   TestNode receiver(receiver_directory.path());
   Status arrived = arrive(receiver, snapshot_of(sender));
   if (!arrived) FAIL(arrived.message().c_str());

@@ -379,7 +379,7 @@ TEST(FollowerTip, commits_whose_proposals_a_quarantine_discards_learn_their_outc
   propose_three();
   follower.replicator().set_other(&host.node().databases());
   {
-    const MutexLock applying(follower.node().databases().applying());  // delays the new copy
+    const MutexLock applying(follower.node().databases().applier().applying());  // delays the new copy
     follower.node().databases().quarantine(copy(), {Code::kCorrupt, "a test"});
     CHECK_FALSE(copy().has_proposed());
     host.replicator().resume();

@@ -316,7 +316,7 @@ TEST(FollowerWrite, the_transaction_of_a_guest_outlives_its_host_while_others_wa
   eventually([&] { return neighbour.route.count(Kind::kAcquire) > asked; });
   const int code = sql.attempt("COMMIT");
   cluster.timings->grace_period = std::chrono::milliseconds(0);
-  follower.node().databases().failover_grace().end();
+  follower.node().databases().leadership().failover_grace().end();
   LONGS_EQUAL(SQLITE_OK, code | on_leader.get() | on_follower.get());
   LONGS_EQUAL(102, own.number(kCounter));
 }

@@ -155,7 +155,7 @@ TEST(HostChange, lost_proposals_come_before_new_writers_in_whatever_order_they_r
   guest.route.reopen();
   const int codes = first_code.get() | second_code.get();
   cluster.timings->grace_period = std::chrono::milliseconds(0);
-  host.node().databases().failover_grace().end();
+  host.node().databases().leadership().failover_grace().end();
   LONGS_EQUAL(SQLITE_OK, codes | new_code.get());
   LONGS_EQUAL(5, sql.number(kCounter));
 }

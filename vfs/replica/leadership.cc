@@ -1,0 +1,94 @@
+#include "vfs/replica/leadership.h"
+
+#include <algorithm>
+
+namespace dqlite::vfs {
+namespace {
+
+// How often a write that waits for a leader checks whether another node leads.
+constexpr std::chrono::milliseconds kLeaderCheckInterval{100};
+
+// Returns when the first caller began to wait, which is `now` if none did before.
+Deadline first_of(std::atomic<Deadline>& waiting_since, Deadline now) {
+  Deadline first = Deadline::min();
+  return waiting_since.compare_exchange_strong(first, now) ? now : first;
+}
+
+}  // namespace
+
+bool Leadership::wait_timed_out(std::chrono::milliseconds timeout) {
+  if (replicator_->is_caught_up()) return false;
+  const Deadline now = Clock::now();
+  const Deadline first = first_of(first_wait_, now);
+  const NodeState node_state = replicator_->node_state();
+  const bool is_led = node_state == NodeState::kLeader || node_state == NodeState::kFollower;
+  const Deadline deadline = (is_led ? now : first) + timeout;
+  return deadline > now && !replicator_->wait_caught_up(deadline);
+}
+
+bool Leadership::may_lead_soon() {
+  const NodeState node_state = replicator_->node_state();
+  return write_term() == 0 && (node_state == NodeState::kLeaderless || node_state == NodeState::kLeader);
+}
+
+void Leadership::wait_for_leader(std::chrono::milliseconds timeout, const AppBusyHandler& busy_handler) {
+  if (!may_lead_soon()) return leaderless_.store(Deadline::min());
+  const Deadline now = Clock::now();
+  const Deadline deadline = first_of(leaderless_, now) + timeout;
+  await_leader(std::min(deadline, now + timings_.brief_wait));
+  while (may_lead_soon() && Clock::now() < deadline && busy_handler()) {
+  }
+  await_leader(deadline);
+}
+
+void Leadership::await_leader(Deadline deadline) {
+  while (may_lead_soon() && Clock::now() < deadline) {
+    if (!replicator_->wait_leader(deadline)) return;
+    // If this node is the leader, it may write when the first entry of its term is applied, unless another
+    // one takes over before.
+    MutexLock lock(leading_);
+    const Deadline until = std::min(deadline, Clock::now() + kLeaderCheckInterval);
+    while (may_lead_soon() && led_.wait_until(leading_, until)) {
+    }
+  }
+}
+
+void Leadership::follow(uint64_t term) {
+  follow_term_.store(0);  // first: see Database::put_on_tip
+  for (const SharedDatabase& database : catalog_.list().databases) database->discard_all();
+  follow_term_.store(term);
+}
+
+// A proposal of an earlier term that was not committed before this term's first entry never will be [G69].
+void Leadership::enter_term(uint64_t term) {
+  if (term == entered_term_) return;
+  if (write_term() == 0) follow(term);
+  entered_term_ = term;
+}
+
+void Leadership::note_leader() {
+  if (leaderless_.load() != Deadline::min()) leaderless_.store(Deadline::min());
+}
+
+void Leadership::gain(uint64_t term, bool has_remote_writers) {
+  if (write_term() == 0) follow(0);
+  if (has_remote_writers) failover_grace_.begin(Clock::now());
+  {
+    MutexLock lock(leading_);
+    write_term_.store(term);
+    leaderless_.store(Deadline::min());
+  }
+  led_.notify_all();
+}
+
+void Leadership::lose() {
+  write_term_.store(0);  // first: see Database::put_on_tip
+  follow_term_.store(0);
+  for (const SharedDatabase& database : catalog_.list().databases) {
+    database->discard_all();
+    database->write_lock().end_term();
+  }
+  failover_grace_.end();
+}
+
+}  // namespace dqlite::vfs

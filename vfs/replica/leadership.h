@@ -1,0 +1,69 @@
+// The terms in which the databases of a node accept proposals, and the waits for a leader.
+//
+// The applier thread changes the terms, in log order. Any thread may read them, and wait.
+#pragma once
+
+#include <atomic>
+#include <functional>
+
+#include "codec/base/mutex.h"
+#include "vfs/commit/replicator.h"
+#include "vfs/lock/failover_grace.h"
+#include "vfs/replica/catalog.h"
+
+namespace dqlite::vfs {
+
+// Lets the application's busy handler wait for a moment. False: there is none, or it has given up.
+using AppBusyHandler = std::function<bool()>;
+
+class Leadership {
+ public:
+  Leadership(Catalog& catalog, const LockTimings& timings) : catalog_(catalog), timings_(timings) {}
+  // Called before the first wait.
+  void attach(Replicator& replicator) { replicator_ = &replicator; }
+
+  [[nodiscard]] FailoverGrace& failover_grace() { return failover_grace_; }
+  // The term in which this node may write, or 0.
+  [[nodiscard]] const std::atomic<uint64_t>& write_term() const { return write_term_; }
+  // The term whose proposals this node may put on its tips as a follower, or 0: that of the last entry applied.
+  [[nodiscard]] const std::atomic<uint64_t>& follow_term() const { return follow_term_; }
+  // Lets a write wait while no leader is known, as after a restart or a failure: in its busy handler, and
+  // without one here. The time counts from the first write that waited, so those that come later learn at
+  // once that nobody leads.
+  void wait_for_leader(std::chrono::milliseconds timeout, const AppBusyHandler& busy_handler);
+  // Waits until this node may write, or another one leads.
+  void await_leader(Deadline deadline);
+  // Waits after a restart until this node knows as much as it had acknowledged before, for at most `timeout`
+  // [A2]. While nobody leads, that time is granted once and not to every caller, since SQLite repeats a
+  // refused statement as long as its busy handler likes. True if there was a wait, and it timed out.
+  bool wait_timed_out(std::chrono::milliseconds timeout);
+
+  // --- the applier thread ---
+  // Called for each entry, before it is applied.
+  void enter_term(uint64_t term);
+  // Called after each entry, which shows that the cluster has or had a leader.
+  void note_leader();
+  // Discards the proposals of a follower, and admits only those of `term` from now on.
+  void follow(uint64_t term);
+  void gain(uint64_t term, bool has_remote_writers);
+  void lose();
+
+ private:
+  // True if nobody leads, or if this node does and may not write yet.
+  [[nodiscard]] bool may_lead_soon();
+
+  Catalog& catalog_;
+  const LockTimings& timings_;
+  Replicator* replicator_ = nullptr;
+  FailoverGrace failover_grace_{timings_};
+  std::atomic<uint64_t> write_term_{0};
+  std::atomic<uint64_t> follow_term_{0};
+  uint64_t entered_term_ = 0;  // belongs to the applier thread
+  Mutex leading_;              // orders the start of a term with the waits on led_
+  Condition led_;
+  // Since when writes have waited for a leader; min: none does.
+  std::atomic<Deadline> leaderless_{Deadline::min()};
+  std::atomic<Deadline> first_wait_{Deadline::min()};  // when wait_timed_out() first had to wait; min: never
+};
+
+}  // namespace dqlite::vfs

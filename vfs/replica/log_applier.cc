@@ -1,0 +1,199 @@
+#include "vfs/replica/log_applier.h"
+
+#include "vfs/replica/database_set.h"
+
+namespace dqlite::vfs {
+namespace {
+
+// Attempts to create a database whose file another program has locked; each waits for half a second.
+constexpr int kCreateAttempts = 60;
+
+// True if a change could not be decoded because of this node's copy: it is not the one that the change depends
+// on, or a page of it cannot be read.
+bool is_about_the_copy(const Status& status) {
+  return status.code() == Code::kCorrupt || status.code() == Code::kIo;
+}
+
+}  // namespace
+
+LogApplier::LogApplier(DatabaseSet& databases)
+    : databases_(databases),
+      catalog_(databases.catalog()),
+      leadership_(databases.leadership()),
+      stage_(databases.files(), databases.paths().node_directory, databases.limits(),
+             [this] { return databases_.replicator().node_state() != NodeState::kFailed; }) {}
+
+void LogApplier::enter_term(uint64_t term) {
+  stage_.enter_term(term);
+  leadership_.enter_term(term);
+}
+
+Status LogApplier::apply(uint64_t index, uint64_t term, ByteView payload,
+                         std::optional<uint64_t> own_proposal) {
+  MutexLock applying(applying_);
+  enter_term(term);
+  outcomes_.applying(index, term);
+  if (own_proposal) {
+    DQLITE_TRY_VALUE(bool settled, databases_.committer().settle(*own_proposal, index, term));
+    if (settled) {
+      if (!stage_.empty()) {
+        DQLITE_TRY_VALUE(codec::Command own, codec::decode(payload));
+        if (const auto* transaction = std::get_if<codec::Transaction>(&own)) end_sets(*transaction);
+      }
+      databases_.checkpointer().frames_published(databases_.pending_frames());
+      return Status::ok();
+    }
+  }
+  Result<codec::Command> command = codec::decode(payload);
+  if (!command) return command.status().in("Raft log entry " + std::to_string(index));
+  Status status;
+  if (const auto* create = std::get_if<codec::CreateDatabase>(&*command)) {
+    status = apply_create(index, term, *create);
+  } else if (const auto* transaction = std::get_if<codec::Transaction>(&*command)) {
+    status = apply_transaction(index, term, *transaction);
+  } else if (const auto* drop = std::get_if<codec::DropDatabase>(&*command)) {
+    status = apply_drop({index, term}, *drop);
+  } else if (std::holds_alternative<codec::Checkpoint>(*command)) {
+    databases_.checkpointer().request(index);
+  } else if (const auto* fragment = std::get_if<codec::TransactionFragment>(&*command)) {
+    status = apply_fragment(index, term, *fragment, own_proposal.has_value());
+  } else if (const auto* abort = std::get_if<codec::TransactionAbort>(&*command)) {
+    outcomes_.announced(abort->set, index, term);
+    if (Outcomes::is_fence(abort->set)) databases_.committer().close_name(Outcomes::name_of(abort->set));
+    stage_.end(abort->set);
+  }
+  if (status && own_proposal) databases_.committer().settled_elsewhere(*own_proposal);
+  return status;
+}
+
+Status LogApplier::apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command) {
+  if (catalog_.find_id(index) != nullptr || catalog_.was_dropped(index))
+    return Status::ok();  // applied before
+  // A second CREATE was proposed by somebody who had no answer to the first one in time, or by another
+  // leader. The first one counts.
+  SharedDatabase known = catalog_.find_name(command.name);
+  if (known != nullptr && known->id() != 0 && known->id() < index) return Status::ok();
+  Status status;
+  for (int i = 0; i < kCreateAttempts; i++) {
+    status = stage_.wait_for_space([&] { return databases_.create(index, command, {index, term}); });
+    if (status.code() != Code::kBusy) break;  // another program looks at the file; each attempt waits for it
+  }
+  return status;
+}
+
+// Stores the drop first, because a replay skips the entries of a missing database only up to there.
+Status LogApplier::apply_drop(LogPoint entry, const codec::DropDatabase& command) {
+  stage_.end_sets_of(command.database);
+  const SharedDatabase database = catalog_.find_id(command.database);
+  if (database == nullptr) return Status::ok();
+  DQLITE_TRY(databases_.check_directory());
+  return stage_.wait_for_space([&] {
+    const Status stored = catalog_.store_last_drop(entry);
+    return stored ? databases_.remove(*database) : stored;
+  });
+}
+
+Status LogApplier::apply_transaction(uint64_t index, uint64_t term, const codec::Transaction& command) {
+  struct Decoded {
+    SharedDatabase database;
+    DecodedChange change;
+  };
+  std::vector<Decoded> decoded;
+  for (const codec::DatabaseChange& change : command.changes) {
+    const SharedDatabase database = catalog_.find_id(change.database);
+    if (database == nullptr && index < catalog_.last_drop().index) continue;  // it was dropped later
+    if (database == nullptr) {
+      return {Code::kCorrupt, "Raft log entry " + std::to_string(index) + " changes database " +
+                                  std::to_string(change.database) + ", which this node does not have"};
+    }
+    if (index <= database->committed().mark.index) continue;  // in the file already [A5]
+    if (leadership_.write_term() == 0) {
+      const ProposalKey key = ProposalKey::of(outcomes_.name_at(index, term), change);
+      if (command.set == 0 && command.changes.size() == 1 && database->commit_if_oldest(key, index, term))
+        continue;
+    } else if (database->has_proposed()) {
+      return {Code::kCorrupt, "Raft log entry " + std::to_string(index) +
+                                  " is from another node, but this node still has pending proposals for " +
+                                  database->name()};
+    }
+    Result<DecodedChange> result = decode(*database, command, change, {index, term});
+    if (is_about_the_copy(result.status())) {
+      databases_.quarantine(*database, result.status());
+      database->skip_entry(index);
+      continue;
+    }
+    DQLITE_TRY(result);
+    decoded.push_back({database, std::move(*result)});
+  }
+  for (Decoded& part : decoded) part.database->publish(part.change.frames, part.change.mark);
+  others_transactions_.fetch_add(1, std::memory_order_relaxed);
+  end_sets(command);
+  databases_.checkpointer().frames_published(databases_.pending_frames());
+  return Status::ok();
+}
+
+// Fails for a quarantined copy: its entries are skipped.
+Result<DecodedChange> LogApplier::decode(Database& database, const codec::Transaction& command,
+                                         const codec::DatabaseChange& change, LogPoint entry) {
+  DQLITE_TRY(database.availability());
+  return command.set != 0 ? stage_.close(database, command, change, entry.index, entry.term)
+                          : stage_.decode(database, change, entry.index, entry.term);
+}
+
+Status LogApplier::apply_fragment(uint64_t index, uint64_t term, const codec::TransactionFragment& command,
+                                  bool is_own) {
+  const SharedDatabase database = catalog_.find_id(command.change.database);
+  if (database == nullptr && !catalog_.was_dropped(command.change.database)) {
+    return {Code::kCorrupt, "Raft log entry " + std::to_string(index) + " contains pages of database " +
+                                std::to_string(command.change.database) + ", which this node does not have"};
+  }
+  const bool is_needed =
+      database != nullptr && !is_own && index > database->committed().mark.index && database->availability();
+  Status added = stage_.add(command, index, term, applied_point(), is_needed ? database.get() : nullptr);
+  if (!is_about_the_copy(added)) return added;
+  stage_.end(command.set);
+  databases_.quarantine(*database, added);
+  return Status::ok();
+}
+
+// Called after a transaction took effect. Ends its own set, and those of others that it makes impossible.
+void LogApplier::end_sets(const codec::Transaction& command) {
+  stage_.end(command.set);
+  for (const codec::DatabaseChange& change : command.changes) stage_.end_sets_of(change.database);
+}
+
+void LogApplier::applied(uint64_t index, uint64_t term) {
+  enter_term(term);
+  outcomes_.applied(index);
+  databases_.strays().settle();
+  if (!stage_.empty()) databases_.committer().retry_aborts(leadership_.write_term());
+  leadership_.note_leader();
+  MutexLock lock(mutex_);
+  applied_ = {index, term};
+}
+
+void LogApplier::installed(LogPoint last) {
+  stage_.clear();
+  outcomes_.skipped_to(last.index);
+  if (leadership_.write_term() == 0) leadership_.follow(last.term);
+  applied(last.index, last.term);
+}
+
+LogPoint LogApplier::applied_point() {
+  MutexLock lock(mutex_);
+  return applied_;
+}
+
+// Reads the applied point first. If a set was open then, and is closed when the retention point is read, its frames are
+// published, and not in a file yet.
+LogPoint LogApplier::settled_point() {
+  const LogPoint applied = applied_point();
+  const std::optional<LogPoint> retention_point = stage_.retention_point();
+  return retention_point && retention_point->index < applied.index ? *retention_point : applied;
+}
+
+uint64_t LogApplier::applied_transactions() const {
+  return databases_.committer().committed_count() + others_transactions_;
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,68 @@
+// Applies committed log entries to the databases of a node, and knows how far it has come.
+//
+// An entry that does not fit this node's copy of a database quarantines that database. A failure of `apply` fails the
+// node.
+#pragma once
+
+#include <atomic>
+#include <optional>
+#include <string>
+
+#include "codec/command.h"
+#include "vfs/commit/outcomes.h"
+#include "vfs/commit/transaction_stage.h"
+#include "vfs/replica/leadership.h"
+
+namespace dqlite::vfs {
+
+class DatabaseSet;
+
+class LogApplier {
+ public:
+  explicit LogApplier(DatabaseSet& databases);
+
+  // --- the applier thread, in log order ---
+  Status apply(uint64_t index, uint64_t term, ByteView payload, std::optional<uint64_t> own_proposal);
+  void applied(uint64_t index, uint64_t term);  // any entry, also those without a command
+  // Called when a snapshot is installed. The log continues after `last`, which is before the first fragment of
+  // any open set.
+  void installed(LogPoint last);
+
+  // --- any thread ---
+  // Mutex that is held while an entry or a snapshot is applied.
+  [[nodiscard]] Mutex& applying() { return applying_; }
+  [[nodiscard]] Outcomes& outcomes() { return outcomes_; }
+  [[nodiscard]] LogPoint applied_point();
+  // The applied point, but never within a transaction whose fragments are still arriving: whoever has the
+  // effects up to here needs the log from here on [A3].
+  [[nodiscard]] LogPoint settled_point();
+  // Says why the applier waits; empty if it does not.
+  [[nodiscard]] std::string apply_waits_for() const { return stage_.waiting_for(); }
+  // Transactions of any node that have taken effect here since the start.
+  [[nodiscard]] uint64_t applied_transactions() const;
+  // Bytes of the pages of transactions whose fragments are still arriving.
+  [[nodiscard]] uint64_t staged_bytes() const { return stage_.size_bytes(); }
+
+ private:
+  Status apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command);
+  Status apply_drop(LogPoint entry, const codec::DropDatabase& command);
+  Status apply_transaction(uint64_t index, uint64_t term, const codec::Transaction& command);
+  Status apply_fragment(uint64_t index, uint64_t term, const codec::TransactionFragment& command,
+                        bool is_own);
+  Result<DecodedChange> decode(Database& database, const codec::Transaction& command,
+                               const codec::DatabaseChange& change, LogPoint entry);
+  void enter_term(uint64_t term);
+  void end_sets(const codec::Transaction& command);
+
+  DatabaseSet& databases_;
+  Catalog& catalog_;
+  Leadership& leadership_;
+  TransactionStage stage_;
+  Outcomes outcomes_;
+  std::atomic<uint64_t> others_transactions_{0};
+  Mutex applying_;  // taken before the other mutexes of this directory
+  Mutex mutex_;
+  LogPoint applied_ DQLITE_GUARDED_BY(mutex_);
+};
+
+}  // namespace dqlite::vfs
