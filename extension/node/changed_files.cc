@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <functional>
 
-#include "codec/base/node_files.h"
 #include "codec/command.h"
 #include "extension/node/node_condition.h"
 #include "raft/node.h"
@@ -22,26 +21,22 @@ Status refuse(const std::string& why) {
   return {Code::kRefused, "The node cannot adopt the changed files: " + why};
 }
 
-const vfs::KnownFile* find(const Files& files, uint64_t database) {
-  const auto is_it = [database](const vfs::KnownFile& file) { return file.record.database == database; };
-  const auto found = std::find_if(files.begin(), files.end(), is_it);
-  return found == files.end() ? nullptr : &*found;
-}
-
 // Fails if the entry changed a database in a way that its file does not show yet.
-Status check_entry(const Files& files, uint64_t last_drop, const raft::Entry& entry) {
+Status check_entry(vfs::Catalog& catalog, const raft::Entry& entry) {
   if (entry.kind != raft::EntryKind::kCommand || !entry.payload) return Status::ok();
   DQLITE_TRY_VALUE(const codec::Command command, codec::decode(*entry.payload));
   if (const auto* transaction = std::get_if<codec::Transaction>(&command)) {
     for (const codec::DatabaseChange& change : transaction->changes) {
-      const vfs::KnownFile* file = find(files, change.database);
-      if (file != nullptr ? file->record.index >= entry.index : change.database < last_drop) continue;
+      const vfs::SharedDatabase database = catalog.find_id(change.database);
+      if (database != nullptr ? database->committed().mark.index >= entry.index
+                              : catalog.was_dropped(change.database))
+        continue;
       return refuse("Raft log entry " + std::to_string(entry.index) +
                     " is a transaction that had not been checkpointed when the node stopped");
     }
   }
-  if (std::holds_alternative<codec::CreateDatabase>(command) && entry.index > last_drop &&
-      find(files, entry.index) == nullptr) {
+  if (std::holds_alternative<codec::CreateDatabase>(command) && !catalog.was_dropped(entry.index) &&
+      catalog.find_id(entry.index) == nullptr) {
     return refuse("Raft log entry " + std::to_string(entry.index) +
                   " creates a database that has no file yet");
   }
@@ -52,7 +47,6 @@ Status check_entry(const Files& files, uint64_t last_drop, const raft::Entry& en
 Result<Files> find_changed(const Files& files) {
   Files changed;
   for (const vfs::KnownFile& file : files) {
-    if (base::inode_at(file.path) == 0) continue;
     DQLITE_TRY(vfs::settle_with_sqlite(file.path));
     DQLITE_TRY_VALUE(const bool is_changed, vfs::was_changed_by_sqlite(vfs::posix_files(), file));
     if (!is_changed) continue;
@@ -73,44 +67,20 @@ Result<raft::OfflineLog> read_log(const vfs::NodePaths& paths, const raft::Ident
   return raft::read_offline_log(raft::posix_disk(), options, self, visit);
 }
 
-bool has_other_members(const vfs::NodePaths& paths, const raft::IdentityFile& identity) {
-  if (!is_member(identity) || identity.identity().forces_new_cluster) return false;
-  const Result<raft::OfflineLog> log =
-      read_log(paths, identity.identity(), [](const raft::Entry&) { return Status::ok(); });
-  return log && !log->is_alone;
-}
-
-Result<OpenedDatabases> replace_changed_files(const vfs::NodePaths& paths) {
-  DQLITE_TRY_VALUE(
-      std::unique_ptr<vfs::DatabaseSet> databases,
-      vfs::DatabaseSet::open(vfs::posix_files(), paths, vfs::DatabaseSet::IfChanged::kMoveAside));
-  std::vector<std::string> notices;
-  for (const vfs::SharedDatabase& database : databases->databases()) {
-    const vfs::DatabaseFile& file = database->versions().file();
-    if (file.aside_path().empty() && !file.is_lost()) continue;
-    notices.push_back(
-        file.path() +
-        (file.aside_path().empty()
-             ? " was missing or empty when this node started; it is replaced with the cluster's copy; to delete a database, call dqlite_drop('" +
-                   database->name() + "')"
-             : " was changed by another program while this node was down; it is replaced with the "
-               "cluster's copy, and the changed file was moved to " +
-                   file.aside_path() + "; delete that file when you no longer need it"));
-  }
-  const std::string notice = joined(abridged(std::move(notices)));
-  if (!notice.empty()) vfs::report_warning_to_launcher(notice);
-  return OpenedDatabases{std::move(databases), notice};
+// A node whose log cannot be read counts as alone, and so moves nothing.
+vfs::Members members_of(const vfs::NodePaths& paths, const raft::Identity& self) {
+  if (self.forces_new_cluster) return vfs::Members::kAlone;
+  const Result<raft::OfflineLog> log = read_log(paths, self, [](const raft::Entry&) { return Status::ok(); });
+  return log && !log->is_alone ? vfs::Members::kSeveral : vfs::Members::kAlone;
 }
 
 // Returns what was taken over, as a message. kRefused: nothing was, and the message says why.
-Result<std::string> take_changed_files(const vfs::NodePaths& paths, raft::IdentityFile& identity) {
+Result<std::string> take_changed_files(vfs::DatabaseSet& databases, const Files& files,
+                                       raft::IdentityFile& identity) {
   if (!is_member(identity)) return refuse("it is not a cluster member, or its node directory is a copy");
-  DQLITE_TRY_VALUE(const Files files,
-                   vfs::known_files(vfs::posix_files(), paths.directory, paths.node_directory));
-  vfs::Catalog catalog(vfs::posix_files(), paths.node_directory);
-  DQLITE_TRY(catalog.load());
+  const vfs::NodePaths& paths = databases.paths();
   const Result<raft::OfflineLog> log = read_log(paths, identity.identity(), [&](const raft::Entry& entry) {
-    return check_entry(files, catalog.last_drop().index, entry);
+    return check_entry(databases.catalog(), entry);
   });
   DQLITE_TRY(log);
   if (!log->is_alone) return refuse("its cluster has other members, whose copies would diverge");
@@ -128,24 +98,48 @@ Result<std::string> take_changed_files(const vfs::NodePaths& paths, raft::Identi
          " while the node was down; the changes were adopted because this node is the only member";
 }
 
+// Carries out the FileAction of each database. Those for which that fails stay unavailable.
+Status recover_files(vfs::DatabaseSet& databases, const std::vector<vfs::SharedDatabase>& unusable,
+                     raft::IdentityFile& identity, bool may_call_sqlite, OpenedDatabases& report) {
+  const vfs::Members members =
+      is_member(identity) ? members_of(databases.paths(), identity.identity()) : vfs::Members::kAlone;
+  Files changed;
+  for (const vfs::SharedDatabase& database : unusable) {
+    const vfs::DatabaseFile& file = database->versions().file();
+    if (databases.action_for(*database, members) == vfs::FileAction::kTakeOver)
+      changed.push_back({file.record(), file.path()});
+  }
+  if (may_call_sqlite && !changed.empty()) {
+    const Result<std::string> taken = take_changed_files(databases, changed, identity);
+    if (taken) report.notice = *taken;
+    if (taken.status().code() == Code::kRefused) report.refusal = ". " + taken.status().message();
+  }
+  std::vector<std::string> warnings;
+  for (const vfs::SharedDatabase& database : unusable) {
+    const vfs::DatabaseFile& file = database->versions().file();
+    // A copy that was made while the node ran may lack a record.
+    if (!is_member(identity) && file.state() != vfs::FileState::kRecordLost)
+      return {file.failure().code(), file.failure().message() + report.refusal};
+    const Result<std::string> warning = databases.reopen(*database, members);
+    if (failure_class(warning.status().code()) == FailureClass::kTemporary) return warning.status();
+    if (warning && !warning->empty()) warnings.push_back(*warning);
+  }
+  if (warnings.empty()) return Status::ok();
+  report.notice = joined(abridged(std::move(warnings)));
+  vfs::report_warning_to_launcher(report.notice);
+  return Status::ok();
+}
+
 }  // namespace
 
 Result<OpenedDatabases> open_databases(const vfs::NodePaths& paths, raft::IdentityFile& identity,
                                        bool may_call_sqlite) {
-  Result<std::unique_ptr<vfs::DatabaseSet>> databases = vfs::DatabaseSet::open(vfs::posix_files(), paths);
-  if (databases) return OpenedDatabases{std::move(*databases), ""};
-  const Status refusal = databases.status();
-  if (has_other_members(paths, identity)) return replace_changed_files(paths);
-  const bool may_take = refusal.code() == Code::kRefused && may_call_sqlite;
-  const Result<std::string> taken = may_take ? take_changed_files(paths, identity) : std::string();
-  const std::string why_not = taken.status().code() == Code::kRefused ? ". " + taken.status().message() : "";
-  // Only a member that is known to be alone can do without a database.
-  if (!is_member(identity) ||
-      !read_log(paths, identity.identity(), [](const raft::Entry&) { return Status::ok(); }))
-    return Status(refusal.code(), refusal.message() + why_not);
-  databases = vfs::DatabaseSet::open(vfs::posix_files(), paths, vfs::DatabaseSet::IfChanged::kLeave);
-  DQLITE_TRY(databases);
-  return OpenedDatabases{std::move(*databases), taken ? *taken : "", why_not};
+  OpenedDatabases opened;
+  const auto recover = [&](vfs::DatabaseSet& databases, const std::vector<vfs::SharedDatabase>& unusable) {
+    return recover_files(databases, unusable, identity, may_call_sqlite, opened);
+  };
+  DQLITE_TRY_VALUE(opened.databases, vfs::DatabaseSet::open(vfs::posix_files(), paths, recover));
+  return opened;
 }
 
 }  // namespace dqlite::extension

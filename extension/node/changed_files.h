@@ -1,6 +1,6 @@
 // Opens the databases of a node, whose files other programs may have changed while it was down.
 //
-// A member with others moves such a file aside, and gets the cluster's copy (DatabaseFile::open_or_move_aside).
+// A member with others moves such a file aside, and gets the cluster's copy (vfs/file/file_state.h).
 // Its Raft log is intact, so it votes as before. It serves nothing of that database until the copy is there.
 //
 // A node that is alone in its cluster takes over what plain SQLite wrote. Nothing
@@ -14,7 +14,7 @@
 //   2. each changed file gets a checkpoint record above the end of the log (vfs/file/changed_file.h)
 //   3. the log begins after those records, when the node is opened
 //
-// If it cannot take a file over, or if the file is missing, it serves its other databases (DatabaseFile::open_or_leave).
+// If it cannot take a file over, or if the file is missing, it serves its other databases.
 //
 // Called on the thread that opens the node.
 #pragma once

@@ -65,7 +65,7 @@ void DeletedFiles::run() {
 DeletedFiles::Databases DeletedFiles::find_deleted() {
   Databases deleted = databases_.databases();
   std::erase_if(deleted, [this](const vfs::SharedDatabase& database) {
-    return database->id() == 0 || !database->file_watcher().awaits_decision() || keep_if_open(*database);
+    return database->id() == 0 || !database->file_watcher().is_due_for_drop() || keep_if_open(*database);
   });
   return deleted;
 }
@@ -92,7 +92,7 @@ DeletedFiles::Databases DeletedFiles::await_last_deletion(Clock::duration pause,
 
 void DeletedFiles::decide(vfs::Database& database, const Drop& drop) {
   vfs::FileWatcher& watcher = database.file_watcher();
-  if (!watcher.awaits_decision() || keep_if_open(database)) return;
+  if (!watcher.is_due_for_drop() || keep_if_open(database)) return;
   if (!has_directory_() || base::inode_at(databases_.paths().node_directory + "/identity") == 0)
     return watcher.keep("the node's directory was deleted or moved, too");
   const Status dropped = drop(database);
@@ -103,7 +103,7 @@ void DeletedFiles::decide(vfs::Database& database, const Drop& drop) {
 
 void DeletedFiles::before_open(const std::string& name) {
   const vfs::SharedDatabase database = databases_.find_name(name);
-  if (database == nullptr || !database->file_watcher().awaits_decision())
+  if (database == nullptr || !database->file_watcher().is_due_for_drop())
     return vfs::OpenMark::clear({databases_.paths().directory, name});
   if (database->id() != 0) {
     const Databases deleted = await_last_deletion(kForegroundPause, Clock::now() + kLongestDeletion);
@@ -116,7 +116,7 @@ void DeletedFiles::before_open(const std::string& name) {
 void DeletedFiles::before_exit(Deadline deadline, const Drop& drop) {
   for (const vfs::SharedDatabase& database : await_last_deletion(kForegroundPause, deadline))
     decide(*database, drop);
-  databases_.defer_restores(false);
+  databases_.set_on_delete(vfs::OnDelete::kRestore);
 }
 
 }  // namespace dqlite::extension

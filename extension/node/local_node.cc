@@ -144,7 +144,7 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   if (parameters.on_delete) remembered.set("on_delete", parameters.on_delete == "drop" ? "drop" : "");
   const bool drops_deleted = remembered.value("on_delete") == "drop";
   DQLITE_TRY(vfs::OpenMark::enable(directory(), drops_deleted));
-  databases_->defer_restores(drops_deleted);
+  databases_->set_on_delete(drops_deleted ? vfs::OnDelete::kDrop : vfs::OnDelete::kRestore);
   inherits_guests_ = how == Start::kTakeOver || hooks_.has_guests();
   if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
   founding_gate_ =
@@ -367,15 +367,18 @@ Status LocalNode::maybe_restore(const vfs::OpenParameters& parameters) {
 Status LocalNode::settle_file(const std::string& name) {
   if (deleted_files_) deleted_files_->before_open(name);
   const vfs::SharedDatabase database = databases_->find_name(name);
-  if (database == nullptr || !database->versions().file().is_absent()) return Status::ok();
+  if (database == nullptr || !is_unusable(database->versions().file().state())) return Status::ok();
   const bool is_missing = base::inode_at(directory() + "/" + name) == 0;
-  // No member has a copy that this would destroy, and a file that comes back can be adopted.
-  if (is_missing && deleted_files_ && consensus_->status().members.size() == 1) {
+  const vfs::Members members =
+      consensus_->status().members.size() == 1 ? vfs::Members::kAlone : vfs::Members::kSeveral;
+  const vfs::OnDelete on_delete = deleted_files_ ? vfs::OnDelete::kDrop : vfs::OnDelete::kRestore;
+  if (is_missing && decide(vfs::FileState::kMissing, members, on_delete) == vfs::FileAction::kDrop) {
     const Status dropped = drop_database(*this, *database, deadline()).status();
     if (database->is_dropped()) return Status::ok();
     base::queue_log(dropped.message());
   }
-  const Status reopened = databases_->reopen(*database);
+  // Only the repairer knows whether another member has a copy.
+  const Status reopened = databases_->reopen(*database, vfs::Members::kAlone).status();
   return reopened ? reopened
                   : Status(Code::kRefused, reopened.message() + (is_missing ? "" : adoption_refusal_));
 }
@@ -389,9 +392,9 @@ void LocalNode::drop_deleted_at_exit(Deadline deadline) {
 
 Status LocalNode::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
   Status found = find_cluster(parameters);
-  if (!database.versions().file().was_lost()) return found;
-  const Deadline end = deadline();  // for the copy that replaces the lost file
-  for (Backoff backoff; !database.availability() && backoff.pause(end);) {
+  const Deadline end = deadline();
+  for (Backoff backoff; database.is_quarantined() && databases_->repairer().fetches_first_copy(database) &&
+                        backoff.pause(end);) {
   }
   return found;
 }

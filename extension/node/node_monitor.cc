@@ -75,7 +75,9 @@ void NodeMonitor::scan_names(vfs::Catalog& catalog, Deadline deadline) {
   const std::vector<vfs::SharedDatabase> all = catalog.list().databases;
   next_scan_ = Clock::now() + kScanPausePerFile * static_cast<int64_t>(all.size());
   for (const vfs::SharedDatabase& database : all) {
-    if (database->file_watcher().has_error() || !database->file_watcher().has_lost_name()) continue;
+    if (database->file_watcher().has_error() ||
+        database->versions().file().locate() == vfs::FileState::kInPlace)
+      continue;
     (void)catalog.find_name(database->name());  // makes it recent
     (void)database->file_watcher().check_name(deadline);
   }

@@ -65,7 +65,7 @@ TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const Trans
   std::string node_directory = directory_ + "/dqlite-node";
   std::filesystem::create_directories(node_directory);
   Result<std::unique_ptr<DatabaseSet>> databases =
-      DatabaseSet::open(files, {directory_, node_directory}, DatabaseSet::IfChanged::kRefuse, *timings_);
+      DatabaseSet::open(files, {directory_, node_directory}, {}, *timings_);
   if (!databases) FAIL(databases.status().message().c_str());
   databases_ = std::move(*databases);
   databases_->limits() = limits;

@@ -356,12 +356,17 @@ void Database::quarantine(const std::string& reason) {
   tell_observer();
 }
 
+std::string Database::quarantine_reason() {
+  MutexLock lock(mutex_);
+  return quarantine_reason_;
+}
+
 Status Database::availability() {
   if (is_dropped_) return dropped_error(name_);
   if (!is_quarantined_.load(std::memory_order_acquire)) return Status::ok();
   MutexLock lock(mutex_);
   if (!is_quarantined_) return Status::ok();
-  if (versions_.file().is_absent()) return {Code::kCorrupt, quarantine_reason_};
+  if (is_unusable(versions_.file().state())) return {Code::kCorrupt, quarantine_reason_};
   return {Code::kCorrupt,
           name_ + " is unavailable on this node until it has been fetched again from another member: " +
               quarantine_reason_};
@@ -444,7 +449,8 @@ Status Database::prepare_replacing() {
   if (is_dropped_) return availability();
   const Status checked = file_watcher_.check_now();
   if (checked.code() == Code::kRefused) return {Code::kBusy, checked.message()};
-  const bool is_damaged = file_watcher_.is_overwritten() || versions_.file().is_lost();
+  const FileState state = versions_.file().state();
+  const bool is_damaged = state == FileState::kOverwritten || state == FileState::kAwaitingCopy;
   return is_damaged ? versions_.file().begin_replacing() : Status::ok();
 }
 

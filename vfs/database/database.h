@@ -182,6 +182,7 @@ class Database : public std::enable_shared_from_this<Database> {
   // reason only.
   void quarantine(const std::string& reason);
   [[nodiscard]] bool is_quarantined() const { return is_quarantined_; }
+  [[nodiscard]] std::string quarantine_reason();
   // Ok, or why the database cannot be used: it is quarantined (kCorrupt) or dropped (kNotFound).
   [[nodiscard]] Status availability();
   // The newest log entry that was skipped because the copy was quarantined; 0: none.

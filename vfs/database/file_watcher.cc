@@ -48,7 +48,7 @@ Status FileWatcher::check(Deadline deadline) {
 }
 
 Status FileWatcher::check_name(Deadline deadline) {
-  if (has_error_ || has_lost_name()) next_check_ = Deadline{};
+  if (has_error_ || action() != FileAction::kNone) next_check_ = Deadline{};
   return check(deadline);
 }
 
@@ -63,7 +63,7 @@ Status FileWatcher::check_now() {
     return error_;
   }
   const Result<bool> restored =
-      has_directory_() || !has_lost_name()
+      has_directory_() || versions_.file().check_path()
           ? versions_.file().ensure_path()
           : Status(
                 Code::kRefused,
@@ -85,17 +85,19 @@ Status FileWatcher::check_now() {
   return error_;
 }
 
+// The number of members matters only for a file that has lost its pages, which is the repairer's concern.
+FileAction FileWatcher::action() const {
+  return decide(versions_.file().locate(), Members::kSeveral,
+                on_delete_ != nullptr ? on_delete_->load() : OnDelete::kRestore);
+}
+
 bool FileWatcher::is_undecided() {
-  const bool is_deferred =
-      defers_restore_ != nullptr && *defers_restore_ && why_kept_.empty() && !is_stopped_;
-  // A file that never had its name was not deleted.
-  return is_deferred && !versions_.file().is_nameless() && !versions_.file().check_path();
+  return why_kept_.empty() && !is_stopped_ && action() == FileAction::kDrop;
 }
 
 // The second check excludes a file that this node is exchanging itself.
-bool FileWatcher::awaits_decision() {
-  DatabaseFile& file = versions_.file();
-  if (!file.has_file() || file.is_absent() || file.check_path()) return false;
+bool FileWatcher::is_due_for_drop() {
+  if (action() != FileAction::kDrop) return false;
   MutexLock work(file_mutex_);
   return is_undecided();
 }
@@ -137,11 +139,6 @@ void FileWatcher::stop() {
   is_stopped_ = true;
   MutexLock lock(mutex_);
   set_error(Status::ok(), false);
-}
-
-bool FileWatcher::is_overwritten() {
-  MutexLock lock(mutex_);
-  return error_.code() == Code::kCorrupt;
 }
 
 void FileWatcher::set_error(Status error, bool is_restoring) {

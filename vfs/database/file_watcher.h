@@ -39,11 +39,7 @@ class FileWatcher {
   Status restore_at_exit();
   // Ends all checks, because the database is dropped.
   void stop() DQLITE_REQUIRES(file_mutex_);
-  // True if the last check found that another program wrote over the file.
-  [[nodiscard]] bool is_overwritten();
   [[nodiscard]] bool has_error() const { return has_error_; }
-  // True if the file is not at its path now. Does not read it.
-  [[nodiscard]] bool has_lost_name() { return is_watched() && !versions_.file().check_path(); }
   // Returns what the last check found, unless the file is about to be restored or dropped.
   [[nodiscard]] Status lasting_error();
   // Returns the warning that the file was deleted and restored, or an empty text.
@@ -51,17 +47,19 @@ class FileWatcher {
 
   // Sets the test that the directory is still that of this node. Called before the first connection.
   void restore_only_if(std::function<bool()> has_directory) { has_directory_ = std::move(has_directory); }
-  // While `flag` is set, a deleted file is restored only after `keep`. Called before the first connection.
-  void defer_restore_while(const std::atomic<bool>& flag) { defers_restore_ = &flag; }
-  // True if the file was deleted or replaced, and `keep` has not been called since.
-  [[nodiscard]] bool awaits_decision();
-  // Restores a file that awaits a decision, on this thread. `why` goes into the warning.
+  // Called before the first connection.
+  void follow(const std::atomic<OnDelete>& on_delete) { on_delete_ = &on_delete; }
+  // True if the file's state calls for FileAction::kDrop, and `keep` has not been called since.
+  [[nodiscard]] bool is_due_for_drop();
+  // Restores such a file instead, on this thread. `why` goes into the warning.
   void keep(const std::string& why);
 
  private:
+  [[nodiscard]] FileAction action() const;
   bool is_undecided() DQLITE_REQUIRES(file_mutex_);
   [[nodiscard]] bool is_watched() const {
-    return !versions_.file().is_absent() && !is_stopped_ && versions_.current()->record().database != 0;
+    return !is_unusable(versions_.file().state()) && !is_stopped_ &&
+           versions_.current()->record().database != 0;
   }
   void set_error(Status error, bool is_restoring) DQLITE_REQUIRES(mutex_);
 
@@ -73,7 +71,7 @@ class FileWatcher {
   std::atomic<bool> is_stopped_{false};
   std::atomic<bool> has_error_{false};  // read without the mutex for speed, changed under it
   Mutex file_mutex_;                    // serializes all changes of the file
-  const std::atomic<bool>* defers_restore_ = nullptr;
+  const std::atomic<OnDelete>* on_delete_ = nullptr;
   std::string why_kept_
       DQLITE_GUARDED_BY(file_mutex_);  // empty: `keep` was not called since the file had its name
   bool was_refused_ DQLITE_GUARDED_BY(file_mutex_) = false;  // the last attempt to restore it

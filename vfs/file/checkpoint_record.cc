@@ -8,6 +8,7 @@
 
 #include "codec/checksum.h"
 #include "codec/page.h"
+#include "vfs/file/move_aside.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -181,10 +182,14 @@ Result<FoundRecords> RecordStore::load() {
 Status RecordStore::load_slot(RecordSlot slot, FoundRecords& found) {
   auto file = files_.open(path(slot), false);
   if (file.status().code() == Code::kNotFound) return Status::ok();
-  DQLITE_TRY(file);
   Bytes bytes(kBlockSize + kEndSize);
-  DQLITE_TRY_VALUE(auto size, (*file)->read(0, bytes));
-  bytes.resize(size);
+  const Result<size_t> size = file ? (*file)->read(0, bytes) : file.status();
+  if (size.status().code() == Code::kFull) return size.status();
+  if (!size) {
+    found.damage = size.status().in("a checkpoint record is unreadable").message();
+    return Status::ok();
+  }
+  bytes.resize(*size);
   auto record = decode_record(ByteView(bytes).first(std::min(bytes.size(), kBlockSize)));
   if (!record) {
     if (record.status().code() == Code::kUnsupported)
@@ -238,13 +243,13 @@ Status RecordStore::mark_repair(RecordSlot slot, const CheckpointRecord& record)
 }
 
 Status RecordStore::remove(RecordSlot slot) {
-  return files_.remove(path(slot));
+  return free_name(files_, path(slot));
 }
 
 Status RecordStore::remove_all() {
   for (const std::string& each : {path(RecordSlot::kA), path(RecordSlot::kB), stem_ + ".new", sums_path(),
                                   copy_path(), copy_path() + ".new"}) {
-    DQLITE_TRY(files_.remove(each));
+    DQLITE_TRY(free_name(files_, each));
   }
   DQLITE_TRY(files_.sync_directory(node_directory_));
   return files_.remove(dropped_path());

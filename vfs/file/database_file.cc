@@ -40,7 +40,6 @@ std::unique_ptr<DatabaseFile> DatabaseFile::without_file(Files& files, const std
                                                          const std::string& name) {
   auto state = std::make_unique<State>(files, directory, node_directory);
   state->set_paths(name);
-  state->has_file = false;
   return std::unique_ptr<DatabaseFile>(new DatabaseFile(std::move(state)));
 }
 
@@ -48,12 +47,11 @@ Status DatabaseFile::open_late(bool create) {
   State& state = *state_;
   Status opened = state.open_unrecorded(state.path.substr(state.directory.size() + 1), create);
   if (!opened) state.lock.reset();
-  state.has_file = opened.is_ok();
   return opened;
 }
 
-bool DatabaseFile::has_file() const {
-  return state_->has_file;
+FileState DatabaseFile::state() const {
+  return state_->file_state;
 }
 
 const FoundFile& DatabaseFile::found() const {

@@ -35,6 +35,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
+#include "vfs/file/file_state.h"
 #include "vfs/os/files.h"
 #include "vfs/pages/frame_list.h"
 #include "vfs/pages/page.h"
@@ -76,28 +77,22 @@ class DatabaseFile {
   static Result<std::unique_ptr<DatabaseFile>> open(Files& files, const std::string& directory,
                                                     const std::string& node_directory, uint64_t database);
 
-  // Opens like `open`, for a node that can get the database from another member. A file that is not the
-  // record's is renamed to `<name>.changed-<n>`, with its -wal, -shm and -journal. If it still has the pages of
-  // the checkpoint, a copy of them takes its place. Otherwise an empty file does: see `is_lost`.
-  static Result<std::unique_ptr<DatabaseFile>> open_or_move_aside(Files& files, const std::string& directory,
-                                                                  const std::string& node_directory,
-                                                                  uint64_t database);
-  // Opens like `open`, for a node that has no other member to ask. If the file is missing, unreadable or not the
-  // record's, it is left as it is, and the object has the record alone: see `is_absent`.
-  static Result<std::unique_ptr<DatabaseFile>> open_or_leave(Files& files, const std::string& directory,
-                                                             const std::string& node_directory,
-                                                             uint64_t database);
-  // True if `open_or_leave` has left the file alone; `failure` says why. Reads return zeros, and must not be served.
-  // Any thread.
-  [[nodiscard]] bool is_absent() const;
-  // The new path of the file that `open_or_move_aside` renamed; empty if it renamed none.
-  [[nodiscard]] const std::string& aside_path() const;
-  // True if the pages of the record are gone. The record stays, since it names the oldest state that may replace
-  // them. Reads return zeros, and must not be served. After `begin_replacing`, a checkpoint or a repair with all
-  // pages ends this. Any thread.
-  [[nodiscard]] bool is_lost() const;
-  // True if the pages were gone when the file was opened, whether they have come back or not. Any thread.
-  [[nodiscard]] bool was_lost() const;
+  // Opens like `open`, but returns a file that is unusable, too, and leaves it as it is. Fails only if another attempt
+  // may succeed, or for a newer format. `listed` stands for a record that is lost.
+  static Result<std::unique_ptr<DatabaseFile>> inspect(Files& files, const std::string& directory,
+                                                       const std::string& node_directory,
+                                                       const CheckpointRecord& listed);
+  // Carries out FileAction::kMoveAside: renames the file to `<name>.changed-<n>`, and returns that path, or an empty
+  // one if there was nothing to rename. If the file still had the pages of the checkpoint, a copy of them is in place
+  // afterwards. Otherwise the state is kAwaitingCopy until all pages are written after `begin_replacing`. The record
+  // stays, because it names the oldest state that may replace them. After a failure the object must be destroyed.
+  Result<std::string> move_aside();
+
+  // Returns the state without a system call, so never kUnlinked or kReplaced. If the file is unusable or awaits a copy,
+  // reads return zeros, which must not be served. Any thread.
+  [[nodiscard]] FileState state() const;
+  // Like `state`, but also looks whether the file still has its name.
+  [[nodiscard]] FileState locate() const;
 
   // Opens a file without a record: takes RESERVED, and finds out what the file holds. `create`: a missing
   // file is created, empty. kRefused, with a message: it is no SQLite database, or transactions wait in a
@@ -108,19 +103,15 @@ class DatabaseFile {
   [[nodiscard]] const FoundFile& found() const;
 
   // Returns an empty database that has neither a record nor a file. It can only be read until `open_late` has
-  // succeeded, which does what `open_unrecorded` does. `has_file`: any thread.
+  // succeeded, which does what `open_unrecorded` does.
   static std::unique_ptr<DatabaseFile> without_file(Files& files, const std::string& directory,
                                                     const std::string& node_directory,
                                                     const std::string& name);
   Status open_late(bool create);
-  [[nodiscard]] bool has_file() const;
   // Unlocks a file without a record, and leaves the object as `without_file` returns it.
   void close_unrecorded();
-  // Lets `establish` succeed although another file has the name and cannot be moved. The database then counts as one
-  // whose file was replaced: see `ensure_path`.
+  // Lets `establish` succeed although another file has the name and cannot be moved. See `ensure_path`.
   Status open_nameless();
-  // True until such a file has got its name. Any thread.
-  [[nodiscard]] bool is_nameless() const;
 
   // Keeps other programs from using a file without a record, until this object is destroyed. kBusy: one still does.
   Status lock_found();
@@ -209,7 +200,7 @@ class DatabaseFile {
   // Returns the hash of a page as of the last checkpoint; 0 for zeros, and above the end.
   [[nodiscard]] uint64_t expected_hash(uint32_t page_number) const;
 
-  // The failure that left the file between two checkpoints. Ok if there was none, or if it was undone.
+  // Why the file is unusable, or the failure that left it between two checkpoints. Otherwise ok.
   [[nodiscard]] const Status& failure() const;
 
   [[nodiscard]] const CheckpointRecord& record() const;

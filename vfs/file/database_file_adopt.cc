@@ -11,17 +11,13 @@ namespace dqlite::vfs {
 
 void DatabaseFile::close_unrecorded() {
   State& state = *state_;
-  state.has_file = state.is_nameless = false;
+  state.file_state = FileState::kNoFile;
   state.lock.reset();
   state.found = {};
   state.summed_at.reset();
   state.failure = Status::ok();
   const ExclusiveLock guard(state.reads);
   state.page_size = state.page_count = 0;
-}
-
-bool DatabaseFile::is_nameless() const {
-  return state_->is_nameless;
 }
 
 Status DatabaseFile::open_nameless() {
@@ -34,7 +30,7 @@ Status DatabaseFile::open_nameless() {
   DQLITE_TRY(state.files.remove(path));
   const ExclusiveLock guard(state.reads);
   state.file = std::move(opened);
-  state.has_file = state.is_nameless = true;
+  state.file_state = FileState::kNameless;
   return Status::ok();
 }
 
@@ -97,7 +93,7 @@ Status DatabaseFile::State::normalize_size() {
 // Writes the first record. An adopted file gets the header of a checkpoint before, protected by a journal:
 // until the record is durable it is a plain file like any other, with the content that it had.
 Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
-  if (!has_file || (first.page_count == 0 && !found.empty))
+  if (file_state == FileState::kNoFile || (first.page_count == 0 && !found.empty))
     return {Code::kBusy, "another file has just appeared at " + path};
   if (record.database != 0 || first.database == 0 || (first.index == 0 && !found.empty) ||
       !codec::is_page_size(first.page_size) || first.page_count != found.page_count ||
@@ -108,7 +104,7 @@ Status DatabaseFile::State::adopt(const CheckpointRecord& first) {
                 " pages of " + std::to_string(first.page_size) + " bytes, but the file has " +
                 std::to_string(found.page_count) + " pages of " + std::to_string(found.page_size) + " bytes"};
   }
-  if (is_nameless) return write_first(first);
+  if (file_state == FileState::kNameless) return write_first(first);
   DQLITE_TRY(reopen_if_deleted());
   // A stock connection in WAL mode holds SHARED as long as it is open, and never asks for RESERVED: so EXCLUSIVE.
   DQLITE_TRY(lock->take_exclusive(Clock::now() + kOpenTimeout));
@@ -136,6 +132,7 @@ Status DatabaseFile::State::write_first(const CheckpointRecord& first) {
   (void)records->remove(RecordSlot::kB);
   slot = RecordSlot::kA;
   record = first;
+  change_state(FileState::kUnrecorded, FileState::kInPlace);
   reads.assume_writer();
   end_copy(first.page_size, first.page_count, sums);
   write_hints(nullptr);

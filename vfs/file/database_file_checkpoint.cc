@@ -126,7 +126,7 @@ uint64_t DatabaseFile::expected_hash(uint32_t page_number) const {
 Status DatabaseFile::repair(const std::vector<PageImage>& pages) {
   State& state = *state_;
   if (!state.failure) return state.failure;
-  DQLITE_TRY(state.is_lost ? state.end_loss(pages) : Status::ok());
+  if (state.file_state == FileState::kAwaitingCopy) DQLITE_TRY(state.end_loss(pages));
   const CheckpointRecord& record = state.record;
   for (const PageImage& page : pages) {
     const bool is_it = page.number >= 1 && page.number <= record.page_count &&
@@ -166,7 +166,7 @@ Status DatabaseFile::begin_replacing() {
 // does not change them.
 Status DatabaseFile::State::begin_repair() {
   auto table = files.open(records->sums_path(), false);
-  if (table.status().code() == Code::kNotFound) {
+  if (!table) {
     reads.assume_writer();
     DQLITE_TRY(sums.save(files, records->sums_path()));
     table = files.open(records->sums_path(), false);
@@ -321,7 +321,7 @@ void DatabaseFile::State::moved_to(const CheckpointRecord& next, PageSums sums_a
   slot = other(slot);
   record = next;
   is_replacing = false;
-  is_lost = false;
+  if (file_state != FileState::kNameless) file_state = FileState::kInPlace;
   found = {next.page_count == 0, next.page_size, next.page_count};
   end_copy(next.page_size, next.page_count, std::move(sums_after));
   // If the removal is lost, the stamp shows that this record is old, and the next checkpoint overwrites it.

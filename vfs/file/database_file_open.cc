@@ -221,6 +221,7 @@ Status DatabaseFile::State::verify(const StoredRecord& kept, Recovery recovery) 
               kRemedy};
     }
   }
+  file_state = FileState::kInPlace;
   record = wanted;
   slot = kept.slot;
   found = {wanted.page_count == 0, wanted.page_size, wanted.page_count};
@@ -248,7 +249,9 @@ Status DatabaseFile::State::open_unrecorded(const std::string& name, bool create
             " yet; open the database once with sqlite3 and run PRAGMA journal_mode=DELETE, then try again"};
   }
   DQLITE_TRY(undo_adoption());
-  return read_found();
+  DQLITE_TRY(read_found());
+  file_state = FileState::kUnrecorded;
+  return Status::ok();
 }
 
 // Undoes an interrupted adoption: its journal leads back to the file as it was before.

@@ -45,16 +45,30 @@ bool DatabaseFile::has_path() {
   return !header || !is_overwritten(*header, size, stamp);
 }
 
+FileState DatabaseFile::State::locate_name() const {
+  std::shared_ptr<DataFile> opened;
+  {
+    const SharedLock guard(reads);
+    opened = file;
+  }
+  if (is_at_path(*opened)) return FileState::kInPlace;
+  const Result<FileInfo> there = files.path_info(path);
+  return there && there->size_bytes != 0 ? FileState::kReplaced : FileState::kUnlinked;
+}
+
+// Whoever deletes a damaged file, or its empty substitute, does not mean the database. So those keep their states.
+FileState DatabaseFile::locate() const {
+  const FileState known = state();
+  if (known != FileState::kInPlace && known != FileState::kUnrecorded) return known;
+  const FileState located = state_->locate_name();
+  return located == FileState::kInPlace ? known : located;
+}
+
 Status DatabaseFile::check_path() {
   const State& state = *state_;
-  std::shared_ptr<DataFile> file;
-  {
-    const SharedLock guard(state.reads);
-    file = state.file;
-  }
-  if (state.is_at_path(*file)) return Status::ok();
-  const Result<FileInfo> there = state.files.path_info(state.path);
-  if (there && there->size_bytes != 0) return state.taken_by_another();
+  const FileState located = state.locate_name();
+  if (located == FileState::kInPlace) return Status::ok();
+  if (located == FileState::kReplaced) return state.taken_by_another();
   return {Code::kNotFound,
           state.path + " was deleted while the node was running, and is being recreated; try again"};
 }
@@ -93,10 +107,14 @@ Result<bool> DatabaseFile::State::ensure_path() {
 // checkpoint that failed on the way the header has the new stamp beside the old record. No other program did
 // that, and the failure itself is reported elsewhere.
 Status DatabaseFile::State::check_kept() {
-  if (!failure || is_lost) return Status::ok();
+  if (!failure || file_state == FileState::kAwaitingCopy) return Status::ok();
   const Result<FileHeader> header = read_file_header(*file);
   const uint64_t size = uint64_t{record.page_count} * record.page_size;
-  if (!header || !is_overwritten(*header, size, codec::stamp_of(record.index))) return Status::ok();
+  if (!header || !is_overwritten(*header, size, codec::stamp_of(record.index))) {
+    change_state(FileState::kOverwritten, FileState::kInPlace);
+    return Status::ok();
+  }
+  file_state = FileState::kOverwritten;
   Status fault(
       Code::kCorrupt,
       "another program overwrote " + path +
@@ -141,7 +159,7 @@ Status DatabaseFile::State::restore_copy() {
   if (Status status = files.rename_new(records->copy_path(), path); !status) {
     return files.path_info(path) ? taken_by_another() : status;
   }
-  is_nameless = false;
+  change_state(FileState::kNameless, FileState::kInPlace);
   has_copy = false;
   former_files.push_back(file);
   {

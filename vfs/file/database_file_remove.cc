@@ -19,7 +19,7 @@ Status DatabaseFile::finish_removals(Files& files, const std::string& node_direc
 Status DatabaseFile::remove() {
   State& state = *state_;
   if (state.record.database == 0) return state.remove_unwritten();
-  const bool has_name = !state.is_absent && state.is_at_path(*state.file);
+  const bool has_name = !is_unusable(state.file_state) && state.is_at_path(*state.file);
   DQLITE_TRY(state.mark_dropped(has_name));
   // A failed checkpoint leaves its journal, which would be taken for that of the next file with this name.
   DQLITE_TRY(has_name ? state.files.remove(state.journal_path) : Status::ok());
@@ -28,7 +28,7 @@ Status DatabaseFile::remove() {
 }
 
 Status DatabaseFile::State::remove_unwritten() {
-  if (!has_file || !is_at_path(*file)) return Status::ok();
+  if (file_state == FileState::kNoFile || !is_at_path(*file)) return Status::ok();
   const Result<FileInfo> info = file->info();
   return info && info->size_bytes == 0 ? files.remove(path) : info.status();
 }

@@ -43,6 +43,9 @@ struct DatabaseFile::State {
   State(const State&) = delete;
   State& operator=(const State&) = delete;
 
+  // Changes the state only if it is `from`.
+  void change_state(FileState from, FileState to) { file_state.compare_exchange_strong(from, to); }
+
   // Opening (database_file_open.cc).
   Status open_recorded(uint64_t database);
   Status open_unrecorded(const std::string& name, bool create);
@@ -58,11 +61,11 @@ struct DatabaseFile::State {
   // Reads the whole file and returns the sums of its pages.
   Result<PageSums> sum_pages(uint32_t page_size, uint32_t page_count);
 
-  // Replacing a file that was changed while no node ran (database_file_move_aside.cc).
-  Status open_or_move_aside(uint64_t database);
-  bool is_foreign(const Status& refusal);
+  // A file that cannot be opened (database_file_unusable.cc).
+  std::optional<FileState> diagnose(const Status& refusal, const FoundRecords& stored);
+  bool is_newer_than(const CheckpointRecord& newest);
   bool has_pages_of_record();
-  Status move_aside();
+  Result<std::string> move_aside();
   Status end_loss(const std::vector<PageImage>& pages);
 
   // Checkpoint (database_file_checkpoint.cc).
@@ -89,6 +92,7 @@ struct DatabaseFile::State {
 
   // Restoring the name of a file that others deleted or replaced (database_file_path.cc).
   bool is_at_path(DataFile& opened) const;
+  FileState locate_name() const;
   Result<bool> ensure_path();
   Status check_kept();
   Status remove_if_empty();
@@ -131,23 +135,18 @@ struct DatabaseFile::State {
   std::string journal_path;
   std::string wal_path;
 
-  std::shared_ptr<DataFile> file;
+  std::shared_ptr<DataFile> file;  // null if it is unusable
   std::unique_ptr<FileLock> lock;
   std::atomic<bool> is_released{false};
-  std::atomic<bool> has_file{true};
-  std::atomic<bool> is_lost{false};
-  bool was_lost = false;
-  bool is_absent = false;  // `file` is null
-  std::string aside_path;
+  std::atomic<FileState> file_state{FileState::kNoFile};
   std::optional<RecordStore> records;
   CheckpointRecord record;
   RecordSlot slot = RecordSlot::kA;
   FoundFile found;
-  std::optional<FileInfo> summed_at;     // of the file when compute_checksum read it
-  Status failure;                        // of a checkpoint that was neither finished nor undone
-  std::atomic<bool> is_nameless{false};  // `file` has never had the database's name
-  bool has_copy = false;                 // a copy as of `record` waits for the database's name
-  bool is_replacing = false;             // the file is known to be overwritten, and gets new content
+  std::optional<FileInfo> summed_at;  // of the file when compute_checksum read it
+  Status failure;                     // of a checkpoint that was neither finished nor undone
+  bool has_copy = false;              // a copy as of `record` waits for the database's name
+  bool is_replacing = false;          // the file is known to be overwritten, and gets new content
   // Files that lost their name. Threads may still be reading from them, and find the same pages there.
   std::vector<std::shared_ptr<DataFile>> former_files;
 

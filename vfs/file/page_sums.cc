@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "vfs/file/move_aside.h"
+
 namespace dqlite::vfs {
 namespace {
 
@@ -39,15 +41,16 @@ Result<PageSums> PageSums::load(Files& files, const std::string& path, uint32_t 
 }
 
 Status PageSums::save(Files& files, const std::string& path) const {
-  DQLITE_TRY_VALUE(auto file, files.open(path, true));
-  return file->write(0, encode(0, sums_.size()));
+  Result<std::shared_ptr<DataFile>> file = files.open(path, true);
+  if (!file && file.status().code() != Code::kFull && free_name(files, path)) file = files.open(path, true);
+  DQLITE_TRY(file);
+  return (*file)->write(0, encode(0, sums_.size()));
 }
 
 Status PageSums::save_changed(Files& files, const std::string& path,
                               const std::vector<uint32_t>& page_numbers) const {
   auto file = files.open(path, false);
-  if (file.status().code() == Code::kNotFound) return save(files, path);
-  DQLITE_TRY(file);
+  if (!file) return save(files, path);
   size_t next = 0;  // the first sum that is not written yet
   for (uint32_t number : page_numbers) {
     if (number > sums_.size()) break;

@@ -76,6 +76,8 @@ class Files {
                                                         const std::string& /*original*/) {
     return create_new(path);
   }
+  // True if permissions, or a read-only file system, keep this process from reading or writing the file.
+  virtual bool is_forbidden(const std::string& /*path*/) { return false; }
   virtual Result<bool> exists(const std::string& path) = 0;
   // Describes a file without opening it; kNotFound if there is none.
   virtual Result<FileInfo> path_info(const std::string& path) = 0;

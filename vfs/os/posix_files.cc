@@ -61,6 +61,11 @@ class PosixFiles : public Files {
     return own(path, base::create_copy(path, O_RDWR, original));
   }
 
+  bool is_forbidden(const std::string& path) override {
+    return ::faccessat(AT_FDCWD, path.c_str(), R_OK | W_OK, AT_EACCESS) != 0 &&
+           (errno == EACCES || errno == EPERM || errno == EROFS);
+  }
+
   Result<bool> exists(const std::string& path) override {
     struct stat info {};
     if (::stat(path.c_str(), &info) == 0) return true;

@@ -17,11 +17,24 @@ constexpr std::chrono::milliseconds kWatch{100};
 // How long the replacement of a file waits until stock SQLite does not read it any more.
 constexpr std::chrono::seconds kInstallTimeout{5};
 
-Status loss_of(const DatabaseFile& file) {
+Status loss_of(const DatabaseFile& file, const std::string& aside) {
   return {Code::kCorrupt,
           file.path() + " was changed or deleted while this node was down" +
-              (file.aside_path().empty() ? "" : ", and has been moved aside to " + file.aside_path()) +
+              (aside.empty() ? "" : ", and has been moved aside to " + aside) +
               "; if no member has an unchanged file, restore a new cluster from a changed one"};
+}
+
+std::string replacement_warning(const DatabaseFile& file, const std::string& aside) {
+  if (aside.empty()) {
+    return file.path() +
+           " was missing or empty when this node started; it is replaced with the cluster's copy; to "
+           "delete a database, call dqlite_drop('" +
+           file.record().name + "')";
+  }
+  return file.path() +
+         " was changed by another program while this node was down; it is replaced with the "
+         "cluster's copy, and the changed file was moved to " +
+         aside + "; delete that file when you no longer need it";
 }
 
 std::string absence_of(const DatabaseFile& file) {
@@ -31,38 +44,36 @@ std::string absence_of(const DatabaseFile& file) {
 
 }  // namespace
 
-Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths paths, IfChanged if_changed,
+Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths paths, const Recover& recover,
                                                        const LockTimings& timings) {
-  auto open_file = DatabaseFile::open;
-  if (if_changed == IfChanged::kMoveAside) open_file = DatabaseFile::open_or_move_aside;
-  if (if_changed == IfChanged::kLeave) open_file = DatabaseFile::open_or_leave;
   std::unique_ptr<DatabaseSet> set(new DatabaseSet(files, std::move(paths), timings));
   DQLITE_TRY(SpillFile::sweep(files, set->paths_.node_directory));
   DQLITE_TRY(DatabaseFile::finish_removals(files, set->paths_.node_directory));
   DQLITE_TRY(set->catalog_.load());
   DQLITE_TRY_VALUE(std::vector<uint64_t> ids, DatabaseFile::list(files, set->paths_.node_directory));
+  std::vector<SharedDatabase> unusable;
   for (uint64_t id : ids) {
-    Result<std::unique_ptr<DatabaseFile>> file =
-        open_file(files, set->paths_.directory, set->paths_.node_directory, id);
-    // A file that cannot be moved aside makes only its own database unavailable.
-    if (if_changed == IfChanged::kMoveAside && file.status().code() == Code::kRefused)
-      file = DatabaseFile::open_or_leave(files, set->paths_.directory, set->paths_.node_directory, id);
-    DQLITE_TRY(file);
-    std::string name = (*file)->record().name;
+    DQLITE_TRY_VALUE(
+        std::unique_ptr<DatabaseFile> file,
+        DatabaseFile::inspect(files, set->paths_.directory, set->paths_.node_directory, {id, ""}));
+    const std::string name = file->record().name;
+    if (name.empty()) return file->failure();
     if (set->knows(name)) {
       return Status(Code::kCorrupt, "two checkpoint records in " + set->paths_.node_directory +
                                         " refer to the same database, " + name);
     }
-    const DatabaseFile& opened = **file;
-    auto database = std::make_shared<Database>(name, std::move(*file), set->limits_, timings, set->checks_);
-    if (opened.is_absent()) database->quarantine(absence_of(opened));
-    if (opened.is_lost()) database->quarantine(loss_of(opened).message());
-    if (opened.is_lost() && opened.aside_path().empty()) set->permissions_.restore(name);
+    if (is_unusable(file->state())) {
+      if (!recover) return file->failure();
+      const std::string reason = absence_of(*file);
+      unusable.push_back(set->add(name, std::move(file), reason));
+    } else {
+      set->add(name, std::move(file));
+    }
     set->permissions_.remember(name);
-    set->catalog_.add(database);
   }
-  if (!ids.empty()) set->permissions_.refresh();
   DQLITE_TRY(set->strays_.load());
+  if (!unusable.empty()) DQLITE_TRY(recover(*set, unusable));
+  if (!ids.empty()) set->permissions_.refresh();
   DQLITE_TRY(finish_installation(*set));
   set->strays_.settle();
   return set;
@@ -73,15 +84,14 @@ void DatabaseSet::attach(Replicator& replicator) {
   leadership_.attach(replicator);
   checks_.on_failure([&replicator](const Status& reason) { replicator.fail(reason); });
   committer_ = std::make_unique<Committer>(replicator, leadership_.write_term(), limits_, timings_);
-  for (const SharedDatabase& database : databases()) watch(*database);
   checkpointer_ = std::make_unique<Checkpointer>(*this, replicator);
 }
 
 void DatabaseSet::begin_reading() {
   verifier_.begin_answering();
   for (const SharedDatabase& database : databases()) {
-    const DatabaseFile& file = database->versions().file();
-    if (file.is_lost()) repairer_.resync(*database, loss_of(file));
+    if (database->is_quarantined())
+      repairer_.resync(*database, {Code::kCorrupt, database->quarantine_reason()});
   }
 }
 
@@ -104,11 +114,11 @@ Status DatabaseSet::has_state(Database& database) {
 // or a verification.
 void DatabaseSet::watch(Database& database) {
   database.versions().file().watch_corruption([this, &database](uint32_t page_number, const Status& fault) {
-    repairer_.begin(database, page_number, fault);
+    if (replicator_ != nullptr) repairer_.begin(database, page_number, fault);
   });
   database.report_to(pending_);
   database.watch_waits([this] { committer_->hurry(); });
-  database.file_watcher().defer_restore_while(defers_restores_);
+  database.file_watcher().follow(on_delete_);
   database.file_watcher().restore_only_if([this] { return check_directory().is_ok(); });
   database.file_watcher().on_missing([this] { checkpointer_->file_lost(); });
   if (database.committed().mark.page_count != 0) return;
@@ -127,7 +137,7 @@ Status DatabaseSet::check_directory() const {
 
 Result<SharedDatabase> DatabaseSet::open_database(const std::string& name, bool create) {
   if (SharedDatabase known = find_name(name);
-      known != nullptr && !known->is_dropped() && known->versions().file().has_file())
+      known != nullptr && !known->is_dropped() && known->versions().file().state() != FileState::kNoFile)
     return known;
   // Opened one at a time: two objects of one file would share its locks, and the first to be destroyed would
   // drop them.
@@ -135,7 +145,7 @@ Result<SharedDatabase> DatabaseSet::open_database(const std::string& name, bool 
   const bool is_new = base::inode_at(paths_.directory + "/" + name) == 0;
   if (SharedDatabase known = find_name(name)) {
     DatabaseFile& file = known->versions().file();
-    Status opened = file.has_file() ? Status::ok() : file.open_late(create);
+    Status opened = file.state() != FileState::kNoFile ? Status::ok() : file.open_late(create);
     if (opened) permissions_.follow(name, is_new);
     if (opened || (!create && opened.code() == Code::kNotFound)) return known;
     return opened;
@@ -147,21 +157,35 @@ Result<SharedDatabase> DatabaseSet::open_database(const std::string& name, bool 
   return add(name, std::move(file));
 }
 
-Status DatabaseSet::reopen(Database& absent) {
+Result<std::string> DatabaseSet::reopen(Database& unusable, Members members) {
   MutexLock applying(applier_.applying());
-  MutexLock opening(opening_);
-  if (find_name(absent.name()).get() != &absent) return Status::ok();
-  Result<std::unique_ptr<DatabaseFile>> file =
-      DatabaseFile::open(files_, paths_.directory, paths_.node_directory, absent.id());
-  if (!file) return absent.availability();
-  if (absent.skipped_entry() != 0) {
-    return {Code::kRefused,
-            (*file)->path() +
-                " is back, but lacks transactions that are in the Raft log; restart the node to apply them"};
+  const std::string& name = unusable.name();
+  if (find_name(name).get() != &unusable) return std::string();
+  DQLITE_TRY(check_directory());
+  DQLITE_TRY_VALUE(std::unique_ptr<DatabaseFile> file,
+                   DatabaseFile::inspect(files_, paths_.directory, paths_.node_directory,
+                                         unusable.versions().file().record()));
+  const FileAction action = decide(file->state(), members, on_delete_);
+  std::string warning;
+  Status served;
+  if (action == FileAction::kMoveAside) {
+    const bool is_changed = file->state() == FileState::kChanged;
+    DQLITE_TRY_VALUE(const std::string aside, file->move_aside());
+    if (aside.empty() || !is_changed) permissions_.restore(name);
+    if (file->state() == FileState::kAwaitingCopy) served = loss_of(*file, aside);
+    if (!served || !aside.empty()) warning = replacement_warning(*file, aside);
+  } else if (action != FileAction::kNone) {
+    return Status(Code::kRefused, absence_of(*file));
+  } else if (unusable.skipped_entry() != 0) {
+    return Status(
+        Code::kRefused,
+        file->path() +
+            " is back, but lacks transactions that are in the Raft log; restart the node to apply them");
   }
-  add(absent.name(), std::move(*file));
-  absent.report_to(nullptr);
-  return Status::ok();
+  MutexLock opening(opening_);
+  add(name, std::move(file), served.message());
+  unusable.report_to(nullptr);
+  return warning;
 }
 
 Result<SharedDatabase> DatabaseSet::claim_name(const std::string& name) {
@@ -200,9 +224,11 @@ void DatabaseSet::allow_without_file(const std::string& name) {
   add(name, DatabaseFile::without_file(files_, paths_.directory, paths_.node_directory, name));
 }
 
-SharedDatabase DatabaseSet::add(const std::string& name, std::unique_ptr<DatabaseFile> file) {
+SharedDatabase DatabaseSet::add(const std::string& name, std::unique_ptr<DatabaseFile> file,
+                                const std::string& quarantine_reason) {
   auto database = std::make_shared<Database>(name, std::move(file), limits_, timings_, checks_);
   watch(*database);
+  if (!quarantine_reason.empty()) database->quarantine(quarantine_reason);
   catalog_.add(database);
   return database;
 }
@@ -393,7 +419,7 @@ uint64_t DatabaseSet::checkpoint_bound() {
 std::vector<DatabaseStatus> DatabaseSet::status() {
   std::vector<DatabaseStatus> all;
   for (const SharedDatabase& database : databases()) {
-    if (!database->versions().file().has_file()) continue;
+    if (database->versions().file().state() == FileState::kNoFile) continue;
     DatabaseView view = database->committed();
     const WalSize wal = database->wal_size();
     all.push_back({database->name(), view.database, view.file->record().index, wal.frames, wal.all_bytes,

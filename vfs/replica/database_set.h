@@ -52,12 +52,10 @@ struct DatabaseStatus {
 
 class DatabaseSet {
  public:
-  // Opens every database that has a checkpoint record, and completes an installation that a crash
-  // interrupted. With kMoveAside a database whose file was changed or deleted is quarantined until it has come
-  // from another member (DatabaseFile::open_or_move_aside). With kLeave it is quarantined until `reopen` succeeds.
-  enum class IfChanged : uint8_t { kRefuse, kMoveAside, kLeave };
-  static Result<std::unique_ptr<DatabaseSet>> open(Files& files, NodePaths paths,
-                                                   IfChanged if_changed = IfChanged::kRefuse,
+  // Opens every database, and completes an installation that a crash interrupted. Those whose files are unusable are
+  // quarantined, and passed to `recover` before that, which may `reopen` them. Without `recover` the open fails.
+  using Recover = std::function<Status(DatabaseSet&, const std::vector<SharedDatabase>& unusable)>;
+  static Result<std::unique_ptr<DatabaseSet>> open(Files& files, NodePaths paths, const Recover& recover = {},
                                                    const LockTimings& timings = kLockTimings);
 
   ~DatabaseSet() { stop_reading(); }
@@ -98,11 +96,13 @@ class DatabaseSet {
   // file is missing and not to be created, kRefused if it is no file that a node could replicate. Content of
   // that file is not shown until it is adopted (vfs/sqlite/adopter.h).
   Result<SharedDatabase> open_database(const std::string& name, bool create);
-  // Replaces a database without a usable file (DatabaseFile::is_absent) by a new object, if the file is back.
-  // Otherwise returns why it is unavailable.
-  Status reopen(Database& absent);
-  // See FileWatcher::defer_restore_while.
-  void defer_restores(bool defers) { defers_restores_ = defers; }
+  // Inspects the file of a database again, and carries out the FileAction unless that is kDrop or kTakeOver. On success
+  // a new object has replaced `unusable`, and the result is a warning, or empty.
+  Result<std::string> reopen(Database& unusable, Members members);
+  [[nodiscard]] FileAction action_for(Database& database, Members members) const {
+    return decide(database.versions().file().locate(), members, on_delete_);
+  }
+  void set_on_delete(OnDelete on_delete) { on_delete_ = on_delete; }
   // Returns the database of that name with a file of the node's own. Any other file is moved away (StrayFiles).
   Result<SharedDatabase> claim_name(const std::string& name);
   // Returns the database of that name. Unless it has a record, it has no file, and leaves the one at its path alone.
@@ -180,7 +180,8 @@ class DatabaseSet {
   Result<SharedDatabase> move_file_away(const std::string& name);
   Result<SharedDatabase> find_or_create(const CheckpointRecord& record);
   void watch(Database& database);
-  SharedDatabase add(const std::string& name, std::unique_ptr<DatabaseFile> file);
+  SharedDatabase add(const std::string& name, std::unique_ptr<DatabaseFile> file,
+                     const std::string& quarantine_reason = "");
 
   Files& files_;
   const NodePaths paths_;
@@ -194,7 +195,7 @@ class DatabaseSet {
   Catalog catalog_{files_, paths_.node_directory};
   StrayFiles strays_{files_, paths_.directory, paths_.node_directory, catalog_};
   std::atomic<bool> needs_empty_stream_{false};
-  std::atomic<bool> defers_restores_{false};
+  std::atomic<OnDelete> on_delete_{OnDelete::kRestore};
   Leadership leadership_{catalog_, timings_};
   Replicator* replicator_ = nullptr;
   AppThreads app_threads_;

@@ -60,17 +60,25 @@ void Repairer::start_thread() {
 }
 
 void Repairer::resync(Database& database, const Status& reason) {
-  if (database.versions().file().is_absent()) return;  // only the operator can help
+  if (is_unusable(database.versions().file().state())) return;  // only the operator can help
   {
     MutexLock lock(mutex_);
     if (stopping_) return;
-    const auto [known, is_new] = differences_.try_emplace(database.shared_from_this(), Difference{reason});
+    const auto [known, is_new] = differences_.try_emplace(
+        database.shared_from_this(),
+        Difference{reason, database.versions().file().state() != FileState::kAwaitingCopy});
     known->second.reports++;
     if (!is_new) return;
     start_thread();
     report_corruption();
   }
   base::queue_log(reason.message());
+}
+
+bool Repairer::fetches_first_copy(Database& database) {
+  MutexLock lock(mutex_);
+  const auto found = differences_.find(database.shared_from_this());
+  return found != differences_.end() && !found->second.was_served;
 }
 
 void Repairer::report_corruption() {
@@ -215,7 +223,9 @@ void Repairer::resync_overwritten(Database& database, const Status& reason) {
   const uint64_t hash = database.versions().file().expected_hash(1);
   const Result<Bytes> answer = databases_.replicator().ask_others(
       encode_page_question({database.id(), 1, hash}), Clock::now() + kAnswerTime);
-  if (answer || answer.status().code() == Code::kNotFound) databases_.quarantine(database, reason);
+  const Members members =
+      answer || answer.status().code() == Code::kNotFound ? Members::kSeveral : Members::kAlone;
+  if (databases_.action_for(database, members) == FileAction::kFetch) databases_.quarantine(database, reason);
 }
 
 // Returns the last page that was checked.
@@ -246,7 +256,7 @@ bool Repairer::fetch_page(Database& database, uint32_t page_number, Batch& batch
     databases_.replicator().fail(present.in(file.path() + " cannot be repaired"));
     return false;
   }
-  if (database.file_watcher().is_overwritten()) {
+  if (file.state() == FileState::kOverwritten) {
     resync_overwritten(database, present);
     return false;
   }

@@ -51,12 +51,15 @@ class Repairer {
   void maybe_read_again(uint64_t found_before);
   // Has the copy of `database`, which is quarantined, fetched again. Any thread; never waits.
   void resync(Database& database, const Status& reason);
+  // True while a database is being fetched of which this node has had no usable copy. An open waits for that.
+  [[nodiscard]] bool fetches_first_copy(Database& database);
   void stop();
 
  private:
   // Why a database is quarantined.
   struct Difference {
     Status reason;
+    bool was_served = true;
     Status obstacle{};  // of the last attempt to fetch it
     Deadline retry_at{};
     uint64_t reports = 0;

@@ -38,7 +38,7 @@ Status Resync::run() {
 // False if the file has been lost since the start of the node, so that no commit of this node can depend on it.
 // Then a leader may replace it, too: the only voter has nobody to hand over to.
 bool Resync::was_served() const {
-  return !database_.versions().file().is_lost();
+  return database_.versions().file().state() != FileState::kAwaitingCopy;
 }
 
 // Entries that were published here count as well: the other member may be behind.
@@ -82,7 +82,7 @@ Status Resync::find_corrupt() {
     }
   }
   // An older copy of the same database may differ in page 1 only by its stamp, which no hash covers.
-  if (record.page_count != 0 && database_.file_watcher().is_overwritten()) corrupt[1] = true;
+  if (record.page_count != 0 && file.state() == FileState::kOverwritten) corrupt[1] = true;
   corrupt_ = std::move(corrupt);
   return Status::ok();
 }

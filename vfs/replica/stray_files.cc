@@ -1,7 +1,6 @@
 #include "vfs/replica/stray_files.h"
 
 #include <algorithm>
-#include <array>
 #include <mutex>
 #include <string_view>
 #include <utility>
@@ -9,21 +8,16 @@
 #include "codec/base/log_queue.h"
 #include "codec/checksum.h"
 #include "vfs/file/file_lock.h"
+#include "vfs/file/move_aside.h"
 
 namespace dqlite::vfs {
 namespace {
 
 constexpr std::string_view kCandidateSuffix = ".dqlite-adopting";
-constexpr std::array<const char*, 3> kSideFiles = {"-wal", "-shm", "-journal"};
 // `warning` names this many files of each kind at most. SQLite's error log names all that were moved aside.
 constexpr size_t kMostStrayWarnings = 8;
 // Most candidates wait only from a CREATE to the next entry, and need no warning.
 constexpr std::chrono::seconds kQuietCandidateTime{10};
-
-Status rename_if_there(Files& files, const std::string& from, const std::string& to) {
-  Status renamed = files.rename_new(from, to);
-  return renamed || files.path_info(from).status().code() == Code::kNotFound ? Status::ok() : renamed;
-}
 
 std::string moved_aside_warning(const std::string& path, const std::string& aside) {
   return path + " did not belong to the cluster's database of that name, and was moved to " + aside +
@@ -51,7 +45,7 @@ Status StrayFiles::load() {
     const std::string path = directory_ + "/" + name;
     // The node's own file is created after the last side file has moved.
     if (files_.path_info(path).status().code() == Code::kNotFound) {
-      DQLITE_TRY(move_side_files(path, candidate_path(path)));
+      DQLITE_TRY(move_side_files(files_, path, candidate_path(path)));
     }
     note_candidate(name);
   }
@@ -71,31 +65,17 @@ Status StrayFiles::move_away(const std::string& name) {
   DQLITE_TRY(files_.rename_new(path, candidate));
   note_candidate(name);
   DQLITE_TRY(files_.sync_directory(directory_));
-  return move_side_files(path, candidate);
+  return move_side_files(files_, path, candidate);
 }
 
-Status StrayFiles::move_side_files(const std::string& from, const std::string& to) {
-  for (const char* suffix : kSideFiles) DQLITE_TRY(rename_if_there(files_, from + suffix, to + suffix));
-  return files_.sync_directory(directory_);
-}
-
-// The side files move first. After a crash in between, the next call chooses the same number for the rest.
 Status StrayFiles::move_aside(const std::string& from, const std::string& path) {
-  std::string aside;
-  const auto collides = [&](const char* suffix) {
-    return files_.path_info(from + suffix) && files_.path_info(aside + suffix);
-  };
-  for (int number = 1; number == 1 || files_.path_info(aside) || std::ranges::any_of(kSideFiles, collides);
-       number++)
-    aside = path + ".aside-" + std::to_string(number);
-  DQLITE_TRY(move_side_files(from, aside));
-  DQLITE_TRY(rename_if_there(files_, from, aside));
+  DQLITE_TRY_VALUE(const std::string aside, vfs::move_aside(files_, from, path + ".aside-"));
   for (const char* suffix : {"", "-wal", "-journal"}) {
     if (!files_.path_info(aside + suffix)) continue;
     note({aside + suffix, moved_aside_warning(path + suffix, aside + suffix)});
     break;
   }
-  return files_.sync_directory(directory_);
+  return Status::ok();
 }
 
 void StrayFiles::settle() {

@@ -61,7 +61,6 @@ class StrayFiles {
   void settle(const std::string& name, const DatabaseView& state) DQLITE_REQUIRES(moving_);
   Status remove_if_same(const std::string& name, const DatabaseView& state) DQLITE_REQUIRES(moving_);
   Status move_aside(const std::string& from, const std::string& path) DQLITE_REQUIRES(moving_);
-  Status move_side_files(const std::string& from, const std::string& to);
   void note_candidate(const std::string& name);
   void note(Notice notice);
   void guard_open_files() DQLITE_REQUIRES(moving_);

@@ -63,14 +63,14 @@ TEST(FileWatcher, another_file_at_the_path_is_refused_without_a_wait_and_left_al
   disk.put(kPath, other);
   CHECK_TRUE(watcher->check(Clock::now() + std::chrono::hours(1)).code() == Code::kRefused);
   CHECK_TRUE(watcher->restore_at_exit().code() == Code::kRefused);
-  CHECK_FALSE(watcher->is_overwritten());
+  CHECK_FALSE(versions->file().state() == FileState::kOverwritten);
   CHECK_TRUE(disk.content(kPath) == other);
 }
 
 TEST(FileWatcher, an_overwritten_file_is_corrupt) {
   disk.put(kPath, file_of(random_image(4, 2), 1));
   CHECK_TRUE(watcher->check().code() == Code::kCorrupt);
-  CHECK_TRUE(watcher->is_overwritten());
+  CHECK_TRUE(versions->file().state() == FileState::kOverwritten);
 }
 
 TEST(FileWatcher, the_exit_restores_a_file_that_no_check_has_missed) {

@@ -32,10 +32,11 @@ TEST_GROUP(DatabaseFileMoveAside) {
   // Opens the database and, if it is lost, gives it the pages of `state` as another member would.
   Status open_and_fetch(const Image& state, uint64_t index, bool& was_lost) {
     FaultFiles files(disk);
-    const auto opened = DatabaseFile::open_or_move_aside(files, "/n1", kNode, 7);
+    const auto opened = DatabaseFile::inspect(files, "/n1", kNode, {7, "app.db"});
     if (!opened) return opened.status();
     DatabaseFile& file = **opened;
-    was_lost = file.is_lost();
+    if (is_unusable(file.state())) DQLITE_TRY(file.move_aside());
+    was_lost = file.state() == FileState::kAwaitingCopy;
     const std::vector<PageImage> pages = changed_pages({}, state);
     // An interrupted repair leaves pages that do not match their sums, and are repaired like any others.
     if (!was_lost) return file.record().index == index ? file.repair(pages) : Status(Code::kCorrupt, "old");
