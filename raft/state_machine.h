@@ -23,6 +23,8 @@ class SnapshotSource {
   // are applied.
   [[nodiscard]] virtual EntryId last() const = 0;
   [[nodiscard]] virtual uint64_t size_bytes() const = 0;
+  // True if the stream names parts of the state that it lacks. Older versions would fail on it.
+  [[nodiscard]] virtual bool is_partial() const { return false; }
   // Returns exactly `size` bytes, or fewer at the end. May be called again for the same offset.
   virtual Result<Bytes> read(uint64_t offset, size_t size) = 0;
 };

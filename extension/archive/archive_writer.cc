@@ -166,7 +166,7 @@ Status ArchiveWriter::inspect() {
         restorable_ && restorable_->index <= branch->tip().index && !branch->contains(*restorable_);
     if (base_ && (has_lost_base || has_lost_tip)) note_incident(gap_before(branch->origin().index + 1));
   }
-  DQLITE_TRY(check_key());
+  DQLITE_TRY(read_newest_head());
   had_base_ |= !listing.heads.empty();
   orphan_parts_ = static_cast<size_t>(std::ranges::count_if(listing.parts, [&](const Object& part) {
     return std::ranges::none_of(listing.heads, std::bind_front(is_same_base, part));
@@ -200,9 +200,11 @@ void ArchiveWriter::adopt(const Listing& listing, const Branch& branch) {
 }
 
 // A branch is not continued if its base needs a key that has been removed from the settings.
-Status ArchiveWriter::check_key() {
+Status ArchiveWriter::read_newest_head() {
   if (!base_) return Status::ok();
-  const Status read = objects_->read(name_of(facts_.cluster, base_->head), is_cancelled_).status();
+  const Result<Bytes> head = objects_->read(name_of(facts_.cluster, base_->head), is_cancelled_);
+  const Status read = head.status();
+  if (const auto header = head ? vfs::decode_snapshot_header(*head) : read) base_->missing = header->missing;
   if (read.code() != Code::kRefused) return is_damage(read) ? Status::ok() : read;
   if (!base_writer_) progress_.reset();
   base_.reset();
@@ -291,7 +293,11 @@ std::chrono::milliseconds ArchiveWriter::base_interval() const {
 }
 
 bool ArchiveWriter::is_base_due() const {
-  return !base_ || base_->later_bytes > std::max(base_->size_bytes, kLeastBytesBetweenBases) ||
+  const auto is_back = [this](const vfs::CheckpointRecord& record) {
+    return !source_.lacks_database(record.database);
+  };
+  return !base_ || std::ranges::any_of(base_->missing, is_back) ||
+         base_->later_bytes > std::max(base_->size_bytes, kLeastBytesBetweenBases) ||
          age_of(base_->head.time) >= base_interval();
 }
 
@@ -306,7 +312,7 @@ Result<bool> ArchiveWriter::has_turn_for_base() {
   return is_base_due() && orphan_parts_ <= before;
 }
 
-// A drill follows the first base, and precedes each later base.
+// A drill follows the first base and the successor of a partial one, and precedes each other base.
 Status ArchiveWriter::advance_tasks(bool is_base_requested) {
   if (is_drilling()) return drill_.wait_for(0s) == std::future_status::ready ? finish_drill() : Status::ok();
   if (base_writer_) return continue_base();
@@ -318,7 +324,8 @@ Status ArchiveWriter::advance_tasks(bool is_base_requested) {
     const Result<bool> has_turn = is_base_requested ? true : has_turn_for_base();
     if (has_turn) task_retry_.reset();
     if (!has_turn || !*has_turn) return has_turn.status();
-    tasks_ = base_ ? std::deque{Task::kDrill, Task::kBase} : std::deque{Task::kBase, Task::kDrill};
+    tasks_ = base_ && base_->missing.empty() ? std::deque{Task::kDrill, Task::kBase}
+                                             : std::deque{Task::kBase, Task::kDrill};
   }
   if (tasks_.front() != Task::kDrill) return begin_base();
   begin_drill();
@@ -352,7 +359,7 @@ Status ArchiveWriter::continue_base() {
   base_advanced_at_ = source_.now();
   if (!is_last) return status;
 
-  base_ = NewestBase{head, base_writer_->head().size_bytes};
+  base_ = NewestBase{head, base_writer_->head().size_bytes, 0, base_writer_->missing()};
   had_base_ = true;
   base_writer_.reset();
   tasks_.pop_front();

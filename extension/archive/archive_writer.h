@@ -48,6 +48,7 @@ class ArchiveWriter {
     Object head;
     uint64_t size_bytes = 0;
     uint64_t later_bytes = 0;  // the weight of the pieces since
+    std::vector<vfs::CheckpointRecord> missing{};
   };
   // A repair is a base whose pieces are written again, too.
   enum class Task : uint8_t { kDrill, kBase, kRepair };
@@ -61,7 +62,7 @@ class ArchiveWriter {
   Result<std::optional<raft::EntryId>> find_own_end(const Listing& listing, std::string* objection);
   Status inspect();
   void adopt(const Listing& listing, const Branch& branch);
-  Status check_key();
+  Status read_newest_head();
   Status read_drill_report(const Listing& listing);
   Status follow();
 

@@ -11,6 +11,7 @@ Status BaseWriter::begin(LogSource& source) {
   const Result<vfs::SnapshotHeader> header = bytes ? vfs::decode_snapshot_header(*bytes) : bytes.status();
   if (!header) return header.status().in("cannot read the databases for a base");
   header_ = std::move(*bytes);
+  missing_ = header->missing;
   head_ = {ObjectKind::kHead, last_entry_of(*header), (*stream)->last(), source.now()};
   if ((*stream)->size_bytes() > header_.size()) stream_ = std::move(*stream);
   return Status::ok();

@@ -7,6 +7,7 @@
 #include "extension/archive/format.h"
 #include "extension/archive/log_source.h"
 #include "extension/archive/store/object_store.h"
+#include "vfs/replica/snapshot_header.h"
 
 namespace dqlite::extension::archive {
 
@@ -19,6 +20,7 @@ class BaseWriter {
   Status begin(LogSource& source);
   // `size_bytes` is that of all objects that were written so far.
   [[nodiscard]] const Object& head() const { return head_; }
+  [[nodiscard]] const std::vector<vfs::CheckpointRecord>& missing() const { return missing_; }
   [[nodiscard]] bool has_parts_left() const { return stream_ != nullptr; }
   // These two may be called again after a failure. The caller has written the pieces up to the base's last entry before
   // the head.
@@ -34,6 +36,7 @@ class BaseWriter {
   IsCancelled is_cancelled_;
   std::unique_ptr<raft::SnapshotSource> stream_;
   Bytes header_;
+  std::vector<vfs::CheckpointRecord> missing_;
   Object head_;
   uint64_t written_parts_ = 0;
   bool may_have_head_ = false;

@@ -67,7 +67,8 @@ Result<Drill::Outcome> Drill::restore_and_delete(const Listing& listing) const {
     return Outcome{false, "the archive's drill was skipped, and nothing was deleted from it: " +
                               scratch_directory + " needs twice the size of the databases in free space"};
   }
-  const Status restored = restore(listing);
+  const Result<std::vector<std::string>> missing = restore(listing);
+  const Status restored = missing.status();
   if (!restored && !is_damage(restored)) {
     const Status interrupted = restored.in("the archive's drill could not be completed");
     return is_last_attempt ? Result(Outcome{false, interrupted.message()}) : interrupted;
@@ -75,11 +76,18 @@ Result<Drill::Outcome> Drill::restore_and_delete(const Listing& listing) const {
   if (!restored)
     return Outcome{true, "the archive's drill has failed, so states before the next base may be lost: " +
                              restored.message()};
+  // An older base may have the only copy.
+  if (!missing->empty()) {
+    return Outcome{
+        false,
+        missing->front() +
+            " is missing from the newest base of the archive, so nothing was deleted from the archive; make that database available, or drop it"};
+  }
   return Outcome{false,
                  delete_expired(listing).in("cannot delete expired objects from the archive").message()};
 }
 
-Status Drill::restore(const Listing& listing) const {
+Result<std::vector<std::string>> Drill::restore(const Listing& listing) const {
   DrillFiles files(scratch_directory, now);
   const Result<std::unique_ptr<Replay>> replay =
       Replay::begin(*objects, {Branch(listing, tip), tip.index, tip.index},
@@ -87,7 +95,8 @@ Status Drill::restore(const Listing& listing) const {
                      .scratch_directory = scratch_directory,
                      .may_use_older_base = false,
                      .is_cancelled = is_cancelled});
-  return replay ? (*replay)->finish() : replay.status();
+  DQLITE_TRY(replay ? (*replay)->finish() : replay.status());
+  return (*replay)->missing();
 }
 
 Status Drill::delete_expired(const Listing& listing) const {

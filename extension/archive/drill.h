@@ -32,7 +32,8 @@ struct Drill {
  private:
   [[nodiscard]] Result<Outcome> run() const;
   [[nodiscard]] Result<Outcome> restore_and_delete(const Listing& listing) const;
-  Status restore(const Listing& listing) const;
+  // Returns the databases that the base lacks.
+  Result<std::vector<std::string>> restore(const Listing& listing) const;
   Status delete_expired(const Listing& listing) const;
 };
 

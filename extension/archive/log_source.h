@@ -43,6 +43,8 @@ class LogSource {
   virtual void hold_moved() = 0;
   // Opens the stream of vfs/replica/snapshot.h.
   virtual Result<std::unique_ptr<raft::SnapshotSource>> open_base() = 0;
+  // True if the database exists, and this node cannot read it.
+  virtual bool lacks_database(uint64_t /*id*/) { return false; }
   virtual uint64_t database_bytes() = 0;
   // Where a drill keeps its files.
   [[nodiscard]] virtual std::string scratch_directory() const = 0;

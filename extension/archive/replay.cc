@@ -1,6 +1,7 @@
 #include "extension/archive/replay.h"
 
 #include <algorithm>
+#include <deque>
 #include <map>
 #include <utility>
 
@@ -20,13 +21,18 @@ constexpr uint32_t kPagesBetweenChecks = 4096;
 struct Replay::State {
   struct Database {
     std::string name;
-    std::unique_ptr<DatabaseImage> image;  // null if it is not wanted
+    std::unique_ptr<DatabaseImage> image;  // null if it is not wanted, or missing
+    bool is_missing = false;
   };
 
   State(ObjectStore& objects_in, RestorePlan plan_in, ReplayOptions options_in)
       : objects(objects_in), plan(std::move(plan_in)), options(std::move(options_in)) {}
 
-  Status load_base(const Object& head);
+  // Returns false, and loads nothing, if the base must be `whole` and lacks a wanted database.
+  Result<bool> load_base(const Object& head, bool whole);
+  [[nodiscard]] bool is_wanted(const std::string& name) const {
+    return !options.database || options.database == name;
+  }
   Result<DatabaseImage*> create(codec::DatabaseId id, const std::string& name, uint32_t page_size,
                                 raft::Index index);
   Status remove(codec::DatabaseId id);
@@ -72,12 +78,17 @@ bool Replay::State::report_and_check(const Fetcher* parts) const {
   return options.is_cancelled();
 }
 
-Status Replay::State::load_base(const Object& head) {
+Result<bool> Replay::State::load_base(const Object& head, bool whole) {
   while (!databases.empty()) {
     DQLITE_TRY(remove(databases.begin()->first));
   }
   DQLITE_TRY_VALUE(const vfs::SnapshotHeader header,
                    read_head(objects, plan.branch.cluster(), head, options.is_cancelled));
+  for (const vfs::CheckpointRecord& record : header.missing) {
+    if (whole && is_wanted(record.name)) return false;
+    if (ids.emplace(record.name, record.database).second)
+      databases[record.database] = {record.name, nullptr, true};
+  }
   std::vector<DatabaseImage*> images;
   for (const vfs::CheckpointRecord& record : header.databases) {
     DQLITE_TRY_VALUE(DatabaseImage* const image,
@@ -89,7 +100,8 @@ Status Replay::State::load_base(const Object& head) {
   BaseReader base(objects, plan.branch.cluster(), head, header, images);
   base_bytes = base.fetcher().total_bytes();
   total_bytes = base_bytes + reader->fetcher().total_bytes();
-  return base.read([&] { return report_and_check(&base.fetcher()); });
+  DQLITE_TRY(base.read([&] { return report_and_check(&base.fetcher()); }));
+  return true;
 }
 
 Result<DatabaseImage*> Replay::State::create(codec::DatabaseId id, const std::string& name,
@@ -97,7 +109,7 @@ Result<DatabaseImage*> Replay::State::create(codec::DatabaseId id, const std::st
   if (!codec::is_database_name(name) || databases.contains(id) || !ids.emplace(name, id).second)
     return Status(Code::kCorrupt, "database " + std::to_string(id) + " has an invalid name, or occurs twice");
   Database& database = databases[id] = {name, nullptr};
-  if (options.database && options.database != name) return nullptr;
+  if (!is_wanted(name)) return nullptr;
   database.image = std::make_unique<DatabaseImage>(cache, name, page_size, index);
   const Status cleared = database.image->clear();
   return cleared ? Result<DatabaseImage*>(database.image.get()) : cleared;
@@ -169,12 +181,21 @@ Result<std::unique_ptr<Replay>> Replay::begin(ObjectStore& objects, RestorePlan 
   auto state = std::make_unique<State>(objects, std::move(plan), std::move(options));
   const std::vector<Object>& heads = state->plan.branch.heads();
   Status first_failure;
-  for (auto head = heads.rbegin(); head != heads.rend(); ++head) {
-    if (head->last.index > state->plan.from) continue;
-    const Status loaded = state->load_base(*head);
-    if (loaded) return std::unique_ptr<Replay>(new Replay(std::move(state)));
-    if (!is_damage(loaded) || !state->options.may_use_older_base) return loaded;
-    if (first_failure) first_failure = loaded;
+  std::deque<const Object*> bases;  // in the order of the attempts
+  for (const Object& head : heads) {
+    if (head.last.index <= state->plan.from) bases.push_front(&head);
+  }
+  // A base that lacks a wanted database is tried again after all older ones.
+  const size_t whole_attempts = state->options.may_use_older_base ? bases.size() : 0;
+  for (size_t i = 0; i < bases.size(); i++) {
+    const Result<bool> loaded = state->load_base(*bases[i], i < whole_attempts);
+    if (loaded && *loaded) return std::unique_ptr<Replay>(new Replay(std::move(state)));
+    if (loaded) {
+      bases.push_back(bases[i]);
+      continue;
+    }
+    if (!is_damage(loaded.status()) || !state->options.may_use_older_base) return loaded.status();
+    if (first_failure) first_failure = loaded.status();
   }
   return first_failure ? Status(Code::kNotFound, "the archive has no base that leads to this state")
                        : first_failure;
@@ -199,6 +220,13 @@ Status Replay::advance_to(raft::Index index) {
     return {Code::kCorrupt, "cannot replay entry " + raft::text(entry.id) + " of the archive: " +
                                 applied.message() + "; the last position that can be restored is " +
                                 position_text(state_->plan.branch.cluster(), entry.id.index - 1)};
+  }
+  const auto wanted = state_->ids.find(state_->options.database.value_or(""));
+  if (wanted != state_->ids.end() && state_->databases[wanted->second].is_missing) {
+    return {Code::kNotFound,
+            wanted->first + " is missing from the archive at " +
+                position_text(state_->plan.branch.cluster(), reader.index()) +
+                ": it was unavailable on the node that wrote the base; choose another moment"};
   }
   return reader.is_at_end() ? reader.check_rest(state_->is_cancelled) : Status::ok();
 }
@@ -229,6 +257,14 @@ std::vector<std::string> Replay::names() const {
   std::vector<std::string> names;
   names.reserve(state_->ids.size());
   for (const auto& [name, id] : state_->ids) names.push_back(name);
+  return names;
+}
+
+std::vector<std::string> Replay::missing() const {
+  std::vector<std::string> names;
+  for (const auto& [id, database] : state_->databases) {
+    if (database.is_missing) names.push_back(database.name);
+  }
   return names;
 }
 

@@ -32,7 +32,7 @@ struct ReplayOptions {
   OpenImage open_image{};
   std::string
       scratch_directory{};  // for a file without a name, which holds the fragments of large transactions
-  bool may_use_older_base = true;  // if the newest one is damaged
+  bool may_use_older_base = true;  // if the newest one is damaged, or lacks a wanted database
   IsCancelled is_cancelled = [] { return false; };
   // Called now and then with the bytes that were fetched so far, and those that are needed in all.
   std::function<void(uint64_t done, uint64_t total)> progress{};
@@ -57,6 +57,8 @@ class Replay {
   [[nodiscard]] std::vector<DatabaseImage*> images() const;
   // The names of all databases that exist now, sorted.
   [[nodiscard]] std::vector<std::string> names() const;
+  // The databases that exist now, and that the base names as missing. If `database` is one, `advance_to` fails.
+  [[nodiscard]] std::vector<std::string> missing() const;
   // The time of the last transaction that was replayed, in any database.
   [[nodiscard]] std::optional<UtcTime> time() const;
 

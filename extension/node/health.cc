@@ -112,8 +112,8 @@ Health assess_health(const HealthFacts& facts) {
   const raft::NodeStatus& status = facts.status;
   Messages faults;
   add_messages(faults, facts.storage_faults);
-  const bool serves_the_rest =
-      status.members.size() == 1 && facts.has_sound_database && !facts.database_faults.empty();
+  const bool serves_the_rest = (status.members.size() == 1 || facts.do_others_share_faults) &&
+                               facts.has_sound_database && !facts.database_faults.empty();
   if (!serves_the_rest) add_messages(faults, facts.database_faults);
   const bool is_unfit = !faults.empty() || !facts.expired_certificate.empty();
   add_messages(faults, {facts.missing_voters});

@@ -27,6 +27,8 @@ struct HealthFacts {
   // only warnings, because no other node could serve better.
   std::vector<std::string> database_faults;
   bool has_sound_database = false;
+  bool do_others_share_faults =
+      false;  // true if no member has those databases, which counts like being alone
   // Reasons why a read or a write would fail on this node. They make it not ready, and are warnings, too.
   std::vector<std::string> problems;
   // Conditions that need attention although the node serves.

@@ -256,7 +256,7 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   cluster_bootstrap_ = std::make_unique<ClusterBootstrap>(*consensus_, *databases_, *founding_gate_,
                                                           *founding_restore_, listen_);
   replicator_.connect(*consensus_, *cluster_bootstrap_);
-  databases_->begin_reading();
+  databases_->begin_reading(cluster.is_set() ? members() : vfs::Members::kAlone);
   // An adoption was cut off after the checkpoint record was written, and before the cluster was founded.
   if (is_new && databases_->has_data()) return cluster_bootstrap_->found(deadline());
   return Status::ok();
@@ -364,15 +364,34 @@ Status LocalNode::maybe_restore(const vfs::OpenParameters& parameters) {
   return parameters.join || is_meant_to_join_ ? Status::ok() : cluster_bootstrap_->maybe_restore(deadline());
 }
 
+vfs::Members LocalNode::members() {
+  return consensus_->status().members.size() == 1 ? vfs::Members::kAlone : vfs::Members::kSeveral;
+}
+
+// The replay of the log, or another member, may be about to provide the record of this database.
+Status LocalNode::await_record(const std::string& name) {
+  const Deadline end = deadline();
+  for (Backoff backoff;;) {
+    const vfs::SharedDatabase database = databases_->find_name(name);
+    if (database != nullptr && database->id() != 0) {
+      if (database->versions().file().state() == vfs::FileState::kRecordLost)
+        (void)consensus_->wait_caught_up(end);
+      return Status::ok();
+    }
+    const Status complete = databases_->catalog().check_complete();
+    if (complete) return Status::ok();
+    if (!backoff.pause(end)) return {Code::kRefused, "cannot open " + name + ": " + complete.message()};
+  }
+}
+
 Status LocalNode::settle_file(const std::string& name) {
+  DQLITE_TRY(await_record(name));
   if (deleted_files_) deleted_files_->before_open(name);
   const vfs::SharedDatabase database = databases_->find_name(name);
   if (database == nullptr || !is_unusable(database->versions().file().state())) return Status::ok();
   const bool is_missing = base::inode_at(directory() + "/" + name) == 0;
-  const vfs::Members members =
-      consensus_->status().members.size() == 1 ? vfs::Members::kAlone : vfs::Members::kSeveral;
   const vfs::OnDelete on_delete = deleted_files_ ? vfs::OnDelete::kDrop : vfs::OnDelete::kRestore;
-  if (is_missing && decide(vfs::FileState::kMissing, members, on_delete) == vfs::FileAction::kDrop) {
+  if (is_missing && decide(vfs::FileState::kMissing, members(), on_delete) == vfs::FileAction::kDrop) {
     const Status dropped = drop_database(*this, *database, deadline()).status();
     if (database->is_dropped()) return Status::ok();
     base::queue_log(dropped.message());

@@ -128,6 +128,8 @@ class LocalNode {
   Status maybe_restore(const vfs::OpenParameters& parameters);
   // Deals with a file that was deleted, or that was unusable at the start, before its database is opened.
   Status settle_file(const std::string& name);
+  Status await_record(const std::string& name);
+  vfs::Members members();
   void drop_deleted_at_exit(Deadline deadline);
   Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
   // Joins the cluster of `join`, or tells a member where to find the others.

@@ -71,6 +71,11 @@ Result<std::unique_ptr<raft::SnapshotSource>> NodeArchive::open_base() {
   return state_machine_.open_snapshot({status.log_start, status.log_start_term});
 }
 
+bool NodeArchive::lacks_database(uint64_t id) {
+  const vfs::SharedDatabase database = databases_.find_id(id);
+  return database != nullptr ? database->is_quarantined() : !databases_.catalog().was_dropped(id);
+}
+
 uint64_t NodeArchive::database_bytes() {
   uint64_t bytes = 0;
   for (const vfs::SharedDatabase& database : databases_.databases()) {

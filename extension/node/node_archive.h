@@ -36,6 +36,7 @@ class NodeArchive final : private archive::LogSource {
   Result<std::vector<raft::Entry>> read(raft::Index from, size_t max_bytes) override;
   void hold_moved() override { node_->durable_point_moved(); }
   Result<std::unique_ptr<raft::SnapshotSource>> open_base() override;
+  bool lacks_database(uint64_t id) override;
   uint64_t database_bytes() override;
   [[nodiscard]] std::string scratch_directory() const override { return databases_.paths().node_directory; }
 

@@ -54,6 +54,7 @@ void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) con
         databases.paths().node_directory +
         " was deleted or moved while the node was running; move it back, or stop the process");
   }
+  bool has_own_fault = false;
   std::vector<std::string> faults;
   std::vector<std::string> warnings;
   const Deadline now = Clock::now();
@@ -61,12 +62,20 @@ void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) con
   for (const vfs::SharedDatabase& database : examined) {
     vfs::FileWatcher& watcher = database->file_watcher();
     const Status fault = database->is_quarantined() ? database->availability() : watcher.lasting_error();
-    if (!fault) faults.push_back(fault.message());
+    const bool is_everywhere = !fault && databases.repairer().is_missing_everywhere(*database);
+    if (!fault)
+      faults.push_back(
+          fault.message() +
+          (is_everywhere
+               ? "; no reachable member has a copy, so put its file back on the member that lost it, or call dqlite_drop()"
+               : ""));
+    if (!fault && !is_everywhere) has_own_fault = true;
     if (fault && !facts.has_sound_database) facts.has_sound_database = database->id() != 0;
     if (std::string wait = database->long_wait(now); !wait.empty()) warnings.push_back(std::move(wait));
     if (std::string notice = watcher.notice(); !notice.empty()) warnings.push_back(std::move(notice));
   }
   if (examined.size() < databases.catalog().size()) facts.has_sound_database = true;
+  facts.do_others_share_faults = !has_own_fault;
   facts.database_faults = abridged(std::move(faults));
   for (std::string& warning : abridged(std::move(warnings))) facts.warnings.push_back(std::move(warning));
 }

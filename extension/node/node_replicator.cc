@@ -101,6 +101,11 @@ uint64_t NodeReplicator::durable_index() {
   return opened == nullptr ? 0 : opened->durable_index();
 }
 
+uint64_t NodeReplicator::applied_index() {
+  raft::Node* opened = node();
+  return opened == nullptr ? 0 : opened->status().applied_index;
+}
+
 bool NodeReplicator::is_caught_up() {
   raft::Node* opened = node();
   return opened != nullptr && opened->is_caught_up();
@@ -176,6 +181,22 @@ Result<Bytes> NodeReplicator::ask_others(const Bytes& question, Deadline deadlin
     if (failure.code() == Code::kTimeout) note_silence(id);
   }
   return failure;
+}
+
+std::vector<Result<Bytes>> NodeReplicator::ask_each(const Bytes& question, Deadline deadline) {
+  raft::Node* opened = node();
+  if (opened == nullptr) return {not_open_yet()};
+  const auto shared = std::make_shared<const Bytes>(question);
+  std::vector<std::unique_ptr<raft::PendingAnswer>> pending;
+  for (const raft::MemberStatus& other : others_by_contact(opened->status().members)) {
+    if (other.member.role != raft::MemberRole::kSpare)
+      pending.push_back(opened->inquire(other.member.id, shared, kMemberSilence));
+  }
+  std::vector<Result<Bytes>> answers;
+  answers.reserve(pending.size());
+  for (const auto& each : pending)
+    answers.push_back(each->wait(deadline).value_or(Status::unexplained(Code::kTimeout)));
+  return answers;
 }
 
 Result<Bytes> NodeReplicator::ask_leader(const Bytes& question, Deadline deadline) {

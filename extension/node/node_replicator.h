@@ -31,6 +31,7 @@ class NodeReplicator : public vfs::Replicator {
   Status confirm_leadership(uint64_t term, Deadline deadline) override;
   Status read_barrier(Deadline deadline) override;
   uint64_t durable_index() override;
+  uint64_t applied_index() override;
   bool is_caught_up() override;
   bool awaits_first_state() override;
   Status wait_caught_up(Deadline deadline) override;
@@ -40,6 +41,7 @@ class NodeReplicator : public vfs::Replicator {
   void report_corrupt_copy(const std::string& reason) override;
   void fail(const Status& reason) override;
   Result<Bytes> ask_others(const Bytes& question, Deadline deadline) override;
+  std::vector<Result<Bytes>> ask_each(const Bytes& question, Deadline deadline) override;
   Result<Bytes> ask_leader(const Bytes& question, Deadline deadline) override;
   std::string fault() override;
   std::string leader_address() override;

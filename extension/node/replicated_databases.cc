@@ -13,6 +13,7 @@ class DatabasesSource : public raft::SnapshotSource {
 
   [[nodiscard]] raft::EntryId last() const override { return {reader_->last().index, reader_->last().term}; }
   [[nodiscard]] uint64_t size_bytes() const override { return reader_->size_bytes(); }
+  [[nodiscard]] bool is_partial() const override { return reader_->is_partial(); }
   Result<Bytes> read(uint64_t offset, size_t size) override { return reader_->read(offset, size); }
 
  private:

@@ -105,6 +105,10 @@ Status RestoredFiles::replay_all(archive::ObjectStore& objects, archive::Restore
     header_.databases.push_back({ids[image->name()], image->name(), image->page_size(), image->page_count(),
                                  0, 1, image->checksum()});
   }
+  constexpr uint32_t kAnyPageSize = 4096;
+  for (const std::string& name : replay->missing())
+    header_.missing.push_back(
+        vfs::stub_record(ids.try_emplace(name, ids.size() + 1).first->second, name, kAnyPageSize));
   header_.last = {std::max<uint64_t>(ids.size(), 1), 1};
   for (vfs::CheckpointRecord& record : header_.databases) record.index = header_.last.index;
   return files.sync_directory(node_directory());
@@ -122,6 +126,11 @@ Status RestoredFiles::install() {
       return {installed.code(), "cannot install the restored database " + record.name + ": " +
                                     installed.message() + "; the next start of this node continues with it"};
     }
+  }
+  for (const vfs::CheckpointRecord& record : header_.missing) {
+    const MutexLock applying(databases_.applier().applying());
+    if (databases_.lacks(record))
+      DQLITE_TRY(databases_.add_missing(record, "it is missing from the archive"));
   }
   if (!header_.databases.empty()) databases_.applier().installed(header_.last);
   header_ = {};

@@ -46,6 +46,11 @@ std::optional<bool> HandshakePolicy::grants_leases(NodeId id) const {
   return found == libraries_.end() ? std::nullopt : std::optional<bool>(found->second.grants_leases);
 }
 
+bool HandshakePolicy::takes_partial_snapshots(NodeId id) const {
+  const auto found = libraries_.find(id);
+  return found != libraries_.end() && found->second.takes_partial_snapshots;
+}
+
 std::string HandshakePolicy::version_of(const Member& member) const {
   if (member.id == identity_.node_id) return DQLITE_VERSION;
   const auto found = libraries_.find(member.id);
@@ -75,6 +80,7 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
     hello.peer_record = peer_records_.speak(to);
     hello.ended_start = ended_start(to);
     hello.grants_leases = true;
+    hello.takes_partial_snapshots = true;
     hello.release = DQLITE_VERSION;
   }
   return hello;
@@ -201,8 +207,9 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
                 kJoinAnew};
   }
   placements_[hello.node_id] = {hello.failure_domain, hello.weight, hello.url};
-  libraries_[hello.node_id] = {
-      hello.boot_counter, hello.release.empty() ? kUnannouncedVersion : hello.release, hello.grants_leases};
+  libraries_[hello.node_id] = {hello.boot_counter,
+                               hello.release.empty() ? kUnannouncedVersion : hello.release,
+                               hello.grants_leases, hello.takes_partial_snapshots};
   remember(hello.instance, {hello.boot_counter, hello.boot_nonce, hello.address});
   return judge_level(hello);
 }

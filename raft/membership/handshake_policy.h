@@ -64,6 +64,7 @@ class HandshakePolicy {
   // True if the version that a member runs grants leases on the write lock. Unset: not heard since this
   // process started.
   [[nodiscard]] std::optional<bool> grants_leases(NodeId id) const;
+  [[nodiscard]] bool takes_partial_snapshots(NodeId id) const;
   // Version of the library that a member runs. Empty if its newest known start has sent no hello to this
   // process.
   [[nodiscard]] std::string version_of(const Member& member) const;
@@ -128,6 +129,7 @@ class HandshakePolicy {
     uint64_t boot_counter = 0;
     std::string version;
     bool grants_leases = false;
+    bool takes_partial_snapshots = false;
   };
 
   [[nodiscard]] bool has_left(const ClusterId& cluster) const;

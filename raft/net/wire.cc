@@ -8,6 +8,7 @@ constexpr size_t kPeerRecordBytes = 8 * sizeof(uint64_t);
 constexpr size_t kStartBytes = 2 * sizeof(uint64_t);
 constexpr uint64_t kFeatureLeases = 1;
 constexpr uint64_t kFeatureTakesEntriesBack = 2;
+constexpr uint64_t kFeaturePartialSnapshots = 4;
 
 void peer_record_fields(auto& m, auto& each) {
   each(m.term, m.last, m.committed.entry, m.committed.in, m.promised.term, m.promised.index);
@@ -21,6 +22,7 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
     peer_record_fields(*hello.peer_record, writer);
     writer(hello.ended_start.value_or(MemberStart()));
     writer.u64((hello.grants_leases ? kFeatureLeases : 0) |
+               (hello.takes_partial_snapshots ? kFeaturePartialSnapshots : 0) |
                (hello.peer_record->takes_entries_back ? kFeatureTakesEntriesBack : 0));
     const bool has_release = !hello.release.empty() || hello.feature_level != kFirstFeatureLevel;
     if (!hello.url.empty() || has_release) writer(hello.url);
@@ -43,6 +45,7 @@ Result<Hello> read_hello(ByteView body, const char* name) {
   if (hello.peer_record && reader.remaining() >= sizeof(uint64_t)) {
     const uint64_t features = reader.u64();
     hello.grants_leases = (features & kFeatureLeases) != 0;
+    hello.takes_partial_snapshots = (features & kFeaturePartialSnapshots) != 0;
     hello.peer_record->takes_entries_back = (features & kFeatureTakesEntriesBack) != 0;
     reader(hello.url, hello.release);  // a text that is missing or incomplete stays empty
   }

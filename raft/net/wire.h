@@ -31,7 +31,8 @@ struct MemberStart {
 
 // The first message of the side that connects. A node without a cluster has `node_id` 0 and no cluster id, and may
 // only ask to join. After `fields` a member adds its peer record (raft/core/peer_record.h); `ended_start`, zeros
-// if there is none; u64 features (1: `grants_leases`, 2: `takes_entries_back` of the peer record); and `url`
+// if there is none; u64 features (1: `grants_leases`, 2: `takes_entries_back` of the peer record,
+// 4: `takes_partial_snapshots`); and `url`
 // and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
 // is 1. Older versions end before the peer record, the features, the release or the level, and ignore the rest.
 struct Hello {
@@ -53,6 +54,7 @@ struct Hello {
   std::string url{};           // as the user gave it, see NodeOptions
   std::string release{};       // version of the sender's library, such as "0.2.0"; empty before that version
   uint32_t feature_level = kFirstFeatureLevel;  // the highest that the sender supports
+  bool takes_partial_snapshots = false;         // see SnapshotSource::is_partial
   static void fields(auto& m, auto& each) {
     each(m.min_version, m.max_version, m.cluster_id, m.node_id, m.expected_id, m.instance, m.boot_counter,
          m.boot_nonce, m.address, m.failure_domain, m.weight);

@@ -403,7 +403,8 @@ void MemberRuntime::process(Output& output) {
       hands_over_at_ = std::min(hands_over_at_, ticks_ + services_.options.election_ticks);
   }
   for (const LogReadRequest& request : output.log_reads) read_log(request);
-  for (const SnapshotRequest& request : output.snapshots) sender_.begin(request.peer);
+  for (const SnapshotRequest& request : output.snapshots)
+    sender_.begin(request.peer, services_.handshake.takes_partial_snapshots(request.peer));
   for (const Message& chunk : output.snapshot_chunks) receiver_.handle_chunk(chunk);
   for (const Message& ack : output.snapshot_acks) sender_.handle_ack(ack);
 }

@@ -38,15 +38,16 @@ SnapshotSender::SnapshotSender(Core& core, net::Network& network, EventLoop& loo
       election_ticks_(election_ticks),
       next_stream_(first_stream) {}
 
-void SnapshotSender::begin(NodeId peer) {
+void SnapshotSender::begin(NodeId peer, bool takes_partial) {
   for (const auto& [id, stream] : streams_) {
     if (stream.peer == peer) return;
   }
   const uint64_t id = next_stream_++;
   streams_[id].peer = peer;
   streams_[id].term = core_.term();
-  reader_.post([this, id, log_start = core_.log_start()] {
+  reader_.post([this, id, takes_partial, log_start = core_.log_start()] {
     Result<std::unique_ptr<SnapshotSource>> source = state_machine_.open_snapshot(log_start);
+    if (source && (*source)->is_partial() && !takes_partial) source = Status::unexplained(Code::kUnsupported);
     const std::shared_ptr<SnapshotSource> shared = source ? std::move(*source) : nullptr;
     loop_.post([this, id, shared, status = source.status()] { opened(id, shared, status); });
   });

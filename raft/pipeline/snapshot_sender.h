@@ -37,7 +37,8 @@ class SnapshotSender {
   SnapshotSender(Core& core, net::Network& network, EventLoop& loop, Worker& reader,
                  StateMachine& state_machine, int election_ticks, uint64_t first_stream);
 
-  void begin(NodeId peer);
+  // `takes_partial`: see SnapshotSource::is_partial.
+  void begin(NodeId peer, bool takes_partial = false);
   void handle_ack(const Message& message);
   void tick();
   // Called when leadership is lost.

@@ -440,6 +440,12 @@ Result<Bytes> FakeReplicator::ask_others(const Bytes& question, Deadline deadlin
   return answered.get();
 }
 
+std::vector<Result<Bytes>> FakeReplicator::ask_each(const Bytes& question, Deadline deadline) {
+  Result<Bytes> answer = ask_others(question, deadline);
+  if (answer.status().code() == Code::kRefused) return {};
+  return {std::move(answer)};
+}
+
 void FakeReplicator::set_other(DatabaseSet* other) {
   std::lock_guard lock(mutex_);
   other_ = other;

@@ -53,6 +53,7 @@ class FakeReplicator : public Replicator {
   void report_corrupt_copy(const std::string& reason) override;
   void fail(const Status& reason) override;
   Result<Bytes> ask_others(const Bytes& question, Deadline deadline) override;
+  std::vector<Result<Bytes>> ask_each(const Bytes& question, Deadline deadline) override;
   std::string fault() override { return "a test"; }
   std::string leader_address() override { return "127.0.0.1:9999"; }
 

@@ -59,13 +59,14 @@ std::shared_ptr<LockTimings> test_timings() {
 }
 
 TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const TransactionLimits& limits,
-                   Files& files, uint64_t dropped, std::shared_ptr<LockTimings> timings)
+                   Files& files, uint64_t dropped, std::shared_ptr<LockTimings> timings,
+                   const DatabaseSet::Recover& recover)
     : directory_(std::move(directory)), timings_(std::move(timings)) {
   TestProvider::instance();
   std::string node_directory = directory_ + "/dqlite-node";
   std::filesystem::create_directories(node_directory);
   Result<std::unique_ptr<DatabaseSet>> databases =
-      DatabaseSet::open(files, {directory_, node_directory}, {}, *timings_);
+      DatabaseSet::open(files, {directory_, node_directory}, recover, *timings_);
   if (!databases) FAIL(databases.status().message().c_str());
   databases_ = std::move(*databases);
   databases_->limits() = limits;

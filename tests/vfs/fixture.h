@@ -32,7 +32,8 @@ class TestNode {
   // FakeReplicator.
   explicit TestNode(std::string directory, std::vector<LogEntry> log = {},
                     const TransactionLimits& limits = {}, Files& files = posix_files(), uint64_t dropped = 0,
-                    std::shared_ptr<LockTimings> timings = test_timings());
+                    std::shared_ptr<LockTimings> timings = test_timings(),
+                    const DatabaseSet::Recover& recover = {});
   ~TestNode();
 
   [[nodiscard]] DatabaseSet& databases() { return *databases_; }

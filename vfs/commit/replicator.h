@@ -68,6 +68,8 @@ class Replicator {
   virtual Status read_barrier(Deadline deadline) = 0;
   // Entries up to this one are committed, and durable on this node. No checkpoint passes it.
   [[nodiscard]] virtual uint64_t durable_index() = 0;
+  // The last entry that was applied, which is the start of the log before the first one. May lag.
+  [[nodiscard]] virtual uint64_t applied_index() { return 0; }
   // False after a restart until this node knows that all it had acknowledged is committed [A2].
   [[nodiscard]] virtual bool is_caught_up() = 0;
   virtual Status wait_caught_up(Deadline deadline) = 0;
@@ -89,7 +91,9 @@ class Replicator {
   // Asks the other members a question of vfs/replica/verification.h, and returns the first answer that is no
   // failure. kRefused: there is no other member.
   virtual Result<Bytes> ask_others(const Bytes& question, Deadline deadline) = 0;
-  // Asks the leader a question of vfs/replica/copy_modes.h. Fails at once if no other member is known to lead.
+  // Asks all other members that have data at once, and returns the answer or the failure of each.
+  virtual std::vector<Result<Bytes>> ask_each(const Bytes& /*question*/, Deadline /*deadline*/) { return {}; }
+  // Asks the leader a question. Fails at once if no other member is known to lead.
   virtual Result<Bytes> ask_leader(const Bytes& /*question*/, Deadline /*deadline*/) {
     return Status(Code::kNoQuorum, kNoLeader);
   }

@@ -379,7 +379,7 @@ uint64_t Database::skipped_entry() {
 
 void Database::skip_entry(uint64_t index) {
   MutexLock lock(mutex_);
-  skipped_entry_ = index;
+  skipped_entry_ = std::max(skipped_entry_, index);
   report_pending();
 }
 
@@ -432,7 +432,7 @@ void Database::publish(const std::vector<PageImage>& frames, const CommitMark& m
   report_pending();
 }
 
-Status Database::drop() {
+Status Database::drop(const std::function<Status()>& before_removal) {
   MutexLock work(file_watcher_.file_mutex());
   file_watcher_.stop();
   {
@@ -442,6 +442,7 @@ Status Database::drop() {
     changed();
   }
   write_lock_.end_term();  // wakes the writers in its queue
+  DQLITE_TRY(before_removal());
   return versions_.file().remove();
 }
 

@@ -205,8 +205,8 @@ class Database : public std::enable_shared_from_this<Database> {
                        Deadline deadline);
   void skip_entry(uint64_t index);
   // Refuses all further transactions, and removes the files. Open snapshots can be read to their end. May be repeated
-  // after a failure.
-  Status drop();
+  // after a failure. `before_removal` is called when nothing writes to the files any more.
+  Status drop(const std::function<Status()>& before_removal = Status::ok);
   [[nodiscard]] bool is_dropped() const { return is_dropped_; }  // any thread
   // Lets go of the file, unless the database has a record: another program may have replaced or filled it. Any thread.
   // Then calls `and_then`, during which the database gets no record.

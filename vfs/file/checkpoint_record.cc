@@ -166,6 +166,10 @@ Result<std::vector<uint64_t>> RecordStore::list(Files& files, const std::string&
   return databases_with(files, node_directory, {".a", ".b"});
 }
 
+Result<std::vector<uint64_t>> RecordStore::list_traces(Files& files, const std::string& node_directory) {
+  return databases_with(files, node_directory, {".a", ".b", ".sums"});
+}
+
 Result<std::vector<uint64_t>> RecordStore::list_dropped(Files& files, const std::string& node_directory) {
   return databases_with(files, node_directory, {".dropped"});
 }

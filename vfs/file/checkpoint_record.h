@@ -1,5 +1,5 @@
-// Checkpoint records: which log entry a database file holds, and how the file is recognised. Used in this
-// folder only, by one thread at a time.
+// Checkpoint records: which log entry a database file holds, and how the file is recognised.
+// One thread at a time.
 //
 //   dqlite-node/db-<id>.a, db-<id>.b    the record, and during a checkpoint the next one beside it
 //   dqlite-node/db-<id>.new             the record while it is written: renamed when complete, else ignored
@@ -72,6 +72,8 @@ class RecordStore {
   RecordStore(Files& files, std::string node_directory, uint64_t database);
 
   static Result<std::vector<uint64_t>> list(Files& files, const std::string& node_directory);
+  // Returns the databases that have a record or page sums, ascending.
+  static Result<std::vector<uint64_t>> list_traces(Files& files, const std::string& node_directory);
   // Returns the databases that have a file at `dropped_path`.
   static Result<std::vector<uint64_t>> list_dropped(Files& files, const std::string& node_directory);
 

@@ -82,6 +82,10 @@ class DatabaseFile {
   static Result<std::unique_ptr<DatabaseFile>> inspect(Files& files, const std::string& directory,
                                                        const std::string& node_directory,
                                                        const CheckpointRecord& listed);
+  // Returns such a file without looking at the disk.
+  static std::unique_ptr<DatabaseFile> unusable(Files& files, const std::string& directory,
+                                                const std::string& node_directory,
+                                                const CheckpointRecord& record, FileState found, Status why);
   // Carries out FileAction::kMoveAside: renames the file to `<name>.changed-<n>`, and returns that path, or an empty
   // one if there was nothing to rename. If the file still had the pages of the checkpoint, a copy of them is in place
   // afterwards. Otherwise the state is kAwaitingCopy until all pages are written after `begin_replacing`. The record

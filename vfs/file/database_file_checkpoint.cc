@@ -166,7 +166,7 @@ Status DatabaseFile::begin_replacing() {
 // does not change them.
 Status DatabaseFile::State::begin_repair() {
   auto table = files.open(records->sums_path(), false);
-  if (!table) {
+  if (failure_class(table.status().code()) == FailureClass::kCaller) {  // it is missing or forbidden
     reads.assume_writer();
     DQLITE_TRY(sums.save(files, records->sums_path()));
     table = files.open(records->sums_path(), false);

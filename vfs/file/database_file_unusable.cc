@@ -38,22 +38,30 @@ Result<std::unique_ptr<DatabaseFile>> DatabaseFile::inspect(Files& files, const 
   DQLITE_TRY_VALUE(const FoundRecords stored, state->records->load());
   const std::optional<FileState> found = state->diagnose(opened, stored);
   if (!found) return opened;
-  state = std::make_unique<State>(files, directory, node_directory);
-  state->records.emplace(files, node_directory, listed.database);
   // The older of two records, so that the log keeps all entries that the file may lack.
-  state->record = stored.whole.empty() ? listed : stored.whole.front().record;
-  state->set_paths(state->record.name);
-  state->end_copy(state->record.page_size, 0, PageSums());
-  state->file_state = *found;
-  state->failure = opened;
+  const CheckpointRecord& record = stored.whole.empty() ? listed : stored.whole.front().record;
   if (found == FileState::kRecordLost) {
-    state->failure = {Code::kCorrupt,
-                      "cannot tell which transactions " + state->path + " contains: " +
-                          (stored.damage.empty()
-                               ? "its checkpoint record in " + node_directory + " is missing or out of date"
-                               : stored.damage)};
+    const std::string cause =
+        stored.damage.empty() ? "its checkpoint record in " + node_directory + " is missing or out of date"
+                              : stored.damage;
+    opened = {Code::kCorrupt,
+              "cannot tell which transactions " + directory + "/" + record.name + " contains: " + cause};
   }
-  return std::unique_ptr<DatabaseFile>(new DatabaseFile(std::move(state)));
+  return unusable(files, directory, node_directory, record, *found, std::move(opened));
+}
+
+std::unique_ptr<DatabaseFile> DatabaseFile::unusable(Files& files, const std::string& directory,
+                                                     const std::string& node_directory,
+                                                     const CheckpointRecord& record, FileState found,
+                                                     Status why) {
+  std::unique_ptr<DatabaseFile> file = without_file(files, directory, node_directory, record.name);
+  State& state = *file->state_;
+  state.records.emplace(files, node_directory, record.database);
+  state.record = record;
+  state.end_copy(record.page_size, 0, PageSums());
+  state.file_state = found;
+  state.failure = std::move(why);
+  return file;
 }
 
 // Returns nothing if the cause may pass: a lock of another program, or a lack of space or descriptors.

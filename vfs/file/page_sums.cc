@@ -42,7 +42,7 @@ Result<PageSums> PageSums::load(Files& files, const std::string& path, uint32_t 
 
 Status PageSums::save(Files& files, const std::string& path) const {
   Result<std::shared_ptr<DataFile>> file = files.open(path, true);
-  if (!file && file.status().code() != Code::kFull && free_name(files, path)) file = files.open(path, true);
+  if (file.status().code() == Code::kRefused && free_name(files, path)) file = files.open(path, true);
   DQLITE_TRY(file);
   return (*file)->write(0, encode(0, sums_.size()));
 }

@@ -2,43 +2,94 @@
 
 #include <algorithm>
 #include <new>
-#include <string_view>
+#include <utility>
 
-#include "codec/checksum.h"
+#include "vfs/file/checkpoint_record.h"
 
 namespace dqlite::vfs {
 namespace {
 
-constexpr std::string_view kLastDropMagic = "dqliteD1";
+using ChangeKind = CatalogChange::Kind;
 
-Bytes encode_last_drop(LogPoint drop) {
-  Bytes bytes(kLastDropMagic.begin(), kLastDropMagic.end());
-  codec::Writer writer(bytes);
-  writer.u64(drop.index);
-  writer.u64(drop.term);
-  writer.u64(codec::checksum(bytes));
-  return bytes;
-}
+// Each takes 8 bytes in every snapshot. A member that has missed more drops moves the older databases aside.
+constexpr size_t kMostRememberedDrops = 1 << 16;
+// The file is rewritten when it has this many changes more than twice the necessary number.
+constexpr size_t kSpareChanges = 64;
 
 }  // namespace
 
-Status Catalog::load() {
-  const Result<std::shared_ptr<DataFile>> file = files_.open(path(), false);
-  if (file.status().code() == Code::kNotFound) return Status::ok();
-  DQLITE_TRY(file);
-  Bytes bytes(encode_last_drop({}).size());
-  DQLITE_TRY((*file)->read(0, bytes));
-  codec::Reader reader(ByteView(bytes).subspan(kLastDropMagic.size()));
-  const LogPoint drop{reader.u64(), reader.u64()};
-  if (bytes != encode_last_drop(drop)) {
-    return {Code::kCorrupt,
-            path() +
-                " is corrupt; remove this member with dqlite_remove() on another node, and join "
-                "again with an empty directory"};
-  }
+Result<std::vector<CheckpointRecord>> Catalog::load() {
+  DQLITE_TRY_VALUE(const std::vector<CatalogChange> changes, file_.read());
+  DQLITE_TRY_VALUE(const LogPoint stored_drop, file_.read_last_drop());
+  DQLITE_TRY_VALUE(const std::vector<uint64_t> with_files, RecordStore::list_traces(files_, node_directory_));
+  const LogPoint listed_drop = changes.empty() ? LogPoint() : changes.back().last_drop;
+  if (stored_drop.index < listed_drop.index) (void)file_.write_last_drop(listed_drop);
   MutexLock lock(mutex_);
-  last_drop_ = drop;
-  return Status::ok();
+  for (const CatalogChange& each : changes) apply(each);
+  // The list has missed a drop after a crash, after an older version has run, or if its file is damaged.
+  const bool has_missed_drop = stored_drop.index > listed_drop.index;
+  last_drop_ = has_missed_drop ? stored_drop : listed_drop;
+  saved_drop_ = listed_drop.index;
+  std::vector<CheckpointRecord> expected;
+  for (const auto& [id, listed] : std::map(listed_)) {
+    if (has_missed_drop && id < stored_drop.index && !std::ranges::binary_search(with_files, id)) {
+      change({ChangeKind::kForgotten, id});
+    } else {
+      expected.push_back(stub_record(id, listed.name, listed.page_size));
+    }
+  }
+  for (const uint64_t id : with_files) {
+    if (!listed_.contains(id)) expected.push_back(stub_record(id, "", 0));
+  }
+  std::ranges::sort(expected, {}, &CheckpointRecord::database);
+  return expected;
+}
+
+bool Catalog::apply(const CatalogChange& change) {
+  const uint64_t id = change.database;
+  unnamed_.erase(id);
+  if (change.kind == ChangeKind::kListed || change.kind == ChangeKind::kOutdated) {
+    const CatalogChange before = std::exchange(listed_[id], change);
+    return before.kind != change.kind || before.page_size != change.page_size;
+  }
+  const bool was_listed = listed_.erase(id) != 0;
+  if (change.kind != ChangeKind::kDropped || !dropped_.insert(id).second) return was_listed;
+  drop_order_.push_back(id);
+  if (drop_order_.size() > kMostRememberedDrops) {
+    dropped_.erase(drop_order_.front());
+    drop_order_.pop_front();
+  }
+  return true;
+}
+
+void Catalog::change(CatalogChange change) {
+  if (apply(change)) unsaved_.push_back(std::move(change));
+}
+
+// Only the last change has the newest drop, so that a truncated file is known to be out of date.
+std::vector<CatalogChange> Catalog::all_changes() {
+  std::vector<CatalogChange> changes;
+  MutexLock lock(mutex_);
+  for (const uint64_t id : drop_order_) changes.push_back({ChangeKind::kDropped, id});
+  for (const auto& [id, listed] : listed_)
+    changes.push_back({listed.kind, id, listed.name, listed.page_size});
+  changes.push_back({.last_drop = last_drop_});
+  return changes;
+}
+
+Status Catalog::save() {
+  mutex_.lock();
+  std::vector<CatalogChange> unsaved = std::exchange(unsaved_, {});
+  const size_t needed = listed_.size() + dropped_.size();
+  mutex_.unlock();
+  const LogPoint drop = last_drop();
+  if (std::exchange(saved_drop_, drop.index) != drop.index && unsaved.empty()) unsaved.emplace_back();
+  if (unsaved.empty() && (needed == 0 || file_.change_count() != 0)) return Status::ok();
+  if (unsaved.size() == 1 && file_.change_count() < 2 * needed + kSpareChanges) {
+    unsaved.front().last_drop = drop;
+    if (file_.append(unsaved.front())) return Status::ok();
+  }
+  return file_.rewrite(all_changes());
 }
 
 SharedDatabase Catalog::find_name(const std::string& name) {
@@ -53,12 +104,23 @@ SharedDatabase Catalog::find_id(uint64_t id) {
   return found == by_id_.end() ? nullptr : note_recent(found->second);
 }
 
+Catalog::Listing Catalog::listing() {
+  Listing all{{}, last_drop_};
+  all.databases.reserve(by_name_.size());
+  for (const auto& [name, database] : by_name_) all.databases.push_back(database);
+  return all;
+}
+
 Catalog::Listing Catalog::list() {
   MutexLock lock(mutex_);
-  Listing listing{{}, last_drop_};
-  listing.databases.reserve(by_name_.size());
-  for (const auto& [name, database] : by_name_) listing.databases.push_back(database);
-  return listing;
+  return listing();
+}
+
+Catalog::Listing Catalog::list_with_drops() {
+  MutexLock lock(mutex_);
+  Listing all = listing();
+  all.dropped.assign(drop_order_.begin(), drop_order_.end());
+  return all;
 }
 
 size_t Catalog::size() {
@@ -101,22 +163,75 @@ void Catalog::forget_unused() {
 }
 
 void Catalog::add(const SharedDatabase& database) {
-  const uint64_t id = database->id();
+  const DatabaseView view = database->committed();
+  const uint64_t id = view.database;
   MutexLock lock(mutex_);
   SharedDatabase& named = by_name_[database->name()];
   recent_.erase(named.get());
   named = database;
   note_recent(database);
-  if (id != 0) by_id_[id] = database;
+  if (id == 0) return;
+  by_id_[id] = database;
+  if (!listed_.contains(id)) change({ChangeKind::kListed, id, database->name(), view.page_size});
 }
 
-void Catalog::remove(Database& database) {
+void Catalog::remove(Database& database, bool is_dropped) {
   const uint64_t id = database.id();
   MutexLock lock(mutex_);
   if (const auto named = by_name_.find(database.name()); named != by_name_.end())
     recent_.erase(named->second.get());
   by_name_.erase(database.name());
   by_id_.erase(id);
+  if (id != 0) change({is_dropped ? ChangeKind::kDropped : ChangeKind::kForgotten, id});
+}
+
+void Catalog::note_drop(uint64_t id) {
+  MutexLock lock(mutex_);
+  change({ChangeKind::kDropped, id});
+}
+
+bool Catalog::is_outdated(uint64_t id) {
+  MutexLock lock(mutex_);
+  const auto found = listed_.find(id);
+  return found != listed_.end() && found->second.kind == ChangeKind::kOutdated;
+}
+
+void Catalog::set_outdated(Database& database, bool is_outdated) {
+  const DatabaseView view = database.committed();
+  MutexLock lock(mutex_);
+  change({is_outdated ? ChangeKind::kOutdated : ChangeKind::kListed, view.database, database.name(),
+          view.page_size});
+}
+
+std::map<uint64_t, uint64_t> Catalog::unnamed() {
+  MutexLock lock(mutex_);
+  return unnamed_;
+}
+
+bool Catalog::note_unnamed(uint64_t id, uint64_t skipped_entry) {
+  MutexLock lock(mutex_);
+  return unnamed_.insert_or_assign(id, skipped_entry).second;
+}
+
+void Catalog::forget_unnamed(uint64_t id) {
+  MutexLock lock(mutex_);
+  unnamed_.erase(id);
+}
+
+Status Catalog::check_complete() {
+  MutexLock lock(mutex_);
+  if (unnamed_.empty()) return Status::ok();
+  const std::string id = std::to_string(unnamed_.begin()->first);
+  return {Code::kCorrupt,
+          "this node has lost the name and the checkpoint record of the database with ID " + id +
+              ", and is asking the other members for it; if there are none, restore " + node_directory_ +
+              "/db-" + id +
+              ".* and restart, or delete those files to let the next open adopt the database file as it is"};
+}
+
+bool Catalog::has_drop_of(uint64_t id) {
+  MutexLock lock(mutex_);
+  return dropped_.contains(id);
 }
 
 LogPoint Catalog::last_drop() {
@@ -126,17 +241,12 @@ LogPoint Catalog::last_drop() {
 
 bool Catalog::was_dropped(uint64_t id) {
   MutexLock lock(mutex_);
-  return id < last_drop_.index && !by_id_.contains(id);
+  return id < last_drop_.index && !listed_.contains(id) && !unnamed_.contains(id);
 }
 
 Status Catalog::store_last_drop(LogPoint drop) {
   if (drop.index <= last_drop().index) return Status::ok();
-  const std::string unfinished = path() + ".new";
-  DQLITE_TRY_VALUE(const std::shared_ptr<DataFile> file, files_.open(unfinished, true));
-  DQLITE_TRY(file->write(0, encode_last_drop(drop)));
-  DQLITE_TRY(file->sync());
-  DQLITE_TRY(files_.rename(unfinished, path()));
-  DQLITE_TRY(files_.sync_directory(node_directory_));
+  DQLITE_TRY(file_.write_last_drop(drop));
   MutexLock lock(mutex_);
   last_drop_ = drop;
   return Status::ok();

@@ -1,32 +1,42 @@
-// Which databases a node has, by name and by ID, and up to which log entry it has applied drops.
+// Which databases the cluster has, as far as this node has applied its log, and their objects by name and by ID.
 //
-// A dropped database leaves no trace of its own, but the log may still hold its entries, and a restart applies them
-// again. The newest drop tells them apart: every database that was created before it has a checkpoint record here,
-// unless it was dropped. It is stored in `dqlite-node/last-drop` (format 2), with little-endian integers:
+// The list changes by log entries and snapshots, and is stored (vfs/replica/catalog_file.h). So a node can tell that it
+// lacks the files of a database. It also compares the list with those of other members (vfs/replica/catalog_check.h).
 //
-//   "dqliteD1", u64 index, u64 term, u64 codec::checksum of all before it
+// The log may still hold entries of a dropped database, and a restart applies them again. They are skipped if the
+// database is not listed, and older than the newest drop. Only the ID of the database itself justifies a deletion.
 //
 // Any thread may look databases up. The caller serializes all changes.
 #pragma once
 
+#include <deque>
 #include <map>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "codec/base/mutex.h"
-#include "vfs/commit/transaction_stage.h"
 #include "vfs/database/database.h"
+#include "vfs/replica/catalog_file.h"
 
 namespace dqlite::vfs {
+
+// Returns the record of a database of which a node has nothing. Its index is below the CREATE, so that every copy counts
+// as newer, also that of an adopted file, which is as old as its CREATE.
+inline CheckpointRecord stub_record(uint64_t id, const std::string& name, uint32_t page_size) {
+  return {.database = id, .name = name, .page_size = page_size, .index = id - 1};
+}
 
 class Catalog {
  public:
   Catalog(Files& files, std::string node_directory)
       : files_(files), node_directory_(std::move(node_directory)) {}
 
-  // Reads the newest drop from the disk. Called when the node starts.
-  Status load();
+  // Returns a `stub_record` for each database that is listed or has files in the node's directory, ascending. Some may
+  // have no name. The caller opens and adds them, and then calls `save`.
+  Result<std::vector<CheckpointRecord>> load();
+  // Makes all changes durable. Most callers can ignore a failure, because the checkpoint records have the same facts.
+  Status save();
 
   // These two return null if there is no such database.
   [[nodiscard]] SharedDatabase find_name(const std::string& name);
@@ -35,8 +45,10 @@ class Catalog {
   struct Listing {
     std::vector<SharedDatabase> databases;
     LogPoint last_drop;
+    std::vector<uint64_t> dropped{};  // the newest IDs, oldest first; only from `list_with_drops`
   };
   [[nodiscard]] Listing list();
+  [[nodiscard]] Listing list_with_drops();
   [[nodiscard]] size_t size();
   // Returns up to `count` databases whose names follow `name`. After the last name it continues with the first.
   [[nodiscard]] std::vector<SharedDatabase> list_after(const std::string& name, size_t count);
@@ -48,25 +60,53 @@ class Catalog {
 
   // Adds a database under its name, and under its ID if it has one. Called again when it has got one.
   void add(const SharedDatabase& database);
-  void remove(Database& database);
+  // Removes a database. `is_dropped`: its own drop is known.
+  void remove(Database& database, bool is_dropped);
+  // Notes the drop of a database that is not here.
+  void note_drop(uint64_t id);
+
+  // True if this node's copy may lack entries that are not in its Raft log.
+  [[nodiscard]] bool is_outdated(uint64_t id);
+  void set_outdated(Database& database, bool is_outdated);
+
+  // An unnamed database has files or log entries here, and is not listed. Returns each with its newest skipped entry.
+  [[nodiscard]] std::map<uint64_t, uint64_t> unnamed();
+  // Returns true the first time for an ID.
+  bool note_unnamed(uint64_t id, uint64_t skipped_entry);
+  void forget_unnamed(uint64_t id);
+  // Fails while there is an unnamed database, because any unknown name may be its name.
+  [[nodiscard]] Status check_complete();
 
   // Index 0: no database was ever dropped.
   [[nodiscard]] LogPoint last_drop();
-  // True if the database is not here although its CREATE, whose index is `id`, was applied.
+  // True if the drop of this very database is known.
+  [[nodiscard]] bool has_drop_of(uint64_t id);
+  // True if the database is not listed, and was created before the newest drop.
   [[nodiscard]] bool was_dropped(uint64_t id);
   // Durable on return. Does nothing unless `drop` is newer than `last_drop`.
   Status store_last_drop(LogPoint drop);
 
  private:
-  [[nodiscard]] std::string path() const { return node_directory_ + "/last-drop"; }
+  // Returns true if anything has changed.
+  bool apply(const CatalogChange& change) DQLITE_REQUIRES(mutex_);
+  void change(CatalogChange change) DQLITE_REQUIRES(mutex_);
+  Listing listing() DQLITE_REQUIRES(mutex_);
+  std::vector<CatalogChange> all_changes();
   const SharedDatabase& note_recent(const SharedDatabase& database) DQLITE_REQUIRES(mutex_);
 
   Files& files_;
   const std::string node_directory_;
+  CatalogFile file_{files_, node_directory_};
+  uint64_t saved_drop_ = 0;  // index of the newest drop in `file_`
   Mutex mutex_;
   std::map<std::string, SharedDatabase> by_name_ DQLITE_GUARDED_BY(mutex_);
   std::map<uint64_t, SharedDatabase> by_id_ DQLITE_GUARDED_BY(mutex_);
   std::set<Database*> recent_ DQLITE_GUARDED_BY(mutex_);  // all are in `by_name_`
+  std::map<uint64_t, CatalogChange> listed_ DQLITE_GUARDED_BY(mutex_);
+  std::map<uint64_t, uint64_t> unnamed_ DQLITE_GUARDED_BY(mutex_);
+  std::set<uint64_t> dropped_ DQLITE_GUARDED_BY(mutex_);
+  std::deque<uint64_t> drop_order_ DQLITE_GUARDED_BY(mutex_);  // the IDs of `dropped_`, oldest first
+  std::vector<CatalogChange> unsaved_ DQLITE_GUARDED_BY(mutex_);
   LogPoint last_drop_ DQLITE_GUARDED_BY(mutex_);
 };
 

@@ -6,6 +6,7 @@
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
 #include "codec/command.h"
+#include "vfs/file/checkpoint_record.h"
 #include "vfs/pages/spill_file.h"
 #include "vfs/replica/snapshot.h"
 
@@ -16,6 +17,9 @@ namespace {
 constexpr std::chrono::milliseconds kWatch{100};
 // How long the replacement of a file waits until stock SQLite does not read it any more.
 constexpr std::chrono::seconds kInstallTimeout{5};
+
+constexpr const char* kOutdatedCopy =
+    "the copy on this node may lack transactions that are not in its Raft log";
 
 Status loss_of(const DatabaseFile& file, const std::string& aside) {
   return {Code::kCorrupt,
@@ -37,9 +41,17 @@ std::string replacement_warning(const DatabaseFile& file, const std::string& asi
          aside + "; delete that file when you no longer need it";
 }
 
+std::vector<SharedDatabase> unusable_of(DatabaseSet& set) {
+  std::vector<SharedDatabase> found = set.databases();
+  std::erase_if(found,
+                [](const SharedDatabase& each) { return !is_unusable(each->versions().file().state()); });
+  return found;
+}
+
 std::string absence_of(const DatabaseFile& file) {
   return file.failure().message() + ". To give up this database alone, call dqlite_drop('" +
-         file.record().name + "') on a connection to another one, or run dqlite-ctl drop";
+         file.record().name + "') on a connection to another one, or run dqlite-ctl drop" +
+         (file.state() == FileState::kRecordLost ? "; the next open then adopts the file as it is" : "");
 }
 
 }  // namespace
@@ -49,34 +61,57 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
   std::unique_ptr<DatabaseSet> set(new DatabaseSet(files, std::move(paths), timings));
   DQLITE_TRY(SpillFile::sweep(files, set->paths_.node_directory));
   DQLITE_TRY(DatabaseFile::finish_removals(files, set->paths_.node_directory));
-  DQLITE_TRY(set->catalog_.load());
-  DQLITE_TRY_VALUE(std::vector<uint64_t> ids, DatabaseFile::list(files, set->paths_.node_directory));
-  std::vector<SharedDatabase> unusable;
-  for (uint64_t id : ids) {
-    DQLITE_TRY_VALUE(
-        std::unique_ptr<DatabaseFile> file,
-        DatabaseFile::inspect(files, set->paths_.directory, set->paths_.node_directory, {id, ""}));
-    const std::string name = file->record().name;
-    if (name.empty()) return file->failure();
-    if (set->knows(name)) {
-      return Status(Code::kCorrupt, "two checkpoint records in " + set->paths_.node_directory +
-                                        " refer to the same database, " + name);
-    }
-    if (is_unusable(file->state())) {
-      if (!recover) return file->failure();
-      const std::string reason = absence_of(*file);
-      unusable.push_back(set->add(name, std::move(file), reason));
-    } else {
-      set->add(name, std::move(file));
-    }
-    set->permissions_.remember(name);
-  }
+  DQLITE_TRY_VALUE(const std::vector<CheckpointRecord> expected, set->catalog_.load());
+  for (const CheckpointRecord& listed : expected) DQLITE_TRY(set->load(listed));
   DQLITE_TRY(set->strays_.load());
-  if (!unusable.empty()) DQLITE_TRY(recover(*set, unusable));
-  if (!ids.empty()) set->permissions_.refresh();
+  if (const auto unusable = unusable_of(*set); recover && !unusable.empty())
+    DQLITE_TRY(recover(*set, unusable));
+  (void)set->catalog_.save();
+  if (!expected.empty()) set->permissions_.refresh();
   DQLITE_TRY(finish_installation(*set));
   set->strays_.settle();
+  if (!recover && !unusable_of(*set).empty()) return unusable_of(*set).front()->versions().file().failure();
   return set;
+}
+
+Result<std::unique_ptr<DatabaseFile>> DatabaseSet::inspect(const CheckpointRecord& listed) {
+  return DatabaseFile::inspect(files_, paths_.directory, paths_.node_directory, listed);
+}
+
+Status DatabaseSet::load(const CheckpointRecord& listed) {
+  const uint64_t id = listed.database;
+  DQLITE_TRY_VALUE(std::unique_ptr<DatabaseFile> file, inspect(listed));
+  if (catalog_.has_drop_of(id)) {
+    if (const Status removed = file->remove(); !removed) base::queue_log(removed.message());
+    return Status::ok();
+  }
+  const std::string name = file->record().name;
+  if (name.empty()) {
+    catalog_.note_unnamed(id, 0);
+    return Status::ok();
+  }
+  if (const SharedDatabase older = find_name(name)) {
+    if (!is_unusable(older->versions().file().state())) {
+      return {Code::kCorrupt, "two checkpoint records in " + paths_.node_directory +
+                                  " refer to the same database, " + name + "; move db-" + std::to_string(id) +
+                                  ".* and catalog out of that directory"};
+    }
+    catalog_.remove(*older, false);
+  }
+  add_inspected(std::move(file));
+  permissions_.remember(name);
+  return Status::ok();
+}
+
+SharedDatabase DatabaseSet::add_inspected(std::unique_ptr<DatabaseFile> file, std::string quarantine_reason) {
+  const CheckpointRecord record = file->record();
+  const bool is_stub = record.index < record.database && !is_unusable(file->state());
+  if (is_stub || catalog_.is_outdated(record.database)) quarantine_reason = kOutdatedCopy;
+  if (is_unusable(file->state())) quarantine_reason = absence_of(*file);
+  MutexLock opening(opening_);
+  SharedDatabase database = add(record.name, std::move(file), quarantine_reason);
+  if (is_stub) catalog_.set_outdated(*database, true);
+  return database;
 }
 
 void DatabaseSet::attach(Replicator& replicator) {
@@ -87,12 +122,17 @@ void DatabaseSet::attach(Replicator& replicator) {
   checkpointer_ = std::make_unique<Checkpointer>(*this, replicator);
 }
 
-void DatabaseSet::begin_reading() {
+void DatabaseSet::begin_reading(Members members) {
   verifier_.begin_answering();
   for (const SharedDatabase& database : databases()) {
-    if (database->is_quarantined())
-      repairer_.resync(*database, {Code::kCorrupt, database->quarantine_reason()});
+    request_copy(*database);
   }
+  repairer_.begin_checking(members);
+}
+
+void DatabaseSet::request_copy(Database& database) {
+  if (replicator_ != nullptr && database.is_quarantined())
+    repairer_.resync(database, {Code::kCorrupt, database.quarantine_reason()});
 }
 
 void DatabaseSet::release_files() {
@@ -162,12 +202,15 @@ Result<std::string> DatabaseSet::reopen(Database& unusable, Members members) {
   const std::string& name = unusable.name();
   if (find_name(name).get() != &unusable) return std::string();
   DQLITE_TRY(check_directory());
-  DQLITE_TRY_VALUE(std::unique_ptr<DatabaseFile> file,
-                   DatabaseFile::inspect(files_, paths_.directory, paths_.node_directory,
-                                         unusable.versions().file().record()));
+  DQLITE_TRY_VALUE(std::unique_ptr<DatabaseFile> file, inspect(unusable.versions().file().record()));
   const FileAction action = decide(file->state(), members, on_delete_);
+  if (action == FileAction::kRecreate) {
+    DQLITE_TRY(add_missing(file->record(), file->failure().message()));
+    return std::string();
+  }
+  const uint64_t skipped = unusable.skipped_entry() > file->record().index ? unusable.skipped_entry() : 0;
   std::string warning;
-  Status served;
+  Status served = skipped != 0 ? Status(Code::kCorrupt, "its file was unusable for a while") : Status::ok();
   if (action == FileAction::kMoveAside) {
     const bool is_changed = file->state() == FileState::kChanged;
     DQLITE_TRY_VALUE(const std::string aside, file->move_aside());
@@ -176,16 +219,76 @@ Result<std::string> DatabaseSet::reopen(Database& unusable, Members members) {
     if (!served || !aside.empty()) warning = replacement_warning(*file, aside);
   } else if (action != FileAction::kNone) {
     return Status(Code::kRefused, absence_of(*file));
-  } else if (unusable.skipped_entry() != 0) {
+  } else if (skipped != 0 && members == Members::kAlone) {
     return Status(
         Code::kRefused,
         file->path() +
             " is back, but lacks transactions that are in the Raft log; restart the node to apply them");
   }
-  MutexLock opening(opening_);
-  add(name, std::move(file), served.message());
-  unusable.report_to(nullptr);
+  const SharedDatabase database = add_inspected(std::move(file), served.message());
+  database->skip_entry(skipped);
+  request_copy(*database);
   return warning;
+}
+
+bool DatabaseSet::lacks(const CheckpointRecord& record) {
+  const SharedDatabase named = find_name(record.name);
+  return (named == nullptr || named->id() == 0) && !catalog_.was_dropped(record.database);
+}
+
+// The database is quarantined before it gets its ID, because a reader would otherwise find it empty.
+Status DatabaseSet::add_missing(const CheckpointRecord& listed, const std::string& reason) {
+  DQLITE_TRY(check_directory());
+  const CheckpointRecord stub = stub_record(listed.database, listed.name, listed.page_size);
+  const std::string path = paths_.directory + "/" + stub.name;
+  uint64_t skipped = catalog_.unnamed()[stub.database];
+  if (const SharedDatabase unusable = find_id(stub.database)) {
+    if (!DQLITE_CHECK(checks_, is_unusable(unusable->versions().file().state()))) return checks_.failure();
+    skipped = unusable->skipped_entry();
+    MutexLock opening(opening_);
+    add(stub.name, DatabaseFile::without_file(files_, paths_.directory, paths_.node_directory, stub.name),
+        reason);
+  }
+  without_foreign_file(stub.name)->quarantine(reason);
+  Status created = RecordStore(files_, paths_.node_directory, stub.database).remove_all();
+  if (created) created = create(stub.database, {stub.name, stub.page_size}, {stub.index, 0});
+  if (!created) DQLITE_TRY(add_unusable(stub, created));
+  const SharedDatabase database = find_id(stub.database);
+  database->skip_entry(skipped);
+  (void)files_.copy_owner(candidate_path(path), path);  // if there was a file
+  catalog_.set_outdated(*database, true);
+  (void)catalog_.save();
+  request_copy(*database);
+  return Status::ok();
+}
+
+Status DatabaseSet::add_unusable(const CheckpointRecord& listed, const Status& cause) {
+  DQLITE_TRY(check_directory());
+  const Status failure = cause.in("cannot create the files of " + listed.name + " on this node");
+  without_foreign_file(listed.name)->quarantine(failure.message());
+  request_copy(*add_inspected(DatabaseFile::unusable(files_, paths_.directory, paths_.node_directory, listed,
+                                                     FileState::kRecordLost, failure)));
+  return catalog_.save();
+}
+
+// Best effort.
+void DatabaseSet::flush(Database& database) {
+  (void)database.checkpoint(database.committed().mark.index, Clock::now() + kInstallTimeout);
+}
+
+Status DatabaseSet::require_entries(Database& database, uint64_t index) {
+  const auto has_them = [&] { return database.committed().file->record().index >= index; };
+  if (!has_them()) flush(database);
+  if (has_them()) return Status::ok();
+  catalog_.set_outdated(database, true);
+  database.quarantine(kOutdatedCopy);
+  request_copy(database);
+  return catalog_.save();
+}
+
+void DatabaseSet::copy_arrived(Database& database) {
+  catalog_.set_outdated(database, false);
+  (void)catalog_.save();
 }
 
 Result<SharedDatabase> DatabaseSet::claim_name(const std::string& name) {
@@ -229,6 +332,7 @@ SharedDatabase DatabaseSet::add(const std::string& name, std::unique_ptr<Databas
   auto database = std::make_shared<Database>(name, std::move(file), limits_, timings_, checks_);
   watch(*database);
   if (!quarantine_reason.empty()) database->quarantine(quarantine_reason);
+  if (const SharedDatabase replaced = find_name(name)) replaced->report_to(nullptr);
   catalog_.add(database);
   return database;
 }
@@ -237,30 +341,42 @@ Status DatabaseSet::adopt(const std::string& name) {
   const SharedDatabase database = find_name(name);
   if (database == nullptr) return {Code::kNotFound, "no database " + name + " in " + paths_.directory};
   Status adopted = database->adopt(1, 1);
+  MutexLock applying(applier_.applying());
   catalog_.add(database);
+  (void)catalog_.save();
   return adopted;
 }
 
 Status DatabaseSet::drop_unwritten(Database& database) {
   MutexLock applying(applier_.applying());
   if (database.id() != 0) return {Code::kBusy, database.name() + " has just been created; try again"};
-  return database.is_dropped() ? Status::ok() : remove(database);
+  return database.is_dropped() ? Status::ok() : remove(database, Removal::kErase);
 }
 
-Status DatabaseSet::remove(Database& database) {
+Status DatabaseSet::remove(Database& database, Removal removal) {
   DQLITE_TRY(check_directory());
+  if (removal == Removal::kMoveAside) flush(database);
   MutexLock opening(opening_);
   DQLITE_TRY(strays_.give_up(database.name()));
-  if (Status status = database.drop(); !status)
-    return status.in("cannot remove the files of " + database.name());
-  catalog_.remove(database);
+  const Status removed =
+      database
+          .drop([&] {
+            return removal == Removal::kMoveAside ? strays_.keep_unlisted(database.name()) : Status::ok();
+          })
+          .in("cannot remove the files of " + database.name());
+  // Files that the system refuses to erase do not keep a drop from taking effect. The next start tries again.
+  if (removed.code() != Code::kRefused || removal != Removal::kErase || database.id() == 0)
+    DQLITE_TRY(removed);
+  if (!removed) base::queue_log(removed.message());
+  catalog_.remove(database, removal == Removal::kErase);
+  (void)catalog_.save();
   permissions_.forget(database.name());
   copy_modes_.forget(database.name());
   return Status::ok();
 }
 
 bool DatabaseSet::has_data() {
-  if (catalog_.last_drop().index != 0) return true;
+  if (catalog_.last_drop().index != 0 || !catalog_.check_complete()) return true;
   for (const SharedDatabase& database : databases()) {
     if (database->id() != 0) return true;
   }
@@ -289,6 +405,7 @@ Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Lo
   if (!is_blocked) permissions_.follow(command.name, false);
   Status created = (*database)->create(id, command.page_size, content.index, content.term);
   catalog_.add(*database);
+  (void)catalog_.save();
   // Another program is using the empty file, so the next attempt gets a new one.
   if (created.code() == Code::kBusy) (void)move_file_away(command.name);
   return created;
@@ -324,6 +441,7 @@ void DatabaseSet::failed(const Status& reason) {
 }
 
 LogPoint DatabaseSet::durable_point() {
+  if (!catalog_.check_complete()) return {};  // the log may have the only copy of the skipped entries
   LogPoint applied = applier_.settled_point();
   LogPoint point = applied;
   for (const SharedDatabase& database : active_databases()) {
@@ -348,17 +466,20 @@ LogPoint DatabaseSet::newest_checkpoint() {
 
 Result<SharedDatabase> DatabaseSet::find_or_create(const CheckpointRecord& record) {
   if (SharedDatabase known = find_id(record.database)) return known;
-  // The database is unknown here. Its record gets an index below its CREATE, so that the copy counts as
-  // newer, also that of an adopted file, which is as old as its CREATE.
-  Status created = create(record.database, {record.name, record.page_size}, {record.database - 1, 0});
-  if (!created) return created;
+  const CheckpointRecord stub = stub_record(record.database, record.name, record.page_size);
+  const Status created = create(stub.database, {stub.name, stub.page_size}, {stub.index, 0});
+  DQLITE_TRY(created.code() == Code::kRefused ? add_unusable(stub, created) : created);
   return find_id(record.database);
 }
 
 Result<bool> DatabaseSet::install(const CheckpointRecord& record, const DatabaseFile::PageSource& source) {
   MutexLock applying(applier_.applying());
-  if (catalog_.was_dropped(record.database)) return false;
+  if (find_id(record.database) == nullptr && !lacks(record)) return false;
   DQLITE_TRY_VALUE(SharedDatabase database, find_or_create(record));
+  if (is_unusable(database->versions().file().state())) {
+    DQLITE_TRY(require_entries(*database, record.index));
+    return false;
+  }
   // Compares with the file, and not with what is published: the log that could rebuild the rest goes with the
   // old state.
   if (record.index <= database->committed().file->record().index) return false;
@@ -366,7 +487,8 @@ Result<bool> DatabaseSet::install(const CheckpointRecord& record, const Database
   const uint64_t corrupt_pages = repairer_.pages_found();
   Status replaced = database->replace(record, source, Clock::now() + kInstallTimeout);
   repairer_.maybe_read_again(corrupt_pages);
-  if (!replaced) return replaced;
+  DQLITE_TRY(replaced);
+  copy_arrived(*database);
   return true;
 }
 
@@ -374,7 +496,10 @@ Status DatabaseSet::install_file(const CheckpointRecord& record, const std::stri
                                  std::vector<uint64_t> hashes) {
   MutexLock applying(applier_.applying());
   DQLITE_TRY_VALUE(SharedDatabase database, find_or_create(record));
-  return database->take(record, path, std::move(hashes), Clock::now() + kInstallTimeout);
+  if (is_unusable(database->versions().file().state())) return Status::unexplained(Code::kUnsupported);
+  DQLITE_TRY(database->take(record, path, std::move(hashes), Clock::now() + kInstallTimeout));
+  copy_arrived(*database);
+  return Status::ok();
 }
 
 Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline,

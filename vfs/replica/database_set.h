@@ -50,6 +50,11 @@ struct DatabaseStatus {
   uint64_t writers_waiting = 0;
 };
 
+enum class Removal : uint8_t {
+  kErase,      // a log entry or a snapshot names the database as dropped
+  kMoveAside,  // other members do not have it, and nothing proves that it was dropped
+};
+
 class DatabaseSet {
  public:
   // Opens every database, and completes an installation that a crash interrupted. Those whose files are unusable are
@@ -61,7 +66,7 @@ class DatabaseSet {
   ~DatabaseSet() { stop_reading(); }
   // Lets other members ask about the copies, and asks them for those that are lost. Called when the consensus is
   // there to stay.
-  void begin_reading();
+  void begin_reading(Members members = Members::kAlone);
   // Ends the threads that read and repair copies. Called before the consensus is destroyed, which they ask.
   void stop_reading() {
     repairer_.stop();
@@ -168,10 +173,22 @@ class DatabaseSet {
   Status install_file(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes);
   // Fails if the paths do not lead to this node any more. They may lead to the files of another one.
   [[nodiscard]] Status check_directory() const;
-  // Gives a database its file and its first record, as of the entry `content`. Called with `applying` held.
+  // True if the database is not here and was not dropped, and no other database has its name.
+  [[nodiscard]] bool lacks(const CheckpointRecord& record);
+
+  // --- with LogApplier::applying held ---
+  // Gives a database its file and its first record, as of the entry `content`.
   Status create(uint64_t id, const codec::CreateDatabase& command, LogPoint content);
-  // Removes a database that the cluster has dropped. Called on the applier thread, with `applying` held.
-  Status remove(Database& database);
+  // Lists a database whose files could not be created. The repairer tries again.
+  Status add_unusable(const CheckpointRecord& listed, const Status& cause);
+  // Lists a database of the cluster of which this node has no record, and has it fetched.
+  Status add_missing(const CheckpointRecord& listed, const std::string& reason);
+  // Called when entries of the database up to `index` may exist that this node will never get. Unless its file has
+  // them, the copy is outdated: it is kept, but not served before another member has confirmed or replaced it.
+  Status require_entries(Database& database, uint64_t index);
+  // Called when a copy has been replaced by the cluster's.
+  void copy_arrived(Database& database);
+  Status remove(Database& database, Removal removal);
 
  private:
   DatabaseSet(Files& files, NodePaths paths, const LockTimings& timings)
@@ -179,6 +196,11 @@ class DatabaseSet {
 
   Result<SharedDatabase> move_file_away(const std::string& name);
   Result<SharedDatabase> find_or_create(const CheckpointRecord& record);
+  Result<std::unique_ptr<DatabaseFile>> inspect(const CheckpointRecord& listed);
+  Status load(const CheckpointRecord& listed);
+  SharedDatabase add_inspected(std::unique_ptr<DatabaseFile> file, std::string quarantine_reason = "");
+  void request_copy(Database& database);
+  static void flush(Database& database);
   void watch(Database& database);
   SharedDatabase add(const std::string& name, std::unique_ptr<DatabaseFile> file,
                      const std::string& quarantine_reason = "");

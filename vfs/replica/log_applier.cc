@@ -1,5 +1,6 @@
 #include "vfs/replica/log_applier.h"
 
+#include "codec/base/log_queue.h"
 #include "vfs/replica/database_set.h"
 
 namespace dqlite::vfs {
@@ -7,6 +8,7 @@ namespace {
 
 // Attempts to create a database whose file another program has locked; each waits for half a second.
 constexpr int kCreateAttempts = 60;
+constexpr std::chrono::seconds kRebuildLockWait{5};
 
 // True if a change could not be decoded because of this node's copy: it is not the one that the change depends
 // on, or a page of it cannot be read.
@@ -67,30 +69,65 @@ Status LogApplier::apply(uint64_t index, uint64_t term, ByteView payload,
 }
 
 Status LogApplier::apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command) {
-  if (catalog_.find_id(index) != nullptr || catalog_.was_dropped(index))
-    return Status::ok();  // applied before
+  const CheckpointRecord first{index, command.name, command.page_size, 0, index, term, 0};
+  if (catalog_.find_id(index) != nullptr) {
+    // A failure leaves the database unavailable.
+    if (const Status begun = rebuild_if_lost(first); !begun) base::queue_log(begun.message());
+    return Status::ok();
+  }
+  if (catalog_.was_dropped(index)) return Status::ok();
   // A second CREATE was proposed by somebody who had no answer to the first one in time, or by another
   // leader. The first one counts.
-  SharedDatabase known = catalog_.find_name(command.name);
-  if (known != nullptr && known->id() != 0 && known->id() < index) return Status::ok();
+  if (!databases_.lacks(first)) {
+    void_creates_.emplace(index, command.name);
+    return Status::ok();
+  }
   Status status;
   for (int i = 0; i < kCreateAttempts; i++) {
     status = stage_.wait_for_space([&] { return databases_.create(index, command, {index, term}); });
     if (status.code() != Code::kBusy) break;  // another program looks at the file; each attempt waits for it
   }
-  return status;
+  // After a failed write or sync, nothing else on that disk can be trusted either.
+  if (status || status.code() == Code::kIo || status.code() == Code::kFull) return status;
+  return databases_.add_unusable(stub_record(index, command.name, command.page_size), status);
 }
 
-// Stores the drop first, because a replay skips the entries of a missing database only up to there.
+// A database whose record was lost needs no other member if the log still begins before its CREATE.
+Status LogApplier::rebuild_if_lost(const CheckpointRecord& first) {
+  if (catalog_.find_id(first.database)->versions().file().state() == FileState::kRecordLost)
+    DQLITE_TRY(databases_.add_missing(first, "its checkpoint record was lost"));
+  const SharedDatabase database = catalog_.find_id(first.database);
+  if (database->committed().mark.index >= first.index) return Status::ok();
+  DQLITE_TRY(database->replace_state(first, {}, Clock::now() + kRebuildLockWait));
+  databases_.copy_arrived(*database);
+  return Status::ok();
+}
+
+// Stores the drop first, because a replay skips the entries of an unlisted database only up to there.
 Status LogApplier::apply_drop(LogPoint entry, const codec::DropDatabase& command) {
   stage_.end_sets_of(command.database);
   const SharedDatabase database = catalog_.find_id(command.database);
-  if (database == nullptr) return Status::ok();
+  if (database == nullptr && catalog_.has_drop_of(command.database)) return Status::ok();
   DQLITE_TRY(databases_.check_directory());
   return stage_.wait_for_space([&] {
-    const Status stored = catalog_.store_last_drop(entry);
-    return stored ? databases_.remove(*database) : stored;
+    DQLITE_TRY(catalog_.store_last_drop(entry));
+    if (database != nullptr) return databases_.remove(*database, Removal::kErase);
+    catalog_.note_drop(command.database);
+    (void)catalog_.save();
+    return Status::ok();
   });
+}
+
+void LogApplier::skip_unlisted(uint64_t id, uint64_t index) {
+  if (index < catalog_.last_drop().index && catalog_.was_dropped(id)) return;
+  if (const auto found = void_creates_.find(id); found != void_creates_.end()) {
+    base::queue_log(
+        "Raft log entry " + std::to_string(index) + " was skipped: it changes a second database named " +
+        found->second +
+        ", which the leader created after it had lost the first; upgrade that member, which then repairs itself");
+  } else if (!catalog_.has_drop_of(id) && catalog_.note_unnamed(id, index)) {
+    databases_.repairer().check_catalog(index);
+  }
 }
 
 Status LogApplier::apply_transaction(uint64_t index, uint64_t term, const codec::Transaction& command) {
@@ -101,10 +138,9 @@ Status LogApplier::apply_transaction(uint64_t index, uint64_t term, const codec:
   std::vector<Decoded> decoded;
   for (const codec::DatabaseChange& change : command.changes) {
     const SharedDatabase database = catalog_.find_id(change.database);
-    if (database == nullptr && index < catalog_.last_drop().index) continue;  // it was dropped later
     if (database == nullptr) {
-      return {Code::kCorrupt, "Raft log entry " + std::to_string(index) + " changes database " +
-                                  std::to_string(change.database) + ", which this node does not have"};
+      skip_unlisted(change.database, index);
+      continue;
     }
     if (index <= database->committed().mark.index) continue;  // in the file already [A5]
     if (leadership_.write_term() == 0) {
@@ -143,10 +179,6 @@ Result<DecodedChange> LogApplier::decode(Database& database, const codec::Transa
 Status LogApplier::apply_fragment(uint64_t index, uint64_t term, const codec::TransactionFragment& command,
                                   bool is_own) {
   const SharedDatabase database = catalog_.find_id(command.change.database);
-  if (database == nullptr && !catalog_.was_dropped(command.change.database)) {
-    return {Code::kCorrupt, "Raft log entry " + std::to_string(index) + " contains pages of database " +
-                                std::to_string(command.change.database) + ", which this node does not have"};
-  }
   const bool is_needed =
       database != nullptr && !is_own && index > database->committed().mark.index && database->availability();
   Status added = stage_.add(command, index, term, applied_point(), is_needed ? database.get() : nullptr);

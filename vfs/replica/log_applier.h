@@ -1,10 +1,12 @@
 // Applies committed log entries to the databases of a node, and knows how far it has come.
 //
-// An entry that does not fit this node's copy of a database quarantines that database. A failure of `apply` fails the
-// node.
+// An entry that does not fit this node's copy of a database quarantines that database, and an entry of an unknown
+// database has it fetched. `apply` fails, and with it the node, only for an entry of an unknown format, a failing disk,
+// a lost node directory or a broken invariant.
 #pragma once
 
 #include <atomic>
+#include <map>
 #include <optional>
 #include <string>
 
@@ -45,6 +47,8 @@ class LogApplier {
 
  private:
   Status apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command);
+  Status rebuild_if_lost(const CheckpointRecord& first);
+  void skip_unlisted(uint64_t id, uint64_t index);
   Status apply_drop(LogPoint entry, const codec::DropDatabase& command);
   Status apply_transaction(uint64_t index, uint64_t term, const codec::Transaction& command);
   Status apply_fragment(uint64_t index, uint64_t term, const codec::TransactionFragment& command,
@@ -59,6 +63,7 @@ class LogApplier {
   Leadership& leadership_;
   TransactionStage stage_;
   Outcomes outcomes_;
+  std::map<uint64_t, std::string> void_creates_;  // CREATE entries whose name was taken
   std::atomic<uint64_t> others_transactions_{0};
   Mutex applying_;  // taken before the other mutexes of this directory
   Mutex mutex_;

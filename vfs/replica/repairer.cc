@@ -60,13 +60,16 @@ void Repairer::start_thread() {
 }
 
 void Repairer::resync(Database& database, const Status& reason) {
-  if (is_unusable(database.versions().file().state())) return;  // only the operator can help
+  const FileState state = database.versions().file().state();
+  const bool was_served = state != FileState::kAwaitingCopy && !is_unusable(state) &&
+                          !databases_.catalog().is_outdated(database.id());
   {
     MutexLock lock(mutex_);
     if (stopping_) return;
-    const auto [known, is_new] = differences_.try_emplace(
-        database.shared_from_this(),
-        Difference{reason, database.versions().file().state() != FileState::kAwaitingCopy});
+    const auto [known, is_new] =
+        differences_.try_emplace(database.shared_from_this(), Difference{reason, was_served});
+    // An attempt to create its files may just have failed.
+    if (is_new && is_unusable(state)) known->second.retry_at = Clock::now() + kRetryInterval;
     known->second.reports++;
     if (!is_new) return;
     start_thread();
@@ -75,16 +78,77 @@ void Repairer::resync(Database& database, const Status& reason) {
   base::queue_log(reason.message());
 }
 
-bool Repairer::fetches_first_copy(Database& database) {
+std::optional<Repairer::Difference> Repairer::difference_of(Database& database) {
   MutexLock lock(mutex_);
   const auto found = differences_.find(database.shared_from_this());
-  return found != differences_.end() && !found->second.was_served;
+  return found == differences_.end() ? std::nullopt : std::optional(found->second);
+}
+
+bool Repairer::fetches_first_copy(Database& database) {
+  const std::optional<Difference> difference = difference_of(database);
+  return difference && !difference->was_served && !difference->is_everywhere;
+}
+
+bool Repairer::cannot_fetch(Database& database) {
+  const std::optional<Difference> difference = difference_of(database);
+  return is_unusable(database.versions().file().state()) || (difference && !difference->obstacle);
+}
+
+bool Repairer::is_missing_everywhere(Database& database) {
+  const std::optional<Difference> difference = difference_of(database);
+  return difference && difference->is_everywhere;
+}
+
+void Repairer::check_catalog(uint64_t index) {
+  const uint64_t last_drop = databases_.catalog().last_drop().index;
+  MutexLock lock(mutex_);
+  horizon_ = std::max({horizon_, index, last_drop});
+  must_compare_ = true;
+  if (may_compare_ && !stopping_) start_thread();
+}
+
+void Repairer::begin_checking(Members members) {
+  Replicator& replicator = databases_.replicator();
+  const uint64_t start = std::max(
+      {replicator.durable_index(), replicator.applied_index(), databases_.catalog().last_drop().index});
+  const bool is_complete = databases_.catalog().check_complete().is_ok();
+  MutexLock lock(mutex_);
+  horizon_ = std::max(horizon_, start);
+  may_compare_ = true;
+  must_compare_ |= members == Members::kSeveral || !is_complete;
+  if (!is_complete) report_corruption();
+  if (must_compare_ && !stopping_) start_thread();
+}
+
+uint64_t Repairer::horizon() {
+  MutexLock lock(mutex_);
+  return horizon_;
+}
+
+void Repairer::maybe_compare_catalogs() {
+  uint64_t asked = 0;
+  {
+    MutexLock lock(mutex_);
+    if (stopping_ || !may_compare_ || (!must_compare_ && differences_.empty())) return;
+    asked = horizon_;
+  }
+  Result<CatalogFindings> found = compare_catalogs(databases_, asked);
+  if (!found) {
+    if (found.status().reason() != Reason::kUnexplained) base::queue_log(found.status().message());
+    return;
+  }
+  findings_ = std::move(*found);
+  MutexLock lock(mutex_);
+  if (findings_->is_final() && horizon_ == asked) must_compare_ = !databases_.catalog().check_complete();
 }
 
 void Repairer::report_corruption() {
   has_corrupt_copy_ = true;  // also if the report fails for lack of memory, so that it is retried
-  if (!differences_.empty()) {
-    const auto& [database, difference] = *differences_.begin();
+  if (const Status complete = databases_.catalog().check_complete(); !complete)
+    return databases_.replicator().report_corrupt_copy(complete.message());
+  for (const auto& [database, difference] : differences_) {
+    // The node's health check reports these.
+    if (difference.is_everywhere || is_unusable(database->versions().file().state())) continue;
     databases_.replicator().report_corrupt_copy(
         database->versions().file().path() +
         " is unavailable on this node while it is fetched again from another member: " +
@@ -96,7 +160,7 @@ void Repairer::report_corruption() {
   }
   if (pages_.empty()) {
     databases_.replicator().report_corrupt_copy("");
-    has_corrupt_copy_ = false;
+    has_corrupt_copy_ = !differences_.empty();
     return;
   }
   const auto& [database, number] = *pages_.begin();
@@ -132,7 +196,7 @@ bool Repairer::wait_for_work() {
   MutexLock lock(mutex_);
   const Deadline retry_at = Clock::now() + kRetryInterval;
   while (!stopping_ && !has_news_) {
-    if (!has_corrupt_copy_) {
+    if (!has_corrupt_copy_ && !must_compare_) {
       wake_.wait(mutex_);
     } else if (!wake_.wait_until(mutex_, retry_at)) {
       break;
@@ -142,12 +206,18 @@ bool Repairer::wait_for_work() {
   return !stopping_;
 }
 
+// The comparison comes last, because it waits for members that are down.
 void Repairer::repair_all() {
+  findings_.reset();
   resync_all();
   for (std::optional<Page> page = next_after({}); page; page = next_after(page)) {
     page = repair_batch(*page);
     resync_all();
   }
+  if (MutexLock lock(mutex_); !stopping_ && (has_corrupt_copy_ || must_compare_)) report_corruption();
+  maybe_compare_catalogs();
+  if (!findings_) return;
+  resync_all();
   MutexLock lock(mutex_);
   if (!stopping_ && has_corrupt_copy_) report_corruption();
 }
@@ -159,8 +229,18 @@ void Repairer::resync_all() {
     differences = differences_;
   }
   for (auto& [database, difference] : differences) {
-    if (Clock::now() < difference.retry_at) continue;
-    const bool is_renewed = resync_copy(*database, difference);
+    const uint64_t id = database->id();
+    if (findings_ && findings_->has_answer) {
+      MutexLock lock(mutex_);
+      differences_.at(database).is_everywhere =
+          !findings_->has_older_member && !findings_->offered.contains(id);
+    }
+    // A snapshot may have replaced the copy meanwhile, or another object this one.
+    const bool is_over = database->availability() || databases_.find_id(id) != database;
+    const bool needs_findings =
+        is_unusable(database->versions().file().state()) || databases_.catalog().is_outdated(id);
+    if (!is_over && (Clock::now() < difference.retry_at || (needs_findings && !findings_))) continue;
+    const bool is_renewed = is_over || resync_copy(*database, difference);
     MutexLock lock(mutex_);
     Difference& known = differences_.at(database);
     if (!is_renewed) {
@@ -175,15 +255,31 @@ void Repairer::resync_all() {
   }
 }
 
-bool Repairer::resync_copy(Database& database, Difference& difference) {
-  const std::string& path = database.versions().file().path();
-  // A snapshot may have replaced the copy meanwhile.
-  if (database.availability() || database.is_dropped()) return true;
+// An outdated copy does not tell which state is new enough. The comparison does, and otherwise only the leader is trusted.
+Status Repairer::fetch_copy(Database& database, const Difference& difference) {
   const auto is_running = [this] {
     MutexLock lock(mutex_);
     return !stopping_;
   };
-  const Status resynced = Resync(databases_, database, is_running).run();
+  const bool knows_index = !databases_.catalog().is_outdated(database.id()) ||
+                           (findings_ && findings_->offered.contains(database.id()));
+  if (!knows_index && !(findings_ && findings_->has_older_member))
+    return {Code::kNotFound, "no member that is reachable and up to date has a copy"};
+  return Resync(databases_, database, {.was_served = difference.was_served, .asks_leader = !knows_index},
+                is_running)
+      .run();
+}
+
+bool Repairer::resync_copy(Database& database, Difference& difference) {
+  const std::string& path = database.versions().file().path();
+  if (is_unusable(database.versions().file().state())) {
+    // What may be the only copy stays where it is.
+    if (!findings_ || !findings_->offered.contains(database.id())) return false;
+    const Result<std::string> warning = databases_.reopen(database, Members::kSeveral);
+    if (warning && !warning->empty()) base::queue_log(*warning);
+    return warning.is_ok();
+  }
+  const Status resynced = fetch_copy(database, difference);
   if (resynced) {
     base::queue_log(path + " was fetched again from another member, and is available again");
     databases_.verifier().suspect();  // whatever damaged the file may have continued while pages travelled

@@ -11,6 +11,8 @@
 // (vfs/replica/resync.h). The other databases are served however long that takes. A file that another program wrote over
 // is treated in the same way, once another member has answered: page by page would take long, and nobody may
 // have the old ones any more. Copies go before pages, since nothing of them is served meanwhile.
+//
+// The same thread compares the catalog with those of the other members (vfs/replica/catalog_check.h).
 #pragma once
 
 #include <chrono>
@@ -23,6 +25,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
+#include "vfs/replica/catalog_check.h"
 #include "vfs/replica/verification.h"
 
 namespace dqlite::vfs {
@@ -53,6 +56,16 @@ class Repairer {
   void resync(Database& database, const Status& reason);
   // True while a database is being fetched of which this node has had no usable copy. An open waits for that.
   [[nodiscard]] bool fetches_first_copy(Database& database);
+  // True if a quarantined database is not about to come back, so that a snapshot should not wait for it.
+  [[nodiscard]] bool cannot_fetch(Database& database);
+  // True if the members that have answered lack that database, too. None of them would serve or lead better then.
+  [[nodiscard]] bool is_missing_everywhere(Database& database);
+  // Has the catalogs compared once the entry `index` is applied. Any thread; never waits.
+  void check_catalog(uint64_t index);
+  // Called when the consensus runs. No comparison begins before.
+  void begin_checking(Members members);
+  // The highest index for which a comparison was requested.
+  [[nodiscard]] uint64_t horizon();
   void stop();
 
  private:
@@ -63,6 +76,7 @@ class Repairer {
     Status obstacle{};  // of the last attempt to fetch it
     Deadline retry_at{};
     uint64_t reports = 0;
+    bool is_everywhere = false;
   };
   using Page = std::pair<SharedDatabase, uint32_t>;
   // Pages of one database that have arrived, and are written with one sync.
@@ -78,6 +92,9 @@ class Repairer {
   void resync_overwritten(Database& database, const Status& reason);
   void forget(const Page& page);
   void start_thread() DQLITE_REQUIRES(mutex_);
+  void maybe_compare_catalogs();
+  std::optional<Difference> difference_of(Database& database);
+  Status fetch_copy(Database& database, const Difference& difference);
   void resync_all();
   bool resync_copy(Database& database, Difference& difference);
   void report_corruption() DQLITE_REQUIRES(mutex_);
@@ -89,6 +106,10 @@ class Repairer {
   uint64_t pages_found_ DQLITE_GUARDED_BY(mutex_) = 0;
   std::map<SharedDatabase, Difference> differences_ DQLITE_GUARDED_BY(mutex_);
   bool has_corrupt_copy_ DQLITE_GUARDED_BY(mutex_) = false;  // as the replicator knows, or is about to learn
+  bool may_compare_ DQLITE_GUARDED_BY(mutex_) = false;
+  bool must_compare_ DQLITE_GUARDED_BY(mutex_) = false;
+  uint64_t horizon_ DQLITE_GUARDED_BY(mutex_) = 0;
+  std::optional<CatalogFindings> findings_;  // of the comparison in this round; belongs to the thread
   bool has_news_ DQLITE_GUARDED_BY(mutex_) = false;
   bool stopping_ DQLITE_GUARDED_BY(mutex_) = false;
   std::thread thread_;  // started under the mutex, and joined once `stopping_` prevents that

@@ -5,6 +5,7 @@
 #include <mutex>
 
 #include "codec/checksum.h"
+#include "codec/page.h"
 #include "vfs/pages/frame_list.h"
 #include "vfs/replica/database_set.h"
 
@@ -25,20 +26,15 @@ Status Resync::run() {
     if (attempt == kAttemptsBesideApplier) applying.lock();
     Status status = ask_for_export();
     // A leader may have commits of its own under way. Its copy is corrupt, so another member will take the lead.
-    if (status && was_served() && databases_.leadership().write_term() != 0)
+    if (status && options_.was_served && databases_.leadership().write_term() != 0)
       return {Code::kBusy, "this node is the leader"};
     if (status && corrupt_.empty()) status = find_corrupt();
     if (status) status = fetch_missing();
     if (!status) return status;
     if (!applying.owns_lock()) applying.lock();
+    if (database_.availability()) return Status::ok();  // a snapshot or the log has replaced the copy
     if (sums_.state.index >= needed_index()) return install();
   }
-}
-
-// False if the file has been lost since the start of the node, so that no commit of this node can depend on it.
-// Then a leader may replace it, too: the only voter has nobody to hand over to.
-bool Resync::was_served() const {
-  return database_.versions().file().state() != FileState::kAwaitingCopy;
 }
 
 // Entries that were published here count as well: the other member may be behind.
@@ -47,12 +43,15 @@ uint64_t Resync::needed_index() const {
 }
 
 Status Resync::ask_for_export() {
-  DQLITE_TRY_VALUE(Bytes answer,
-                   databases_.replicator().ask_others(encode_state_question({database_.id(), needed_index()}),
-                                                      Clock::now() + kExportTime));
+  Replicator& replicator = databases_.replicator();
+  const Bytes question = encode_state_question({database_.id(), needed_index()});
+  const Deadline deadline = Clock::now() + kExportTime;
+  DQLITE_TRY_VALUE(const Bytes answer, options_.asks_leader ? replicator.ask_leader(question, deadline)
+                                                            : replicator.ask_others(question, deadline));
   DQLITE_TRY_VALUE(StateSums sums, decode_sums(answer, export_id_));
   const uint32_t page_size = database_.committed().page_size;
-  if (sums.state.page_size != page_size) {
+  const bool is_stub = database_.committed().mark.index < database_.id();
+  if (is_stub ? !codec::is_page_size(sums.state.page_size) : sums.state.page_size != page_size) {
     return {Code::kCorrupt, "a member sent " + database_.name() + " with a page size of " +
                                 std::to_string(sums.state.page_size) + " bytes, expected " +
                                 std::to_string(page_size)};
@@ -142,12 +141,15 @@ Status Resync::install() {
   pages.reserve(fetched_.size());
   for (const auto& [number, image] : fetched_) pages.push_back(image);
   // Commits of this node whose outcome is open may be in the new state, or not.
-  if (was_served()) {
+  if (options_.was_served) {
     databases_.committer().drop_all(
         {Code::kUnknown, "the copy of " + database_.name() +
                              " was replaced before this node learned the outcome of the Raft log entry"});
   }
-  return database_.replace_state(sums_.state, pages, Clock::now() + kResyncLockWait);
+  DQLITE_TRY(database_.replace_state(sums_.state, pages, Clock::now() + kResyncLockWait));
+  databases_.copy_arrived(database_);
+  databases_.strays().settle();
+  return Status::ok();
 }
 
 }  // namespace dqlite::vfs

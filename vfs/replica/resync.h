@@ -26,15 +26,21 @@ class DatabaseSet;
 
 class Resync {
  public:
+  struct Options {
+    // False if no commit of this node can depend on the copy. Then a leader may replace it, too: the only voter has
+    // nobody to hand over to.
+    bool was_served = true;
+    bool asks_leader = false;  // true if no other member's state will do
+  };
+
   // `is_running`: false when the node is ending.
-  Resync(DatabaseSet& databases, Database& database, std::function<bool()> is_running)
-      : databases_(databases), database_(database), is_running_(std::move(is_running)) {}
+  Resync(DatabaseSet& databases, Database& database, Options options, std::function<bool()> is_running)
+      : databases_(databases), database_(database), options_(options), is_running_(std::move(is_running)) {}
 
   // Ok: the database is served again. kRefused: there is no other member. Other failures may be temporary.
   Status run();
 
  private:
-  [[nodiscard]] bool was_served() const;
   [[nodiscard]] uint64_t needed_index() const;
   Status ask_for_export();
   Status find_corrupt();
@@ -45,6 +51,7 @@ class Resync {
 
   DatabaseSet& databases_;
   Database& database_;
+  const Options options_;
   const std::function<bool()> is_running_;
   uint64_t export_id_ = 0;
   StateSums sums_;

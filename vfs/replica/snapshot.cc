@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <map>
 #include <optional>
 #include <set>
 
@@ -20,8 +21,8 @@ const std::string& directory_of(const DatabaseSet& databases) {
 // True if this node needs the database, and has no page of it that would have to be protected.
 bool is_empty_here(DatabaseSet& databases, const CheckpointRecord& record) {
   const SharedDatabase database = databases.find_id(record.database);
-  if (database == nullptr) return !databases.catalog().was_dropped(record.database);
-  return database->committed().file_page_count == 0;
+  if (database == nullptr) return databases.lacks(record);
+  return database->committed().file_page_count == 0 && !is_unusable(database->versions().file().state());
 }
 
 // Finds the database whose pages come first in the arrived file, if the file can become its own.
@@ -33,27 +34,67 @@ std::optional<size_t> find_reusable(DatabaseSet& databases, const SnapshotHeader
   return std::nullopt;
 }
 
-// Removes the databases that the sender has dropped. Their names may be those of others in the stream.
-Status remove_dropped(DatabaseSet& databases, const SnapshotHeader& header, size_t& moved) {
-  std::set<uint64_t> listed;
-  for (const CheckpointRecord& record : header.databases) listed.insert(record.database);
+// Decides about the databases of this node that the stream does not name. Their names may be those of others in the stream.
+Status handle_omitted(DatabaseSet& databases, const SnapshotHeader& header, size_t& moved) {
+  const std::set<uint64_t> dropped(header.dropped.begin(), header.dropped.end());
+  std::map<std::string, uint64_t> ids;
+  for (const CheckpointRecord& record : header.databases) ids[record.name] = record.database;
+  for (const CheckpointRecord& record : header.missing) ids[record.name] = record.database;
   MutexLock applying(databases.applier().applying());
   for (const SharedDatabase& database : databases.databases()) {
     const uint64_t id = database->id();
-    if (id == 0 || id >= header.last_drop.index || listed.contains(id)) continue;
+    if (id == 0 || ids[database->name()] == id) continue;
+    if (database->committed().mark.index >= header.last_drop.index) {
+      // It has outlived all drops. So it is newer than the stream, or a sender of an older version has lost it.
+      DQLITE_TRY(databases.require_entries(*database, header.last.index));
+      continue;
+    }
     moved++;
     // A COMMIT that waits for this drop must not conclude that it is missing from the log.
     databases.applier().outcomes().skipped_to(std::max(header.last.index, header.last_drop.index));
-    DQLITE_TRY(databases.remove(*database));
+    DQLITE_TRY(databases.remove(*database, dropped.contains(id) ? Removal::kErase : Removal::kMoveAside));
   }
   return Status::ok();
+}
+
+// Stores what the sender knows about databases without pages in the stream.
+Status install_catalog(DatabaseSet& databases, const SnapshotHeader& header) {
+  Catalog& catalog = databases.catalog();
+  MutexLock applying(databases.applier().applying());
+  for (const CheckpointRecord& record : header.missing) {
+    if (const SharedDatabase database = catalog.find_id(record.database)) {
+      DQLITE_TRY(databases.require_entries(*database, std::min(record.index, header.last.index)));
+    } else if (databases.lacks(record)) {
+      DQLITE_TRY(databases.add_missing(record, "the member that sent the snapshot did not have it either"));
+    }
+  }
+  if (header.last_drop.index > catalog.last_drop().index) {
+    DQLITE_TRY(databases.strays().give_up_all());
+    DQLITE_TRY(catalog.store_last_drop(header.last_drop));
+  }
+  for (const uint64_t id : header.dropped) {
+    if (catalog.find_id(id) == nullptr) catalog.note_drop(id);
+  }
+  (void)catalog.save();
+  return Status::ok();
+}
+
+CheckpointRecord missing_record(Catalog& catalog, Database& database) {
+  const DatabaseView view = database.committed();
+  CheckpointRecord record = stub_record(view.database, database.name(), view.page_size);
+  const bool knows_newest =
+      !catalog.is_outdated(view.database) && database.versions().file().state() != FileState::kRecordLost;
+  record.index = knows_newest ? std::max(view.mark.index, database.skipped_entry()) : UINT64_MAX;
+  return record;
 }
 
 // Moves every database to a stream that is complete and durable, and removes the stream. `moved`: how many
 // have moved.
 Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> stream, size_t& moved) {
   DQLITE_TRY_VALUE(const SnapshotHeader header, stream->header());
-  DQLITE_TRY(remove_dropped(databases, header, moved));
+  // First, so that a comparison which is under way does not add what the stream removes.
+  databases.repairer().check_catalog(std::max(header.last.index, header.last_drop.index));
+  DQLITE_TRY(handle_omitted(databases, header, moved));
   const auto copy = [&](size_t i) {
     Result<bool> installed = databases.install(header.databases[i], stream->pages_of(i));
     if (installed && *installed) moved++;
@@ -81,11 +122,9 @@ Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> 
     }
     if (!taken) return taken;
   }
-  if (header.last_drop.index > databases.catalog().last_drop().index) {
-    DQLITE_TRY(databases.strays().give_up_all());
-    DQLITE_TRY(databases.catalog().store_last_drop(header.last_drop));
-  }
+  DQLITE_TRY(install_catalog(databases, header));
   databases.applier().installed(header.last);
+  databases.repairer().check_catalog(header.last.index);
   return IncomingStream::remove_complete(databases.files(), directory_of(databases));
 }
 
@@ -95,12 +134,19 @@ Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(DatabaseSet& databa
   std::unique_ptr<SnapshotReader> reader(new SnapshotReader);
   // Read first: entries that are applied afterwards only make the files newer than this says.
   LogPoint last = databases.applier().settled_point();
-  const Catalog::Listing listing = databases.catalog().list();
+  DQLITE_TRY(databases.catalog().check_complete());
+  Catalog::Listing listing = databases.catalog().list_with_drops();
   reader->header_.last_drop = listing.last_drop;
+  reader->header_.dropped = std::move(listing.dropped);
   for (const SharedDatabase& database : listing.databases) {
+    if (database->is_quarantined()) {
+      if (!databases.repairer().cannot_fetch(*database))
+        return Status(Code::kCorrupt, database->name() + " is being fetched from another member");
+      reader->header_.missing.push_back(missing_record(databases.catalog(), *database));
+      continue;
+    }
     if (database->id() == 0) continue;
     // One that is dropped from here on can still be read, and the receiver finds its DROP in the log.
-    if (database->is_quarantined()) return database->availability();
     auto part = std::make_unique<Part>();
     part->database = database;
     reader->parts_.push_back(std::move(part));

@@ -2,7 +2,8 @@
 //
 // The stream is a header (vfs/replica/snapshot_header.h), and then for each database the pages of its file as
 // of the newest checkpoint, in canonical form. Databases may be at different log indexes; each skips entries
-// at or below its own [A5]. The sender pins versions of the files, so its checkpoints continue.
+// at or below its own [A5]. The sender pins versions of the files, so its checkpoints continue. A database
+// that the sender lacks and cannot fetch is named as missing.
 //
 // The receiver keeps the stream in files of the node's directory (vfs/replica/incoming_stream.h). These may
 // be left from a transfer that was interrupted; otherwise they begin as this node's own stream, so that equal
@@ -10,9 +11,9 @@
 //
 //   1. every database in the stream is compared with its rolling checksum
 //   2. the stream is made durable, with a note that an installation has begun
-//   3. databases that the sender has dropped are removed
+//   3. databases that the stream names as dropped are erased, and others that may have been dropped are moved aside
 //   4. each database here moves to its state in the stream
-//   5. the sender's newest drop is stored, and the stream is removed
+//   5. the sender's drops and missing databases are stored, and the stream is removed
 //
 // A database that has no page here takes the arrived file as its own, if its pages come first there. All
 // others move through the checkpoint journal. After a crash `finish_installation` completes the steps at the
@@ -40,6 +41,7 @@ class SnapshotReader {
   [[nodiscard]] LogPoint last() const { return header_.last; }
   [[nodiscard]] uint64_t size_bytes() const { return size_bytes_; }
   [[nodiscard]] bool is_empty() const { return size_bytes_ == encoded_header_.size(); }  // no page at all
+  [[nodiscard]] bool is_partial() const { return !header_.missing.empty(); }
   // Returns `size` bytes at `offset`, or fewer at the end. May be called again for the same offset.
   Result<Bytes> read(uint64_t offset, size_t size);
 

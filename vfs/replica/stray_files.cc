@@ -111,6 +111,19 @@ Status StrayFiles::give_up(const std::string& name) {
   return files_.path_info(candidate_path(path)) ? move_aside(candidate_path(path), path) : Status::ok();
 }
 
+Status StrayFiles::keep_unlisted(const std::string& name) {
+  const std::string path = directory_ + "/" + name;
+  const MutexLock moving(moving_);
+  if (!is_occupied(files_, path)) return Status::ok();
+  DQLITE_TRY_VALUE(const std::string aside, vfs::move_aside(files_, path, path + ".aside-"));
+  note(
+      {aside,
+       path + " was moved to " + aside +
+           ", because another member neither has that database nor a record of its drop; "
+           "delete that file if the database was dropped or is available again, and otherwise rename it back and open it"});
+  return Status::ok();
+}
+
 Status StrayFiles::give_up_all() {
   settle();
   mutex_.lock();

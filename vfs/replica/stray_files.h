@@ -48,6 +48,8 @@ class StrayFiles {
   Status give_up(const std::string& name);
   // Does so for all candidates, because a snapshot does not tell which names were dropped.
   Status give_up_all();
+  // Moves the file of a database aside for Removal::kMoveAside. Durable on return.
+  Status keep_unlisted(const std::string& name);
   // Forgets the files that were deleted or closed. Called once a second.
   void check();
   [[nodiscard]] std::vector<std::string> warnings();

@@ -15,6 +15,7 @@ constexpr uint8_t kVerifyKind = 1;
 constexpr uint8_t kPageKind = 2;
 constexpr uint8_t kStateKind = 3;
 constexpr uint8_t kExportedPagesKind = 4;
+constexpr uint8_t kCatalogKind = 5;
 // The copy may be replaced while it is read: then the new one is read.
 constexpr int kAttempts = 3;
 
@@ -106,6 +107,10 @@ Bytes encode_verify_question() {
   return encode_question(kVerifyKind);
 }
 
+Bytes encode_catalog_question() {
+  return encode_question(kCatalogKind);
+}
+
 Bytes encode_page_question(const PageName& page) {
   return encode_question(kPageKind, page.database, page.page_number, page.hash);
 }
@@ -125,6 +130,9 @@ Result<Question> decode_question(ByteView bytes) {
   switch (reader.u8()) {
     case kVerifyKind:
       question = VerifyAll{};
+      break;
+    case kCatalogKind:
+      question = ListAll{};
       break;
     case kPageKind:
       question = PageName{reader.u64(), reader.u32(), reader.u64()};

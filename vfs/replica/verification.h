@@ -20,6 +20,8 @@
 //            u32 pages, then per page u64 hash
 //   kind 4   pages of an export: u64 export id, u32 count, then for each u32 page number
 //   answer   the pages, canonical, or kNotFound
+//   kind 5   the databases that the member can serve (catalog_check.h); from version 0.8.0 on
+//   answer   a snapshot header (snapshot_header.h) with its applied index and the newest commit of each
 //
 // Example: the question for page 3 of database 7 is
 //   01 00 | 02 | 07 00 00 00 00 00 00 00 | 03 00 00 00 | hash
@@ -83,9 +85,11 @@ struct StateSums {
 };
 
 struct VerifyAll {};
-using Question = std::variant<VerifyAll, PageName, StateName, ExportedPages>;
+struct ListAll {};
+using Question = std::variant<VerifyAll, PageName, StateName, ExportedPages, ListAll>;
 
 Bytes encode_verify_question();
+Bytes encode_catalog_question();
 Bytes encode_page_question(const PageName& page);
 Bytes encode_state_question(const StateName& state);
 Bytes encode_exported_pages_question(const ExportedPages& pages);

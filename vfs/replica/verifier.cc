@@ -141,6 +141,8 @@ Result<Bytes> Verifier::read_all() {
     if (differs_somewhere(finding)) databases_.quarantine(*database, finding.status);
     if (!database->is_dropped()) findings.push_back(std::move(finding));
   }
+  if (Status complete = databases_.catalog().check_complete(); !complete)
+    findings.push_back({.name = "", .status = std::move(complete)});
   return encode_findings(findings);
 }
 
@@ -156,6 +158,7 @@ void Verifier::answer_short() {
 }
 
 Result<Bytes> Verifier::find_answer(const Question& question) {
+  if (std::holds_alternative<ListAll>(question)) return encode_own_catalog(databases_);
   if (const auto* pages = std::get_if<ExportedPages>(&question)) return exports_.read(*pages);
   const auto* page = std::get_if<PageName>(&question);
   const auto* state = std::get_if<StateName>(&question);

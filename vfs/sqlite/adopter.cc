@@ -76,6 +76,7 @@ uint64_t bytes_to_adopt(Files& files, const std::string& path) {
 bool Adopter::is_needed(const std::string& name) {
   DatabaseSet& databases = node_.databases();
   const SharedDatabase database = databases.find_name(name);
+  if (database != nullptr && database->is_quarantined()) return false;
   if (database == nullptr || database->id() == 0)
     return bytes_to_adopt(databases.files(), path_of(name)) != 0;
   return !has_pages(*database) && is_occupied(databases.files(), candidate_path(path_of(name)));

@@ -9,7 +9,7 @@
 #include "tests/vfs/fault_files.h"
 #include "tests/vfs/fixture.h"
 #include "tests/vfs/locked_files.h"
-#include "vfs/replica/snapshot.h"
+#include "tests/vfs/replica/tenants.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -40,15 +40,6 @@ struct NodeOnDisk {
   TestNode node;
 };
 
-void create_with(TestNode& node, const std::string& name, const std::string& row) {
-  Sql(node, name).run("PRAGMA page_size=1024; CREATE TABLE t(x); INSERT INTO t VALUES('" + row + "')");
-}
-
-void drop_and_wait(TestNode& node, const std::string& name) {
-  node.cluster().drop(node.database(name).id());
-  node.cluster().wait_idle();
-}
-
 // Returns name, ID and checksum of each database, and the names of the node's files for databases that are gone.
 std::string inventory(TestNode& node) {
   std::string text;
@@ -68,19 +59,6 @@ std::string inventory(TestNode& node) {
     if (name.ends_with(".db") && !node.databases().knows(name)) text += name + "\n";
   }
   return text;
-}
-
-Bytes stream_of(TestNode& node) {
-  const Result<std::unique_ptr<SnapshotReader>> reader = SnapshotReader::open(node.databases());
-  CHECK_TRUE(reader.is_ok());
-  return *(*reader)->read(0, (*reader)->size_bytes());
-}
-
-Status receive(TestNode& node, const Bytes& stream) {
-  const Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(node.databases());
-  if (!writer) return writer.status();
-  const Status written = (*writer)->write(0, stream);
-  return written ? (*writer)->install() : written;
 }
 
 // Drops and creates databases between checkpoints, changes of leader, and transactions over two databases.

@@ -326,7 +326,8 @@ TEST(Resync, B9_until_then_the_others_continue_and_this_one_says_why_it_does_not
   STRCMP_CONTAINS("is unavailable on this node until it has been fetched again", sql.message().c_str());
   Sql second(*node, "second.db");
   STRCMP_EQUAL("goes on", second.value("SELECT x FROM t").c_str());
-  CHECK(SnapshotReader::open(node->databases()).status().code() == Code::kCorrupt);
+  CHECK(comes_true([this] { return node->databases().repairer().cannot_fetch(node->database()); }));
+  CHECK_TRUE((*SnapshotReader::open(node->databases()))->is_partial());
   // Older log entries are still needed until the copy is replaced.
   CHECK(node->databases().durable_point().index < node->database().skipped_entry());
   node->cluster().set_other(&leader->databases());

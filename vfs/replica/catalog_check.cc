@@ -1,0 +1,145 @@
+#include "vfs/replica/catalog_check.h"
+
+#include <algorithm>
+#include <map>
+
+#include "codec/base/log_queue.h"
+#include "vfs/file/checkpoint_record.h"
+#include "vfs/replica/database_set.h"
+#include "vfs/replica/snapshot_header.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr std::chrono::seconds kCatalogAnswerTime{10};
+constexpr std::chrono::hours kVerificationTime{1};
+
+struct Offer {
+  CheckpointRecord newest;
+  size_t member_count = 0;
+};
+
+// The applier knows its position only after the first entry since the start.
+uint64_t applied_index_of(DatabaseSet& databases) {
+  return std::max(databases.applier().applied_point().index, databases.replicator().applied_index());
+}
+
+// Older versions name their databases only in the result of a verification, which reads all pages.
+Result<SnapshotHeader> ask_older_leader(Replicator& replicator) {
+  constexpr uint32_t kAnyPageSize = 4096;  // the copy brings its own
+  DQLITE_TRY_VALUE(const Bytes answer,
+                   replicator.ask_leader(encode_verify_question(), Clock::now() + kVerificationTime));
+  DQLITE_TRY_VALUE(const std::vector<CopyFinding> copies, decode_findings(answer));
+  SnapshotHeader list;
+  for (const CopyFinding& copy : copies) {
+    if (copy.status && codec::is_database_name(copy.name))
+      list.databases.push_back(
+          {copy.database, copy.name, kAnyPageSize, copy.pages, copy.index, copy.term, copy.expected});
+  }
+  return list;
+}
+
+std::vector<SnapshotHeader> collect_lists(DatabaseSet& databases, uint64_t horizon,
+                                          CatalogFindings& findings) {
+  Replicator& replicator = databases.replicator();
+  const std::vector<Result<Bytes>> answers =
+      replicator.ask_each(encode_catalog_question(), Clock::now() + kCatalogAnswerTime);
+  std::vector<SnapshotHeader> lists;
+  for (const Result<Bytes>& answer : answers) {
+    findings.has_older_member |= answer.status().code() == Code::kUnsupported;
+    Result<SnapshotHeader> list = answer ? decode_snapshot_header(*answer) : answer.status();
+    if (list && list->last.index >= horizon) lists.push_back(std::move(*list));
+  }
+  if (lists.empty() && findings.has_older_member && !databases.catalog().check_complete()) {
+    if (Result<SnapshotHeader> list = ask_older_leader(replicator)) lists.push_back(std::move(*list));
+  }
+  findings.is_alone = answers.empty();
+  findings.has_answer = !lists.empty();
+  return lists;
+}
+
+// Adds a database that others have. One member alone can neither undo a drop nor take a name.
+Status add_offered(DatabaseSet& databases, const CheckpointRecord& theirs, bool is_unanimous) {
+  if (!databases.lacks(theirs)) {
+    if (!is_unanimous || databases.catalog().has_drop_of(theirs.database)) return Status::ok();
+    if (const SharedDatabase named = databases.find_name(theirs.name); named != nullptr && named->id() != 0) {
+      if (named->id() < theirs.database) return Status::ok();  // of two CREATE entries the first counts
+      DQLITE_TRY(databases.remove(*named, Removal::kMoveAside));
+    }
+  }
+  return databases.add_missing(theirs, "other members have it, and this node had no record of it");
+}
+
+void compare_position(DatabaseSet& databases, Database& database, const CheckpointRecord& theirs,
+                      uint64_t applied) {
+  const CommitMark own = database.committed().mark;
+  if (theirs.index <= own.index) return;
+  if (theirs.index <= applied && !database.is_quarantined()) {
+    databases.quarantine(database, {Code::kCorrupt, "the copy of " + theirs.name + " lacks Raft log entry " +
+                                                        std::to_string(theirs.index) +
+                                                        ", as if its files had been replaced by older ones"});
+  }
+  if (database.is_quarantined()) database.skip_entry(theirs.index);
+}
+
+// Stops waiting for unnamed databases that no member has. A node that is alone waits until their files are gone.
+Status dismiss_unnamed(DatabaseSet& databases, const std::map<uint64_t, uint64_t>& asked,
+                       const CatalogFindings& findings) {
+  if (asked.empty() || (!findings.has_answer && !findings.is_alone)) return Status::ok();
+  DQLITE_TRY_VALUE(const std::vector<uint64_t> with_files,
+                   RecordStore::list_traces(databases.files(), databases.paths().node_directory));
+  for (const auto& [id, skipped] : databases.catalog().unnamed()) {
+    if (!asked.contains(id) || (findings.is_alone && std::ranges::binary_search(with_files, id))) continue;
+    base::queue_log("no member has the database with ID " + std::to_string(id) +
+                    ", so its Raft log entries are skipped");
+    databases.catalog().forget_unnamed(id);
+  }
+  return Status::ok();
+}
+
+}  // namespace
+
+Bytes encode_own_catalog(DatabaseSet& databases) {
+  SnapshotHeader list;
+  list.last.index = applied_index_of(databases);  // first: later entries only make the list newer
+  for (const SharedDatabase& database : databases.databases()) {
+    if (!database->availability()) continue;
+    const DatabaseView view = database->committed();
+    const CommitMark& mark = view.mark;
+    if (view.database != 0 && mark.index >= view.database)
+      list.databases.push_back({view.database, database->name(), view.page_size, mark.page_count, mark.index,
+                                mark.term, mark.checksum});
+  }
+  return encode(list);
+}
+
+Result<CatalogFindings> compare_catalogs(DatabaseSet& databases, uint64_t horizon) {
+  Catalog& catalog = databases.catalog();
+  if (applied_index_of(databases) < horizon) return Status::unexplained(Code::kBusy);
+  const std::map<uint64_t, uint64_t> unnamed = catalog.unnamed();
+  CatalogFindings findings;
+  const std::vector<SnapshotHeader> lists = collect_lists(databases, horizon, findings);
+  const MutexLock applying(databases.applier().applying());
+  // A snapshot may have removed databases that the lists still have.
+  if (databases.repairer().horizon() != horizon) return Status::unexplained(Code::kBusy);
+  const uint64_t applied = applied_index_of(databases);
+  std::map<uint64_t, Offer> offers;
+  for (const SnapshotHeader& list : lists) {
+    for (const CheckpointRecord& record : list.databases) {
+      Offer& offer = offers[record.database];
+      if (record.index >= offer.newest.index) offer.newest = record;
+      offer.member_count++;
+    }
+  }
+  for (const auto& [id, offer] : offers) {
+    findings.offered.insert(id);
+    if (id != 0 && id <= applied && catalog.find_id(id) == nullptr)
+      DQLITE_TRY(add_offered(databases, offer.newest, offer.member_count == lists.size()));
+    if (const SharedDatabase database = catalog.find_id(id))
+      compare_position(databases, *database, offer.newest, applied);
+  }
+  DQLITE_TRY(dismiss_unnamed(databases, unnamed, findings));
+  return findings;
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,125 @@
+#include "vfs/replica/catalog_file.h"
+
+#include <algorithm>
+#include <string_view>
+#include <utility>
+
+#include "codec/base/log_queue.h"
+#include "codec/checksum.h"
+#include "vfs/file/move_aside.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr const char* kCatalogName = "/catalog";
+constexpr const char* kLastDropName = "/last-drop";
+constexpr uint64_t kLargestCatalogBytes = 1 << 28;
+constexpr std::string_view kCatalogMagic = "dqliteC1";
+constexpr std::string_view kLastDropMagic = "dqliteD1";
+
+Bytes encode_last_drop(LogPoint drop) {
+  Bytes bytes(kLastDropMagic.begin(), kLastDropMagic.end());
+  codec::Writer writer(bytes);
+  writer.u64(drop.index);
+  writer.u64(drop.term);
+  writer.u64(codec::checksum(bytes));
+  return bytes;
+}
+
+void encode_catalog_change(const CatalogChange& change, Bytes& out) {
+  Bytes body;
+  codec::Writer fields(body);
+  fields.u8(static_cast<uint8_t>(change.kind));
+  fields.u64(change.database);
+  fields.text(change.name);
+  fields.u32(change.page_size);
+  fields.u64(change.last_drop.index);
+  fields.u64(change.last_drop.term);
+  codec::Writer frame(out);
+  frame.blob(body);
+  frame.u64(codec::checksum(body));
+}
+
+}  // namespace
+
+Result<Bytes> CatalogFile::read_file(const char* name) {
+  Result<Bytes> content = [&]() -> Result<Bytes> {
+    DQLITE_TRY_VALUE(const std::shared_ptr<DataFile> file, files_.open(node_directory_ + name, false));
+    DQLITE_TRY_VALUE(const FileInfo info, file->info());
+    Bytes bytes(std::min(info.size_bytes, kLargestCatalogBytes));
+    DQLITE_TRY(file->read(0, bytes));
+    return bytes;
+  }();
+  if (content || content.status().code() == Code::kFull) return content;
+  if (content.status().code() != Code::kNotFound) base::queue_log(content.status().message());
+  return Bytes();
+}
+
+Status CatalogFile::replace_file(const char* name, ByteView bytes) {
+  const std::string path = node_directory_ + name;
+  DQLITE_TRY_VALUE(const std::shared_ptr<DataFile> file, files_.open(path + ".new", true));
+  DQLITE_TRY(file->write(0, bytes));
+  DQLITE_TRY(file->sync());
+  Status renamed = files_.rename(path + ".new", path);
+  if (renamed.code() == Code::kRefused && free_name(files_, path))
+    renamed = files_.rename(path + ".new", path);
+  return renamed ? files_.sync_directory(node_directory_) : renamed;
+}
+
+Result<std::vector<CatalogChange>> CatalogFile::read() {
+  DQLITE_TRY_VALUE(const Bytes bytes, read_file(kCatalogName));
+  std::vector<CatalogChange> changes;
+  codec::Reader frames(bytes);
+  if (!std::ranges::equal(frames.raw(kCatalogMagic.size()), kCatalogMagic)) return changes;
+  while (!frames.finished()) {
+    const ByteView body = frames.blob();
+    if (frames.u64() != codec::checksum(body) || frames.failed()) return changes;
+    codec::Reader fields(body);
+    changes.push_back({static_cast<CatalogChange::Kind>(fields.u8()),
+                       fields.u64(),
+                       fields.text(),
+                       fields.u32(),
+                       {fields.u64(), fields.u64()}});
+  }
+  change_count_ = changes.size();
+  size_bytes_ = bytes.size();
+  return changes;
+}
+
+Result<LogPoint> CatalogFile::read_last_drop() {
+  DQLITE_TRY_VALUE(const Bytes bytes, read_file(kLastDropName));
+  codec::Reader reader(bytes);
+  (void)reader.raw(kLastDropMagic.size());
+  const LogPoint drop{reader.u64(), reader.u64()};
+  return bytes == encode_last_drop(drop) ? drop : LogPoint();
+}
+
+Status CatalogFile::append(const CatalogChange& change) {
+  const size_t count = std::exchange(change_count_, 0);
+  DQLITE_TRY_VALUE(const std::shared_ptr<DataFile> file, files_.open(node_directory_ + kCatalogName, false));
+  DQLITE_TRY_VALUE(const FileInfo info, file->info());
+  if (count == 0 || info.size_bytes != size_bytes_) return Status::unexplained(Code::kCorrupt);
+  Bytes bytes;
+  encode_catalog_change(change, bytes);
+  DQLITE_TRY(file->write(size_bytes_, bytes));
+  DQLITE_TRY(file->sync());
+  change_count_ = count + 1;
+  size_bytes_ += bytes.size();
+  return Status::ok();
+}
+
+Status CatalogFile::rewrite(const std::vector<CatalogChange>& changes) {
+  change_count_ = 0;
+  Bytes bytes(kCatalogMagic.begin(), kCatalogMagic.end());
+  for (const CatalogChange& change : changes) encode_catalog_change(change, bytes);
+  DQLITE_TRY(replace_file(kCatalogName, bytes));
+  change_count_ = changes.size();
+  size_bytes_ = bytes.size();
+  return Status::ok();
+}
+
+Status CatalogFile::write_last_drop(LogPoint drop) {
+  return replace_file(kLastDropName, encode_last_drop(drop));
+}
+
+}  // namespace dqlite::vfs
