@@ -16,17 +16,37 @@ constexpr char kMagic[] = "SQLite format 3";  // includes the final zero
 constexpr size_t kPageSize = 16;
 constexpr size_t kWriteVersion = 18;
 constexpr size_t kReadVersion = 19;
+constexpr size_t kReservedBytes = 20;
 constexpr size_t kPayloadFractions = 21;
 constexpr size_t kChangeCounter = 24;
 constexpr size_t kSchemaCookie = 40;
-constexpr size_t kVersionValidFor = 92;  // copy of the change counter
-constexpr uint8_t kRollbackJournal = 1;  // 2 would be WAL
-constexpr uint8_t kTableLeaf = 13;       // type of a b-tree page, section 1.6
+constexpr size_t kExpansion = 72;              // zeros, up to the next field
+constexpr size_t kVersionValidFor = 92;        // copy of the change counter
+constexpr uint8_t kRollbackJournal = 1;        // 2 would be WAL
+constexpr uint8_t kTableLeaf = 13;             // type of a b-tree page, section 1.6
+constexpr size_t kShortestCipherTrailer = 16;  // cksumvfs has 8
+
+bool has_only_zeros(ByteView bytes) {
+  return std::ranges::all_of(bytes, [](uint8_t byte) { return byte == 0; });
+}
 
 }  // namespace
 
 bool is_page_size(uint64_t size) {
   return size >= kMinPageSize && size <= kMaxPageSize && std::has_single_bit(size);
+}
+
+// SQLite ignores the expansion bytes, so they count only in a database that has room for a cipher.
+bool has_plain_header(ByteView page) {
+  if (page.size() < kHeaderSize || !std::equal(std::begin(kMagic), std::end(kMagic), page.begin()))
+    return false;
+  if (page[kPayloadFractions] != 64 || page[kPayloadFractions + 1] != 32 || page[kPayloadFractions + 2] != 32)
+    return false;
+  return page[kReservedBytes] == 0 || has_only_zeros(page.subspan(kExpansion, kVersionValidFor - kExpansion));
+}
+
+bool has_cipher_trailer(ByteView page) {
+  return page[kReservedBytes] >= kShortestCipherTrailer && !has_only_zeros(page.last(page[kReservedBytes]));
 }
 
 void make_canonical_page1(std::span<uint8_t> page) {

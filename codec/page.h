@@ -21,6 +21,13 @@ constexpr uint32_t kMaxPageSize = 65536;
 // True for a power of two from 512 to 65536.
 bool is_page_size(uint64_t size);
 
+// False if the first 100 bytes of page 1 are no SQLite header, or are partly cipher text. The functions below would
+// destroy such a page.
+bool has_plain_header(ByteView page);
+// True if the bytes that page 1 reserves at its end are in use, and are enough for the nonce of a cipher. SQLite
+// itself leaves them zero in a new database.
+bool has_cipher_trailer(ByteView page);
+
 // Changes `page` in place: the whole of page 1, or at least its first 100 bytes.
 void make_canonical_page1(std::span<uint8_t> page);
 

@@ -33,7 +33,8 @@ inline Bytes random_page(uint32_t number, uint32_t page_size, std::mt19937_64& r
     std::memcpy(page.data(), "SQLite format 3", 16);
     page[16] = static_cast<uint8_t>(page_size == 65536 ? 0 : page_size >> 8);
     page[17] = page_size == 65536 ? 1 : 0;
-    codec::put_big_endian(&page[28], 1);  // a number of pages that no file is shorter than
+    codec::put_big_endian(&page[20], 0x00402020);  // no reserved bytes, and the payload fractions
+    codec::put_big_endian(&page[28], 1);           // a number of pages that no file is shorter than
     codec::make_canonical_page1(page);
   }
   return page;

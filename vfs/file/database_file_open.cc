@@ -285,8 +285,11 @@ Status DatabaseFile::State::read_found() {
     return {Code::kRefused,
             refusal +
                 "the file is not a database (it does not begin with \"SQLite format 3\" and a valid page "
-                "size); choose another name"};
+                "size), or is encrypted; choose another name, or decrypt the file"};
   }
+  if (!header.is_plain)
+    return {Code::kRefused,
+            refusal + "its header is encrypted or corrupt; decrypt the file, or copy it again"};
   if (header.write_version > 2 || header.read_version > 2) {
     return {Code::kRefused, refusal + "its format versions (offsets 18 and 19) are " +
                                 std::to_string(header.write_version) + " and " +

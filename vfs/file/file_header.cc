@@ -28,6 +28,7 @@ Result<FileHeader> read_file_header(DataFile& file) {
                      std::memcmp(bytes.data(), kSqliteMagic, sizeof kSqliteMagic) == 0 &&
                      codec::is_page_size(page_size);
   if (header.is_sqlite) header.page_size = page_size;
+  header.is_plain = codec::has_plain_header(bytes);
   header.write_version = bytes[18];
   header.read_version = bytes[19];
   header.stamp = codec::get_big_endian(&bytes[24]);

@@ -11,6 +11,7 @@ namespace dqlite::vfs {
 struct FileHeader {
   uint64_t file_size = 0;
   bool is_sqlite = false;     // "SQLite format 3\0" and a valid page size
+  bool is_plain = false;      // see codec::has_plain_header
   bool is_blank = false;      // only zeros, or empty
   uint8_t write_version = 0;  // offset 18: 1 with a rollback journal, 2 with a WAL
   uint8_t read_version = 0;   // offset 19

@@ -81,7 +81,14 @@ int PendingWrite::write(const WalPosition& at, ByteView data, bool& is_complete)
     return handle_.fail(SQLITE_IOERR_WRITE, "unexpected WAL write: page data without a frame header");
   const uint32_t page_number = is_again ? frames_[slot].number : transaction_.open_header.page_number;
   view_.note_written(page_number);
-  if (page_number == 1) codec::make_canonical_page1(image);
+  if (page_number == 1) {
+    if (const Status plain = check_plain(image); !plain) {
+      // The message is kept for the whole process, because SQLCipher may run no further statement on this connection.
+      report_error(nullptr, SQLITE_IOERR_WRITE, plain.message());
+      return SQLITE_IOERR_WRITE;
+    }
+    codec::make_canonical_page1(image);
+  }
   // The page has changed again after SQLite wrote it early, since its cache was full.
   if (is_again) return result_of_write(frames_.replace(slot, std::move(image)));
   if ((uint64_t{slot} + 1) * at.page_size > max_mb_ << 20) {
@@ -98,6 +105,17 @@ int PendingWrite::write(const WalPosition& at, ByteView data, bool& is_complete)
   transaction_.open_header = {};
   is_complete = status && transaction_.page_count != 0;
   return result_of_write(status);
+}
+
+// The node writes into the header of page 1, after which an encrypted page could not be decrypted.
+Status PendingWrite::check_plain(ByteView page1) const {
+  const bool is_first_commit = view_.snapshot().mark.page_count == 0;
+  if (codec::has_plain_header(page1) && !(is_first_commit && codec::has_cipher_trailer(page1)))
+    return Status::ok();
+  return {Code::kRefused,
+          "cannot write " + access_.write->name() +
+              ": page 1 is encrypted or has no SQLite header, and encrypted databases cannot be replicated; "
+              "remove PRAGMA key, and encrypt the file system instead"};
 }
 
 int PendingWrite::result_of_write(const Status& status) {

@@ -132,6 +132,7 @@ class PendingWrite {
   void unwatch();
   void committed(const CommitMark& mark);
   void abandon();
+  [[nodiscard]] Status check_plain(ByteView page1) const;
   int result_of_write(const Status& status);
 
   const DatabaseAccess& access_;

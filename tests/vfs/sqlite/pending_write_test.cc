@@ -1,5 +1,8 @@
 #include "vfs/sqlite/pending_write.h"
 
+#include <algorithm>
+
+#include "codec/page.h"
 #include "tests/vfs/sqlite/parts_fixture.h"
 
 using namespace dqlite;
@@ -95,4 +98,19 @@ TEST(PendingWrite, an_invalid_change_of_phase_fails_the_node_and_not_the_process
   STRCMP_CONTAINS(text, application.message().c_str());
   CHECK_EQUAL(proposals, node->cluster().proposals());
   STRCMP_EQUAL("old", other->value("SELECT x FROM t").c_str());
+}
+
+TEST(PendingWrite, an_encrypted_page_1_is_refused_also_if_it_begins_with_plain_text) {
+  for (const int plain_bytes : {0, 16, 24, 32, 80}) {
+    Bytes page(Parts::kPageSize);
+    codec::make_empty_page1(page, 1);
+    page[20] = 80;  // reserved bytes, as with SQLCipher
+    CHECK_TRUE(codec::has_plain_header(page) && !codec::has_cipher_trailer(page));
+    std::fill(page.begin() + plain_bytes, page.end(), uint8_t{0xa7});
+    CHECK_TRUE(codec::has_cipher_trailer(page));
+    Parts own(*node);
+    own.begin_write();
+    CHECK_EQUAL(SQLITE_IOERR_WRITE, own.write_frame(1, 1, page, 2));
+    CHECK_TRUE(own.write.frames().empty());
+  }
 }
