@@ -1,5 +1,9 @@
 #include "vfs/sqlite/stock_settlement.h"
 
+#include <algorithm>
+#include <cctype>
+#include <set>
+
 #include "codec/base/fork.h"
 #include "codec/base/mutex.h"
 #include "vfs/file/rollback_journal.h"
@@ -14,6 +18,22 @@ constexpr uint64_t kEmptyWalBytes = 32;
 constexpr int kBusyTimeoutMs = 500;  // how long to wait for programs that have the file open
 
 thread_local bool opens_stock_database = false;
+
+// Begins the result of an integrity check that is about pages, and not about the values of a row. Pages are checked first.
+constexpr const char* kPageFinding = "*** in database ";
+
+std::set<std::string> words_of_schema(const std::string& sql) {
+  const auto is_letter = [](unsigned char c) {
+    return std::isalnum(c) != 0 || c == '_' || c == '$' || c >= 0x80;
+  };
+  std::set<std::string> words;
+  for (auto end = sql.begin(); end != sql.end();) {
+    const auto begin = std::find_if(end, sql.end(), is_letter);
+    end = std::find_if_not(begin, sql.end(), is_letter);
+    if (begin != end) words.emplace(begin, end);
+  }
+  return words;
+}
 
 // A connection through the application's VFS. Closing it writes nothing, so what it has not completed stays as it
 // was.
@@ -47,12 +67,44 @@ class StockDatabase {
     return failure();
   }
 
-  // True if the file needs a collation or a function that only its application has.
-  [[nodiscard]] bool needs_application() const { return has_substitute_ || result_ == SQLITE_ERROR; }
+  // Returns the first damage to the structure of the pages, or an empty text. With `compares_rows` it also checks the
+  // rows and compares them with their indexes, unless that would need code of the application.
+  Result<std::string> find_damage(bool compares_rows) {
+    DQLITE_TRY(substitute_application());
+    Result<std::string> checked = ask(compares_rows ? "PRAGMA integrity_check(1)" : "PRAGMA quick_check(1)");
+    if (compares_rows && is_uncheckable()) {
+      result_ = SQLITE_OK;
+      checked = ask("PRAGMA quick_check(1)");  // evaluates no expression of an index
+    }
+    DQLITE_TRY_VALUE(const std::string found, std::move(checked));
+    const bool is_damage =
+        found.starts_with(kPageFinding) || (compares_rows && !has_substitute_ && found != "ok");
+    return is_damage ? found : std::string();
+  }
+
+  // True if SQLite could not compile the last statement, as for a function whose name is no word.
+  [[nodiscard]] bool is_uncheckable() const { return result_ == SQLITE_ERROR; }
   [[nodiscard]] std::string error() const { return sqlite3_errmsg(handle_); }
-  void clear_error() { result_ = SQLITE_OK; }
 
  private:
+  // Makes a check independent of the application's modules, tokenizers and functions, which may also replace
+  // built-in ones. SQLite has no callback for a missing function, so every word of the schema becomes one.
+  Status substitute_application() {
+    DQLITE_TRY(ask("PRAGMA ignore_check_constraints = 1"));
+    DQLITE_TRY_VALUE(const std::string schema,
+                     ask("SELECT group_concat(sql) FROM sqlite_master WHERE type IN ('table', 'index')"));
+    if (sqlite3_drop_modules != nullptr) sqlite3_drop_modules(handle_, nullptr);
+    const auto note_call = [](sqlite3_context* context, int, sqlite3_value**) {
+      static_cast<StockDatabase*>(sqlite3_user_data(context))->has_substitute_ = true;
+    };
+    for (const std::string& word : words_of_schema(schema)) {
+      sqlite3_create_function(handle_, word.c_str(), -1,
+                              SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS, this, note_call, nullptr,
+                              nullptr);
+    }
+    return Status::ok();
+  }
+
   // Registers a substitute for a missing collation, since SQLite opens no index without. Nothing is searched or
   // written with it.
   static void substitute_collation(void* self, sqlite3* handle, int, const char* name) {
@@ -94,16 +146,8 @@ Result<bool> has_content(const std::string& wal_path) {
 }
 
 Status check(StockDatabase& database, const std::string& what) {
-  // CHECK constraints may need the application's own functions, and a violated one is not the damage that
-  // this checks for.
-  DQLITE_TRY(database.ask("PRAGMA ignore_check_constraints = 1"));
-  Result<std::string> found = database.ask("PRAGMA integrity_check(1)");
-  if (database.needs_application()) {
-    database.clear_error();
-    found = database.ask("PRAGMA quick_check(1)");  // compares no index with its table
-  }
-  if (!found || *found == "ok") return found.status();
-  return {Code::kRefused, what + ": " + *found};
+  DQLITE_TRY_VALUE(const std::string damage, database.find_damage(true));
+  return damage.empty() ? Status::ok() : Status(Code::kRefused, what + ": " + damage);
 }
 
 Status settle(const std::string& path) {
@@ -140,10 +184,8 @@ Status check_locked_file(const std::string& path) {
   std::string uri = "file:";
   for (const char c : path) uri += c == '%' ? "%25" : c == '?' ? "%3F" : c == '#' ? "%23" : std::string(1, c);
   StockDatabase database(path, uri + "?immutable=1");
-  const Result<std::string> found =
-      database.ask("PRAGMA ignore_check_constraints = 1; PRAGMA quick_check(1)");
-  // SQLite checks nothing if a generated column needs a function of the application.
-  if (found ? *found == "ok" : database.needs_application()) return Status::ok();
+  const Result<std::string> found = database.find_damage(false);
+  if (found ? found->empty() : database.is_uncheckable()) return Status::ok();
   return {Code::kRefused, "the file failed the integrity check (" + (found ? *found : database.error()) +
                               "); copy it again, or repair it with sqlite3's .recover"};
 }

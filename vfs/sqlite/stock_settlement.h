@@ -28,7 +28,7 @@ Status settle_with_sqlite(const std::string& path);
 
 // Returns kRefused, with what SQLite found, if the database is not whole.
 Status check_with_sqlite(const std::string& path);
-// Does the same in linear time, and creates no file, for a database that the caller has locked exclusively.
+// Checks only the pages, in linear time, and creates no file, for a database that the caller has locked exclusively.
 Status check_locked_file(const std::string& path);
 
 }  // namespace dqlite::vfs

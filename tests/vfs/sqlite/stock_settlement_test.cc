@@ -1,4 +1,6 @@
 // A node opens an existing file for the first time, after its program was killed in the middle of a write.
+#include "vfs/sqlite/stock_settlement.h"
+
 #include <algorithm>
 #include <cstring>
 #include <filesystem>
@@ -130,4 +132,49 @@ TEST(StockSettlement, what_is_no_database_is_refused) {
   std::ofstream(machine.path) << std::string(5000, 'x');
   std::ofstream(machine.path + "-wal") << std::string(5000, 'y');
   STRCMP_CONTAINS("file is not a database", machine.refusal().c_str());
+}
+
+TEST(StockSettlement, pages_are_checked_without_the_functions_and_tokenizers_of_the_application) {
+  for (const char* schema :
+       {"CREATE TABLE u(x, y AS (own(x)) NOT NULL); INSERT INTO u VALUES('A')",
+        "CREATE TABLE u(x); CREATE INDEX i ON u(lower(x)); INSERT INTO u VALUES('A')",
+        // SQLite checks virtual tables since version 3.44.
+        "CREATE VIRTUAL TABLE f USING fts5(x, content = t)",
+        ("CREATE VIRTUAL TABLE f USING fts5(x, tokenize = ascii); PRAGMA writable_schema = 1;"
+         "UPDATE sqlite_master SET sql = replace(sql, 'ascii', 'own')")}) {
+    const FoundFiles machine;
+    Sql program(machine.before);
+    const auto same = [](sqlite3_context* context, int, sqlite3_value** values) {
+      sqlite3_result_value(context, values[0]);
+    };
+    for (const char* name : {"own", "lower"})
+      sqlite3_create_function(program.handle(), name, 1, SQLITE_UTF8 | SQLITE_DETERMINISTIC, nullptr, same,
+                              nullptr, nullptr);
+    program.run("PRAGMA journal_mode = wal; CREATE TABLE t(x); INSERT INTO t VALUES(1);" +
+                std::string(schema));
+    for (const char* suffix : {"", "-wal"}) machine.copy(suffix);
+    STRCMP_EQUAL("", settle_with_sqlite(machine.path).message().c_str());
+    STRCMP_EQUAL("", check_locked_file(machine.path).message().c_str());
+    corrupt_byte(machine.path, 4096 + 7);  // the number of fragmented bytes in the page of t
+    CHECK(check_locked_file(machine.path).code() == Code::kRefused);
+    CHECK(check_with_sqlite(machine.path).code() == Code::kRefused);
+  }
+}
+
+TEST(StockSettlement, a_row_that_violates_a_constraint_is_no_damage_to_the_pages) {
+  const FoundFiles machine;
+  machine.cut_off(
+      "CREATE TABLE t(x); INSERT INTO t VALUES(NULL); PRAGMA writable_schema = 1;"
+      "UPDATE sqlite_master SET sql = 'CREATE TABLE t(x NOT NULL)'");
+  STRCMP_EQUAL("", check_locked_file(machine.path).message().c_str());
+}
+
+TEST(StockSettlement, an_encrypted_file_that_begins_with_plain_text_is_refused_and_not_changed) {
+  const FoundFiles machine;
+  machine.cut_off("CREATE TABLE t(x)");
+  std::string content = file_content(machine.path);
+  content[20] = 80;  // reserved bytes, as with SQLCipher
+  std::fill(content.begin() + 32, content.end(), 'x');
+  std::ofstream(machine.path) << content;
+  STRCMP_CONTAINS("encrypted", machine.refusal().c_str());
 }
