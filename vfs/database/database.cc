@@ -632,6 +632,11 @@ std::string Database::long_wait(Deadline now) {
   return "";
 }
 
+bool Database::file_lags() {
+  MutexLock lock(mutex_);
+  return !is_all_in_file();
+}
+
 WalSize Database::wal_size() {
   MutexLock lock(mutex_);
   return {wal_.frame_count(), wal_.pending_bytes(), wal_.size_bytes()};

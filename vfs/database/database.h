@@ -221,6 +221,8 @@ class Database : public std::enable_shared_from_this<Database> {
   // Says what has kept a checkpoint waiting, or old pages in memory, for long; empty: nothing.
   [[nodiscard]] std::string long_wait(Deadline now);
   [[nodiscard]] WalSize wal_size();
+  // True if the file lacks a commit that this node has applied or skipped. Any thread.
+  [[nodiscard]] bool file_lags();
   // Keeps `pending` informed from now on. Called before the first entry is applied, and with null when another
   // object replaces this one.
   void report_to(std::shared_ptr<PendingDatabases> pending);

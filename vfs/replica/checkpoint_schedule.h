@@ -5,7 +5,7 @@
 // - 1000 frames are due, but not more than once a second. A checkpoint costs as much as distinct pages were
 //   changed, so one for each few hundred transactions would write the same pages again and again.
 // - Fewer frames are due after 30 s, or when nothing was committed for a second, but then at most every five
-//   seconds: the files are up to date soon for whoever reads them with stock SQLite.
+//   seconds. Each node updates the file of a single idle database earlier (quiet_files.h).
 // - Where the disk is nearly full, 1000 frames are due at once. What they take is a small part of what a
 //   checkpoint frees: the log before it.
 #pragma once
@@ -42,6 +42,7 @@ class CheckpointSchedule {
 
   // Replaces kQuiet, for tests that look at what is not in the files yet.
   void set_quiet(Time::duration quiet) { quiet_ = quiet; }
+  [[nodiscard]] Time::duration quiet() const { return quiet_; }
   void frames_wait_since(Time now) { first_frame_at_ = newest_at_ = now; }
   // `newest`: index of the entry that was applied last.
   void note_applied(uint64_t newest, Time now) {

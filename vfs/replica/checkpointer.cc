@@ -72,8 +72,9 @@ void Checkpointer::request(uint64_t index) {
 void Checkpointer::frames_published(const PendingFrames& pending) {
   bool first = pending.frames > 0 && !armed_;
   bool due = CheckpointSchedule::are_many(pending) && !due_known_;
-  if (!first && !due) return;
+  if (!first && !due && is_sampling_) return;
   MutexLock lock(mutex_);
+  is_sampling_ = true;
   if (first) arm(Clock::now());
   if (due) due_known_ = true;
   wake_.notify_all();
@@ -197,6 +198,7 @@ void Checkpointer::run() {
     } catch (const std::bad_alloc&) {
       // The request is still there, and is tried again.
       MutexLock lock(mutex_);
+      is_sampling_ = true;
       retry_at_ = Clock::now() + kRetryInterval;
       for (const Time until = retry_at_; !stopping_ && wake_.wait_until(mutex_, until);) {
       }
@@ -219,7 +221,7 @@ void Checkpointer::work() {
       last_attempt = Clock::now();
       continue;
     }
-    if (serve_update()) last_attempt = Clock::now();
+    if (serve_update() || serve_quiet_file()) last_attempt = Clock::now();
     {
       const MutexUnlock unlock(mutex_);
       propose_if_due(now);
@@ -227,6 +229,8 @@ void Checkpointer::work() {
     }
     if (stopping_ || is_file_lost_) continue;
     Time wake = std::min(next_wake(now), std::max(updates_.next_due(), guests_ready()));
+    if (is_sampling_ && databases_.timings().updates_files)
+      wake = std::min(wake, std::max(quiet_files_.next_due(), guests_ready()));
     if (base::kept_block_bytes() > 0) wake = std::min(wake, now + kMemoryIsKept);
     if (wake == Time::max()) {
       wake_.wait(mutex_);
@@ -298,20 +302,51 @@ bool Checkpointer::serve_update() {
   const Time now = Clock::now();
   const std::optional<std::string> name = now < guests_ready() ? std::nullopt : updates_.begin(now);
   if (!name) return false;
+  update(*name);
+  updates_.end();
+  done_.notify_all();
+  return true;
+}
+
+bool Checkpointer::serve_quiet_file() {
+  const Time now = Clock::now();
+  if (!is_sampling_ || !databases_.timings().updates_files || now < guests_ready()) return false;
+  if (now >= quiet_files_.next_sample()) {
+    is_sampling_ = false;  // first, so that a commit which the sample misses sets it again
+    QuietFiles::Sample sample;
+    {
+      const MutexUnlock unlock(mutex_);
+      sample = sample_files();
+    }
+    if (!sample.empty()) is_sampling_ = true;
+    quiet_files_.note(sample, now, schedule_.quiet());
+  }
+  const std::optional<std::string> name = quiet_files_.take();
+  if (name) update(*name);
+  return name.has_value();
+}
+
+QuietFiles::Sample Checkpointer::sample_files() {
+  QuietFiles::Sample sample;
+  for (const SharedDatabase& database : databases_.active_databases()) {
+    if (!database->is_quarantined() && database->file_lags())
+      sample.emplace(database->name(), database->committed().mark.index);
+  }
+  return sample;
+}
+
+void Checkpointer::update(const std::string& name) {
   PendingFrames written;
   try {
     const MutexUnlock unlock(mutex_);
-    written = checkpoint_one(*name);
+    written = checkpoint_one(name);
   } catch (const std::bad_alloc&) {
     // The update has failed.
   }
-  updates_.end();
-  done_.notify_all();
   updated_.frames += written.frames;
   updated_.bytes += written.bytes;
-  if (written.frames > 0) arm(now);
+  if (written.frames > 0) arm(Clock::now());
   if (CheckpointSchedule::are_many(updated_)) due_known_ = true;
-  return true;
 }
 
 // Returns the frames that it has written. The next checkpoint of the cluster meets a failure again, and reports it.

@@ -58,6 +58,20 @@ TEST(Checkpointer, a_single_frame_is_in_the_file_a_moment_after_the_last_commit)
   STRCMP_EQUAL("fresh", Sql(stock_uri(*node)).value("SELECT x FROM t").c_str());
 }
 
+TEST(Checkpointer, a_follower_updates_an_idle_file_without_a_checkpoint_of_the_cluster) {
+  Sql sql(*node);
+  sql.run("CREATE TABLE t(x); INSERT INTO t VALUES('fresh')");
+  node->cluster().lose_leadership(false);
+  while (node->access().leads_here()) std::this_thread::yield();
+  checkpointer().set_quiet(std::chrono::milliseconds(1));  // before the first sample
+  node->timings().updates_files = true;
+  checkpointer().request(0);  // wakes the thread
+  for (const Deadline end = in(std::chrono::minutes(1)); node->database().file_lags() && Clock::now() < end;)
+    std::this_thread::yield();
+  STRCMP_EQUAL("fresh", Sql(stock_uri(*node)).value("SELECT x FROM t").c_str());
+  CHECK_EQUAL(0U, checkpointer().completed());
+}
+
 TEST(Checkpointer, a_few_frames_are_not_due) {
   Sql sql(*node);
   sql.run("CREATE TABLE t(x); INSERT INTO t VALUES(1)");
