@@ -96,6 +96,14 @@ class DeletedFileTest(WebTest):
         self.assertEqual(["app.db"], host.sql(DATABASES))
         self.assertEqual("no database", self.file.read_text())
 
+    def test_an_open_right_after_another_file_was_renamed_over_the_database_fails_in_every_process(self):
+        host = self.alone()
+        for program, path in ((self.enter(self.uri("n1")), "n1/a.db"), (host, "n1/b.db")):
+            self.once(program, path, "CREATE TABLE old(x)")
+            self.once(program, path + ".tmp", "CREATE TABLE new(x)")
+            _, refusal = program.fails(f"os.rename('{path}.tmp', '{path}') or once('{path}', {TABLES!r})")
+            self.assertIn("another file has replaced", refusal)
+
     def test_by_default_the_file_is_restored_with_a_warning(self):
         host = self.alone()
         program = "import os, sqlite3; os.remove('n1/tenant.db'); print(sqlite3.connect('n1/tenant.db').execute('SELECT * FROM old').fetchall())"

@@ -1,5 +1,6 @@
 #include "vfs/sharing/guest_database.h"
 
+#include "codec/base/node_files.h"
 #include "vfs/access/database_identity.h"
 #include "vfs/database/dropped_error.h"
 #include "vfs/file/file_lock.h"
@@ -102,6 +103,11 @@ Status GuestDatabase::renew(const std::shared_ptr<Mapping>& outdated, Deadline d
   }
   newest_ = next;
   return Status::ok();
+}
+
+bool GuestDatabase::has_file_at(const std::string& path) {
+  const Result<FileInfo> mapped = newest()->file().info();
+  return mapped && mapped->inode == base::inode_at(path);
 }
 
 Status GuestDatabase::refusal() {

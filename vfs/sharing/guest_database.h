@@ -37,6 +37,8 @@ class GuestDatabase final : public WriteAccess {
 
   // Returns where the next snapshot begins. Waits for a new host that does not answer, but only once.
   std::shared_ptr<Mapping> mapping(int timeout_ms);
+  // False if the mapped file was deleted, or another file has taken its path.
+  [[nodiscard]] bool has_file_at(const std::string& path);
   // Returns why the memory of a host that answers cannot be read. The old one may lack its commits.
   Status refusal();
   // See Leadership::wait_timed_out.

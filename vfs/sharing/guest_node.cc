@@ -73,7 +73,7 @@ std::shared_ptr<WriteAccess> GuestNode::find_writer(const WriteAccess* address) 
 
 bool GuestNode::has_mapped(const std::string& name) {
   const std::shared_ptr<GuestDatabase> known = find(name);
-  return known != nullptr && !known->is_dropped();
+  return known != nullptr && !known->is_dropped() && known->has_file_at(directory() + "/" + name);
 }
 
 void GuestNode::release_unused(Deadline now) {

@@ -38,7 +38,7 @@ class GuestNode final : public NodeAccess {
   // Lets go of the databases that no connection has open, unless they were opened shortly before `now`. `watch_host`
   // calls this.
   void release_unused(Deadline now);
-  // True if a connection to `name` needs nothing from the host.
+  // True if a connection to `name` needs nothing from the host: it is mapped, and its file is still in place.
   [[nodiscard]] bool has_mapped(const std::string& name);
   // Maps the present host generation of all open databases. That pins their files for older reads [G8].
   void renew_mappings(int timeout_ms);
