@@ -208,6 +208,18 @@ class AdoptionTest(ScratchTest):
         (other.directory / "text.db.aside-1").unlink()
         wait_until(lambda: "text.db" not in other.warning(), "the end of the warning")
 
+    def test_a_name_that_is_too_long_for_an_adoption_is_refused_and_harms_no_member(self):
+        leader, follower, _ = self.cluster()
+        for size in (231, 232, 239):
+            name = str(size).ljust(size, "n")
+            make(follower.directory / name, "template").close()
+            self.assertIn("template" if size == 231 else "name is too long", follower.value(name))
+            self.assertEqual([name], follower.files(name))
+            self.assertEqual(size == 231, leader.value("app.db", f"SELECT count(*) FROM dqlite_databases WHERE name = '{name}'"))
+            self.assertEqual("ok", leader.ask(f"db('{name}').execute('CREATE TABLE u(x)')"))
+            self.assertIsInstance(follower.value("app.db", f"SELECT dqlite_drop('{name}')"), int)
+        self.assertEqual("ok", follower.ask("node.execute('INSERT INTO t VALUES(1)')"))
+
     def test_a_file_that_cannot_be_moved_affects_only_its_database(self):
         leader, follower, _ = self.cluster()
         name = "n" * 241 + ".db"  # no room for the longer name

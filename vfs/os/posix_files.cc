@@ -75,8 +75,9 @@ class PosixFiles : public Files {
 
   Result<FileInfo> path_info(const std::string& path) override {
     struct stat info {};
-    if (::stat(path.c_str(), &info) != 0) return failed_call("stat", path, errno);
-    return info_from(info);
+    if (::stat(path.c_str(), &info) == 0) return info_from(info);
+    // No file has a name that is too long, such as that of a database with a suffix.
+    return failed_call("stat", path, errno == ENAMETOOLONG ? ENOENT : errno);
   }
 
   Result<uint64_t> free_bytes(const std::string& path) override {

@@ -357,7 +357,7 @@ Status DatabaseSet::remove(Database& database, Removal removal) {
   DQLITE_TRY(check_directory());
   if (removal == Removal::kMoveAside) flush(database);
   MutexLock opening(opening_);
-  DQLITE_TRY(strays_.give_up(database.name()));
+  strays_.give_up(database.name());
   const Status removed =
       database
           .drop([&] {

@@ -69,7 +69,7 @@ Status install_catalog(DatabaseSet& databases, const SnapshotHeader& header) {
     }
   }
   if (header.last_drop.index > catalog.last_drop().index) {
-    DQLITE_TRY(databases.strays().give_up_all());
+    databases.strays().give_up_all();
     DQLITE_TRY(catalog.store_last_drop(header.last_drop));
   }
   for (const uint64_t id : header.dropped) {

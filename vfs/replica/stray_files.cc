@@ -1,6 +1,7 @@
 #include "vfs/replica/stray_files.h"
 
 #include <algorithm>
+#include <climits>
 #include <mutex>
 #include <string_view>
 #include <utility>
@@ -30,6 +31,14 @@ std::string candidate_path(const std::string& path) {
   return path + std::string(kCandidateSuffix);
 }
 
+Status check_adoptable_name(const std::string& name) {
+  constexpr size_t kLongestAdoptedName =
+      NAME_MAX - kCandidateSuffix.size() - std::string_view("-journal").size();
+  if (name.size() <= kLongestAdoptedName) return Status::ok();
+  return {Code::kRefused, "the name is too long; rename the file to at most " +
+                              std::to_string(kLongestAdoptedName) + " bytes"};
+}
+
 bool is_occupied(Files& files, const std::string& path) {
   const Result<FileInfo> info = files.path_info(path);
   return info && info->size_bytes != 0;
@@ -44,10 +53,11 @@ Status StrayFiles::load() {
     const std::string name = entry.substr(0, entry.size() - kCandidateSuffix.size());
     const std::string path = directory_ + "/" + name;
     // The node's own file is created after the last side file has moved.
-    if (files_.path_info(path).status().code() == Code::kNotFound) {
-      DQLITE_TRY(move_side_files(files_, path, candidate_path(path)));
+    if (files_.path_info(path).status().code() != Code::kNotFound) {
+      note_candidate(name);
+    } else if (const Status moved = complete_move(name); !moved) {
+      base::queue_log(moved.message());
     }
-    note_candidate(name);
   }
   return Status::ok();
 }
@@ -63,9 +73,18 @@ Status StrayFiles::move_away(const std::string& name) {
   if (!is_occupied(files_, path)) return move_aside(path, path);
   if (files_.path_info(candidate)) DQLITE_TRY(move_aside(candidate, path));
   DQLITE_TRY(files_.rename_new(path, candidate));
+  return complete_move(name);
+}
+
+// If a side file cannot follow the candidate, all files get their names back, so that they stay together.
+Status StrayFiles::complete_move(const std::string& name) {
+  const std::string path = directory_ + "/" + name;
+  const std::string candidate = candidate_path(path);
   note_candidate(name);
   DQLITE_TRY(files_.sync_directory(directory_));
-  return move_side_files(files_, path, candidate);
+  Status moved = move_side_files(files_, path, candidate);
+  if (!moved && move_side_files(files_, candidate, path)) (void)files_.rename_new(candidate, path);
+  return moved;
 }
 
 Status StrayFiles::move_aside(const std::string& from, const std::string& path) {
@@ -96,19 +115,23 @@ void StrayFiles::settle() {
 }
 
 void StrayFiles::settle(const std::string& name, const DatabaseView& state) {
-  const std::string path = directory_ + "/" + name;
-  const std::string candidate = candidate_path(path);
-  const Status settled = remove_if_same(name, state) ? Status::ok() : move_aside(candidate, path);
+  if (!remove_if_same(name, state)) move_candidate_aside(name);
   guard_open_files();  // the comparison has released its locks
-  if (settled) return;
-  note({candidate, "cannot move " + candidate + " aside: " + settled.message() +
-                       "; the node does not use that file, so move or delete it"});
 }
 
-Status StrayFiles::give_up(const std::string& name) {
+void StrayFiles::move_candidate_aside(const std::string& name) {
   const std::string path = directory_ + "/" + name;
+  const std::string candidate = candidate_path(path);
+  const Status moved = files_.path_info(candidate) ? move_aside(candidate, path) : Status::ok();
+  if (moved) return;
+  note({candidate,
+        "cannot move " + candidate + " aside: " + moved.message() +
+            "; move or delete that file, because an open adopts it if the database does not exist"});
+}
+
+void StrayFiles::give_up(const std::string& name) {
   const MutexLock moving(moving_);
-  return files_.path_info(candidate_path(path)) ? move_aside(candidate_path(path), path) : Status::ok();
+  move_candidate_aside(name);
 }
 
 Status StrayFiles::keep_unlisted(const std::string& name) {
@@ -124,13 +147,12 @@ Status StrayFiles::keep_unlisted(const std::string& name) {
   return Status::ok();
 }
 
-Status StrayFiles::give_up_all() {
+void StrayFiles::give_up_all() {
   settle();
   mutex_.lock();
   const std::map<std::string, Deadline> candidates = std::exchange(candidates_, {});
   mutex_.unlock();
-  for (const auto& [name, since] : candidates) DQLITE_TRY(give_up(name));
-  return Status::ok();
+  for (const auto& [name, since] : candidates) give_up(name);
 }
 
 // The removal is durable, because a candidate that came back after a drop would be adopted again.

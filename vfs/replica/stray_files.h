@@ -26,6 +26,8 @@ namespace dqlite::vfs {
 
 // Returns the path of the candidate for the database at `path`.
 std::string candidate_path(const std::string& path);
+// Returns kRefused if the names of the candidate and its side files would be too long.
+Status check_adoptable_name(const std::string& name);
 // True if something other than an empty file has this path.
 bool is_occupied(Files& files, const std::string& path);
 
@@ -45,9 +47,10 @@ class StrayFiles {
   // it finds the first state of a database. Cheap if there is no candidate.
   void settle();
   // Moves the candidate of a database aside, so that no open adopts it after a drop. Durable on return.
-  Status give_up(const std::string& name);
+  // A failure is only a warning, because a foreign file must not keep a log entry from being applied.
+  void give_up(const std::string& name);
   // Does so for all candidates, because a snapshot does not tell which names were dropped.
-  Status give_up_all();
+  void give_up_all();
   // Moves the file of a database aside for Removal::kMoveAside. Durable on return.
   Status keep_unlisted(const std::string& name);
   // Forgets the files that were deleted or closed. Called once a second.
@@ -63,6 +66,8 @@ class StrayFiles {
   void settle(const std::string& name, const DatabaseView& state) DQLITE_REQUIRES(moving_);
   Status remove_if_same(const std::string& name, const DatabaseView& state) DQLITE_REQUIRES(moving_);
   Status move_aside(const std::string& from, const std::string& path) DQLITE_REQUIRES(moving_);
+  void move_candidate_aside(const std::string& name) DQLITE_REQUIRES(moving_);
+  Status complete_move(const std::string& name);
   void note_candidate(const std::string& name);
   void note(Notice notice);
   void guard_open_files() DQLITE_REQUIRES(moving_);

@@ -144,6 +144,7 @@ Status Adopter::attempt(const OpenRequest& request, int timeout_ms, Deadline dea
             "writing"};
   }
   const SharedDatabase database = databases.without_foreign_file(name);
+  if (database->id() == 0) DQLITE_TRY(check_adoptable_name(name));
   const std::shared_ptr<HostWriter> writer = node_.writer(*database);
   AdoptionLock lock(*writer);
   // The holder of the lock may be adopting the same file on another machine.

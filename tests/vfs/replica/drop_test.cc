@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <cstdlib>
 #include <filesystem>
+#include <fstream>
 #include <set>
 
 #include "tests/lib/sanitizers.h"
 #include "tests/vfs/fault_files.h"
 #include "tests/vfs/fixture.h"
+#include "tests/vfs/forwarding_files.h"
 #include "tests/vfs/locked_files.h"
 #include "tests/vfs/replica/tenants.h"
 
@@ -157,6 +159,29 @@ TEST(Drop, a_file_that_waits_for_adoption_is_moved_aside) {
   drop_and_wait(node, "tenant.db");
   CHECK_FALSE(std::filesystem::exists(candidate_path(path)));
   CHECK_TRUE(std::filesystem::exists(path + ".aside-1"));
+}
+
+TEST(Drop, a_leftover_that_cannot_be_moved_fails_no_drop) {
+  struct NoRenames : ForwardingFiles {
+    Status rename_new(const std::string&, const std::string&) override {
+      return {Code::kRefused, "immutable"};
+    }
+  } files;
+  TestNode node(directory.path(), {}, {}, files);
+  create_with(node, "tenant.db", "old");
+  std::ofstream(candidate_path(directory.path() + "/tenant.db")) << "leftover";
+  drop_and_wait(node, "tenant.db");
+  STRCMP_EQUAL("", inventory(node).c_str());
+  STRCMP_CONTAINS("immutable", node.databases().strays().warnings().at(0).c_str());
+}
+
+TEST(Drop, a_leftover_whose_wal_cannot_follow_it_fails_no_start) {
+  const std::string path = directory.path() + "/" + std::string(239, 'n');
+  std::ofstream(candidate_path(path)) << "leftover";
+  std::ofstream(path + "-wal") << "its wal";
+  const TestNode node(directory.path());
+  STRCMP_EQUAL("leftover", file_content(path).c_str());
+  STRCMP_EQUAL("its wal", file_content(path + "-wal").c_str());
 }
 
 TEST(Drop, a_node_whose_directory_was_moved_leaves_the_next_one_at_its_path_alone) {
