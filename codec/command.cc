@@ -379,6 +379,18 @@ std::optional<uint64_t> decode_time_mark(ByteView payload) {
   return set / kTimeMarkBit == 1 ? std::optional(set - kTimeMarkBit) : std::nullopt;
 }
 
+Bytes encode_drop_mark(const DropMark& mark) {
+  return encode(
+      TransactionAbort{mark.database | (mark.is_inferred ? DropMark::kInferredBit : DropMark::kOrderedBit)});
+}
+
+std::optional<DropMark> drop_mark_of(const TransactionAbort& abort) {
+  const DatabaseId database = abort.set % DropMark::kOrderedBit;
+  const uint64_t bits = abort.set - database;
+  if (bits != DropMark::kInferredBit && bits != DropMark::kOrderedBit) return std::nullopt;
+  return DropMark{database, bits == DropMark::kInferredBit};
+}
+
 bool is_database_name(std::string_view name) {
   return !name.empty() && name.size() <= kMaxNameSize && name != "." && name != ".." &&
          name.find('/') == std::string_view::npos && name.find('\0') == std::string_view::npos;

@@ -95,6 +95,18 @@ constexpr uint64_t kTimeMarkMs = 10;
 Bytes encode_time_mark(uint64_t time_ms);
 std::optional<uint64_t> decode_time_mark(ByteView payload);
 
+// Says whether a later drop of the database is inferred from a deleted file, and not ordered. The last mark counts.
+// Like a time mark it is an abort, which older versions pass over. Its set is the ID with one of these bits.
+struct DropMark {
+  static constexpr uint64_t kInferredBit = uint64_t{1} << 59;
+  static constexpr uint64_t kOrderedBit = uint64_t{1} << 58;
+
+  DatabaseId database = 0;
+  bool is_inferred = false;
+};
+Bytes encode_drop_mark(const DropMark& mark);
+std::optional<DropMark> drop_mark_of(const TransactionAbort& abort);
+
 // True for a name that `decode` accepts: 1 to 255 bytes, no slash, no NUL, neither "." nor "..". A name must
 // be checked before it is proposed.
 bool is_database_name(std::string_view name);

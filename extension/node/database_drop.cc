@@ -5,7 +5,7 @@
 
 namespace dqlite::extension {
 
-Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, Deadline deadline) {
+Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCause cause, Deadline deadline) {
   const std::string failure = "cannot drop " + database.name();
   const uint64_t id = database.id();
   if (id == 0) {
@@ -15,6 +15,12 @@ Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, Deadlin
   raft::Node& consensus = node.consensus();
   if (Status raised = consensus.raise_feature_level(raft::kFeatureLevelEndedStreams, deadline); !raised)
     return raised.in(failure);
+  // An order needs a mark only to cancel that of an inferred drop which has failed.
+  if (const bool is_inferred = cause == DropCause::kInferred;
+      is_inferred || node.databases().dropped_copies().is_marked(id)) {
+    const auto mark = std::make_shared<const Bytes>(codec::encode_drop_mark({id, is_inferred}));
+    DQLITE_TRY(consensus.propose_anywhere(mark, deadline).status().in(failure));
+  }
   const Result<raft::Index> index = consensus.propose_anywhere(
       std::make_shared<const Bytes>(codec::encode(codec::DropDatabase{id})), deadline, id);
   if (index.status().code() == Code::kUnknown)
@@ -32,7 +38,7 @@ Result<uint64_t> drop_database(LocalNode& node, const std::string& name, Deadlin
   if (Status current = node.access().read_barrier(deadline); !current)
     return current.in("cannot drop " + name);
   const vfs::SharedDatabase database = node.databases().find_name(name);
-  if (database != nullptr) return drop_database(node, *database, deadline);
+  if (database != nullptr) return drop_database(node, *database, DropCause::kOrdered, deadline);
   return Status(Code::kNotFound,
                 "cannot drop " + name + ": the cluster has no database of that name; see dqlite_databases");
 }

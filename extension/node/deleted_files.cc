@@ -95,6 +95,7 @@ void DeletedFiles::decide(vfs::Database& database, const Drop& drop) {
   if (!watcher.is_due_for_drop() || keep_if_open(database)) return;
   if (!has_directory_() || base::inode_at(databases_.paths().node_directory + "/identity") == 0)
     return watcher.keep("the node's directory was deleted or moved, too");
+  if (!watcher.complete_moved_file()) return;
   const Status dropped = drop(database);
   if (!database.is_dropped()) return watcher.keep("the drop failed (" + dropped.message() + ")");
   if (dropped && database.id() != 0)

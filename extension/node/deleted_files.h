@@ -4,7 +4,8 @@
 //
 // `rm -rf` may delete the databases before `dqlite-node`, and until then looks like a deletion of single files. So
 // nothing is dropped before a pause has passed in which no further database has vanished, and only if `dqlite-node` is
-// still in its place after that pause.
+// still in its place after that pause. A slower removal does drop databases, so every member keeps a copy of them
+// (vfs/replica/dropped_copies.h).
 //
 // Any thread. Several threads may decide about one database at once, because a second drop of it has no effect.
 #pragma once

@@ -161,7 +161,9 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   if (!drops_deleted) return Status::ok();
   deleted_files_ = std::make_unique<DeletedFiles>(
       *databases_, [this] { return has_original_directory(); },
-      [this](vfs::Database& database) { return drop_database(*this, database, deadline()).status(); });
+      [this](vfs::Database& database) {
+        return drop_database(*this, database, DropCause::kInferred, deadline()).status();
+      });
   return Status::ok();
 }
 
@@ -325,6 +327,7 @@ HealthFacts LocalNode::health_facts() {
   for (std::string& stray : databases_->strays().warnings()) facts.warnings.push_back(std::move(stray));
   if (archive_) std::ranges::move(archiver()->state().warnings, std::back_inserter(facts.warnings));
   monitor_.add_facts(*databases_, facts);
+  facts.warnings.push_back(databases_->dropped_copies().warning());
   return facts;
 }
 
@@ -334,6 +337,7 @@ void LocalNode::check_health() {
     monitor_.take_sample(*access_, *databases_, consensus_->is_caught_up());
     databases_->permissions().refresh(vfs::NodePermissions::kFilesPerSecond);
     databases_->strays().check();
+    if (has_original_directory()) databases_->dropped_copies().expire(Clock::now());
     monitor_.check_files(*databases_);
     const HealthFacts facts = health_facts();
     const Health health = assess_health(facts);
@@ -391,8 +395,11 @@ Status LocalNode::settle_file(const std::string& name) {
   if (database == nullptr || !is_unusable(database->versions().file().state())) return Status::ok();
   const bool is_missing = base::inode_at(directory() + "/" + name) == 0;
   const vfs::OnDelete on_delete = deleted_files_ ? vfs::OnDelete::kDrop : vfs::OnDelete::kRestore;
-  if (is_missing && decide(vfs::FileState::kMissing, members(), on_delete) == vfs::FileAction::kDrop) {
-    const Status dropped = drop_database(*this, *database, deadline()).status();
+  // Only the replayed Raft log shows whether the file had all commits.
+  const bool is_stale = (deleted_files_ && !consensus_->wait_caught_up(deadline())) || database->file_lags();
+  const vfs::FileState missing = is_stale ? vfs::FileState::kMissingStale : vfs::FileState::kMissing;
+  if (is_missing && decide(missing, members(), on_delete) == vfs::FileAction::kDrop) {
+    const Status dropped = drop_database(*this, *database, DropCause::kInferred, deadline()).status();
     if (database->is_dropped()) return Status::ok();
     base::queue_log(dropped.message());
   }
@@ -405,8 +412,9 @@ Status LocalNode::settle_file(const std::string& name) {
 void LocalNode::drop_deleted_at_exit(Deadline deadline) {
   if (!deleted_files_) return;
   const Deadline end = part_of_time(deadline, 1, 2);
-  deleted_files_->before_exit(
-      end, [&](vfs::Database& database) { return drop_database(*this, database, end).status(); });
+  deleted_files_->before_exit(end, [&](vfs::Database& database) {
+    return drop_database(*this, database, DropCause::kInferred, end).status();
+  });
 }
 
 Status LocalNode::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {

@@ -81,6 +81,7 @@ Result<std::unique_ptr<raft::SnapshotSink>> ReplicatedDatabases::begin_install(r
 
 void ReplicatedDatabases::inquire(Bytes question, std::function<void(Result<Bytes>)> answer) {
   if (vfs::CopyModes::is_question(question)) return answer(databases_.copy_modes().answer(question));
+  if (vfs::DroppedCopies::is_question(question)) return answer(databases_.dropped_copies().answer());
   databases_.verifier().ask(question, std::move(answer));
 }
 

@@ -370,6 +370,16 @@ TEST(Command, a_time_mark_is_an_abort_for_older_versions) {
     CHECK(!decode_time_mark(encode(TransactionAbort{set})));
 }
 
+TEST(Command, a_drop_mark_is_an_abort_for_older_versions) {
+  CHECK((encode_drop_mark({7, true}) == Bytes{1, 6, 7, 0, 0, 0, 0, 0, 0, 0x08}));
+  for (const bool is_inferred : {false, true}) {
+    const auto mark = drop_mark_of(std::get<TransactionAbort>(*decode(encode_drop_mark({7, is_inferred}))));
+    CHECK(mark && mark->database == 7 && mark->is_inferred == is_inferred);
+  }
+  CHECK(!drop_mark_of({7}));
+  for (int bit = 60; bit < 64; bit++) CHECK(!drop_mark_of({uint64_t{1} << bit | DropMark::kInferredBit | 7}));
+}
+
 TEST(Command, twenty_thousand_mutations_are_refused_or_another_command) {
   test::Random random(2);
   const std::vector<Bytes> originals = samples();

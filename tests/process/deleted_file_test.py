@@ -1,6 +1,9 @@
 """A database file that is deleted is restored, or dropped with on_delete=drop, and stops no other database."""
 
+import contextlib
+import re
 import shutil
+import sqlite3
 import subprocess
 
 from controlling import CTL
@@ -123,6 +126,57 @@ class DeletedFileTest(WebTest):
                 self.once(program, path, "CREATE TABLE old(x)")
                 self.assertEqual([], program.do(f"os.remove({path!r}) or once({path!r}, {TABLES!r})"))
         self.assertEqual(["app.db"], leader.sql(DATABASES))
+
+    def test_every_member_keeps_a_copy_that_undoes_the_drop(self):
+        nodes = leader, follower, _ = self.form("on_delete=drop", voters=1)
+        for name in ("tenant.db", "ordered.db"):
+            self.once(follower, f"n2/{name}", "CREATE TABLE old(x)")
+        leader.sql("SELECT dqlite_drop('ordered.db')")
+        self.once(follower, "n2/tenant.db", "INSERT INTO old VALUES(1)")
+        self.assertEqual([], follower.do(f"os.remove('n2/tenant.db') or once('n2/tenant.db', {TABLES!r})"))
+        for name, node in zip(("n1", "n2", "n3"), nodes):
+            wait_until(lambda: "to bring it back" in (node.status("warning") or "") and node.sql(DATABASES) == ["app.db"], "the drop")
+            copy, = (self.directory / name / "dqlite-node" / "dropped").iterdir()
+            self.assertEqual(["1"], self.stock(copy, "SELECT x FROM old"))
+        shutil.copyfile(*re.search(r"copy (\S+) to (\S+)", leader.status("warning")).groups())
+        self.assertEqual([1], self.once(leader, "n1/tenant.db", "SELECT x FROM old"))
+
+    def move_after_commit(self, host, target):
+        """Moves tenant.db while a stock reader keeps its last commit out of the file."""
+        with contextlib.closing(sqlite3.connect(self.file, isolation_level=None)) as reader:
+            reader.executescript("BEGIN; SELECT * FROM old")
+            self.once(host, "n1/tenant.db", "INSERT INTO old VALUES(1)")
+            self.file.rename(self.directory / target)
+
+    def test_a_renamed_file_gets_its_last_commits(self):
+        host = self.alone("on_delete=drop")
+        self.move_after_commit(host, "n1/new.db")
+        self.assertEqual([1], self.once(host, "n1/new.db", "SELECT x FROM old"))
+        self.assertEqual([], self.once(host, "n1/tenant.db", TABLES))
+
+    def test_a_renamed_file_gets_its_last_commits_before_the_warning_advises_a_drop(self):
+        host = self.alone()
+        self.move_after_commit(host, "n1/new.db")
+        self.assertEqual([1], self.once(host, "n1/tenant.db", "SELECT x FROM old"))
+        self.assertEqual(["1"], self.stock("n1/new.db", "SELECT x FROM old"))
+
+    def test_a_file_that_left_the_directory_without_its_last_commits_is_not_dropped(self):
+        host = self.alone("on_delete=drop")
+        self.move_after_commit(host, "away.db")
+        self.assertEqual([1], self.once(host, "n1/tenant.db", "SELECT x FROM old"))
+        self.assertIn("lacks the last commits", host.status("warning"))
+        self.assertNotIn("dqlite_drop", host.status("warning"))
+
+    def test_a_single_node_does_not_drop_a_missing_file_whose_last_commits_are_in_the_log(self):
+        host = self.alone("on_delete=drop")
+        with contextlib.closing(sqlite3.connect(self.file, isolation_level=None)) as reader:
+            reader.executescript("BEGIN; SELECT * FROM old")
+            self.once(host, "n1/tenant.db", "INSERT INTO old VALUES(1)")
+            host.kill()
+        self.file.rename(self.directory / "away.db")
+        host = self.open("n1")
+        self.assertIn("put it back", host.fails("once('n1/tenant.db', 'SELECT 1')")[1])
+        self.assertEqual(["app.db", "tenant.db"], host.sql(DATABASES))
 
     def test_a_template_takes_the_place_of_a_deleted_database(self):
         host = self.alone("on_delete=drop")

@@ -326,6 +326,11 @@ void FakeReplicator::drop(uint64_t database) {
   append({term_, std::make_shared<const Bytes>(codec::encode(codec::DropDatabase{database}))}, 0);
 }
 
+void FakeReplicator::mark_drop(const codec::DropMark& mark) {
+  std::lock_guard lock(mutex_);
+  append({term_, std::make_shared<const Bytes>(codec::encode_drop_mark(mark))}, 0);
+}
+
 void FakeReplicator::commit_foreign(SharedBytes payload) {
   std::lock_guard lock(mutex_);
   append({++term_, std::move(payload)}, 0);
@@ -444,6 +449,12 @@ std::vector<Result<Bytes>> FakeReplicator::ask_each(const Bytes& question, Deadl
   Result<Bytes> answer = ask_others(question, deadline);
   if (answer.status().code() == Code::kRefused) return {};
   return {std::move(answer)};
+}
+
+Result<Bytes> FakeReplicator::ask_leader(const Bytes& question, Deadline deadline) {
+  std::lock_guard lock(mutex_);
+  if (other_ != nullptr && DroppedCopies::is_question(question)) return other_->dropped_copies().answer();
+  return Replicator::ask_leader(question, deadline);
 }
 
 void FakeReplicator::set_other(DatabaseSet* other) {

@@ -52,6 +52,7 @@ class FakeReplicator : public Replicator {
   void checkpoint_done() override;
   void report_corrupt_copy(const std::string& reason) override;
   void fail(const Status& reason) override;
+  Result<Bytes> ask_leader(const Bytes& question, Deadline deadline) override;
   Result<Bytes> ask_others(const Bytes& question, Deadline deadline) override;
   std::vector<Result<Bytes>> ask_each(const Bytes& question, Deadline deadline) override;
   std::string fault() override { return "a test"; }
@@ -82,6 +83,7 @@ class FakeReplicator : public Replicator {
   void at_commit(Listener listener);
   // Appends the drop of a database, after which proposals for it are refused.
   void drop(uint64_t database);
+  void mark_drop(const codec::DropMark& mark);
   // Commits an entry of another leader, in a new term.
   void commit_foreign(SharedBytes payload);
   // Follows another leader, which has this log: entries that are missing here are committed.

@@ -56,6 +56,8 @@ class ForwardingFiles : public Files {
   Status rename_new(const std::string& from, const std::string& to) override {
     return below_.rename_new(from, to);
   }
+  Status link(const std::string& from, const std::string& to) override { return below_.link(from, to); }
+  Status make_directory(const std::string& path) override { return below_.make_directory(path); }
   Status remove(const std::string& path) override { return below_.remove(path); }
   Status sync_directory(const std::string& path) override { return below_.sync_directory(path); }
   Result<uint64_t> free_bytes(const std::string& path) override { return below_.free_bytes(path); }

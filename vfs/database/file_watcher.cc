@@ -6,6 +6,16 @@
 #include "vfs/os/launcher.h"
 
 namespace dqlite::vfs {
+namespace {
+
+std::string stale_move_warning(const std::string& path, const Status& cause) {
+  return path +
+         " was moved or deleted while the node was running, and has been recreated with all its data. "
+         "If it was moved, that file lacks the last commits, and cannot be completed: " +
+         cause.message() + "; make a complete copy with dqlite_backup()";
+}
+
+}  // namespace
 
 std::string restored_warning(const std::string& path, const std::string& why_kept) {
   return path + " was deleted while the node was running, and has been recreated with all its data" +
@@ -62,6 +72,7 @@ Status FileWatcher::check_now() {
         true);
     return error_;
   }
+  complete_now();
   const Result<bool> restored =
       has_directory_() || versions_.file().check_path()
           ? versions_.file().ensure_path()
@@ -72,13 +83,19 @@ Status FileWatcher::check_now() {
   std::string warning;
   if (restored && *restored) {
     on_restored_();
-    warning = restored_warning(versions_.file().path(), why_kept_);
+    const std::string& path = versions_.file().path();
+    warning =
+        completion_ ? restored_warning(path, why_kept_) : stale_move_warning(path, completion_.status());
     base::queue_log(warning);
     report_warning_to_launcher(warning);
   }
   // Whoever has moved a foreign file away, as the error advised, expects the database to come back.
-  const bool is_expected = std::exchange(was_refused_, restored.status().code() == Code::kRefused);
-  if (restored) why_kept_.clear();
+  const bool is_expected =
+      std::exchange(was_refused_, restored.status().code() == Code::kRefused) && completion_;
+  if (restored) {
+    why_kept_.clear();
+    completion_ = false;
+  }
   MutexLock lock(mutex_);
   if (!warning.empty() && !is_expected) notice_ = std::move(warning);
   set_error(restored.status(), false);
@@ -86,13 +103,30 @@ Status FileWatcher::check_now() {
 }
 
 // The number of members matters only for a file that has lost its pages, which is the repairer's concern.
-FileAction FileWatcher::action() const {
-  return decide(versions_.file().locate(), Members::kSeveral,
-                on_delete_ != nullptr ? on_delete_->load() : OnDelete::kRestore);
+FileAction FileWatcher::action_for(FileState state) const {
+  return decide(state, Members::kSeveral, on_delete_ != nullptr ? on_delete_->load() : OnDelete::kRestore);
 }
 
 bool FileWatcher::is_undecided() {
-  return why_kept_.empty() && !is_stopped_ && action() == FileAction::kDrop;
+  return why_kept_.empty() && !is_stopped_ &&
+         (completion_ ? action() : action_for(FileState::kMovedStale)) == FileAction::kDrop;
+}
+
+// Tries once, because the file belongs to the program that moved it from then on.
+void FileWatcher::complete_now() {
+  const FileState state = versions_.file().locate();
+  const bool has_left = state == FileState::kUnlinked || state == FileState::kReplaced;
+  if (has_left && completion_ && !*completion_ && has_directory_()) completion_ = complete_();
+}
+
+bool FileWatcher::complete_moved_file() {
+  if (!is_watched() || action() == FileAction::kNone) return true;
+  MutexLock work(file_mutex_);
+  if (is_stopped_) return true;
+  complete_now();
+  if (completion_) return true;
+  (void)check_now();
+  return false;
 }
 
 // The second check excludes a file that this node is exchanging itself.

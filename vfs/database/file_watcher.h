@@ -53,9 +53,15 @@ class FileWatcher {
   [[nodiscard]] bool is_due_for_drop();
   // Restores such a file instead, on this thread. `why` goes into the warning.
   void keep(const std::string& why);
+  // Sets the function that adds missing commits to a moved file (moved_file.h). Called before the first connection.
+  void on_moved(std::function<Result<bool>()> complete) { complete_ = std::move(complete); }
+  // Completes the file if it was moved. If that fails, restores the database instead, and returns false.
+  bool complete_moved_file();
 
  private:
-  [[nodiscard]] FileAction action() const;
+  void complete_now() DQLITE_REQUIRES(file_mutex_);
+  [[nodiscard]] FileAction action() const { return action_for(versions_.file().locate()); }
+  [[nodiscard]] FileAction action_for(FileState state) const;
   bool is_undecided() DQLITE_REQUIRES(file_mutex_);
   [[nodiscard]] bool is_watched() const {
     return !is_unusable(versions_.file().state()) && !is_stopped_ &&
@@ -67,6 +73,7 @@ class FileWatcher {
   const std::function<void()> on_restored_;
   std::function<void()> on_missing_ = [] {};
   std::function<bool()> has_directory_ = [] { return true; };
+  std::function<Result<bool>()> complete_ = [] { return false; };
   std::atomic<Deadline> next_check_{};
   std::atomic<bool> is_stopped_{false};
   std::atomic<bool> has_error_{false};  // read without the mutex for speed, changed under it
@@ -74,6 +81,8 @@ class FileWatcher {
   const std::atomic<OnDelete>* on_delete_ = nullptr;
   std::string why_kept_
       DQLITE_GUARDED_BY(file_mutex_);  // empty: `keep` was not called since the file had its name
+  Result<bool> completion_ DQLITE_GUARDED_BY(file_mutex_) =
+      false;                                                 // of `complete_`, since the file had its name
   bool was_refused_ DQLITE_GUARDED_BY(file_mutex_) = false;  // the last attempt to restore it
   Mutex mutex_;
   std::string notice_ DQLITE_GUARDED_BY(mutex_);

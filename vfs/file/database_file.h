@@ -182,6 +182,8 @@ class DatabaseFile {
   // Checks only whether the file has its name, and not the content. kNotFound: it was deleted or moved.
   // kRefused: another file has the name, or this one has just got it back. Any thread.
   Status check_path();
+  // Describes the open file, wherever it is now. kCorrupt: another program wrote into it.
+  Result<FileInfo> info();
   // Gives the database its name back if need be: true if the file was deleted, and has been written anew.
   // kRefused: another file has the name, and is left alone, or the directory is gone. kCorrupt: another
   // program wrote into the file. The message says what to do.

@@ -73,6 +73,11 @@ Status DatabaseFile::check_path() {
           state.path + " was deleted while the node was running, and is being recreated; try again"};
 }
 
+Result<FileInfo> DatabaseFile::info() {
+  DQLITE_TRY(state_->check_kept());
+  return state_->file->info();
+}
+
 Result<bool> DatabaseFile::ensure_path() {
   return state_->is_released ? false : state_->ensure_path();
 }

@@ -18,11 +18,13 @@ FileAction decide(FileState state, Members members, OnDelete on_delete) {
     case kInPlace:      return cell(kNone,      kNone,      kNone,      kNone);
     case kUnlinked:     return cell(kRestore,   kDrop,      kRestore,   kDrop);
     case kReplaced:     return cell(kRestore,   kDrop,      kRestore,   kDrop);
+    case kMovedStale:   return cell(kRestore,   kRestore,   kRestore,   kRestore);
     case kNameless:     return cell(kRestore,   kRestore,   kRestore,   kRestore);
     case kOverwritten:  return cell(kLeave,     kLeave,     kFetch,     kFetch);
     case kAwaitingCopy: return cell(kLeave,     kLeave,     kFetch,     kFetch);
     // A node that is alone destroys no copy by this drop, and can adopt the file if it comes back.
     case kMissing:      return cell(kLeave,     kDrop,      kMoveAside, kMoveAside);
+    case kMissingStale: return cell(kLeave,     kLeave,     kMoveAside, kMoveAside);
     case kChanged:      return cell(kTakeOver,  kTakeOver,  kMoveAside, kMoveAside);
     case kUnreadable:   return cell(kLeave,     kLeave,     kMoveAside, kMoveAside);
     // The permissions of the file are the database's access control, which a new file would bypass.

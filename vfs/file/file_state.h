@@ -16,16 +16,18 @@ enum class FileState : uint8_t {
   kInPlace,       // it has its name, and holds the checkpoint of its record
   kUnlinked,      // it was deleted or moved
   kReplaced,      // another file has taken its name
+  kMovedStale,    // it was moved before all commits were in it, and cannot be completed
   kNameless,      // it has never had its name, because another file could not be moved
   kOverwritten,   // another program wrote into it
   kAwaitingCopy,  // it is empty, in the place of a file that was lost
 
   // The file could not be opened. The node has no descriptor and no lock.
-  kMissing,     // nothing has its name
-  kChanged,     // it does not hold the checkpoint of its record, or has a foreign -wal or -journal
-  kUnreadable,  // reading it fails, or it is not a regular file
-  kForbidden,   // this process lacks the permission
-  kRecordLost,  // its checkpoint record is missing, unreadable or older than the file
+  kMissing,       // nothing has its name
+  kMissingStale,  // nothing has its name, and the Raft log may have commits that it lacks
+  kChanged,       // it does not hold the checkpoint of its record, or has a foreign -wal or -journal
+  kUnreadable,    // reading it fails, or it is not a regular file
+  kForbidden,     // this process lacks the permission
+  kRecordLost,    // its checkpoint record is missing, unreadable or older than the file
 };
 
 constexpr bool is_unusable(FileState state) {

@@ -23,7 +23,8 @@ struct FileInfo {
   uint64_t device = 0;
   uint64_t inode = 0;
   uint64_t size_bytes = 0;
-  int64_t changed_ns = 0;  // ctime
+  int64_t changed_ns = 0;   // ctime
+  bool is_deleted = false;  // true if an open file is known to have no name left
   bool operator==(const FileInfo&) const = default;
 };
 
@@ -87,6 +88,12 @@ class Files {
   virtual Status copy_owner(const std::string& from, const std::string& to) = 0;
   // Renames like `rename`, but returns kRefused if `to` exists, and leaves that file alone.
   virtual Status rename_new(const std::string& from, const std::string& to) = 0;
+  // Gives a file a second name. Fails if `to` exists, or if the file system cannot do that.
+  virtual Status link(const std::string& from, const std::string& /*to*/) {
+    return {Code::kUnsupported, "cannot link " + from};
+  }
+  // Creates a directory for those who may write its parent; ok if it exists.
+  virtual Status make_directory(const std::string& /*path*/) { return Status::ok(); }
   virtual Status remove(const std::string& path) = 0;  // ok if there is no such file
   // kUnsupported: the file system cannot sync directories; kRefused: the directory may not be read.
   virtual Status sync_directory(const std::string& path) = 0;

@@ -48,6 +48,7 @@ FileInfo info_from(const struct stat& info) {
   FileInfo result;
   result.device = info.st_dev;
   result.inode = info.st_ino;
+  result.is_deleted = info.st_nlink == 0;
   result.size_bytes = static_cast<uint64_t>(info.st_size);
   result.changed_ns = static_cast<int64_t>(info.st_ctim.tv_sec) * 1'000'000'000 + info.st_ctim.tv_nsec;
   return result;

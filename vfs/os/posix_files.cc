@@ -119,6 +119,17 @@ class PosixFiles : public Files {
     return rename(from, to);
   }
 
+  Status link(const std::string& from, const std::string& to) override {
+    return ::link(from.c_str(), to.c_str()) == 0 ? Status::ok() : failed_call("link", from, errno);
+  }
+
+  Status make_directory(const std::string& path) override {
+    if (base::make_directory(path, S_IRWXU) != 0)
+      return errno == EEXIST ? Status::ok() : failed_call("mkdir", path, errno);
+    if (const auto writers = base::writers_of(path + "/..")) base::grant_directory(path, *writers);
+    return Status::ok();
+  }
+
   Status remove(const std::string& path) override {
     if (::unlink(path.c_str()) == 0 || errno == ENOENT) return Status::ok();
     return failed_call("unlink", path, errno);

@@ -13,11 +13,15 @@ constexpr const char* kSpillPrefix = "spill-";
 
 }  // namespace
 
+std::string SpillFile::new_path(const std::string& directory) {
+  static std::atomic<uint64_t> next{1};
+  return directory + "/" + kSpillPrefix + std::to_string(next.fetch_add(1));
+}
+
 Result<std::shared_ptr<SpillFile>> SpillFile::create(Files& files, const std::string& directory,
                                                      uint32_t page_size) {
-  static std::atomic<uint64_t> next{1};
   for (;;) {
-    const std::string path = directory + "/" + kSpillPrefix + std::to_string(next.fetch_add(1));
+    const std::string path = new_path(directory);
     Result<std::shared_ptr<DataFile>> file = files.create_new(path);
     if (!file) {
       if (file.status().code() != Code::kRefused) return file.status();

@@ -25,6 +25,8 @@ class SpillFile {
   // `directory`: the node's.
   static Result<std::shared_ptr<SpillFile>> create(Files& files, const std::string& directory,
                                                    uint32_t page_size);
+  // Returns a path for a temporary file, which `sweep` removes.
+  static std::string new_path(const std::string& directory);
   // Removes files that a crash left behind. Called when a node starts.
   static Status sweep(Files& files, const std::string& directory);
 

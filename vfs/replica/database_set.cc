@@ -6,6 +6,7 @@
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
 #include "codec/command.h"
+#include "vfs/database/moved_file.h"
 #include "vfs/file/checkpoint_record.h"
 #include "vfs/pages/spill_file.h"
 #include "vfs/replica/snapshot.h"
@@ -64,6 +65,7 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
   DQLITE_TRY_VALUE(const std::vector<CheckpointRecord> expected, set->catalog_.load());
   for (const CheckpointRecord& listed : expected) DQLITE_TRY(set->load(listed));
   DQLITE_TRY(set->strays_.load());
+  DQLITE_TRY(set->dropped_copies_.load());
   if (const auto unusable = unusable_of(*set); recover && !unusable.empty())
     DQLITE_TRY(recover(*set, unusable));
   (void)set->catalog_.save();
@@ -160,6 +162,9 @@ void DatabaseSet::watch(Database& database) {
   database.watch_waits([this] { committer_->hurry(); });
   database.file_watcher().follow(on_delete_);
   database.file_watcher().restore_only_if([this] { return check_directory().is_ok(); });
+  database.file_watcher().on_moved([this, &database] {
+    return complete_moved_file(files_, database, paths_.directory, paths_.node_directory);
+  });
   database.file_watcher().on_missing([this] { checkpointer_->file_lost(); });
   if (database.committed().mark.page_count != 0) return;
   database.watch_first_page([this, &database] {
@@ -355,23 +360,27 @@ Status DatabaseSet::drop_unwritten(Database& database) {
 
 Status DatabaseSet::remove(Database& database, Removal removal) {
   DQLITE_TRY(check_directory());
-  if (removal == Removal::kMoveAside) flush(database);
+  const bool is_dropped = removal != Removal::kMoveAside;
+  if (removal != Removal::kErase) flush(database);
+  const bool needs_copy = is_dropped && removal != Removal::kErase;
+  const bool lacks_copy = needs_copy && !dropped_copies_.keep(database, removal == Removal::kKeepCopy);
   MutexLock opening(opening_);
   strays_.give_up(database.name());
-  const Status removed =
-      database
-          .drop([&] {
-            return removal == Removal::kMoveAside ? strays_.keep_unlisted(database.name()) : Status::ok();
-          })
-          .in("cannot remove the files of " + database.name());
+  const Status removed = database
+                             .drop([&] {
+                               if (lacks_copy && database.versions().file().locate() == FileState::kInPlace)
+                                 strays_.keep_dropped(database.name());
+                               return is_dropped ? Status::ok() : strays_.keep_unlisted(database.name());
+                             })
+                             .in("cannot remove the files of " + database.name());
   // Files that the system refuses to erase do not keep a drop from taking effect. The next start tries again.
-  if (removed.code() != Code::kRefused || removal != Removal::kErase || database.id() == 0)
-    DQLITE_TRY(removed);
+  if (removed.code() != Code::kRefused || !is_dropped || database.id() == 0) DQLITE_TRY(removed);
   if (!removed) base::queue_log(removed.message());
-  catalog_.remove(database, removal == Removal::kErase);
+  catalog_.remove(database, is_dropped);
   (void)catalog_.save();
   permissions_.forget(database.name());
   copy_modes_.forget(database.name());
+  dropped_copies_.forget(database.id());
   return Status::ok();
 }
 

@@ -24,6 +24,7 @@
 #include "vfs/replica/catalog.h"
 #include "vfs/replica/checkpointer.h"
 #include "vfs/replica/copy_modes.h"
+#include "vfs/replica/dropped_copies.h"
 #include "vfs/replica/leadership.h"
 #include "vfs/replica/log_applier.h"
 #include "vfs/replica/node_permissions.h"
@@ -51,8 +52,10 @@ struct DatabaseStatus {
 };
 
 enum class Removal : uint8_t {
-  kErase,      // a log entry or a snapshot names the database as dropped
-  kMoveAside,  // other members do not have it, and nothing proves that it was dropped
+  kErase,          // a log entry or a snapshot names the database as dropped
+  kKeepCopy,       // a log entry does, but the drop was inferred from a deleted file (dropped_copies.h)
+  kKeepStaleCopy,  // the same for a snapshot, so this node may lack the last commits
+  kMoveAside,      // other members do not have it, and nothing proves that it was dropped
 };
 
 class DatabaseSet {
@@ -89,6 +92,7 @@ class DatabaseSet {
   [[nodiscard]] Repairer& repairer() { return repairer_; }
   [[nodiscard]] NodePermissions& permissions() { return permissions_; }
   [[nodiscard]] CopyModes& copy_modes() { return copy_modes_; }
+  [[nodiscard]] DroppedCopies& dropped_copies() { return dropped_copies_; }
   [[nodiscard]] StrayFiles& strays() { return strays_; }
   [[nodiscard]] const NodePaths& paths() const { return paths_; }
   [[nodiscard]] const LockTimings& timings() const { return timings_; }
@@ -215,6 +219,7 @@ class DatabaseSet {
   TransactionLimits limits_;
   const std::shared_ptr<PendingDatabases> pending_ = std::make_shared<PendingDatabases>();
   Catalog catalog_{files_, paths_.node_directory};
+  DroppedCopies dropped_copies_{files_, paths_.node_directory, catalog_};
   StrayFiles strays_{files_, paths_.directory, paths_.node_directory, catalog_};
   std::atomic<bool> needs_empty_stream_{false};
   std::atomic<OnDelete> on_delete_{OnDelete::kRestore};

@@ -63,6 +63,8 @@ Status LogApplier::apply(uint64_t index, uint64_t term, ByteView payload,
     outcomes_.announced(abort->set, index, term);
     if (Outcomes::is_fence(abort->set)) databases_.committer().close_name(Outcomes::name_of(abort->set));
     stage_.end(abort->set);
+    if (const auto mark = codec::drop_mark_of(*abort); mark && databases_.check_directory())
+      databases_.dropped_copies().mark(*mark);
   }
   if (status && own_proposal) databases_.committer().settled_elsewhere(*own_proposal);
   return status;
@@ -109,9 +111,11 @@ Status LogApplier::apply_drop(LogPoint entry, const codec::DropDatabase& command
   const SharedDatabase database = catalog_.find_id(command.database);
   if (database == nullptr && catalog_.has_drop_of(command.database)) return Status::ok();
   DQLITE_TRY(databases_.check_directory());
+  const Removal removal =
+      databases_.dropped_copies().is_marked(command.database) ? Removal::kKeepCopy : Removal::kErase;
   return stage_.wait_for_space([&] {
     DQLITE_TRY(catalog_.store_last_drop(entry));
-    if (database != nullptr) return databases_.remove(*database, Removal::kErase);
+    if (database != nullptr) return databases_.remove(*database, removal);
     catalog_.note_drop(command.database);
     (void)catalog_.save();
     return Status::ok();

@@ -52,7 +52,9 @@ Status handle_omitted(DatabaseSet& databases, const SnapshotHeader& header, size
     moved++;
     // A COMMIT that waits for this drop must not conclude that it is missing from the log.
     databases.applier().outcomes().skipped_to(std::max(header.last.index, header.last_drop.index));
-    DQLITE_TRY(databases.remove(*database, dropped.contains(id) ? Removal::kErase : Removal::kMoveAside));
+    const Removal if_dropped =
+        databases.dropped_copies().is_marked(id) ? Removal::kKeepStaleCopy : Removal::kErase;
+    DQLITE_TRY(databases.remove(*database, dropped.contains(id) ? if_dropped : Removal::kMoveAside));
   }
   return Status::ok();
 }
@@ -278,6 +280,8 @@ Status SnapshotWriter::write(uint64_t offset, ByteView bytes) {
 Status SnapshotWriter::install() {
   DQLITE_TRY_VALUE(SnapshotHeader header, stream_->header());
   for (size_t i = 0; i < header.databases.size(); i++) DQLITE_TRY(stream_->hashes_of(i).status());
+  if (header.last_drop.index > databases_.catalog().last_drop().index && databases_.has_data())
+    databases_.dropped_copies().fetch_marks(databases_.replicator());
   Status status = stream_->complete();
   stays_ = stream_->is_complete();
   if (!status) return status;

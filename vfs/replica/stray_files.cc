@@ -147,6 +147,18 @@ Status StrayFiles::keep_unlisted(const std::string& name) {
   return Status::ok();
 }
 
+void StrayFiles::keep_dropped(const std::string& name) {
+  const std::string path = directory_ + "/" + name;
+  const MutexLock moving(moving_);
+  const Result<std::string> aside = vfs::move_aside(files_, path, path + ".aside-");
+  if (!aside) return base::queue_log(aside.status().message());
+  note(
+      {*aside,
+       name +
+           " was dropped because its file was deleted on a member with on_delete=drop; its last checkpoint is in " +
+           *aside + ", so delete that file, or rename it back and open it"});
+}
+
 void StrayFiles::give_up_all() {
   settle();
   mutex_.lock();

@@ -53,6 +53,8 @@ class StrayFiles {
   void give_up_all();
   // Moves the file of a database aside for Removal::kMoveAside. Durable on return.
   Status keep_unlisted(const std::string& name);
+  // Does so after an inferred drop whose copy cannot be made. Best effort.
+  void keep_dropped(const std::string& name);
   // Forgets the files that were deleted or closed. Called once a second.
   void check();
   [[nodiscard]] std::vector<std::string> warnings();

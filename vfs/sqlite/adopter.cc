@@ -100,6 +100,9 @@ Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
   } running{*this, name};
 
   if (!is_needed(name)) return Status::ok();
+  // The file may be that of another database, which a program has just renamed.
+  for (const SharedDatabase& other : node_.databases().active_databases())
+    other->file_watcher().complete_moved_file();
   if (const Result<bool> founded = adopt_in_place(request); !founded || *founded) return founded.status();
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
   for (;; std::this_thread::sleep_for(kAdoptionPause)) {

@@ -42,6 +42,11 @@ TEST(FileStateTable, a_file_that_is_missing_at_the_start_never_drops_the_copies_
     CHECK_TRUE(decide(FileState::kMissing, Members::kSeveral, on_delete) == FileAction::kMoveAside);
 }
 
+TEST(FileStateTable, a_file_that_left_without_all_commits_is_not_dropped) {
+  check_with_any_on_delete(FileState::kMovedStale, FileAction::kRestore, FileAction::kRestore);
+  check_with_any_on_delete(FileState::kMissingStale, FileAction::kLeave, FileAction::kMoveAside);
+}
+
 TEST(FileStateTable, a_file_that_never_had_its_name_was_not_deleted) {
   check_with_any_on_delete(FileState::kNameless, FileAction::kRestore, FileAction::kRestore);
 }

@@ -42,6 +42,14 @@ struct NodeOnDisk {
   TestNode node;
 };
 
+// Drops a database as if its file had been deleted, and returns the path of its copy within a node's directory.
+std::string infer_drop(TestNode& node, const std::string& name) {
+  const uint64_t id = node.database(name).id();
+  node.cluster().mark_drop({id, true});
+  drop_and_wait(node, name);
+  return "/dqlite-node/dropped/" + name + "." + std::to_string(id);
+}
+
 // Returns name, ID and checksum of each database, and the names of the node's files for databases that are gone.
 std::string inventory(TestNode& node) {
   std::string text;
@@ -182,6 +190,100 @@ TEST(Drop, a_leftover_whose_wal_cannot_follow_it_fails_no_start) {
   const TestNode node(directory.path());
   STRCMP_EQUAL("leftover", file_content(path).c_str());
   STRCMP_EQUAL("its wal", file_content(path + "-wal").c_str());
+}
+
+TEST(Drop, an_inferred_drop_leaves_a_complete_copy_for_a_day) {
+  std::vector<std::string> copies;
+  std::vector<LogEntry> log;
+  {
+    TestNode node(directory.path());
+    create_with(node, "current.db", "row");
+    node.checkpoint();
+    create_with(node, "lagging.db", "row");
+    for (const char* name : {"current.db", "lagging.db"})
+      copies.push_back(directory.path() + infer_drop(node, name));
+    log = node.cluster().log();
+  }
+  TestNode node(directory.path(), log);
+  DroppedCopies& kept = node.databases().dropped_copies();
+  kept.expire(Clock::now() + std::chrono::hours(23));
+  STRCMP_CONTAINS("2 such copies", kept.warning().c_str());
+  for (const std::string& copy : copies) STRCMP_EQUAL("row", Sql(copy).value("SELECT x FROM t").c_str());
+  kept.expire(Clock::now() + std::chrono::hours(24));
+  CHECK_TRUE(std::filesystem::is_empty(directory.path() + "/dqlite-node/dropped"));
+  STRCMP_EQUAL("", kept.warning().c_str());
+}
+
+TEST(Drop, the_oldest_copy_is_deleted_when_space_is_short) {
+  struct NearlyFull : ForwardingFiles {
+    Result<uint64_t> free_bytes(const std::string&) override { return 1000; }
+  } files;
+  TestNode node(directory.path(), {}, {}, files);
+  for (const char* name : {"older.db", "newer.db"}) create_with(node, name, "row");
+  const std::string older = directory.path() + infer_drop(node, "older.db");
+  const std::string newer = directory.path() + infer_drop(node, "newer.db");
+  node.databases().dropped_copies().expire(Clock::now());
+  CHECK_FALSE(std::filesystem::exists(older));
+  CHECK_TRUE(std::filesystem::remove(newer));
+  node.databases().dropped_copies().expire(Clock::now());
+  STRCMP_EQUAL("", node.databases().dropped_copies().warning().c_str());
+}
+
+TEST(Drop, the_file_is_moved_aside_if_an_inferred_drop_cannot_keep_its_copy) {
+  TestNode node(directory.path());
+  create_with(node, "tenant.db", "row");
+  std::ofstream(directory.path() + "/dqlite-node/dropped") << "not a directory";
+  infer_drop(node, "tenant.db");
+  STRCMP_EQUAL("row", Sql(directory.path() + "/tenant.db.aside-1").value("SELECT x FROM t").c_str());
+}
+
+TEST(Drop, an_order_after_a_failed_inferred_drop_leaves_no_copy) {
+  TestNode node(directory.path());
+  create_with(node, "tenant.db", "row");
+  for (const bool is_inferred : {true, false})
+    node.cluster().mark_drop({node.database("tenant.db").id(), is_inferred});
+  drop_and_wait(node, "tenant.db");
+  CHECK_FALSE(std::filesystem::exists(directory.path() + "/dqlite-node/dropped"));
+}
+
+TEST(Drop, a_snapshot_leaves_a_copy_only_if_the_drop_was_inferred) {
+  TestNode leader(other_directory.path());
+  for (const char* name : {"app.db", "inferred.db", "ordered.db"}) create_with(leader, name, "row");
+  TestNode node(directory.path(), leader.cluster().log());
+  node.cluster().set_other(&leader.databases());
+  const std::string copy = directory.path() + infer_drop(leader, "inferred.db") + ".incomplete";
+  drop_and_wait(leader, "ordered.db");
+  leader.checkpoint();
+  CHECK_TRUE(receive(node, stream_of(leader)).is_ok());
+  STRCMP_EQUAL("row", Sql(copy).value("SELECT x FROM t").c_str());
+  CHECK_EQUAL(1U, posix_files().list(directory.path() + "/dqlite-node/dropped")->size());
+}
+
+TEST(Drop, an_inferred_drop_that_is_stopped_at_any_call_leaves_its_copy) {
+  TestNode leader(other_directory.path());
+  create_with(leader, "tenant.db", "row");
+  leader.checkpoint();
+  const std::string copy = infer_drop(leader, "tenant.db");
+  const std::string expected = file_content(other_directory.path() + copy);
+  const std::vector<LogEntry> log = leader.cluster().log();
+  bool is_stopped = true;
+  for (uint64_t call = 1; is_stopped; call++) {
+    FaultDisk disk(call);
+    {
+      NodeOnDisk run(disk, directory.path(), {log.begin(), log.end() - 1});
+      disk.fail_call(call, Fault::kStop);
+      run.node.cluster().follow(log);
+      run.node.cluster().wait_idle();
+      is_stopped = disk.stopped();
+    }
+    disk.lose_power();
+    NodeOnDisk run(disk, directory.path(), log, log.size() - 1);  // the mark has left the log
+    STRCMP_EQUAL("", inventory(run.node).c_str());
+    const auto file = run.locked.open(directory.path() + copy, false);
+    Bytes content(expected.size());
+    CHECK_TRUE(file && (*file)->read(0, content));
+    CHECK_TRUE(content == Bytes(expected.begin(), expected.end()));
+  }
 }
 
 TEST(Drop, a_node_whose_directory_was_moved_leaves_the_next_one_at_its_path_alone) {
