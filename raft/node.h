@@ -289,6 +289,7 @@ class Node {
   // may know less than it acknowledged before its restart [A2].
   virtual Status wait_caught_up(Deadline deadline) = 0;
   [[nodiscard]] virtual bool is_caught_up() const = 0;  // cheap; true for ever once true
+  [[nodiscard]] virtual bool is_spare() const = 0;  // cheap; by the newest configuration in this node's log
   // Waits until a leader is known, or until it is clear that there is none to wait for.
   virtual Status wait_leader(Deadline deadline) = 0;
   [[nodiscard]] virtual NodeState node_state() const = 0;  // cheap: one atomic load

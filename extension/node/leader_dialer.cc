@@ -10,7 +10,6 @@
 #include "codec/base/mutex.h"
 #include "codec/base/thread.h"
 #include "extension/client/secure_connector.h"
-#include "extension/node/node_condition.h"
 #include "vfs/commit/replicator.h"
 
 namespace dqlite::extension {
@@ -67,14 +66,10 @@ LeaderDialer::LeaderDialer(raft::Node& node, raft::tls::Security security)
 
 Status LeaderDialer::obstacle() {
   const raft::NodeStatus status = node_.status();
-  const auto refusal = [&](const char* why) {
-    return Status(Code::kNotLeader,
-                  "this node is not the leader; write on the leader, " + status.leader_address + why);
-  };
-  if (is_spare(status)) return refusal(" (this node is a spare and stores no data)");
   for (const raft::MemberStatus& member : status.members) {
-    if (member.is_leader && !member.grants_leases.value_or(true))
-      return refusal(" (its version does not accept writes from other nodes)");
+    if (!member.is_leader || member.grants_leases.value_or(true)) continue;
+    return {Code::kNotLeader, "this node is not the leader; write on the leader, " + status.leader_address +
+                                  " (its version does not accept writes from other nodes)"};
   }
   return Status::ok();
 }

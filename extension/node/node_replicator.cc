@@ -40,9 +40,9 @@ vfs::NodeState NodeReplicator::node_state() {
     case raft::NodeState::kLeader:
       return vfs::NodeState::kLeader;
     case raft::NodeState::kFollower:
-      return vfs::NodeState::kFollower;
+      return opened->is_spare() ? vfs::NodeState::kSpare : vfs::NodeState::kFollower;
     case raft::NodeState::kLeaderless:
-      return vfs::NodeState::kLeaderless;
+      return opened->is_spare() ? vfs::NodeState::kSpare : vfs::NodeState::kLeaderless;
     case raft::NodeState::kRemoved:
       return vfs::NodeState::kRemoved;
     case raft::NodeState::kPoisoned:
@@ -92,6 +92,7 @@ Status NodeReplicator::confirm_leadership(uint64_t term, Deadline deadline) {
 }
 
 Status NodeReplicator::read_barrier(Deadline deadline) {
+  if (node_state() == vfs::NodeState::kSpare) return vfs::refusal_of_spare();
   raft::Node* opened = node();
   return opened == nullptr ? not_open_yet() : with_refusal(opened->read_barrier(deadline), *opened);
 }
@@ -145,6 +146,7 @@ Status NodeReplicator::wait_leader(Deadline deadline) {
 }
 
 Result<uint64_t> NodeReplicator::request_checkpoint(Deadline deadline) {
+  if (node_state() == vfs::NodeState::kSpare) return vfs::refusal_of_spare();
   raft::Node* opened = node();
   if (opened == nullptr) return not_open_yet();
   auto payload = std::make_shared<const Bytes>(codec::encode(codec::Command(codec::Checkpoint{})));

@@ -52,6 +52,8 @@ void MemberRuntime::update_shared_state() {
                          (is_spare() && applied >= commit);
   if (core_.leader() != 0 && std::exchange(counted_term_, core_.term()) != core_.term()) leader_changes_++;
   shared.leader_term.store(removed_ || core_.leader() == 0 ? 0 : core_.term());
+  const Member* self = core_.configuration().find(core_.self());
+  shared.is_spare.store(self != nullptr && self->role == MemberRole::kSpare);
   shared.node_state.store(node_state());
   shared.commit.store(commit);
   shared.durable.store(durable);

@@ -162,6 +162,7 @@ class RealNode final : public Node {
                         "this node to learn what was committed before its restart");
   }
   [[nodiscard]] bool is_caught_up() const override { return shared_.caught_up.load(); }
+  [[nodiscard]] bool is_spare() const override { return shared_.is_spare.load(); }
   Status wait_leader(Deadline deadline) override;
   [[nodiscard]] NodeState node_state() const override { return shared_.node_state.load(); }
   [[nodiscard]] Term leader_term() const override { return shared_.leader_term.load(); }
@@ -518,13 +519,14 @@ Result<Index> RealNode::read_index(Deadline deadline) {
 
 Status RealNode::wait_leader(Deadline deadline) {
   const auto is_decided = [this] {
-    return shared_.leader.load() != 0 || node_state() == NodeState::kNew ||
+    return shared_.leader.load() != 0 || is_spare() || node_state() == NodeState::kNew ||
            node_state() == NodeState::kRemoved;
   };
   Status waited = shared_.wait(is_decided, deadline, "a leader");
   if (!waited) return waited.code() == Code::kTimeout ? Status(Code::kNoQuorum, waited.message()) : waited;
   if (shared_.leader.load() != 0) return Status::ok();
   if (node_state() == NodeState::kRemoved) return refusal_of_removed();
+  if (is_spare()) return {Code::kNoQuorum, "no leader is known: this node is a spare"};
   return {Code::kNoQuorum, "this node does not belong to a cluster yet, so there is no leader to wait for"};
 }
 

@@ -25,6 +25,7 @@ class SharedNodeState {
   // the applier writes `applied` and then reads this. So at least one of them sees what the other wrote.
   std::atomic<Index> report_at{0};
   std::atomic<bool> caught_up{false};
+  std::atomic<bool> is_spare{false};
   std::atomic<bool> has_its_role{false};        // a voter, or a member that is not to become one
   std::atomic<Fitness> fitness{Fitness::kFit};  // written by Node::set_fitness
   std::atomic<NodeId> leader{0};

@@ -216,6 +216,8 @@ Status HostAccess::refuse_write() {
     case NodeState::kFollower:
       return {Code::kNotLeader,
               "this node is not the leader; write on the leader, " + replicator.leader_address()};
+    case NodeState::kSpare:
+      return refusal_of_spare();
     case NodeState::kRemoved:
       return {Code::kNotLeader, replicator.fault()};
     case NodeState::kFailed:

@@ -41,12 +41,19 @@ enum class NodeState : uint8_t {
   kLeader,      // ordered events tell the DatabaseSet whether this node may write
   kFollower,    // another node leads
   kLeaderless,  // no leader is known
+  kSpare,       // a member that receives no entries, and is told of no leader
   kRemoved,     // the cluster continues without this node
   kFailed,      // the node stopped acknowledging
 };
 
 inline constexpr const char* kNoLeader =
     "no leader is known: a majority of the cluster's voters (a quorum) must be running and reachable";
+
+inline Status refusal_of_spare() {
+  return {
+      Code::kNotLeader,
+      "this node is a spare and stores no data; use a voter or a standby, or call dqlite_exec() or dqlite_query()"};
+}
 
 class Replicator {
  public:
