@@ -290,6 +290,9 @@ class Node {
   virtual Status wait_caught_up(Deadline deadline) = 0;
   [[nodiscard]] virtual bool is_caught_up() const = 0;  // cheap; true for ever once true
   [[nodiscard]] virtual bool is_spare() const = 0;  // cheap; by the newest configuration in this node's log
+  // True until this member has applied the entry that added it, or that ended its time as a spare. Its state machine
+  // passes through the cluster's past meanwhile, which must not be read. Cheap.
+  [[nodiscard]] virtual bool replays_history() const = 0;
   // Waits until a leader is known, or until it is clear that there is none to wait for.
   virtual Status wait_leader(Deadline deadline) = 0;
   [[nodiscard]] virtual NodeState node_state() const = 0;  // cheap: one atomic load

@@ -20,6 +20,7 @@ SqlRow database_row(vfs::Database& database) {
 
 Result<SqlRows> list_databases(LocalNode& node, const CommandCall&) {
   SqlRows all;
+  if (node.consensus().replays_history()) return all;
   for (const vfs::SharedDatabase& database : node.databases().databases()) {
     if (database->id() != 0 && !database->is_dropped()) all.push_back(database_row(*database));
   }

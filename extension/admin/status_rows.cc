@@ -53,7 +53,7 @@ void add_log(Rows& rows, LocalNode& node, const raft::NodeStatus& status) {
                                                                  static_cast<double>(status.sync_count));
   rows.add("snapshot_received", number_if(status.snapshot_size != 0, status.snapshot_received));
   rows.add("snapshot_size", number_if(status.snapshot_size != 0, status.snapshot_size));
-  rows.number("is_caught_up", node.consensus().is_caught_up() ? 1 : 0);
+  rows.number("is_caught_up", node.consensus().is_caught_up() && !node.consensus().replays_history() ? 1 : 0);
   rows.text("fault", status.fault);
 }
 

@@ -14,7 +14,7 @@ namespace dqlite::extension {
 // Each message says what is wrong and what to do. Empty messages are ignored.
 struct HealthFacts {
   raft::NodeStatus status;
-  bool is_caught_up = false;      // see raft::Node::is_caught_up
+  bool is_caught_up = false;      // see raft::Node::is_caught_up and replays_history
   bool is_meant_to_join = false;  // the URI has join=
   // Says that this node's certificate has expired. Open connections continue, but no new one can be made.
   std::string expired_certificate;

@@ -304,7 +304,7 @@ void LocalNode::note_parameter_error(const std::string& error) {
 HealthFacts LocalNode::health_facts() {
   HealthFacts facts;
   facts.status = consensus_->status();
-  facts.is_caught_up = consensus_->is_caught_up();
+  facts.is_caught_up = consensus_->is_caught_up() && !consensus_->replays_history();
   facts.is_meant_to_join = is_meant_to_join_;
   facts.missing_voters = founding_gate_->obstacle();
   facts.expired_certificate = security_.expiry();

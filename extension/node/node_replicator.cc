@@ -112,27 +112,12 @@ bool NodeReplicator::is_caught_up() {
   return opened != nullptr && opened->is_caught_up();
 }
 
-// A node that joins or restores has no state yet. A member has one when it has applied the entry that made it a member,
-// whose index is its id.
 bool NodeReplicator::awaits_first_state() {
   raft::Node* opened = node();
-  if (opened == nullptr || has_state_.load(std::memory_order_relaxed)) return false;
-  switch (opened->node_state()) {
-    case raft::NodeState::kNew:
-      return !cluster_bootstrap_->restore().progress().empty();
-    case raft::NodeState::kJoining:
-      return true;
-    case raft::NodeState::kLeader:
-    case raft::NodeState::kFollower:
-    case raft::NodeState::kLeaderless:
-      break;
-    default:
-      return false;
-  }
-  const raft::NodeStatus status = opened->status();
-  if (status.applied_index < status.identity.node_id) return true;
-  has_state_.store(true, std::memory_order_relaxed);
-  return false;
+  if (opened == nullptr) return false;
+  const raft::NodeState state = opened->node_state();
+  if (state == raft::NodeState::kNew) return !cluster_bootstrap_->restore().progress().empty();
+  return state == raft::NodeState::kJoining || opened->replays_history();
 }
 
 Status NodeReplicator::wait_caught_up(Deadline deadline) {

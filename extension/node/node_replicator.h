@@ -59,7 +59,6 @@ class NodeReplicator : public vfs::Replicator {
   bool marks_time_ = false;                        // written before node_
   ClusterBootstrap* cluster_bootstrap_ = nullptr;  // written before node_
   std::atomic<raft::Node*> node_{nullptr};
-  std::atomic<bool> has_state_{false};
   Mutex mutex_;
   std::map<raft::NodeId, Deadline> silent_until_ DQLITE_GUARDED_BY(mutex_);
 };

@@ -403,6 +403,10 @@ EntryId Core::log_start() const {
   return state_->log.start();
 }
 
+Index Core::committed_configuration_index() const {
+  return state_->configurations.at(state_->commit).first;
+}
+
 Result<LogStart> Core::log_start_at(Index index) const {
   const State& s = *state_;
   const std::optional<Term> term = s.log.term_at(index);

@@ -338,6 +338,7 @@ class Core {
   [[nodiscard]] bool is_installing() const;  // a snapshot is replacing its log
   [[nodiscard]] const Configuration& configuration() const;  // the newest in the log
   [[nodiscard]] const Configuration& committed_configuration() const;
+  [[nodiscard]] Index committed_configuration_index() const;
   [[nodiscard]] EntryId log_start() const;  // the log begins after this entry
   // The log start at `index`: the term there, and the last configuration committed at or below it.
   [[nodiscard]] Result<LogStart> log_start_at(Index index) const;

@@ -123,6 +123,11 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
   services_.writer.begin(log_, services_.raise_level);
   services_.applier.begin(log_, apply_sent_);
   services_.shared.caught_up.store(false);
+  // A member's id is the index of the entry that added it. A damaged log may end before that entry.
+  const bool has_all_that_is_left = !files.failed && files.may_force_new_cluster;
+  services_.shared.admitted_at.store(held_ >= identity.node_id || has_all_that_is_left ? 0
+                                                                                       : identity.node_id);
+  track_admission();
   if (identity.removed) become_removed();
   services_.shared.node_state.store(NodeState::kLeaderless);  // member of a cluster from the first moment on
 }
@@ -378,6 +383,7 @@ void MemberRuntime::tell_core_applied() {
 // Order that the state machine relies on [A1]: a loss of leadership comes before what the next leader
 // commits, and a proposal's entry is announced before it is cut off or applied.
 void MemberRuntime::process(Output& output) {
+  track_admission();
   if (output.configuration_changed) process_configuration();
   if (output.restored) peer_records_.found_out(*output.restored);
   if (output.repaired) repaired();

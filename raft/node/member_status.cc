@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <limits>
 #include <utility>
 
 #include "raft/membership/known_leader.h"
@@ -38,6 +39,18 @@ NodeState MemberRuntime::node_state() const {
 bool MemberRuntime::is_spare() const {
   const Member* self = core_.committed_configuration().find(core_.self());
   return self != nullptr && self->role == MemberRole::kSpare;
+}
+
+// Runs before the applier gets entries. A spare learns of no commit after its demotion until it is promoted, so such a
+// commit shows a promotion whose index is not known yet.
+void MemberRuntime::track_admission() {
+  std::atomic<Index>& admitted_at = services_.shared.admitted_at;
+  if (is_spare()) {
+    if (spare_since_ == 0) spare_since_ = core_.committed_configuration_index();
+    if (core_.commit_index() > spare_since_) admitted_at.store(std::numeric_limits<Index>::max());
+  } else if (std::exchange(spare_since_, 0) != 0) {
+    admitted_at.store(core_.committed_configuration_index());
+  }
 }
 
 void MemberRuntime::update_shared_state() {

@@ -163,6 +163,9 @@ class RealNode final : public Node {
   }
   [[nodiscard]] bool is_caught_up() const override { return shared_.caught_up.load(); }
   [[nodiscard]] bool is_spare() const override { return shared_.is_spare.load(); }
+  [[nodiscard]] bool replays_history() const override {
+    return shared_.applied.load() < shared_.admitted_at.load();
+  }
   Status wait_leader(Deadline deadline) override;
   [[nodiscard]] NodeState node_state() const override { return shared_.node_state.load(); }
   [[nodiscard]] Term leader_term() const override { return shared_.leader_term.load(); }

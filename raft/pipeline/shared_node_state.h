@@ -26,6 +26,7 @@ class SharedNodeState {
   std::atomic<Index> report_at{0};
   std::atomic<bool> caught_up{false};
   std::atomic<bool> is_spare{false};
+  std::atomic<Index> admitted_at{0};            // see Node::replays_history
   std::atomic<bool> has_its_role{false};        // a voter, or a member that is not to become one
   std::atomic<Fitness> fitness{Fitness::kFit};  // written by Node::set_fitness
   std::atomic<NodeId> leader{0};

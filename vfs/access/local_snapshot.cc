@@ -13,6 +13,14 @@ LocalSnapshot::LocalSnapshot(DatabaseSet& databases, Database& database, int tim
   read_state_ = &database_.readers().read_state();
 }
 
+Status LocalSnapshot::has_state() {
+  if (has_state_) return Status::ok();
+  const bool has_pages = database_.committed().mark.page_count != 0;
+  DQLITE_TRY(databases_.has_state(database_));
+  has_state_ = has_pages;
+  return Status::ok();
+}
+
 DatabaseView LocalSnapshot::hold(const CommitMark& mark) {
   database_.readers().hold(reader_, mark);
   return database_.view(mark);

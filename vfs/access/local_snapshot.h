@@ -17,7 +17,7 @@ class LocalSnapshot final : public StateAccess {
   LocalSnapshot(const LocalSnapshot&) = delete;
   LocalSnapshot& operator=(const LocalSnapshot&) = delete;
 
-  Status has_state() override { return databases_.has_state(database_); }
+  Status has_state() override;
   bool wait_timed_out() override { return databases_.leadership().wait_timed_out(timeout_); }
   Status availability() override { return database_.availability(); }
   DatabaseView committed() override { return database_.committed(); }
@@ -66,6 +66,7 @@ class LocalSnapshot final : public StateAccess {
   const std::chrono::milliseconds timeout_;
   const ReadState* read_state_ = nullptr;
   ReadSnapshot reader_;
+  bool has_state_ = false;
 };
 
 }  // namespace dqlite::vfs

@@ -19,7 +19,8 @@ class StateAccess {
   virtual ~StateAccess() = default;
 
   // --- before a snapshot ---
-  virtual Status has_state() = 0;     // DatabaseSet::has_state
+  // See DatabaseSet::has_state. Once it is ok for a database with pages, it stays so.
+  virtual Status has_state() = 0;
   virtual bool wait_timed_out() = 0;  // Leadership::wait_timed_out
   virtual Status availability() = 0;
   virtual DatabaseView committed() = 0;

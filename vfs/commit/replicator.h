@@ -80,7 +80,8 @@ class Replicator {
   // False after a restart until this node knows that all it had acknowledged is committed [A2].
   [[nodiscard]] virtual bool is_caught_up() = 0;
   virtual Status wait_caught_up(Deadline deadline) = 0;
-  // True while this node joins a cluster whose state it has not got yet: an empty database says nothing then.
+  // True while this node joins a cluster whose state it has not got yet. A database may be empty then, or be
+  // one that was dropped long ago.
   virtual bool awaits_first_state() { return false; }
   // Waits until a leader is known, which may be this node, or until it is clear that there is none to wait
   // for.

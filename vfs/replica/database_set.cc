@@ -143,11 +143,13 @@ void DatabaseSet::release_files() {
   for (const SharedDatabase& database : databases()) database->versions().file().release();
 }
 
-Status DatabaseSet::has_state(Database& database) {
-  if (!replicator_->awaits_first_state() || database.committed().mark.page_count != 0) return Status::ok();
-  if (replicator_->node_state() == NodeState::kNew)
-    return {Code::kBusy, "this node is restoring its databases from the archive"};
-  const std::string in_the_way = replicator_->node_state() == NodeState::kJoining ? replicator_->fault() : "";
+Status DatabaseSet::has_state(Database& /*database*/) {
+  if (!replicator_->awaits_first_state()) return Status::ok();
+  const NodeState state = replicator_->node_state();
+  if (state == NodeState::kNew) return {Code::kBusy, "this node is restoring its databases from the archive"};
+  const bool has_cause =
+      state == NodeState::kJoining || state == NodeState::kRemoved || state == NodeState::kFailed;
+  const std::string in_the_way = has_cause ? replicator_->fault() : "";
   return {Code::kBusy, "this node is joining a cluster and has not received its data yet" +
                            (in_the_way.empty() ? "" : ": " + in_the_way)};
 }

@@ -123,7 +123,11 @@ bool LinkHandler::serve(const sharing::Map& request) {
   mappings_.merge(added);
   if (last_mapping_++ == 0 && peer_.origin == Origin::kGuest) server_.count_guest(1);
   if (peer_.origin == Origin::kGuest) server_.refusals().note_success();
-  link_.queue(sharing::Done{last_mapping_, Bytes(databases_.replicator().is_caught_up() ? 1 : 0)});
+  // A host that has caught up sends one byte. It is 1 if the node is joining a cluster, or may still join one.
+  Replicator& replicator = databases_.replicator();
+  const uint8_t may_lack_state =
+      replicator.node_state() == NodeState::kNew || replicator.awaits_first_state() ? 1 : 0;
+  link_.queue(sharing::Done{last_mapping_, replicator.is_caught_up() ? Bytes{may_lack_state} : Bytes()});
   return link_.flush(Deadline::max(), std::array{(*publisher)->descriptor(), descriptor->number()}).is_ok();
 }
 

@@ -49,6 +49,7 @@ Result<std::shared_ptr<Mapping>> Mapping::open(Dialer& host, const std::shared_p
   (*mapping)->number_ = done.number;
   (*mapping)->is_caught_up = !done.bytes.empty();
   (*mapping)->may_be_behind = done.bytes.empty();
+  (*mapping)->may_lack_state = done.bytes.empty() || done.bytes[0] != 0;
   return mapping;
 }
 

@@ -73,8 +73,10 @@ class Mapping {
   bool discard();
 
   std::atomic<bool> is_superseded{false};  // no snapshot begins here any more
-  std::atomic<bool> is_caught_up{false};   // the host has all that the node ever acknowledged [A2]
-  std::atomic<bool> may_be_behind{true};   // reads wait for that, since no earlier host generation was mapped
+  std::atomic<bool> may_lack_state{
+      false};  // the host must be asked before pages are read (DatabaseSet::has_state)
+  std::atomic<bool> is_caught_up{false};  // the host has all that the node ever acknowledged [A2]
+  std::atomic<bool> may_be_behind{true};  // reads wait for that, since no earlier host generation was mapped
 
  private:
   [[nodiscard]] bool is_in_ring(uint64_t sequence, size_t ring_size) const;

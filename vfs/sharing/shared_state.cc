@@ -49,10 +49,20 @@ DatabaseView SharedState::view(const PublishedState& state, const CommitMark& ma
   return view;
 }
 
-// An empty database may be that of a node which joins. Without a host the last answer holds.
+// On a node that joins, a database may be empty or be one of the past.
 Status SharedState::has_state() {
-  has_state_ = has_state_ || newest_state().newest.page_count != 0;
-  if (has_state_ || !node_->is_writable(true)) return Status::ok();
+  if (has_state_) return Status::ok();
+  const bool has_pages = newest_state().newest.page_count != 0;
+  const bool was_refused = said_of_state_ && said_of_state_->code() == Code::kBusy;
+  if (!has_pages || was_refused || mapping().may_lack_state) DQLITE_TRY(ask_for_state());
+  has_state_ = has_pages;
+  if (has_pages) mapping().may_lack_state = false;
+  return Status::ok();
+}
+
+// Without a host the last answer holds.
+Status SharedState::ask_for_state() {
+  if (!node_->is_writable(true)) return said_of_state_.value_or(Status::ok());
   if (said_of_state_ && mapping().is_current() && mapping().link()->wait_ended(Clock::now()))
     return *said_of_state_;
   const std::chrono::milliseconds timeout(said_of_state_ ? 0 : timeout_ms_);

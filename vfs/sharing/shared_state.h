@@ -58,6 +58,7 @@ class SharedState final : public StateAccess {
     return mapping().published().valid_until(slot_->discards, slot_->committed);
   }
   [[nodiscard]] bool is_unchanged() const;
+  Status ask_for_state();
   void follow_host();
   PublishedState newest_state();
   [[nodiscard]] DatabaseView view(const PublishedState& state, const CommitMark& mark) const;
@@ -73,7 +74,7 @@ class SharedState final : public StateAccess {
   // The state whose newest commit the last snapshot was; 0: it was none, or it was not served.
   uint64_t state_number_ = 0;
   bool has_state_ = false;
-  std::optional<Status> said_of_state_;  // the last answer of a host, while the database has no page
+  std::optional<Status> said_of_state_;  // the last answer of a host, until `has_state_`
   Status unreadable_;                    // why the last snapshot could not be shown
 };
 

@@ -45,7 +45,8 @@ Connection::Connection(const sqlite3_file* file, std::shared_ptr<void> node_owne
       handle_(file),
       last_thread_(std::this_thread::get_id()),
       view_(access_, handle_, options_.timeout_ms, options_.renumber_after),
-      schema_(access_, handle_, view_, parts_of<JoiningSchema, &Connection::schema_>),
+      schema_(access_, handle_, view_, parts_of<JoiningSchema, &Connection::schema_>,
+              [this] { return move_to(*access_.node, 0).is_ok(); }),
       lock_(access_, handle_, options_.timeout_ms, parts_of<LockClient, &Connection::lock_>),
       write_(access_, handle_, view_, lock_, options_.max_transaction_mb, options_.idle_ms),
       upgrade_(access_, handle_, view_, lock_, write_),
@@ -340,10 +341,15 @@ Status Connection::follow_node() {
   if (access_.write->is_dropped()) return dropped_error(name());
   NodeAccess* newest = access_.node->successor();
   while (newest->successor() != nullptr) newest = newest->successor();
-  DQLITE_TRY_VALUE(DatabaseAccess access,
-                   newest->access_id(name(), access_.write->id(), options_.timeout_ms));
+  return move_to(*newest, access_.write->id());
+}
+
+// With the `id` 0, moves to whichever database has this connection's name.
+Status Connection::move_to(NodeAccess& node, uint64_t id) {
+  DQLITE_TRY_VALUE(DatabaseAccess access, node.access_id(name(), id, options_.timeout_ms));
   lock_.release();
   access_ = std::move(access);
+  database_id_ = id;
   lock_.reset();
   view_.invalidate();  // the same epoch and sequence may be another state there [G9]
   return Status::ok();
@@ -411,7 +417,7 @@ bool Connection::sees_tip() const {
 }
 
 SnapshotUpgrade::Freedom Connection::upgrade_freedom() const {
-  if (schema_.shows_placeholder()) return SnapshotUpgrade::Freedom::kNone;
+  if (schema_.shows_placeholder() || view_.hides_pages()) return SnapshotUpgrade::Freedom::kNone;
   // The snapshot of a database that the transaction only reads cannot move. If that database has changed since, the
   // transaction could see half of another transaction over both [P13].
   for (const Connection* sibling : ConnectionRegistry::of(handle())) {

@@ -147,6 +147,7 @@ class Connection {
   int check_available();
   int wait_until_current();
   Status follow_node();
+  Status move_to(NodeAccess& node, uint64_t id);
   int unlock_read();
   int lock_write();
   int acquire_write();

@@ -24,11 +24,19 @@ bool reads_databases(const char* sql) {
 
 }  // namespace
 
+// Returns true if the node has its data, and otherwise hides the database. A connection that waits has read nothing, so
+// a drop that the node replays meanwhile moves it to the next database of its name.
+bool JoiningSchema::check_state() {
+  Status there = access_.state->has_state();
+  while (awaits_state_ && access_.write->is_dropped() && reopen_()) there = access_.state->has_state();
+  awaits_state_ = there.code() == Code::kBusy;
+  view_.hide(!there);
+  if (there) show_schema(0);
+  return there.is_ok();
+}
+
 int JoiningSchema::lock_read() {
-  if (access_.state->has_state()) {
-    show_schema(0);
-    return SQLITE_OK;
-  }
+  if (check_state()) return SQLITE_OK;
   if (sqlite3_stmt* statement = next_running(handle_.get())) {
     const char* sql = sqlite3_sql(statement);
     // A running statement was prepared after all, so SQLite has accepted the schema that it was shown. ATTACH
@@ -53,9 +61,7 @@ int JoiningSchema::lock_read() {
 // Waits for the data in the busy handler.
 int JoiningSchema::wait_for_state() {
   while (handle_.call_busy_handler()) {
-    if (!access_.state->has_state()) continue;
-    show_schema(0);
-    return SQLITE_OK;
+    if (check_state()) return SQLITE_OK;
   }
   // SQLite has forgotten the schemas that changed, and reads them again for the next statement.
   for (JoiningSchema* sibling : schemas_of_(handle_.get())) sibling->seen_ = Seen::kUnread;

@@ -1,5 +1,6 @@
 // What a connection sees while its node joins a cluster and has no data yet. An empty database would be wrong, because
-// statements would fail with "no such table".
+// statements would fail with "no such table". The pages that the node has replayed so far are hidden, because they may
+// belong to a database that was dropped long ago.
 //
 // A statement that reads is refused with SQLITE_BUSY, so that SQLite's busy handler waits for the data. But SQLite
 // calls no busy handler while it prepares a statement, and that fails first if the statement names a table. SQLite then
@@ -18,7 +19,9 @@
 // Called on the connection's thread.
 #pragma once
 
+#include <functional>
 #include <span>
+#include <utility>
 
 #include "vfs/sqlite/wal_view.h"
 
@@ -26,9 +29,11 @@ namespace dqlite::vfs {
 
 class JoiningSchema {
  public:
-  JoiningSchema(const DatabaseAccess& access, SqliteHandle& handle, WalView& view,
-                PartsOf<JoiningSchema> schemas_of)
-      : access_(access), handle_(handle), view_(view), schemas_of_(schemas_of) {}
+  // `reopen` moves `access` to the database that has the name now, and returns false if there is none.
+  JoiningSchema(
+      const DatabaseAccess& access, SqliteHandle& handle, WalView& view, PartsOf<JoiningSchema> schemas_of,
+      std::function<bool()> reopen = [] { return false; })
+      : access_(access), handle_(handle), view_(view), schemas_of_(schemas_of), reopen_(std::move(reopen)) {}
 
   // Called when SQLite takes a read lock, except at its second attempt. Returns SQLITE_OK if SQLite may read.
   int lock_read();
@@ -45,6 +50,7 @@ class JoiningSchema {
     kChanged,  // SQLite has read a schema, and was then shown another one
   };
 
+  bool check_state();
   int wait_for_state();
   int refuse();
   void show_schema(uint32_t cookie);
@@ -53,6 +59,8 @@ class JoiningSchema {
   SqliteHandle& handle_;
   WalView& view_;
   const PartsOf<JoiningSchema> schemas_of_;
+  const std::function<bool()> reopen_;
+  bool awaits_state_ = false;
   Seen seen_ = Seen::kUnread;
   uint32_t cookie_ = 0;  // the placeholder's schema version; 0 if SQLite is shown the database as it is
 };

@@ -134,6 +134,20 @@ void WalView::keep_header(const DatabaseView& view) {
 
 // --- snapshots ---
 
+void WalView::hide(bool is_hidden) {
+  if (is_hidden_ == is_hidden) return;
+  is_hidden_ = is_hidden;
+  hides_pages_ = false;
+  invalidate();
+}
+
+DatabaseView WalView::without_pages(DatabaseView view) {
+  hides_pages_ = hides_pages_ || view.mark.page_count != 0;
+  view.mark.page_count = view.file_page_count = 0;
+  view.backfill = view.mark.sequence;
+  return view;
+}
+
 bool WalView::begin_same() {
   if (needs_new_header() || cached_uncommitted_ != 0 || !access_.state->begin_same_read(view_)) return false;
   header_has_changed_ = only_committed_ = false;
@@ -145,12 +159,14 @@ bool WalView::begin_same() {
 // commits would make SQLite begin again until it gives up with SQLITE_PROTOCOL [V-B5].
 bool WalView::begin_again() {
   if (!is_second_attempt()) return false;
-  const std::optional<DatabaseView> again = access_.state->begin_read_again(view_);
+  std::optional<DatabaseView> again = access_.state->begin_read_again(view_);
+  if (again && is_hidden_) again = without_pages(*again);
   if (again) keep_header(*again);
   return again.has_value();
 }
 
 bool WalView::begin(const DatabaseView& view, bool only_committed) {
+  if (is_hidden_ && view.mark.page_count != 0) return begin(without_pages(view), only_committed);
   is_lost_ = false;
   only_committed_ = only_committed;
   by_number_until_ = 0;

@@ -45,6 +45,10 @@ class WalView {
   [[nodiscard]] bool is_valid() const { return !must_rebuild_; }
   // Makes the next snapshot change the header even for the same state, so that SQLite drops its cache.
   void drop_cache() { drops_cache_ = true; }
+  // While `is_hidden`, snapshots show a database without pages (JoiningSchema).
+  void hide(bool is_hidden);
+  // True if pages were left out for that reason.
+  [[nodiscard]] bool hides_pages() const { return hides_pages_; }
   // Called in a forked child. Forgets the parent's snapshot without releasing it.
   void leak_inherited();
 
@@ -65,7 +69,7 @@ class WalView {
   [[nodiscard]] bool is_second_attempt() const { return header_has_changed_ && !must_rebuild_; }
   // True if SQLite reads exactly `snapshot`, by the frames of the wal-index or by page numbers.
   [[nodiscard]] bool is_exact() const;
-  [[nodiscard]] bool is_tip() const { return access_.state->is_tip(view_.mark); }
+  [[nodiscard]] bool is_tip() const { return !hides_pages_ && access_.state->is_tip(view_.mark); }
   // Waits until all that SQLite was given is committed. Returns false if it is not, or not in time.
   bool wait_until_committed() const { return wait_until_committed(timeout_ms_); }
   bool wait_until_committed(int timeout_ms) const;
@@ -121,6 +125,7 @@ class WalView {
   [[nodiscard]] uint32_t private_number(uint64_t sequence) const {
     return static_cast<uint32_t>(sequence - offset_);
   }
+  DatabaseView without_pages(DatabaseView view);
   bool show(const DatabaseView& view);
   void keep_header(const DatabaseView& view);
   int read_frame(const PageImage& frame, std::span<uint8_t> page);
@@ -149,6 +154,8 @@ class WalView {
   bool has_read_lock_ = false;
   bool header_has_changed_ = false;  // true from the first attempt until the second [V-B5]
   bool is_lost_ = false;
+  bool is_hidden_ = false;
+  bool hides_pages_ = false;
   bool only_committed_ = false;
   // If not 0, a page is looked up by its number, in its newest version up to this sequence, and not by its frame.
   uint64_t by_number_until_ = 0;

@@ -67,7 +67,7 @@ class MemberFixture : public Utest {
     start_member();
   }
   // Starts the member, or starts it again.
-  void start_member() {
+  void start_member(NodeId id = 1) {
     LogOptions small;
     small.segment_bytes = 1 << 16;
     small.spare_segments = 0;
@@ -78,6 +78,7 @@ class MemberFixture : public Utest {
     log = std::move(*opened);
     MemberFiles files;
     files.identity = first_of_three();
+    files.identity.node_id = id;
     files.log = log;
     files.recovered = log->recovered();
     files.recovered.start.configuration = Cluster(3).first_configuration;

@@ -1,6 +1,8 @@
 // A member whose log writer runs only when the test says so: what the member tells others, and when.
 #include "raft/node/member_runtime.h"
 
+#include <map>
+
 #include "codec/base/clock.h"
 #include "tests/raft/node/member_fixture.h"
 
@@ -65,6 +67,44 @@ TEST(MemberRuntime, a_feature_level_is_not_reported_stored_or_applied_before_the
   CHECK_TRUE(writer_executor->run());
   CHECK(is_marked);
   check(kFeatureLevelEndedStreams, 5);
+}
+
+// The member joins with entry 4, and is a spare from entry 6 until entry 10. It starts with `stored` entries on its disk.
+static void check_replay_of_history(MemberFixture& node, Index stored) {
+  constexpr NodeId kSelf = 4;
+  const std::map<Index, MemberRole> roles = {{kSelf, MemberRole::kStandby},
+                                             {6, MemberRole::kSpare},
+                                             {8, MemberRole::kSpare},
+                                             {10, MemberRole::kStandby}};
+  const auto entry_at = [&](Index index) -> Entry {
+    if (!roles.contains(index)) return {index, 5, EntryKind::kNoop, nullptr};
+    Configuration changed = Cluster(3).first_configuration;
+    changed.members.push_back({kSelf, 1004, "here:1", roles.at(index)});
+    return {index, 5, EntryKind::kConfiguration, std::make_shared<const Bytes>(encode(changed))};
+  };
+  Persist persist;
+  persist.token = 1;
+  persist.hard_state = HardState{5, 0};
+  for (Index index = 1; index <= stored; index++) persist.entries.push_back(entry_at(index));
+  WORKS(node.log->append({persist}));
+  WORKS(node.log->append_commit(stored));
+  node.start_member(kSelf);
+  for (Index index = stored; index <= 11; index++) {
+    if (index > stored) node.member->step(append(2, kSelf, 5, {index - 1, 5}, {entry_at(index)}, index));
+    node.settle();
+    node.member->soon();
+    node.settle();
+    LONGS_EQUAL(index, node.shared.applied.load());
+    CHECK_EQUAL(index < kSelf || (index > 6 && index < 10), index < node.shared.admitted_at.load());
+  }
+}
+
+TEST(MemberRuntime, history_is_replayed_until_the_own_join_and_until_the_promotion_of_a_spare) {
+  check_replay_of_history(*this, 2);
+}
+
+TEST(MemberRuntime, a_promoted_spare_still_replays_history_after_a_restart) {
+  check_replay_of_history(*this, 9);
 }
 
 // Member 4 joined and was elected while this one was away. The entries that name it are still to come.

@@ -61,6 +61,28 @@ TEST(DroppedDatabase, a_guest_never_uses_the_next_database_through_an_old_connec
   check_dropped(old);
 }
 
+TEST(DroppedDatabase, a_node_that_replays_the_past_shows_only_the_database_that_has_the_name_at_its_end) {
+  Session(host).run("UPDATE counter SET v = 77");
+  host.replicator().await_first_state(true);
+  Session own(host);
+  Session other(guest);
+  for (Session* early : {&own, &other}) {
+    early->busy_timeout(0);
+    for (const char* sql :
+         {kCounter, kRaise, "SELECT v AS dqlite_v FROM counter", "SELECT * FROM sqlite_schema"})
+      LONGS_EQUAL_TEXT(kNoQuorum, early->attempt(sql), sql);
+    LONGS_EQUAL(0, early->number("SELECT count(*) AS dqlite_count FROM sqlite_schema"));
+    LONGS_EQUAL(SQLITE_BUSY, early->attempt("CREATE TABLE more(x)") & 0xff);
+  }
+  drop();
+  host.replicator().await_first_state(false);
+  create();
+  for (Session* early : {&own, &other}) LONGS_EQUAL(1, early->number(kCounter));
+  drop();
+  create();
+  for (Session* early : {&own, &other}) check_dropped(*early);
+}
+
 TEST(DroppedDatabase, a_guest_that_has_missed_the_drop_learns_of_it_from_the_next_host) {
   Session old(guest);
   old.run(kCounter);

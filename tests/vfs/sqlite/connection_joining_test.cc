@@ -114,6 +114,29 @@ TEST(JoiningConnection, nothing_is_copied) {
   }
 }
 
+TEST(JoiningConnection, pages_that_were_replayed_so_far_are_neither_read_nor_copied) {
+  Sql before(*node);
+  node->cluster().follow(member->cluster().log());
+  node->cluster().wait_idle();
+  Sql after(*node);
+  Sql copy(":memory:");
+  for (Sql* sql : {&before, &after, &before, &after}) {
+    sql->busy_timeout(0);
+    sqlite3_backup* backup = sqlite3_backup_init(copy.handle(), "main", sql->handle(), "main");
+    CHECK_EQUAL(kNoQuorum, sqlite3_backup_step(backup, -1));
+    sqlite3_backup_finish(backup);
+    check_busy(*sql, "VACUUM INTO '" + directory.path() + "/copy'");
+    STRCMP_EQUAL("7", sql->value(kOwnTable).c_str());
+    check_busy(*sql, "SELECT x FROM t");
+  }
+  copy.busy_timeout(0);
+  copy.run("CREATE TABLE own(x)");
+  copy.run("ATTACH 'file:" + node->directory() + "/app.db?vfs=dqlite' AS app");
+  check_busy(copy, "INSERT INTO own SELECT x FROM app.t");
+  node->cluster().await_first_state(false);
+  for (Sql* sql : {&before, &after, &copy}) STRCMP_EQUAL("there", sql->value("SELECT x FROM t").c_str());
+}
+
 TEST(JoiningConnection, a_statement_that_waits_finds_its_table) {
   Sql sql(*node);
   struct Wait {
