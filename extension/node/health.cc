@@ -126,6 +126,7 @@ Health assess_health(const HealthFacts& facts) {
     add_messages(write_faults, {leader_obstacle(facts)});
     // An expired certificate explains by itself why no member answers.
     if (facts.expired_certificate.empty()) cause = missing_leader(status);
+    if (status.is_fenced) cause = status.departure;
   }
   if (status.node_state == NodeState::kPoisoned) cause = condition_of(status);
 
@@ -143,7 +144,7 @@ Health assess_health(const HealthFacts& facts) {
     health.fitness = raft::Fitness::kUnfit;
   }
   health.summary = health.is_ready ? condition_of(status) : joined(obstacles);
-  add_messages(health.warnings, {status.warning, cause});
+  add_messages(health.warnings, {status.warning, cause, status.departure});
   for (const Messages& messages : {faults, facts.database_faults, write_faults, facts.warnings})
     add_messages(health.warnings, messages);
   add_messages(health.warnings, {facts.expired_certificate});

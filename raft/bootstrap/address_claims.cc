@@ -53,4 +53,11 @@ std::string AddressClaims::warning(const std::string& own_address) const {
          own_address + "') on " + claimants_.front();
 }
 
+std::string AddressClaims::warning_of_recovered(const std::string& own_address) const {
+  return "the former cluster is still running at " + listed(claimants_, " and ") +
+         ": this node left it through dqlite_recover('force'), and receives nothing that is written there; stop each of "
+         "those nodes, move its directory away, and let it join " +
+         own_address;
+}
+
 }  // namespace dqlite::raft

@@ -30,6 +30,8 @@ class AddressClaims {
   [[nodiscard]] std::string refusal(const std::string& own_address, bool has_data) const;
   // Warning for the users of a node that belongs to another cluster.
   [[nodiscard]] std::string warning(const std::string& own_address) const;
+  // Warning for the users of a node that has left the claiming cluster by a forced recovery.
+  [[nodiscard]] std::string warning_of_recovered(const std::string& own_address) const;
 
  private:
   [[nodiscard]] std::string claim(const std::string& own_address) const;

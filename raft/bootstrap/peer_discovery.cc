@@ -41,6 +41,7 @@ void PeerDiscovery::stop(const Status& reason) {
 
 void PeerDiscovery::hello_received(const net::Hello& hello) {
   if (handshake_.is_of_another_cluster(hello)) claims_.heard(hello, age_ms_);
+  if (handshake_.has_left(hello.cluster_id)) former_claims_.heard(hello, age_ms_);
 }
 
 void PeerDiscovery::check_unclaimed(bool has_data, StatusCompletion completion) {
@@ -60,6 +61,7 @@ void PeerDiscovery::answer_unclaimed() {
 }
 
 std::string PeerDiscovery::warning() const {
+  if (former_claims_.is_claimed(age_ms_)) return former_claims_.warning_of_recovered(handshake_.address());
   if (!claims_.is_claimed(age_ms_) || membership_() == Membership::kNone) return {};
   const std::string& address = handshake_.address();
   return membership_() == Membership::kNew ? claims_.refusal(address, false) : claims_.warning(address);

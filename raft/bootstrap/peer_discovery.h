@@ -74,6 +74,7 @@ class PeerDiscovery {
   int ticks_to_hello_ = 0;
 
   AddressClaims claims_;
+  AddressClaims former_claims_;                                   // of a cluster that this node has left
   std::vector<std::pair<bool, StatusCompletion>> claim_waiters_;  // with `has_data`
 };
 

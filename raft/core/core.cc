@@ -317,6 +317,17 @@ void Core::compacted(const LogStart& start) {
   s.configurations.compact_to(start.last.index);
 }
 
+void Core::resign() {
+  State& s = *state_;
+  if (s.fault) return;
+  if (s.role == Role::kLeader) s.become_follower(s.term, 0);
+  // No other member can be elected and overwrite the only voter's entries. Without this, a restart would hide the last
+  // transactions that it has acknowledged until it leads again.
+  const Configuration& agreed = committed_configuration();
+  if (s.is_sole_voter() && agreed.voter_count() == 1 && agreed.is_voter(self()) && s.vouches_for(last()))
+    s.commit_to(s.storage.durable_index());
+}
+
 void Core::set_may_campaign(bool may_campaign) {
   State& s = *state_;
   if (s.fault) return;

@@ -290,6 +290,8 @@ class Core {
   // False: the node votes and stores entries but does not campaign, as with a corrupt database, or before it
   // has a cluster id of its own.
   void set_may_campaign(bool may_campaign);
+  // Makes a leader a follower, without a successor.
+  void resign();
   // Tells that the connection to `peer` is gone: messages in flight are probably lost.
   void peer_unreachable(NodeId peer);
 

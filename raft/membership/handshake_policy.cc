@@ -156,6 +156,12 @@ bool HandshakePolicy::is_of_another_cluster(const net::Hello& hello) const {
   return hello.cluster_id.is_set() && hello.cluster_id != identity_.cluster_id && !has_left(hello.cluster_id);
 }
 
+bool HandshakePolicy::shows_departure(NodeId id, const net::Hello& answer) const {
+  const Member* member = configuration_.find(id);
+  return member != nullptr && answer.node_id == id && answer.instance == member->instance &&
+         is_of_another_cluster(answer) && !is_outdated(answer) && !runs_elsewhere(answer);
+}
+
 Status HandshakePolicy::judge_cluster(const net::Hello& hello) const {
   if (identity_.node_id == 0) return not_a_member();
   if (hello.cluster_id == identity_.cluster_id) return Status::ok();

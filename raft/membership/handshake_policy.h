@@ -84,6 +84,10 @@ class HandshakePolicy {
 
   // True for another cluster, unless it is one that this node has left.
   [[nodiscard]] bool is_of_another_cluster(const net::Hello& hello) const;
+  [[nodiscard]] bool has_left(const ClusterId& cluster) const;
+  // True if the answer to a probe comes from that member's own directory, and not from an older copy of it, but names
+  // another cluster. Only a forced recovery changes the cluster of a directory.
+  [[nodiscard]] bool shows_departure(NodeId id, const net::Hello& answer) const;
 
   // `to`: the receiver; 0: anybody.
   [[nodiscard]] net::Hello make_hello(NodeId to = 0) const;
@@ -132,7 +136,6 @@ class HandshakePolicy {
     bool takes_partial_snapshots = false;
   };
 
-  [[nodiscard]] bool has_left(const ClusterId& cluster) const;
   [[nodiscard]] Status judge_cluster(const net::Hello& hello) const;
   [[nodiscard]] Status not_a_member() const;
   [[nodiscard]] bool is_of_removed(const net::Hello& hello) const;

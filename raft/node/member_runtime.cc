@@ -110,7 +110,11 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
       peer_records_({core_, services.network, services.loop, services.reader, services.disk,
                      services.handshake, services.options.directory,
                      [this](const RepairMarker& marker) { restored(marker); }, services_.renumber, levels_},
-                    identity.cluster_id, files.recovered.commit) {
+                    identity.cluster_id, files.recovered.commit),
+      departures_({core_, services.network, services.loop, services.reader, services.disk, services.handshake,
+                   services.options.directory, services_.identify, services.options.election_ticks},
+                  files.departed) {
+  if (departures_.is_fenced()) core_.set_may_campaign(false);
   core_.applied(files.applied);
   apply_sent_ = applied_told_ = std::max(files.applied, files.recovered.start.last.index);
   caught_up_at_ = files.recovered.last_index;
@@ -270,6 +274,7 @@ void MemberRuntime::tick() {
   replacement_.tick();
   quorum_probe_.tick();
   peer_records_.tick();
+  departures_.tick();
   check_for_removal();
   if (space_.tick()) compactor_.ask();
   watch_progress();
@@ -494,7 +499,8 @@ void MemberRuntime::give_way() {
   const bool gives_way = (is_corrupt || is_unfit || space_.is_lasting()) && has_others;
   unled_ticks_ = gives_way && !hears_leader() ? unled_ticks_ + 1 : 0;
   const bool nobody_leads = unled_ticks_ > kLongestWithoutLeader * services_.options.election_ticks;
-  core_.set_may_campaign(!removed_ && (!gives_way || nobody_leads));
+  core_.set_may_campaign(!removed_ && departures_.may_campaign() && (!gives_way || nobody_leads));
+  if (departures_.is_fenced()) core_.resign();
   if (!gives_way) hands_over_at_ = 0;
   if (!gives_way || core_.role() != Role::kLeader || ticks_ < hands_over_at_) return;
   hands_over_at_ = ticks_ + kHandOverRetryFactor * services_.options.election_ticks;

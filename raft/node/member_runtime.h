@@ -10,6 +10,7 @@
 #include <unordered_map>
 
 #include "codec/base/clock.h"
+#include "raft/membership/departures.h"
 #include "raft/membership/feature_levels.h"
 #include "raft/membership/handshake_policy.h"
 #include "raft/membership/join_handler.h"
@@ -207,6 +208,7 @@ class MemberRuntime {
   StateQueries state_queries_;
   DiskSpaceMonitor space_;
   PeerRecords peer_records_;
+  Departures departures_;
   PeerSilence silence_{core_.self(), services_.network, services_.options.election_ticks};
   ProgressMonitor progress_;
 

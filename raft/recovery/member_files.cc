@@ -4,6 +4,7 @@
 
 #include "raft/log/checked_file.h"
 #include "raft/recovery/damaged_log.h"
+#include "raft/recovery/departures_file.h"
 #include "raft/recovery/first_state.h"
 #include "raft/recovery/force_new_cluster.h"
 #include "raft/recovery/install_marker.h"
@@ -237,6 +238,7 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
   files.recovered.vote_suspended_below = opened->vote_suspended_below;
   files.recovered.was_restored = opened->was_restored;
   files.recovered.heard = read_peer_records(disk, options.directory, identity.cluster_id);
+  files.departed = read_departures(disk, options.directory, identity.cluster_id);
   files.announced_levels = read_announced_levels(disk, options.directory);
   if (opened->is_alone) files.recovered.commit = files.recovered.last_index;
   // Term and vote are kept in memory alone if the log cannot be written: this member says nothing that

@@ -36,6 +36,7 @@ struct MemberFiles {
   std::string lost{};                  // the damage alone, without what is done about it
   bool may_force_new_cluster = false;  // failed, and no other member could help
   std::vector<AnnouncedLevel> announced_levels{};
+  std::vector<NodeId> departed{};  // see raft/membership/departures.h
 };
 
 // Opens the files of a member, and brings its log into agreement with the state machine. If making it a

@@ -258,7 +258,7 @@ mutation("a promise leaves before its write is durable", "raft/node/member_runti
          "  for (const Message& message : persist.after) services_.network.send(message);\n"
          "  outstanding_.push_back({persist.token, {}});")
 mutation("a member that doubts its copy campaigns", "raft/node/member_runtime.cc",
-         "core_.set_may_campaign(!removed_ && (!gives_way || nobody_leads));", "core_.set_may_campaign(!removed_);")
+         "core_.set_may_campaign(!removed_ && departures_.may_campaign() && (!gives_way || nobody_leads));", "core_.set_may_campaign(!removed_);")
 mutation("a leader that doubts its copy goes on", "raft/node/member_runtime.cc",
          "\n  membership_handler_.hand_over();", "")
 mutation("where all doubt their copies nobody ever leads", "raft/node/member_runtime.cc",

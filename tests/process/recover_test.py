@@ -59,6 +59,23 @@ class RecoverTest(ScratchTest):
         cluster.kill("n3")
         cluster.write(["n2", "n4"], "REPLACE INTO t VALUES(3000, 'without n3');")
 
+    def test_the_voter_of_two_takes_no_write_when_it_returns_after_the_recovery_of_its_standby(self):
+        cluster = self.cluster
+        cluster.open("n1", f"listen={cluster.address('n1')}")
+        cluster.run("n1", "CREATE TABLE t(x);")
+        cluster.open("n2", f"listen={cluster.address('n2')}&join={cluster.address('n1')}")
+        cluster.wait_answer("n2", "SELECT count(*) FROM t;", ["0"])
+        cluster.run("n1", "INSERT INTO t VALUES('last');")
+        cluster.kill("n1")
+        self.assertIn("is now a single-node cluster", cluster.run("n2", "SELECT dqlite_recover('force');")[0])
+        cluster.open("n1", "timeout=200")
+        for name, words in (("n1", "accepts no writes"), ("n2", "former cluster is still running")):
+            cluster.wait_answer(name, f"SELECT value LIKE '%{words}%' FROM dqlite_status WHERE name = 'warning';", ["1"])
+        cluster.wait_answer("n1", "SELECT state, is_ready FROM dqlite_health WHERE is_self;", ["leaderless|0"])
+        self.assertIn("locked", cluster.run("n1", "INSERT INTO t VALUES(1);")[0])
+        self.assertIn("accepts no writes", cluster.run("n1", "SELECT dqlite_last_error();")[0])
+        cluster.wait_answer("n1", "SELECT x FROM t;", ["last"])
+
     def test_a_survivor_killed_right_after_the_decision_is_the_new_cluster(self):
         cluster = self.cluster
         self.begin_three()

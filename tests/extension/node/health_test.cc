@@ -55,6 +55,8 @@ const HealthRow kHealthRows[] = {
   {kNew, [](HealthFacts&) {}, kAll, ""},
   {kNew, [](HealthFacts& f) { f.is_meant_to_join = true; }, kNothing, ""},
   {kJoining, [](HealthFacts& f) { f.status.warning = "waiting for b:1"; }, kNothing, "waiting for b:1"},
+  {kLeaderless, [](HealthFacts& f) { f.status.departure = "b:1 left"; f.status.is_fenced = true; }, kNothing, "b:1 left"},
+  {kLeader, [](HealthFacts& f) { f.status.departure = "b:1 left"; }, kAll, "b:1 left"},
   {kRemoved, [](HealthFacts& f) { f.status.warning = "was removed"; }, kNothing, "was removed"},
   {kPoisoned, [](HealthFacts& f) { f.status.fault = "sync failed"; }, kHasEnded, "sync failed"},
   {kStopped, [](HealthFacts& f) { f.status.age_ms = 9000; }, kHasEnded, ""},

@@ -292,3 +292,21 @@ TEST(HandshakePolicy, a_member_must_support_the_feature_level) {
   hello.feature_level = kFeatureLevelEndedStreams;
   WORKS(handshake->judge_hello(hello));
 }
+
+TEST(HandshakePolicy, C2_only_the_newest_directory_of_a_member_shows_its_departure) {
+  WORKS(handshake->judge_hello(of_member_2(5, 1)));
+  const auto shows = [this](uint64_t counter, uint64_t nonce, uint64_t instance, ClusterId cluster) {
+    net::Hello answer = of_member_2(counter, nonce);
+    answer.instance = instance;
+    answer.cluster_id = cluster;
+    return handshake->shows_departure(2, answer);
+  };
+  CHECK(shows(5, 1, 22, {6, 6}));
+  CHECK(shows(6, 2, 22, {6, 6}));
+  CHECK_FALSE(shows(6, 2, 22, {5, 5}));
+  CHECK_FALSE(shows(6, 2, 99, {6, 6}));  // a stranger with the same id
+  CHECK_FALSE(shows(4, 2, 22, {6, 6}));  // older copies
+  CHECK_FALSE(shows(5, 2, 22, {6, 6}));
+  handshake->set_hears([](uint64_t, uint64_t nonce) { return nonce == 1; });
+  CHECK_FALSE(shows(6, 2, 22, {6, 6}));  // the original is running
+}

@@ -64,6 +64,21 @@ TEST_GROUP(NodeRecovery) {
     write_somewhere({&a, &b, &c}, command);
     for (TestNode* node : {&a, &b, &c}) CHECK(node->state_machine->wait_event("applied " + command));
   }
+  // Makes `a` the only voter, and `b` its standby.
+  void found_two() {
+    a.start();
+    a.found();
+    b.start();
+    b.join(a);
+    a.write("x");
+    CHECK(b.state_machine->wait_event("applied x"));
+  }
+  void wait_fenced() {
+    CHECK(eventually([this] {
+      return a.node->status().is_fenced && !a.leads() &&
+             std::filesystem::exists(a.options.directory + "/departed");
+    }));
+  }
   static std::string cluster_of(TestNode & node) {
     return node.node->status().identity.cluster_id.text();
   }
@@ -192,6 +207,61 @@ TEST(NodeRecovery, C2_a_standby_whose_only_voter_is_lost_continues_alone) {
   a.kill();
   recovered_text(b, true);
   leader_of({&b}).write("y");
+}
+
+TEST(NodeRecovery, C2_the_only_voter_does_not_lead_beside_its_recovered_standby_until_it_is_recovered_too) {
+  found_two();
+  a.kill();
+  recovered_text(b, true);
+  a.start();
+  wait_fenced();
+  CHECK(eventually(
+      [this] { return b.node->status().warning.starts_with("the former cluster is still running"); }));
+  b.kill();
+  a.kill();
+  a.start();
+  CHECK(a.node->status().is_fenced);
+  recovered_text(a, true);  // a leader would refuse
+  leader_of({&a}).write("y");
+  CHECK(a.node->status().departure.empty());
+}
+
+TEST(NodeRecovery,
+     C2_a_leader_steps_down_for_a_recovered_copy_at_the_address_of_its_standby_until_the_original_is_back) {
+  found_two();
+  const std::string address = b.address();
+  b.stop();
+  a.kill();
+  std::filesystem::copy(b.options.directory, c.options.directory);
+  c.start();
+  recovered_text(c, true);
+  a.start();
+  leader_of({&a}).write("beside a copy at another address");
+  c.stop();
+  c.options.listen = address;
+  c.start();
+  wait_fenced();
+  c.stop();
+  b.start();
+  write_somewhere({&a}, "with the original");
+  CHECK(eventually([this] { return paths_of(a, "departed").empty(); }));
+}
+
+TEST(NodeRecovery, C2_a_member_that_was_recovered_by_mistake_does_not_stop_the_majority) {
+  found_three(a, b, c);
+  write_everywhere("x");
+  a.kill();
+  b.kill();
+  recovered_text(c, true);
+  for (TestNode* node : {&a, &b}) {
+    node->start();
+    CHECK(eventually([node] { return !node->node->status().departure.empty(); }));
+  }
+  write_somewhere({&a, &b}, "y");
+  const MemberChange removal{MemberAction::kRemove, c.node->status().identity.node_id, ""};
+  WORKS(a.node->change_members(removal, timeout()).status());
+  CHECK(eventually([this] { return a.node->status().departure.empty(); }));
+  write_somewhere({&a, &b}, "z");
 }
 
 TEST(NodeRecovery, C2_a_damaged_log_without_other_members_is_cut_at_the_damage) {

@@ -1,0 +1,87 @@
+#include "raft/membership/departures.h"
+
+#include <algorithm>
+
+#include "raft/recovery/departures_file.h"
+
+namespace dqlite::raft {
+
+void Departures::tick() {
+  const Configuration& configuration = services_.core.configuration();
+  std::erase_if(departed_, [&](NodeId id) {
+    return configuration.find(id) == nullptr || services_.network.answers(id);
+  });
+  const bool is_due = ticks_ == 0;
+  ticks_ = (ticks_ + 1) % services_.retry_ticks;
+  for (const Member& member : configuration.members) {
+    // Nothing else connects to a spare.
+    if (is_due && member.role == MemberRole::kSpare && is_sole_voter()) services_.network.wake(member.id);
+    maybe_ask(member, is_due);
+  }
+  if (is_due) maybe_store();
+}
+
+void Departures::maybe_ask(const Member& member, bool may_repeat) {
+  const bool refuses = services_.network.link_refusal(member.id).code() == Code::kRefused;
+  if (!refuses || !services_.identify || std::ranges::count(departed_, member.id) != 0) return;
+  const Result<net::Address> address = net::parse_address(services_.network.address_of(member.id));
+  if (!address) return;
+  if (const auto [question, is_first] = questions_.try_emplace(member.id, Question::kFirst); !is_first) {
+    if (question->second != Question::kAnswered || !may_repeat) return;
+    question->second = Question::kRepeated;
+  }
+  services_.identify(*address, [this, id = member.id](const Result<net::ProbeAnswer>& answer) {
+    questions_[id] = Question::kAnswered;
+    if (!answer || !services_.handshake.shows_departure(id, answer->hello)) return;
+    departed_.push_back(id);
+    maybe_store();
+  });
+}
+
+void Departures::maybe_store() {
+  if (is_storing_ || departed_ == stored_) return;
+  is_storing_ = true;
+  services_.reader.post([this, members = departed_, cluster = services_.handshake.identity().cluster_id] {
+    const Status written = write_departures(services_.disk, services_.directory, cluster, members);
+    services_.loop.post([this, members, written] {
+      is_storing_ = false;
+      if (written) stored_ = members;
+    });
+  });
+}
+
+bool Departures::hears(const Member& member) const {
+  return services_.network.answers(member.id) || services_.handshake.is_heard(member);
+}
+
+bool Departures::is_sole_voter() const {
+  const Configuration& configuration = services_.core.configuration();
+  return configuration.voter_count() == 1 && configuration.is_voter(services_.core.self());
+}
+
+// True if this node could lead, and no other member would have its entries.
+bool Departures::is_unsupported() const {
+  const std::vector<Member>& members = services_.core.configuration().members;
+  return members.size() > 1 && is_sole_voter() && std::ranges::none_of(members, [this](const Member& member) {
+           return member.role == MemberRole::kStandby && hears(member);
+         });
+}
+
+bool Departures::may_campaign() const {
+  const bool awaits_answer =
+      std::ranges::any_of(questions_, [](const auto& each) { return each.second == Question::kFirst; });
+  return (departed_.empty() && !awaits_answer) || !is_unsupported();
+}
+
+std::string Departures::warning() const {
+  const Member* member = departed_.empty() ? nullptr : services_.core.configuration().find(departed_.front());
+  if (member == nullptr) return {};
+  return (is_fenced() ? "this node accepts no writes: " : "the cluster has split: ") + text(*member) +
+         " continues as a new cluster after dqlite_recover('force'). To keep the new cluster, stop "
+         "this node, move its directory away, and let it join " +
+         member->address + ". To keep this node's data instead, stop that member, and run " +
+         (is_fenced() ? "dqlite_recover('force') here"
+                      : "dqlite_remove(" + std::to_string(member->id) + ") when there is a leader");
+}
+
+}  // namespace dqlite::raft
