@@ -143,6 +143,7 @@ struct NodeStatus {
   Index applied_index = 0;
   Index durable_index = 0;
   Index last_index = 0;
+  Term last_term = 0;
   Index log_start = 0;
   Term log_start_term = 0;
   uint64_t log_bytes = 0;

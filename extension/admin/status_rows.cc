@@ -125,6 +125,7 @@ SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Healt
   rows.text("advertise", status.address);
   rows.number("feature_level", status.feature_level);
   add_archive(rows, node);
+  rows.number("last_term", status.last_term);
   return std::move(rows.all);
 }
 

@@ -65,7 +65,8 @@ constexpr Subcommand kSubcommands[] = {
      .node = Node::kLocalOrOwn,
      .summary = "make this node a new cluster after a majority is permanently lost",
      .details =
-         "Shows what would be kept and what may be lost, and asks for confirmation. Stop the application first.\n"
+         "Shows what would be kept and what may be lost, and asks for confirmation. Stop the application here first.\n"
+         "Keep other surviving machines running: the command refuses if one of them has newer data.\n"
          "The other machines can rejoin only with empty directories.",
      .example = "--database /var/lib/app/app.db",
      .run = recover_cluster},

@@ -74,7 +74,8 @@ constexpr const char* kStatusNames[] = {"directory",
                                         "archive_index",
                                         "archive_lag_ms",
                                         "archive_base_time",
-                                        "archive_problem"};
+                                        "archive_problem",
+                                        "last_term"};
 
 Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
   return node.run(kClusterCommand);

@@ -80,7 +80,7 @@ Status QuorumProbe::judge_voters(const Configuration& configuration) const {
           "a majority of the voters is reachable (" + text(answering) +
               ") and can elect a leader; wait a moment, and check the problem column of "
               "dqlite_cluster. If no leader can ever be elected, stop the other nodes first, and "
-              "call this function on the node with the most recent data"};
+              "call this function on the node with the highest last_term and, among those, last_index"};
 }
 
 void QuorumProbe::finish(const Status& refusal) {

@@ -20,14 +20,28 @@ void ForcedRecovery::begin(bool force, const NewClusterCompletion& completion) {
                    "dqlite-node directory away; the database file then becomes the initial state of a "
                    "new cluster"));
   }
-  member_.probe_quorum(
-      [this, force, completion](const Status& probed) { quorum_probed(force, probed, completion); });
+  member_.probe_quorum([this, force, completion](const Status& probed) {
+    const std::vector<Member> others = probed ? member_.reachable_members() : std::vector<Member>();
+    if (others.empty()) return members_probed(force, probed, {}, completion);
+    const auto survivors = std::make_shared<std::vector<Survivor>>();
+    for (const Member& other : others) {
+      member_.ask_survivor(
+          other, [this, force, completion, survivors, count = others.size()](const Survivor& survivor) {
+            survivors->push_back(survivor);
+            if (survivors->size() == count) members_probed(force, Status::ok(), *survivors, completion);
+          });
+    }
+  });
 }
 
-void ForcedRecovery::quorum_probed(bool force, const Status& probed, const NewClusterCompletion& completion) {
+void ForcedRecovery::members_probed(bool force, const Status& probed, const std::vector<Survivor>& survivors,
+                                    const NewClusterCompletion& completion) {
   if (is_leaving_ || !shared_.ended()) return completion->complete(probed ? refusal() : probed);
-  const NewClusterPlan plan = member_.new_cluster_plan();
-  Status allowed = probed;
+  NewClusterPlan plan = member_.new_cluster_plan();
+  plan.survivors = survivors;
+  Status allowed = probed ? check_best_survivor(plan) : probed;
+  if (allowed && member_.core().role() == Role::kLeader)
+    allowed = {Code::kRefused, "nothing to recover: this node has just been elected leader"};
   if (allowed && plan.kept < plan.self.id) {
     allowed = {Code::kRefused,
                "nothing to recover: this node has not received its cluster's data yet; recover "

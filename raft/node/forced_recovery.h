@@ -7,6 +7,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "raft/node/member_runtime.h"
 
@@ -49,7 +50,8 @@ class ForcedRecovery {
   static Status refusal();
 
  private:
-  void quorum_probed(bool force, const Status& probed, const NewClusterCompletion& completion);
+  void members_probed(bool force, const Status& probed, const std::vector<Survivor>& survivors,
+                      const NewClusterCompletion& completion);
   void decided(const NewClusterPlan& plan, const Result<Identity>& identity,
                const NewClusterCompletion& completion);
 

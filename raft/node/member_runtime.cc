@@ -290,12 +290,37 @@ void MemberRuntime::soon() {
   is_late_ = true;
 }
 
+std::vector<Member> MemberRuntime::reachable_members() const {
+  const net::Network& network = services_.network;
+  std::vector<Member> members;
+  for (const NodeId id : network.peers()) {
+    if (network.answers(id) || !network.link_refusal(id)) members.push_back({id, 0, network.address_of(id)});
+  }
+  return members;
+}
+
+void MemberRuntime::ask_survivor(const Member& member, const std::function<void(const Survivor&)>& done) {
+  const Result<net::Address> address = net::parse_address(member.address);
+  if (!address || !services_.identify) return done({member});
+  services_.identify(*address, [this, member, done](const Result<net::ProbeAnswer>& answer) {
+    const net::Hello hello = answer ? answer->hello : net::Hello();
+    Survivor survivor{.member = member,
+                      .has_departed = services_.handshake.shows_departure(member.id, hello)};
+    const bool is_member =
+        hello.node_id == member.id && hello.cluster_id == services_.handshake.identity().cluster_id;
+    if (is_member && hello.peer_record) survivor.last = hello.peer_record->last;
+    done(survivor);
+  });
+}
+
 NewClusterPlan MemberRuntime::new_cluster_plan() const {
   NewClusterPlan plan;
   plan.self = Member{core_.self(), 0, own_address_};
   plan.kept = std::max(core_.last().index, held_);
   plan.committed = std::max(core_.commit_index(), held_);
   plan.lost = lost_;
+  plan.last = core_.last();
+  plan.is_fenced = departures_.is_fenced();
   for (const Member& member : core_.configuration().members) {
     if (member.id != core_.self()) plan.forgotten.push_back(member);
   }

@@ -100,6 +100,10 @@ class MemberRuntime {
   // --- leaving a cluster that has lost its majority (raft/recovery/force_new_cluster.h) ---
   // Finds out whether a majority answers. Ok: none does.
   void probe_quorum(QuorumProbe::Done done) { quorum_probe_.begin(std::move(done)); }
+  // Returns the other members that accept connections, including those that joined after the end of this node's log.
+  [[nodiscard]] std::vector<Member> reachable_members() const;
+  // Asks one of them where its log ends now. `done` is not called if the node ends first.
+  void ask_survivor(const Member& member, const std::function<void(const Survivor&)>& done);
   [[nodiscard]] NewClusterPlan new_cluster_plan() const;
   // False for a member whose vote is suspended or that installs a snapshot: what its log lacks can only be
   // settled when its files are opened again.

@@ -190,6 +190,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.leader = leader ? leader->id : 0;
   status.leader_address = leader ? leader->address : "";
   status.last_index = core_.last().index;
+  status.last_term = core_.last().term;
   const EntryId log_start = log_->start().last;
   status.log_start = log_start.index;
   status.log_start_term = log_start.term;

@@ -77,9 +77,21 @@ std::string kept_of(const NewClusterPlan& plan) {
          std::to_string(plan.committed) + ")";
 }
 
+std::string comparison_of(const NewClusterPlan& plan) {
+  if (plan.last.index == 0 || plan.forgotten.empty()) return "";
+  std::string all = " Its Raft log ends with entry " + text(plan.last);
+  for (const Survivor& survivor : plan.survivors) {
+    all += "; that of " + text(survivor.member) +
+           (survivor.last ? " ends with entry " + text(*survivor.last) : " could not be compared");
+  }
+  return all +
+         ". A member that did not respond has newer data if its last_term is higher, or is the same with a higher last_index.";
+}
+
+// Other members may have committed different entries in place of those that are not known to be committed.
 std::string loss_of(const NewClusterPlan& plan) {
   const std::string loss = " Lost: any transactions that other members committed after entry " +
-                           std::to_string(plan.kept) + " without this node";
+                           std::to_string(plan.committed) + " without this node";
   return plan.lost.empty() ? loss
                            : loss + ". Entries that this node had stored may be lost too: " + plan.lost;
 }
@@ -107,9 +119,32 @@ NewClusterPlan plan_for(const Identity& identity, const MemberFiles& files) {
   return plan;
 }
 
+Status check_best_survivor(const NewClusterPlan& plan) {
+  const Member* best = nullptr;
+  EntryId newest = plan.last;
+  for (const Survivor& survivor : plan.survivors) {
+    if (survivor.has_departed && !plan.is_fenced) {
+      return {Code::kRefused, text(survivor.member) +
+                                  " has already been recovered; let this node join it with an empty "
+                                  "directory, or stop that member to recover this node instead"};
+    }
+    const EntryId last = survivor.last.value_or(EntryId());
+    // A log that ends before its member's join cannot be recovered. This node's databases may be ahead of a damaged log.
+    if (last.index < survivor.member.id || last.index <= plan.committed) continue;
+    if (last.term < newest.term || (last.term == newest.term && last.index <= newest.index)) continue;
+    best = &survivor.member;
+    newest = last;
+  }
+  if (best == nullptr) return Status::ok();
+  return {Code::kRefused, text(*best) + " has newer data: its Raft log ends with entry " + text(newest) +
+                              ", and this node's with entry " + text(plan.last) +
+                              "; recover that member instead, or stop it to give up its data"};
+}
+
 std::string text_of_proposal(const NewClusterPlan& plan) {
   return "Nothing was changed. dqlite_recover('force') would make this node, " + text(plan.self) +
-         ", a new single-node cluster. It would keep " + kept_of(plan) + "." + loss_of(plan) + "." +
+         ", a new single-node cluster. It would keep " + kept_of(plan) + "." + comparison_of(plan) +
+         loss_of(plan) + "." +
          (plan.forgotten.empty() ? ""
                                  : " It would remove " + names_of(plan.forgotten) +
                                        "; a removed member can join again only with an empty directory.");

@@ -23,6 +23,7 @@
 // Blocking, except for the functions that only make texts: the reader, or the thread that opens the node.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -38,17 +39,30 @@ struct MemberFiles;
 inline constexpr const char* kAtNextStart =
     "The change takes effect after a restart; stop this process, and open the database again.";
 
+// Another member that still runs.
+struct Survivor {
+  Member member;
+  std::optional<EntryId> last{};  // the end of its Raft log; unset if it has not reported that
+  bool has_departed = false;      // true if it has become a new cluster itself
+};
+
 // Summary for the operator: what the decision keeps and what it costs.
 struct NewClusterPlan {
   Member self;
   Index kept = 0;       // last entry, in the log or in the databases
   Index committed = 0;  // last entry that is known to be committed
   std::vector<Member> forgotten;
-  std::string lost;  // why entries of this node may be lost, as a message, or empty
+  EntryId last;  // the end of the log; zeros if it is not known
+  std::vector<Survivor> survivors;
+  bool is_fenced = false;  // see raft/membership/departures.h
+  std::string lost;        // why entries of this node may be lost, as a message, or empty
 };
 
 // Plan for a member whose files were opened and that takes no part.
 NewClusterPlan plan_for(const Identity& identity, const MemberFiles& files);
+// Returns kRefused if a survivor is the better choice. Logs are compared as in an election, by term and then by index
+// (dissertation 3.6.1), because a deposed leader may have a long tail of entries that were never committed.
+Status check_best_survivor(const NewClusterPlan& plan);
 // Texts about the plan: what would be done, and what was done, with the id of the new cluster.
 std::string text_of_proposal(const NewClusterPlan& plan);
 std::string text_of_report(const NewClusterPlan& plan, const ClusterId& cluster);

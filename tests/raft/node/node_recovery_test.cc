@@ -163,6 +163,50 @@ TEST(NodeRecovery, C2_what_only_the_lost_majority_may_have_acknowledged_is_kept)
         leader.state_machine->commands().back() == "perhaps acknowledged");
 }
 
+TEST(NodeRecovery, C2_a_long_tail_of_a_deposed_leader_loses_to_the_newer_term_of_a_standby) {
+  found_three(a, b, c);
+  TestNode standby;
+  standby.start();
+  standby.join(a);
+  write_everywhere("x");
+  TestNode& deposed = leader_of({&a, &b, &c});
+  std::vector<TestNode*> lost = {&a, &b, &c};
+  std::erase(lost, &deposed);
+  const NodeStatus before = deposed.node->status();
+  for (TestNode* node : {&standby, lost[0], lost[1]}) node->kill();
+  for (int i = 0; i < 50; i++) deposed.propose("never committed", before.term);
+  CHECK(eventually([&] { return !deposed.leads(); }));
+  deposed.stop();
+  for (TestNode* node : {&standby, lost[0], lost[1]}) node->start();
+  write_somewhere(lost, "acknowledged");
+  CHECK(standby.state_machine->wait_event("applied acknowledged"));
+  for (TestNode* node : {&standby, lost[0], lost[1]}) node->kill();
+  deposed.start();
+  const std::string loss =
+      "other members committed after entry " + std::to_string(deposed.node->status().commit_index) + " ";
+  STRCMP_CONTAINS(loss.c_str(), recovered_text(deposed, false).c_str());
+  standby.start();
+  FAILS_WITH(Code::kRefused, (standby.address() + ") has newer data").c_str(),
+             deposed.node->recover(true, timeout()).status());
+  recovered_text(standby, true);
+  FAILS_WITH(Code::kRefused, "has already been recovered", deposed.node->recover(true, timeout()).status());
+}
+
+TEST(NodeRecovery, C2_survivors_are_compared_by_term_and_then_by_index) {
+  const auto check = [](std::optional<EntryId> second, std::optional<EntryId> third) {
+    NewClusterPlan plan;
+    plan.committed = 10;
+    plan.last = {50, 3};
+    plan.survivors = {{{2, 0, "b:1"}, second}, {{15, 0, "c:1"}, third}};
+    return check_best_survivor(plan);
+  };
+  WORKS(check(EntryId{50, 3}, EntryId{90, 2}));
+  WORKS(check(std::nullopt, EntryId{14, 4}));  // it ends before the join
+  FAILS_WITH(Code::kRefused, "b:1", check(EntryId{51, 3}, EntryId{50, 3}));
+  FAILS_WITH(Code::kRefused, "c:1", check(EntryId{51, 3}, EntryId{20, 4}));
+  FAILS_WITH(Code::kRefused, "b:1", check(EntryId{11, 5}, EntryId{20, 4}));
+}
+
 TEST(NodeRecovery, C2_refused_while_a_majority_answers) {
   found_three(a, b, c);
   write_everywhere("x");
