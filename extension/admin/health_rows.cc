@@ -152,7 +152,7 @@ SqlRows ask_member(LocalNode& node, SqlRow& member, const Pause& pause) {
   }
   for (const HealthColumn column : {kMemberState, kVersion, kIsReady, kDatabases})
     member[column] = (*own)[column];
-  add_problem(member, text_at(*own, kProblem));
+  if ((*own)[kProblem] != SqlValue()) member[kProblem] = (*own)[kProblem];
   return text_at(*own, kMemberState) == "leader" ? std::move(*view) : SqlRows{};
 }
 

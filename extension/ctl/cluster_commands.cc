@@ -16,6 +16,8 @@ namespace {
 
 constexpr int kDefaultWaitMs = 60000;
 constexpr std::chrono::milliseconds kWaitInterval{200};
+constexpr const char* kOneDisk =
+    "commits are on one disk when they are acknowledged, and can be lost with that machine";
 
 bool has_member_in_state(const Table& health, const std::string& state) {
   for (size_t row = 0; row < health.rows.size(); row++) {
@@ -53,7 +55,9 @@ void print_warnings(const Table& health) {
     if (state == "silent" || state == "unreachable") {
       std::cout << "warning: " << address << " is not responding"
                 << (problem.empty() ? "" : " (" + problem + ")") << "; start it"
-                << (has_leader ? ", or run: dqlite-ctl remove " + address : "") << "\n";
+                << (has_leader ? ", or add a new machine first and then run: dqlite-ctl remove " + address
+                               : "")
+                << "\n";
     } else if (!problem.empty()) {
       const bool needs_address = !address.empty() && !problem.starts_with(address);
       std::cout << "warning: " << (needs_address ? address + ": " : "") << problem << "\n";
@@ -73,8 +77,7 @@ std::string member_argument(const std::string& member) {
 }
 
 // Returns "member 3 (10.0.0.2:9001, voter, leader)" if the node knows `member`, an id or an address.
-std::string describe_member(Target& target, const std::string& member) {
-  const Result<Table> health = target.health();
+std::string describe_member(const Result<Table>& health, const std::string& member) {
   for (size_t row = 0; health && row < health->rows.size(); row++) {
     const auto value = [&](const char* column) { return health->at(row, column).text; };
     if (value("id") != member && value("address") != member && !value("address").starts_with(member + ":"))
@@ -83,6 +86,23 @@ std::string describe_member(Target& target, const std::string& member) {
            ")";
   }
   return "member " + member;
+}
+
+// Returns what it costs to have only this many members, or an empty text. The leader demotes the second of two voters
+// after the removal, so the roles do not show it yet.
+std::string risk_with_members(size_t count) {
+  if (count > 2) return "";
+  return std::string(kOneDisk) +
+         (count == 2 ? ": of two members only the leader votes, unless voters=2 or a role was set"
+                     : ": one member is left");
+}
+
+bool has_one_voter(const Result<Table>& health) {
+  size_t voters = 0;
+  for (size_t row = 0; health && row < health->rows.size(); row++) {
+    if (health->at(row, "role").text == "voter") voters++;
+  }
+  return voters == 1;
 }
 
 Result<Table> change_cluster(Target& target, const std::string& sql,
@@ -147,16 +167,21 @@ Status remove_member(const Invocation& invocation) {
   const std::string& member = invocation.arguments[0];
   Status ready = invocation.target.open_database(Target::Database::kAny);
   if (ready && !invocation.line.flags.contains("yes")) {
-    ready = invocation.confirm("Remove " + describe_member(invocation.target, member) +
+    const Result<Table> health = invocation.target.health();
+    const std::string risk = health ? risk_with_members(health->rows.size() - 1) : "";
+    if (!risk.empty()) std::cerr << "warning: after this removal, " << risk << "; add a new machine first\n";
+    ready = invocation.confirm("Remove " + describe_member(health, member) +
                                "? It can rejoin only with an empty directory.");
   }
   if (!ready) return ready;
   const Result<Table> result = change_cluster(
       invocation.target, "SELECT dqlite_remove(" + member_argument(member) + ") AS members", {member});
-  if (result)
-    invocation.report(*result,
-                      "removed member " + member + "; members left: " + result->at(0, "members").text);
-  return result.status();
+  DQLITE_TRY(result);
+  const std::string left = result->at(0, "members").text;
+  invocation.report(*result, "removed member " + member + "; members left: " + left);
+  if (const std::string risk = risk_with_members(std::stoul(left)); !risk.empty())
+    std::cerr << "warning: " << risk << "; add machines until three vote\n";
+  return Status::ok();
 }
 
 Status set_role(const Invocation& invocation) {
@@ -169,6 +194,8 @@ Status set_role(const Invocation& invocation) {
   const Result<Table> result = change_cluster(
       invocation.target, "SELECT dqlite_role(" + member_argument(member) + ", ?) AS role", {member, role});
   if (result) invocation.report(*result, "member " + member + " is now a " + role);
+  if (result && role != "voter" && has_one_voter(invocation.target.health()))
+    std::cerr << "warning: " << kOneDisk << ": only the leader votes; make other members voters\n";
   return result.status();
 }
 

@@ -68,7 +68,7 @@ std::vector<std::string> troubles_of(LocalNode& node, const raft::NodeStatus& st
     } else if (is_silent(member)) {
       troubles.push_back(
           member.member.address +
-          " is not responding; start it or, if it is permanently lost, run SELECT dqlite_remove(" +
+          " is not responding; start it or, if it is permanently lost, add a new machine first and then run SELECT dqlite_remove(" +
           std::to_string(member.member.id) + ")");
     }
   }

@@ -102,6 +102,18 @@ std::string missing_leader(const raft::NodeStatus& status) {
   return joined(messages);
 }
 
+// A single node, and a cluster with voters=1, have one disk by their user's choice.
+std::string single_disk(const HealthFacts& facts) {
+  const raft::NodeStatus& status = facts.status;
+  const auto voters = std::ranges::count(status.members, raft::MemberRole::kVoter,
+                                         [](const raft::MemberStatus& each) { return each.member.role; });
+  const bool commits = takes_part(status) && status.node_state != NodeState::kLeaderless &&
+                       facts.is_caught_up && facts.missing_voters.empty();
+  if (!commits || voters != 1 || status.members.size() == 1 || status.identity.voters == 1) return "";
+  return "commits are on one disk when they are acknowledged: only " + status.leader_address +
+         " votes, so the newest commits can be lost with that machine; add machines until three vote, or set voters=1 to accept this";
+}
+
 }  // namespace
 
 bool is_silent(const raft::MemberStatus& member) {
@@ -147,7 +159,7 @@ Health assess_health(const HealthFacts& facts) {
   add_messages(health.warnings, {status.warning, cause, status.departure});
   for (const Messages& messages : {faults, facts.database_faults, write_faults, facts.warnings})
     add_messages(health.warnings, messages);
-  add_messages(health.warnings, {facts.expired_certificate});
+  add_messages(health.warnings, {facts.expired_certificate, single_disk(facts)});
   return health;
 }
 

@@ -296,7 +296,7 @@ class DegradedTest(ControllingTest):
         for where in (self.here("n2"), self.there("n1")):
             self.assertRegex(self.ctl("status", *where, code=1),
                              rf"{down} +voter +silent for \d+ s +([1-9]\d*|-) .*\n"
-                             rf"warning: {down} is not responding; start it, or run: dqlite-ctl remove {down}\n\Z")
+                             rf"warning: {down} is not responding; start it, or add a new machine first and then run: dqlite-ctl remove {down}\n\Z")
             self.ctl("wait", *where)
             self.ctl("checkpoint", *where)
         self.assertRegex(self.ctl("verify", "--timeout", "1s", *self.here("n1"), code=1), rf"{down} .* no answer\nwarning: {down}: ")
@@ -308,7 +308,12 @@ class DegradedTest(ControllingTest):
         self.assertIn("already a member", self.ctl("found", "--yes", *self.here("n1"), code=1))
         self.assertIn("nothing to recover", self.ctl("recover", "--yes", *self.here("n1"), code=1))
         self.ctl("role", down, "standby", *self.there("n2"))
-        self.assertEqual({"members": 2}, self.ctl_json("remove", down, "--yes", *self.there("n2")))
+        self.assertRegex(self.ctl("remove", down, *self.there("n2"), code=2), "one disk.*add a new machine first")
+        removed = self.run_ctl("remove", down, "--yes", "--json", *self.there("n2"))
+        self.assertEqual({"members": 2}, json.loads(removed.stdout))
+        self.assertIn("one disk", removed.stderr)
+        wait_until(lambda: all("one disk" in (self.nodes[name].status("warning") or "") for name in ("n1", "n2")), "the warning")
+        self.assertIn("one disk", self.ctl("status", *self.here("n1"), code=None))
         wait_until(lambda: self.ctl_json("status", *self.here("n1"), code=None)["healthy"], "a healthy cluster")
 
     def test_without_a_majority_status_and_backup_work_and_changes_fail_until_recover(self):
