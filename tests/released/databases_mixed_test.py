@@ -74,6 +74,15 @@ class MixedDatabasesTest(ScratchTest):
                 self.create_and_drop(name)
                 self.check()
 
+    def check_moved_aside(self, name, *databases):
+        """A snapshot of the release omits a dropped database without naming its drop, which is no reason to delete it."""
+        self.cluster.wait_answer(name, "SELECT name FROM dqlite_databases;", sorted(self.rows))
+        for database in databases:
+            path = self.directory / name / f"{database}.aside-1"
+            wait_until(path.exists, path.name)
+            self.assertEqual([f"{database} of round 0"], self.stock(path, "SELECT x FROM t"))
+            path.unlink()
+
     def check_snapshots(self, founder, sender, receiver):
         """n2 is down during the drops. n3 joins after them, so its Raft log does not have them."""
         self.found(founder)
@@ -89,6 +98,8 @@ class MixedDatabasesTest(ScratchTest):
         self.assertGreaterEqual(self.number("n3", "log_start"), missed)
         self.open("n2", receiver)
         self.set_role("n2", "standby")
+        if receiver == EXTENSION:
+            self.check_moved_aside("n2", "reused.db", "tenant-0.db")
         self.check()
         self.assertGreaterEqual(self.number("n2", "log_start"), missed)
         self.cluster.kill("n2")
