@@ -26,11 +26,11 @@ class MissingDatabaseTest(ArchiveTest):
         for node in (first, second):
             self.wait(lambda: "no reachable member has a copy" in (node.status("warning") or ""), "the warning")
             self.assertIn("tenant.db", node.status("warning"))
-            self.wait(lambda: node.query("SELECT is_ready FROM dqlite_health WHERE is_self") == [[1]], "a ready node")
+            self.wait(lambda: node.query("SELECT is_ready FROM dqlite_health WHERE is_self") == [(1,)], "a ready node")
         self.put_back(first)
         self.wait(lambda: "tenant.db" not in (second.status("warning") or ""), "the copy")
         second.attach("tenant.db", "tenant")
-        self.assertEqual([[1]], second.query("SELECT count(*) FROM tenant.t"))
+        self.assertEqual([(1,)], second.query("SELECT count(*) FROM tenant.t"))
 
     def test_a_base_names_it_and_is_written_again_when_it_is_back(self):
         node, tenant = self.lose_tenant(None)
@@ -47,7 +47,7 @@ class MissingDatabaseTest(ArchiveTest):
         node.archive_now()
         self.end("n1")
         restored = self.open("n2", parameters="&restore=latest")
-        self.assertEqual([[1]], restored.query("SELECT count(*) FROM t"))
+        self.assertEqual([(1,)], restored.query("SELECT count(*) FROM t"))
         self.assertIn("tenant.db is unavailable", restored.status("warning"))
         restored.insist("SELECT dqlite_drop('tenant.db')")
         self.wait(lambda: "is unavailable" not in (restored.status("warning") or ""), "the end of the warning")
