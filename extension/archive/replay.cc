@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <deque>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "extension/archive/base_reader.h"
@@ -60,6 +61,7 @@ struct Replay::State {
   FragmentSpool spool{options.scratch_directory};
   std::map<codec::DatabaseId, Database> databases;
   std::map<std::string, codec::DatabaseId> ids;
+  std::set<codec::DatabaseId> void_ids;  // of CREATE entries whose name was taken
   raft::Index last_drop = 0;  // in the base, which lacks the databases that were dropped up to there
   std::unique_ptr<EntryReader> reader;
   raft::Term term = 0;
@@ -137,6 +139,7 @@ Status Replay::State::apply(const TimedEntry& entry) {
 
 // A name that is taken was created twice, or the base has this database or a later one already.
 Status Replay::State::apply(const TimedEntry& entry, const codec::CreateDatabase& command) {
+  if (ids.contains(command.name)) void_ids.insert(entry.id.index);
   if (entry.id.index < last_drop || ids.contains(command.name)) return Status::ok();
   return create(entry.id.index, command.name, command.page_size, entry.id.index).status();
 }
@@ -152,7 +155,7 @@ Status Replay::State::apply(const TimedEntry& entry, const codec::DropDatabase& 
 Status Replay::State::apply(const TimedEntry& entry, const codec::Transaction& command) {
   const raft::Index index = entry.id.index;
   for (const codec::DatabaseChange& change : command.changes) {
-    if (!databases.contains(change.database) && index > last_drop)
+    if (!databases.contains(change.database) && index > last_drop && !void_ids.contains(change.database))
       return {Code::kCorrupt,
               "it changes database " + std::to_string(change.database) + ", which does not exist"};
     DatabaseImage* image = image_of(change.database);

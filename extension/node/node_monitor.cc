@@ -67,7 +67,7 @@ void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) con
       faults.push_back(
           fault.message() +
           (is_everywhere
-               ? "; no reachable member has a copy, so put its file back on the member that lost it, or call dqlite_drop()"
+               ? "; no reachable member has a copy, so put its file back on the member that lost it, or save the remaining files and call dqlite_drop()"
                : ""));
     if (!fault && !is_everywhere) has_own_fault = true;
     if (fault && !facts.has_sound_database) facts.has_sound_database = database->id() != 0;

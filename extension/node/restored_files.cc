@@ -105,10 +105,9 @@ Status RestoredFiles::replay_all(archive::ObjectStore& objects, archive::Restore
     header_.databases.push_back({ids[image->name()], image->name(), image->page_size(), image->page_count(),
                                  0, 1, image->checksum()});
   }
-  constexpr uint32_t kAnyPageSize = 4096;
   for (const std::string& name : replay->missing())
     header_.missing.push_back(
-        vfs::stub_record(ids.try_emplace(name, ids.size() + 1).first->second, name, kAnyPageSize));
+        vfs::stub_record(ids.try_emplace(name, ids.size() + 1).first->second, name, vfs::kAnyPageSize));
   header_.last = {std::max<uint64_t>(ids.size(), 1), 1};
   for (vfs::CheckpointRecord& record : header_.databases) record.index = header_.last.index;
   return files.sync_directory(node_directory());

@@ -44,6 +44,7 @@ class FakeReplicator : public Replicator {
   Status confirm_leadership(uint64_t term, Deadline deadline) override;
   Status read_barrier(Deadline deadline) override;
   uint64_t durable_index() override;
+  uint64_t applied_index() override { return databases_.applier().applied_point().index; }
   bool is_caught_up() override;
   bool awaits_first_state() override { return awaits_first_state_; }
   Status wait_caught_up(Deadline deadline) override;

@@ -14,10 +14,6 @@ DatabaseFile::DatabaseFile(std::unique_ptr<State> state) : state_(std::move(stat
 
 DatabaseFile::~DatabaseFile() = default;
 
-Result<std::vector<uint64_t>> DatabaseFile::list(Files& files, const std::string& node_directory) {
-  return RecordStore::list(files, node_directory);
-}
-
 Result<std::unique_ptr<DatabaseFile>> DatabaseFile::open(Files& files, const std::string& directory,
                                                          const std::string& node_directory,
                                                          uint64_t database) {

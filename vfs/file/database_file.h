@@ -67,9 +67,6 @@ struct CheckpointCost {
 
 class DatabaseFile {
  public:
-  // Returns the ids of all databases that have a record in `node_directory`.
-  static Result<std::vector<uint64_t>> list(Files& files, const std::string& node_directory);
-
   // Opens a database that has a record: takes RESERVED, recovers from an interrupted checkpoint, and checks
   // that the file is the record's (stamp, size, inode and ctime; no -journal or -wal of another program
   // [A9 iii, V-C8]). kRefused: another program changed the file, and the message says what to do. kCorrupt:
@@ -191,7 +188,7 @@ class DatabaseFile {
   // Removes the file and its records, durably. Only reads may follow, which find the pages as they were. May be
   // repeated after a failure. A file without a record is removed only if it is empty.
   Status remove();
-  // Completes the removals that a crash interrupted. Called when a node starts, before `list`.
+  // Completes the removals that a crash interrupted. Called when a node starts.
   static Status finish_removals(Files& files, const std::string& node_directory);
   // Unlocks the file for the next host. Only reads may follow: a page that it has changed is kBusy [G30].
   void release();

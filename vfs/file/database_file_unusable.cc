@@ -89,7 +89,7 @@ bool DatabaseFile::State::is_newer_than(const CheckpointRecord& newest) {
   if (!header || !header->is_sqlite || header->stamp == codec::stamp_of(newest.index)) return false;
   const auto count = static_cast<uint32_t>(header->file_size / header->page_size);
   const Result<PageSums> written = PageSums::load(files, records->sums_path(), count);
-  if (!written || written->total() == newest.checksum) return false;
+  if (count == 0 || !written || written->total() == newest.checksum) return false;
   const Result<PageSums> summed = sum_pages(header->page_size, count);
   return summed && summed->total() == written->total();
 }

@@ -70,6 +70,7 @@ void Catalog::change(CatalogChange change) {
 std::vector<CatalogChange> Catalog::all_changes() {
   std::vector<CatalogChange> changes;
   MutexLock lock(mutex_);
+  changes.reserve(drop_order_.size() + listed_.size() + 1);
   for (const uint64_t id : drop_order_) changes.push_back({ChangeKind::kDropped, id});
   for (const auto& [id, listed] : listed_)
     changes.push_back({listed.kind, id, listed.name, listed.page_size});
@@ -78,18 +79,20 @@ std::vector<CatalogChange> Catalog::all_changes() {
 }
 
 Status Catalog::save() {
-  mutex_.lock();
-  std::vector<CatalogChange> unsaved = std::exchange(unsaved_, {});
+  MutexLock lock(mutex_);
   const size_t needed = listed_.size() + dropped_.size();
-  mutex_.unlock();
-  const LogPoint drop = last_drop();
-  if (std::exchange(saved_drop_, drop.index) != drop.index && unsaved.empty()) unsaved.emplace_back();
-  if (unsaved.empty() && (needed == 0 || file_.change_count() != 0)) return Status::ok();
-  if (unsaved.size() == 1 && file_.change_count() < 2 * needed + kSpareChanges) {
-    unsaved.front().last_drop = drop;
-    if (file_.append(unsaved.front())) return Status::ok();
+  const bool is_saved = unsaved_.empty() && saved_drop_ == last_drop_.index;
+  if (is_saved && (needed == 0 || file_.change_count() != 0)) return Status::ok();
+  const bool may_append = unsaved_.size() <= 1 && file_.change_count() < 2 * needed + kSpareChanges;
+  CatalogChange newest = unsaved_.empty() ? CatalogChange() : unsaved_.back();
+  newest.last_drop = last_drop_;
+  {
+    const MutexUnlock unlock(mutex_);
+    if (!may_append || !file_.append(newest)) DQLITE_TRY(file_.rewrite(all_changes()));
   }
-  return file_.rewrite(all_changes());
+  unsaved_.clear();
+  saved_drop_ = newest.last_drop.index;
+  return Status::ok();
 }
 
 SharedDatabase Catalog::find_name(const std::string& name) {
@@ -203,9 +206,18 @@ void Catalog::set_outdated(Database& database, bool is_outdated) {
           view.page_size});
 }
 
-std::map<uint64_t, uint64_t> Catalog::unnamed() {
+std::vector<uint64_t> Catalog::unnamed() {
+  std::vector<uint64_t> ids;
   MutexLock lock(mutex_);
-  return unnamed_;
+  ids.reserve(unnamed_.size());
+  for (const auto& [id, skipped] : unnamed_) ids.push_back(id);
+  return ids;
+}
+
+std::optional<uint64_t> Catalog::skipped_of_unnamed(uint64_t id) {
+  MutexLock lock(mutex_);
+  const auto found = unnamed_.find(id);
+  return found == unnamed_.end() ? std::nullopt : std::optional(found->second);
 }
 
 bool Catalog::note_unnamed(uint64_t id, uint64_t skipped_entry) {

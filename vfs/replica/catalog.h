@@ -11,6 +11,7 @@
 
 #include <deque>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -20,6 +21,9 @@
 #include "vfs/replica/catalog_file.h"
 
 namespace dqlite::vfs {
+
+// For a `stub_record` whose page size is unknown. The copy brings its own.
+constexpr uint32_t kAnyPageSize = 4096;
 
 // Returns the record of a database of which a node has nothing. Its index is below the CREATE, so that every copy counts
 // as newer, also that of an adopted file, which is as old as its CREATE.
@@ -69,8 +73,10 @@ class Catalog {
   [[nodiscard]] bool is_outdated(uint64_t id);
   void set_outdated(Database& database, bool is_outdated);
 
-  // An unnamed database has files or log entries here, and is not listed. Returns each with its newest skipped entry.
-  [[nodiscard]] std::map<uint64_t, uint64_t> unnamed();
+  // An unnamed database has files or log entries here, and is not listed.
+  [[nodiscard]] std::vector<uint64_t> unnamed();
+  // Returns the newest skipped entry of such a database, or 0. Returns nothing for any other ID.
+  [[nodiscard]] std::optional<uint64_t> skipped_of_unnamed(uint64_t id);
   // Returns true the first time for an ID.
   bool note_unnamed(uint64_t id, uint64_t skipped_entry);
   void forget_unnamed(uint64_t id);

@@ -26,7 +26,6 @@ uint64_t applied_index_of(DatabaseSet& databases) {
 
 // Older versions name their databases only in the result of a verification, which reads all pages.
 Result<SnapshotHeader> ask_older_leader(Replicator& replicator) {
-  constexpr uint32_t kAnyPageSize = 4096;  // the copy brings its own
   DQLITE_TRY_VALUE(const Bytes answer,
                    replicator.ask_leader(encode_verify_question(), Clock::now() + kVerificationTime));
   DQLITE_TRY_VALUE(const std::vector<CopyFinding> copies, decode_findings(answer));
@@ -58,14 +57,17 @@ std::vector<SnapshotHeader> collect_lists(DatabaseSet& databases, uint64_t horiz
   return lists;
 }
 
-// Adds a database that others have. One member alone can neither undo a drop nor take a name.
-Status add_offered(DatabaseSet& databases, const CheckpointRecord& theirs, bool is_unanimous) {
-  if (!databases.lacks(theirs)) {
-    if (!is_unanimous || databases.catalog().has_drop_of(theirs.database)) return Status::ok();
-    if (const SharedDatabase named = databases.find_name(theirs.name); named != nullptr && named->id() != 0) {
-      if (named->id() < theirs.database) return Status::ok();  // of two CREATE entries the first counts
-      DQLITE_TRY(databases.remove(*named, Removal::kMoveAside));
-    }
+// Adds a database that others have. If it may have been dropped, all who answer must have it.
+Status add_offered(DatabaseSet& databases, const Offer& offer, size_t answer_count) {
+  const CheckpointRecord& theirs = offer.newest;
+  const bool may_be_dropped = databases.catalog().was_dropped(theirs.database);
+  if (databases.catalog().has_drop_of(theirs.database) ||
+      (may_be_dropped && offer.member_count < answer_count))
+    return Status::ok();
+  if (const SharedDatabase named = databases.find_name(theirs.name); named != nullptr && named->id() != 0) {
+    // Of two CREATE entries the first counts, unless a drop lies between them. One member cannot disprove that.
+    if (named->id() < theirs.database || (may_be_dropped && offer.member_count == 1)) return Status::ok();
+    DQLITE_TRY(databases.remove(*named, Removal::kMoveAside));
   }
   return databases.add_missing(theirs, "other members have it, and this node had no record of it");
 }
@@ -79,17 +81,21 @@ void compare_position(DatabaseSet& databases, Database& database, const Checkpoi
                                                         std::to_string(theirs.index) +
                                                         ", as if its files had been replaced by older ones"});
   }
-  if (database.is_quarantined()) database.skip_entry(theirs.index);
+  if (!database.is_quarantined()) return;
+  database.skip_entry(theirs.index);
+  databases.request_copy(database);
 }
 
 // Stops waiting for unnamed databases that no member has. A node that is alone waits until their files are gone.
-Status dismiss_unnamed(DatabaseSet& databases, const std::map<uint64_t, uint64_t>& asked,
+Status dismiss_unnamed(DatabaseSet& databases, const std::vector<uint64_t>& asked,
                        const CatalogFindings& findings) {
   if (asked.empty() || (!findings.has_answer && !findings.is_alone)) return Status::ok();
   DQLITE_TRY_VALUE(const std::vector<uint64_t> with_files,
                    RecordStore::list_traces(databases.files(), databases.paths().node_directory));
-  for (const auto& [id, skipped] : databases.catalog().unnamed()) {
-    if (!asked.contains(id) || (findings.is_alone && std::ranges::binary_search(with_files, id))) continue;
+  for (const uint64_t id : asked) {
+    if (!databases.catalog().skipped_of_unnamed(id) ||
+        (findings.is_alone && std::ranges::binary_search(with_files, id)))
+      continue;
     base::queue_log("no member has the database with ID " + std::to_string(id) +
                     ", so its Raft log entries are skipped");
     databases.catalog().forget_unnamed(id);
@@ -103,12 +109,14 @@ Bytes encode_own_catalog(DatabaseSet& databases) {
   SnapshotHeader list;
   list.last.index = applied_index_of(databases);  // first: later entries only make the list newer
   for (const SharedDatabase& database : databases.databases()) {
-    if (!database->availability()) continue;
+    const bool is_served = database->availability().is_ok();
     const DatabaseView view = database->committed();
     const CommitMark& mark = view.mark;
-    if (view.database != 0 && mark.index >= view.database)
-      list.databases.push_back({view.database, database->name(), view.page_size, mark.page_count, mark.index,
-                                mark.term, mark.checksum});
+    if (view.database == 0) continue;
+    std::vector<CheckpointRecord>& records =
+        is_served && mark.index >= view.database ? list.databases : list.missing;
+    records.push_back({view.database, database->name(), view.page_size, mark.page_count, mark.index,
+                       mark.term, mark.checksum});
   }
   return encode(list);
 }
@@ -116,7 +124,7 @@ Bytes encode_own_catalog(DatabaseSet& databases) {
 Result<CatalogFindings> compare_catalogs(DatabaseSet& databases, uint64_t horizon) {
   Catalog& catalog = databases.catalog();
   if (applied_index_of(databases) < horizon) return Status::unexplained(Code::kBusy);
-  const std::map<uint64_t, uint64_t> unnamed = catalog.unnamed();
+  const std::vector<uint64_t> unnamed = catalog.unnamed();
   CatalogFindings findings;
   const std::vector<SnapshotHeader> lists = collect_lists(databases, horizon, findings);
   const MutexLock applying(databases.applier().applying());
@@ -130,11 +138,15 @@ Result<CatalogFindings> compare_catalogs(DatabaseSet& databases, uint64_t horizo
       if (record.index >= offer.newest.index) offer.newest = record;
       offer.member_count++;
     }
+    for (const CheckpointRecord& record : list.missing) {
+      if (catalog.skipped_of_unnamed(record.database) && databases.lacks(record))
+        DQLITE_TRY(databases.add_missing(record, "its checkpoint record was lost"));
+    }
   }
   for (const auto& [id, offer] : offers) {
     findings.offered.insert(id);
     if (id != 0 && id <= applied && catalog.find_id(id) == nullptr)
-      DQLITE_TRY(add_offered(databases, offer.newest, offer.member_count == lists.size()));
+      DQLITE_TRY(add_offered(databases, offer, lists.size()));
     if (const SharedDatabase database = catalog.find_id(id))
       compare_position(databases, *database, offer.newest, applied);
   }

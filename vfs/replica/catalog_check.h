@@ -1,7 +1,7 @@
 // Compares this node's catalog with those of the other members: after each start and snapshot, after an entry of an
 // unknown database, and while a database is unavailable.
 //
-// A member lists only the copies that it can serve. So an omission proves nothing, and never removes a database here.
+// The other member may have lost files, too. So an omission proves nothing, and never removes a database here.
 // A database that this node lacks is added, and a copy that has missed entries is quarantined.
 #pragma once
 

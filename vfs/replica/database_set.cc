@@ -50,7 +50,10 @@ std::vector<SharedDatabase> unusable_of(DatabaseSet& set) {
 }
 
 std::string absence_of(const DatabaseFile& file) {
-  return file.failure().message() + ". To give up this database alone, call dqlite_drop('" +
+  if (file.state() == FileState::kForbidden)
+    return file.failure().message() +
+           "; correct the owner or the mode of that file, and open the database again";
+  return file.failure().message() + ". To give up this one database on all members, call dqlite_drop('" +
          file.record().name + "') on a connection to another one, or run dqlite-ctl drop" +
          (file.state() == FileState::kRecordLost ? "; the next open then adopts the file as it is" : "");
 }
@@ -95,8 +98,9 @@ Status DatabaseSet::load(const CheckpointRecord& listed) {
   if (const SharedDatabase older = find_name(name)) {
     if (!is_unusable(older->versions().file().state())) {
       return {Code::kCorrupt, "two checkpoint records in " + paths_.node_directory +
-                                  " refer to the same database, " + name + "; move db-" + std::to_string(id) +
-                                  ".* and catalog out of that directory"};
+                                  " refer to the same database, " + name + "; move db-" +
+                                  std::to_string(older->id()) +
+                                  ".*, which is the older one, out of that directory"};
     }
     catalog_.remove(*older, false);
   }
@@ -126,9 +130,7 @@ void DatabaseSet::attach(Replicator& replicator) {
 
 void DatabaseSet::begin_reading(Members members) {
   verifier_.begin_answering();
-  for (const SharedDatabase& database : databases()) {
-    request_copy(*database);
-  }
+  for (const SharedDatabase& database : databases()) request_copy(*database);
   repairer_.begin_checking(members);
 }
 
@@ -207,7 +209,7 @@ Result<SharedDatabase> DatabaseSet::open_database(const std::string& name, bool 
 Result<std::string> DatabaseSet::reopen(Database& unusable, Members members) {
   MutexLock applying(applier_.applying());
   const std::string& name = unusable.name();
-  if (find_name(name).get() != &unusable) return std::string();
+  if (find_id(unusable.id()).get() != &unusable) return std::string();
   DQLITE_TRY(check_directory());
   DQLITE_TRY_VALUE(std::unique_ptr<DatabaseFile> file, inspect(unusable.versions().file().record()));
   const FileAction action = decide(file->state(), members, on_delete_);
@@ -248,7 +250,7 @@ Status DatabaseSet::add_missing(const CheckpointRecord& listed, const std::strin
   DQLITE_TRY(check_directory());
   const CheckpointRecord stub = stub_record(listed.database, listed.name, listed.page_size);
   const std::string path = paths_.directory + "/" + stub.name;
-  uint64_t skipped = catalog_.unnamed()[stub.database];
+  uint64_t skipped = catalog_.skipped_of_unnamed(stub.database).value_or(0);
   if (const SharedDatabase unusable = find_id(stub.database)) {
     if (!DQLITE_CHECK(checks_, is_unusable(unusable->versions().file().state()))) return checks_.failure();
     skipped = unusable->skipped_entry();
@@ -272,7 +274,8 @@ Status DatabaseSet::add_missing(const CheckpointRecord& listed, const std::strin
 Status DatabaseSet::add_unusable(const CheckpointRecord& listed, const Status& cause) {
   DQLITE_TRY(check_directory());
   const Status failure = cause.in("cannot create the files of " + listed.name + " on this node");
-  without_foreign_file(listed.name)->quarantine(failure.message());
+  without_foreign_file(listed.name)
+      ->quarantine(failure.message() + "; close this connection, and open a new one");
   request_copy(*add_inspected(DatabaseFile::unusable(files_, paths_.directory, paths_.node_directory, listed,
                                                      FileState::kRecordLost, failure)));
   return catalog_.save();
@@ -476,6 +479,9 @@ LogPoint DatabaseSet::newest_checkpoint() {
 }
 
 Result<SharedDatabase> DatabaseSet::find_or_create(const CheckpointRecord& record) {
+  // Readers do not expect a database that was here before to be empty.
+  if (catalog_.skipped_of_unnamed(record.database))
+    DQLITE_TRY(add_missing(record, "its checkpoint record was lost"));
   if (SharedDatabase known = find_id(record.database)) return known;
   const CheckpointRecord stub = stub_record(record.database, record.name, record.page_size);
   const Status created = create(stub.database, {stub.name, stub.page_size}, {stub.index, 0});

@@ -135,6 +135,8 @@ class DatabaseSet {
   void proposal_dropped(uint64_t id, const Status& reason) { committer_->drop(id, reason); }
   void failed(const Status& reason);
 
+  // Has the database fetched if it is quarantined. Any thread.
+  void request_copy(Database& database);
   // Stops serving a copy that differs from the cluster's, and has it fetched again. Any thread.
   void quarantine(Database& database, const Status& reason);
 
@@ -203,7 +205,6 @@ class DatabaseSet {
   Result<std::unique_ptr<DatabaseFile>> inspect(const CheckpointRecord& listed);
   Status load(const CheckpointRecord& listed);
   SharedDatabase add_inspected(std::unique_ptr<DatabaseFile> file, std::string quarantine_reason = "");
-  void request_copy(Database& database);
   static void flush(Database& database);
   void watch(Database& database);
   SharedDatabase add(const std::string& name, std::unique_ptr<DatabaseFile> file,

@@ -99,7 +99,9 @@ Status LogApplier::rebuild_if_lost(const CheckpointRecord& first) {
   if (catalog_.find_id(first.database)->versions().file().state() == FileState::kRecordLost)
     DQLITE_TRY(databases_.add_missing(first, "its checkpoint record was lost"));
   const SharedDatabase database = catalog_.find_id(first.database);
-  if (database->committed().mark.index >= first.index) return Status::ok();
+  if (!catalog_.is_outdated(first.database) || database->committed().mark.index > first.index ||
+      is_unusable(database->versions().file().state()))
+    return Status::ok();
   DQLITE_TRY(database->replace_state(first, {}, Clock::now() + kRebuildLockWait));
   databases_.copy_arrived(*database);
   return Status::ok();

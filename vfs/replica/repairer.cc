@@ -19,6 +19,8 @@ constexpr std::chrono::seconds kAnswerTime{10};
 // A batch is written when it has this many pages, or when its first page has waited for this time.
 constexpr size_t kRepairBatchPages = 64;
 constexpr std::chrono::milliseconds kRepairBatchTime{500};
+// A comparison of catalogs holds up the applier for a time that grows with the number of databases.
+constexpr std::chrono::milliseconds kComparisonPausePerDatabase{1};
 
 }  // namespace
 
@@ -108,9 +110,8 @@ void Repairer::check_catalog(uint64_t index) {
 }
 
 void Repairer::begin_checking(Members members) {
-  Replicator& replicator = databases_.replicator();
-  const uint64_t start = std::max(
-      {replicator.durable_index(), replicator.applied_index(), databases_.catalog().last_drop().index});
+  const uint64_t start =
+      std::max(databases_.replicator().applied_index(), databases_.catalog().last_drop().index);
   const bool is_complete = databases_.catalog().check_complete().is_ok();
   MutexLock lock(mutex_);
   horizon_ = std::max(horizon_, start);
@@ -129,7 +130,9 @@ void Repairer::maybe_compare_catalogs() {
   uint64_t asked = 0;
   {
     MutexLock lock(mutex_);
-    if (stopping_ || !may_compare_ || (!must_compare_ && differences_.empty())) return;
+    if (stopping_ || !may_compare_ ||
+        (!must_compare_ && (differences_.empty() || Clock::now() < next_comparison_)))
+      return;
     asked = horizon_;
   }
   Result<CatalogFindings> found = compare_catalogs(databases_, asked);
@@ -138,6 +141,8 @@ void Repairer::maybe_compare_catalogs() {
     return;
   }
   findings_ = std::move(*found);
+  next_comparison_ =
+      Clock::now() + kComparisonPausePerDatabase * static_cast<int64_t>(databases_.catalog().size());
   MutexLock lock(mutex_);
   if (findings_->is_final() && horizon_ == asked) must_compare_ = !databases_.catalog().check_complete();
 }
@@ -147,8 +152,9 @@ void Repairer::report_corruption() {
   if (const Status complete = databases_.catalog().check_complete(); !complete)
     return databases_.replicator().report_corrupt_copy(complete.message());
   for (const auto& [database, difference] : differences_) {
-    // The node's health check reports these.
-    if (difference.is_everywhere || is_unusable(database->versions().file().state())) continue;
+    if (difference.is_everywhere) continue;
+    if (is_unusable(database->versions().file().state()))
+      return databases_.replicator().report_corrupt_copy(difference.reason.message());
     databases_.replicator().report_corrupt_copy(
         database->versions().file().path() +
         " is unavailable on this node while it is fetched again from another member: " +
@@ -230,10 +236,12 @@ void Repairer::resync_all() {
   }
   for (auto& [database, difference] : differences) {
     const uint64_t id = database->id();
-    if (findings_ && findings_->has_answer) {
+    {
       MutexLock lock(mutex_);
-      differences_.at(database).is_everywhere =
-          !findings_->has_older_member && !findings_->offered.contains(id);
+      if (stopping_) return;
+      if (findings_ && findings_->has_answer)
+        differences_.at(database).is_everywhere =
+            !findings_->has_older_member && !findings_->offered.contains(id);
     }
     // A snapshot may have replaced the copy meanwhile, or another object this one.
     const bool is_over = database->availability() || databases_.find_id(id) != database;

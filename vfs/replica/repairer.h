@@ -110,6 +110,7 @@ class Repairer {
   bool must_compare_ DQLITE_GUARDED_BY(mutex_) = false;
   uint64_t horizon_ DQLITE_GUARDED_BY(mutex_) = 0;
   std::optional<CatalogFindings> findings_;  // of the comparison in this round; belongs to the thread
+  Deadline next_comparison_;                 // unless one is requested; belongs to the thread
   bool has_news_ DQLITE_GUARDED_BY(mutex_) = false;
   bool stopping_ DQLITE_GUARDED_BY(mutex_) = false;
   std::thread thread_;  // started under the mutex, and joined once `stopping_` prevents that

@@ -20,7 +20,7 @@
 //            u32 pages, then per page u64 hash
 //   kind 4   pages of an export: u64 export id, u32 count, then for each u32 page number
 //   answer   the pages, canonical, or kNotFound
-//   kind 5   the databases that the member can serve (catalog_check.h); from version 0.8.0 on
+//   kind 5   the databases of the member (catalog_check.h); from version 0.8.0 on
 //   answer   a snapshot header (snapshot_header.h) with its applied index and the newest commit of each
 //
 // Example: the question for page 3 of database 7 is

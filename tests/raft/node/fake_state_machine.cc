@@ -12,7 +12,9 @@ namespace {
 
 class FakeSource final : public SnapshotSource {
  public:
-  FakeSource(EntryId last, Bytes bytes) : last_(last), bytes_(std::move(bytes)) {}
+  FakeSource(EntryId last, Bytes bytes, bool is_partial)
+      : last_(last), bytes_(std::move(bytes)), is_partial_(is_partial) {}
+  [[nodiscard]] bool is_partial() const override { return is_partial_; }
   [[nodiscard]] EntryId last() const override { return last_; }
   [[nodiscard]] uint64_t size_bytes() const override { return bytes_.size(); }
   Result<Bytes> read(uint64_t offset, size_t size) override {
@@ -25,6 +27,7 @@ class FakeSource final : public SnapshotSource {
  private:
   EntryId last_;
   Bytes bytes_;
+  bool is_partial_;
 };
 
 class FakeSink final : public SnapshotSink {
@@ -128,7 +131,8 @@ EntryId FakeStateMachine::durable_point() {
 
 Result<std::unique_ptr<SnapshotSource>> FakeStateMachine::open_snapshot(EntryId) {
   std::lock_guard lock(mutex_);
-  return std::unique_ptr<SnapshotSource>(std::make_unique<FakeSource>(file_.last, encode(file_)));
+  return std::unique_ptr<SnapshotSource>(
+      std::make_unique<FakeSource>(file_.last, encode(file_), file_.is_partial));
 }
 
 Result<std::unique_ptr<SnapshotSink>> FakeStateMachine::begin_install(EntryId, uint64_t) {

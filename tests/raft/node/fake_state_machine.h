@@ -22,6 +22,7 @@ struct Checkpoint {
   EntryId last;
   std::vector<std::string> commands;
   Bytes incoming = {};  // a snapshot that is arriving, or did not arrive whole
+  bool is_partial = false;
 };
 
 Bytes encode(const Checkpoint& checkpoint);

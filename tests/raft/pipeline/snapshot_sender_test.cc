@@ -164,6 +164,17 @@ TEST(SnapshotSender, the_pieces_go_out_in_order_with_the_checksum_of_all) {
   check_all_pieces_came_in_order();
 }
 
+TEST(SnapshotSender, a_partial_snapshot_goes_only_to_a_member_that_takes_one) {
+  file.is_partial = true;
+  sender.begin(kPeer, false);
+  run_on();
+  CHECK_FALSE(sender.is_sending());
+  LONGS_EQUAL(0, transport.messages_sent());
+  sender.begin(kPeer, true);
+  run_on();
+  CHECK_TRUE(sender.is_sending());
+}
+
 TEST(SnapshotSender, a_leader_deposed_while_the_snapshot_is_opened_sends_no_piece_in_the_next_term) {
   sender.begin(kPeer);
   settle_reader();

@@ -4,6 +4,7 @@
 #include "tests/vfs/database_image.h"
 #include "tests/vfs/fault_files.h"
 #include "tests/vfs/stock_rollback.h"
+#include "vfs/file/checkpoint_record.h"
 #include "vfs/file/database_file.h"
 
 // CppUTest comes last, since it redefines `new`.
@@ -102,7 +103,7 @@ class CrashingMachine {
   // Opens the file and compares it with the checkpoint that its record names. True if that is the new one.
   bool check_whole(const Step& step) {
     FaultFiles files(disk);
-    auto ids = DatabaseFile::list(files, "/n1/dqlite-node");
+    auto ids = RecordStore::list(files, "/n1/dqlite-node");
     CHECK_TRUE(ids.is_ok() && *ids == std::vector<uint64_t>{7});
     auto file = DatabaseFile::open(files, "/n1", "/n1/dqlite-node", 7);
     if (!file) FAIL((step.name + ": " + file.status().message()).c_str());
@@ -355,7 +356,7 @@ TEST(DatabaseFileCrash, B8_an_adoption_stopped_at_any_call_leaves_the_content_as
         if (seed % 3 == 1) open_like_stock(disk, kPath);
         if (seed % 3 == 2) open_like_stock(disk, kPath, 0);
         FaultFiles files(disk);
-        auto ids = DatabaseFile::list(files, "/n1/dqlite-node");
+        auto ids = RecordStore::list(files, "/n1/dqlite-node");
         CHECK_TRUE(ids.is_ok());
         if (ids->empty()) {
           CHECK_FALSE(answered);
@@ -390,7 +391,7 @@ TEST(DatabaseFileCrash, a_new_empty_database_stopped_at_any_call_is_there_or_can
       stopped = disk.stopped();
       disk.lose_power();
       FaultFiles files(disk);
-      auto ids = DatabaseFile::list(files, "/n1/dqlite-node");
+      auto ids = RecordStore::list(files, "/n1/dqlite-node");
       CHECK_TRUE(ids.is_ok());
       if (ids->empty()) {
         CHECK_FALSE(answered);

@@ -5,6 +5,7 @@
 
 #include "tests/vfs/forwarding_files.h"
 #include "tests/vfs/stock_sqlite.h"
+#include "vfs/file/checkpoint_record.h"
 #include "vfs/file/database_file.h"
 #include "vfs/os/files.h"
 
@@ -423,7 +424,7 @@ TEST(DatabaseFileStock, B8_an_adoption_cut_off_is_undone_by_stock_sqlite_or_the_
       }
       seen_journal |= is_there(path + "-journal");
       if (by_stock) STRCMP_EQUAL("ok", StockConnection(path).run("PRAGMA integrity_check").rows.c_str());
-      if (DatabaseFile::list(posix_files(), directory.node())->empty()) {
+      if (RecordStore::list(posix_files(), directory.node())->empty()) {
         KilledFiles files(1000);
         auto file = DatabaseFile::open_unrecorded(files, directory.path(), directory.node(), "app.db", false);
         if (!file) FAIL(file.status().message().c_str());

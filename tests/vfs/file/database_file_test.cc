@@ -7,6 +7,7 @@
 #include "tests/vfs/database_image.h"
 #include "tests/vfs/fault_files.h"
 #include "tests/vfs/stock_sqlite.h"
+#include "vfs/file/checkpoint_record.h"
 
 // CppUTest comes last, since it redefines `new`.
 #include <CppUTest/TestHarness.h>
@@ -305,7 +306,7 @@ TEST(DatabaseFile, several_databases_of_a_node_are_listed_and_opened_apart) {
     record.name = "db" + std::to_string(id);
     CHECK_TRUE((*opened)->establish(record).is_ok());
   }
-  CHECK_TRUE(*DatabaseFile::list(*files, kNode) == std::vector<uint64_t>({5, 9}));
+  CHECK_TRUE(*RecordStore::list(*files, kNode) == std::vector<uint64_t>({5, 9}));
   auto opened = DatabaseFile::open(*files, "/n1", kNode, 9);
   STRCMP_EQUAL("/n1/db9", (*opened)->path().c_str());
 }

@@ -82,6 +82,7 @@ TEST_GROUP(Catalog) {
     for (LogEntry& entry : log) entry.payload = nullptr;
     node->cluster().follow(log);
     node->cluster().wait_idle();
+    node->databases().repairer().begin_checking(Members::kAlone);  // moves the horizon to the end of that log
     return node;
   }
   void restart(Members members = Members::kSeveral) {
@@ -132,6 +133,29 @@ TEST(Catalog, a_record_that_was_lost_with_the_catalog_holds_back_snapshots_until
   check_heals(*member);
 }
 
+TEST(Catalog, an_unnamed_database_is_not_forgotten_because_another_member_cannot_serve_it) {
+  stop_and_delete({stem + ".a", stem + ".b", "dqlite-node/catalog"});
+  leader->database("tenant.db").quarantine("a test");
+  restart();
+  member->cluster().set_other(&leader->databases());
+  eventually([&] { return member->databases().catalog().check_complete().is_ok(); });
+  CHECK_TRUE(member->database("tenant.db").is_quarantined());
+}
+
+TEST(Catalog, one_member_cannot_replace_a_database_by_its_dropped_predecessor) {
+  TestNode stale(third_directory.path());
+  catch_up(stale);
+  drop_and_wait(*leader, "tenant.db");
+  create_with(*leader, "tenant.db", "next");
+  catch_up(*member);
+  stale.databases().applier().applied(leader->cluster().log().size(), 1);
+  stop_and_delete({"dqlite-node/catalog"});
+  restart();
+  member->cluster().set_other(&stale.databases());
+  CHECK_TRUE(compare_catalogs(member->databases(), member->databases().repairer().horizon())->has_answer);
+  STRCMP_EQUAL("next", Sql(*member, "tenant.db").value("SELECT x FROM t").c_str());
+}
+
 TEST(Catalog, a_database_of_which_nothing_is_left_is_learned_from_another_member) {
   drop_and_wait(*leader, "job.db");
   catch_up(*member);
@@ -145,6 +169,7 @@ TEST(Catalog, an_entry_of_an_unknown_database_has_it_fetched) {
   restart();
   member->cluster().set_other(&leader->databases());
   write_tenant();
+  leader->cluster().wait_idle();
   catch_up(*member);
   eventually([&] { return serves_tenant(*member); });
   STRCMP_EQUAL("first\nsecond\n", Sql(*member, "tenant.db").rows("SELECT x FROM t").c_str());
@@ -164,7 +189,6 @@ TEST(Catalog, a_lost_record_is_not_replaced_from_a_member_that_lags) {
   catch_up(*member);
   lose_record();
   restart();
-  member->databases().repairer().begin_checking(Members::kSeveral);
   member->cluster().set_other(&lagging.databases());
   CHECK_FALSE(compare_catalogs(member->databases(), member->databases().repairer().horizon())->has_answer);
   CHECK_FALSE(serves_tenant(*member));
