@@ -46,7 +46,7 @@ Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name) 
   // As any read after a start, this waits until the node shows what it had acknowledged before.
   (void)node.databases().leadership().wait_timed_out(std::chrono::milliseconds(node.timeout_ms()));
   const vfs::SharedDatabase database = node.databases().find_name(std::string(name));
-  if (Status there = database == nullptr ? Status::ok() : node.databases().has_state(*database); !there)
+  if (Status there = database == nullptr ? Status::ok() : node.databases().has_state(); !there)
     return failure_of(there);
   if (database == nullptr || (database->committed().mark.page_count == 0 && database->availability())) {
     return codec::ClientFailure{kUnknownDatabase,

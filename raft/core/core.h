@@ -147,9 +147,10 @@ struct Persist {
   uint64_t token = 0;                   // ascending, never reused
   std::optional<HardState> hard_state;  // stored before the entries
   Index truncate_from = 0;  // truncate the log from this index on, before `entries` are appended; 0: do not
-  std::vector<Entry> entries;  // contiguous
-  Index commit = 0;            // the current commit index, stored with the batch [A2]
-  std::vector<Message> after;  // to be sent when all of this is durable
+  std::vector<Entry> entries;   // contiguous
+  Index commit = 0;             // the current commit index, stored with the batch [A2]
+  std::vector<Message> after;   // to be sent when all of this is durable
+  bool records_commit = false;  // true if `commit` must be stored even without an entry
 };
 
 struct ProposalOutcome {

@@ -59,6 +59,10 @@ Result<Log::State::Work> Log::State::collect(const std::vector<Persist>& persist
     DQLITE_TRY(add_persist(persist, work));
     work.committed = std::max(work.committed, persist.commit);
   }
+  // A batch with other records has the commit index anyway.
+  if (work.records.empty() && std::min(work.committed, work.last) > commit_recorded &&
+      std::ranges::any_of(persists, &Persist::records_commit))
+    work.records.push_back({RecordType::kCommit, EntryKind::kNoop, 0, 0, nullptr, work.last + 1});
   return work;
 }
 

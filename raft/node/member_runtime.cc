@@ -121,6 +121,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
   damage_ = files.damage;
   lost_ = files.lost;
   held_ = files.held;
+  stored_admission_ = files.recovered.commit;
   // A member whose vote is suspended does not know what it acknowledged, so it has not caught up before it is
   // repaired.
   if (core_.is_vote_suspended()) caught_up_at_ = std::numeric_limits<Index>::max();
@@ -370,6 +371,7 @@ bool MemberRuntime::leads_others() const {
 // Called when this iteration's messages, for which other members wait, are on the wire. The log writer of a
 // leader that has followers was woken before that, by `iterate`.
 void MemberRuntime::wake_threads() {
+  store_admission();
   if (!leads_others()) services_.writer.wake_by(services_.loop);
   const bool is_late = std::exchange(is_late_, false);
   if (!has_entries_to_apply_) return;

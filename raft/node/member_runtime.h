@@ -184,6 +184,7 @@ class MemberRuntime {
   void propose_to_core(Origin origin, Proposal proposal);
   [[nodiscard]] bool has_followers() const;
   void track_admission();
+  void store_admission();
   void update_shared_state();
   void tell_lags();
   [[nodiscard]] bool has_lag_report() const;
@@ -225,6 +226,7 @@ class MemberRuntime {
   Index apply_sent_ = 0;               // last entry handed to the applier, or installed
   Index applied_told_ = 0;             // last entry that the core knows to be applied
   Index caught_up_at_ = 0;             // see Node::wait_caught_up
+  Index stored_admission_ = 0;         // see `store_admission`
   Index spare_since_ = 0;              // the configuration entry by which this member is a spare, or 0
   std::string damage_;                 // message about the damaged log, while the vote is suspended
   std::string lost_;                   // message about the damage alone

@@ -53,6 +53,20 @@ void MemberRuntime::track_admission() {
   }
 }
 
+// A batch records the commit of earlier batches only, and an idle cluster sends no further one. After a crash this member
+// would then serve no read until it hears a leader.
+void MemberRuntime::store_admission() {
+  const Index admitted_at = services_.shared.admitted_at.load();
+  if (admitted_at <= stored_admission_ || admitted_at > std::min(core_.commit_index(), core_.durable_index()))
+    return;
+  stored_admission_ = admitted_at;
+  if (core_.role() != Role::kFollower || core_.leader() == 0) return;
+  Persist persist;
+  persist.commit = admitted_at;
+  persist.records_commit = true;
+  services_.writer.put(std::move(persist));
+}
+
 void MemberRuntime::update_shared_state() {
   SharedNodeState& shared = services_.shared;
   const Index commit = core_.commit_index();

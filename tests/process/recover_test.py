@@ -76,6 +76,18 @@ class RecoverTest(ScratchTest):
         self.assertIn("accepts no writes", cluster.run("n1", "SELECT dqlite_last_error();")[0])
         cluster.wait_answer("n1", "SELECT x FROM t;", ["last"])
 
+    def test_a_standby_that_joined_an_idle_cluster_serves_reads_after_a_crash_of_both(self):
+        cluster = self.cluster
+        cluster.open("n1", f"listen={cluster.address('n1')}")
+        cluster.run("n1", "CREATE TABLE t(x); SELECT dqlite_checkpoint();")
+        cluster.open("n2", f"listen={cluster.address('n2')}&join={cluster.address('n1')}&timeout=500")
+        cluster.wait_answer("n2", "SELECT count(*) FROM t;", ["0"])
+        cluster.kill("n1")
+        cluster.wait_answer("n2", "SELECT value FROM dqlite_status WHERE name = 'state';", ["leaderless"])
+        cluster.kill("n2")
+        cluster.reopen("n2")
+        self.assertEqual(["0"], cluster.run("n2", "SELECT count(*) FROM t;"))
+
     def test_a_survivor_killed_right_after_the_decision_is_the_new_cluster(self):
         cluster = self.cluster
         self.begin_three()

@@ -145,7 +145,7 @@ void DatabaseSet::release_files() {
   for (const SharedDatabase& database : databases()) database->versions().file().release();
 }
 
-Status DatabaseSet::has_state(Database& /*database*/) {
+Status DatabaseSet::has_state() {
   if (!replicator_->awaits_first_state()) return Status::ok();
   const NodeState state = replicator_->node_state();
   if (state == NodeState::kNew) return {Code::kBusy, "this node is restoring its databases from the archive"};

@@ -148,8 +148,8 @@ class DatabaseSet {
   // orderly end, after which stock SQLite finds it there. A database file that has lost its name does not
   // keep the others from that; the failure is returned.
   Status checkpoint_locally(Deadline deadline);
-  // Returns kBusy while this node joins a cluster and has not got the data of `database` yet.
-  [[nodiscard]] Status has_state(Database& database);
+  // Returns kBusy while this node joins a cluster and has not applied its own join yet.
+  [[nodiscard]] Status has_state();
   // Disk space that the next checkpoint may take at most, for its journal and the growth of the files.
   // Includes transactions that are on their way here: when they are published, the log may have taken the
   // space.

@@ -181,8 +181,7 @@ bool LinkHandler::serve(const sharing::Wait& request) {
              !database) {
     status = database.status();
   } else {
-    status = request.what == sharing::Wait::kHasState ? databases_.has_state(**database)
-                                                      : (*database)->availability();
+    status = request.what == sharing::Wait::kHasState ? databases_.has_state() : (*database)->availability();
   }
   // Without a reply the guest asks the next host.
   if (!status) return !server_.is_leaving() && refuse(status);
