@@ -162,7 +162,6 @@ struct NodeStatus {
   std::string log_full;
   // The warning about a member that has left by a forced recovery, or empty (raft/membership/departures.h).
   std::string departure;
-  bool is_fenced = false;        // true if this node does not lead for that reason
   uint64_t behind_ms = 0;        // age of the oldest entry that this node knows of and has not applied
   uint64_t log_stall_ms = 0;     // time for which the log writer has had work and has finished none
   uint64_t age_ms = 0;           // time since the loop last refreshed this status

@@ -138,7 +138,7 @@ Health assess_health(const HealthFacts& facts) {
     add_messages(write_faults, {leader_obstacle(facts)});
     // An expired certificate explains by itself why no member answers.
     if (facts.expired_certificate.empty()) cause = missing_leader(status);
-    if (status.is_fenced) cause = status.departure;
+    if (!status.departure.empty()) cause = status.departure;
   }
   if (status.node_state == NodeState::kPoisoned) cause = condition_of(status);
 

@@ -76,7 +76,7 @@ Status with_refusal(Status outcome, const raft::Node& node) {
   const bool has_waited = outcome.code() == Code::kNoQuorum || outcome.code() == Code::kTimeout;
   if (!has_waited || node.node_state() != raft::NodeState::kLeaderless) return outcome;
   const raft::NodeStatus status = node.status();
-  if (status.is_fenced) return {outcome.code(), status.departure};
+  if (!status.departure.empty()) return {outcome.code(), status.departure};
   if (const std::string why = why_unreachable(status);
       !why.empty() && outcome.message().find(why) == std::string::npos)
     return {outcome.code(), outcome.message() + "; " + why};

@@ -50,38 +50,25 @@ void Departures::maybe_store() {
   });
 }
 
-bool Departures::hears(const Member& member) const {
-  return services_.network.answers(member.id) || services_.handshake.is_heard(member);
-}
-
 bool Departures::is_sole_voter() const {
   const Configuration& configuration = services_.core.configuration();
   return configuration.voter_count() == 1 && configuration.is_voter(services_.core.self());
 }
 
-// True if this node could lead, and no other member would have its entries.
-bool Departures::is_unsupported() const {
-  const std::vector<Member>& members = services_.core.configuration().members;
-  return members.size() > 1 && is_sole_voter() && std::ranges::none_of(members, [this](const Member& member) {
-           return member.role == MemberRole::kStandby && hears(member);
-         });
-}
-
 bool Departures::may_campaign() const {
   const bool awaits_answer =
       std::ranges::any_of(questions_, [](const auto& each) { return each.second == Question::kFirst; });
-  return (departed_.empty() && !awaits_answer) || !is_unsupported();
+  return departed_.empty() && !(awaits_answer && is_sole_voter());
 }
 
 std::string Departures::warning() const {
   const Member* member = departed_.empty() ? nullptr : services_.core.configuration().find(departed_.front());
   if (member == nullptr) return {};
-  return (is_fenced() ? "this node accepts no writes: " : "the cluster has split: ") + text(*member) +
+  return "this node accepts no writes: " + text(*member) +
          " continues as a new cluster after dqlite_recover('force'). To keep the new cluster, stop "
          "this node, move its directory away, and let it join " +
-         member->address + ". To keep this node's data instead, stop that member, and run " +
-         (is_fenced() ? "dqlite_recover('force') here"
-                      : "dqlite_remove(" + std::to_string(member->id) + ") when there is a leader");
+         member->address +
+         ". To keep this node's data instead, stop all other nodes, and run dqlite_recover('force') here";
 }
 
 }  // namespace dqlite::raft

@@ -1,11 +1,9 @@
-// Finds members that have left this cluster by a forced recovery, and keeps this node from leading alone beside them.
+// Finds members that have left this cluster by a forced recovery. This node is *fenced* while it knows of one: it does
+// not lead, because two clusters would acknowledge writes otherwise.
 //
-// A member that refuses this node's hello is asked who it is. Only that answer counts, which comes from the member's
-// own address (HandshakePolicy::shows_departure). A departure is remembered over restarts, until the member is removed
-// or is heard in this cluster again.
-//
-// Several voters need each other to lead, and are never stopped: the recovery may have been a mistake. The only voter
-// needs nobody, so it is *fenced* while it knows of a departure and hears no other member that has the data.
+// This node probes a member that refuses its hello, and trusts only a reply from that member's address
+// (HandshakePolicy::shows_departure). A departure is remembered over restarts, until the member is removed or is heard
+// in this cluster again.
 //
 // Loop thread; the writes go to the reader, and are retried after a failure.
 #pragma once
@@ -44,8 +42,8 @@ class Departures {
       : services_(services), departed_(stored), stored_(std::move(stored)) {}
 
   void tick();
-  [[nodiscard]] bool is_fenced() const { return !departed_.empty() && is_unsupported(); }
-  // False while this node is fenced, or may be as soon as a member that has just refused it answers.
+  [[nodiscard]] bool is_fenced() const { return !departed_.empty(); }
+  // False while this node is fenced. A sole voter also waits for the answer of a member that has just refused it.
   [[nodiscard]] bool may_campaign() const;
   // Returns an empty text if no member has departed.
   [[nodiscard]] std::string warning() const;
@@ -53,9 +51,7 @@ class Departures {
  private:
   enum class Question : uint8_t { kFirst, kAnswered, kRepeated };
 
-  [[nodiscard]] bool hears(const Member& member) const;
   [[nodiscard]] bool is_sole_voter() const;
-  [[nodiscard]] bool is_unsupported() const;
   void maybe_ask(const Member& member, bool may_repeat);
   void maybe_store();
 

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "raft/recovery/force_new_cluster.h"
+
 namespace dqlite::raft {
 
 namespace {
@@ -159,7 +161,8 @@ bool HandshakePolicy::is_of_another_cluster(const net::Hello& hello) const {
 bool HandshakePolicy::shows_departure(NodeId id, const net::Hello& answer) const {
   const Member* member = configuration_.find(id);
   return member != nullptr && answer.node_id == id && answer.instance == member->instance &&
-         is_of_another_cluster(answer) && !is_outdated(answer) && !runs_elsewhere(answer);
+         answer.cluster_id == successor_of(identity_.cluster_id, answer.cluster_id.high) &&
+         !is_outdated(answer) && !runs_elsewhere(answer);
 }
 
 Status HandshakePolicy::judge_cluster(const net::Hello& hello) const {

@@ -86,7 +86,7 @@ class HandshakePolicy {
   [[nodiscard]] bool is_of_another_cluster(const net::Hello& hello) const;
   [[nodiscard]] bool has_left(const ClusterId& cluster) const;
   // True if the answer to a probe comes from that member's own directory, and not from an older copy of it, but names
-  // another cluster. Only a forced recovery changes the cluster of a directory.
+  // the successor of this cluster. A restored directory that continues alone has another id, and stops nobody.
   [[nodiscard]] bool shows_departure(NodeId id, const net::Hello& answer) const;
 
   // `to`: the receiver; 0: anybody.

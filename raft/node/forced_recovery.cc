@@ -56,7 +56,7 @@ void ForcedRecovery::members_probed(bool force, const Status& probed, const std:
   if (!allowed) return completion->complete(allowed);
   is_leaving_ = true;
   reader_.post([this, plan, completion] {
-    Result<Identity> identity = decide_new_cluster(file_);
+    Result<Identity> identity = decide_new_cluster(file_, !plan.forgotten.empty());
     loop_.post([this, plan, identity, completion] { decided(plan, identity, completion); });
   });
 }

@@ -321,7 +321,6 @@ NewClusterPlan MemberRuntime::new_cluster_plan() const {
   plan.committed = std::max(core_.commit_index(), held_);
   plan.lost = lost_;
   plan.last = core_.last();
-  plan.is_fenced = departures_.is_fenced();
   for (const Member& member : core_.configuration().members) {
     if (member.id != core_.self()) plan.forgotten.push_back(member);
   }

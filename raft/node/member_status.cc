@@ -222,7 +222,6 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.leads_by_transfer = leads_by_transfer_;
   status.warning = own_trouble();
   status.departure = removed_ ? "" : departures_.warning();
-  status.is_fenced = departures_.is_fenced();
   status.corruption = corruption_;
   status.log_full = space_.is_full() ? space_.trouble() : "";
   std::tie(status.snapshot_received, status.snapshot_size) = receiver_.progress();

@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "codec/base/random.h"
+#include "codec/checksum.h"
+#include "raft/log/fields.h"
 #include "raft/log/rebuilt_state.h"
 #include "raft/recovery/damaged_log.h"
 #include "raft/recovery/install_marker.h"
@@ -123,7 +125,7 @@ Status check_best_survivor(const NewClusterPlan& plan) {
   const Member* best = nullptr;
   EntryId newest = plan.last;
   for (const Survivor& survivor : plan.survivors) {
-    if (survivor.has_departed && !plan.is_fenced) {
+    if (survivor.has_departed) {
       return {Code::kRefused, text(survivor.member) +
                                   " has already been recovered; let this node join it with an empty "
                                   "directory, or stop that member to recover this node instead"};
@@ -138,7 +140,7 @@ Status check_best_survivor(const NewClusterPlan& plan) {
   if (best == nullptr) return Status::ok();
   return {Code::kRefused, text(*best) + " has newer data: its Raft log ends with entry " + text(newest) +
                               ", and this node's with entry " + text(plan.last) +
-                              "; recover that member instead, or stop it to give up its data"};
+                              "; recover that member instead, or stop it to discard its newer entries"};
 }
 
 std::string text_of_proposal(const NewClusterPlan& plan) {
@@ -165,11 +167,15 @@ Result<ClusterId> random_cluster_id() {
   return ClusterId{high, low};
 }
 
-Result<Identity> decide_new_cluster(IdentityFile& file) {
+ClusterId successor_of(const ClusterId& former, uint64_t high) {
+  return {high, codec::checksum(write_fields(high, former))};
+}
+
+Result<Identity> decide_new_cluster(IdentityFile& file, bool leaves_members) {
   DQLITE_TRY_VALUE(ClusterId cluster, random_cluster_id());
   Identity identity = file.at_current_location();
   identity.former_clusters.push_back(identity.cluster_id);
-  identity.cluster_id = cluster;
+  identity.cluster_id = leaves_members ? successor_of(identity.cluster_id, cluster.high) : cluster;
   identity.forces_new_cluster = true;
   Status saved = file.save(identity);
   if (!saved) return saved;

@@ -54,8 +54,7 @@ struct NewClusterPlan {
   std::vector<Member> forgotten;
   EntryId last;  // the end of the log; zeros if it is not known
   std::vector<Survivor> survivors;
-  bool is_fenced = false;  // see raft/membership/departures.h
-  std::string lost;        // why entries of this node may be lost, as a message, or empty
+  std::string lost;  // why entries of this node may be lost, as a message, or empty
 };
 
 // Plan for a member whose files were opened and that takes no part.
@@ -68,8 +67,11 @@ std::string text_of_proposal(const NewClusterPlan& plan);
 std::string text_of_report(const NewClusterPlan& plan, const ClusterId& cluster);
 
 Result<ClusterId> random_cluster_id();
+// Returns the id of a cluster that replaces `former`. Its low half is the checksum of its random high half and `former`.
+ClusterId successor_of(const ClusterId& former, uint64_t high);
 // Step 1; returns the new identity. A failure of the class kTemporary left everything as it was.
-Result<Identity> decide_new_cluster(IdentityFile& file);
+// `leaves_members`: an operator has given the other members up, which they can tell from the new id.
+Result<Identity> decide_new_cluster(IdentityFile& file, bool leaves_members = false);
 // Steps 2 and 3, for a member that is not running.
 Status finish_new_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
                           StateMachine& state_machine);

@@ -2,6 +2,7 @@
 #include "raft/membership/handshake_policy.h"
 
 #include "raft/loop/completion.h"
+#include "raft/recovery/force_new_cluster.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;
@@ -301,12 +302,14 @@ TEST(HandshakePolicy, C2_only_the_newest_directory_of_a_member_shows_its_departu
     answer.cluster_id = cluster;
     return handshake->shows_departure(2, answer);
   };
-  CHECK(shows(5, 1, 22, {6, 6}));
-  CHECK(shows(6, 2, 22, {6, 6}));
+  const ClusterId next = successor_of({5, 5}, 6);
+  CHECK_FALSE(shows(6, 2, 22, {6, 6}));  // restored from the time when it was alone
+  CHECK(shows(5, 1, 22, next));
+  CHECK(shows(6, 2, 22, next));
   CHECK_FALSE(shows(6, 2, 22, {5, 5}));
-  CHECK_FALSE(shows(6, 2, 99, {6, 6}));  // a stranger with the same id
-  CHECK_FALSE(shows(4, 2, 22, {6, 6}));  // older copies
-  CHECK_FALSE(shows(5, 2, 22, {6, 6}));
+  CHECK_FALSE(shows(6, 2, 99, next));  // a stranger with the same id
+  CHECK_FALSE(shows(4, 2, 22, next));  // older copies
+  CHECK_FALSE(shows(5, 2, 22, next));
   handshake->set_hears([](uint64_t, uint64_t nonce) { return nonce == 1; });
-  CHECK_FALSE(shows(6, 2, 22, {6, 6}));  // the original is running
+  CHECK_FALSE(shows(6, 2, 22, next));  // the original is running
 }

@@ -75,7 +75,7 @@ TEST_GROUP(NodeRecovery) {
   }
   void wait_fenced() {
     CHECK(eventually([this] {
-      return a.node->status().is_fenced && !a.leads() &&
+      return !a.node->status().departure.empty() && !a.leads() &&
              std::filesystem::exists(a.options.directory + "/departed");
     }));
   }
@@ -264,7 +264,7 @@ TEST(NodeRecovery, C2_the_only_voter_does_not_lead_beside_its_recovered_standby_
   b.kill();
   a.kill();
   a.start();
-  CHECK(a.node->status().is_fenced);
+  CHECK(!a.node->status().departure.empty());
   recovered_text(a, true);  // a leader would refuse
   leader_of({&a}).write("y");
   CHECK(a.node->status().departure.empty());
@@ -291,7 +291,7 @@ TEST(NodeRecovery,
   CHECK(eventually([this] { return paths_of(a, "departed").empty(); }));
 }
 
-TEST(NodeRecovery, C2_a_member_that_was_recovered_by_mistake_does_not_stop_the_majority) {
+TEST(NodeRecovery, C2_a_majority_that_returns_does_not_lead_until_an_operator_chooses_it) {
   found_three(a, b, c);
   write_everywhere("x");
   a.kill();
@@ -301,11 +301,11 @@ TEST(NodeRecovery, C2_a_member_that_was_recovered_by_mistake_does_not_stop_the_m
     node->start();
     CHECK(eventually([node] { return !node->node->status().departure.empty(); }));
   }
-  write_somewhere({&a, &b}, "y");
-  const MemberChange removal{MemberAction::kRemove, c.node->status().identity.node_id, ""};
-  WORKS(a.node->change_members(removal, timeout()).status());
-  CHECK(eventually([this] { return a.node->status().departure.empty(); }));
-  write_somewhere({&a, &b}, "z");
+  CHECK(eventually([this] { return !a.leads() && !b.leads(); }));
+  b.stop();
+  c.stop();
+  recovered_text(a, true);
+  leader_of({&a}).write("y");
 }
 
 TEST(NodeRecovery, C2_a_damaged_log_without_other_members_is_cut_at_the_damage) {
