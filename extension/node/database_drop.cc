@@ -15,7 +15,7 @@ Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCau
   raft::Node& consensus = node.consensus();
   if (Status raised = consensus.raise_feature_level(raft::kFeatureLevelEndedStreams, deadline); !raised)
     return raised.in(failure);
-  // An order needs a mark only to cancel that of an inferred drop which has failed.
+  // An explicit drop needs a mark only to cancel the mark of a failed inferred drop.
   if (const bool is_inferred = cause == DropCause::kInferred;
       is_inferred || node.databases().dropped_copies().is_marked(id)) {
     const auto mark = std::make_shared<const Bytes>(codec::encode_drop_mark({id, is_inferred}));

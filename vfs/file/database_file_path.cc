@@ -56,7 +56,7 @@ FileState DatabaseFile::State::locate_name() const {
   return there && there->size_bytes != 0 ? FileState::kReplaced : FileState::kUnlinked;
 }
 
-// Whoever deletes a damaged file, or its empty substitute, does not mean the database. So those keep their states.
+// Deleting a damaged file or its placeholder must not drop the database, so such a file keeps its state.
 FileState DatabaseFile::locate() const {
   const FileState known = state();
   if (known != FileState::kInPlace && known != FileState::kUnrecorded) return known;

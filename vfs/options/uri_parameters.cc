@@ -146,7 +146,7 @@ bool UriParameters::is_foreign(const Parameter& parameter) const {
   if (name == "http") return !word.empty() && !resembles_boolean(word) && !resembles_address(word);
   if (name == "may_host") return !resembles_boolean(word);
   if (name == "on_delete") return !resembles(word, {"restore", "drop"});
-  // If one of the next two is ours, so is the other.
+  // If `archive` or `restore` has a value for dqlite, both are parameters of dqlite.
   if (name == "archive")
     return !means_off(word) && !resembles_archive(parameter.value) &&
            !resembles_restore(lower_case(find("restore").value_or("")));

@@ -105,7 +105,7 @@ bool DroppedCopies::keep(Database& database, bool is_current) {
   return written.is_ok();
 }
 
-// A second name for the file takes neither time nor space. The pages are copied only if that file will not do.
+// Creates a hard link if the file is current and intact, and otherwise copies the pages.
 Status DroppedCopies::write_copy(Database& database, bool is_current) {
   const std::string complete =
       database.name().substr(0, kLongestCopyStem) + "." + std::to_string(database.id());

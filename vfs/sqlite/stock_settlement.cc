@@ -82,7 +82,7 @@ class StockDatabase {
     return is_damage ? found : std::string();
   }
 
-  // True if SQLite could not compile the last statement, as for a function whose name is no word.
+  // True if SQLite could not compile the last statement, as for a function whose name needs quoting.
   [[nodiscard]] bool is_uncheckable() const { return result_ == SQLITE_ERROR; }
   [[nodiscard]] std::string error() const { return sqlite3_errmsg(handle_); }
 
