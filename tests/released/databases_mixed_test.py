@@ -14,11 +14,12 @@ class MixedDatabasesTest(ScratchTest):
         self.cluster = Cluster(self.directory)
         self.addCleanup(self.cluster.end)
         self.rows, self.round = {}, 0
+        self.voters = 3
 
     def open(self, name, extension):
         self.cluster.extensions[name] = extension
         join = "" if name == "n1" else f"&join={self.cluster.address('n1')}"
-        self.assertEqual([], self.cluster.open(name, f"timeout=20s&listen={self.cluster.address(name)}{join}"))
+        self.assertEqual([], self.cluster.open(name, f"timeout=20s&voters={self.voters}&listen={self.cluster.address(name)}{join}"))
 
     def run_in(self, name, database, sql):
         return self.cluster.run(name, f".connection 1\n.open 'file:{name}/{database}?vfs=dqlite'\n{sql}\n.connection 0\n.connection close 1")
@@ -85,10 +86,10 @@ class MixedDatabasesTest(ScratchTest):
 
     def check_snapshots(self, founder, sender, receiver):
         """n2 is down during the drops. n3 joins after them, so its Raft log does not have them."""
+        self.voters = 1
         self.found(founder)
         self.open("n2", receiver)
         self.check()
-        self.set_role("n2", "spare")  # or the join of n3 would wait for three voters
         self.cluster.quit("n2")
         self.create_and_drop("n1")
         missed = self.number("n1", "last_index")
@@ -97,7 +98,6 @@ class MixedDatabasesTest(ScratchTest):
         self.lead("n3")
         self.assertGreaterEqual(self.number("n3", "log_start"), missed)
         self.open("n2", receiver)
-        self.set_role("n2", "standby")
         if receiver == EXTENSION:
             self.check_moved_aside("n2", "reused.db", "tenant-0.db")
         self.check()
@@ -119,6 +119,7 @@ class MixedDatabasesTest(ScratchTest):
 
     def check_second_upgrade(self, names, stop):
         """The release does not update the files that only the present version knows."""
+        self.voters = len(names)
         self.found(EXTENSION)
         for name in names[1:]:
             self.open(name, EXTENSION)
