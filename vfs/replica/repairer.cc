@@ -106,7 +106,7 @@ void Repairer::check_catalog(uint64_t index) {
   MutexLock lock(mutex_);
   horizon_ = std::max({horizon_, index, last_drop});
   must_compare_ = true;
-  if (may_compare_ && !stopping_) start_thread();
+  if (members_at_start_ && !stopping_) start_thread();
 }
 
 void Repairer::begin_checking(Members members) {
@@ -115,9 +115,9 @@ void Repairer::begin_checking(Members members) {
   const bool is_complete = databases_.catalog().check_complete().is_ok();
   MutexLock lock(mutex_);
   horizon_ = std::max(horizon_, start);
-  may_compare_ = true;
+  members_at_start_ = members;
   must_compare_ |= members == Members::kSeveral || !is_complete;
-  if (!is_complete) report_corruption();
+  if (!is_complete || !differences_.empty()) report_corruption();
   if (must_compare_ && !stopping_) start_thread();
 }
 
@@ -130,7 +130,7 @@ void Repairer::maybe_compare_catalogs() {
   uint64_t asked = 0;
   {
     MutexLock lock(mutex_);
-    if (stopping_ || !may_compare_ ||
+    if (stopping_ || !members_at_start_ ||
         (!must_compare_ && (differences_.empty() || Clock::now() < next_comparison_)))
       return;
     asked = horizon_;
@@ -152,9 +152,10 @@ void Repairer::report_corruption() {
   if (const Status complete = databases_.catalog().check_complete(); !complete)
     return databases_.replicator().report_corrupt_copy(complete.message());
   for (const auto& [database, difference] : differences_) {
-    if (difference.is_everywhere) continue;
-    if (is_unusable(database->versions().file().state()))
-      return databases_.replicator().report_corrupt_copy(difference.reason.message());
+    const bool needs_operator = is_unusable(database->versions().file().state());
+    // No other member would lead better. The node's health check reports these databases.
+    if (difference.is_everywhere || (needs_operator && members_at_start_ != Members::kSeveral)) continue;
+    if (needs_operator) return databases_.replicator().report_corrupt_copy(difference.reason.message());
     databases_.replicator().report_corrupt_copy(
         database->versions().file().path() +
         " is unavailable on this node while it is fetched again from another member: " +

@@ -106,7 +106,7 @@ class Repairer {
   uint64_t pages_found_ DQLITE_GUARDED_BY(mutex_) = 0;
   std::map<SharedDatabase, Difference> differences_ DQLITE_GUARDED_BY(mutex_);
   bool has_corrupt_copy_ DQLITE_GUARDED_BY(mutex_) = false;  // as the replicator knows, or is about to learn
-  bool may_compare_ DQLITE_GUARDED_BY(mutex_) = false;
+  std::optional<Members> members_at_start_ DQLITE_GUARDED_BY(mutex_);  // unset before `begin_checking`
   bool must_compare_ DQLITE_GUARDED_BY(mutex_) = false;
   uint64_t horizon_ DQLITE_GUARDED_BY(mutex_) = 0;
   std::optional<CatalogFindings> findings_;  // of the comparison in this round; belongs to the thread
