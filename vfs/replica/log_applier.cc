@@ -185,6 +185,8 @@ Result<DecodedChange> LogApplier::decode(Database& database, const codec::Transa
 Status LogApplier::apply_fragment(uint64_t index, uint64_t term, const codec::TransactionFragment& command,
                                   bool is_own) {
   const SharedDatabase database = catalog_.find_id(command.change.database);
+  if (database == nullptr && !catalog_.was_dropped(command.change.database))
+    skip_unlisted(command.change.database, index);
   const bool is_needed =
       database != nullptr && !is_own && index > database->committed().mark.index && database->availability();
   Status added = stage_.add(command, index, term, applied_point(), is_needed ? database.get() : nullptr);

@@ -183,7 +183,9 @@ TEST(TransactionStage, a_part_that_does_not_fit_this_copy_is_found_out_before_it
     const Bytes payload = codec::encode(*command);
     const Status applied =
         follower->databases().applier().apply(entry, log[entry - 1].term, payload, std::nullopt);
-    const Status status = applied ? follower->database().availability() : applied;
+    CHECK_TRUE(applied.is_ok());
+    const Status listed = follower->databases().catalog().check_complete();
+    const Status status = listed ? follower->database().availability() : listed;
     CHECK_TRUE(status.code() == Code::kCorrupt);
     return status.message();
   };
@@ -192,7 +194,7 @@ TEST(TransactionStage, a_part_that_does_not_fit_this_copy_is_found_out_before_it
   STRCMP_CONTAINS("checksum mismatch after",
                   altered(6, [](auto& part) { part.change.checksum_after ^= 1; }).c_str());
   STRCMP_CONTAINS("after page", altered(6, [](auto& part) { part.change.pages[0].page_number = 1; }).c_str());
-  STRCMP_CONTAINS("does not have", altered(5, [](auto& part) { part.change.database = 77; }).c_str());
+  STRCMP_CONTAINS("database with ID 77", altered(5, [](auto& part) { part.change.database = 77; }).c_str());
 }
 
 TEST(TransactionStage, a_node_whose_disk_is_full_waits_for_space) {
