@@ -218,7 +218,8 @@ class DeletedFileTest(WebTest):
     def test_a_directory_that_vanishes_drops_nothing(self):
         leader, first, second = self.form("on_delete=drop", voters=1)
         self.once(leader, "n1/tenant.db", "CREATE TABLE old(x)")
-        for follower, removal in ((first, "os.remove('n2/tenant.db') or os.system('rm -rf n2 || rm -rf n2')"), (second, "os.rename('n3', 'moved')")):
+        remove_all = "os.system('until rm -rf n2 2>/dev/null; do :; done')"  # the node may create a file meanwhile
+        for follower, removal in ((first, f"os.remove('n2/tenant.db') or {remove_all}"), (second, "os.rename('n3', 'moved')")):
             wait_until(lambda: "tenant.db" in follower.sql(DATABASES), "the database")
             follower.do(removal)
             follower.end()

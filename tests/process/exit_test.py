@@ -43,8 +43,12 @@ for x in range(100): node.execute("INSERT INTO t VALUES(?)", (x,))
         self.assertEqual("ended\n", self.program("""
 node = connect("file:n1/app.db?vfs=dqlite")
 node.execute("CREATE TABLE t(x)")
-def threads(): return [open(f"/proc/self/task/{task}/comm").read().strip() for task in os.listdir("/proc/self/task")]
-def files(): return [os.readlink(f"/proc/self/fd/{file}") for file in os.listdir("/proc/self/fd") if os.path.exists(f"/proc/self/fd/{file}")]
+def names(folder, read):
+    for entry in os.listdir(folder):
+        try: yield read(f"{folder}/{entry}")
+        except (FileNotFoundError, ProcessLookupError): pass  # it has ended since the listing
+def threads(): return list(names("/proc/self/task", lambda task: open(f"{task}/comm").read().strip()))
+def files(): return list(names("/proc/self/fd", os.readlink))
 def kept(): return [name for name in threads() + files() if name.startswith("dqlite-") or "/log-" in name or "/spare-" in name]
 assert len(kept()) >= 5, kept()
 node.execute("SELECT dqlite_stop()").fetchall()
