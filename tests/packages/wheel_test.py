@@ -84,9 +84,10 @@ except ValueError as error: print(error)
         names = re.findall(r'"(\w+)"', table)
         names.remove("timeout")  # is that of sqlite3.connect()
         names = [name for name in names if name not in ("failure_domain", "url", "log")]  # have no wrong value
+        # Without the equals sign, the value would pass for that of an application under the newer names.
         said = self.python("""
 for name in sys.argv[1:]:
-    try: sqlite_quorum.connect("app.db", **{name: "[no good"})
-    except sqlite3.OperationalError as error: print(name if "[no good" in str(error) else error, error.sqlite_errorname)
+    try: sqlite_quorum.connect("app.db", **{name: "[no=good"})
+    except sqlite3.OperationalError as error: print(name if "[no=good" in str(error) else error, error.sqlite_errorname)
 """, *names)
         self.assertEqual([f"{name} SQLITE_CANTOPEN" for name in names], said.splitlines())
