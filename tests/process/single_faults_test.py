@@ -341,7 +341,8 @@ class FaultCluster(Cluster):
     def restart_member(self):
         """Returns why the node does not start, or an empty text. A node that waits for a copy of app.db has started."""
         self.start_shell(MEMBER)
-        if self.connect(MEMBER) or not self.run(MEMBER, f".open '{self.uri(MEMBER, 'idle.db')}'"):
+        serves = self.connect(MEMBER) and not self.run(MEMBER, "SELECT 1 FROM sqlite_schema LIMIT 0;")
+        if serves or not self.run(MEMBER, f".open '{self.uri(MEMBER, 'idle.db')}'"):
             return self.status(MEMBER, "fault")
         return " ".join(self.run(MEMBER, "SELECT dqlite_last_error();"))
 

@@ -19,6 +19,8 @@ constexpr std::chrono::seconds kAnswerTime{10};
 // A batch is written when it has this many pages, or when its first page has waited for this time.
 constexpr size_t kRepairBatchPages = 64;
 constexpr std::chrono::milliseconds kRepairBatchTime{500};
+// Snapshots wait for this many attempts to fetch a database that another member has. A leader hands over meanwhile.
+constexpr uint64_t kMostFetchesBeforeSnapshot = 10;
 // A comparison of catalogs holds up the applier for a time that grows with the number of databases.
 constexpr std::chrono::milliseconds kComparisonPausePerDatabase{1};
 
@@ -93,7 +95,8 @@ bool Repairer::fetches_first_copy(Database& database) {
 
 bool Repairer::cannot_fetch(Database& database) {
   const std::optional<Difference> difference = difference_of(database);
-  return is_unusable(database.versions().file().state()) || (difference && !difference->obstacle);
+  return is_unusable(database.versions().file().state()) ||
+         (difference && difference->failures >= (difference->is_offered ? kMostFetchesBeforeSnapshot : 1));
 }
 
 bool Repairer::is_missing_everywhere(Database& database) {
@@ -118,7 +121,7 @@ void Repairer::begin_checking(Members members) {
   members_at_start_ = members;
   must_compare_ |= members == Members::kSeveral || !is_complete;
   if (!is_complete || !differences_.empty()) report_corruption();
-  if (must_compare_ && !stopping_) start_thread();
+  if ((must_compare_ || !differences_.empty()) && !stopping_) start_thread();
 }
 
 uint64_t Repairer::horizon() {
@@ -233,6 +236,7 @@ void Repairer::resync_all() {
   std::map<SharedDatabase, Difference> differences;
   {
     MutexLock lock(mutex_);
+    if (!members_at_start_) return;  // nobody can be asked yet
     differences = differences_;
   }
   for (auto& [database, difference] : differences) {
@@ -240,6 +244,8 @@ void Repairer::resync_all() {
     {
       MutexLock lock(mutex_);
       if (stopping_) return;
+      if (findings_)
+        differences_.at(database).is_offered = findings_->has_older_member || findings_->offered.contains(id);
       if (findings_ && findings_->has_answer)
         differences_.at(database).is_everywhere =
             !findings_->has_older_member && !findings_->offered.contains(id);
@@ -254,6 +260,7 @@ void Repairer::resync_all() {
     Difference& known = differences_.at(database);
     if (!is_renewed) {
       known.obstacle = difference.obstacle;
+      known.failures++;
       known.retry_at = Clock::now() + kRetryInterval;
       continue;
     }

@@ -76,7 +76,9 @@ class Repairer {
     Status obstacle{};  // of the last attempt to fetch it
     Deadline retry_at{};
     uint64_t reports = 0;
-    bool is_everywhere = false;
+    uint64_t failures = 0;
+    bool is_offered = true;      // false if no member offered a copy in the last comparison
+    bool is_everywhere = false;  // true if those that answered lack it, too
   };
   using Page = std::pair<SharedDatabase, uint32_t>;
   // Pages of one database that have arrived, and are written with one sync.
