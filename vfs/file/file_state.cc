@@ -7,8 +7,9 @@ namespace dqlite::vfs {
 FileAction decide(FileState state, Members members, OnDelete on_delete) {
   using enum FileState;
   using enum FileAction;
-  const size_t column = (members == Members::kAlone ? 0 : 2) + (on_delete == OnDelete::kRestore ? 0 : 1);
+  const int column = (members == Members::kAlone ? 0 : 2) + (on_delete == OnDelete::kRestore ? 0 : 1);
   const auto cell = [column](auto... row) { return std::array{row...}[column]; };
+  // NOLINTBEGIN(bugprone-branch-clone): each state has its own row
   // clang-format off
   switch (state) {
     //                     members: alone                   several
@@ -32,6 +33,7 @@ FileAction decide(FileState state, Members members, OnDelete on_delete) {
     case kRecordLost:   return cell(kLeave,     kLeave,     kRecreate,  kRecreate);
   }
   // clang-format on
+  // NOLINTEND(bugprone-branch-clone)
   return kLeave;
 }
 
