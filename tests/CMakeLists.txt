@@ -86,8 +86,8 @@ if(LIBPQ_FOUND)
   target_include_directories(cluster_driver PRIVATE ${CMAKE_SOURCE_DIR})
 endif()
 
-# tests/process/pipeline: the process of pipeline_test.py. Built on demand.
-file(GLOB pipeline_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/process/pipeline/*.cc)
+# tests/process/support/pipeline: the process of pipeline_test.py. Built on demand.
+file(GLOB pipeline_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/process/support/pipeline/*.cc)
 add_executable(pipeline_node EXCLUDE_FROM_ALL ${pipeline_sources} bench/sql.cc)
 target_link_libraries(pipeline_node PRIVATE PkgConfig::SQLITE Threads::Threads)
 target_include_directories(pipeline_node PRIVATE ${CMAKE_SOURCE_DIR})

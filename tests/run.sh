@@ -93,7 +93,7 @@ check_names() {
 # Python and shell: the examples are type-checked, too. prologue.py is the beginning of programs that tests put together.
 check_scripts() {
   { find . -path './build*' -prune -o -name '*.py' -print && files_with '^#!.*python'; } | sort -u |
-    xargs flake8 --max-line-length 160 --per-file-ignores "tests/process/prologue.py:E,F" &&
+    xargs flake8 --max-line-length 160 --per-file-ignores "tests/process/support/prologue.py:E,F" &&
     mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/references.py tests/lib/layers.py tests/lib/message_texts.py &&
     mypy --cache-dir build/mypy --strict packaging/python/build_wheel.py packaging/python/sqlite_quorum &&
     files_with '^#!(/usr)?/bin/(env )?(ba)?sh' | xargs shellcheck -S warning -x
@@ -274,20 +274,20 @@ step unit    quick "unit tests"                                                f
 step process full  "real processes: kill -9, fork, hand-over, the library"      tests/process/run.py --rounds $rounds --jobs 3
 step released full "what released nodes stored, say and offer to programs"      released_tests
 beside thread full thread_tests
-step clients full  "Go's driver, dqlite's shell and its benchmark as clients"     tests/clients/run --rounds $rounds
-step languages full "nodes in PHP, Go, Ruby, Perl, Node.js and Bun"            tests/languages/run --jobs 2
+step clients full  "Go's driver, dqlite's shell and its benchmark as clients"     tests/integration/clients/run --rounds $rounds
+step languages full "nodes in PHP, Go, Ruby, Perl, Node.js and Bun"            tests/integration/languages/run --jobs 2
 step packages full "the wheel, the npm package and the .deb, installed"        tests/packages/run
 step thread  full  "thread sanitizer: ${thread_modules[*]}"                     finish thread-beside
-step servers full  "gunicorn, PHP-FPM, Puma and Node.js under load and faults" tests/servers/run
-step deploy  full  "HAProxy, nginx and Prometheus while the leader is killed"  tests/deploy/run
-step apps    long  "Gitea, MediaWiki and PowerDNS while the leader is killed"  tests/applications/run
+step servers full  "gunicorn, PHP-FPM, Puma and Node.js under load and faults" tests/integration/servers/run
+step deploy  full  "HAProxy, nginx and Prometheus while the leader is killed"  tests/integration/deploy/run
+step apps    long  "Gitea, MediaWiki and PowerDNS while the leader is killed"  tests/integration/applications/run
 step address full  "build with clang; unit tests, address and undefined sanitizers" address_tests
 step sim     full  "whole nodes in virtual time, $sim_seeds seeds"              tests/sim/run --seeds $sim_seeds
 step tidy    full  "clang-tidy"                                                finish tidy-ahead
 step alone   long  "each source includes all that it needs"                    finish alone-ahead
 step together long "all sources of a part compile as one"                       check_together
 step fuzz    full  "unauthenticated input, $fuzz_seconds s for each decoder"     tests/fuzz/run $fuzz_seconds
-step builds  long  "dqlite-run finds SQLite in many builds, and nowhere else"    tests/builds/run
+step builds  long  "dqlite-run finds SQLite in many builds, and nowhere else"    tests/integration/builds/run
 step musl    long  "the packages for musl, in programs that use musl"            tests/musl/run
 step bare    long  "both commands on a machine with nothing"                    tests/lib/bare_machine.sh
 step mutation long "faults planted in Raft's sources are noticed by a test"    tests/mutation/run

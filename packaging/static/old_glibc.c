@@ -1,7 +1,7 @@
 /* Lets a library that was built against a new glibc run on 2.31 and later, on x86-64 and arm64.
 
    Functions that moved to another library of glibc, or got a new version, are called under their old version, by a jump.
-   Functions that are younger than 2.31 are defined here. All of them are hidden. tests/process/library_test.py checks which
+   Functions that are younger than 2.31 are defined here. All of them are hidden. tests/process/processes/library_test.py checks which
    version of glibc the result needs. */
 #define _GNU_SOURCE
 #include <elf.h>

@@ -12,7 +12,7 @@ import time
 from process import TABLE, Process, free_port, scratch, start_cluster, start_measure, start_node, wait_until
 from report import Table, ratios
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "process"))
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "process" / "support"))
 from archiving import DAY, HOUR, MINUTE, Faults  # noqa: E402
 from s3_servers import MockServer  # noqa: E402
 

@@ -3,6 +3,7 @@
 import pathlib
 import re
 import shutil
+import textwrap
 
 from cluster import EXTENSION, REPOSITORY
 
@@ -15,6 +16,16 @@ def section(page: str, heading: str) -> str:
 def code_blocks(page: str, heading: str) -> list[str]:
     """Returns the code blocks in a section."""
     return re.findall(r"^```\w+\n(.*?)^```", section(page, heading), re.M | re.S)
+
+
+def blocks(page: str, heading: str = "", language: str = "sh") -> list[str]:
+    """Returns the code blocks of a page, or those between `heading` and the next heading."""
+    text = (REPOSITORY / "docs" / page).read_text()
+    if heading:
+        text = re.search(rf"^#+ {heading}\n(.*?)(?=^#+ |\Z)", text, re.M | re.S)[1]
+    found = [textwrap.dedent(block) for name, block in re.findall(r"^ *```(\w*)\n(.*?)^ *```", text, re.M | re.S) if name == language]
+    assert found, (page, heading)
+    return found
 
 
 def add_python_module(directory: pathlib.Path) -> None:

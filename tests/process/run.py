@@ -18,7 +18,7 @@ import time
 import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE), str(HERE.parent / "lib")]
+sys.path[:1] = [str(HERE / "support"), str(HERE.parent / "lib")]
 from sqlite_shell import exit_on_signals  # noqa: E402
 
 
@@ -40,6 +40,12 @@ def tests_of(suite):
             yield from tests_of(test)
         else:
             yield test
+
+
+def tests_below(root):
+    """Yields the tests of a folder and its subfolders. Their files have distinct names, so the folders are not packages."""
+    for folder in sorted({path.parent for path in pathlib.Path(root).rglob("*_test.py")}):
+        yield from tests_of(unittest.TestLoader().discover(str(folder), "*_test.py"))
 
 
 def run_here(tests):
@@ -105,8 +111,7 @@ def main():
     given = options.parse_args()
     exit_on_signals()
     os.environ["DQLITE_CRASH_ROUNDS"] = str(given.rounds)
-    found = tests_of(unittest.defaultTestLoader.discover(given.folder, "*_test.py"))
-    wanted = [test for test in found if not given.names or any(name in test.id() for name in given.names)]
+    wanted = [test for test in tests_below(given.folder) if not given.names or any(name in test.id() for name in given.names)]
     if given.module or given.jobs == 1:
         good, bad = run_here(test for test in wanted if given.module in (None, module_of(test)))
     else:

@@ -13,7 +13,7 @@ import sys
 
 from states import HERE, pack
 
-sys.path.insert(0, str(HERE.parent / "process"))
+sys.path.insert(0, str(HERE.parent / "process" / "support"))
 from archiving import DAY, EXTENSION, MINUTE, ArchiveTest  # noqa: E402
 
 SETTINGS = {"plain": {}, "encrypted": {"key": bytes(range(32)).hex()}}

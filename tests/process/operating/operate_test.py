@@ -1,0 +1,73 @@
+"""The commands of docs/operate.md, and those of dqlite-ctl on other pages, run as they are written."""
+
+import re
+import shutil
+
+from controlling import ControllingTest
+from encrypted import NAMES
+from manual import blocks
+from processes import wait_until
+
+
+class OperateTest(ControllingTest):
+    def setUp(self):
+        super().setUp()
+        self.form()
+        self.run_commands(next(block for block in blocks("deploy.md") if "dqlite-ctl" in block).splitlines()[0])
+        self.nodes["n1"].sql("INSERT INTO note(text) VALUES('kept')")
+
+    def run_commands(self, commands):
+        """Gives the confirmation that an operator would type."""
+        done = self.shell(re.sub(r"dqlite-ctl (remove|restore|recover) ", r"\g<0>--yes ", commands))
+        self.assertEqual(0, done.returncode, commands + done.stderr)
+        return done.stdout
+
+    def follow(self, heading):
+        return "".join(map(self.run_commands, blocks("operate.md", heading)))
+
+    def wait_for_notes(self):
+        for node in self.nodes.values():
+            wait_until(lambda: node.sql("SELECT text FROM note") == ["kept"], "the note")
+        wait_until(lambda: [member["role"] for member in self.members(*self.here("n1")).values()] == ["voter"] * 3, "three voters")
+
+    def replace(self, name):
+        self.nodes[name].kill()
+        shutil.rmtree(self.directory / name)
+        (self.directory / name).mkdir()
+
+    def test_daily_work_an_accident_and_a_dead_machine(self):
+        self.assertEqual('count(*)\n1\ncount(*)\n1\n{"count(*)":1}\n', self.follow("Run SQL on a cluster"))
+        self.assertEqual(3, self.follow("Monitor").count(" ok\n"))
+        self.run_commands(next(block for block in blocks("security.md") if "dqlite-ctl" in block))
+        self.assertEqual("n\n0\n", self.run_commands(next(block for block in blocks("clients.md") if "dqlite-ctl" in block).strip() + " --tls report.pem"))
+        self.follow("Back up")
+        self.run_commands(blocks("operate.md", "Back up", "")[0].split(" root ")[1].replace("\\%", "%"))
+        self.assertEqual(1, len(list(self.directory.glob("app-20*.db"))))
+        self.nodes["n1"].sql("DELETE FROM note")
+        self.follow("Restore")
+        self.wait_for_notes()
+        self.nodes["n1"].sql("DELETE FROM note")
+        self.program("db = connect('file:n1/app.db?vfs=dqlite')\n" + blocks("operate.md", "Restore", "python")[0].replace("/backup/", ""))
+        self.wait_for_notes()
+        self.assertIn("the node is ready", self.follow("Restart a machine"))
+        self.replace("n2")
+        self.ctl("sql", "BEGIN IMMEDIATE; COMMIT", "--timeout", "1min", *self.here("n1"))  # n2 may have been the leader
+        self.follow("Remove a machine")
+        self.open("n2", joins=True)
+        self.wait_for_notes()
+
+    def test_the_loss_of_a_majority_and_then_of_all_machines(self):
+        self.follow("Back up")
+        self.replace("n2")
+        self.replace("n3")
+        self.nodes["n1"].kill()
+        self.follow("Recover from the loss of a majority")
+        for name in NAMES:
+            self.open(name, joins=name != "n1")
+        self.wait_for_notes()
+        for name in NAMES:
+            self.replace(name)
+        self.run_commands(blocks("operate.md", "Start a new cluster from a backup")[0].replace("-o www-data ", ""))
+        for name in NAMES:
+            self.open(name, joins=name != "n1")
+        self.wait_for_notes()

@@ -1,0 +1,239 @@
+"""Helpers for the tests of real processes: worker processes, scratch directories, and Python programs like a user's."""
+
+import collections
+import contextlib
+import itertools
+import json
+import os
+import pathlib
+import queue
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+import unittest
+
+SUPPORT = pathlib.Path(__file__).resolve().parent
+C_SOURCES = SUPPORT / "c"  # programs, and libraries to preload, that tests compile
+sys.path.insert(0, str(SUPPORT.parents[1] / "lib"))
+from cluster import EXTENSION, REPOSITORY, free_port, wait_until  # noqa: E402, F401
+
+IS_LONG = bool(os.environ.get("DQLITE_LONG"))
+PYTHON = "/usr/bin/python3"  # of Debian: its sqlite3 module can load extensions
+NOBODY = 65534
+AS_NOBODY = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups"]  # command prefix
+
+# Opens a node and creates the tables to which worker.py writes.
+TABLES = """
+node = connect(sys.argv[1])
+node.execute("ATTACH ? AS second", (sys.argv[1].replace("app.db", "second.db"),))
+node.execute("CREATE TABLE main.t(row TEXT, body TEXT)")
+node.execute("CREATE TABLE second.t(row TEXT)")
+"""
+
+
+def remove_while_running(directory):
+    """Removes the directory of a running node, which may create a file in it meanwhile."""
+    wait_until(lambda: shutil.rmtree(directory, ignore_errors=True) or not directory.exists(), "the directory to be removed")
+
+
+class Worker:
+    """A worker.py process and its output. `tried`, `acknowledged` and `refused` are sets of ids."""
+
+    _generations = itertools.count(1)  # process ids come again in a long test
+
+    def __init__(self, directory, name, port, parameters="", extension=EXTENSION):
+        (directory / name).mkdir(exist_ok=True)
+        uri = f"file:{directory}/{name}/app.db?vfs=dqlite&listen=127.0.0.1:{port}{parameters}"
+        self.name = name
+        self.tried, self.acknowledged, self.refused = set(), set(), set()
+        self._answers = queue.Queue()
+        self._errors = tempfile.TemporaryFile()
+        self._process = subprocess.Popen([PYTHON, SUPPORT / "worker.py", extension.with_suffix(""), uri, f"{name}-{next(self._generations)}"],
+                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._errors, text=True)
+        self._reader = threading.Thread(target=self._read, daemon=True)
+        self._reader.start()
+
+    def tell(self, command):
+        self._process.stdin.write(command + "\n")
+        self._process.stdin.flush()
+
+    def wait_for(self, word, timeout=30.0):
+        """Waits for a line that begins with `word`, and returns the rest of it."""
+        deadline = time.monotonic() + timeout
+        while True:
+            try:
+                line = self._answers.get(timeout=max(0.0, deadline - time.monotonic()))
+            except queue.Empty:
+                raise AssertionError(f"{self.name} did not say '{word}' within {timeout:.0f} s; "
+                                     f"standard error: {self.errors()}") from None
+            if line is None:
+                raise AssertionError(f"{self.name} ended; standard error: {self.errors()}")
+            if line.partition(" ")[0] == word:
+                return line.partition(" ")[2]
+
+    def report(self):
+        self.tell("report")
+        return json.loads(self.wait_for("report"))
+
+    def voters(self):
+        self.tell("voters")
+        return int(self.wait_for("voters"))
+
+    def kill(self):
+        self._process.kill()
+        self._process.wait()
+        self._reader.join()  # all output is counted now
+
+    @contextlib.contextmanager
+    def held(self):
+        """Stops the process, so that a copy of its files shows them at one moment."""
+        self._process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self._process.pid, os.WSTOPPED)
+        try:
+            yield
+        finally:
+            self._process.send_signal(signal.SIGCONT)
+
+    def quit(self, timeout=30.0):
+        self.tell("quit")
+        code = self._process.wait(timeout)
+        self._reader.join()
+        return code
+
+    def is_alive(self):
+        return self._process.poll() is None
+
+    def errors(self):
+        self._errors.seek(0)
+        return self._errors.read().decode()
+
+    def _read(self):
+        kinds = {"try": self.tried, "ok": self.acknowledged, "no": self.refused}
+        for line in self._process.stdout:
+            word, _, rest = line.rstrip("\n").partition(" ")
+            if word in kinds:
+                kinds[word].add(rest)
+            else:
+                self._answers.put(line.rstrip("\n"))
+        self._answers.put(None)
+
+
+class ScratchTest(unittest.TestCase):
+    """A test with a directory of its own, `self.directory`. The test fails after LONGEST_S seconds."""
+
+    LONGEST_S = 300
+    extension = EXTENSION  # the library that its programs load
+
+    def setUp(self):
+        def give_up(*_):
+            raise TimeoutError(f"the test has not ended after {self.LONGEST_S} seconds")
+        signal.signal(signal.SIGALRM, give_up)
+        signal.alarm(self.LONGEST_S)
+        self.addCleanup(signal.alarm, 0)
+        self.directory = pathlib.Path(tempfile.mkdtemp(prefix="process-test-"))
+        self.addCleanup(shutil.rmtree, self.directory, ignore_errors=True)
+
+    def give_to_nobody(self):
+        """Lets another user than root work in the directory and load the extension. The home of root is
+        closed to others."""
+        self.extension = shutil.copy(self.extension, self.directory / "dqlite.so")
+        os.chown(self.directory, NOBODY, NOBODY)
+
+    def command(self, text, arguments):
+        """Returns the command that runs `text` as a Python program with `connect(uri)`. Its output is not buffered,
+        since a forked child would print the buffer again."""
+        prologue = (SUPPORT / "prologue.py").read_text().replace("EXTENSION", repr(str(self.extension.with_suffix(""))))
+        return [PYTHON, "-u", "-c", prologue + text, *map(str, arguments)]
+
+    def program(self, text, *arguments, timeout=60, code=0):
+        """Runs `text` as a Python program with `connect(uri)`, and returns its output. It must exit with `code`."""
+        done = subprocess.run(self.command(text, arguments), cwd=self.directory, timeout=timeout,
+                              capture_output=True, text=True, stdin=subprocess.DEVNULL)
+        self.assertEqual(code, done.returncode, f"{done.stdout}\n{done.stderr}")
+        return done.stdout
+
+    def start(self, text, *arguments, prefix=()):
+        """Starts such a program, and returns its Popen. It is killed at the end of the test. `prefix` is put
+        before the command."""
+        process = subprocess.Popen([*prefix, *self.command(text, arguments)], cwd=self.directory, text=True,
+                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
+        def end():
+            process.kill()
+            process.wait()
+            process.stdin.close()
+            process.stdout.close()
+        self.addCleanup(end)
+        return process
+
+    def stock(self, path, sql):
+        """Runs SQL in stock sqlite3, and returns the lines of its output."""
+        done = subprocess.run(["sqlite3", self.directory / path, sql], capture_output=True, text=True, timeout=60)
+        return (done.stdout + done.stderr).splitlines()
+
+
+class WritersTest(ScratchTest):
+    """Nodes that write without a pause, and are killed and restarted. `check` compares their content with what
+    each writer was told."""
+
+    def setUp(self):
+        super().setUp()
+        self.ports = collections.defaultdict(free_port)  # by the name of the node
+        self.workers = {}  # by the name of the node: the worker that runs
+        self.all_workers = []
+        self.addCleanup(lambda: [worker.kill() for worker in self.all_workers if worker.is_alive()])
+
+    def address(self, name):
+        return f"127.0.0.1:{self.ports[name]}"
+
+    def found(self, name):
+        """Founds a cluster with the tables of worker.py. Its node then ends."""
+        (self.directory / name).mkdir()
+        self.program(TABLES, f"file:{name}/app.db?vfs=dqlite&listen={self.address(name)}")
+
+    def begin(self, name, parameters=None):
+        """Starts a worker. Without `parameters`, n1 opens its node and all others join n1."""
+        if parameters is None:
+            parameters = "" if name == "n1" else f"&join={self.address('n1')}"
+        worker = Worker(self.directory, name, self.ports[name], parameters, self.extension)
+        self.workers[name] = worker
+        self.all_workers.append(worker)
+        worker.wait_for("up")
+        worker.tell("go")
+
+    def wait_until_all_vote(self):
+        """Members get their votes some time after they have joined. Before, the cluster stops with its founder."""
+        wait_until(lambda: all(worker.voters() == len(self.workers) for worker in self.workers.values()), "all to vote")
+
+    def acknowledged(self):
+        return sum(len(worker.acknowledged) for worker in self.all_workers)
+
+    def wait_for_progress(self, rows=10):
+        """Waits until `rows` more rows are acknowledged, so that there is a leader with a majority."""
+        before = self.acknowledged()
+        wait_until(lambda: self.acknowledged() >= before + rows, f"{rows} more acknowledged rows")
+
+    def check(self):
+        """Stops the writers, compares all running nodes, and returns the number of rows."""
+        reports = {}
+
+        def all_equal():
+            reports.update({name: worker.report() for name, worker in self.workers.items()})
+            return len({report["digest"] for report in reports.values()}) == 1
+        wait_until(all_equal, "equal content on all nodes")
+        for name, report in reports.items():
+            self.assertEqual([], report["problems"], name)
+            self.assertTrue(report["same_in_both"], f"{name}: a transaction is in one of its two databases only")
+        rows = collections.Counter(next(iter(reports.values()))["rows"])
+        tried = set().union(*(worker.tried for worker in self.all_workers))
+        acknowledged = set().union(*(worker.acknowledged for worker in self.all_workers))
+        refused = set().union(*(worker.refused for worker in self.all_workers)) - acknowledged
+        self.assertEqual([], [row for row, count in rows.items() if count > 1], "rows doubled")
+        self.assertEqual(set(), acknowledged - set(rows), "acknowledged rows lost")
+        self.assertEqual(set(), set(rows) - tried, "rows nobody wrote")
+        self.assertEqual(set(), refused & set(rows), "rows that were said to be without effect")
+        return len(rows)
