@@ -28,6 +28,7 @@ struct EntryId {
   Term term = 0;
   // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 takes the 0 in the generated comparison for a pointer
   auto operator<=>(const EntryId&) const = default;
+  static void fields(auto& m, auto& each) { each(m.index, m.term); }
 };
 
 // Text for messages: "12 (term 3)".
@@ -59,6 +60,7 @@ struct ClusterId {
   [[nodiscard]] bool is_set() const { return (high | low) != 0; }
   [[nodiscard]] std::string text() const;  // 32 hexadecimal digits
   bool operator==(const ClusterId&) const = default;
+  static void fields(auto& m, auto& each) { each(m.high, m.low); }
 };
 
 // What must be durable before any answer that depends on it.

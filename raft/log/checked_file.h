@@ -25,8 +25,9 @@
 #include <string>
 #include <vector>
 
+#include "codec/fields.h"
+#include "raft/core/types.h"
 #include "raft/log/disk.h"
-#include "raft/log/fields.h"
 
 namespace dqlite::raft {
 

@@ -25,7 +25,8 @@
 #include <cstdint>
 #include <optional>
 
-#include "raft/log/fields.h"
+#include "codec/fields.h"
+#include "raft/core/types.h"
 
 namespace dqlite::raft::net {
 

@@ -1,6 +1,6 @@
 // The bodies of the frames that nodes exchange: their fields, and their bytes.
 //
-// `fields` gives the order of the bytes, and what a reader checks (raft/log/fields.h, and `encode` and
+// `fields` gives the order of the bytes, and what a reader checks (codec/fields.h, and `encode` and
 // `decode` in frame.h). Bytes that are left over are an error, except in a hello. Pure functions; any thread may call
 // them. tests/released/messages.txt has an example of each body in bytes.
 //

@@ -4,7 +4,7 @@
 
 #include "codec/base/random.h"
 #include "codec/checksum.h"
-#include "raft/log/fields.h"
+#include "codec/fields.h"
 #include "raft/log/rebuilt_state.h"
 #include "raft/recovery/damaged_log.h"
 #include "raft/recovery/install_marker.h"

@@ -19,9 +19,8 @@
 
 #include "codec/base/status.h"
 #include "codec/bytes.h"
-#include "raft/core/types.h"
 
-namespace dqlite::raft {
+namespace dqlite {
 
 template <typename S>
 struct StatusCode {
@@ -42,14 +41,6 @@ concept Is = std::is_same_v<std::remove_const_t<M>, T>;
 template <typename M, typename Each>
 auto fields(M& message, Each& each) -> decltype(M::fields(message, each)) {
   M::fields(message, each);
-}
-
-void fields(Is<EntryId> auto& m, auto& each) {
-  each(m.index, m.term);
-}
-
-void fields(Is<ClusterId> auto& m, auto& each) {
-  each(m.high, m.low);
 }
 
 class FieldWriter : public codec::Writer {
@@ -171,4 +162,4 @@ bool read_fields(ByteView bytes, auto&... values) {
   return reader.finished();
 }
 
-}  // namespace dqlite::raft
+}  // namespace dqlite
