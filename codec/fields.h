@@ -9,10 +9,16 @@
 //   bool                             u8, 0 or 1
 //   std::string, Bytes, SharedBytes  u32 length and the bytes; an empty SharedBytes is read as null
 //   std::vector                      u32 count and the elements
-//   StatusCode, StatusText           the two parts of a Status: u8 code, and later its message as a text
+//   Status                           u8 code and the message as a text; an unknown code is invalid
+//   StatusCode, StatusText           these two parts, with other fields between them; an unknown code is kUnsupported
+//   Magic                            its characters, without a length; other bytes are invalid
+//
+// Example: write_fields(Magic{"DQ"}, uint16_t{1}, std::string("a")) is  44 51 | 01 00 | 01 00 00 00 61.
 #pragma once
 
+#include <algorithm>
 #include <string>
+#include <string_view>
 #include <type_traits>
 #include <utility>
 #include <vector>
@@ -21,6 +27,10 @@
 #include "codec/bytes.h"
 
 namespace dqlite {
+
+struct Magic {
+  std::string_view text;
+};
 
 template <typename S>
 struct StatusCode {
@@ -58,13 +68,17 @@ class FieldWriter : public codec::Writer {
 
  private:
   void write(bool value) { u8(value ? 1 : 0); }
+  void write(uint8_t value) { u8(value); }
   void write(uint16_t value) { u16(value); }
   void write(int32_t value) { u32(static_cast<uint32_t>(value)); }
   void write(uint32_t value) { u32(value); }
+  void write(int64_t value) { u64(static_cast<uint64_t>(value)); }
   void write(uint64_t value) { u64(value); }
   void write(const std::string& value) { text(value); }
   void write(const Bytes& value) { blob(value); }
   void write(const SharedBytes& value) { blob(value ? ByteView(*value) : ByteView()); }
+  void write(Magic magic) { raw({reinterpret_cast<const uint8_t*>(magic.text.data()), magic.text.size()}); }
+  void write(const Status& value) { (*this)(value.code(), value.message()); }
   void write(StatusCode<const Status> part) { write(part.status.code()); }
   void write(StatusText<const Status> part) { text(part.status.message()); }
   template <typename T>
@@ -101,7 +115,15 @@ class FieldReader : public codec::Reader {
     value = absent;
     if (remaining() >= sizeof(T)) read(value);
   }
-  // True if all fields were there and valid, and no byte is left over.
+  // Reads a message of which an older version has written fewer fields. The missing ones keep their values.
+  // A structure inside of the message must be complete.
+  void read_available(auto& message) {
+    auto each = [this](auto&... values) { ((finished() ? void() : read(values)), ...); };
+    fields(message, each);
+  }
+  // True if all fields were there and valid.
+  [[nodiscard]] bool is_valid() const { return is_valid_ && !failed(); }
+  // True if, in addition, no byte is left over.
   [[nodiscard]] bool is_well_formed() const { return is_valid_ && finished(); }
 
  private:
@@ -110,9 +132,11 @@ class FieldReader : public codec::Reader {
     value = byte == 1;
     require(byte <= 1);
   }
+  void read(uint8_t& value) { value = u8(); }
   void read(uint16_t& value) { value = u16(); }
   void read(int32_t& value) { value = static_cast<int32_t>(u32()); }
   void read(uint32_t& value) { value = u32(); }
+  void read(int64_t& value) { value = static_cast<int64_t>(u64()); }
   void read(uint64_t& value) { value = u64(); }
   void read(std::string& value) { value = text(); }
   void read(Bytes& value) {
@@ -122,6 +146,11 @@ class FieldReader : public codec::Reader {
   void read(SharedBytes& value) {
     const ByteView bytes = blob();
     if (!bytes.empty()) value = std::make_shared<const Bytes>(bytes.begin(), bytes.end());
+  }
+  void read(Magic magic) { require(std::ranges::equal(raw(magic.text.size()), magic.text)); }
+  void read(Status& value) {
+    require(rest().empty() || static_cast<Code>(rest().front()) <= Code::kPoisoned);
+    (*this)(StatusCode(value), StatusText(value));
   }
   // A code that only another build knows must not become an enumerator that this build does not have.
   void read(StatusCode<Status> part) {

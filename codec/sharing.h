@@ -8,10 +8,9 @@
 //
 // Waiting{"a"} is  05 00 00 00 | checksum | 05 | 01 00 00 00 61.
 //
-// A body has the fields in the order of `fields`: integers little-endian, texts, bytes and lists after a u32
-// count. A later version may append fields to a message: a decoder ignores those that it does not know, and
-// leaves missing ones zero. Times are durations, since clocks differ even between containers [G41]. Pure
-// functions; any thread may call them.
+// A body has the fields in the order of `fields` (codec/fields.h). A later version may append fields to a
+// message: a decoder ignores those that it does not know, and leaves missing ones zero. Times are durations,
+// since clocks differ even between containers [G41]. Pure functions; any thread may call them.
 #pragma once
 
 #include <array>
@@ -20,7 +19,7 @@
 #include <vector>
 
 #include "codec/base/status.h"
-#include "codec/bytes.h"
+#include "codec/fields.h"
 
 namespace dqlite::codec::sharing {
 
@@ -286,60 +285,6 @@ struct Call {
   static void fields(auto& m, auto& each) { each(m.request); }
 };
 
-// Writes any structure that has `fields`.
-class FieldWriter {
- public:
-  explicit FieldWriter(Bytes& out) : writer_(out) {}
-  void operator()(const auto&... values) { (put(values), ...); }
-
- private:
-  void put(uint32_t value) { writer_.u32(value); }
-  void put(uint64_t value) { writer_.u64(value); }
-  void put(const std::string& text) { writer_.text(text); }
-  void put(const Bytes& bytes) { writer_.blob(bytes); }
-  template <typename T>
-  void put(const std::vector<T>& list) {
-    writer_.u32(static_cast<uint32_t>(list.size()));
-    for (const T& item : list) put(item);
-  }
-  template <typename T>
-  void put(const T& structure) {
-    T::fields(structure, *this);
-  }
-
-  Writer writer_;
-};
-
-class FieldReader {
- public:
-  explicit FieldReader(ByteView body) : reader_(body) {}
-  void operator()(auto&... values) { ((is_over() ? void() : get(values)), ...); }
-  [[nodiscard]] bool failed() const { return reader_.failed(); }
-
- private:
-  [[nodiscard]] bool is_over() const { return depth_ == 0 && reader_.finished(); }
-  void get(uint32_t& value) { value = reader_.u32(); }
-  void get(uint64_t& value) { value = reader_.u64(); }
-  void get(std::string& text) { text = reader_.text(); }
-  void get(Bytes& bytes) {
-    const ByteView view = reader_.blob();
-    bytes.assign(view.begin(), view.end());
-  }
-  template <typename T>
-  void get(std::vector<T>& list) {
-    for (uint32_t left = reader_.u32(); left != 0 && !failed(); left--) get(list.emplace_back());
-  }
-  template <typename T>
-  void get(T& structure) {
-    depth_++;
-    T::fields(structure, *this);
-    depth_--;
-  }
-
-  Reader reader_;
-  int depth_ = 0;  // only the message itself may lack fields
-};
-
 // A frame that has arrived. `body` points into the bytes that were parsed.
 struct Frame {
   Kind kind{};
@@ -357,19 +302,11 @@ Status status_of(uint32_t code, std::string message);
 // Returns the failure that `frame` carries, or that it is not the expected message.
 Status unexpected(const Frame& frame);
 
-// Returns `out` with the fields of `message` behind it.
-template <typename Message>
-Bytes encode_fields(const Message& message, Bytes out = {}) {
-  FieldWriter writer(out);
-  Message::fields(message, writer);
-  return out;
-}
-
 template <typename Message>
 Result<Message> decode_fields(ByteView body) {
   Message message;
   FieldReader reader(body);
-  Message::fields(message, reader);
+  reader.read_available(message);
   if (reader.failed())
     return Status(Code::kCorrupt, "malformed message from another process: a field is truncated");
   return message;
@@ -379,7 +316,7 @@ template <typename Message>
 void append_frame(Bytes& out, const Message& message) {
   const size_t begin = out.size();
   out.resize(begin + kFrameHeadBytes);
-  out = encode_fields(message, std::move(out));
+  FieldWriter{out}(message);
   seal_frame(out, begin, Message::kKind);
 }
 

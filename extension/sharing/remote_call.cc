@@ -102,9 +102,8 @@ SqlRow from_sent(const SentRow& sent) {
 }
 
 Bytes request_for(const AdminCommand& command, const CommandCall& call) {
-  return codec::sharing::encode_fields(
-      CommandRequest{command.name, static_cast<uint32_t>(call.timeout_ms), to_sent(call.arguments)},
-      {kCommandRequest});
+  return write_fields(kCommandRequest, CommandRequest{command.name, static_cast<uint32_t>(call.timeout_ms),
+                                                      to_sent(call.arguments)});
 }
 
 // Decides how long a guest waits. Commands have time limits of their own, or none, so after each time-out of
@@ -194,17 +193,17 @@ Result<Bytes> answer_call(LocalNode& node, ByteView rest, const std::function<bo
   }
   // A host that was stopped finds requests that their senders have cancelled long ago.
   const auto is_over = [&] { return node.lease_server().is_leaving() || is_gone(); };
-  if (is_over()) return codec::sharing::encode_fields(CommandAnswer{.is_leaving = 1});
+  if (is_over()) return write_fields(CommandAnswer{.is_leaving = 1});
   const Result<SqlRows> rows = run_locally(
       *command, node, {from_sent(request.arguments), static_cast<int>(request.timeout_ms), is_over});
   if (command->effect == AdminCommand::Effect::kIdempotent && is_over())
-    return codec::sharing::encode_fields(CommandAnswer{.is_leaving = 1});
+    return write_fields(CommandAnswer{.is_leaving = 1});
   CommandAnswer answer{.code = static_cast<uint32_t>(rows.status().code()),
                        .message = rows.status().message()};
   if (rows) {
     for (const SqlRow& row : *rows) answer.rows.push_back(to_sent(row));
   }
-  return codec::sharing::encode_fields(answer);
+  return write_fields(answer);
 }
 
 }  // namespace dqlite::extension

@@ -4,7 +4,7 @@
 //   answer:  u32 1 if the next host is to be asked | u32 Code | text message | list of rows
 //
 // A row is a list of values: u32 type | u64 integer, or bits of a real | text. Texts and lists are those of
-// codec/sharing.h.
+// codec/fields.h.
 #pragma once
 
 #include <functional>

@@ -38,7 +38,7 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));
   if (parameters.tls) call.tls.push_back(*parameters.tls);
   call.is_read_only = request.is_read_only ? 1 : 0;
-  const Bytes bytes = codec::sharing::encode_fields(call, {kOpenCall});
+  const Bytes bytes = write_fields(kOpenCall, call);
   DQLITE_TRY_VALUE(const Bytes answer, guest.call(bytes, deadline, continues));
   return codec::sharing::decode_fields<HostSettings>(answer);
 }
@@ -60,7 +60,7 @@ Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   Status status = node.check_parameters(request.parameters, vfs::Origin::kGuest);
   if (status) status = node.open_database(request, call.create != 0);
   if (!status) return status;
-  return codec::sharing::encode_fields(settings_of(node));
+  return write_fields(settings_of(node));
 }
 
 HostSettings settings_of(LocalNode& node) {

@@ -107,7 +107,7 @@ TEST(SharingCodec, a_message_may_not_end_within_a_field_or_a_list) {
 }
 
 TEST(SharingCodec, a_grant_may_not_end_within_its_proposals) {
-  const Bytes body = sharing::encode_fields(sharing::Grant{1, 2, 3, 4, 1, 5, 6, {{7, {8, 9}}, {0, {10}}}});
+  const Bytes body = dqlite::write_fields(sharing::Grant{1, 2, 3, 4, 1, 5, 6, {{7, {8, 9}}, {0, {10}}}});
   constexpr size_t kListBegin = 52;  // behind the count
   constexpr size_t kListEnd = kListBegin + 14 + 13;
   CHECK_TRUE(sharing::decode_fields<sharing::Grant>(ByteView(body).first(kListEnd)).is_ok());

@@ -133,10 +133,10 @@ std::map<std::string, Bytes> present_frames() {
 std::map<std::string, Bytes> present_bodies() {
   namespace sharing = codec::sharing;
   std::map<std::string, Bytes> all = {
-      {"lease_acquire", sharing::encode_fields(sharing::Acquire{"app.db", 0xa1, 1, 0, 1})},
+      {"lease_acquire", dqlite::write_fields(sharing::Acquire{"app.db", 0xa1, 1, 0, 1})},
       {"lease_grant",
-       sharing::encode_fields(sharing::Grant{0xa2, 0xa3, 0xa4, 0xa5, 1, 0xa6, 0xa7, {{0xa8, {1, 2}}}})},
-      {"lease_proposal", sharing::encode_fields(sharing::Proposal{0xa9, 0xaa, {3, 4}})}};
+       dqlite::write_fields(sharing::Grant{0xa2, 0xa3, 0xa4, 0xa5, 1, 0xa6, 0xa7, {{0xa8, {1, 2}}}})},
+      {"lease_proposal", dqlite::write_fields(sharing::Proposal{0xa9, 0xaa, {3, 4}})}};
   for (const auto& [name, frame] : present_frames())
     all[name].assign(frame.begin() + kFrameHeaderSize, frame.end());
   return all;
