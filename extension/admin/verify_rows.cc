@@ -19,7 +19,7 @@ struct Asked {
 
 // Asks all members at the same time, so that verification takes as long as the slowest one.
 std::vector<Asked> ask_all(raft::Node& consensus, int timeout_ms) {
-  const auto question = std::make_shared<const Bytes>(vfs::encode_verify_question());
+  const auto question = std::make_shared<const Bytes>(vfs::encode_question(vfs::VerifyAll{}));
   const std::chrono::milliseconds silence(timeout_ms);
   std::vector<Asked> all;
   for (const raft::MemberStatus& status : consensus.status().members) {

@@ -38,6 +38,7 @@ namespace dqlite::vfs {
 struct LogPoint {
   uint64_t index = 0;
   uint64_t term = 0;
+  static void fields(auto& m, auto& each) { each(m.index, m.term); }
 };
 
 class TransactionStage {

@@ -2,32 +2,31 @@
 
 #include <algorithm>
 #include <charconv>
-#include <cstring>
 #include <initializer_list>
 #include <string_view>
 
 #include "codec/checksum.h"
+#include "codec/fields.h"
 #include "codec/page.h"
 #include "vfs/file/move_aside.h"
 
 namespace dqlite::vfs {
 namespace {
 
-constexpr char kRecordMagic[] = "dqliteR1";
-constexpr char kEndMagic[] = "dqliteE1";
-constexpr char kMarkMagic[] = "dqliteM1";
-constexpr size_t kMagicSize = 8;
+constexpr Magic kRecordMagic{"dqliteR1"};
+constexpr Magic kEndMagic{"dqliteE1"};
+constexpr Magic kMarkMagic{"dqliteM1"};
 constexpr uint32_t kRecordVersion = 1;
 constexpr size_t kBlockSize = 4096;
-constexpr size_t kEndSize = kMagicSize + 4 * 8 + 8;
-constexpr size_t kMarkSize = kMagicSize + 8;
+constexpr size_t kEndSize = kEndMagic.text.size() + 4 * 8 + 8;
 
-ByteView magic(const char* text) {
-  return {reinterpret_cast<const uint8_t*>(text), kMagicSize};
+Bytes with_checksum(Bytes block, uint64_t seed) {
+  FieldWriter{block}(codec::checksum(block, seed));
+  return block;
 }
 
-bool begins_with(ByteView bytes, const char* text) {
-  return bytes.size() >= kMagicSize && std::memcmp(bytes.data(), text, kMagicSize) == 0;
+bool begins_with(ByteView bytes, ByteView block) {
+  return bytes.size() >= block.size() && std::ranges::equal(bytes.first(block.size()), block);
 }
 
 Status damaged(const std::string& what) {
@@ -63,29 +62,13 @@ Result<std::vector<uint64_t>> databases_with(Files& files, const std::string& no
 }  // namespace
 
 Bytes encode_record(const CheckpointRecord& record) {
-  Bytes body;
-  codec::Writer fields(body);
-  fields.u32(kRecordVersion);
-  fields.u64(record.database);
-  fields.text(record.name);
-  fields.u32(record.page_size);
-  fields.u32(record.page_count);
-  fields.u64(record.index);
-  fields.u64(record.term);
-  fields.u64(record.checksum);
-
-  Bytes bytes;
-  codec::Writer out(bytes);
-  out.raw(magic(kRecordMagic));
-  out.blob(body);
-  out.u64(codec::checksum(bytes));
-  return bytes;
+  return with_checksum(write_fields(kRecordMagic, write_fields(kRecordVersion, record)), 0);
 }
 
 Result<CheckpointRecord> decode_record(ByteView bytes) {
-  if (!begins_with(bytes, kRecordMagic)) return damaged("it does not begin with \"dqliteR1\"");
-  codec::Reader frame(bytes);
-  (void)frame.raw(kMagicSize);
+  FieldReader frame(bytes);
+  frame(kRecordMagic);
+  if (!frame.is_valid()) return damaged("it does not begin with \"dqliteR1\"");
   ByteView body = frame.blob();
   size_t summed = frame.position();
   uint64_t expected = frame.u64();
@@ -96,64 +79,38 @@ Result<CheckpointRecord> decode_record(ByteView bytes) {
   if (found != expected) {
     return damaged("its checksum is " + std::to_string(found) + ", expected " + std::to_string(expected));
   }
-  codec::Reader fields(body);
-  uint32_t version = fields.u32();
+  FieldReader reader(body);
+  uint32_t version = reader.u32();
   if (version != kRecordVersion) {
     return Status(Code::kUnsupported, "unsupported format version " + std::to_string(version) +
                                           " (this build supports version " + std::to_string(kRecordVersion) +
                                           "); upgrade dqlite");
   }
   CheckpointRecord record;
-  record.database = fields.u64();
-  record.name = fields.text();
-  record.page_size = fields.u32();
-  record.page_count = fields.u32();
-  record.index = fields.u64();
-  record.term = fields.u64();
-  record.checksum = fields.u64();
-  if (!fields.finished() || record.name.empty() || !codec::is_page_size(record.page_size)) {
+  reader(record);
+  if (!reader.finished() || record.name.empty() || !codec::is_page_size(record.page_size)) {
     return damaged("its checksum is correct, but its fields are invalid");
   }
   return record;
 }
 
 Bytes encode_end(const CheckpointRecord& record, const FileInfo& info) {
-  Bytes bytes;
-  codec::Writer out(bytes);
-  out.raw(magic(kEndMagic));
-  out.u64(info.device);
-  out.u64(info.inode);
-  out.u64(info.size_bytes);
-  out.u64(static_cast<uint64_t>(info.changed_ns));
-  out.u64(codec::checksum(bytes, record.checksum));
-  return bytes;
+  return with_checksum(write_fields(kEndMagic, info.device, info.inode, info.size_bytes, info.changed_ns),
+                       record.checksum);
 }
 
 std::optional<FileInfo> decode_end(const CheckpointRecord& record, ByteView bytes) {
-  if (bytes.size() < kEndSize || !begins_with(bytes, kEndMagic)) return std::nullopt;
-  codec::Reader fields(bytes);
-  (void)fields.raw(kMagicSize);
   FileInfo info;
-  info.device = fields.u64();
-  info.inode = fields.u64();
-  info.size_bytes = fields.u64();
-  info.changed_ns = static_cast<int64_t>(fields.u64());
-  size_t summed = fields.position();
-  if (fields.u64() != codec::checksum(bytes.first(summed), record.checksum)) return std::nullopt;
-  return info;
+  FieldReader{bytes}(kEndMagic, info.device, info.inode, info.size_bytes, info.changed_ns);
+  return begins_with(bytes, encode_end(record, info)) ? std::optional(info) : std::nullopt;
 }
 
 Bytes encode_repair_mark(const CheckpointRecord& record) {
-  Bytes bytes;
-  codec::Writer out(bytes);
-  out.raw(magic(kMarkMagic));
-  out.u64(codec::checksum(bytes, record.checksum));
-  return bytes;
+  return with_checksum(write_fields(kMarkMagic), record.checksum);
 }
 
 bool is_repair_mark(const CheckpointRecord& record, ByteView bytes) {
-  const Bytes mark = encode_repair_mark(record);
-  return bytes.size() >= kMarkSize && std::memcmp(bytes.data(), mark.data(), kMarkSize) == 0;
+  return begins_with(bytes, encode_repair_mark(record));
 }
 
 RecordStore::RecordStore(Files& files, std::string node_directory, uint64_t database)

@@ -51,6 +51,9 @@ struct CheckpointRecord {
   uint64_t index = 0;       // of the newest log entry of this database that is in the file
   uint64_t term = 0;
   uint64_t checksum = 0;  // rolling: XOR of codec::page_hash over all pages
+  static void fields(auto& m, auto& each) {
+    each(m.database, m.name, m.page_size, m.page_count, m.index, m.term, m.checksum);
+  }
 };
 
 // The content of a file without a checkpoint record.

@@ -27,7 +27,7 @@ uint64_t applied_index_of(DatabaseSet& databases) {
 // Older versions name their databases only in the result of a verification, which reads all pages.
 Result<SnapshotHeader> ask_older_leader(Replicator& replicator) {
   DQLITE_TRY_VALUE(const Bytes answer,
-                   replicator.ask_leader(encode_verify_question(), Clock::now() + kVerificationTime));
+                   replicator.ask_leader(encode_question(VerifyAll{}), Clock::now() + kVerificationTime));
   DQLITE_TRY_VALUE(const std::vector<CopyFinding> copies, decode_findings(answer));
   SnapshotHeader list;
   for (const CopyFinding& copy : copies) {
@@ -42,7 +42,7 @@ std::vector<SnapshotHeader> collect_lists(DatabaseSet& databases, uint64_t horiz
                                           CatalogFindings& findings) {
   Replicator& replicator = databases.replicator();
   const std::vector<Result<Bytes>> answers =
-      replicator.ask_each(encode_catalog_question(), Clock::now() + kCatalogAnswerTime);
+      replicator.ask_each(encode_question(ListAll{}), Clock::now() + kCatalogAnswerTime);
   std::vector<SnapshotHeader> lists;
   for (const Result<Bytes>& answer : answers) {
     findings.has_older_member |= answer.status().code() == Code::kUnsupported;

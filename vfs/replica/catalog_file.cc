@@ -1,11 +1,11 @@
 #include "vfs/replica/catalog_file.h"
 
 #include <algorithm>
-#include <string_view>
 #include <utility>
 
 #include "codec/base/log_queue.h"
 #include "codec/checksum.h"
+#include "codec/fields.h"
 #include "vfs/file/move_aside.h"
 
 namespace dqlite::vfs {
@@ -14,30 +14,16 @@ namespace {
 constexpr const char* kCatalogName = "/catalog";
 constexpr const char* kLastDropName = "/last-drop";
 constexpr uint64_t kLargestCatalogBytes = 1 << 28;
-constexpr std::string_view kCatalogMagic = "dqliteC1";
-constexpr std::string_view kLastDropMagic = "dqliteD1";
+constexpr Magic kCatalogMagic{"dqliteC1"};
+constexpr Magic kLastDropMagic{"dqliteD1"};
 
 Bytes encode_last_drop(LogPoint drop) {
-  Bytes bytes(kLastDropMagic.begin(), kLastDropMagic.end());
-  codec::Writer writer(bytes);
-  writer.u64(drop.index);
-  writer.u64(drop.term);
-  writer.u64(codec::checksum(bytes));
-  return bytes;
+  return write_fields(kLastDropMagic, drop, codec::checksum(write_fields(kLastDropMagic, drop)));
 }
 
 void encode_catalog_change(const CatalogChange& change, Bytes& out) {
-  Bytes body;
-  codec::Writer fields(body);
-  fields.u8(static_cast<uint8_t>(change.kind));
-  fields.u64(change.database);
-  fields.text(change.name);
-  fields.u32(change.page_size);
-  fields.u64(change.last_drop.index);
-  fields.u64(change.last_drop.term);
-  codec::Writer frame(out);
-  frame.blob(body);
-  frame.u64(codec::checksum(body));
+  const Bytes body = write_fields(change);
+  FieldWriter{out}(body, codec::checksum(body));
 }
 
 }  // namespace
@@ -69,17 +55,13 @@ Status CatalogFile::replace_file(const char* name, ByteView bytes) {
 Result<std::vector<CatalogChange>> CatalogFile::read() {
   DQLITE_TRY_VALUE(const Bytes bytes, read_file(kCatalogName));
   std::vector<CatalogChange> changes;
-  codec::Reader frames(bytes);
-  if (!std::ranges::equal(frames.raw(kCatalogMagic.size()), kCatalogMagic)) return changes;
+  FieldReader frames(bytes);
+  frames(kCatalogMagic);
+  if (!frames.is_valid()) return changes;
   while (!frames.finished()) {
     const ByteView body = frames.blob();
     if (frames.u64() != codec::checksum(body) || frames.failed()) return changes;
-    codec::Reader fields(body);
-    changes.push_back({static_cast<CatalogChange::Kind>(fields.u8()),
-                       fields.u64(),
-                       fields.text(),
-                       fields.u32(),
-                       {fields.u64(), fields.u64()}});
+    FieldReader{body}(changes.emplace_back());
   }
   change_count_ = changes.size();
   size_bytes_ = bytes.size();
@@ -88,9 +70,8 @@ Result<std::vector<CatalogChange>> CatalogFile::read() {
 
 Result<LogPoint> CatalogFile::read_last_drop() {
   DQLITE_TRY_VALUE(const Bytes bytes, read_file(kLastDropName));
-  codec::Reader reader(bytes);
-  (void)reader.raw(kLastDropMagic.size());
-  const LogPoint drop{reader.u64(), reader.u64()};
+  LogPoint drop;
+  FieldReader{bytes}(kLastDropMagic, drop);
   return bytes == encode_last_drop(drop) ? drop : LogPoint();
 }
 
@@ -110,7 +91,7 @@ Status CatalogFile::append(const CatalogChange& change) {
 
 Status CatalogFile::rewrite(const std::vector<CatalogChange>& changes) {
   change_count_ = 0;
-  Bytes bytes(kCatalogMagic.begin(), kCatalogMagic.end());
+  Bytes bytes = write_fields(kCatalogMagic);
   for (const CatalogChange& change : changes) encode_catalog_change(change, bytes);
   DQLITE_TRY(replace_file(kCatalogName, bytes));
   change_count_ = changes.size();

@@ -34,6 +34,7 @@ struct CatalogChange {
   std::string name{};
   uint32_t page_size = 0;
   LogPoint last_drop{};
+  static void fields(auto& m, auto& each) { each(m.kind, m.database, m.name, m.page_size, m.last_drop); }
 };
 
 class CatalogFile {

@@ -12,6 +12,7 @@
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
 #include "codec/command.h"
+#include "codec/fields.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -48,11 +49,7 @@ void restrict_file(const std::string& path, mode_t mode, mode_t original) {
 }
 
 std::optional<mode_t> exchange_modes(Replicator& replicator, const std::string& name, mode_t own) {
-  Bytes question;
-  codec::Writer writer(question);
-  writer.u16(kCopyModeTag);
-  writer.u32(own);
-  writer.text(name);
+  const Bytes question = write_fields(kCopyModeTag, uint32_t{own}, name);
   const Result<Bytes> answer = replicator.ask_leader(question, Clock::now() + kCopyModeTimeout);
   if (!answer) return std::nullopt;
   codec::Reader reader(*answer);
@@ -106,9 +103,7 @@ Result<Bytes> CopyModes::answer(ByteView question) const {
   const std::optional<mode_t> mode = mode_at(path);
   if (!mode) return Status(Code::kNotFound, path + " does not exist");
   restrict_file(path, *mode, original);
-  Bytes answer;
-  codec::Writer(answer).u32(restricted_mode(*mode, original));
-  return answer;
+  return write_fields(uint32_t{restricted_mode(*mode, original)});
 }
 
 }  // namespace dqlite::vfs

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "codec/base/log_queue.h"
+#include "codec/fields.h"
 #include "vfs/database/backup.h"
 
 namespace dqlite::vfs {
@@ -76,8 +77,7 @@ void DroppedCopies::forget(uint64_t id) {
 }
 
 void DroppedCopies::fetch_marks(Replicator& replicator) {
-  Bytes question;
-  codec::Writer(question).u16(kDroppedCopiesTag);
+  const Bytes question = write_fields(kDroppedCopiesTag);
   const Result<Bytes> kept = replicator.ask_leader(question, Clock::now() + kDroppedCopiesTimeout);
   if (!kept) return;  // as from a leader of an older version
   for (codec::Reader reader(*kept); reader.remaining() >= sizeof(uint64_t);) mark({reader.u64(), true});

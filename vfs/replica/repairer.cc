@@ -334,7 +334,7 @@ void Repairer::resync_overwritten(Database& database, const Status& reason) {
   if (!database.availability()) return;
   const uint64_t hash = database.versions().file().expected_hash(1);
   const Result<Bytes> answer = databases_.replicator().ask_others(
-      encode_page_question({database.id(), 1, hash}), Clock::now() + kAnswerTime);
+      encode_question(PageName{database.id(), 1, hash}), Clock::now() + kAnswerTime);
   const Members members =
       answer || answer.status().code() == Code::kNotFound ? Members::kSeveral : Members::kAlone;
   if (databases_.action_for(database, members) == FileAction::kFetch) databases_.quarantine(database, reason);
@@ -378,7 +378,7 @@ bool Repairer::fetch_page(Database& database, uint32_t page_number, Batch& batch
     return true;
   }
   Result<Bytes> found = databases_.replicator().ask_others(
-      encode_page_question({database.id(), page_number, hash}), Clock::now() + kAnswerTime);
+      encode_question(PageName{database.id(), page_number, hash}), Clock::now() + kAnswerTime);
   if (found) batch.emplace_back(page_number, std::make_shared<const Bytes>(std::move(*found)));
   return true;
 }

@@ -44,7 +44,7 @@ uint64_t Resync::needed_index() const {
 
 Status Resync::ask_for_export() {
   Replicator& replicator = databases_.replicator();
-  const Bytes question = encode_state_question({database_.id(), needed_index()});
+  const Bytes question = encode_question(StateName{database_.id(), needed_index()});
   const Deadline deadline = Clock::now() + kExportTime;
   DQLITE_TRY_VALUE(const Bytes answer, options_.asks_leader ? replicator.ask_leader(question, deadline)
                                                             : replicator.ask_others(question, deadline));
@@ -117,9 +117,9 @@ Status Resync::fetch_missing() {
 
 Status Resync::fetch(const std::vector<uint32_t>& page_numbers, FrameList& list) {
   if (!is_running_()) return {Code::kBusy, "the node is shutting down"};
-  DQLITE_TRY_VALUE(Bytes pages, databases_.replicator().ask_others(
-                                    encode_exported_pages_question({export_id_, page_numbers}),
-                                    Clock::now() + kExportTime));
+  DQLITE_TRY_VALUE(Bytes pages,
+                   databases_.replicator().ask_others(
+                       encode_question(ExportedPages{export_id_, page_numbers}), Clock::now() + kExportTime));
   const size_t size = sums_.state.page_size;
   if (pages.size() != page_numbers.size() * size) {
     return {Code::kCorrupt, "a member sent " + std::to_string(pages.size()) + " bytes for " +

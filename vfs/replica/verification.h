@@ -48,6 +48,9 @@ struct CopyFinding {
   // kCorrupt: the copy is wrong, and the message says where. Other failures: it could not be read to the
   // end.
   Status status;
+  static void fields(auto& m, auto& each) {
+    each(m.database, m.name, m.index, m.term, m.pages, m.expected, m.found, m.wrong_pages, m.status);
+  }
 };
 
 // Reads a whole copy again. `pause` is called every so many pages, and ends the reading if it fails.
@@ -59,20 +62,26 @@ void compare_copies(const std::vector<CopyFinding*>& findings);
 
 // A version of a page, named by its hash: any member that has it can answer.
 struct PageName {
+  static constexpr uint8_t kKind = 2;
   uint64_t database = 0;
   uint32_t page_number = 0;
   uint64_t hash = 0;
+  static void fields(auto& m, auto& each) { each(m.database, m.page_number, m.hash); }
 };
 
 // The newest state of a database, which must have reached the log index `at_least`.
 struct StateName {
+  static constexpr uint8_t kKind = 3;
   uint64_t database = 0;
   uint64_t at_least = 0;
+  static void fields(auto& m, auto& each) { each(m.database, m.at_least); }
 };
 
 struct ExportedPages {
+  static constexpr uint8_t kKind = 4;
   uint64_t export_id = 0;
   std::vector<uint32_t> page_numbers;
+  static void fields(auto& m, auto& each) { each(m.export_id, m.page_numbers); }
 };
 
 // The hashes of all pages of one state.
@@ -82,17 +91,24 @@ struct StateSums {
 
   // True if the hashes give the checksum that the cluster agreed on.
   [[nodiscard]] bool is_whole() const;
+  static void fields(auto& m, auto& each) {
+    each(m.state.index, m.state.term, m.state.page_size, m.state.checksum, m.hashes);
+  }
 };
 
-struct VerifyAll {};
-struct ListAll {};
+struct VerifyAll {
+  static constexpr uint8_t kKind = 1;
+  static void fields(auto& /*m*/, auto& /*each*/) {}
+};
+
+struct ListAll {
+  static constexpr uint8_t kKind = 5;
+  static void fields(auto& /*m*/, auto& /*each*/) {}
+};
+
 using Question = std::variant<VerifyAll, PageName, StateName, ExportedPages, ListAll>;
 
-Bytes encode_verify_question();
-Bytes encode_catalog_question();
-Bytes encode_page_question(const PageName& page);
-Bytes encode_state_question(const StateName& state);
-Bytes encode_exported_pages_question(const ExportedPages& pages);
+Bytes encode_question(const Question& question);
 // kUnsupported: this build does not know the version or the kind.
 Result<Question> decode_question(ByteView question);
 Bytes encode_findings(const std::vector<CopyFinding>& findings);

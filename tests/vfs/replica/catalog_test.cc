@@ -2,6 +2,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "codec/checksum.h"
 #include "tests/vfs/fault_files.h"
 #include "tests/vfs/locked_files.h"
 #include "tests/vfs/replica/tenants.h"
@@ -335,4 +336,14 @@ TEST(Catalog, the_file_has_its_documented_form) {
                  .is_ok());
   const std::string start("dqliteC1\x22\0\0\0\1\7\0\0\0\0\0\0\0\1\0\0\0a\0\x10\0\0", 30);
   CHECK_TRUE(file_content(third_directory.path() + "/catalog").starts_with(start));
+}
+
+TEST(Catalog, the_last_drop_has_its_documented_form) {
+  CHECK_TRUE(CatalogFile(posix_files(), third_directory.path()).write_last_drop({9, 2}).is_ok());
+  const std::string start("dqliteD1\x09\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0", 24);
+  const std::string content = file_content(third_directory.path() + "/last-drop");
+  CHECK_TRUE(content.starts_with(start));
+  Bytes expected(start.begin(), start.end());
+  codec::Writer(expected).u64(codec::checksum(expected));
+  CHECK_TRUE(Bytes(content.begin(), content.end()) == expected);
 }

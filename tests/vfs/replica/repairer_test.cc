@@ -127,7 +127,7 @@ TEST(Repairer, B9_reports_corruption_while_nobody_has_the_page_and_continues_whe
   node->cluster().set_other(nullptr);
   node->databases().verifier().suspect();
   CHECK(comes_true([this] { return !node->cluster().corruption_reports().empty(); }));
-  Result<Bytes> nothing = node->cluster().ask_others(encode_page_question({1, 11, 5}), Deadline::max());
+  Result<Bytes> nothing = node->cluster().ask_others(encode_question(PageName{1, 11, 5}), Deadline::max());
   CHECK(nothing.status().code() == Code::kRefused);
   STRCMP_CONTAINS("page 11 of ", node->cluster().corruption().c_str());
   CHECK_FALSE(is_healed());
@@ -270,7 +270,7 @@ TEST(Repairer, a_copy_that_arrives_heals_pages_that_cannot_be_read) {
 TEST(Repairer, B9_corruption_is_reported_with_the_first_read_whatever_the_verifier_is_at) {
   std::mutex busy;
   std::unique_lock is_busy(busy);
-  node->databases().verifier().ask(encode_page_question({1, 1, 5}),
+  node->databases().verifier().ask(encode_question(PageName{1, 1, 5}),
                                    [&](const Result<Bytes>&) { std::lock_guard until_released(busy); });
   spoil(*node, 11);
   Sql sql(*node);
