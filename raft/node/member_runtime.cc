@@ -18,17 +18,6 @@ constexpr size_t kMaxCommandBytes = 256 << 20;
 // Most bytes of entries that the applier gets with their payloads; it reads those that follow from the log.
 constexpr size_t kMaxApplierBacklog = 64 << 20;
 
-// Times for a member with corrupt data, in shortest election time-outs: how long it leaves it to others to
-// lead, and how often it tries to hand leadership over. No member can write during such an attempt.
-constexpr int kLongestWithoutLeader = 20;
-constexpr int kHandOverRetryFactor = 60;
-
-// Times in shortest election time-outs: for which the applier may finish nothing, and for which a member may be
-// unfit to lead before it hands over. Shorter ones would move leadership for a large transaction, or for space
-// that the log gives back by itself.
-constexpr int kLongestApplyStall = 10;
-constexpr int kLongestUnfit = 2;
-
 // Delay after which followers are told of a commit that no further entry follows, and after which they apply
 // it.
 constexpr int kLazyMs = 2;
@@ -435,9 +424,7 @@ void MemberRuntime::process(Output& output) {
     for (const StatusCompletion& waiter : transfers_) waiter->complete(*output.transfer);
     transfers_.clear();
     membership_handler_.transfer_ended(*output.transfer);
-    // A refused transfer asked no member, and kept nobody from writing: the next attempt may come soon.
-    if (output.transfer->code() == Code::kRefused)
-      hands_over_at_ = std::min(hands_over_at_, ticks_ + services_.options.election_ticks);
+    if (output.transfer->code() == Code::kRefused) fitness_.hand_over_refused();
   }
   for (const LogReadRequest& request : output.log_reads) read_log(request);
   for (const SnapshotRequest& request : output.snapshots)
@@ -506,31 +493,20 @@ void MemberRuntime::watch_progress() {
                   .applied = shared.applied.load(),
                   .is_writing = !outstanding_.empty(),
                   .written_token = services_.writer.durable_token()});
-  const bool applier_hangs =
-      std::cmp_greater(progress_.apply_stall_ticks(), kLongestApplyStall * services_.options.election_ticks);
-  const Fitness fitness = shared.fitness.load();
-  const bool is_unfit = fitness == Fitness::kUnfit || space_.is_full() || applier_hangs;
-  unfit_ticks_ = is_unfit ? unfit_ticks_ + 1 : 0;
-  blocked_ticks_ = is_unfit || fitness == Fitness::kWaiting ? blocked_ticks_ + 1 : 0;
+  if (core_.log_start().index >= unreadable_from_) log_read_failure_.clear();
+  fitness_.tick({.fitness = shared.fitness.load(),
+                 .apply_stall_ticks = progress_.apply_stall_ticks(),
+                 .is_disk_full = space_.is_full(),
+                 .is_long_short_of_space = space_.is_lasting(),
+                 .is_corrupt = !corruption_.empty() || !log_read_failure_.empty(),
+                 .has_other_voters = core_.configuration().voter_count() > 1,
+                 .hears_leader = hears_leader()});
 }
 
-// Leaves it to others to lead while this member has corrupt data, is unfit, or has long been short of disk
-// space. Its entries are sound, as it replicates only what it can read, so this is only about which member
-// serves best. A cluster whose voters all have corrupt data continues after a while [B9].
 void MemberRuntime::give_way() {
-  const bool has_others = core_.configuration().voter_count() > 1;
-  const bool is_unfit = unfit_ticks_ > kLongestUnfit * services_.options.election_ticks;
-  if (core_.log_start().index >= unreadable_from_) log_read_failure_.clear();
-  const bool is_corrupt = !corruption_.empty() || !log_read_failure_.empty();
-  const bool gives_way = (is_corrupt || is_unfit || space_.is_lasting()) && has_others;
-  unled_ticks_ = gives_way && !hears_leader() ? unled_ticks_ + 1 : 0;
-  const bool nobody_leads = unled_ticks_ > kLongestWithoutLeader * services_.options.election_ticks;
-  core_.set_may_campaign(!removed_ && departures_.may_campaign() && (!gives_way || nobody_leads));
+  core_.set_may_campaign(!removed_ && departures_.may_campaign() && fitness_.may_campaign());
   if (departures_.is_fenced()) core_.resign();
-  if (!gives_way) hands_over_at_ = 0;
-  if (!gives_way || core_.role() != Role::kLeader || ticks_ < hands_over_at_) return;
-  hands_over_at_ = ticks_ + kHandOverRetryFactor * services_.options.election_ticks;
-  membership_handler_.hand_over();
+  if (core_.role() == Role::kLeader && fitness_.begin_hand_over()) membership_handler_.hand_over();
 }
 
 void MemberRuntime::become_removed() {

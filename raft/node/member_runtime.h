@@ -216,6 +216,7 @@ class MemberRuntime {
   Departures departures_;
   PeerSilence silence_{core_.self(), services_.network, services_.options.election_ticks};
   ProgressMonitor progress_;
+  FitnessMonitor fitness_{services_.options.election_ticks};
 
   std::deque<Outstanding> outstanding_;  // handed to the log writer
   // Proposals that wait for space in the log, which dropping its prefix may bring. Each may depend on the one
@@ -234,10 +235,6 @@ class MemberRuntime {
   std::string log_read_failure_;       // why entries for a follower cannot be read; empty if they can
   Index unreadable_from_ = 0;          // first entry of that read
   std::string corruption_;             // reason why the state machine's state is corrupt
-  int unled_ticks_ = 0;                // without a leader, while others should lead
-  int unfit_ticks_ = 0;                // for which this member could not have committed as the leader
-  int blocked_ticks_ = 0;              // the same, and also while it waits (Fitness::kWaiting)
-  int hands_over_at_ = 0;              // in `ticks_`: next attempt to let another member lead
   bool removed_ = false;               // told by another member, or found in the log
   int ticks_ = 0;
   int leaderless_ticks_ = 0;

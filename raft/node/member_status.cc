@@ -15,9 +15,6 @@ namespace {
 
 constexpr int kLagReportTicks = 5;
 constexpr int kLagHoldsTicks = 8 * kLagReportTicks;
-// Time in shortest election time-outs after which an unfit leader tells its followers. It has handed over by
-// then if it can; a shorter time would take all nodes out of a balancer meanwhile.
-constexpr int kUnfitReportedAfter = 6;
 // Time in shortest election time-outs for which a follower's LagReply holds, and by which a follower that is ready to
 // lead may be behind. Shorter ones would exclude distant or busy members.
 constexpr int kReplyHolds = 2;
@@ -106,7 +103,7 @@ Index MemberRuntime::report_at() const {
 // A follower cannot know its lag by itself: the leader tells it of no commit beyond what it has.
 void MemberRuntime::tell_lags() {
   if (core_.role() != Role::kLeader || ticks_ % kLagReportTicks != 0) return;
-  const bool is_unfit = blocked_ticks_ > kUnfitReportedAfter * services_.options.election_ticks;
+  const bool is_unfit = fitness_.is_long_blocked();
   for (const PeerStatus& peer : core_.peers()) {
     if (const std::optional<uint64_t> lag = lag_of(peer))
       services_.network.send_lag_report(
@@ -124,7 +121,7 @@ std::optional<net::LagReply> MemberRuntime::handle_lag_report(NodeId from, const
 
 // True if this follower would commit at once as the leader, and would have no reason to hand over again.
 bool MemberRuntime::is_ready_to_lead() const {
-  return !removed_ && services_.shared.caught_up.load() && blocked_ticks_ == 0 && own_trouble().empty() &&
+  return !removed_ && services_.shared.caught_up.load() && !fitness_.is_blocked() && own_trouble().empty() &&
          std::cmp_less(progress_.behind_ticks(), kLongestLagToLead * services_.options.election_ticks);
 }
 

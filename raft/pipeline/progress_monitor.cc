@@ -1,6 +1,7 @@
 #include "raft/pipeline/progress_monitor.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace dqlite::raft {
 
@@ -9,6 +10,21 @@ namespace {
 // Bounds the memory of a member that is stuck. Later arrivals count as part of the last one, so they look
 // older than they are.
 constexpr size_t kMostArrivals = 1024;
+
+// Times for a member with corrupt data, in shortest election time-outs: how long it leaves it to others to
+// lead, and how often it tries to hand leadership over. No member can write during such an attempt.
+constexpr int kLongestWithoutLeader = 20;
+constexpr int kHandOverRetryFactor = 60;
+
+// Times in shortest election time-outs: for which the applier may finish nothing, and for which a member may be
+// unfit to lead before it hands over. Shorter ones would move leadership for a large transaction, or for space
+// that the log gives back by itself.
+constexpr int kLongestApplyStall = 10;
+constexpr int kLongestUnfit = 2;
+
+// Time in shortest election time-outs after which an unfit leader tells its followers. It has handed over by
+// then if it can; a shorter time would take all nodes out of a balancer meanwhile.
+constexpr int kUnfitReportedAfter = 6;
 
 }  // namespace
 
@@ -34,6 +50,36 @@ void ProgressMonitor::update_backlog(const Sample& sample) {
   } else {
     backlog_.back().last = sample.known;
   }
+}
+
+void FitnessMonitor::tick(const Sample& sample) {
+  const bool applier_hangs = std::cmp_greater(sample.apply_stall_ticks, kLongestApplyStall * election_ticks_);
+  const bool is_unfit = sample.fitness == Fitness::kUnfit || sample.is_disk_full || applier_hangs;
+  unfit_ticks_ = is_unfit ? unfit_ticks_ + 1 : 0;
+  blocked_ticks_ = is_unfit || sample.fitness == Fitness::kWaiting ? blocked_ticks_ + 1 : 0;
+  const bool is_long_unfit = unfit_ticks_ > kLongestUnfit * election_ticks_;
+  gives_way_ =
+      (sample.is_corrupt || is_long_unfit || sample.is_long_short_of_space) && sample.has_other_voters;
+  unled_ticks_ = gives_way_ && !sample.hears_leader ? unled_ticks_ + 1 : 0;
+  retry_ticks_ = gives_way_ && retry_ticks_ > 0 ? retry_ticks_ - 1 : 0;
+}
+
+bool FitnessMonitor::may_campaign() const {
+  return !gives_way_ || unled_ticks_ > kLongestWithoutLeader * election_ticks_;
+}
+
+bool FitnessMonitor::begin_hand_over() {
+  if (!gives_way_ || retry_ticks_ > 0) return false;
+  retry_ticks_ = kHandOverRetryFactor * election_ticks_;
+  return true;
+}
+
+void FitnessMonitor::hand_over_refused() {
+  retry_ticks_ = std::min(retry_ticks_, election_ticks_ + 1);  // the current tick does not count
+}
+
+bool FitnessMonitor::is_long_blocked() const {
+  return blocked_ticks_ > kUnfitReportedAfter * election_ticks_;
 }
 
 }  // namespace dqlite::raft

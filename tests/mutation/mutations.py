@@ -258,11 +258,11 @@ mutation("a promise leaves before its write is durable", "raft/node/member_runti
          "  for (const Message& message : persist.after) services_.network.send(message);\n"
          "  outstanding_.push_back({persist.token, {}});")
 mutation("a member that doubts its copy campaigns", "raft/node/member_runtime.cc",
-         "core_.set_may_campaign(!removed_ && departures_.may_campaign() && (!gives_way || nobody_leads));", "core_.set_may_campaign(!removed_);")
+         "core_.set_may_campaign(!removed_ && departures_.may_campaign() && fitness_.may_campaign());", "core_.set_may_campaign(!removed_);")
 mutation("a leader that doubts its copy goes on", "raft/node/member_runtime.cc",
-         "\n  membership_handler_.hand_over();", "")
-mutation("where all doubt their copies nobody ever leads", "raft/node/member_runtime.cc",
-         "(!gives_way || nobody_leads)", "!gives_way")
+         "\n  if (core_.role() == Role::kLeader && fitness_.begin_hand_over()) membership_handler_.hand_over();", "")
+mutation("where all doubt their copies nobody ever leads", "raft/pipeline/progress_monitor.cc",
+         "unled_ticks_ > kLongestWithoutLeader * election_ticks_", "unled_ticks_ > kLongestWithoutLeader * election_ticks_ * 1000000")
 mutation("a question to a member is asked only once", "raft/pipeline/state_queries.cc",
          "    } else if (!is_given_up && ++ask.ticks % kRepeatTicks == 0) {", "    } else if (ask.ticks < 0) {")
 mutation("the log writer tells that it is done before it is", "raft/pipeline/log_writer.cc",

@@ -2,6 +2,10 @@
 
 #include <CppUTest/TestHarness.h>
 
+#include <utility>
+
+using dqlite::raft::Fitness;
+using dqlite::raft::FitnessMonitor;
 using dqlite::raft::Index;
 using dqlite::raft::ProgressMonitor;
 
@@ -49,4 +53,65 @@ TEST(ProgressMonitor, a_thread_stalls_only_while_it_has_work) {
   tick_times(7, {.known = 6, .applicable = 6, .applied = 5, .written_token = 4});
   CHECK_EQUAL(0, monitor.log_stall_ticks());
   CHECK_EQUAL(7, monitor.apply_stall_ticks());
+}
+
+TEST_GROUP(FitnessMonitor) {
+  static constexpr int kTimeout = 10;
+  FitnessMonitor monitor{kTimeout};
+
+  void tick_times(int count, const FitnessMonitor::Sample& sample) {
+    for (int i = 0; i < count; i++) monitor.tick(sample);
+  }
+  // Returns the number of ticks until a leader tries to hand over, or 0 if it does not.
+  int ticks_to_hand_over(const FitnessMonitor::Sample& sample) {
+    for (int ticks = 1; ticks <= 100 * kTimeout; ticks++) {
+      monitor.tick(sample);
+      if (monitor.begin_hand_over()) return ticks;
+    }
+    return 0;
+  }
+};
+
+TEST(FitnessMonitor, each_cause_makes_a_leader_hand_over_after_its_own_delay) {
+  const std::pair<FitnessMonitor::Sample, int> rows[] = {
+      {{}, 0},
+      {{.fitness = Fitness::kWaiting}, 0},
+      {{.fitness = Fitness::kUnfit}, 2 * kTimeout + 1},
+      {{.apply_stall_ticks = 100}, 0},
+      {{.apply_stall_ticks = 101}, 2 * kTimeout + 1},
+      {{.is_disk_full = true}, 2 * kTimeout + 1},
+      {{.is_long_short_of_space = true}, 1},
+      {{.is_corrupt = true}, 1},
+      {{.is_corrupt = true, .has_other_voters = false}, 0},
+  };
+  for (const auto& [sample, ticks] : rows) {
+    monitor.tick({});
+    CHECK_EQUAL(ticks, ticks_to_hand_over(sample));
+    CHECK_EQUAL(ticks == 0, monitor.may_campaign());
+  }
+}
+
+TEST(FitnessMonitor, a_hand_over_is_retried_rarely_unless_it_was_refused) {
+  CHECK_EQUAL(1, ticks_to_hand_over({.is_corrupt = true}));
+  CHECK_EQUAL(60 * kTimeout, ticks_to_hand_over({.is_corrupt = true}));
+  monitor.hand_over_refused();
+  CHECK_EQUAL(kTimeout + 1, ticks_to_hand_over({.is_corrupt = true}));
+}
+
+TEST(FitnessMonitor, a_corrupt_member_campaigns_if_nobody_has_led_for_long) {
+  tick_times(20 * kTimeout, {.is_corrupt = true, .hears_leader = false});
+  CHECK_FALSE(monitor.may_campaign());
+  monitor.tick({.is_corrupt = true, .hears_leader = false});
+  CHECK(monitor.may_campaign());
+  monitor.tick({.is_corrupt = true});
+  CHECK_FALSE(monitor.may_campaign());
+}
+
+TEST(FitnessMonitor, a_waiting_member_is_blocked_at_once_and_reported_later) {
+  tick_times(6 * kTimeout, {.fitness = Fitness::kWaiting});
+  CHECK(monitor.is_blocked() && !monitor.is_long_blocked());
+  monitor.tick({.fitness = Fitness::kWaiting});
+  CHECK(monitor.is_long_blocked());
+  monitor.tick({});
+  CHECK_FALSE(monitor.is_blocked());
 }
