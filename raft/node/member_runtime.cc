@@ -1,7 +1,6 @@
 #include "raft/node/member_runtime.h"
 
 #include <algorithm>
-#include <limits>
 #include <utility>
 #include <variant>
 
@@ -106,22 +105,12 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
   if (departures_.is_fenced()) core_.set_may_campaign(false);
   core_.applied(files.applied);
   apply_sent_ = applied_told_ = std::max(files.applied, files.recovered.start.last.index);
-  caught_up_at_ = files.recovered.last_index;
   damage_ = files.damage;
   lost_ = files.lost;
   held_ = files.held;
-  stored_admission_ = files.recovered.commit;
-  // A member whose vote is suspended does not know what it acknowledged, so it has not caught up before it is
-  // repaired.
-  if (core_.is_vote_suspended()) caught_up_at_ = std::numeric_limits<Index>::max();
   services_.writer.begin(log_, services_.raise_level);
   services_.applier.begin(log_, apply_sent_);
-  services_.shared.caught_up.store(false);
-  // A member's id is the index of the entry that added it. A damaged log may end before that entry.
-  const bool has_all_that_is_left = !files.failed && files.may_force_new_cluster;
-  services_.shared.admitted_at.store(held_ >= identity.node_id || has_all_that_is_left ? 0
-                                                                                       : identity.node_id);
-  track_admission();
+  catch_up_.begin(files);
   if (identity.removed) become_removed();
   services_.shared.node_state.store(NodeState::kLeaderless);  // member of a cluster from the first moment on
 }
@@ -132,10 +121,8 @@ void MemberRuntime::step(const Message& message) {
   silent_ticks_ = 0;
   core_.step(message);
   const auto* vote = std::get_if<VoteRequest>(&message.body);
-  if ((vote != nullptr && vote->transfer) || std::holds_alternative<TimeoutNow>(message.body)) {
-    hand_over_seen_at_ = ticks_;
-    handed_over_term_ = counted_term_;
-  }
+  if ((vote != nullptr && vote->transfer) || std::holds_alternative<TimeoutNow>(message.body))
+    leader_changes_.saw_hand_over();
   // A commit index without entries was sent early on request, or no further entry is expected soon.
   const auto* append = std::get_if<AppendRequest>(&message.body);
   if (append != nullptr && append->entries.empty()) expect_entry(core_.commit_index());
@@ -269,9 +256,9 @@ void MemberRuntime::tick() {
   if (space_.tick()) compactor_.ask();
   watch_progress();
   give_way();
-  ticks_++;
+  leader_changes_.tick();
   links_.tick();
-  tell_lags();
+  if (lags_.tick() && core_.role() == Role::kLeader) tell_lags();
   handler_.announce_moves(services_.handshake, own_address_);
 }
 
@@ -359,7 +346,7 @@ bool MemberRuntime::leads_others() const {
 // Called when this iteration's messages, for which other members wait, are on the wire. The log writer of a
 // leader that has followers was woken before that, by `iterate`.
 void MemberRuntime::wake_threads() {
-  store_admission();
+  catch_up_.store_admission(services_.writer);
   if (!leads_others()) services_.writer.wake_by(services_.loop);
   const bool is_late = std::exchange(is_late_, false);
   if (!has_entries_to_apply_) return;
@@ -403,7 +390,7 @@ void MemberRuntime::tell_core_applied() {
 // Order that the state machine relies on [A1]: a loss of leadership comes before what the next leader
 // commits, and a proposal's entry is announced before it is cut off or applied.
 void MemberRuntime::process(Output& output) {
-  track_admission();
+  catch_up_.track_admission();
   if (output.configuration_changed) process_configuration();
   if (output.restored) peer_records_.found_out(*output.restored);
   if (output.repaired) repaired();
@@ -419,7 +406,7 @@ void MemberRuntime::process(Output& output) {
     reads_.erase(found);
   }
   if (output.transfer) {
-    if (*output.transfer) hand_over_seen_at_ = ticks_;
+    if (*output.transfer) leader_changes_.handed_over();
     services_.shared.node_state.store(node_state());  // before anybody is told that another member leads
     for (const StatusCompletion& waiter : transfers_) waiter->complete(*output.transfer);
     transfers_.clear();
@@ -488,7 +475,7 @@ bool MemberRuntime::hears_leader() const {
 void MemberRuntime::watch_progress() {
   const SharedNodeState& shared = services_.shared;
   if (!removed_) silence_.tick(core_.configuration());
-  progress_.tick({.known = std::max(core_.last().index, has_lag_report() ? lag_report_.commit : 0),
+  progress_.tick({.known = std::max(core_.last().index, lag_report().value_or(net::LagReport{}).commit),
                   .applicable = apply_sent_,
                   .applied = shared.applied.load(),
                   .is_writing = !outstanding_.empty(),
@@ -518,11 +505,8 @@ void MemberRuntime::become_removed() {
 
 void MemberRuntime::process_leadership(const LeadershipEvent& event) {
   noop_ = event.gained ? event.noop : 0;
-  // If the target of a transfer loses its election, the next election takes up to two time-outs more. If the target has
-  // led in between, it has failed, and this is an ordinary election.
-  leads_by_transfer_ = event.gained && handed_over_term_ == counted_term_ && hand_over_seen_at_ &&
-                       ticks_ - *hand_over_seen_at_ < 3 * services_.options.election_ticks;
-  lag_replies_.clear();
+  leader_changes_.set_leading(event.gained);
+  lags_.forget_replies();
   if (event.gained) peer_records_.elected();
   if (!event.gained) sender_.cancel_all();
   services_.applier.change_leadership(event);
@@ -531,8 +515,7 @@ void MemberRuntime::process_leadership(const LeadershipEvent& event) {
 void MemberRuntime::process_persist(Persist& persist) {
   if (persist.truncate_from != 0) {
     services_.applier.truncated(persist.truncate_from);
-    // Entries that are overwritten now were never acknowledged as committed.
-    if (!core_.is_vote_suspended()) caught_up_at_ = std::min(caught_up_at_, persist.truncate_from - 1);
+    catch_up_.log_ends_at(persist.truncate_from - 1);
   }
   outstanding_.push_back({persist.token, std::move(persist.after)});
   services_.writer.put(std::move(persist));
@@ -597,15 +580,14 @@ void MemberRuntime::read_committed(Index from, size_t max_bytes, const EntriesCo
 void MemberRuntime::installed(const LogStart& start) {
   apply_sent_ = std::max(apply_sent_, start.last.index);
   applied_told_ = std::max(applied_told_, start.last.index);
-  if (!core_.is_vote_suspended()) caught_up_at_ = std::min(caught_up_at_, start.last.index);
+  catch_up_.log_ends_at(start.last.index);
   core_.snapshot_installed(start);
 }
 
-// Makes readers wait until this member has again what it had confirmed, unless they were let in before.
 void MemberRuntime::restored(const RepairMarker& marker) {
   damage_ = being_repaired(marker);
   lost_ = marker.damage;
-  caught_up_at_ = std::numeric_limits<Index>::max();
+  catch_up_.restored();
 }
 
 // Ends the repair. The marker goes last: if the process ends before that, the next start finds
@@ -613,7 +595,7 @@ void MemberRuntime::restored(const RepairMarker& marker) {
 void MemberRuntime::repaired() {
   damage_.clear();
   lost_.clear();
-  caught_up_at_ = core_.durable_index();
+  catch_up_.repaired();
   services_.reader.post([this] {
     Status removed = remove_repair_marker(services_.disk, services_.options.directory);
     if (!removed) services_.loop.post([this, removed] { services_.poison(removed); });

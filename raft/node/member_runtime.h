@@ -23,6 +23,7 @@
 #include "raft/membership/role_manager.h"
 #include "raft/net/requests.h"
 #include "raft/node.h"
+#include "raft/node/member_status.h"
 #include "raft/pipeline/applier.h"
 #include "raft/pipeline/compactor.h"
 #include "raft/pipeline/disk_space_monitor.h"
@@ -147,11 +148,6 @@ class MemberRuntime {
   void fill(NodeStatus& status) const;
 
  private:
-  struct HeardReply {
-    int at_tick = 0;
-    Clock::duration round_trip{};
-    bool is_ready_to_lead = false;
-  };
   struct Outstanding {
     uint64_t token = 0;
     std::vector<Message> after;
@@ -165,7 +161,6 @@ class MemberRuntime {
   void watch_progress();
   void give_way();
   [[nodiscard]] bool hears_leader() const;
-  [[nodiscard]] bool is_spare() const;
   [[nodiscard]] bool leads_others() const;
   void become_removed();
   void process_leadership(const LeadershipEvent& event);
@@ -183,13 +178,10 @@ class MemberRuntime {
   void admit_waiting();
   void propose_to_core(Origin origin, Proposal proposal);
   [[nodiscard]] bool has_followers() const;
-  void track_admission();
-  void store_admission();
   void update_shared_state();
   void tell_lags();
-  [[nodiscard]] bool has_lag_report() const;
+  [[nodiscard]] std::optional<net::LagReport> lag_report() const;
   [[nodiscard]] bool is_ready_to_lead() const;
-  void add_lag_reply(MemberStatus& member) const;
   [[nodiscard]] std::optional<uint64_t> lag_of(const PeerStatus& peer) const;
   [[nodiscard]] Index report_at() const;
   [[nodiscard]] NodeState node_state() const;
@@ -217,6 +209,9 @@ class MemberRuntime {
   PeerSilence silence_{core_.self(), services_.network, services_.options.election_ticks};
   ProgressMonitor progress_;
   FitnessMonitor fitness_{services_.options.election_ticks};
+  CatchUp catch_up_{core_, services_.shared};
+  LagReports lags_{services_.options.election_ticks};
+  LeaderChanges leader_changes_{services_.options.election_ticks};
 
   std::deque<Outstanding> outstanding_;  // handed to the log writer
   // Proposals that wait for space in the log, which dropping its prefix may bring. Each may depend on the one
@@ -226,9 +221,6 @@ class MemberRuntime {
   bool is_late_ = false;               // they have waited long enough
   Index apply_sent_ = 0;               // last entry handed to the applier, or installed
   Index applied_told_ = 0;             // last entry that the core knows to be applied
-  Index caught_up_at_ = 0;             // see Node::wait_caught_up
-  Index stored_admission_ = 0;         // see `store_admission`
-  Index spare_since_ = 0;              // the configuration entry by which this member is a spare, or 0
   std::string damage_;                 // message about the damaged log, while the vote is suspended
   std::string lost_;                   // message about the damage alone
   Index held_ = 0;                     // newest entry that the state machine held at the start
@@ -236,20 +228,9 @@ class MemberRuntime {
   Index unreadable_from_ = 0;          // first entry of that read
   std::string corruption_;             // reason why the state machine's state is corrupt
   bool removed_ = false;               // told by another member, or found in the log
-  int ticks_ = 0;
   int leaderless_ticks_ = 0;
   int silent_ticks_ = 0;  // since a message of any member
-  // For the status. The times are in `ticks_`.
-  std::optional<int> hand_over_seen_at_;
-  std::optional<int> lag_told_at_;
-  net::LagReport lag_report_;  // the newest one
-  std::unordered_map<NodeId, HeardReply>
-      lag_replies_;            // the newest of each follower, while this member leads
-  Term handed_over_term_ = 0;  // of the newest leader that was seen to hand over
-  bool leads_by_transfer_ = false;
-  Term counted_term_ = 0;  // of the newest leader
-  uint64_t leader_changes_ = 0;
-  Index noop_ = 0;  // first entry of the term that this node leads
+  Index noop_ = 0;        // first entry of the term that this node leads
   uint64_t next_read_ = 1;
   std::unordered_map<uint64_t, std::function<void(const Status&, Index)>> reads_;
   Index waited_for_ = 0;  // highest entry that is applied without delay

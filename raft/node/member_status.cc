@@ -1,8 +1,8 @@
 // What a member shows of itself: its NodeState, for the threads of the application, and the rows of its status.
+#include "raft/node/member_status.h"
 
 #include <algorithm>
 #include <chrono>
-#include <limits>
 #include <utility>
 
 #include "raft/membership/known_leader.h"
@@ -26,25 +26,33 @@ uint64_t microseconds_of(Deadline time) {
 
 }  // namespace
 
-NodeState MemberRuntime::node_state() const {
-  if (is_removed() && core_.role() != Role::kLeader) return NodeState::kRemoved;
-  if (core_.role() == Role::kLeader) return NodeState::kLeader;
-  return core_.leader() != 0 ? NodeState::kFollower : NodeState::kLeaderless;
+// --- CatchUp ---
+
+void CatchUp::begin(const MemberFiles& files) {
+  // A member whose vote is suspended does not know what it acknowledged, so it has not caught up before it is
+  // repaired.
+  target_ = core_.is_vote_suspended() ? kUnknown : files.recovered.last_index;
+  stored_admission_ = files.recovered.commit;
+  shared_.caught_up.store(false);
+  // A member's id is the index of the entry that added it. A damaged log may end before that entry.
+  const bool has_all_that_is_left = !files.failed && files.may_force_new_cluster;
+  shared_.admitted_at.store(files.held >= core_.self() || has_all_that_is_left ? 0 : core_.self());
+  track_admission();
 }
 
 // True for a spare. A spare gets no log entries, so it counts as caught up with what it has.
-bool MemberRuntime::is_spare() const {
+bool CatchUp::is_spare() const {
   const Member* self = core_.committed_configuration().find(core_.self());
   return self != nullptr && self->role == MemberRole::kSpare;
 }
 
-// Runs before the applier gets entries. A spare learns of no commit after its demotion until it is promoted, so such a
-// commit shows a promotion whose index is not known yet.
-void MemberRuntime::track_admission() {
-  std::atomic<Index>& admitted_at = services_.shared.admitted_at;
+// A spare learns of no commit after its demotion until it is promoted, so such a commit shows a promotion whose
+// index is not known yet.
+void CatchUp::track_admission() {
+  std::atomic<Index>& admitted_at = shared_.admitted_at;
   if (is_spare()) {
     if (spare_since_ == 0) spare_since_ = core_.committed_configuration_index();
-    if (core_.commit_index() > spare_since_) admitted_at.store(std::numeric_limits<Index>::max());
+    if (core_.commit_index() > spare_since_) admitted_at.store(kUnknown);
   } else if (std::exchange(spare_since_, 0) != 0) {
     admitted_at.store(core_.committed_configuration_index());
   }
@@ -52,8 +60,8 @@ void MemberRuntime::track_admission() {
 
 // A batch records the commit of earlier batches only, and an idle cluster sends no further one. After a crash this member
 // would then serve no read until it hears a leader.
-void MemberRuntime::store_admission() {
-  const Index admitted_at = services_.shared.admitted_at.load();
+void CatchUp::store_admission(LogWriter& writer) {
+  const Index admitted_at = shared_.admitted_at.load();
   if (admitted_at <= stored_admission_ || admitted_at > std::min(core_.commit_index(), core_.durable_index()))
     return;
   stored_admission_ = admitted_at;
@@ -61,7 +69,81 @@ void MemberRuntime::store_admission() {
   Persist persist;
   persist.commit = admitted_at;
   persist.records_commit = true;
-  services_.writer.put(std::move(persist));
+  writer.put(std::move(persist));
+}
+
+// Entries that are overwritten were never acknowledged as committed.
+void CatchUp::log_ends_at(Index last) {
+  if (!core_.is_vote_suspended()) target_ = std::min(target_, last);
+}
+
+// Readers must see at once what this node acknowledged before its restart, so that must be applied, too [A2].
+bool CatchUp::is_reached() const {
+  const Index applied = shared_.applied.load();
+  const Index commit = core_.commit_index();
+  return std::min(commit, applied) >= target_ || (is_spare() && applied >= commit);
+}
+
+// --- LagReports ---
+
+bool LagReports::tick() {
+  ticks_++;
+  if (ticks_ - reported_at_ > kLagHoldsTicks) report_.reset();
+  std::erase_if(replies_, [this](const auto& each) {
+    return ticks_ - each.second.at_tick > kReplyHolds * election_ticks_;
+  });
+  return ticks_ % kLagReportTicks == 0;
+}
+
+void LagReports::add_report(const net::LagReport& report) {
+  report_ = report;
+  reported_at_ = ticks_;
+}
+
+bool LagReports::add_reply(NodeId from, const net::LagReply& reply, uint64_t now_us) {
+  if (reply.sent_us > now_us) return false;
+  replies_[from] = {std::chrono::microseconds(now_us - reply.sent_us), reply.is_ready_to_lead, ticks_};
+  return true;
+}
+
+std::optional<LagReports::Reply> LagReports::reply_of(NodeId id) const {
+  const auto found = replies_.find(id);
+  return found == replies_.end() ? std::nullopt : std::optional(found->second);
+}
+
+// --- LeaderChanges ---
+
+void LeaderChanges::saw_leader(Term term) {
+  if (std::exchange(leader_term_, term) != term) count_++;
+}
+
+void LeaderChanges::saw_hand_over() {
+  hand_over_at_ = ticks_;
+  handed_over_term_ = leader_term_;
+}
+
+// If the target of a transfer loses its election, the next election takes up to two time-outs more. If the target has
+// led in between, it has failed, and this is an ordinary election.
+void LeaderChanges::set_leading(bool is_leading) {
+  leads_by_transfer_ = is_leading && handed_over_term_ == leader_term_ && was_hand_over_within(3);
+}
+
+bool LeaderChanges::was_hand_over_within(int timeouts) const {
+  return hand_over_at_ && ticks_ - *hand_over_at_ < timeouts * election_ticks_;
+}
+
+void LeaderChanges::fill(NodeStatus& status) const {
+  status.leader_changes = count_;
+  status.is_handing_over = was_hand_over_within(1);
+  status.leads_by_transfer = leads_by_transfer_;
+}
+
+// --- MemberRuntime ---
+
+NodeState MemberRuntime::node_state() const {
+  if (is_removed() && core_.role() != Role::kLeader) return NodeState::kRemoved;
+  if (core_.role() == Role::kLeader) return NodeState::kLeader;
+  return core_.leader() != 0 ? NodeState::kFollower : NodeState::kLeaderless;
 }
 
 void MemberRuntime::update_shared_state() {
@@ -69,12 +151,8 @@ void MemberRuntime::update_shared_state() {
   const Index commit = core_.commit_index();
   const Index durable = std::min(commit, core_.durable_index());
   shared.report_at.store(report_at());
-  // Readers must see at once what this node acknowledged before its restart, so that must be applied, too
-  // [A2].
-  const Index applied = shared.applied.load();
-  const bool caught_up = shared.caught_up.load() || removed_ || std::min(commit, applied) >= caught_up_at_ ||
-                         (is_spare() && applied >= commit);
-  if (core_.leader() != 0 && std::exchange(counted_term_, core_.term()) != core_.term()) leader_changes_++;
+  const bool caught_up = shared.caught_up.load() || removed_ || catch_up_.is_reached();
+  if (core_.leader() != 0) leader_changes_.saw_leader(core_.term());
   shared.leader_term.store(removed_ || core_.leader() == 0 ? 0 : core_.term());
   const Member* self = core_.configuration().find(core_.self());
   shared.is_spare.store(self != nullptr && self->role == MemberRole::kSpare);
@@ -100,9 +178,7 @@ Index MemberRuntime::report_at() const {
   return noop_ > applied_told_ ? std::min(noop_, later) : later;
 }
 
-// A follower cannot know its lag by itself: the leader tells it of no commit beyond what it has.
 void MemberRuntime::tell_lags() {
-  if (core_.role() != Role::kLeader || ticks_ % kLagReportTicks != 0) return;
   const bool is_unfit = fitness_.is_long_blocked();
   for (const PeerStatus& peer : core_.peers()) {
     if (const std::optional<uint64_t> lag = lag_of(peer))
@@ -113,8 +189,7 @@ void MemberRuntime::tell_lags() {
 
 std::optional<net::LagReply> MemberRuntime::handle_lag_report(NodeId from, const net::LagReport& report) {
   if (from == 0 || from != core_.leader()) return std::nullopt;
-  lag_told_at_ = ticks_;
-  lag_report_ = report;
+  lags_.add_report(report);
   const uint64_t weight = services_.handshake.placement_of(core_.self()).value_or(Placement{}).weight;
   return net::LagReply{report.sent_us, weight, is_ready_to_lead()};
 }
@@ -126,25 +201,13 @@ bool MemberRuntime::is_ready_to_lead() const {
 }
 
 void MemberRuntime::handle_lag_reply(NodeId from, const net::LagReply& reply) {
-  const uint64_t now_us = microseconds_of(services_.loop.now());
-  if (core_.role() != Role::kLeader || reply.sent_us > now_us) return;
-  services_.handshake.set_weight_of(from, reply.weight);
-  lag_replies_[from] = {ticks_, std::chrono::microseconds(now_us - reply.sent_us), reply.is_ready_to_lead};
+  if (core_.role() == Role::kLeader && lags_.add_reply(from, reply, microseconds_of(services_.loop.now())))
+    services_.handshake.set_weight_of(from, reply.weight);
 }
 
-void MemberRuntime::add_lag_reply(MemberStatus& member) const {
-  const auto found = lag_replies_.find(member.member.id);
-  if (found == lag_replies_.end()) return;
-  const HeardReply& reply = found->second;
-  if (ticks_ - reply.at_tick > kReplyHolds * services_.options.election_ticks) return;
-  member.round_trip = reply.round_trip;
-  member.is_ready_to_lead = reply.is_ready_to_lead && member.member.role == MemberRole::kVoter &&
-                            core_.is_in_contact(member.member.id);
-}
-
-// True if this member follows, and a leader has reported to it lately.
-bool MemberRuntime::has_lag_report() const {
-  return core_.role() != Role::kLeader && lag_told_at_ && ticks_ - *lag_told_at_ <= kLagHoldsTicks;
+// Returns what a leader has reported lately, unless this member leads.
+std::optional<net::LagReport> MemberRuntime::lag_report() const {
+  return core_.role() == Role::kLeader ? std::nullopt : lags_.report();
 }
 
 std::optional<uint64_t> MemberRuntime::lag_of(const PeerStatus& peer) const {
@@ -156,9 +219,10 @@ std::optional<uint64_t> MemberRuntime::lag_of(const PeerStatus& peer) const {
     return peer.match < log_->start().last.index ? kBeyondLog
                                                  : log_->bytes_between(peer.match, core_.commit_index());
   }
-  if (!is_self || !has_lag_report()) return std::nullopt;
+  const std::optional<net::LagReport> report = lag_report();
+  if (!is_self || !report) return std::nullopt;
   const uint64_t unapplied = log_->bytes_between(services_.shared.applied.load(), core_.commit_index());
-  return lag_report_.bytes + std::min(unapplied, kBeyondLog - lag_report_.bytes);
+  return report->bytes + std::min(unapplied, kBeyondLog - report->bytes);
 }
 
 std::optional<Status> MemberRuntime::link_to(const std::string& address) const {
@@ -212,11 +276,8 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.leaderless_ms = static_cast<uint64_t>(leaderless_ticks_) * tick_ms;
   status.behind_ms = progress_.behind_ticks() * tick_ms;
   status.log_stall_ms = progress_.log_stall_ticks() * tick_ms;
-  status.is_leader_unfit = has_lag_report() && lag_report_.is_leader_unfit;
-  status.leader_changes = leader_changes_;
-  status.is_handing_over =
-      hand_over_seen_at_ && ticks_ - *hand_over_seen_at_ < services_.options.election_ticks;
-  status.leads_by_transfer = leads_by_transfer_;
+  status.is_leader_unfit = lag_report().value_or(net::LagReport{}).is_leader_unfit;
+  leader_changes_.fill(status);
   status.warning = own_trouble();
   status.departure = removed_ ? "" : departures_.warning();
   status.corruption = corruption_;
@@ -246,7 +307,11 @@ void MemberRuntime::fill(NodeStatus& status) const {
                                    : silence_.silent_ticks(peer.member.id) * tick_ms;
     member.silent_ms = member.is_self || removed_ ? 0 : static_cast<int64_t>(silent_ms);
     member.lag_bytes = lag_of(peer);
-    add_lag_reply(member);
+    if (const std::optional<LagReports::Reply> reply = lags_.reply_of(peer.member.id)) {
+      member.round_trip = reply->round_trip;
+      member.is_ready_to_lead = reply->is_ready_to_lead && peer.member.role == MemberRole::kVoter &&
+                                core_.is_in_contact(peer.member.id);
+    }
     if (!removed_ || !member.is_self) status.members.push_back(std::move(member));
   }
   if (!removed_) return;
