@@ -12,6 +12,24 @@ void PeerLinks::tick() {
   spread_boots();
 }
 
+// Finds out whether this member was removed while it was away: any member that gets its hello says so. A member
+// without a vote sends no hello by itself, so it is made to.
+bool PeerLinks::check_for_removal() {
+  leaderless_ticks_ = core_.leader() == 0 ? leaderless_ticks_ + 1 : 0;
+  // A member without a vote does not search for the next leader, which may dial it at an old address [C3].
+  silent_ticks_ = core_.role() == Role::kLeader ? 0 : silent_ticks_ + 1;
+  const auto is_due = [&](int ticks) { return ticks > 0 && ticks % election_ticks_ == 0; };
+  // A silent leader may have been restored together with others. Their hellos are refused here, so they
+  // learn it only from this member's, which must come before they have waited an election time-out [A13].
+  const bool warns = silent_ticks_ > election_ticks_ / 3 && silent_ticks_ < election_ticks_;
+  const bool sends_hellos = warns || is_due(leaderless_ticks_) || is_due(silent_ticks_);
+  for (const Member& member : core_.configuration().members) {
+    if (network_.link_failure(member.id).code() == Code::kNotFound) return true;
+    if (sends_hellos) network_.wake(member.id);
+  }
+  return false;
+}
+
 void PeerLinks::configuration_changed() {
   link_members();
   // A node that was removed, or does not know its cluster yet, continues to answer whoever talks to it.

@@ -14,6 +14,11 @@ class PeerLinks {
       : core_(core), network_(network), handshake_(handshake), election_ticks_(election_ticks) {}
 
   void tick();
+  // Called once per tick until this member is removed. True if another member has said that it was removed.
+  bool check_for_removal();
+  // Called for each Raft message.
+  void heard_message() { silent_ticks_ = 0; }
+  [[nodiscard]] int leaderless_ticks() const { return leaderless_ticks_; }
   void configuration_changed();
   // Returns the failure of `HandshakePolicy::learn`.
   Status learn(NodeId from, const net::BootReport& report);
@@ -29,6 +34,8 @@ class PeerLinks {
   HandshakePolicy& handshake_;
   const int election_ticks_;  // the shortest election time-out
   int ticks_ = 0;
+  int leaderless_ticks_ = 0;
+  int silent_ticks_ = 0;      // since a message of any member
   bool has_leavers_ = false;  // links to removed members stay until these know
   int boot_report_age_ = 0;   // of the leader's newest one, in shortest election time-outs
 };

@@ -12,20 +12,9 @@ namespace dqlite::raft {
 
 namespace {
 
-// Largest command: one frame must hold it (net::kMaxFrameBody).
-constexpr size_t kMaxCommandBytes = 256 << 20;
-// Most bytes of entries that the applier gets with their payloads; it reads those that follow from the log.
-constexpr size_t kMaxApplierBacklog = 64 << 20;
-
 // Delay after which followers are told of a commit that no further entry follows, and after which they apply
 // it.
 constexpr int kLazyMs = 2;
-// Backlog at which a follower wakes its applier.
-constexpr size_t kApplyBatchBytes = 256 << 10;
-
-// Marks a proposal's id as a ticket of the node itself. The state machine counts its ids from 1, and gets
-// them back unchanged.
-constexpr ProposalId kTicketBit = 1ULL << 63;
 
 // One function for each type of a variant.
 template <typename... Each>
@@ -79,10 +68,6 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                     [this](NodeId id) { return membership_handler_.check_majority_without(id); },
                     services.options.roles.grace_ms, static_cast<uint64_t>(services.options.tick_ms)}),
       handler_(core_, services.network, identity.cluster_id, &replacement_),
-      forwarder_(core_, services.network, services.loop,
-                 [this](uint64_t ticket, Proposal proposal) {
-                   propose_as({0, ticket}, std::move(proposal));
-                 }),
       membership_handler_(
           core_, services.network, services.options.roles, levels_,
           [this](const net::MemberReply& reply) { member_client_.handle_reply(core_.self(), reply); }),
@@ -104,12 +89,12 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                   files.departed) {
   if (departures_.is_fenced()) core_.set_may_campaign(false);
   core_.applied(files.applied);
-  apply_sent_ = applied_told_ = std::max(files.applied, files.recovered.start.last.index);
+  applies_.skip_to(std::max(files.applied, files.recovered.start.last.index));
   damage_ = files.damage;
   lost_ = files.lost;
   held_ = files.held;
   services_.writer.begin(log_, services_.raise_level);
-  services_.applier.begin(log_, apply_sent_);
+  services_.applier.begin(log_, applies_.sent());
   catch_up_.begin(files);
   if (identity.removed) become_removed();
   services_.shared.node_state.store(NodeState::kLeaderless);  // member of a cluster from the first moment on
@@ -118,7 +103,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
 // --- inputs ---
 
 void MemberRuntime::step(const Message& message) {
-  silent_ticks_ = 0;
+  links_.heard_message();
   core_.step(message);
   const auto* vote = std::get_if<VoteRequest>(&message.body);
   if ((vote != nullptr && vote->transfer) || std::holds_alternative<TimeoutNow>(message.body))
@@ -155,43 +140,7 @@ void MemberRuntime::handle_reply(NodeId from, net::Reply reply) {
 
 void MemberRuntime::propose(Proposal proposal) {
   const Origin origin{proposal.id, 0};
-  propose_as(origin, std::move(proposal));
-}
-
-void MemberRuntime::propose_as(Origin origin, Proposal proposal) {
-  const size_t size = proposal.size_bytes();
-  if (size > kMaxCommandBytes) {
-    return services_.applier.dropped(origin,
-                                     {Code::kInvalid, "command too large: " + std::to_string(size) +
-                                                          " bytes exceed the limit for one Raft log entry (" +
-                                                          std::to_string(kMaxCommandBytes) + " bytes)"});
-  }
-  // Proposals of term 0 are small and the cluster's own: they pass even if space is short.
-  if (proposal.term != 0 && core_.role() == Role::kLeader && (!unadmitted_.empty() || !space_.admit(size))) {
-    if (unadmitted_.empty()) compactor_.ask([this] { admit_waiting(); });
-    unadmitted_.emplace_back(origin, std::move(proposal));
-    return;
-  }
-  propose_to_core(origin, std::move(proposal));
-}
-
-// Called when the log has dropped what it can: there is space for the waiting proposals, or nobody can make
-// any here [B5].
-void MemberRuntime::admit_waiting() {
-  for (auto& [origin, proposal] : std::exchange(unadmitted_, {})) {
-    const size_t size = proposal.size_bytes();
-    const Status room = core_.role() == Role::kLeader ? space_.admit(size) : Status::ok();
-    if (room) {
-      propose_to_core(origin, std::move(proposal));
-    } else {
-      services_.applier.dropped(origin, room);
-    }
-  }
-}
-
-void MemberRuntime::propose_to_core(Origin origin, Proposal proposal) {
-  proposal.id = origin.ticket != 0 ? kTicketBit | origin.ticket : origin.proposal_id;
-  core_.propose(std::move(proposal));
+  proposer_.propose(origin, std::move(proposal));
 }
 
 void MemberRuntime::propose_anywhere(SharedBytes payload, uint64_t ended_stream, Deadline deadline,
@@ -252,7 +201,7 @@ void MemberRuntime::tick() {
   quorum_probe_.tick();
   peer_records_.tick();
   departures_.tick();
-  check_for_removal();
+  if (!removed_ && links_.check_for_removal()) become_removed();
   if (space_.tick()) compactor_.ask();
   watch_progress();
   give_way();
@@ -264,7 +213,7 @@ void MemberRuntime::tick() {
 
 void MemberRuntime::soon() {
   core_.tell_commit();
-  is_late_ = true;
+  applies_.set_late();
 }
 
 std::vector<Member> MemberRuntime::reachable_members() const {
@@ -320,7 +269,7 @@ Result<Index> MemberRuntime::force_new_cluster(const Identity& identity, uint32_
 
 void MemberRuntime::iterate() {
   tell_core_persisted();
-  tell_core_applied();
+  applies_.tell_core();
   for (Output output = core_.take(); !output.empty(); output = core_.take()) {
     if (output.poisoned) return services_.poison(*output.poisoned);
     process(output);
@@ -348,26 +297,7 @@ bool MemberRuntime::leads_others() const {
 void MemberRuntime::wake_threads() {
   catch_up_.store_admission(services_.writer);
   if (!leads_others()) services_.writer.wake_by(services_.loop);
-  const bool is_late = std::exchange(is_late_, false);
-  if (!has_entries_to_apply_) return;
-  // A leader applies at once, since COMMITs wait for it. On a follower only a read of the newest state waits;
-  // its processor is better used for the next entry, for which the leader waits. So a follower applies
-  // several entries at once.
-  const bool at_once = core_.role() == Role::kLeader || !services_.shared.caught_up.load() ||
-                       services_.shared.applied.load() < waited_for_ ||
-                       services_.applier.backlog_bytes() >= kApplyBatchBytes;
-  if (at_once || is_late) {
-    has_entries_to_apply_ = false;
-    // The loop may apply the log's last entry itself: it has nothing else to do until the next COMMIT, which
-    // mostly comes from the client that waits for this one.
-    if (core_.role() == Role::kLeader && apply_sent_ == core_.last().index) {
-      services_.applier.wake_by(services_.loop);
-    } else {
-      services_.applier.wake();
-    }
-  } else {
-    services_.loop.call_soon(kLazyMs);
-  }
+  applies_.maybe_wake(kLazyMs);
 }
 
 void MemberRuntime::tell_core_persisted() {
@@ -379,14 +309,6 @@ void MemberRuntime::tell_core_persisted() {
   }
 }
 
-void MemberRuntime::tell_core_applied() {
-  // The applier is ahead of what the core knows while a snapshot is being installed.
-  const Index applied = std::min(services_.shared.applied.load(), apply_sent_);
-  if (applied <= applied_told_) return;
-  applied_told_ = applied;
-  core_.applied(applied);
-}
-
 // Order that the state machine relies on [A1]: a loss of leadership comes before what the next leader
 // commits, and a proposal's entry is announced before it is cut off or applied.
 void MemberRuntime::process(Output& output) {
@@ -395,10 +317,10 @@ void MemberRuntime::process(Output& output) {
   if (output.restored) peer_records_.found_out(*output.restored);
   if (output.repaired) repaired();
   for (const LeadershipEvent& event : output.leadership) process_leadership(event);
-  for (const ProposalOutcome& outcome : output.proposals) process_proposal(outcome);
+  for (const ProposalOutcome& outcome : output.proposals) proposer_.handle_outcome(outcome);
   for (Persist& persist : output.persist) process_persist(persist);
   for (const Message& message : output.send) services_.network.send(message);
-  if (output.apply_to != 0) apply_to(output.apply_to);
+  if (output.apply_to != 0) applies_.apply_to(output.apply_to);
   for (const ReadOutcome& read : output.reads) {
     const auto found = reads_.find(read.id);
     if (found == reads_.end()) continue;
@@ -444,25 +366,6 @@ void MemberRuntime::handle_boot_report(NodeId from, const net::BootReport& repor
   if (!learned) services_.poison(learned);
 }
 
-// Finds out whether this member was removed while it was away: any member that gets its hello says so. A member
-// without a vote sends no hello by itself, so it is made to.
-void MemberRuntime::check_for_removal() {
-  if (removed_) return;
-  leaderless_ticks_ = core_.leader() == 0 ? leaderless_ticks_ + 1 : 0;
-  // A member without a vote does not search for the next leader, which may dial it at an old address [C3].
-  silent_ticks_ = core_.role() == Role::kLeader ? 0 : silent_ticks_ + 1;
-  const auto is_due = [&](int ticks) { return ticks > 0 && ticks % services_.options.election_ticks == 0; };
-  // A silent leader may have been restored together with others. Their hellos are refused here, so they
-  // learn it only from this member's, which must come before they have waited an election time-out [A13].
-  const int timeout = services_.options.election_ticks;
-  const bool warns = silent_ticks_ > timeout / 3 && silent_ticks_ < timeout;
-  const bool sends_hellos = warns || is_due(leaderless_ticks_) || is_due(silent_ticks_);
-  for (const Member& member : core_.configuration().members) {
-    if (services_.network.link_failure(member.id).code() == Code::kNotFound) return become_removed();
-    if (sends_hellos) services_.network.wake(member.id);
-  }
-}
-
 // True if the leader was heard lately. A leader's name is not enough: a member that does not campaign
 // believes in its last leader, whatever comes.
 bool MemberRuntime::hears_leader() const {
@@ -476,7 +379,7 @@ void MemberRuntime::watch_progress() {
   const SharedNodeState& shared = services_.shared;
   if (!removed_) silence_.tick(core_.configuration());
   progress_.tick({.known = std::max(core_.last().index, lag_report().value_or(net::LagReport{}).commit),
-                  .applicable = apply_sent_,
+                  .applicable = applies_.sent(),
                   .applied = shared.applied.load(),
                   .is_writing = !outstanding_.empty(),
                   .written_token = services_.writer.durable_token()});
@@ -521,31 +424,6 @@ void MemberRuntime::process_persist(Persist& persist) {
   services_.writer.put(std::move(persist));
 }
 
-void MemberRuntime::process_proposal(const ProposalOutcome& outcome) {
-  const bool is_nodes_own = (outcome.id & kTicketBit) != 0;
-  const Origin origin = is_nodes_own ? Origin{0, outcome.id & ~kTicketBit} : Origin{outcome.id, 0};
-  if (outcome.status) {
-    services_.applier.appended(outcome.entry, origin);
-  } else {
-    services_.applier.dropped(origin, outcome.status);
-  }
-}
-
-// Hands committed entries to the applier. They are durable here, so the log has those that the core's cache
-// has not.
-void MemberRuntime::apply_to(Index to) {
-  if (to <= apply_sent_) return;
-  std::vector<Entry> entries;
-  if (services_.applier.backlog_bytes() < kMaxApplierBacklog) entries = core_.cached(apply_sent_ + 1, to);
-  if (!entries.empty() && entries.front().index == apply_sent_ + 1) {
-    apply_sent_ = entries.back().index;
-    services_.applier.apply(std::move(entries));
-    has_entries_to_apply_ = true;
-  }
-  if (apply_sent_ < to) services_.applier.apply_from_log(apply_sent_ + 1, to);
-  apply_sent_ = to;
-}
-
 void MemberRuntime::read_log(const LogReadRequest& request) {
   services_.reader.post([this, request] {
     Result<std::vector<Entry>> read = log_->read(request.from, request.to, request.max_bytes);
@@ -578,8 +456,7 @@ void MemberRuntime::read_committed(Index from, size_t max_bytes, const EntriesCo
 }
 
 void MemberRuntime::installed(const LogStart& start) {
-  apply_sent_ = std::max(apply_sent_, start.last.index);
-  applied_told_ = std::max(applied_told_, start.last.index);
+  applies_.skip_to(start.last.index);
   catch_up_.log_ends_at(start.last.index);
   core_.snapshot_installed(start);
 }
@@ -608,7 +485,7 @@ void MemberRuntime::fail_all(const Status& reason) {
   quorum_probe_.fail_all(reason);
   state_queries_.fail_all(reason);
   compactor_.fail_all(reason);
-  unadmitted_.clear();
+  proposer_.forget_waiting();
   for (const auto& [id, answer] : reads_) answer(reason, 0);
   for (const StatusCompletion& waiter : transfers_) waiter->complete(reason);
   for (const StatusCompletion& waiter : leading_waiters_) waiter->complete(reason);

@@ -5,7 +5,6 @@
 // fatal failure goes to `MemberServices::poison`; from then on only `fail_all` and `fill` may be called.
 #pragma once
 
-#include <algorithm>
 #include <deque>
 #include <unordered_map>
 
@@ -30,6 +29,7 @@
 #include "raft/pipeline/forwarder.h"
 #include "raft/pipeline/log_writer.h"
 #include "raft/pipeline/progress_monitor.h"
+#include "raft/pipeline/proposer.h"
 #include "raft/pipeline/snapshot_receiver.h"
 #include "raft/pipeline/snapshot_sender.h"
 #include "raft/pipeline/state_queries.h"
@@ -75,7 +75,7 @@ class MemberRuntime {
   // --- from application threads ---
   void propose(Proposal proposal);
   void tell_commit() { core_.hurry_commit(); }
-  void expect_entry(Index index) { waited_for_ = std::max(waited_for_, index); }
+  void expect_entry(Index index) { applies_.expect(index); }
   [[nodiscard]] bool is_gathering() const { return core_.is_gathering(); }
   [[nodiscard]] bool moves_snapshot() const { return sender_.is_sending() || receiver_.is_receiving(); }
   void propose_anywhere(SharedBytes payload, uint64_t ended_stream, Deadline deadline,
@@ -154,10 +154,8 @@ class MemberRuntime {
   };
 
   void tell_core_persisted();
-  void tell_core_applied();
   void process(Output& output);
   void process_configuration();
-  void check_for_removal();
   void watch_progress();
   void give_way();
   [[nodiscard]] bool hears_leader() const;
@@ -165,8 +163,6 @@ class MemberRuntime {
   void become_removed();
   void process_leadership(const LeadershipEvent& event);
   void process_persist(Persist& persist);
-  void process_proposal(const ProposalOutcome& outcome);
-  void apply_to(Index to);
   void note_log_read(Index from, const Status& outcome);
   void read_log(const LogReadRequest& request);
   void installed(const LogStart& start);
@@ -174,9 +170,6 @@ class MemberRuntime {
   void restored(const RepairMarker& marker);
   [[nodiscard]] std::string own_trouble() const;
   [[nodiscard]] std::string problem_of(const Member& member) const;
-  void propose_as(Origin origin, Proposal proposal);
-  void admit_waiting();
-  void propose_to_core(Origin origin, Proposal proposal);
   [[nodiscard]] bool has_followers() const;
   void update_shared_state();
   void tell_lags();
@@ -197,43 +190,35 @@ class MemberRuntime {
   Compactor compactor_;
   MemberReplacement replacement_;
   JoinHandler handler_;
-  Forwarder forwarder_;
   MembershipHandler membership_handler_;
   MemberClient member_client_;
   RoleManager role_manager_;
   QuorumProbe quorum_probe_;
   StateQueries state_queries_;
   DiskSpaceMonitor space_;
+  Proposer proposer_{core_, services_.applier, space_, compactor_};
+  Forwarder forwarder_{core_, services_.network, services_.loop, proposer_};
   PeerRecords peer_records_;
   Departures departures_;
   PeerSilence silence_{core_.self(), services_.network, services_.options.election_ticks};
   ProgressMonitor progress_;
   FitnessMonitor fitness_{services_.options.election_ticks};
+  ApplyScheduler applies_{core_, services_.applier, services_.shared, services_.loop};
   CatchUp catch_up_{core_, services_.shared};
   LagReports lags_{services_.options.election_ticks};
   LeaderChanges leader_changes_{services_.options.election_ticks};
 
   std::deque<Outstanding> outstanding_;  // handed to the log writer
-  // Proposals that wait for space in the log, which dropping its prefix may bring. Each may depend on the one
-  // before.
-  std::vector<std::pair<Origin, Proposal>> unadmitted_;
-  bool has_entries_to_apply_ = false;  // queued, but the applier was not woken for them
-  bool is_late_ = false;               // they have waited long enough
-  Index apply_sent_ = 0;               // last entry handed to the applier, or installed
-  Index applied_told_ = 0;             // last entry that the core knows to be applied
-  std::string damage_;                 // message about the damaged log, while the vote is suspended
-  std::string lost_;                   // message about the damage alone
-  Index held_ = 0;                     // newest entry that the state machine held at the start
-  std::string log_read_failure_;       // why entries for a follower cannot be read; empty if they can
-  Index unreadable_from_ = 0;          // first entry of that read
-  std::string corruption_;             // reason why the state machine's state is corrupt
-  bool removed_ = false;               // told by another member, or found in the log
-  int leaderless_ticks_ = 0;
-  int silent_ticks_ = 0;  // since a message of any member
-  Index noop_ = 0;        // first entry of the term that this node leads
+  std::string damage_;                   // message about the damaged log, while the vote is suspended
+  std::string lost_;                     // message about the damage alone
+  Index held_ = 0;                       // newest entry that the state machine held at the start
+  std::string log_read_failure_;         // why entries for a follower cannot be read; empty if they can
+  Index unreadable_from_ = 0;            // first entry of that read
+  std::string corruption_;               // reason why the state machine's state is corrupt
+  bool removed_ = false;                 // told by another member, or found in the log
+  Index noop_ = 0;                       // first entry of the term that this node leads
   uint64_t next_read_ = 1;
   std::unordered_map<uint64_t, std::function<void(const Status&, Index)>> reads_;
-  Index waited_for_ = 0;  // highest entry that is applied without delay
   std::vector<StatusCompletion> transfers_;
   std::vector<StatusCompletion> leading_waiters_;
 };

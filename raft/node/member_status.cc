@@ -174,8 +174,8 @@ Index MemberRuntime::report_at() const {
   constexpr Index kUnreported = 64;
   if (!services_.shared.caught_up.load()) return 0;
   if (const Index held = core_.first_held(); held != 0) return held;
-  const Index later = applied_told_ + kUnreported;
-  return noop_ > applied_told_ ? std::min(noop_, later) : later;
+  const Index later = applies_.told() + kUnreported;
+  return noop_ > applies_.told() ? std::min(noop_, later) : later;
 }
 
 void MemberRuntime::tell_lags() {
@@ -273,7 +273,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.log_bytes_dropped = log_->dropped_bytes();
   status.sync_count = log_->sync_count();
   const auto tick_ms = static_cast<uint64_t>(services_.options.tick_ms);
-  status.leaderless_ms = static_cast<uint64_t>(leaderless_ticks_) * tick_ms;
+  status.leaderless_ms = static_cast<uint64_t>(links_.leaderless_ticks()) * tick_ms;
   status.behind_ms = progress_.behind_ticks() * tick_ms;
   status.log_stall_ms = progress_.log_stall_ticks() * tick_ms;
   status.is_leader_unfit = lag_report().value_or(net::LagReport{}).is_leader_unfit;

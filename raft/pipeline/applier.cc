@@ -1,10 +1,16 @@
 #include "raft/pipeline/applier.h"
 
+#include <utility>
+
 namespace dqlite::raft {
 
 namespace {
 
 constexpr size_t kReadBytes = 1 << 20;  // read from the log at a time
+// Most bytes of entries that the applier gets with their payloads; it reads those that follow from the log.
+constexpr size_t kMaxApplierBacklog = 64 << 20;
+// Backlog at which a follower wakes its applier.
+constexpr size_t kApplyBatchBytes = 256 << 10;
 
 size_t size_of(const std::vector<Entry>& entries) {
   size_t size = 0;
@@ -189,6 +195,58 @@ void Applier::handle(Poison& poison) {
   overwritten_.clear();
   gaining_.reset();
   state_machine_.poisoned(poison.reason);
+}
+
+// --- ApplyScheduler ---
+
+void ApplyScheduler::skip_to(Index index) {
+  sent_ = std::max(sent_, index);
+  told_ = std::max(told_, index);
+}
+
+// Hands committed entries to the applier. They are durable here, so the log has those that the core's cache
+// has not.
+void ApplyScheduler::apply_to(Index to) {
+  if (to <= sent_) return;
+  std::vector<Entry> entries;
+  if (applier_.backlog_bytes() < kMaxApplierBacklog) entries = core_.cached(sent_ + 1, to);
+  if (!entries.empty() && entries.front().index == sent_ + 1) {
+    sent_ = entries.back().index;
+    applier_.apply(std::move(entries));
+    has_queued_ = true;
+  }
+  if (sent_ < to) applier_.apply_from_log(sent_ + 1, to);
+  sent_ = to;
+}
+
+void ApplyScheduler::maybe_wake(int delay_ms) {
+  const bool is_late = std::exchange(is_late_, false);
+  if (!has_queued_) return;
+  // A leader applies at once, since COMMITs wait for it. On a follower only a read of the newest state waits;
+  // its processor is better used for the next entry, for which the leader waits. So a follower applies
+  // several entries at once.
+  const bool at_once = core_.role() == Role::kLeader || !shared_.caught_up.load() ||
+                       shared_.applied.load() < expected_ || applier_.backlog_bytes() >= kApplyBatchBytes;
+  if (at_once || is_late) {
+    has_queued_ = false;
+    // The loop may apply the log's last entry itself: it has nothing else to do until the next COMMIT, which
+    // mostly comes from the client that waits for this one.
+    if (core_.role() == Role::kLeader && sent_ == core_.last().index) {
+      applier_.wake_by(loop_);
+    } else {
+      applier_.wake();
+    }
+  } else {
+    loop_.call_soon(delay_ms);
+  }
+}
+
+void ApplyScheduler::tell_core() {
+  // The applier is ahead of what the core knows while a snapshot is being installed.
+  const Index applied = std::min(shared_.applied.load(), sent_);
+  if (applied <= told_) return;
+  told_ = applied;
+  core_.applied(applied);
 }
 
 }  // namespace dqlite::raft

@@ -13,6 +13,7 @@
 // A failed apply is reported once, and nothing is applied after it.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <deque>
 #include <functional>
@@ -21,6 +22,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "raft/core/core.h"
 #include "raft/log/log.h"
 #include "raft/loop/mailbox.h"
 #include "raft/pipeline/shared_node_state.h"
@@ -156,6 +158,41 @@ class Applier {
   bool leads_ = false;
   bool failed_ = false;
   const std::unique_ptr<SerialExecutor> executor_;  // declared last: its thread ends first
+};
+
+// The loop's side of the applier: hands it the committed entries, decides when to wake it, and tells the core
+// what it has applied. Loop thread.
+class ApplyScheduler {
+ public:
+  ApplyScheduler(Core& core, Applier& applier, const SharedNodeState& shared, EventLoop& loop)
+      : core_(core), applier_(applier), shared_(shared), loop_(loop) {}
+
+  // Called when the state machine holds the entries up to `index` without them being applied.
+  void skip_to(Index index);
+  void apply_to(Index to);
+  // Has the entries up to `index` applied without delay.
+  void expect(Index index) { expected_ = std::max(expected_, index); }
+  // Called when the queued entries have waited long enough (`EventLoop::call_soon`).
+  void set_late() { is_late_ = true; }
+  // Wakes the applier, or asks the loop for a call after `delay_ms` if the queued entries can wait.
+  void maybe_wake(int delay_ms);
+  void tell_core();
+
+  // Returns the last entry that was handed to the applier, or skipped.
+  [[nodiscard]] Index sent() const { return sent_; }
+  // Returns the last entry that the core knows to be applied.
+  [[nodiscard]] Index told() const { return told_; }
+
+ private:
+  Core& core_;
+  Applier& applier_;
+  const SharedNodeState& shared_;
+  EventLoop& loop_;
+  Index sent_ = 0;
+  Index told_ = 0;
+  Index expected_ = 0;
+  bool has_queued_ = false;  // entries for which the applier was not woken
+  bool is_late_ = false;
 };
 
 }  // namespace dqlite::raft

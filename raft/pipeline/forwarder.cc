@@ -27,7 +27,7 @@ void Forwarder::try_now(uint64_t id, Command& command) {
   if (command.proposed || command.sent_to != 0) return;
   if (core_.role() == Role::kLeader) {
     command.proposed = true;
-    propose_(id, {.payload = command.payload, .ended_stream = command.ended_stream});
+    proposer_.propose({0, id}, {.payload = command.payload, .ended_stream = command.ended_stream});
     return;
   }
   const NodeId leader = core_.leader();
@@ -62,8 +62,8 @@ void Forwarder::try_waiting() {
 void Forwarder::handle_request(net::ConnectionId from, net::ForwardRequest request) {
   const uint64_t ticket = next_id_++;
   guests_[ticket] = {from, request.request_id};
-  propose_(ticket, {.payload = std::make_shared<const Bytes>(std::move(request.payload)),
-                    .ended_stream = request.ended_stream});
+  proposer_.propose({0, ticket}, {.payload = std::make_shared<const Bytes>(std::move(request.payload)),
+                                  .ended_stream = request.ended_stream});
 }
 
 void Forwarder::decided(uint64_t ticket, const Result<Index>& outcome) {

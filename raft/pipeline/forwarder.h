@@ -15,21 +15,20 @@
 #include "raft/loop/completion.h"
 #include "raft/loop/event_loop.h"
 #include "raft/net/network.h"
+#include "raft/pipeline/proposer.h"
 
 namespace dqlite::raft {
 
 class Forwarder {
  public:
-  // `propose` hands a proposal to the core; `decided` gets the outcome, with the same ticket.
-  using Propose = std::function<void(uint64_t ticket, Proposal proposal)>;
-
-  Forwarder(Core& core, net::Network& network, const EventLoop& loop, Propose propose)
-      : core_(core), network_(network), loop_(loop), propose_(std::move(propose)) {}
+  Forwarder(Core& core, net::Network& network, const EventLoop& loop, Proposer& proposer)
+      : core_(core), network_(network), loop_(loop), proposer_(proposer) {}
 
   void begin(SharedBytes payload, uint64_t ended_stream, Deadline deadline, IndexCompletion completion);
   void handle_request(net::ConnectionId from, net::ForwardRequest request);
   void handle_reply(NodeId from, const net::ForwardReply& reply);
   void handle_link_lost(NodeId peer);
+  // Called with the outcome of a proposal that was made under `ticket`.
   void decided(uint64_t ticket, const Result<Index>& outcome);
   // Tries waiting commands again, and ends those that are past their deadline. Called once per tick.
   void try_waiting();
@@ -57,7 +56,7 @@ class Forwarder {
   Core& core_;
   net::Network& network_;
   const EventLoop& loop_;
-  const Propose propose_;
+  Proposer& proposer_;
   uint64_t next_id_ = 1;
   std::map<uint64_t, Command> commands_;        // by ticket, which is also the request id
   std::unordered_map<uint64_t, Guest> guests_;  // commands of other members, by ticket
