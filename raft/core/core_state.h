@@ -95,7 +95,7 @@ struct Core::State {
   void check_promise(const Promise& promise, NodeId heard_by);
   void become_restored(Term seen, const std::string& reason);
   void restore_recorded(Term below);
-  [[nodiscard]] bool is_settled() const;
+  [[nodiscard]] bool has_waited_for_others() const;
   [[nodiscard]] std::vector<NodeId> unheard() const;
   void answer_held_requests();
   [[nodiscard]] bool vouches_for(EntryId candidate) const;
@@ -229,7 +229,7 @@ struct Core::State {
   std::map<Term, Index> made;               // its promises since then: the highest index in each term
   std::map<NodeId, EntryId> told_ends;      // the end of each member's log, as of its last hello
   std::set<NodeId> attended;                // members whose hello has arrived since this process started
-  std::map<NodeId, Message> held_requests;  // vote requests, held back until `is_settled`
+  std::map<NodeId, Message> held_requests;  // vote requests, held back until `has_waited_for_others`
   HeardCommit heard;
   bool is_restored = false;  // found out, but not recorded on the disk yet
   bool may_consent = false;  // the vote is suspended because of a restore

@@ -105,7 +105,7 @@ bool Core::State::has_quorum(const std::function<bool(NodeId)>& agrees) const {
 }
 
 void Core::State::tick_follower() {
-  if (!is_settled()) return;
+  if (!has_waited_for_others()) return;
   if (is_sole_voter()) {
     // There is no other voter to wait for.
     if (may_campaign_now()) campaign(false);
@@ -209,7 +209,7 @@ void Core::State::become_leader() {
 
 void Core::State::handle_vote_request(const Message& message, const VoteRequest& request) {
   if (was_removed(message.from) || is_restored) return;
-  if (!is_settled()) {
+  if (!has_waited_for_others()) {
     held_requests[message.from] = message;
     return;
   }

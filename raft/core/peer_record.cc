@@ -166,7 +166,7 @@ void Core::State::restore_recorded(Term below) {
 // --- votes ---
 
 // True if all members that may know better were heard, or had the time to speak.
-bool Core::State::is_settled() const {
+bool Core::State::has_waited_for_others() const {
   if (!options.hears_others_first || now >= static_cast<uint64_t>(options.election_ticks)) return true;
   return unheard().empty();
 }
@@ -181,7 +181,7 @@ std::vector<NodeId> Core::State::unheard() const {
 }
 
 void Core::State::answer_held_requests() {
-  if (held_requests.empty() || !is_settled()) return;
+  if (held_requests.empty() || !has_waited_for_others()) return;
   for (const auto& [from, request] : std::exchange(held_requests, {})) step(request);
 }
 
@@ -225,7 +225,7 @@ bool Core::contradicts(const PeerRecord& told) const {
   return state_->contradicts(told);
 }
 std::vector<NodeId> Core::unheard() const {
-  return state_->is_settled() ? std::vector<NodeId>() : state_->unheard();
+  return state_->has_waited_for_others() ? std::vector<NodeId>() : state_->unheard();
 }
 bool Core::leads_by_consent() const {
   return state_->role == Role::kLeader && state_->is_elected_by_consent;

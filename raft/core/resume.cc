@@ -14,7 +14,7 @@ namespace dqlite::raft {
 void Core::State::maybe_resume() {
   if (now > static_cast<uint64_t>(options.election_ticks)) is_resuming = false;
   const bool has_asked = role == Role::kPreCandidate && resumed_at == now;
-  if (!is_resuming || has_asked || !is_settled() || !may_campaign_now()) return;
+  if (!is_resuming || has_asked || !has_waited_for_others() || !may_campaign_now()) return;
   resumed_at = now;
   campaign_pre_vote();
 }

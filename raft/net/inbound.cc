@@ -176,7 +176,7 @@ void Transport::Inbound::handle_member_frame(const Frame& frame) {
     case FrameType::kRaft: {
       Result<Message> message = decode_message(frame.body);
       if (!message) return refuse(message.status());
-      // The hello has settled who speaks, so a message in another member's name is dropped.
+      // The hello has identified the sender, so a message in another member's name is dropped.
       if (message->from == hello_.node_id) transport_.delegate_.handle_message(std::move(*message));
       return;
     }

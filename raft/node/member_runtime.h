@@ -107,7 +107,7 @@ class MemberRuntime {
   void ask_survivor(const Member& member, const std::function<void(const Survivor&)>& done);
   [[nodiscard]] NewClusterPlan new_cluster_plan() const;
   // False for a member whose vote is suspended or that installs a snapshot: what its log lacks can only be
-  // settled when its files are opened again.
+  // determined when its files are opened again.
   [[nodiscard]] bool can_force_new_cluster() const {
     return !core_.is_vote_suspended() && !core_.is_installing();
   }

@@ -33,7 +33,7 @@ mutation("what was heard to be committed is forgotten with the process", "raft/m
 
 # --- a leader whose process is replaced ---
 RESUME = "raft/core/resume.cc"
-mutation("a restarted leader campaigns before the others were heard", RESUME, " || !is_settled()", "")
+mutation("a restarted leader campaigns before the others were heard", RESUME, " || !has_waited_for_others()", "")
 mutation("entries are returned to a version that does not know the message", RESUME, " || takes_nothing_back.contains(to)", "")
 mutation("returned entries may have any term", RESUME, "entry.id() != EntryId{++index, term}", "entry.index != ++index")
 mutation("a node has left while a segment is being prepared", "raft/node/node.cc", "  if (!driver_.wait_log_closed(deadline)) return false;\n", "")
