@@ -33,11 +33,11 @@ void JoinClient::tick() {
 void JoinClient::ask() {
   const net::JoinRequest request{hello_.instance, hello_.address, named_};
   exchange_ =
-      std::make_unique<net::Exchange>(context_, ask_at_, attempts_++, hello_, request, kAnswerTimeoutMs,
-                                      [this](Result<net::JoinReply> reply) { answered(std::move(reply)); });
+      std::make_unique<net::JoinExchange>(context_, ask_at_, attempts_++, hello_, request, kAnswerTimeoutMs,
+                                          [this](const Result<net::JoinReply>& reply) { answered(reply); });
 }
 
-void JoinClient::answered(Result<net::JoinReply> reply) {
+void JoinClient::answered(const Result<net::JoinReply>& reply) {
   finished_ = std::move(exchange_);
   asked_ = ask_at_;
   ask_at_ = target_;

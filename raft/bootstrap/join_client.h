@@ -37,7 +37,7 @@ class JoinClient {
 
  private:
   void ask();
-  void answered(Result<net::JoinReply> reply);
+  void answered(const Result<net::JoinReply>& reply);
   void hold_up(const Status& problem, uint64_t delay_ms);
 
   net::Context& context_;
@@ -53,8 +53,8 @@ class JoinClient {
   bool done_ = false;
   bool is_paused_ = false;
   bool is_without_effect_ = true;
-  std::unique_ptr<net::Exchange> exchange_;
-  std::unique_ptr<net::Exchange> finished_;  // its callback may still be on the stack
+  std::unique_ptr<net::JoinExchange> exchange_;
+  std::unique_ptr<net::JoinExchange> finished_;  // its callback may still be on the stack
   Status problem_;
 };
 

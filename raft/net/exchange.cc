@@ -10,59 +10,17 @@ constexpr uint64_t kConnectMs = 2000;  // enough for a lost first packet, which 
 
 }  // namespace
 
-Exchange::Exchange(Context& context, const Address& address, unsigned choice, const Hello& hello,
-                   const JoinRequest& request, uint64_t timeout_ms, Done done)
-    : hello_(hello),
-      request_(request),
-      target_(address.text()),
-      timeout_ms_(timeout_ms),
-      done_(std::move(done)),
-      connection_(Connection::connect(context, *this, address, choice)) {}
-
-Exchange::~Exchange() {
-  if (connection_ != nullptr) connection_->close();
+void JoinExchange::tick(uint64_t now_ms) {
+  const Connection* connection = current_connection();
+  if (connection == nullptr || connection->is_resolving()) return;
+  const uint64_t timeout_ms = is_reached() ? timeout_ms_ : std::min(timeout_ms_, kConnectMs);
+  if (now_ms >= connection->began_ms() + timeout_ms) time_out();
 }
 
-void Exchange::tick(uint64_t now_ms) {
-  if (connection_ == nullptr || connection_->is_resolving()) return;
-  const uint64_t timeout_ms = is_connected_ ? timeout_ms_ : std::min(timeout_ms_, kConnectMs);
-  if (now_ms >= connection_->began_ms() + timeout_ms) {
-    finish(Status(Code::kTimeout, target_ + " is not responding"));
-  }
-}
-
-void Exchange::on_connected(Connection& connection) {
-  is_connected_ = true;
-  connection.send(encode(hello_));
-}
-
-void Exchange::on_frame(Connection& connection, const Frame& frame) {
-  switch (frame.type) {
-    case FrameType::kHelloAck:
-      connection.send(encode(request_));
-      return;
-    case FrameType::kJoinReply:
-      return finish(decode<JoinReply>(frame.body));
-    case FrameType::kRefusal: {
-      Result<Refusal> refusal = decode<Refusal>(frame.body);
-      return finish(refusal ? refusal->reason.in(target_) : refusal.status());
-    }
-    default:
-      return finish(Status(Code::kCorrupt, target_ + ": received an unexpected message"));
-  }
-}
-
-void Exchange::on_closed(Connection&, const Status& why) {
-  connection_ = nullptr;
-  finish(why);
-}
-
-// The callback may destroy this object, so it comes last.
-void Exchange::finish(Result<JoinReply> result) {
-  if (connection_ != nullptr) connection_->close();
-  connection_ = nullptr;
-  Done done = std::move(done_);
-  if (done) done(std::move(result));
+void JoinExchange::on_frame(Connection& connection, const Frame& frame) {
+  if (frame.type == FrameType::kJoinReply) return finish(decode<JoinReply>(frame.body));
+  if (frame.type != FrameType::kHelloAck) return Exchange::on_frame(connection, frame);
+  connection.send(encode(request_));
 }
 
 }  // namespace dqlite::raft::net

@@ -1,40 +1,93 @@
-// One request to an address and its answer, on a connection of its own: how a new node asks to join.
+// A hello, at most one request and its answer, on a connection of its own. A new node asks to join in this way,
+// and any node finds out who is at an address.
 //
-// A host that does not even accept the connection is given up sooner than `timeout_ms`, since its name may
-// have another address. Loop thread only. `done` is called exactly once, never from inside the constructor,
-// unless the exchange is destroyed before.
+// Loop thread only. `done` is called exactly once, never from inside the constructor, unless the exchange is
+// destroyed before.
 #pragma once
 
 #include <functional>
+#include <string>
+#include <utility>
 
 #include "raft/net/connection.h"
 #include "raft/net/wire.h"
 
 namespace dqlite::raft::net {
 
-class Exchange final : private ConnectionOwner {
+template <typename Answer>
+class Exchange : private ConnectionOwner {
  public:
-  using Done = std::function<void(Result<JoinReply>)>;
+  using Done = std::function<void(const Result<Answer>&)>;
 
-  Exchange(Context& context, const Address& address, unsigned choice, const Hello& hello,
-           const JoinRequest& request, uint64_t timeout_ms, Done done);
-  ~Exchange() override;
+  ~Exchange() override { close(); }
+
+  [[nodiscard]] bool is_done() const { return !done_; }
+  // True if the other side has accepted the connection.
+  [[nodiscard]] bool is_reached() const { return is_reached_; }
+  [[nodiscard]] const std::string& target() const { return target_; }
+
+ protected:
+  // `choice`: see Connection::connect.
+  Exchange(Context& context, const Address& address, unsigned choice, Hello hello, Done done)
+      : hello_(std::move(hello)),
+        target_(address.text()),
+        done_(std::move(done)),
+        connection_(Connection::connect(context, *this, address, choice)) {}
+
+  // Returns null once the exchange is done.
+  [[nodiscard]] const Connection* current_connection() const { return connection_; }
+  // Ends the exchange. A subclass calls this for each frame that it does not expect.
+  void on_frame(Connection&, const Frame& frame) override {
+    if (frame.type != FrameType::kRefusal)
+      return finish(Status(Code::kCorrupt, target_ + ": received an unexpected message"));
+    const Result<Refusal> refusal = decode<Refusal>(frame.body);
+    finish(refusal ? refusal->reason.in(target_) : refusal.status());
+  }
+  void time_out() { finish(Status(Code::kTimeout, target_ + " is not responding")); }
+  // The callback may destroy this object, so it comes last.
+  void finish(const Result<Answer>& answer) {
+    close();
+    if (const Done done = std::exchange(done_, nullptr)) done(answer);
+  }
+
+ private:
+  void on_connected(Connection& connection) override {
+    is_reached_ = true;
+    connection.send(encode(hello_));
+  }
+  void on_closed(Connection&, const Status& why) override {
+    connection_ = nullptr;
+    finish(why);
+  }
+  void close() {
+    if (connection_ != nullptr) connection_->close();
+    connection_ = nullptr;
+  }
+
+  const Hello hello_;
+  const std::string target_;
+  Done done_;
+  bool is_reached_ = false;
+  Connection* connection_;
+};
+
+// Asks to join. A host that does not even accept the connection is given up sooner than `timeout_ms`, since its
+// name may have another address.
+class JoinExchange final : public Exchange<JoinReply> {
+ public:
+  JoinExchange(Context& context, const Address& address, unsigned choice, const Hello& hello,
+               JoinRequest request, uint64_t timeout_ms, Done done)
+      : Exchange(context, address, choice, hello, std::move(done)),
+        request_(std::move(request)),
+        timeout_ms_(timeout_ms) {}
 
   void tick(uint64_t now_ms);
 
  private:
-  void on_connected(Connection& connection) override;
   void on_frame(Connection& connection, const Frame& frame) override;
-  void on_closed(Connection& connection, const Status& why) override;
-  void finish(Result<JoinReply> result);
 
-  const Hello hello_;
   const JoinRequest request_;
-  const std::string target_;
   const uint64_t timeout_ms_;
-  bool is_connected_ = false;
-  Done done_;
-  Connection* connection_;
 };
 
 }  // namespace dqlite::raft::net

@@ -53,7 +53,7 @@ TEST_GROUP(JoinHandler) {
   std::unique_ptr<net::Transport> transport;
   Core core{options_of_handler(), of_two_voters()};
   std::unique_ptr<JoinHandler> handler;
-  std::unique_ptr<net::Exchange> exchange;
+  std::unique_ptr<net::JoinExchange> exchange;
   std::optional<Result<net::JoinReply>> answer;
 
   void setup() override {
@@ -112,8 +112,8 @@ TEST_GROUP(JoinHandler) {
   void ask() {
     const net::JoinRequest request{33, "joiner:3", address.text()};
     exchange =
-        std::make_unique<net::Exchange>(context, address, 0, net::Hello{}, request, 10000,
-                                        [this](Result<net::JoinReply> reply) { answer = std::move(reply); });
+        std::make_unique<net::JoinExchange>(context, address, 0, net::Hello{}, request, 10000,
+                                            [this](const Result<net::JoinReply>& reply) { answer = reply; });
     CHECK(run_until([this] { return delegate.asked == 1 || answer; }));
   }
   net::JoinReply answered() {

@@ -49,11 +49,11 @@ net::JoinReply ask_to_join(const std::string& target, uint64_t instance, const s
     hello.instance = instance;
     hello.address = address;
     bool done = false;
-    net::Exchange exchange(context, *net::parse_address(target), 0, hello, {instance, address, target}, 10000,
-                           [&](const Result<net::JoinReply>& reply) {
-                             done = true;
-                             if (reply) answer = *reply;
-                           });
+    net::JoinExchange exchange(context, *net::parse_address(target), 0, hello, {instance, address, target},
+                               10000, [&](const Result<net::JoinReply>& reply) {
+                                 done = true;
+                                 if (reply) answer = *reply;
+                               });
     while (!done) {
       context.flush_all();
       uv_run(&loop, UV_RUN_ONCE);
