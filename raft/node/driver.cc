@@ -10,6 +10,11 @@ constexpr int64_t kLostAfterMs = 2000;  // of silence, for the operator's log
 
 }  // namespace
 
+Status refusal_of_stopped() {
+  return {Code::kPoisoned,
+          "the node was shut down by dqlite_stop() or by process exit; start a new process to restart it"};
+}
+
 Driver::Driver(const Parts& parts)
     : parts_(parts),
       loop_(*this),
@@ -311,9 +316,7 @@ void Driver::disk_full(const Status& status) {
 
 void Driver::shut_down() {
   const Index commit = member() ? member_->commit_index() : 0;
-  end(NodeState::kStopped, Status(Code::kPoisoned,
-                                  "the node was shut down by dqlite_stop() or by process exit; "
-                                  "start a new process to restart it"));
+  end(NodeState::kStopped, refusal_of_stopped());
   parts_.writer.close(commit);
   loop_.end();
 }

@@ -18,6 +18,9 @@
 
 namespace dqlite::raft {
 
+// Returns the status of a call that comes after the node was shut down.
+Status refusal_of_stopped();
+
 class Driver final : public LoopDelegate, public net::TransportDelegate {
  public:
   // Threads and state that the node owns and the driver uses.

@@ -213,10 +213,7 @@ class RealNode final : public Node {
   // Status of a call that comes after the end of the loop.
   [[nodiscard]] Status ended() const {
     const Status reason = shared_.ended();
-    return reason ? Status(Code::kPoisoned,
-                           "the node was shut down by dqlite_stop() or by process exit; "
-                           "start a new process to restart it")
-                  : reason;
+    return reason ? refusal_of_stopped() : reason;
   }
 
   const NodeOptions options_;
