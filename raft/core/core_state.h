@@ -13,13 +13,12 @@
 #include <vector>
 
 #include "raft/core/append_precondition.h"
-#include "raft/core/configuration_history.h"
+#include "raft/core/configuration.h"
 #include "raft/core/core.h"
-#include "raft/core/forwarded_reads.h"
 #include "raft/core/log_window.h"
 #include "raft/core/progress.h"
 #include "raft/core/random.h"
-#include "raft/core/read_rounds.h"
+#include "raft/core/reads.h"
 #include "raft/core/storage_queue.h"
 
 namespace dqlite::raft {

@@ -3,7 +3,7 @@
 // The five conditions: (a) the previous configuration is committed; (b) an entry of the leader's own term is
 // committed (Ongaro's correction of 2015; without it two leaders can each commit a change that the other
 // never saw); (c) the new configuration differs by one voter; (d) it takes effect when appended and is undone
-// when truncated (configuration_history.h); (e) a log's start carries the last committed one
+// when truncated (ConfigurationHistory); (e) a log's start carries the last committed one
 // (Core::log_start_at).
 #include <algorithm>
 

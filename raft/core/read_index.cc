@@ -1,5 +1,4 @@
-// ReadIndex (dissertation 6.4). The leader's rounds are in read_rounds.h, the questions of the other members
-// in forwarded_reads.h.
+// ReadIndex (dissertation 6.4). The leader's rounds and the questions of the other members are in reads.h.
 #include <algorithm>
 
 #include "raft/core/core_state.h"

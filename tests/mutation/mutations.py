@@ -177,11 +177,11 @@ mutation("leadership goes again to one that did not take it", TRANSFER, "  if (o
 mutation("leadership goes to one that does not vote", TRANSFER, "  if (!configuration().is_voter(target)) {", "  if (false) {")
 mutation("a read is answered before the leader's term has a commit", "raft/core/read_index.cc",
          "if (!reads.is_waiting() || commit < noop) return;", "if (!reads.is_waiting()) return;")
-mutation("a read begins no round of its own", "raft/core/read_rounds.cc", "  round_++;\n", "  round_ = 1;\n")
+mutation("a read begins no round of its own", "raft/core/reads.cc", "  round_++;\n", "  round_ = 1;\n")
 mutation("any answer confirms a read", "raft/core/replication.cc",
          "std::max(peer.acknowledged_round, response.read_round);", "reads.round();")
 mutation("a standby confirms a read", "raft/core/read_index.cc", "    if (member.role != MemberRole::kVoter) continue;\n", "")
-ASKED = "raft/core/forwarded_reads"
+ASKED = "raft/core/reads"
 mutation("the answer to an old question serves a new read", ASKED + ".cc", "open_.find(number);", "open_.begin();")
 mutation("questions are numbered from 1 in every life", ASKED + ".h", "next_number_(first_number)", "next_number_(first_number ? 1 : 1)")
 mutation("a member that does not lead confirms reads", "raft/core/read_index.cc",

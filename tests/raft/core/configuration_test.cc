@@ -2,8 +2,6 @@
 
 #include <CppUTest/TestHarness.h>
 
-#include "raft/core/configuration_history.h"
-
 namespace dqlite::raft {
 
 namespace {
