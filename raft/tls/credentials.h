@@ -18,7 +18,7 @@
 
 #include "codec/base/mutex.h"
 #include "codec/base/status.h"
-#include "raft/tls/chain_dates.h"
+#include "raft/tls/certificates.h"
 #include "raft/tls/openssl.h"
 #include "raft/tls/pem_file.h"
 #include "raft/tls/rights.h"
