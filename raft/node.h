@@ -212,7 +212,7 @@ class Node {
   // has applied the leader's commit index of that moment, and (unless the deadline comes first) votes.
   // Idempotent.
   //
-  // `address` may be a list of all machines (raft/net/address_list.h), this one included. If none of them
+  // `address` may be a list of all machines (raft/net/address.h), this one included. If none of them
   // belongs to a cluster, they found one together as soon as all of them are there.
   virtual Status join(const std::string& address, Deadline deadline) = 0;
   // Founds the cluster of a list without the machines that do not answer. Ok when this node is a member.

@@ -2,7 +2,7 @@
 
 #include "extension/node/backoff.h"
 #include "extension/node/node_condition.h"
-#include "raft/net/address_list.h"
+#include "raft/net/address.h"
 #include "raft/net/route.h"
 
 namespace dqlite::extension {

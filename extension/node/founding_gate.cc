@@ -4,7 +4,7 @@
 #include <cstdlib>
 #include <vector>
 
-#include "raft/net/address_list.h"
+#include "raft/net/address.h"
 
 namespace dqlite::extension {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <vector>
 
-#include "raft/net/address_list.h"
+#include "raft/net/address.h"
 #include "raft/net/own_address.h"
 
 namespace dqlite::extension {

@@ -37,7 +37,7 @@
 #include <vector>
 
 #include "raft/core/types.h"
-#include "raft/net/founding_message.h"
+#include "raft/net/wire.h"
 
 namespace dqlite::raft {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "raft/net/address_list.h"
+#include "raft/net/address.h"
 
 namespace dqlite::raft {
 

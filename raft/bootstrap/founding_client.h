@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "raft/bootstrap/founding.h"
+#include "raft/net/exchange.h"
 #include "raft/net/lookup.h"
-#include "raft/net/probe.h"
 
 namespace dqlite::raft {
 

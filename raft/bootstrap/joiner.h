@@ -20,7 +20,7 @@
 #include "raft/loop/completion.h"
 #include "raft/loop/event_loop.h"
 #include "raft/membership/handshake_policy.h"
-#include "raft/net/address_list.h"
+#include "raft/net/address.h"
 #include "raft/net/network.h"
 #include "raft/pipeline/shared_node_state.h"
 #include "raft/recovery/member_files.h"

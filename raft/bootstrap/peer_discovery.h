@@ -16,8 +16,8 @@
 #include "raft/bootstrap/address_claims.h"
 #include "raft/loop/completion.h"
 #include "raft/membership/handshake_policy.h"
-#include "raft/net/address_list.h"
-#include "raft/net/probe.h"
+#include "raft/net/address.h"
+#include "raft/net/exchange.h"
 #include "raft/net/transport.h"
 #include "raft/pipeline/shared_node_state.h"
 

@@ -19,8 +19,8 @@
 #include "raft/loop/event_loop.h"
 #include "raft/loop/worker.h"
 #include "raft/membership/handshake_policy.h"
+#include "raft/net/exchange.h"
 #include "raft/net/network.h"
-#include "raft/net/probe.h"
 
 namespace dqlite::raft {
 

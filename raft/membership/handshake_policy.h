@@ -93,7 +93,7 @@ class HandshakePolicy {
   [[nodiscard]] net::Hello make_hello(NodeId to = 0) const;
   Status judge_hello(const net::Hello& hello);
   Status judge_answer(NodeId peer, const net::Hello& answer);
-  // Judges the answer of a node that was only probed (raft/net/probe.h). That node was not told which member
+  // Judges the answer of a node that was only probed (raft/net/exchange.h). That node was not told which member
   // asks, so its answer holds no peer record for this one, and `listen` is not called.
   Status judge_sighting(const net::Hello& answer) { return judge_member(answer); }
 

@@ -15,7 +15,7 @@
 
 #include "raft/core/core.h"
 #include "raft/membership/handshake_policy.h"
-#include "raft/net/probe.h"
+#include "raft/net/exchange.h"
 
 namespace dqlite::raft {
 

@@ -121,7 +121,7 @@ class Connection {
   void start_close_timer();
   void release();
 
-  // --- connection_tls.cc ---
+  // --- encryption ---
   void begin_tls(tls::SecureChannel::Side side);
   void send_handshake();
   void received_encrypted(ByteView wire);

@@ -1,12 +1,14 @@
 #include "raft/net/exchange.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace dqlite::raft::net {
-
 namespace {
 
 constexpr uint64_t kConnectMs = 2000;  // enough for a lost first packet, which is sent again after one second
+
+constexpr uint16_t kFoundingVersion = 2;
 
 }  // namespace
 
@@ -21,6 +23,72 @@ void JoinExchange::on_frame(Connection& connection, const Frame& frame) {
   if (frame.type == FrameType::kJoinReply) return finish(decode<JoinReply>(frame.body));
   if (frame.type != FrameType::kHelloAck) return Exchange::on_frame(connection, frame);
   connection.send(encode(request_));
+}
+
+class Probes::Probe final : public Exchange<ProbeAnswer> {
+ public:
+  Probe(Context& context, const Address& address, unsigned choice, uint64_t timeout_ms, const Hello& hello,
+        std::optional<FoundingRequest> question, Done done)
+      : Exchange(context, address, choice, hello, std::move(done)),
+        question_(std::move(question)),
+        deadline_ms_(uv_now(context.loop) + timeout_ms) {}
+
+  void tick(uint64_t now_ms) {
+    if (!is_done() && now_ms >= deadline_ms_) time_out();
+  }
+
+ private:
+  void on_frame(Connection& connection, const Frame& frame) override {
+    if (frame.type == FrameType::kHelloAck) return hello_received(connection, decode_hello_ack(frame.body));
+    if (frame.type != FrameType::kFoundingReply) return Exchange::on_frame(connection, frame);
+    Result<FoundingReply> reply = decode<FoundingReply>(frame.body);
+    if (!reply) return finish(reply.status());
+    answer_.reply = std::move(*reply);
+    finish(answer_);
+  }
+  void hello_received(Connection& connection, const Result<HelloAck>& ack) {
+    if (!ack) return finish(ack.status());
+    answer_.hello = ack->hello;
+    const bool can_be_asked = ack->hello.node_id == 0 && ack->hello.max_version >= kFoundingVersion;
+    if (!question_ || !can_be_asked) return finish(answer_);
+    connection.send(encode(*question_));
+  }
+
+  const std::optional<FoundingRequest> question_;
+  const uint64_t deadline_ms_;
+  ProbeAnswer answer_;
+};
+
+Probes::Probes(Context& context, uint64_t timeout_ms) : context_(context), timeout_ms_(timeout_ms) {}
+
+Probes::~Probes() = default;
+
+void Probes::ask(const Address& address, unsigned choice, const Hello& hello,
+                 std::optional<FoundingRequest> question, Done done) {
+  probes_.push_back(std::make_unique<Probe>(context_, address, choice, timeout_ms_, hello,
+                                            std::move(question), std::move(done)));
+}
+
+// Must not be called from inside an answer.
+void Probes::cancel() {
+  probes_.clear();
+}
+
+void Probes::cancel_unreached() {
+  std::erase_if(probes_, [](const std::unique_ptr<Probe>& probe) { return !probe->is_reached(); });
+}
+
+bool Probes::awaits(const Address& address) const {
+  return std::any_of(probes_.begin(), probes_.end(), [&](const std::unique_ptr<Probe>& probe) {
+    return !probe->is_done() && probe->is_reached() && probe->target() == address.text();
+  });
+}
+
+void Probes::tick() {
+  const uint64_t now = uv_now(context_.loop);
+  std::erase_if(probes_, [](const std::unique_ptr<Probe>& probe) { return probe->is_done(); });
+  // An answer may begin further probes.
+  for (size_t i = 0; i < probes_.size(); i++) probes_[i]->tick(now);
 }
 
 }  // namespace dqlite::raft::net

@@ -12,13 +12,12 @@
 #include <map>
 #include <memory>
 
-#include "raft/net/founding_message.h"
 #include "raft/net/listener.h"
 #include "raft/net/network.h"
 #include "raft/net/peer_link.h"
 #include "raft/net/reachability.h"
-#include "raft/net/requests.h"
 #include "raft/net/unauthenticated_limits.h"
+#include "raft/net/wire.h"
 
 namespace dqlite::raft::net {
 

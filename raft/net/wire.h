@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <variant>
 
 #include "raft/core/configuration.h"
 #include "raft/core/message.h"
@@ -249,5 +250,75 @@ std::optional<LagReport> decode_lag_report(ByteView body);
 // Returns nothing for a plain pong.
 std::optional<LagReply> decode_lag_reply(ByteView body);
 Result<Message> decode_message(ByteView body);
+
+// Messages between new nodes that were given the same list of machines and found a cluster together
+// (raft/bootstrap/founding.h). Their frames exist since protocol version 2, and never go to an older node. Pure
+// functions; any thread may call them.
+enum class FoundingWish : uint8_t {
+  kIdentify = 1,  // asks who the node is; changes nothing
+  kPromise = 2,   // asks it to promise that it founds no cluster and follows the sender
+  kForce = 3,     // as kPromise, after a user's decision to continue without the machines that do not answer
+};
+
+// A question to another new node.
+struct FoundingRequest {
+  static constexpr FrameType kType = FrameType::kFoundingRequest;
+  static constexpr const char* kName = "bootstrap request";
+  FoundingWish wish = FoundingWish::kIdentify;
+  uint64_t instance = 0;
+  std::string address;  // the sender's
+  std::string list;     // the sender's machines, as net::text writes them
+  static void fields(auto& m, auto& each) {
+    each(m.wish, m.instance, m.address, m.list);
+    each.require(m.wish >= FoundingWish::kIdentify && m.wish <= FoundingWish::kForce && m.instance != 0);
+  }
+};
+
+enum class FoundingCode : uint8_t {
+  kNew = 1,        // in no cluster, and bound by no promise
+  kPromised = 2,   // has promised to follow the sender
+  kBound = 3,      // has promised to follow the node at `address`
+  kRival = 4,      // asks for promises itself, and comes first
+  kOtherList = 5,  // was given another `list`, or none
+  kFounding = 6,   // is becoming a member at this moment
+};
+
+// The answer to a FoundingRequest.
+struct FoundingReply {
+  static constexpr FrameType kType = FrameType::kFoundingReply;
+  static constexpr const char* kName = "bootstrap response";
+  FoundingCode code = FoundingCode::kNew;
+  bool seeks = false;      // asks for promises
+  bool is_forced = false;  // was told to found a cluster
+  std::string address;
+  std::string list;
+  static void fields(auto& m, auto& each) {
+    each(m.code);
+    each.flags(m.seeks, m.is_forced);
+    each(m.address, m.list);
+    each.require(m.code >= FoundingCode::kNew && m.code <= FoundingCode::kFounding);
+  }
+};
+
+// What members ask each other beside Raft's own messages, and what they answer.
+//
+// A request arrives on a connection that another node made, and its reply goes back there; a reply arrives on a link
+// of this node.
+
+using Request = std::variant<JoinRequest, ForwardRequest, MemberRequest, Inquiry>;
+using Reply = std::variant<ForwardReply, MemberReply, InquiryReply>;
+
+// Decodes the alternative of `Any`, a Request or a Reply, that has the frame's type. Returns kUnsupported if there is none.
+template <typename Any, size_t kIndex = 0>
+Result<Any> decode_any(const Frame& frame) {
+  if constexpr (kIndex == std::variant_size_v<Any>) {
+    return Status(Code::kUnsupported, "received an unexpected message");
+  } else {
+    using M = std::variant_alternative_t<kIndex, Any>;
+    if (frame.type != M::kType) return decode_any<Any, kIndex + 1>(frame);
+    DQLITE_TRY_VALUE(M message, decode<M>(frame.body));
+    return Any(std::move(message));
+  }
+}
 
 }  // namespace dqlite::raft::net

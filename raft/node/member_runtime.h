@@ -20,7 +20,7 @@
 #include "raft/membership/peer_silence.h"
 #include "raft/membership/quorum_probe.h"
 #include "raft/membership/role_manager.h"
-#include "raft/net/requests.h"
+#include "raft/net/wire.h"
 #include "raft/node.h"
 #include "raft/node/member_status.h"
 #include "raft/pipeline/applier.h"

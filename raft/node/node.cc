@@ -10,7 +10,7 @@
 #include "codec/base/syscall_filter.h"
 #include "raft/bootstrap/promise_marker.h"
 #include "raft/loop/completion.h"
-#include "raft/net/address_list.h"
+#include "raft/net/address.h"
 #include "raft/node/driver.h"
 
 namespace dqlite::raft {

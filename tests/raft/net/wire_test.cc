@@ -7,7 +7,6 @@
 #include <functional>
 
 #include "codec/checksum.h"
-#include "raft/net/founding_message.h"
 
 using namespace dqlite;
 using namespace dqlite::raft;

@@ -1,5 +1,5 @@
 // Asks which node is at an address, where nobody listens, or somebody does not answer.
-#include "raft/net/probe.h"
+#include "raft/net/exchange.h"
 
 // clang-format off
 #include "tests/raft/net/silent_listener.h"
