@@ -41,7 +41,7 @@
 
 namespace dqlite::raft {
 
-// Promise that this node has given, and made durable (raft/bootstrap/promise_marker.h).
+// Promise that this node has given, and made durable (raft/bootstrap/founding_client.h).
 struct FoundingPromise {
   uint64_t instance = 0;  // of the node that has the promise; 0: none was given
   std::string address;    // of that node, at that time

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "raft/bootstrap/founding.h"
+#include "raft/log/disk.h"
 #include "raft/net/exchange.h"
 #include "raft/net/lookup.h"
 
@@ -67,5 +68,16 @@ class FoundingClient {
   uint64_t next_at_ms_ = 0;
   unsigned rounds_ = 0;
 };
+
+// Promise of a node without a cluster to follow another node and to found nothing (raft/bootstrap/founding.h): the
+// file `<node directory>/promised`. It means nothing once this node is a member.
+//
+// Body of the mirrored file (raft/log/checked_file.h), with a promise to instance 7 at db1:9001 as an example:
+//   u64   instance of the other node   07 00 00 00 00 00 00 00
+//   text  its address                  08 00 00 00 "db1:9001"
+// Blocking: the reader thread, or the thread that opens the node.
+Status write_promise_marker(Disk& disk, const std::string& directory, const FoundingPromise& promise);
+// Returns instance 0 if there is no promise, and kCorrupt if the file cannot be read.
+Result<FoundingPromise> read_promise_marker(Disk& disk, const std::string& directory);
 
 }  // namespace dqlite::raft

@@ -1,6 +1,6 @@
 #include "raft/membership/join_handler.h"
 
-#include "raft/membership/known_leader.h"
+#include "raft/membership/peer_links.h"
 
 namespace dqlite::raft {
 

@@ -1,6 +1,6 @@
 #include "raft/membership/member_client.h"
 
-#include "raft/membership/known_leader.h"
+#include "raft/membership/peer_links.h"
 
 namespace dqlite::raft {
 

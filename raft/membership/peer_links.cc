@@ -1,6 +1,7 @@
 #include "raft/membership/peer_links.h"
 
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace dqlite::raft {
@@ -96,6 +97,32 @@ Status PeerLinks::learn(NodeId from, const net::BootReport& report) {
     if (is_leader && handshake_.needs_hello(member)) network_.wake(member.id);
   }
   return learned;
+}
+
+std::optional<Member> known_leader(const Core& core, const net::Network& network) {
+  const NodeId id = core.leader();
+  if (id == 0 || core.was_removed(id)) return std::nullopt;
+  if (const Member* member = core.configuration().find(id)) return *member;
+  if (const Member* member = core.committed_configuration().find(id)) return *member;
+  Member leader;
+  leader.id = id;
+  leader.address = network.address_of(id);
+  return leader.address.empty() ? std::nullopt : std::optional(leader);
+}
+
+void PeerSilence::tick(const Configuration& configuration) {
+  std::map<NodeId, uint64_t> silent;
+  for (const Member& member : configuration.members) {
+    if (member.id == self_ || member.role == MemberRole::kSpare || network_.answers(member.id)) continue;
+    const uint64_t ticks = silent[member.id] = silent_ticks(member.id) + 1;
+    if (ticks % retry_ticks_ == 0) network_.wake(member.id);
+  }
+  silent_ticks_ = std::move(silent);
+}
+
+uint64_t PeerSilence::silent_ticks(NodeId id) const {
+  const auto found = silent_ticks_.find(id);
+  return found == silent_ticks_.end() ? 0 : found->second;
 }
 
 }  // namespace dqlite::raft

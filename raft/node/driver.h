@@ -7,16 +7,38 @@
 #pragma once
 
 #include <memory>
+#include <string>
 
 #include "codec/base/clock.h"
 #include "raft/bootstrap/joiner.h"
 #include "raft/bootstrap/peer_discovery.h"
 #include "raft/loop/uv_loop.h"
-#include "raft/node/event_reporter.h"
+#include "raft/node.h"
 #include "raft/node/forced_recovery.h"
 #include "raft/node/member_runtime.h"
 
 namespace dqlite::raft {
+
+// Tells the operator's log (codec/base/event_log.h) what has changed in the cluster: it compares each status of
+// the node with the one before. Loop thread only.
+class EventReporter {
+ public:
+  // `node` names this node in each line. A member that is silent for `silence_ms` counts as lost.
+  EventReporter(std::string node, int64_t silence_ms) : node_(std::move(node)), silence_ms_(silence_ms) {}
+
+  void observe(const NodeStatus& status);
+
+ private:
+  void report_leader(const NodeStatus& status);
+  void report_member(const MemberStatus& member, const MemberStatus* before, bool leads) const;
+  [[nodiscard]] std::string why_elected(const NodeStatus& status) const;
+
+  const std::string node_;
+  const int64_t silence_ms_;
+  NodeStatus before_;
+  std::string last_leader_;  // address; stays while there is none
+  bool has_lost_majority_ = false;
+};
 
 // Returns the status of a call that comes after the node was shut down.
 Status refusal_of_stopped();

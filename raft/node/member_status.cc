@@ -5,7 +5,7 @@
 #include <chrono>
 #include <utility>
 
-#include "raft/membership/known_leader.h"
+#include "raft/membership/peer_links.h"
 #include "raft/node.h"
 #include "raft/node/member_runtime.h"
 

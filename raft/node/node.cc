@@ -8,7 +8,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/syscall_filter.h"
-#include "raft/bootstrap/promise_marker.h"
+#include "raft/bootstrap/founding_client.h"
 #include "raft/loop/completion.h"
 #include "raft/net/address.h"
 #include "raft/node/driver.h"

@@ -1,7 +1,6 @@
 #include "raft/pipeline/proposer.h"
 
 namespace dqlite::raft {
-
 namespace {
 
 // Largest command: one frame must hold it (net::kMaxFrameBody).
@@ -10,6 +9,12 @@ constexpr size_t kMaxCommandBytes = 256 << 20;
 // Marks a proposal's id as a ticket of the node itself. The state machine counts its ids from 1, and gets
 // them back unchanged.
 constexpr ProposalId kTicketBit = 1ULL << 63;
+
+// True if the command certainly had no effect, and another moment or node may do better.
+bool may_be_tried_again(Code code) {
+  return code == Code::kNotLeader || code == Code::kNotCommitted || code == Code::kBusy ||
+         code == Code::kNoQuorum;
+}
 
 }  // namespace
 
@@ -56,6 +61,112 @@ void Proposer::handle_outcome(const ProposalOutcome& outcome) {
   } else {
     applier_.dropped(origin, outcome.status);
   }
+}
+
+void Forwarder::begin(SharedBytes payload, uint64_t ended_stream, Deadline deadline,
+                      IndexCompletion completion) {
+  const uint64_t id = next_id_++;
+  Command& command = commands_[id];
+  command.payload = std::move(payload);
+  command.ended_stream = ended_stream;
+  command.deadline = deadline;
+  command.completion = std::move(completion);
+  try_now(id, command);
+}
+
+void Forwarder::try_now(uint64_t id, Command& command) {
+  if (command.proposed || command.sent_to != 0) return;
+  if (core_.role() == Role::kLeader) {
+    command.proposed = true;
+    proposer_.propose({0, id}, {.payload = command.payload, .ended_stream = command.ended_stream});
+    return;
+  }
+  const NodeId leader = core_.leader();
+  if (leader == 0) return;
+  net::ForwardRequest request;
+  request.request_id = id;
+  request.payload = *command.payload;
+  request.ended_stream = command.ended_stream;
+  if (network_.send_forward(leader, request)) command.sent_to = leader;
+}
+
+void Forwarder::try_waiting() {
+  const Deadline now = loop_.now();
+  std::vector<uint64_t> late;
+  for (auto& [id, command] : commands_) {
+    if (now >= command.deadline) {
+      late.push_back(id);
+    } else {
+      try_now(id, command);
+    }
+  }
+  for (uint64_t id : late) {
+    const Command& command = commands_.at(id);
+    const bool is_open = command.proposed || command.sent_to != 0;
+    const std::string reason = command.last_refusal ? "no leader is known" : command.last_refusal.message();
+    finish(id, is_open ? Status(Code::kUnknown,
+                                "timed out waiting for the leader: the command may or may not take effect")
+                       : Status(Code::kNoQuorum, "timed out proposing the command: " + reason));
+  }
+}
+
+void Forwarder::handle_request(net::ConnectionId from, net::ForwardRequest request) {
+  const uint64_t ticket = next_id_++;
+  guests_[ticket] = {from, request.request_id};
+  proposer_.propose({0, ticket}, {.payload = std::make_shared<const Bytes>(std::move(request.payload)),
+                                  .ended_stream = request.ended_stream});
+}
+
+void Forwarder::decided(uint64_t ticket, const Result<Index>& outcome) {
+  const auto guest = guests_.find(ticket);
+  if (guest == guests_.end()) return refused(ticket, outcome);
+  net::ForwardReply reply;
+  reply.request_id = guest->second.request_id;
+  reply.status = outcome.status();
+  if (outcome) reply.index = *outcome;
+  network_.reply(guest->second.from, reply);
+  guests_.erase(guest);
+}
+
+void Forwarder::handle_reply(NodeId from, const net::ForwardReply& reply) {
+  const auto found = commands_.find(reply.request_id);
+  if (found == commands_.end() || found->second.sent_to != from) return;
+  refused(reply.request_id, reply.status ? Result<Index>(reply.index) : Result<Index>(reply.status));
+}
+
+// Ends one attempt: the command is done, or is tried again at the next tick.
+void Forwarder::refused(uint64_t id, const Result<Index>& outcome) {
+  const auto found = commands_.find(id);
+  if (found == commands_.end()) return;
+  if (outcome || !may_be_tried_again(outcome.status().code())) return finish(id, outcome);
+  found->second.proposed = false;
+  found->second.sent_to = 0;
+  found->second.last_refusal = outcome.status();
+}
+
+void Forwarder::handle_link_lost(NodeId peer) {
+  std::vector<uint64_t> lost;
+  for (const auto& [id, command] : commands_) {
+    if (command.sent_to == peer) lost.push_back(id);
+  }
+  for (uint64_t id : lost) {
+    finish(id, Status(Code::kUnknown,
+                      "the connection to the leader was lost after the command was sent: the command may "
+                      "or may not take effect"));
+  }
+}
+
+void Forwarder::finish(uint64_t id, const Result<Index>& outcome) {
+  const auto found = commands_.find(id);
+  if (found == commands_.end()) return;
+  found->second.completion->complete(outcome);
+  commands_.erase(found);
+}
+
+void Forwarder::fail_all(const Status& reason) {
+  for (auto& [id, command] : commands_) command.completion->complete(reason);
+  commands_.clear();
+  guests_.clear();
 }
 
 }  // namespace dqlite::raft

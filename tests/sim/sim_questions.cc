@@ -1,6 +1,6 @@
 // Part of SimProcess: requests of clients and operators, their answers, and what is observed after each iteration.
 #include "codec/base/clock.h"
-#include "raft/membership/known_leader.h"
+#include "raft/membership/peer_links.h"
 #include "tests/sim/sim_process.h"
 
 namespace dqlite::raft::sim {

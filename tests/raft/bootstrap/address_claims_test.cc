@@ -1,8 +1,7 @@
 // A new node at the address of a lost member learns whose address that is, before it founds a cluster of its
 // own [B7].
-#include "raft/bootstrap/address_claims.h"
-
 #include "codec/base/clock.h"
+#include "raft/bootstrap/peer_discovery.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;

@@ -1,4 +1,4 @@
-#include "raft/membership/peer_silence.h"
+#include "raft/membership/peer_links.h"
 
 #include <CppUTest/TestHarness.h>
 
