@@ -5,21 +5,48 @@
 // gone. A client waits for the write lock up to the node's time-out, as any connection does. SQL runs on
 // the leader only.
 //
-// A driver may retry a request that failed (driver_codes.h). So a request that may have taken effect, be it
+// A driver may retry a request that failed (failure.h). So a request that may have taken effect, be it
 // in one of several statements, never fails with a code that makes the driver retry it.
 #pragma once
 
 #include <chrono>
 #include <map>
+#include <optional>
 #include <string>
 
 #include "extension/gateway/client_rights.h"
 #include "extension/gateway/client_socket.h"
-#include "extension/gateway/client_transaction.h"
 #include "extension/gateway/failure.h"
 #include "extension/node/local_node.h"
 
 namespace dqlite::extension {
+
+// The transaction that a client believes to be in. It may be gone: rolled back because the client was idle
+// for too long, or by SQLite, as after a full disk or a lost leader.
+//
+// Statements that the client still sends for it would then commit one by one, and stay although its COMMIT
+// fails. So an empty transaction replaces the lost one, and all statements fail with the reason
+// until the client ends the transaction. Used by the client's own thread, within a request.
+class ClientTransaction {
+ public:
+  // Returns true if a transaction is open whose content would be lost.
+  [[nodiscard]] bool is_open(sqlite3* handle) const {
+    return handle != nullptr && sqlite3_get_autocommit(handle) == 0 && !gone_;
+  }
+  void roll_back(sqlite3* handle, const codec::ClientFailure& reason);
+
+  // Called before the statements of a request run; `sql` is their text. Fails with the reason if their
+  // transaction is gone.
+  Failure begin_request(sqlite3* handle, const char* sql);
+  // Called after the request. Notices that SQLite has rolled the transaction back.
+  void end_request(sqlite3* handle, const Failure& failure);
+
+ private:
+  void replace(sqlite3* handle, const codec::ClientFailure& reason);
+
+  std::optional<codec::ClientFailure> gone_;  // why the transaction is gone; set until the client ends it
+  bool was_open_ = false;                     // open before the current request, which is not to end it
+};
 
 class ClientDatabase {
  public:

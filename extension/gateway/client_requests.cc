@@ -4,8 +4,10 @@
 #include <memory>
 #include <optional>
 
+#include "codec/client_response.h"
 #include "extension/gateway/client_database.h"
-#include "extension/gateway/result_stream.h"
+#include "extension/gateway/client_socket.h"
+#include "extension/gateway/column_type.h"
 #include "extension/gateway/sql_text.h"
 #include "vfs/sqlite/sqlite_handle.h"
 
@@ -66,6 +68,92 @@ class Run {
 // do not expect and must not see as an error.
 bool sets_something(const char* sql) {
   return vfs::first_word(sql) == "PRAGMA" && std::string_view(sql).find('=') != std::string_view::npos;
+}
+
+// Sends the rows of a statement to a client, in messages of about 32 KB.
+//
+// A message is made when the client has taken the one before. So a result of any length needs little memory,
+// and a client that does not read delays only its own statement. Used on the client's thread.
+//
+// Rows of a statement that writes (RETURNING) are held back until it has ended, up to 64 MB: its commit may
+// fail, and a client that reads only the first row would not learn of it.
+class ResultStream {
+ public:
+  // `statement` must have been stepped once: before that SQLite does not notice that its tables have changed
+  // since it was prepared. A null statement, and one without columns, has an empty result.
+  ResultStream(sqlite3_stmt* statement, ClientSocket& socket);
+
+  // Sends all rows. `first_step` is what the first step returned, SQLITE_ROW or SQLITE_DONE. Returns
+  // SQLITE_DONE if everything was sent, and SQLITE_INTERRUPT if the client wants no more or is gone.
+  // Any other value is an error of the statement; the unfinished message is not sent, so that a
+  // FAILURE may follow.
+  int run(int first_step);
+
+ private:
+  void read_row();
+  bool flush();
+
+  sqlite3_stmt* statement_;
+  ClientSocket& socket_;
+  std::vector<std::string> names_;
+  std::vector<ColumnKind> kinds_;
+  std::vector<codec::Value> row_;
+  std::vector<Bytes> unsent_;
+};
+
+constexpr size_t kMessageSize = 32 << 10;
+constexpr size_t kMostHeldBack = 64 << 20;
+
+ResultStream::ResultStream(sqlite3_stmt* statement, ClientSocket& socket)
+    : statement_(statement), socket_(socket) {
+  const int count = sqlite3_column_count(statement);
+  for (int column = 0; column < count; column++) {
+    const char* name = sqlite3_column_name(statement, column);
+    names_.emplace_back(name == nullptr ? "" : name);
+    kinds_.push_back(kind_of_declaration(sqlite3_column_decltype(statement, column)));
+  }
+  row_.resize(kinds_.size());
+  // Clients never stop reading a result without columns.
+  if (names_.empty()) names_.emplace_back("");
+}
+
+void ResultStream::read_row() {
+  for (size_t i = 0; i < row_.size(); i++) {
+    row_[i] = column_value(statement_, static_cast<int>(i), kinds_[i]);
+  }
+}
+
+bool ResultStream::flush() {
+  for (const Bytes& message : unsent_) {
+    if (!socket_.send(message)) return false;
+  }
+  unsent_.clear();
+  return true;
+}
+
+// Only the last message may have no row: clients read one from each of the others without checking.
+int ResultStream::run(int first_step) {
+  int rc = first_step;
+  bool is_last = false;
+  const bool writes = sqlite3_stmt_readonly(statement_) == 0;
+  size_t total_bytes = 0;
+  while (!is_last) {
+    Bytes& message = unsent_.emplace_back();
+    codec::RowsWriter rows(message, names_);
+    while (rc == SQLITE_ROW && (rows.row_count() == 0 || message.size() < kMessageSize)) {
+      read_row();
+      rows.add(row_);
+      rc = sqlite3_step(statement_);
+    }
+    if (rc != SQLITE_ROW && rc != SQLITE_DONE) return rc;
+    is_last = rc == SQLITE_DONE;
+    rows.finish(is_last);
+    total_bytes += message.size();
+    if (writes && !is_last && total_bytes < kMostHeldBack) continue;
+    if (!flush()) return SQLITE_INTERRUPT;
+    if (!is_last && socket_.poll_interest() != ClientSocket::Interest::kAnswer) return SQLITE_INTERRUPT;
+  }
+  return SQLITE_DONE;
 }
 
 }  // namespace

@@ -2,18 +2,42 @@
 // dqlite_transfer() do, and return what the table dqlite_cluster shows. Any member answers.
 //
 // A member's number is the id that this cluster gave it. A client that adds a member chooses a number itself,
-// which is valid, too (member_numbers.h). If a number is both, it means the client's member on the connection
+// which is valid, too (MemberNumbers). If a number is both, it means the client's member on the connection
 // that added it, and the cluster's on all others.
 #pragma once
 
+#include <cstdint>
 #include <map>
+#include <string>
 
+#include "codec/base/mutex.h"
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/failure.h"
-#include "extension/gateway/member_numbers.h"
 #include "extension/node/local_node.h"
 
 namespace dqlite::extension {
+
+// Numbers that clients gave to members which they added. Clients of Canonical's dqlite choose a member's id
+// themselves, while here the cluster does.
+//
+// A number is valid on every connection to this node, until its process exits. Any thread.
+class MemberNumbers {
+ public:
+  void note(uint64_t number, const std::string& address) {
+    const MutexLock lock(mutex_);
+    addresses_[number] = address;
+  }
+  // Returns an empty text if no client gave this number.
+  std::string address_of(uint64_t number) {
+    const MutexLock lock(mutex_);
+    const auto found = addresses_.find(number);
+    return found == addresses_.end() ? "" : found->second;
+  }
+
+ private:
+  Mutex mutex_;
+  std::map<uint64_t, std::string> addresses_ DQLITE_GUARDED_BY(mutex_);
+};
 
 class ClusterRequests {
  public:

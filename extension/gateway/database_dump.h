@@ -6,6 +6,9 @@
 // Runs on the client's thread; any member answers.
 #pragma once
 
+#include <string>
+
+#include "codec/base/status.h"
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/failure.h"
 #include "extension/node/local_node.h"
@@ -16,5 +19,11 @@ namespace dqlite::extension {
 void remove_old_dumps(const std::string& node_directory);
 
 Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name);
+
+// The refusal to back up a database that was never written. An empty backup would hide a misspelt name.
+
+// Returns kNotFound, with the names of the databases in the node's `directory`. Blocks on the disk; a guest may
+// call it, too.
+Status refuse_unwritten(const std::string& directory, const std::string& name);
 
 }  // namespace dqlite::extension

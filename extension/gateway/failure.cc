@@ -1,5 +1,8 @@
 #include "extension/gateway/failure.h"
 
+#include <algorithm>
+#include <iterator>
+
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
@@ -24,6 +27,12 @@ bool is_of_this_vfs(int code) {
          code == vfs::kReadUnconfirmed || code == vfs::kDropped ||
          code_for_clients(code) != static_cast<uint64_t>(code);
 }
+
+// Codes with which early versions of Canonical's dqlite said "not leader" and "leadership lost", and
+// which drivers still understand so. SQLite uses them for damaged data, against which another
+// connection does not help.
+constexpr uint64_t kOldNotLeader = SQLITE_IOERR_DATA;
+constexpr uint64_t kOldOutcomeUnknown = SQLITE_IOERR_CORRUPTFS;
 
 }  // namespace
 
@@ -73,6 +82,25 @@ codec::ClientFailure failure_of(const Status& status) {
 // This text must never change: LeaderDatabase::may_be_retried compares it, also on nodes of other versions.
 codec::ClientFailure not_leader() {
   return {kNotLeaderFailure, "not leader"};
+}
+
+bool is_retried(uint64_t code) {
+  constexpr uint64_t kCodes[] = {SQLITE_OK,        kNotLeaderFailure, kOutcomeUnknown,
+                                 kNotFoundFailure, kOldNotLeader,     kOldOutcomeUnknown};
+  return std::find(std::begin(kCodes), std::end(kCodes), code) != std::end(kCodes);
+}
+
+codec::ClientFailure after_effect(const codec::ClientFailure& failure) {
+  if (!is_retried(failure.code)) return failure;
+  return {
+      kOutcomeUnknown,
+      "request partially executed: an earlier statement took effect before this error: " + failure.message};
+}
+
+codec::ClientFailure for_driver(codec::ClientFailure failure) {
+  const bool is_certain = failure.code == kNotLeaderFailure || failure.code == kNotFoundFailure;
+  if (is_retried(failure.code) && !is_certain) failure.code = SQLITE_IOERR;
+  return failure;
 }
 
 }  // namespace dqlite::extension

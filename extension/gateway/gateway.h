@@ -1,7 +1,7 @@
 // Serves clients that speak the protocol of Canonical's dqlite, at the `listen` address of the node.
 //
 // The consensus owns the port, and hands over every connection that does not begin as another node's does.
-// Each client has a thread of its own (client_session.h says why), up to a number that the URI sets. These
+// Each client has a thread of its own (ClientSession says why), up to a number that the URI sets. These
 // threads call SQLite, as the application's threads do, so no client is served if SQLite was made for a
 // single thread. Like all threads of the node they block every signal.
 #pragma once
@@ -12,7 +12,7 @@
 #include "codec/base/mutex.h"
 #include "codec/base/status.h"
 #include "extension/gateway/client_socket.h"
-#include "extension/gateway/member_numbers.h"
+#include "extension/gateway/cluster_requests.h"
 #include "extension/gateway/service.h"
 #include "extension/node/local_node.h"
 

@@ -4,7 +4,7 @@
 #include <cstdlib>
 #include <cstring>
 
-#include "extension/node/unwritten_database.h"
+#include "extension/gateway/database_dump.h"
 #include "extension/sharing/guest_backup.h"
 #include "extension/sql/key_functions.h"
 #include "extension/sql/remote_backup.h"

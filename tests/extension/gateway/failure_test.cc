@@ -1,5 +1,5 @@
 // Maps the code of each failure to the one that a driver gets, and to what Go's database/sql makes of it.
-#include "extension/gateway/driver_codes.h"
+#include "extension/gateway/failure.h"
 
 #include <CppUTest/TestHarness.h>
 
