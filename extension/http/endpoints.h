@@ -1,6 +1,9 @@
 // The paths that a node serves over HTTP; docs/reference.md describes them. For the server's thread.
 #pragma once
 
+#include <optional>
+#include <string>
+
 #include "codec/base/clock.h"
 #include "extension/http/message.h"
 #include "extension/node/health.h"
@@ -8,6 +11,17 @@
 #include "raft/node.h"
 
 namespace dqlite::extension::http {
+
+// The answers for load balancers and orchestrators: 200, or 503 with the reason. Pure functions.
+
+Response unavailable(const std::string& reason);
+
+Response check_health(const raft::NodeStatus& status, const Health& health);
+// `lag`: a number of bytes as the request has it, such as 10MB.
+Response check_readiness(const raft::NodeStatus& status, const Health& health,
+                         const std::optional<std::string>& lag);
+Response check_replica(const raft::NodeStatus& status, const Health& health,
+                       const std::optional<std::string>& lag);
 
 class Endpoints {
  public:

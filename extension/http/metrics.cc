@@ -1,13 +1,84 @@
+#include <initializer_list>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "codec/base/utf8.h"
 #include "extension/admin/table_rows.h"
 #include "extension/archive/archiver.h"
-#include "extension/http/exposition.h"
-#include "extension/http/number_text.h"
+#include "extension/http/message.h"
 #include "extension/http/reports.h"
 #include "extension/node/node_condition.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension::http {
 namespace {
+
+// Writes metrics as text: in OpenMetrics 1.0, or in Prometheus's older format 0.0.4.
+//
+// The two differ in how the family of a counter is named, and in the last line. Names get the prefix `dqlite_`.
+class Exposition {
+ public:
+  using Labels = std::initializer_list<std::pair<std::string_view, std::string_view>>;
+  enum class Type : uint8_t { kCounter, kGauge, kHistogram };
+
+  explicit Exposition(bool is_open_metrics) : is_open_metrics_(is_open_metrics) {}
+
+  // Begins the family to which the next samples belong. `name` has no `_total`.
+  void family(std::string_view name, Type type, std::string_view help);
+  // `suffix`: for the parts of a histogram.
+  void sample(const std::string& value, Labels labels = {}, std::string_view suffix = "");
+  void sample(uint64_t value, Labels labels = {}) { sample(std::to_string(value), labels); }
+  // These two write a family with one sample.
+  void counter(std::string_view name, std::string_view help, uint64_t value);
+  void gauge(std::string_view name, std::string_view help, uint64_t value);
+  Response finish();
+
+ private:
+  const bool is_open_metrics_;
+  std::string sample_name_;
+  std::string text_;
+};
+
+std::string label_value(std::string_view text) {
+  std::string value = "\"";
+  for (const char c : base::printable_utf8(text)) {
+    if (c == '"' || c == '\\' || c == '\n') value += '\\';
+    value += c == '\n' ? 'n' : c;
+  }
+  return value + '"';
+}
+
+void Exposition::family(std::string_view name, Type type, std::string_view help) {
+  constexpr const char* kTypeNames[] = {"counter", "gauge", "histogram"};
+  const std::string stem = "dqlite_" + std::string(name);
+  sample_name_ = stem + (type == Type::kCounter ? "_total" : "");
+  const std::string& declared = is_open_metrics_ ? stem : sample_name_;
+  text_ += "# HELP " + declared + " " + std::string(help) + "\n";
+  text_ += "# TYPE " + declared + " " + kTypeNames[static_cast<size_t>(type)] + "\n";
+}
+
+void Exposition::sample(const std::string& value, Labels labels, std::string_view suffix) {
+  std::string pairs;
+  for (const auto& [name, text] : labels)
+    pairs += (pairs.empty() ? "{" : ",") + std::string(name) + "=" + label_value(text);
+  text_ += sample_name_ + std::string(suffix) + pairs + (pairs.empty() ? " " : "} ") + value + "\n";
+}
+
+void Exposition::counter(std::string_view name, std::string_view help, uint64_t value) {
+  family(name, Type::kCounter, help);
+  sample(value);
+}
+
+void Exposition::gauge(std::string_view name, std::string_view help, uint64_t value) {
+  family(name, Type::kGauge, help);
+  sample(value);
+}
+
+Response Exposition::finish() {
+  if (!is_open_metrics_) return {200, std::move(text_), "text/plain; version=0.0.4; charset=utf-8"};
+  return {200, text_ + "# EOF\n", "application/openmetrics-text; version=1.0.0; charset=utf-8"};
+}
 
 using Type = Exposition::Type;
 

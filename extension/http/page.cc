@@ -4,7 +4,6 @@
 #include "codec/base/utf8.h"
 #include "extension/admin/table_rows.h"
 #include "extension/archive/archiver.h"
-#include "extension/http/number_text.h"
 #include "extension/http/reports.h"
 #include "extension/node/node_condition.h"
 

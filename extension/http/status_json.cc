@@ -1,6 +1,5 @@
 #include "codec/base/utf8.h"
 #include "extension/admin/table_rows.h"
-#include "extension/http/number_text.h"
 #include "extension/http/reports.h"
 #include "extension/node/json_text.h"
 

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "extension/http/checks.h"
+#include "extension/http/endpoints.h"
 #include "extension/node/node_condition.h"
 
 using dqlite::extension::assess_health;
