@@ -13,6 +13,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "extension/node/local_node.h"
+#include "extension/node/node_condition.h"
 
 namespace dqlite::extension {
 
@@ -71,6 +72,10 @@ struct AdminCommand {
 };
 
 // Runs a command in this process. A failure for lack of a leader gets its cause, if the node knows one.
-Result<SqlRows> run_locally(const AdminCommand& command, LocalNode& node, const CommandCall& call);
+inline Result<SqlRows> run_locally(const AdminCommand& command, LocalNode& node, const CommandCall& call) {
+  Result<SqlRows> rows = command.run(node, call);
+  if (!rows) return with_refusal(rows.status(), node.consensus());
+  return rows;
+}
 
 }  // namespace dqlite::extension

@@ -8,6 +8,8 @@
 #include <list>
 
 #include "codec/command.h"
+#include "extension/archive/archiver.h"
+#include "extension/archive/restore_plan.h"
 #include "extension/node/database_drop.h"
 #include "raft/core/configuration.h"
 #include "raft/net/address.h"
@@ -141,6 +143,20 @@ Result<SqlRows> describe_security(LocalNode& node, const CommandCall&) {
   return SqlRows{SqlRow{security.keyring->path(), int64_t{security.allows_plaintext ? 1 : 0}}};
 }
 
+Result<SqlRows> locate_archive(LocalNode& node, const CommandCall&) {
+  if (node.archiver() == nullptr) return SqlRows{};
+  const std::string& location = node.archiver()->location();
+  const Result<std::unique_ptr<archive::ObjectStore>> objects = archive::ObjectStore::open(location);
+  return SqlRows{SqlRow{location, objects ? (*objects)->store().description() : SqlValue(),
+                        node.consensus().status().identity.cluster_id.text()}};
+}
+
+Result<SqlRows> archive_applied(LocalNode& node, const CommandCall& call) {
+  if (node.archiver() == nullptr) return SqlRows{};
+  DQLITE_TRY_VALUE(const raft::Index index, node.archiver()->archive_now(call.is_cancelled));
+  return one_value(archive::position_text(node.consensus().status().identity.cluster_id, index));
+}
+
 }  // namespace
 
 Result<raft::MemberAnswer> transfer_between_transactions(LocalNode& node, const MemberChange& change,
@@ -162,5 +178,8 @@ const AdminCommand kTransferCommand = {"dqlite_transfer", transfer_leadership, A
 const AdminCommand kRemoveCommand = {"dqlite_remove", remove_member, AdminCommand::Effect::kOnce};
 const AdminCommand kSecurityCommand = {"security", describe_security};
 const AdminCommand kRoleCommand = {"dqlite_role", set_role, AdminCommand::Effect::kOnce};
+
+const AdminCommand kArchiveLocationCommand = {"archive", locate_archive};
+const AdminCommand kArchiveNowCommand = {"dqlite_archive_now", archive_applied};
 
 }  // namespace dqlite::extension

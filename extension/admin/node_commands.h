@@ -24,4 +24,11 @@ extern const AdminCommand kSecurityCommand;
 Result<raft::MemberAnswer> transfer_between_transactions(LocalNode& node, const raft::MemberChange& change,
                                                          int timeout_ms, Deadline deadline);
 
+// The next two commands need the node's archiver. Both return no row on a node without `archive=`.
+
+// Returns the value of `archive=`, and the store that it stands for in the host; NULL if the settings are invalid.
+extern const AdminCommand kArchiveLocationCommand;
+// Returns a position once all that the node has applied is in the store.
+extern const AdminCommand kArchiveNowCommand;
+
 }  // namespace dqlite::extension

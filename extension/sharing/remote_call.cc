@@ -5,7 +5,6 @@
 #include <bit>
 
 #include "codec/sharing.h"
-#include "extension/admin/archive_commands.h"
 #include "extension/admin/health_rows.h"
 #include "extension/admin/leader_commands.h"
 #include "extension/admin/node_commands.h"

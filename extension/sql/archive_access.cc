@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "extension/admin/archive_commands.h"
+#include "extension/admin/node_commands.h"
 #include "extension/archive/replay.h"
 #include "extension/gateway/client_rights.h"
 #include "extension/sql/connection_node.h"

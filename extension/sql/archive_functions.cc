@@ -5,7 +5,7 @@
 #include <cstdio>
 #include <filesystem>
 
-#include "extension/admin/archive_commands.h"
+#include "extension/admin/node_commands.h"
 #include "extension/archive/replay.h"
 #include "extension/sql/backup_function.h"
 #include "extension/sql/interrupt_probe.h"

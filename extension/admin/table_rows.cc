@@ -1,14 +1,48 @@
+#include "extension/admin/table_rows.h"
+
 #include <unistd.h>
 
 #include <cinttypes>
 #include <cstdio>
 
-#include "extension/admin/table_rows.h"
 #include "extension/archive/archiver.h"
 #include "extension/node/node_condition.h"
+#include "raft/core/configuration.h"
+#include "vfs/replica/verification.h"
 
 namespace dqlite::extension {
 namespace {
+
+Result<SqlRows> list_members(LocalNode& node, const CommandCall&) {
+  SqlRows all;
+  for (const raft::MemberStatus& member : node.consensus().status().members)
+    all.push_back(cluster_row(member));
+  return all;
+}
+
+SqlRow database_row(vfs::Database& database) {
+  const vfs::DatabaseView view = database.committed();
+  const Status served = database.availability();
+  const Status placed = database.file_watcher().lasting_error();
+  std::string state = "ok";
+  std::string problem = database.long_wait(Clock::now());
+  if (problem.empty()) problem = database.file_watcher().notice();
+  if (!served || !placed) {
+    state = served ? "degraded" : "unavailable";
+    problem = served ? placed.message() : served.message();
+  }
+  return {database.name(), static_cast<int64_t>(uint64_t{view.mark.page_count} * view.page_size), state,
+          text_or_null(problem)};
+}
+
+Result<SqlRows> list_databases(LocalNode& node, const CommandCall&) {
+  SqlRows all;
+  if (node.consensus().replays_history()) return all;
+  for (const vfs::SharedDatabase& database : node.databases().databases()) {
+    if (database->id() != 0 && !database->is_dropped()) all.push_back(database_row(*database));
+  }
+  return all;
+}
 
 struct Rows {
   void add(const char* name, SqlValue value) { all.push_back({std::string(name), std::move(value)}); }
@@ -110,7 +144,110 @@ Result<SqlRows> describe_node(LocalNode& node, const CommandCall&) {
   return status_rows(node, facts.status, assess_health(facts));
 }
 
+// How soon an interrupt is noticed.
+constexpr std::chrono::milliseconds kInterruptCheckInterval{50};
+
+struct Asked {
+  raft::Member member;
+  std::unique_ptr<raft::PendingAnswer> pending{};
+  Status failure{};
+  std::vector<vfs::CopyFinding> findings{};
+};
+
+// Asks all members at the same time, so that verification takes as long as the slowest one.
+std::vector<Asked> ask_all(raft::Node& consensus, int timeout_ms) {
+  const auto question = std::make_shared<const Bytes>(vfs::encode_question(vfs::VerifyAll{}));
+  const std::chrono::milliseconds silence(timeout_ms);
+  std::vector<Asked> all;
+  for (const raft::MemberStatus& status : consensus.status().members) {
+    all.push_back({status.member, consensus.inquire(status.member.id, question, silence)});
+  }
+  return all;
+}
+
+void take_answer(Asked& asked, const Result<Bytes>& answer) {
+  asked.failure = answer.status();
+  if (!answer) return;
+  Result<std::vector<vfs::CopyFinding>> findings = vfs::decode_findings(*answer);
+  asked.failure = findings.status();
+  if (findings) asked.findings = std::move(*findings);
+}
+
+Status wait_for_answers(const CommandCall& call, std::vector<Asked>& all) {
+  for (Asked& asked : all) {
+    std::optional<Result<Bytes>> answer;
+    while (!(answer = asked.pending->wait(Clock::now() + kInterruptCheckInterval))) {
+      if (call.is_cancelled()) return interrupted();
+    }
+    take_answer(asked, *answer);
+  }
+  return Status::ok();
+}
+
+SqlValue checksum_text(uint64_t checksum) {
+  char text[17];
+  std::snprintf(text, sizeof(text), "%016" PRIx64, checksum);
+  return std::string(text);
+}
+
+SqlRow row_of_finding(const raft::Member& member, const vfs::CopyFinding& finding) {
+  const char* result = "no answer";
+  if (finding.status) result = "ok";
+  if (finding.status.code() == Code::kCorrupt) result = "differs";
+  return {static_cast<int64_t>(member.id),
+          member.address,
+          finding.name,
+          static_cast<int64_t>(finding.index),
+          static_cast<int64_t>(finding.pages),
+          checksum_text(finding.expected),
+          std::string(result),
+          finding.status ? SqlValue() : finding.status.message()};
+}
+
+Result<SqlRows> verify_copies(LocalNode& node, const CommandCall& call) {
+  std::vector<Asked> all = ask_all(node.consensus(), call.timeout_ms);
+  DQLITE_TRY(wait_for_answers(call, all));
+  std::vector<vfs::CopyFinding*> found;
+  for (Asked& asked : all) {
+    for (vfs::CopyFinding& finding : asked.findings) found.push_back(&finding);
+  }
+  vfs::compare_copies(found);
+  SqlRows rows;
+  for (const Asked& asked : all) {
+    for (const vfs::CopyFinding& finding : asked.findings)
+      rows.push_back(row_of_finding(asked.member, finding));
+    if (asked.failure) continue;
+    rows.push_back({static_cast<int64_t>(asked.member.id), asked.member.address, nullptr, nullptr, nullptr,
+                    nullptr, std::string("no answer"), asked.failure.message()});
+  }
+  return rows;
+}
+
 }  // namespace
+
+SqlRow cluster_row(const raft::MemberStatus& status) {
+  return {static_cast<int64_t>(status.member.id),
+          status.member.address,
+          std::string(role_of(status)),
+          static_cast<int64_t>(status.is_leader),
+          static_cast<int64_t>(status.is_self),
+          number_if(status.match_index != 0, status.match_index),
+          number_if(status.last_contact_ms >= 0, status.last_contact_ms),
+          text_or_null(status.failure_domain.value_or("")),
+          number_if(status.failure_domain.has_value(), status.weight),
+          text_or_null(status.problem),
+          text_or_null(status.key),
+          text_or_null(status.url),
+          text_or_null(status.version)};
+}
+
+const char* role_of(const raft::MemberStatus& status) {
+  return status.is_removed ? "removed" : raft::role_name(status.member.role);
+}
+
+const AdminCommand kClusterCommand = {"dqlite_cluster", list_members};
+
+const AdminCommand kDatabasesCommand = {"dqlite_databases", list_databases};
 
 SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Health& health) {
   Rows rows;
@@ -130,5 +267,7 @@ SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Healt
 }
 
 const AdminCommand kStatusCommand = {"dqlite_status", describe_node};
+
+const AdminCommand kVerifyCommand = {"dqlite_verify", verify_copies};
 
 }  // namespace dqlite::extension
