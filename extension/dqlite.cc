@@ -13,7 +13,6 @@
 #include "extension/process/node_registry.h"
 #include "extension/sql/archive_functions.h"
 #include "extension/sql/connection_node.h"
-#include "extension/sql/health_table.h"
 #include "extension/sql/history_table.h"
 #include "extension/sql/query_table.h"
 #include "extension/sql/sql_functions.h"
@@ -41,7 +40,6 @@ int register_on(sqlite3* handle, char** error_message) {
   // SQLITE_BUSY: the functions are there already, and a running statement keeps them from being replaced.
   if (rc == SQLITE_BUSY) return SQLITE_OK;
   if (rc == SQLITE_OK) rc = register_query_table(handle);
-  if (rc == SQLITE_OK) rc = register_health_table(handle);
   if (rc == SQLITE_OK) rc = register_history_table(handle);
   if (rc == SQLITE_OK) rc = register_archive_table(handle);
   if (rc == SQLITE_OK) rc = register_tables(handle);

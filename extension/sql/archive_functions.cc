@@ -10,7 +10,7 @@
 #include "extension/sql/backup_function.h"
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/read_only_table.h"
-#include "extension/sql/row_cursor.h"
+#include "extension/sql/tables.h"
 #include "vfs/file/backup_file.h"
 
 namespace dqlite::extension {

@@ -3,10 +3,13 @@
 // inside a call of SQLite.
 #pragma once
 
+#include <functional>
 #include <string>
 
+#include "codec/base/status.h"
 #include "extension/client/host_connector.h"
 #include "extension/sql/connection_node.h"
+#include "raft/tls/keyring.h"
 
 namespace dqlite::extension {
 
@@ -24,5 +27,8 @@ Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::st
 // Its node may run in any process and belong to any cluster.
 Result<uint64_t> back_up_remote(sqlite3* handle, const std::string& path, const std::string& location,
                                 const Pause& pause);
+
+// Returns true for 'host:port/name' and 'host/name'.
+bool is_remote_database(const std::string& text);
 
 }  // namespace dqlite::extension

@@ -2,19 +2,57 @@
 
 #include <algorithm>
 #include <iterator>
+#include <new>
 #include <numeric>
+#include <string>
 #include <thread>
+#include <utility>
 
 #include "extension/admin/leader_commands.h"
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/failure.h"
 #include "extension/gateway/sql_text.h"
+#include "extension/process/node_registry.h"
 #include "extension/sql/key_functions.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
 namespace {
+
+Result<LeaderConnection> connected(Result<RemoteNode> node) {
+  DQLITE_TRY(node);
+  return LeaderConnection{nullptr, std::move(*node)};
+}
+
+Result<LeaderConnection> connect_here(const ConnectionNode& own, Clock::time_point deadline,
+                                      const Pause& pause) {
+  NodeServer* server = node_registry().server_of(own.connection->node());
+  auto session = server == nullptr ? std::make_unique<GuestSession>() : nullptr;
+  DQLITE_TRY_VALUE(const int descriptor, server != nullptr
+                                             ? server->gateway().connect_own()
+                                             : session->start(own.connection->node().directory(),
+                                                              own.connection->options().timeout_ms));
+  DQLITE_TRY_VALUE(RemoteNode node,
+                   RemoteNode::over({descriptor}, "this node", deadline - Clock::now(), pause));
+  return LeaderConnection{std::move(session), std::move(node), true};
+}
+
+// Asks the other members for the leader, since a spare is not told of it. Each gets an equal share of the
+// time that is left.
+Result<LeaderConnection> ask_others(const SqlRow& route, const raft::tls::Security& security,
+                                    Clock::time_point deadline, const Pause& pause) {
+  Status failure(Code::kNoQuorum,
+                 "cannot find the leader: this node is a spare and has no other member to ask");
+  for (size_t i = 1; i < route.size(); i++) {
+    const Clock::time_point now = Clock::now();
+    const Clock::time_point share = now + (deadline - now) / (route.size() - i);
+    Result<LeaderConnection> leader = connect_to_leader_of(text_at(route, i), security, share, pause);
+    if (leader) return leader;
+    failure = leader.status();
+  }
+  return failure;
+}
 
 using codec::ClientRequest;
 using codec::RequestType;
@@ -78,6 +116,31 @@ std::string explained(const std::string& message) {
 }
 
 }  // namespace
+
+Result<LeaderConnection> connect_to_leader_of(const std::string& member, const raft::tls::Security& security,
+                                              Clock::time_point deadline, const Pause& pause) {
+  DQLITE_TRY_VALUE(RemoteNode node, RemoteNode::connect(member, security, deadline - Clock::now(), pause));
+  const Result<ByteView> answer =
+      node.ask({.type = codec::RequestType::kLeader}, codec::ResponseType::kServer);
+  if (!answer) return answer.status().in(member);
+  const Result<codec::ClientMember> leader = codec::decode_server(*answer);
+  if (!leader) return leader.status().in(member);
+  if (leader->address.empty()) return Status(Code::kNoQuorum, "no leader is known to " + member);
+  return connected(RemoteNode::connect(leader->address, security, deadline - Clock::now(), pause));
+}
+
+Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const SqlRow& route,
+                                              Clock::time_point deadline, const Pause& pause) {
+  const std::string way = text_at(route, 0);
+  if (way == kRouteHere) return connect_here(node, deadline, pause);
+  DQLITE_TRY_VALUE(const raft::tls::Security security, security_of(node));
+  if (way == kRouteLeader)
+    return connected(RemoteNode::connect(text_at(route, 1), security, deadline - Clock::now(), pause));
+  if (way == kRouteMembers) return ask_others(route, security, deadline, pause);
+  return Status(Code::kRefused,
+                "cannot find the leader: this node does not belong to a cluster yet; create a cluster by "
+                "writing to the database, or join one with dqlite_join('host:port')");
+}
 
 Status LeaderDatabase::pause() {
   was_interrupted_ = was_interrupted_ || probe_.is_interrupted();
@@ -276,6 +339,66 @@ void LeaderDatabase::wait_until_seen() {
       handle_, SQLITE_WARNING,
       "the statement took effect and must not be retried, but a SELECT on this node may not show it yet: " +
           seen.message());
+}
+
+using codec::Value;
+using codec::ValueType;
+
+namespace {
+
+Value value_of(sqlite3_value* value) {
+  switch (sqlite3_value_type(value)) {
+    case SQLITE_INTEGER:
+      return codec::integer_value(sqlite3_value_int64(value));
+    case SQLITE_FLOAT:
+      return codec::real_value(sqlite3_value_double(value));
+    case SQLITE_TEXT: {
+      const char* text = reinterpret_cast<const char*>(sqlite3_value_text(value));
+      if (text == nullptr) throw std::bad_alloc();
+      return codec::text_value({text, static_cast<size_t>(sqlite3_value_bytes(value))});
+    }
+    case SQLITE_BLOB: {
+      const auto* bytes = static_cast<const uint8_t*>(sqlite3_value_blob(value));
+      return codec::blob_value({bytes, static_cast<size_t>(sqlite3_value_bytes(value))});
+    }
+    default:
+      return {};
+  }
+}
+
+}  // namespace
+
+Result<std::vector<Value>> statement_parameters(int count, sqlite3_value** arguments, int skip) {
+  std::vector<Value> parameters;
+  for (int i = skip; i < count; i++) {
+    parameters.push_back(value_of(arguments[i]));
+    const Value& value = parameters.back();
+    if (value.type != ValueType::kText || value.text().find('\0') == std::string_view::npos) continue;
+    return Status(Code::kInvalid, "cannot send argument " + std::to_string(i + 1) +
+                                      ": the text contains a NUL character; pass it as a blob and use "
+                                      "CAST(? AS TEXT) in the statement");
+  }
+  return parameters;
+}
+
+void set_result(sqlite3_context* context, const Value& value) {
+  const char* bytes = value.text().data();
+  switch (value.type) {
+    case ValueType::kInteger:
+    case ValueType::kUnixTime:
+    case ValueType::kBoolean:
+      return sqlite3_result_int64(context, value.integer);
+    case ValueType::kFloat:
+      return sqlite3_result_double(context, value.real);
+    case ValueType::kText:
+    case ValueType::kIso8601:
+      return sqlite3_result_text64(context, bytes, value.bytes.size(), SQLITE_TRANSIENT, SQLITE_UTF8);
+    case ValueType::kBlob:
+      if (value.bytes.empty()) return sqlite3_result_zeroblob(context, 0);
+      return sqlite3_result_blob64(context, bytes, value.bytes.size(), SQLITE_TRANSIENT);
+    case ValueType::kNull:
+      return sqlite3_result_null(context);
+  }
 }
 
 }  // namespace dqlite::extension

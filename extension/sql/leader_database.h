@@ -9,13 +9,36 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/tuple.h"
+#include "extension/client/remote_node.h"
+#include "extension/gateway/guest_session.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/interrupt_probe.h"
-#include "extension/sql/leader_connector.h"
+#include "vfs/os/sqlite_api.h"
 
 namespace dqlite::extension {
+
+// A connection to the leader of a cluster, which is found through the node of this process or through any member.
+//
+// A failure to connect says what is in the way, and nothing was done. After one of the class kTemporary another attempt
+// may succeed a moment later.
+struct LeaderConnection {
+  std::unique_ptr<GuestSession> session;  // null unless a guest serves itself; outlives `node`
+  RemoteNode node;
+  // True if the leader is the given node of this process, reached without network. A leader that was found by
+  // address counts as remote, even if it is this process's own node.
+  bool is_here = false;
+};
+
+// Asks `member`, 'host:port', who leads. It may be the leader itself.
+Result<LeaderConnection> connect_to_leader_of(const std::string& member, const raft::tls::Security& security,
+                                              Clock::time_point deadline, const Pause& pause);
+// Finds the leader of the cluster to which `node` belongs. `route`: the row of kRouteCommand.
+Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const SqlRow& route,
+                                              Clock::time_point deadline, const Pause& pause);
 
 // The failure of SQL that was sent to the leader, with the result code that SQLite returns here.
 struct RemoteFailure {
@@ -79,5 +102,13 @@ class LeaderDatabase {
   std::unique_ptr<GuestSession> session_;  // outlives node_
   std::unique_ptr<RemoteNode> node_;
 };
+
+// The next two functions convert values between SQLite and the client protocol.
+
+// Returns the arguments of an SQL function, without the first `skip` ones, as parameters of a statement. They
+// are valid as long as SQLite does not convert the arguments. kInvalid: a text contains a NUL, and only what
+// is before it would arrive.
+Result<std::vector<codec::Value>> statement_parameters(int count, sqlite3_value** arguments, int skip);
+void set_result(sqlite3_context* context, const codec::Value& value);
 
 }  // namespace dqlite::extension

@@ -10,7 +10,6 @@
 #include "extension/node/json_text.h"
 #include "extension/sql/leader_database.h"
 #include "extension/sql/read_only_table.h"
-#include "extension/sql/sql_value.h"
 
 namespace dqlite::extension {
 namespace {

@@ -1,13 +1,24 @@
 #include "extension/sql/sql_functions.h"
 
 #include <poll.h>
+#include <unistd.h>
 
+#include <algorithm>
+#include <atomic>
+#include <cerrno>
+#include <csignal>
 #include <new>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/fork.h"
+#include "codec/base/mutex.h"
+#include "codec/base/random.h"
+#include "extension/admin/leader_commands.h"
 #include "extension/admin/node_commands.h"
+#include "extension/admin/position_commands.h"
 #include "extension/gateway/failure.h"
 #include "extension/process/exit_handler.h"
 #include "extension/process/host_watcher.h"
@@ -15,19 +26,183 @@
 #include "extension/sql/archive_functions.h"
 #include "extension/sql/backup_function.h"
 #include "extension/sql/connection_node.h"
-#include "extension/sql/ending_signals.h"
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/key_functions.h"
 #include "extension/sql/leader_database.h"
-#include "extension/sql/position_functions.h"
-#include "extension/sql/remote_backup.h"
-#include "extension/sql/sql_value.h"
 #include "extension/sql/tables.h"
+#include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
 namespace {
+
+// The part of dqlite_position(), dqlite_wait(), dqlite_transaction() and dqlite_outcome() that needs the
+// connection; the rest is in position_commands.h. Each returns the function's value as its only one, or no row
+// for NULL.
+
+// Returns the handle's connections to databases of the node.
+std::vector<vfs::Connection*> connections_to(const ConnectionNode& node) {
+  std::vector<vfs::Connection*> all = vfs::ConnectionRegistry::of(node.connection->handle());
+  std::erase_if(all, [&](vfs::Connection* each) {
+    return each->node().directory() != node.connection->node().directory();
+  });
+  return all;
+}
+
+// Returns one that holds WRITE, or null.
+vfs::Connection* writing_connection(const ConnectionNode& node) {
+  for (vfs::Connection* each : connections_to(node)) {
+    if (each->is_writing(node.connection->handle())) return each;
+  }
+  return nullptr;
+}
+
+// kNotFound: the node belongs to no cluster.
+Result<LogPosition> position_of_node(const ConnectionNode& node, const CommandCall& call) {
+  DQLITE_TRY_VALUE(const SqlRows rows, node.run(kPositionCommand, call));
+  const std::optional<LogPosition> position =
+      LogPosition::parse(rows.empty() ? "" : text_at(rows.front(), 0));
+  if (!position) return Status(Code::kNotFound, "this node does not belong to a cluster yet");
+  return *position;
+}
+
+// The position is that of the handle's databases, which other nodes reach sooner than the newest entry.
+Result<SqlRows> position_of_connection(const ConnectionNode& node, const CommandCall& call) {
+  if (writing_connection(node) != nullptr) {
+    return Status(Code::kRefused,
+                  "cannot call dqlite_position() inside a write transaction; call it after COMMIT");
+  }
+  if (node.connection->lacks_own_write()) {
+    const Result<SqlRows> seen = node.run(kCatchUpCommand, call);
+    if (!seen)
+      return seen.status().in(
+          "this node has not yet applied the writes that this connection made on the leader");
+    node.connection->set_lacks_own_write(false);
+  }
+  Result<LogPosition> position = position_of_node(node, call);
+  if (position.status().code() == Code::kNotFound) return SqlRows{};
+  DQLITE_TRY(position);
+  position->index = 0;
+  for (vfs::Connection* each : connections_to(node))
+    position->index = std::max(position->index, each->position());
+  return one_value(position->text());
+}
+
+Result<SqlRows> wait_for_position(const ConnectionNode& node, const CommandCall& call) {
+  const auto* text = value_at<std::string>(call.arguments, 0);
+  if (text != nullptr ? text->empty() : value_at<std::nullptr_t>(call.arguments, 0) != nullptr)
+    return one_value(int64_t{1});
+  for (const vfs::Connection* each : connections_to(node)) {
+    if (!each->has_snapshot()) continue;
+    return Status(Code::kRefused,
+                  "cannot call dqlite_wait() while this connection is reading " + each->name() +
+                      ": its snapshot would remain stale; finish the transaction or statement, "
+                      "then run SELECT dqlite_wait(...) by itself");
+  }
+  return node.run(kWaitCommand, call);
+}
+
+Result<SqlRows> name_of_transaction(const ConnectionNode& node, const CommandCall& call) {
+  vfs::Connection* writing = writing_connection(node);
+  if (writing == nullptr) {
+    return Status(Code::kRefused,
+                  "no write transaction is open; call dqlite_transaction() after BEGIN IMMEDIATE, or after "
+                  "the first write");
+  }
+  DQLITE_TRY_VALUE(const LogPosition position, position_of_node(node, call));
+  vfs::TransactionName named = writing->transaction_name();
+  if (named.name == 0) {
+    DQLITE_TRY_VALUE(const uint64_t random, base::random_number());
+    named = {vfs::Outcomes::name_of(random), std::max<uint64_t>(position.index, 1)};
+    writing->name_transaction(named);
+  }
+  return one_value(LogPosition{position.cluster, named.after, named.name}.text());
+}
+
+Result<SqlRows> outcome_of_transaction(const ConnectionNode& node, const CommandCall& call) {
+  // The question would end the asker's own transaction.
+  const std::optional<LogPosition> position = LogPosition::parse(text_at(call.arguments, 0));
+  const bool is_own =
+      position && position->name != 0 && position->transaction() == node.connection->transaction_name();
+  Result<SqlRows> rows =
+      is_own
+          ? SqlRows{SqlRow{"unknown", "the outcome is unknown: the transaction is open on this connection"}}
+          : node.run(kOutcomeCommand, call);
+  const std::string reason = rows && !rows->empty() ? text_at(rows->front(), 1) : "";
+  if (!reason.empty()) vfs::report_error(node.connection->handle(), SQLITE_WARNING, reason);
+  return rows;
+}
+
+// Notices SIGTERM and SIGINT for dqlite_serve(), as long as an object lives. Any thread, and several at once.
+//
+// The first signal of each kind restores what the program had set. A handler of the program then gets it,
+// too. The default action does not, so that the program can end in order. An ignored signal stays ignored.
+class EndingSignals {
+ public:
+  EndingSignals();
+  ~EndingSignals();
+  EndingSignals(const EndingSignals&) = delete;
+  EndingSignals& operator=(const EndingSignals&) = delete;
+
+  [[nodiscard]] bool has_arrived() const;
+
+ private:
+  const unsigned count_before_;
+};
+
+constexpr int kEndingSignals[] = {SIGINT, SIGTERM};
+
+std::atomic<unsigned> signal_count{0};
+std::atomic<pid_t> watching_process{0};  // a forked child inherits the handler, but no watcher
+base::ProcessLocal<Mutex> signal_mutex;  // serializes changes of the signal actions
+int signal_watchers DQLITE_GUARDED_BY(signal_mutex.get()) = 0;
+struct sigaction program_actions[NSIG];  // constant while `note_signal` is the handler
+
+void note_signal(int number) {
+  const int error = errno;
+  const bool has_handler = program_actions[number].sa_handler != SIG_DFL;
+  ::sigaction(number, &program_actions[number], nullptr);
+  if (has_handler || ::getpid() != watching_process) ::raise(number);  // arrives when this handler returns
+  signal_count++;
+  errno = error;
+}
+
+struct sigaction present_action(int number) {
+  struct sigaction action {};
+  ::sigaction(number, nullptr, &action);
+  return action;
+}
+
+EndingSignals::EndingSignals() : count_before_(signal_count) {
+  const MutexLock lock(signal_mutex.get());
+  if (watching_process.exchange(::getpid()) != ::getpid()) signal_watchers = 0;
+  signal_watchers++;
+  for (const int number : kEndingSignals) {
+    const struct sigaction present = present_action(number);
+    if (present.sa_handler == SIG_IGN || present.sa_handler == note_signal) continue;
+    program_actions[number] = present;
+    struct sigaction action {};
+    action.sa_handler = note_signal;
+    // SA_ONSTACK: Go's threads have small stacks.
+    action.sa_flags =
+        SA_ONSTACK | (present.sa_handler == SIG_DFL ? SA_RESTART : present.sa_flags & SA_RESTART);
+    ::sigaction(number, &action, nullptr);
+  }
+}
+
+EndingSignals::~EndingSignals() {
+  const MutexLock lock(signal_mutex.get());
+  if (--signal_watchers != 0) return;
+  for (const int number : kEndingSignals) {
+    if (present_action(number).sa_handler == note_signal)
+      ::sigaction(number, &program_actions[number], nullptr);
+  }
+}
+
+bool EndingSignals::has_arrived() const {
+  return signal_count != count_before_;
+}
 
 // How soon dqlite_serve() notices an interrupt.
 constexpr int kServeStepMs = 100;
@@ -106,7 +281,7 @@ Status return_interrupt(sqlite3_context* context) {
   return Status::ok();
 }
 
-// Runs a function of position_functions.h. A blob is passed as a number, since NULL is no mistake there.
+// Runs one of the four functions for positions and transactions. A blob is passed as a number, since NULL is no mistake there.
 template <Result<SqlRows> (*function)(const ConnectionNode&, const CommandCall&)>
 Status interruptible(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
   InterruptProbe probe(sqlite3_context_db_handle(context));

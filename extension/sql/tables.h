@@ -1,6 +1,9 @@
-// The tables dqlite_cluster, dqlite_databases, dqlite_status and dqlite_verify. Each gets all its rows from an admin command
-// (extension/admin/table_rows.h) when a statement begins to read it. SQLite calls them on application threads.
+// The tables dqlite_cluster, dqlite_databases, dqlite_status, dqlite_verify and dqlite_health. Each gets all its rows
+// from an admin command (extension/admin/table_rows.h) when a statement begins to read it. SQLite calls them on
+// application threads.
 #pragma once
+
+#include <utility>
 
 #include "extension/admin/admin_command.h"
 #include "vfs/os/sqlite_api.h"
@@ -12,5 +15,37 @@ void return_column(sqlite3_context* context, const SqlRow& row, size_t column);
 
 // Returns an SQLite result code.
 int register_tables(sqlite3* handle);
+
+// The cursor of a table (read_only_table.h) whose rows are all computed before the first one is read. A derived class
+// adds `filter`, which calls `start_with`.
+class RowCursor : public sqlite3_vtab_cursor {
+ public:
+  RowCursor() : sqlite3_vtab_cursor{} {}
+
+  int next() {
+    position_++;
+    return SQLITE_OK;
+  }
+
+  [[nodiscard]] bool is_at_end() const { return position_ >= rows_.size(); }
+
+  int column(sqlite3_context* context, int number) const {
+    return_column(context, rows_[position_], static_cast<size_t>(number));
+    return SQLITE_OK;
+  }
+
+  [[nodiscard]] sqlite3_int64 row_id() const { return static_cast<sqlite3_int64>(position_) + 1; }
+
+ protected:
+  int start_with(SqlRows rows) {
+    rows_ = std::move(rows);
+    position_ = 0;
+    return SQLITE_OK;
+  }
+
+ private:
+  SqlRows rows_;
+  size_t position_ = 0;
+};
 
 }  // namespace dqlite::extension
