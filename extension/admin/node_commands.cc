@@ -10,7 +10,7 @@
 #include "codec/command.h"
 #include "extension/archive/archiver.h"
 #include "extension/archive/restore_plan.h"
-#include "extension/node/database_drop.h"
+#include "extension/node/local_node.h"
 #include "raft/core/configuration.h"
 #include "raft/net/address.h"
 

@@ -1,4 +1,4 @@
-// Decides when a leader transfers leadership to a better member. It has no clock, no lock and no thread.
+// LeaderPolicy decides when a leader transfers leadership to a better member. It has no clock, no lock and no thread.
 //
 // A *candidate* is a voter that has said without a pause for `candidate_wait` that it is ready to lead. Older versions
 // never say so. The rules, in their order:
@@ -14,14 +14,17 @@
 // that fails whenever it leads, is tried less and less often.
 #pragma once
 
+#include <atomic>
 #include <map>
 #include <optional>
 #include <string>
+#include <thread>
 
 #include "codec/base/clock.h"
 #include "raft/node.h"
 #include "vfs/lock/lock_timings.h"
 #include "vfs/sharing/commit_counts.h"
+#include "vfs/sharing/lease_server.h"
 
 namespace dqlite::extension {
 
@@ -61,6 +64,34 @@ class LeaderPolicy {
   Deadline window_began_;
   vfs::CommitCounts counts_before_;  // when the window began
   std::map<raft::NodeId, Peer> peers_;
+};
+
+// Makes the leadership transfers that LeaderPolicy chooses, between transactions so that none fails.
+//
+// A transfer runs on a thread of its own, `dqlite-transfer`, because it waits for writers. One thread at a time calls the
+// methods.
+class LeaderBalancer {
+ public:
+  LeaderBalancer(raft::Node& consensus, vfs::LeaseServer& lease_server)
+      : consensus_(consensus), lease_server_(lease_server), timings_(lease_server.node().timings()) {}
+  ~LeaderBalancer() { join(); }
+  LeaderBalancer(const LeaderBalancer&) = delete;
+  LeaderBalancer& operator=(const LeaderBalancer&) = delete;
+
+  // Called about once a second. Never waits. Throws if there is no memory or no thread.
+  void check(const raft::NodeStatus& status);
+  // Waits for the end of a transfer, which takes at most twice `transfer_timeout`.
+  void join();
+
+ private:
+  Status transfer(raft::NodeId target, raft::Term term);
+
+  raft::Node& consensus_;
+  vfs::LeaseServer& lease_server_;
+  const vfs::LockTimings& timings_;
+  LeaderPolicy policy_{timings_};
+  std::atomic<bool> has_finished_{false};  // the thread
+  std::thread thread_;
 };
 
 }  // namespace dqlite::extension

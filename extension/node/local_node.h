@@ -10,14 +10,14 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
-#include "extension/node/client_counts.h"
 #include "extension/node/cluster_bootstrap.h"
 #include "extension/node/deleted_files.h"
-#include "extension/node/leader_balancer.h"
 #include "extension/node/leader_dialer.h"
+#include "extension/node/leader_policy.h"
 #include "extension/node/node_addresses.h"
 #include "extension/node/node_archive.h"
 #include "extension/node/node_monitor.h"
@@ -31,6 +31,33 @@
 #include "vfs/sqlite/adopter.h"
 
 namespace dqlite::extension {
+
+// The limits for clients of the gateway, and the figures that the gateway reports to dqlite_status and HTTP. Any thread.
+struct ClientLimits {
+  int clients = 500;    // at the same time; 0: no client is served
+  int idle_ms = 10000;  // how long a transaction, a request or an answer may wait for its client
+};
+
+class ClientCounts {
+ public:
+  [[nodiscard]] size_t connected() const { return connected_; }
+  void set_connected(size_t count) { connected_ = count; }
+
+  // Returns why no clients are served, or why some were refused; otherwise an empty text.
+  [[nodiscard]] std::string problem() {
+    const MutexLock lock(mutex_);
+    return problem_;
+  }
+  void set_problem(std::string problem) {
+    const MutexLock lock(mutex_);
+    problem_ = std::move(problem);
+  }
+
+ private:
+  std::atomic<size_t> connected_{0};
+  Mutex mutex_;
+  std::string problem_ DQLITE_GUARDED_BY(mutex_);
+};
 
 class LocalNode {
  public:
@@ -178,5 +205,19 @@ class LocalNode {
 // Stores the parameters of `before` again, so that a node that cannot start with new ones starts with the old ones.
 // Called after the failed LocalNode is destroyed, because that holds the directory's lock.
 void restore_parameters(const std::string& node_directory, const raft::Identity& before);
+
+// Drops a database on every member, with one log entry.
+//
+// It takes no write lock. The entry ends the database's stream in the Raft core, so every transaction that has not
+// reached the log by then is refused. Any thread but the applier's; the calls wait for the cluster.
+
+// After an inferred drop the members keep a copy (vfs/replica/dropped_copies.h).
+enum class DropCause : uint8_t { kOrdered, kInferred };
+
+// Returns the log index of the drop when this node has applied it. A database that was never written exists on this
+// node alone, and its drop has index 0. kUnknown: the database may or may not be dropped.
+Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCause cause, Deadline deadline);
+// Drops the database that has this name in the cluster when the call begins. kNotFound: there is none.
+Result<uint64_t> drop_database(LocalNode& node, const std::string& name, Deadline deadline);
 
 }  // namespace dqlite::extension
