@@ -9,8 +9,8 @@
 #include <string>
 
 #include "extension/application_sqlite.h"
-#include "extension/process/fork_handlers.h"
 #include "extension/process/node_registry.h"
+#include "extension/process/process_handlers.h"
 #include "extension/sql/archive_functions.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/history_table.h"

@@ -12,7 +12,7 @@
 #include "codec/base/node_files.h"
 #include "codec/base/thread.h"
 #include "extension/node/backoff.h"
-#include "extension/process/exit_handler.h"
+#include "extension/process/process_handlers.h"
 #include "extension/sharing/guest_listener.h"
 #include "raft/log/directory_lock.h"
 #include "vfs/os/descriptor_cache.h"

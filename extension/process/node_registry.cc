@@ -1,26 +1,60 @@
 #include "extension/process/node_registry.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
+#include <cerrno>
 #include <climits>
 #include <cstdlib>
 #include <cstring>
+#include <exception>
 #include <list>
+#include <system_error>
+#include <thread>
+#include <utility>
 
 #include "codec/base/clock.h"
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
+#include "codec/base/memory_retry.h"
 #include "codec/base/node_files.h"
 #include "codec/base/reserved_descriptors.h"
+#include "codec/base/thread.h"
 #include "extension/gateway/guest_session.h"
 #include "extension/node/backoff.h"
-#include "extension/process/exit_handler.h"
-#include "extension/process/fork_handlers.h"
+#include "extension/process/process_handlers.h"
 #include "raft/log/directory_lock.h"
 #include "raft/log/identity.h"
 #include "vfs/replica/node_permissions.h"
 
 namespace dqlite::extension {
 namespace {
+
+template <typename Item>
+Item* push_front(std::atomic<Item*>& first, std::unique_ptr<Item> owned) {
+  Item* item = owned.release();
+  item->next = first.load();
+  while (!first.compare_exchange_weak(item->next, item)) {
+  }
+  return item;
+}
+
+template <typename Item, typename Predicate>
+bool any_in(Item* item, Predicate holds) {
+  while (item != nullptr && !holds(*item)) item = item->next;
+  return item != nullptr;
+}
+
+template <typename Item>
+void delete_all(Item* item) {
+  while (item != nullptr) delete std::exchange(item, item->next);
+}
+
+// True also where the system cannot tell.
+bool leads_to(const std::string& path, ino_t inode) {
+  struct stat found {};
+  return ::stat(path.c_str(), &found) == 0 ? found.st_ino == inode : errno != ENOENT;
+}
 
 // Resolves links, so that a directory has one name whatever path leads to it.
 Result<std::string> canonical(const std::string& directory) {
@@ -95,7 +129,104 @@ void stop_each(const std::vector<std::shared_ptr<NodeEntry>>& entries, Deadline 
   for (NodeServer* server : servers) server->stop(part_of_time(deadline, 1, left--));
 }
 
+constexpr std::chrono::seconds kSweepInterval{1};
+
+// Called with the registry's own pointer, under its mutex.
+bool is_used(const std::shared_ptr<NodeEntry>& entry) {
+  return entry.use_count() > 1 || entry->has_guests();
+}
+
+void retire_entry(NodeEntry& entry) {
+  base::queue_log("stopping the node of " + entry.directory() + ": its directory was deleted or replaced",
+                  base::Level::kInfo);
+  entry.retire();
+}
+
+Status directory_is_lost(const NodeEntry& entry) {
+  return {Code::kRefused,
+          entry.directory() +
+              "/dqlite-node was deleted or moved while this process was using it; move it back, "
+              "or restart the program"};
+}
+
+// True if the node may be stopped so that an open of `name` can start another one at its path.
+bool may_replace(const NodeEntry& entry, bool has_users, const std::string& name) {
+  if (entry.is_serving()) return false;
+  if (!has_users) return entry.is_deleted() || entry.is_parent_replaced();
+  // If only `dqlite-node` is gone, a new node would adopt a file that lacks what the connections have committed.
+  return entry.is_deleted() &&
+         (entry.is_parent_replaced() || base::inode_at(entry.directory() + "/" + name) == 0);
+}
+
 }  // namespace
+
+NodeEntry::~NodeEntry() {
+  delete_all(watcher());
+  delete_all(server());
+}
+
+NodeServer* NodeEntry::add(std::unique_ptr<NodeServer> server) {
+  return push_front(servers_, std::move(server));
+}
+
+HostWatcher* NodeEntry::add(std::unique_ptr<HostWatcher> watcher) {
+  return push_front(watchers_, std::move(watcher));
+}
+
+bool NodeEntry::is_guest() const {
+  return watcher() != nullptr && watcher()->guest().successor() == nullptr;
+}
+
+vfs::NodeAccess* NodeEntry::access() const {
+  if (is_guest()) return &watcher()->guest();
+  return server() == nullptr ? nullptr : &server()->node().access();
+}
+
+bool NodeEntry::contains(const vfs::NodeAccess& access) const {
+  return any_in(server(), [&](NodeServer& each) { return &each.node().access() == &access; }) ||
+         any_in(watcher(), [&](HostWatcher& each) { return &each.guest() == &access; });
+}
+
+bool NodeEntry::has_left() const {
+  return is_guest() ? watcher()->is_stopped() : server() != nullptr && server()->node().has_left();
+}
+
+bool NodeEntry::has_guests() const {
+  return server() != nullptr && server()->node().lease_server().guest_count() != 0;
+}
+
+void NodeEntry::identify_directory() {
+  struct stat found {};
+  opened_ = base::open_directory(node_directory());
+  if (opened_ == nullptr || ::fstat(opened_->descriptor(), &found) != 0) return;
+  inode_ = found.st_ino;
+  parent_inode_ = base::inode_at(directory_);
+  is_identified_ = true;
+}
+
+bool NodeEntry::is_in_place() const {
+  return !is_identified_ || leads_to(node_directory(), inode_);
+}
+
+// Compares the inode, because the application may have closed the descriptor and reused its number [G43].
+bool NodeEntry::is_deleted() const {
+  struct stat found {};
+  return is_identified_ && ::fstat(opened_->descriptor(), &found) == 0 && found.st_ino == inode_ &&
+         found.st_nlink == 0 && !is_in_place();
+}
+
+bool NodeEntry::is_parent_replaced() const {
+  return is_identified_ && !leads_to(directory_, parent_inode_);
+}
+
+void NodeEntry::set_serving(bool is_serving) {
+  serving_ += is_serving ? 1 : -1;
+}
+
+bool NodeEntry::has_ended() const {
+  return !any_in(watcher(), [](HostWatcher& each) { return !each.has_ended(); }) &&
+         !any_in(server(), [](NodeServer& each) { return !each.has_ended(); });
+}
 
 Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool create) {
   DQLITE_TRY_VALUE(std::string path, canonical(request.path.directory));
@@ -355,6 +486,87 @@ void NodeRegistry::close_after_fork() DQLITE_THREAD_ATTRIBUTE(no_thread_safety_a
 NodeRegistry& node_registry() {
   static NodeRegistry& registry = *new NodeRegistry;
   return registry;
+}
+
+// Ends the nodes whose directory is gone [G33].
+//
+// Such a node is first retired, so that no open finds it, and then stopped without a checkpoint. It is destroyed when
+// its last user has left and its threads have ended.
+
+// Returns when no node of an earlier directory at that path runs, because it would write into the new directory.
+Status NodeRegistry::free_path(const std::string& directory, const std::string& name) {
+  Entries former;
+  {
+    const MutexLock lock(mutex_);
+    for (const std::shared_ptr<NodeEntry>& entry : entries_) {
+      if (entry->directory() != directory) continue;
+      if (!entry->is_retired()) {
+        if (entry->is_in_place()) return Status::ok();
+        if (!may_replace(*entry, is_used(entry), name)) return directory_is_lost(*entry);
+        retire_entry(*entry);
+      }
+      former.push_back(entry);
+    }
+  }
+  for (const std::shared_ptr<NodeEntry>& entry : former) stop(*entry, Clock::now() + kExitTime);
+  return Status::ok();
+}
+
+void NodeRegistry::sweep() {
+  Entries retired;
+  {
+    const MutexLock lock(mutex_);
+    for (const std::shared_ptr<NodeEntry>& entry : entries_) {
+      if (!entry->is_retired() && entry->is_deleted()) {
+        if (!is_used(entry) && !entry->is_serving()) {
+          retire_entry(*entry);
+        } else if (entry->server() != nullptr && base::inode_at(entry->directory() + "/dqlite-node") != 0) {
+          // Another process has started a node there, into whose directory this one must not write.
+          entry->server()->node().consensus().fail(directory_is_lost(*entry));
+        }
+      }
+      if (entry->is_retired()) retired.push_back(entry);
+    }
+  }
+  if (retired.empty()) return;
+  for (const std::shared_ptr<NodeEntry>& entry : retired) stop(*entry, Clock::now() + kExitTime);
+  Entries ended;  // destroyed after the mutex is released
+  ended.reserve(retired.size());
+  retired.clear();
+  const base::NoFork no_fork;
+  const MutexLock lock(mutex_);
+  for (std::shared_ptr<NodeEntry>& entry : entries_) {
+    if (ended.size() < ended.capacity() && entry->is_retired() && entry.use_count() == 1 &&
+        entry->has_ended())
+      ended.push_back(std::move(entry));
+  }
+  std::erase(entries_, nullptr);
+}
+
+// Without the thread, nodes are still swept whenever another one starts.
+void NodeRegistry::start_sweeper() {
+  const auto run = [this] {
+    base::have_thread_data();
+    for (;;) {
+      std::this_thread::sleep_for(kSweepInterval);
+      try {
+        sweep();
+      } catch (const std::exception&) {
+        // Memory has run out. The next sweep repeats the work.
+      }
+      const MutexLock lock(mutex_);
+      has_sweeper_ = std::ranges::any_of(
+          entries_, [](const auto& entry) { return entry->is_retired() || !entry->has_left(); });
+      if (!has_sweeper_) return;
+    }
+  };
+  const MutexLock lock(mutex_);
+  try {
+    if (!has_sweeper_) base::start_thread("dqlite-sweep", run).detach();
+    has_sweeper_ = true;
+  } catch (const std::system_error&) {
+    // The next node tries again.
+  }
 }
 
 }  // namespace dqlite::extension

@@ -1,10 +1,14 @@
-#include "extension/process/fork_handlers.h"
+#include "extension/process/process_handlers.h"
 
 #include <pthread.h>
+#include <unistd.h>
 
 #include <atomic>
+#include <cstdlib>
 #include <memory>
 
+#include "codec/base/clock.h"
+#include "codec/base/event_log.h"
 #include "codec/base/fork.h"
 #include "extension/process/node_registry.h"
 #include "raft/log/disk.h"
@@ -12,9 +16,25 @@
 #include "vfs/os/files.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/connection_registry.h"
+#include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension {
 namespace {
+
+constexpr std::chrono::milliseconds kLastLinesTime{250};
+
+std::atomic<pid_t> owner{0};  // the process that has the nodes: a child inherits the exit handler
+
+void at_exit() {
+  try {
+    if (::getpid() != owner) return;
+    vfs::end_log();
+    node_registry().stop_all(Clock::now() + kExitTime);
+    base::flush_events(Clock::now() + kLastLinesTime, true);
+  } catch (...) {
+    // Memory has run out: the process exits as if it was killed, and loses nothing.
+  }
+}
 
 // SQLite's lock order below STATIC_OPEN, outermost first: the VFS asks for random numbers, their generator looks
 // for a VFS when it starts, and everybody allocates memory.
@@ -59,6 +79,11 @@ void begin_child() {
 }
 
 }  // namespace
+
+void install_exit_handler() {
+  // If this fails, exit() runs without the handler: like a kill, which loses nothing.
+  if (owner.exchange(::getpid()) == 0) std::atexit(at_exit);
+}
 
 void lock_sqlite_around_forks() {
   forks_lock_sqlite = true;
