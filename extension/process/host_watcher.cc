@@ -13,7 +13,7 @@
 #include "codec/base/thread.h"
 #include "extension/node/backoff.h"
 #include "extension/process/process_handlers.h"
-#include "extension/sharing/guest_listener.h"
+#include "extension/sharing/guest_socket.h"
 #include "raft/log/directory_lock.h"
 #include "vfs/os/descriptor_cache.h"
 #include "vfs/os/launcher.h"

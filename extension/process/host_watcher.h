@@ -18,8 +18,8 @@
 #include "codec/base/mutex.h"
 #include "extension/process/node_server.h"
 #include "extension/sharing/generation_file.h"
-#include "extension/sharing/host_dialer.h"
-#include "extension/sharing/remote_open.h"
+#include "extension/sharing/guest_socket.h"
+#include "extension/sharing/lease_service.h"
 #include "vfs/sharing/guest_node.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 

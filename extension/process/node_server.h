@@ -17,7 +17,7 @@
 #include "extension/http/server.h"
 #include "extension/node/local_node.h"
 #include "extension/sharing/generation_file.h"
-#include "extension/sharing/guest_listener.h"
+#include "extension/sharing/guest_socket.h"
 #include "extension/sharing/lease_service.h"
 
 namespace dqlite::extension {

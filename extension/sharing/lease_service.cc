@@ -2,10 +2,30 @@
 
 #include <algorithm>
 
+#include "codec/command.h"
+#include "codec/sharing.h"
+#include "extension/gateway/gateway.h"
 #include "extension/sharing/remote_call.h"
-#include "extension/sharing/remote_open.h"
 
 namespace dqlite::extension {
+namespace {
+
+// The other parameters count only at the start of a node. A list has one item, or none if that is unset.
+struct OpenCall {
+  std::string name;
+  uint32_t create = 0;
+  std::string parameter_error;
+  std::vector<std::string> listen{};
+  std::vector<std::string> join{};
+  std::vector<uint32_t> timeout_ms{};
+  std::vector<std::string> tls{};
+  uint32_t is_read_only = 0;
+  static void fields(auto& m, auto& each) {
+    each(m.name, m.create, m.parameter_error, m.listen, m.join, m.timeout_ms, m.tls, m.is_read_only);
+  }
+};
+
+}  // namespace
 
 Status NodeLeaseService::admit_member(const codec::sharing::Hello& hello) {
   const raft::NodeStatus status = node_.consensus().status();
@@ -22,6 +42,52 @@ Result<Bytes> NodeLeaseService::call(ByteView request, const std::function<bool(
   if (kind == kOpenCall) return answer_open(node_, request.subspan(1));
   if (kind == kCommandRequest) return answer_call(node_, request.subspan(1), is_gone);
   return Status(Code::kUnsupported, "unknown request: the process that runs the node does not support it");
+}
+
+Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,
+                                  Deadline deadline, const std::function<bool()>& continues) {
+  const vfs::OpenParameters& parameters = request.parameters;
+  OpenCall call{request.path.name, create ? 1U : 0U, parameters.parameter_error};
+  // The call has no field for archive=, and the host remembers its value.
+  if (parameters.archive && call.parameter_error.empty()) {
+    if (const auto remembered = RememberedParameters::read(guest.directory() + "/dqlite-node"))
+      call.parameter_error = archive_mismatch(parameters.archive, remembered->value(kArchiveParameter));
+  }
+  if (parameters.listen) call.listen.push_back(*parameters.listen);
+  if (parameters.join) call.join.push_back(*parameters.join);
+  if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));
+  if (parameters.tls) call.tls.push_back(*parameters.tls);
+  call.is_read_only = request.is_read_only ? 1 : 0;
+  const Bytes bytes = write_fields(kOpenCall, call);
+  DQLITE_TRY_VALUE(const Bytes answer, guest.call(bytes, deadline, continues));
+  return codec::sharing::decode_fields<HostSettings>(answer);
+}
+
+Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
+  const Result<OpenCall> decoded = codec::sharing::decode_fields<OpenCall>(rest);
+  if (!decoded || !codec::is_database_name(decoded->name))
+    return Status(Code::kInvalid, "the request to open a database is malformed");
+  const OpenCall& call = *decoded;
+  vfs::OpenRequest request;
+  request.path = {node.directory(), call.name};
+  request.parameters.parameter_error = call.parameter_error;
+  if (!call.listen.empty()) request.parameters.listen = call.listen.front();
+  if (!call.join.empty()) request.parameters.join = call.join.front();
+  if (!call.timeout_ms.empty()) request.parameters.timeout_ms = static_cast<int>(call.timeout_ms.front());
+  if (!call.tls.empty()) request.parameters.tls = call.tls.front();
+  request.is_read_only = call.is_read_only != 0;
+  request.may_call_sqlite = Gateway::may_call_sqlite();
+  Status status = node.check_parameters(request.parameters, vfs::Origin::kGuest);
+  if (status) status = node.open_database(request, call.create != 0);
+  if (!status) return status;
+  return write_fields(settings_of(node));
+}
+
+HostSettings settings_of(LocalNode& node) {
+  const ClientLimits& limits = node.client_limits();
+  return {static_cast<uint32_t>(node.timeout_ms()), static_cast<uint32_t>(limits.clients),
+          static_cast<uint32_t>(limits.idle_ms), node.security().settings().allows_plaintext ? 1U : 0U,
+          node.listen()};
 }
 
 }  // namespace dqlite::extension

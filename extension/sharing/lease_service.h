@@ -2,7 +2,12 @@
 // guests. Called on the threads of link handlers.
 #pragma once
 
+#include <functional>
+#include <string>
+
 #include "extension/node/local_node.h"
+#include "vfs/options/open_request.h"
+#include "vfs/sharing/guest_node.h"
 #include "vfs/sharing/lease_server.h"
 
 namespace dqlite::extension {
@@ -17,5 +22,28 @@ class NodeLeaseService final : public vfs::LeaseService {
  private:
   LocalNode& node_;
 };
+
+// A guest's open of a database, which the host judges and carries out like a further one of its own.
+
+// The first byte of the request (vfs::GuestNode::call).
+constexpr uint8_t kOpenCall = 1;
+
+// The host's answer: what holds for the guest where its own URI says nothing.
+struct HostSettings {
+  uint32_t timeout_ms = 0;
+  uint32_t clients = 0;
+  uint32_t idle_ms = 0;
+  uint32_t plaintext = 0;
+  std::string listen{};  // empty from older versions
+  static void fields(auto& m, auto& each) { each(m.timeout_ms, m.clients, m.idle_ms, m.plaintext, m.listen); }
+};
+
+HostSettings settings_of(LocalNode& node);
+
+// Called in the guest; may be retried. Waits and fails as vfs::GuestNode::call does.
+Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,
+                                  Deadline deadline, const std::function<bool()>& continues);
+// Called on a link handler's thread with what follows the first byte.
+Result<Bytes> answer_open(LocalNode& node, ByteView rest);
 
 }  // namespace dqlite::extension

@@ -4,9 +4,9 @@
 #include <filesystem>
 
 #include "extension/admin/node_commands.h"
-#include "extension/sharing/host_dialer.h"
+#include "extension/sharing/guest_socket.h"
+#include "extension/sharing/lease_service.h"
 #include "extension/sharing/remote_call.h"
-#include "extension/sharing/remote_open.h"
 #include "raft/log/directory_lock.h"
 #include "tests/extension/fixture.h"
 
