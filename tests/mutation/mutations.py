@@ -430,7 +430,7 @@ mutation("of two databases one keeps what the other did not take", PARTS,
 mutation("a database that was locked in an old term counts as locked", "vfs/access/host_access.cc",
          "    is_stale |= part.grant.term != term;\n", "")
 mutation("a snapshot moves beside an older one of another database", CONNECTION, "!sibling->sees_tip()", "false")
-mutation("a transaction on an older snapshot may write page 1", "vfs/pages/allocation.h", "frame.number == 1 ||", "")
+mutation("a transaction on an older snapshot may write page 1", UPGRADE, "frame.number == 1 ||", "")
 mutation("a transaction stays on its snapshot although the schema has changed", UPGRADE, "differs_only_in_allocation(view_.page1(), **now)", "true")
 mutation("COMMIT validates only the database that has changes", CONNECTION, "if (sibling->is_writing(handle()) &&", "if (sibling == this &&")
 mutation("a COMMIT without changes is not validated", CONNECTION, "if (upgrade_.has_read_conflict() && !follows", "if (false && !follows")

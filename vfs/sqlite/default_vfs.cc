@@ -2,18 +2,66 @@
 
 #include <algorithm>
 #include <atomic>
+#include <cstddef>
+#include <cstring>
 #include <new>
 
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
 #include "vfs/os/launcher.h"
+#include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/error_codes.h"
-#include "vfs/sqlite/first_write.h"
 #include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::vfs {
 namespace {
+
+// A WriteWatch calls a function when SQLite first writes to an open file of another VFS.
+//
+// Until then the file has a copy of its methods with another xWrite; afterwards it has its own again. Used on the
+// thread that SQLite uses the file on.
+// It lies behind the inner VFS's part of the file.
+struct WriteWatch {
+  sqlite3_io_methods methods;  // first, so that the file's `pMethods` leads here
+  const sqlite3_io_methods* original;
+  const char* name;
+  void (*callback)(const char*) noexcept;
+};
+
+size_t offset_of_watch(const sqlite3_vfs& inner) {
+  return (static_cast<size_t>(inner.szOsFile) + alignof(WriteWatch) - 1) / alignof(WriteWatch) *
+         alignof(WriteWatch);
+}
+
+// A table of an older version ends earlier.
+size_t size_of_methods(int version) {
+  if (version >= 3) return sizeof(sqlite3_io_methods);
+  return version == 2 ? offsetof(sqlite3_io_methods, xFetch) : offsetof(sqlite3_io_methods, xShmMap);
+}
+
+int write_first(sqlite3_file* file, const void* data, int amount, sqlite3_int64 offset) {
+  const auto* watch = reinterpret_cast<const WriteWatch*>(file->pMethods);
+  file->pMethods = watch->original;
+  watch->callback(watch->name);
+  return file->pMethods->xWrite(file, data, amount, offset);
+}
+
+// Returns the `szOsFile` that a VFS needs to watch the files of `inner`.
+int size_for_first_write(const sqlite3_vfs& inner) {
+  return static_cast<int>(offset_of_watch(inner) + sizeof(WriteWatch));
+}
+
+// `inner` has just opened `file` as `name`, which SQLite keeps until it closes the file.
+void on_first_write(const sqlite3_vfs& inner, sqlite3_file* file, const char* name,
+                    void (*callback)(const char* name) noexcept) {
+  auto* watch = new (reinterpret_cast<char*>(file) + offset_of_watch(inner))
+      WriteWatch{{}, file->pMethods, name, callback};
+  std::memcpy(&watch->methods, file->pMethods, size_of_methods(file->pMethods->iVersion));
+  watch->methods.iVersion = std::min(watch->methods.iVersion, 3);
+  watch->methods.xWrite = write_first;
+  file->pMethods = &watch->methods;
+}
 
 std::atomic<sqlite3_vfs*> former_default{nullptr};
 sqlite3_vfs* replicating_vfs = nullptr;

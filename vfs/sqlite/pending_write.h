@@ -15,15 +15,37 @@
 #pragma once
 
 #include <atomic>
+#include <cstdint>
 #include <optional>
 #include <span>
 
 #include "vfs/commit/outcomes.h"
-#include "vfs/sqlite/activity_probe.h"
+#include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/lock_client.h"
 #include "vfs/sqlite/wal_view.h"
 
 namespace dqlite::vfs {
+
+// Tells another thread whether a handle has run a statement.
+//
+// SQLite does not call the VFS for a statement whose pages are all in its cache, and its hooks belong to the
+// application. So the probe reads SQLite's counters of page accesses and of executed instructions, with the handle's
+// mutex. It reports nothing for a handle that has no mutex.
+class ActivityProbe {
+ public:
+  ActivityProbe() = default;
+  // Called on the handle's thread.
+  explicit ActivityProbe(sqlite3* handle);
+
+  // True if a call of SQLite is running, or the counters have changed since the last call. Never waits for SQLite.
+  // One thread at a time, while the handle is open.
+  bool was_active();
+
+ private:
+  sqlite3* handle_ = nullptr;
+  sqlite3_mutex* mutex_ = nullptr;
+  uint32_t count_ = 0;  // wraps around
+};
 
 class PendingWrite {
  public:

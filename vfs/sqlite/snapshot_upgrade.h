@@ -7,7 +7,7 @@
 //                  is, and pages are found by their page numbers from then on.
 //   only the size  SQLite cannot learn a new size or free list within a transaction. So the transaction takes
 //   or free list   the write lock and stays on its snapshot. COMMIT validates it, and puts its pages on the
-//                  tip. The rules for that are pure functions (vfs/pages/allocation.h).
+//                  tip. The rules for that are pure functions in snapshot_upgrade.cc.
 //   any other      The write is refused.
 //
 // Three conditions always hold:
