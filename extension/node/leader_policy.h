@@ -23,7 +23,6 @@
 #include "codec/base/clock.h"
 #include "raft/node.h"
 #include "vfs/lock/lock_timings.h"
-#include "vfs/sharing/commit_counts.h"
 #include "vfs/sharing/lease_server.h"
 
 namespace dqlite::extension {

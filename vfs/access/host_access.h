@@ -2,10 +2,14 @@
 // it leads they commit here. On a follower they lease the write lock from the leader. Any thread.
 #pragma once
 
+#include <algorithm>
+#include <array>
 #include <atomic>
+#include <cstdint>
 #include <memory>
 
-#include "vfs/access/commit_statistics.h"
+#include "codec/base/clock.h"
+#include "codec/base/status.h"
 #include "vfs/access/follower_tip.h"
 #include "vfs/access/lease_client.h"
 #include "vfs/access/node_access.h"
@@ -13,6 +17,41 @@
 #include "vfs/replica/database_set.h"
 
 namespace dqlite::vfs {
+
+// Counts the COMMITs that go through a node, by their duration and by their failures. Any thread; no lock.
+class CommitStatistics {
+ public:
+  // The longest duration in each bucket but the last.
+  static constexpr std::array<uint64_t, 15> kBoundsUs = {250,    500,     1000,    2500,    5000,
+                                                         10000,  25000,   50000,   100000,  250000,
+                                                         500000, 1000000, 2500000, 5000000, 10000000};
+  using Buckets = std::array<uint64_t, kBoundsUs.size() + 1>;
+
+  void count(const Status& outcome, Clock::duration duration) {
+    if (!outcome) {
+      failures_[static_cast<size_t>(outcome.code())].fetch_add(1, std::memory_order_relaxed);
+      return;
+    }
+    const auto us = static_cast<uint64_t>(duration / std::chrono::microseconds(1));
+    const auto bucket = std::lower_bound(kBoundsUs.begin(), kBoundsUs.end(), us) - kBoundsUs.begin();
+    buckets_[static_cast<size_t>(bucket)].fetch_add(1, std::memory_order_relaxed);
+    total_us_.fetch_add(us, std::memory_order_relaxed);
+  }
+
+  // These two are of the COMMITs that succeeded.
+  [[nodiscard]] Buckets buckets() const {
+    Buckets counts{};
+    std::copy(buckets_.begin(), buckets_.end(), counts.begin());
+    return counts;
+  }
+  [[nodiscard]] uint64_t total_us() const { return total_us_; }
+  [[nodiscard]] uint64_t failures(Code code) const { return failures_[static_cast<size_t>(code)]; }
+
+ private:
+  std::array<std::atomic<uint64_t>, kBoundsUs.size() + 1> buckets_{};
+  std::atomic<uint64_t> total_us_{0};
+  std::array<std::atomic<uint64_t>, static_cast<size_t>(Code::kPoisoned) + 1> failures_{};
+};
 
 class HostWriter final : public WriteAccess {
  public:

@@ -67,7 +67,7 @@ struct LockTimings {
   // Minimum age of an overdue proposal. If shorter, ordinary delays of a disk keep writers from sharing a sync.
   Duration min_overdue = Millis(20);
 
-  // --- leases (vfs/access/lease.h, vfs/sharing/link_handler.h) ---
+  // --- leases (vfs/access/lease.h, vfs/sharing/lease_server.h) ---
   // How long a new lease is awaited inside SQLite's lock call, and the shortest wait for it afterwards. A connection
   // without a busy handler cannot write if a round trip takes longer. A busy timeout may be exceeded by this much.
   Duration first_reply = Millis(50);

@@ -3,23 +3,45 @@
 #pragma once
 
 #include <atomic>
+#include <chrono>
 #include <functional>
 #include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
+#include "codec/base/clock.h"
 #include "vfs/access/lease_client.h"
 #include "vfs/access/node_access.h"
 #include "vfs/access/weak_map.h"
 #include "vfs/replica/database_set.h"
-#include "vfs/sharing/recent_databases.h"
 
 namespace dqlite::vfs {
 
 class GuestDatabase;
 class Mapping;
 class ReadLink;
+
+// Keeps the databases mapped that a guest has opened last, for programs that open a connection for each request. A new
+// mapping costs more than the rest of such a request. The caller serializes all calls.
+class RecentDatabases {
+ public:
+  static constexpr size_t kMostDatabases = 8;
+  static constexpr std::chrono::seconds kExpiry{5};
+
+  void add(const std::shared_ptr<GuestDatabase>& database, Deadline now);
+  // Lets go of the databases that are dropped, too many or expired.
+  void trim(Deadline now);
+  void clear() { entries_.clear(); }
+
+ private:
+  struct Entry {
+    std::shared_ptr<GuestDatabase> database;
+    Deadline opened_at;
+  };
+
+  std::vector<Entry> entries_;  // the oldest first
+};
 
 class GuestNode final : public NodeAccess {
  public:

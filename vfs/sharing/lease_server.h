@@ -2,6 +2,7 @@
 // a LinkHandler on a thread of its own, `dqlite-standin`. Any thread.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <list>
 #include <map>
@@ -10,12 +11,22 @@
 #include <thread>
 
 #include "vfs/link/link.h"
-#include "vfs/sharing/commit_counts.h"
 #include "vfs/sharing/guest_refusals.h"
 #include "vfs/sharing/lease_table.h"
 #include "vfs/sharing/shared_memory.h"
 
 namespace dqlite::vfs {
+
+// The number of transactions that a node has committed since its start, by the member on which they ran.
+struct CommitCounts {
+  uint64_t total = 0;                        // including the node's own
+  std::map<uint64_t, uint64_t> by_follower;  // the key is the member's id
+
+  [[nodiscard]] uint64_t of_follower(uint64_t member) const {
+    const auto found = by_follower.find(member);
+    return found == by_follower.end() ? 0 : found->second;
+  }
+};
 
 class Publisher;
 
