@@ -8,8 +8,7 @@
 #include <vector>
 
 #include "extension/ctl/terminal.h"
-#include "vfs/options/database_path.h"
-#include "vfs/options/key_path.h"
+#include "vfs/options/path_values.h"
 
 namespace dqlite::ctl {
 namespace {

@@ -19,8 +19,8 @@
 #include "extension/launcher/program_file.h"
 #include "extension/launcher/reachability.h"
 #include "extension/launcher/supervisor.h"
-#include "vfs/options/database_path.h"
 #include "vfs/options/parameter_names.h"
+#include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
 
 namespace {

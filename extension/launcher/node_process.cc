@@ -20,7 +20,7 @@
 
 #include "extension/launcher/descriptors.h"
 #include "extension/launcher/installed_files.h"
-#include "vfs/options/database_path.h"
+#include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
 
 extern "C" {

@@ -3,10 +3,8 @@
 #include <filesystem>
 
 #include "extension/launcher/command_line.h"
-#include "vfs/options/database_path.h"
-#include "vfs/options/key_path.h"
-#include "vfs/options/log_destination.h"
 #include "vfs/options/parameter_names.h"
+#include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
 
 namespace dqlite::launcher {

@@ -7,7 +7,7 @@
 #include "extension/archive/replay.h"
 #include "extension/gateway/client_rights.h"
 #include "extension/sql/connection_node.h"
-#include "vfs/options/key_path.h"
+#include "vfs/options/path_values.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 

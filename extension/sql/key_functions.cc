@@ -5,7 +5,7 @@
 #include "codec/base/fork.h"
 #include "codec/base/mutex.h"
 #include "extension/admin/node_commands.h"
-#include "vfs/options/key_path.h"
+#include "vfs/options/path_values.h"
 
 namespace dqlite::extension {
 namespace {

@@ -9,10 +9,9 @@
 #include <system_error>
 
 #include "codec/base/event_log.h"
-#include "vfs/options/database_path.h"
-#include "vfs/options/log_destination.h"
 #include "vfs/options/open_request.h"
 #include "vfs/options/parameter_names.h"
+#include "vfs/options/path_values.h"
 #include "vfs/options/similar_names.h"
 
 namespace dqlite::vfs {

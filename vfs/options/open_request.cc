@@ -5,11 +5,9 @@
 #include "codec/base/event_log.h"
 #include "codec/command.h"
 #include "codec/page.h"
-#include "vfs/options/database_path.h"
 #include "vfs/options/environment.h"
-#include "vfs/options/key_path.h"
-#include "vfs/options/log_destination.h"
 #include "vfs/options/parameter_names.h"
+#include "vfs/options/path_values.h"
 #include "vfs/options/uri_parameters.h"
 #include "vfs/os/sqlite_api.h"
 

@@ -71,7 +71,7 @@ inline Settings settings_in(const char* const* environment) {
     if (!name.starts_with(kPrefix)) continue;
     name.erase(0, kPrefix.size());
     std::string_view value = variable.substr(equals + 1);
-    // The path of a database may contain " # ", so database_path.h looks at the file system first.
+    // The path of a database may contain " # ", so path_values.h looks at the file system first.
     if (name != "database") value = value.substr(0, std::min(value.find(" # "), value.find("\t# ")));
     (variable.substr(0, equals) == variable_of(name) ? exact : others).emplace(name, clean_value(value));
   }

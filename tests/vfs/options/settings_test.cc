@@ -4,7 +4,7 @@
 #include <fstream>
 
 #include "tests/vfs/fixture.h"
-#include "vfs/options/database_path.h"
+#include "vfs/options/path_values.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
