@@ -122,8 +122,7 @@ function(dqlite_command name)
 endfunction()
 
 file(GLOB launcher_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/launcher/*.cc)
-dqlite_command(dqlite-run ${launcher_sources} extension/launcher/image.c extension/launcher/machine_code.c
-  extension/launcher/routine_table.c extension/launcher/unix_vfs.c)
+dqlite_command(dqlite-run ${launcher_sources} extension/launcher/image.c extension/launcher/sqlite_search.c)
 file(GLOB ctl_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/ctl/*.cc)
 dqlite_command(dqlite-ctl ${ctl_sources} extension/launcher/command_line.cc extension/launcher/installed_files.cc
   vfs/options/similar_names.cc)

@@ -6,7 +6,7 @@
 
    1. The program calls sqlite3_open() or a variant in a shared library. The extension is loaded before the call.
    2. SQLite is linked into the program or an addon, or is called through dlsym(). Every SQLite gets the loading VFS
-      (loading_vfs.h) as soon as its file is loaded, and that VFS loads the extension for the named database.
+      (sqlite_instance.h) as soon as its file is loaded, and that VFS loads the extension for the named database.
    3. SQLite opens the named database as a plain file in spite of both. That open is refused.
 
    dqlite-run sets DQLITE_EXTENSION to the path of dqlite.so. Without it, or without DQLITE_DATABASE, nothing is done. */
@@ -17,10 +17,8 @@
 
 #include "extension/launcher/kept_variables.h"
 #include "extension/launcher/loaded_files.h"
-#include "extension/launcher/loading_vfs.h"
-#include "extension/launcher/named_database.h"
-#include "extension/launcher/routine_table.h"
 #include "extension/launcher/sqlite_instance.h"
+#include "extension/launcher/sqlite_search.h"
 
 /* The name under which SQLite calls open(). */
 #ifdef __GLIBC__

@@ -6,8 +6,7 @@
 #include "extension/launcher/program_file.h"
 
 extern "C" {
-#include "extension/launcher/routine_table.h"
-#include "extension/launcher/unix_vfs.h"
+#include "extension/launcher/sqlite_search.h"
 }
 
 namespace dqlite::launcher {

@@ -1,7 +1,15 @@
 /* The copies of SQLite in this process, and the loading of the extension into one of them.
 
    Part of dqlite-preload.so; any thread. Instances are never removed, and their files stay loaded. The extension works
-   with one SQLite per process, so it refuses to be loaded into a second. */
+   with one SQLite per process, so it refuses to be loaded into a second.
+
+   The loading VFS loads the extension when the program first opens the named database. It takes the place of SQLite's
+   VFS "unix" before SQLite is initialized, so SQLite itself makes it the default. It forwards all calls: at first to a
+   copy of the original, and after the load to the extension. From then on it is named "dqlite-run", and the copy is
+   "unix".
+
+   The extension is loaded this late because the program may have to configure SQLite first, and because the extension
+   works with only one SQLite, which must be the one that opens the database. */
 #ifndef DQLITE_LAUNCHER_SQLITE_INSTANCE_H
 #define DQLITE_LAUNCHER_SQLITE_INSTANCE_H
 
@@ -9,15 +17,13 @@
 #include "extension/launcher/report.h"
 #include "extension/launcher/sqlite_types.h"
 
-enum { kMostInstances = 8 };
-
 enum InstanceState { kWithoutExtension, kWithExtension, kLoadedByProgram, kFailed };
 
 struct SqliteInstance {
   struct Image image;
   const void* function; /* any function of this SQLite */
 
-  /* SQLite's VFS "unix", after it has been turned into the loading VFS (loading_vfs.h). Null if that was too late. */
+  /* SQLite's VFS "unix", after it has been turned into the loading VFS. Null if that was too late. */
   sqlite3_vfs* loading_vfs;
   sqlite3_vfs plain_vfs;       /* what "unix" was before */
   sqlite3_vfs* _Atomic target; /* where the loading VFS forwards its calls */
@@ -36,7 +42,6 @@ void discover_instances(void* first);
 struct SqliteInstance* instance_at(const void* address);
 /* Returns the instance that contains this function of SQLite, and adds one if necessary. Null if there are too many. */
 struct SqliteInstance* instance_with(const void* function);
-struct SqliteInstance* instance_with_number(int number);
 
 /* During an open, the connection has chosen its VFS, so the extension is loaded only if that can be the loading VFS. */
 enum LoadMoment { kBeforeOpen, kDuringOpen };
@@ -44,5 +49,8 @@ enum LoadMoment { kBeforeOpen, kDuringOpen };
 /* Loads the extension unless it is loaded or has failed. Other threads wait meanwhile. Returns null if the extension
    now checks every new connection, and otherwise the reason why it does not. */
 const char* load_extension_into(struct SqliteInstance* instance, enum LoadMoment moment);
+
+/* Reports that the named database is about to be opened as a plain file. Returns 1 if the user has allowed that. */
+int allow_unreplicated(const char* path, const char* reason);
 
 #endif

@@ -3,9 +3,11 @@
 
 A folder may include itself, the folders before it in its module, and the modules that its module uses. Admin commands run
 on threads that must not call SQLite, so extension/admin must not include SQLite's API, not even through another header.
+In extension/launcher, the units (a header and the source of the same name) must not include each other in a circle.
 """
 
 import functools
+import graphlib
 import pathlib
 import re
 import sys
@@ -52,9 +54,22 @@ def violations(path: pathlib.Path) -> list[str]:
     return found
 
 
+def circle_in(folder: str) -> list[str]:
+    """Returns a message if the units of `folder` include each other in a circle."""
+    uses: dict[str, set[str]] = {}
+    for path in sorted(pathlib.Path(folder).glob("*.[ch]*")):
+        used = {pathlib.Path(name).stem for name in includes(path) if name.startswith(folder + "/")}
+        uses.setdefault(path.stem, set()).update(used - {path.stem})
+    try:
+        graphlib.TopologicalSorter(uses).prepare()
+    except graphlib.CycleError as error:
+        return [f"{folder}: these units must not include each other in a circle: " + " -> ".join(reversed(error.args[1]))]
+    return []
+
+
 def main() -> None:
     sources = (path for module in FOLDERS for path in sorted(pathlib.Path(module).rglob("*")) if path.suffix in (".h", ".cc", ".c"))
-    found = [line for path in sources for line in violations(path)]
+    found = [line for path in sources for line in violations(path)] + circle_in("extension/launcher")
     print("\n".join(found) or "all includes lead in one direction")
     sys.exit(bool(found))
 
