@@ -1,7 +1,7 @@
 // dqlite-run: starts a program, whose databases are then replicated without a change in it; or runs a node alone.
 //
 // It sets the variables of vfs/options/environment.h, lets the dynamic linker load dqlite-preload.so into the program
-// and its children, and becomes the program. With --serve it stays the program's parent instead (supervisor.h).
+// and its children, and becomes the program. With --serve it stays the program's parent instead (node_process.h).
 #include <unistd.h>
 
 #include <cerrno>
@@ -9,16 +9,15 @@
 #include <cstring>
 #include <filesystem>
 #include <iostream>
+#include <map>
 #include <string>
 #include <vector>
 
-#include "extension/launcher/descriptors.h"
+#include "codec/base/status.h"
+#include "extension/launcher/command_line.h"
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/node_process.h"
-#include "extension/launcher/options.h"
-#include "extension/launcher/program_file.h"
 #include "extension/launcher/reachability.h"
-#include "extension/launcher/supervisor.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
@@ -47,6 +46,76 @@ constexpr const char* kHelp =
     "\n"
     "Each URI parameter is also an option, such as --timeout, --voters or --read (see docs/reference.md), and an\n"
     "environment variable, such as DQLITE_DATABASE, DQLITE_LISTEN or DQLITE_JOIN.\n";
+
+// The command line of dqlite-run.
+struct Options {
+  bool wants_help = false;
+  bool wants_version = false;
+  bool serves = false;                           // --serve
+  bool checks = false;                           // --check
+  bool allows_unreplicated = false;              // --allow-unreplicated
+  std::map<std::string, std::string> variables;  // to be set: DQLITE_LISTEN, db1:9001
+  std::string database;                          // absolute
+  std::vector<std::string> program;              // with its arguments; empty: only the node runs
+};
+
+// `origin`: the option or variable that `typed` comes from.
+Status set_database(const std::string& typed, const char* origin, Options& options) {
+  if (typed.empty()) {
+    return {
+        Code::kInvalid,
+        "no database was specified; name it before the program, as in: dqlite-run --database /path/to/app.db -- PROGRAM"};
+  }
+  const Result<std::string> absolute = vfs::absolute_database_path(typed);
+  if (!absolute) return absolute.status().in(origin);
+  const std::filesystem::path path = vfs::without_links(*absolute);
+  if (Status usable = vfs::check_directory_of(path); !usable) return usable.in(origin);
+  options.database = *absolute;
+  return Status::ok();
+}
+
+// Reads `--name value` and `--name=value` up to `--` or the first word that is no option: the program. `database`: what
+// DQLITE_DATABASE says already; empty if it is not set.
+Result<Options> read_options(const std::vector<std::string>& arguments, const std::string& database) {
+  launcher::CommandSyntax syntax{.flags = {"serve", "check", "allow_unreplicated"},
+                                 .options = {"database"},
+                                 .stops_at_first_word = true};
+  syntax.options.insert(syntax.options.end(), vfs::kParameterNames.begin(), vfs::kParameterNames.end());
+  DQLITE_TRY_VALUE(const launcher::CommandLine line, launcher::read_command_line(arguments, syntax));
+  Options options;
+  options.wants_help = line.wants_help;
+  options.wants_version = line.wants_version;
+  if (options.wants_help || options.wants_version) return options;
+  options.serves = line.flags.contains("serve");
+  options.checks = line.flags.contains("check");
+  options.allows_unreplicated = line.flags.contains("allow_unreplicated");
+  options.program = line.words;
+  if (options.checks && options.program.empty())
+    return Status(Code::kInvalid,
+                  "--check requires a program or a library, as in: dqlite-run --check -- PROGRAM");
+  if (options.checks) return options;
+  for (const auto& [name, value] : line.values) options.variables.emplace(vfs::variable_of(name), value);
+  // An option comes before the environment, also where that has the parameter's other name.
+  if (options.variables.contains("DQLITE_TIMEOUT")) options.variables.emplace("DQLITE_COMMIT_TIMEOUT", "");
+  // The program may change its directory before it opens the database.
+  if (const auto tls = options.variables.find("DQLITE_TLS"); tls != options.variables.end()) {
+    const Result<std::string> path = vfs::key_path_of(tls->second);
+    if (!path) return path.status().in("--tls");
+    if (!path->empty()) tls->second = *path;
+  }
+  if (const auto archive = options.variables.find("DQLITE_ARCHIVE"); archive != options.variables.end()) {
+    const Result<std::string> location = vfs::archive_location_of(archive->second);
+    if (!location) return location.status().in("--archive");
+    if (!location->empty()) archive->second = *location;
+  }
+  if (const auto log = options.variables.find("DQLITE_LOG"); log != options.variables.end())
+    log->second = vfs::log_destination_of(log->second);
+  const auto given = options.variables.extract("DQLITE_DATABASE");
+  const Status set = given ? set_database(given.mapped(), "--database", options)
+                           : set_database(database, "DQLITE_DATABASE", options);
+  if (!set) return set;
+  return options;
+}
 
 int fail(int code, const std::string& message) {
   std::cerr << "dqlite-run: " << message << "\n";
@@ -115,7 +184,7 @@ int become(const std::vector<std::string>& program) {
 }
 
 // Variables with untidy names get their exact ones, since shells do not pass the others on.
-void export_settings(const launcher::Options& options, const std::string& extension) {
+void export_settings(const Options& options, const std::string& extension) {
   const vfs::Settings inherited = vfs::settings_in(environ);
   for (const std::string_view name : vfs::kParameterNames) {
     if (const auto found = inherited.find(std::string(name)); found != inherited.end())
@@ -126,16 +195,8 @@ void export_settings(const launcher::Options& options, const std::string& extens
   ::setenv("DQLITE_EXTENSION", extension.c_str(), 1);
 }
 
-// Returns in the process that is to become the program.
-Status start_node_beside(const std::string& database, const std::string& extension) {
-  launcher::fill_standard_streams();
-  const Result<int> held = launcher::needs_supervisor() ? launcher::fork_under_supervisor() : -1;
-  return held ? launcher::run_node_beside(database, extension, *held) : held.status();
-}
-
 int run(const std::vector<std::string>& words) {
-  const Result<launcher::Options> options =
-      launcher::read_options(words, vfs::settings_in(environ)["database"]);
+  const Result<Options> options = read_options(words, vfs::settings_in(environ)["database"]);
   if (!options) return fail(kUsage, options.status().message());
   if (options->wants_help) return std::cout << kHelp, 0;
   if (options->wants_version) return std::cout << "dqlite-run " DQLITE_VERSION "\n", 0;
@@ -156,7 +217,7 @@ int run(const std::vector<std::string>& words) {
       launcher::reachability_of(launcher::executable_of(options->program[0]));
   if (const Status admitted = admit(reach); !admitted) return fail(1, admitted.message());
   if (options->serves) {
-    if (const Status run = start_node_beside(options->database, extension); !run)
+    if (const Status run = launcher::run_node_beside(options->database, extension); !run)
       return fail(1, run.message());
   }
   if (!reach.accepts_preload) return become(options->program);

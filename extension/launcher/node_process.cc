@@ -3,6 +3,7 @@
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -12,13 +13,17 @@
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
+#include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <iostream>
+#include <numeric>
+#include <string>
 #include <string_view>
+#include <system_error>
 #include <thread>
+#include <vector>
 
-#include "extension/launcher/descriptors.h"
 #include "extension/launcher/installed_files.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
@@ -29,6 +34,132 @@ extern "C" {
 
 namespace dqlite::launcher {
 namespace {
+
+// Closes all descriptors but standard error and `kept`. Otherwise whoever waits for the end of the program's output,
+// or has passed it a socket, would wait for this process, too.
+void give_up_descriptors(std::initializer_list<int> kept) {
+  const int nothing = ::open("/dev/null", O_RDWR);
+  ::dup2(nothing, STDIN_FILENO);
+  ::dup2(STDERR_FILENO, STDOUT_FILENO);
+  std::vector<int> inherited;
+  std::error_code ignored;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", ignored))
+    inherited.push_back(std::stoi(entry.path().filename()));
+  if (inherited.empty()) {  // there is no /proc
+    inherited.resize(static_cast<size_t>(std::clamp(::sysconf(_SC_OPEN_MAX), 0L, 65536L)));
+    std::iota(inherited.begin(), inherited.end(), 0);
+  }
+  for (const int descriptor : inherited) {
+    if (descriptor > STDERR_FILENO && std::ranges::count(kept, descriptor) == 0) ::close(descriptor);
+  }
+}
+
+// Opens /dev/null for each standard stream that is closed, so that no pipe or database file gets its number.
+void fill_standard_streams() {
+  for (const int stream : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) {
+    if (::fcntl(stream, F_GETFD) < 0) ::open("/dev/null", O_RDWR | O_CLOEXEC);
+  }
+}
+
+// --- the supervisor of --serve ---
+
+// A node needs a few seconds at most. This limit is for one that is stopped, or whose disk hangs.
+constexpr int kNodeExitMs = 30000;
+// Shells report a program that a signal has ended with this plus its number.
+constexpr int kSignalExitBase = 128;
+
+bool variable_is(const char* name, pid_t process) {
+  const char* value = std::getenv(name);
+  return value != nullptr && value == std::to_string(process);
+}
+
+// Job control must stop this process together with the program, or the shell would not notice.
+sigset_t supervised_signals() {
+  sigset_t signals;
+  sigfillset(&signals);
+  for (const int signal : {SIGTSTP, SIGTTIN, SIGTTOU}) sigdelset(&signals, signal);
+  return signals;
+}
+
+// A terminal signals the whole process group, but a hangup goes only to the leader of the session.
+bool is_for_program(const siginfo_t& signal, pid_t program) {
+  if (signal.si_code == SI_KERNEL) return signal.si_signo == SIGHUP || signal.si_signo == SIGALRM;
+  return signal.si_pid != program;
+}
+
+// Returns the program's status, as waitpid() reports it.
+int wait_for_program(pid_t program, const sigset_t& signals) {
+  for (;;) {
+    siginfo_t signal{};
+    if (::sigwaitinfo(&signals, &signal) < 0) continue;
+    if (signal.si_signo != SIGCHLD) {
+      if (is_for_program(signal, program)) ::kill(program, signal.si_signo);
+      continue;
+    }
+    int status = 0;
+    for (pid_t child = 0; (child = ::waitpid(-1, &status, WNOHANG)) > 0;) {
+      if (child == program) return status;
+    }
+  }
+}
+
+[[noreturn]] void exit_like(int status) {
+  if (WIFEXITED(status)) ::_exit(WEXITSTATUS(status));
+  const int signal = WTERMSIG(status);
+  ::prctl(PR_SET_DUMPABLE, 0);  // the program's core dump must not be overwritten
+  std::signal(signal, SIG_DFL);
+  sigset_t only;
+  sigemptyset(&only);
+  sigaddset(&only, signal);
+  ::sigprocmask(SIG_UNBLOCK, &only, nullptr);
+  ::raise(signal);
+  ::_exit(kSignalExitBase + signal);  // process 1 cannot kill itself
+}
+
+Status cannot_supervise() {
+  return {Code::kFull, std::string("--serve: cannot start a second process: ") + std::strerror(errno)};
+}
+
+// False if a service manager has started this process. It must be able to address the program itself, and it waits
+// for all processes of the service anyway.
+bool needs_supervisor() {
+  if (::getpid() == 1) return true;
+  return !variable_is("SYSTEMD_EXEC_PID", ::getpid()) && std::getenv("NOTIFY_SOCKET") == nullptr;
+}
+
+// Forks, and returns in the child, with a close-on-exec descriptor that the node must hold until it exits.
+//
+// The parent never returns. It passes signals on to the child and reaps orphans. When the child has exited and the
+// descriptor is closed, it exits as the child did. If the parent is killed, the child is killed, too.
+Result<int> fork_under_supervisor() {
+  int node_pipe[2];
+  if (::pipe2(node_pipe, O_CLOEXEC) != 0) return cannot_supervise();
+  const sigset_t signals = supervised_signals();
+  sigset_t first_mask;
+  ::sigprocmask(SIG_BLOCK, &signals, &first_mask);
+  const auto first_action = std::signal(SIGCHLD, SIG_DFL);  // while it is ignored, no exit status is kept
+  const pid_t supervisor = ::getpid();
+  const pid_t program = ::fork();
+  if (program < 0) return cannot_supervise();
+  if (program == 0) {
+    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (::getppid() != supervisor) ::_exit(1);
+    // Socket activation names the process that may use the sockets.
+    if (variable_is("LISTEN_PID", supervisor)) ::setenv("LISTEN_PID", std::to_string(::getpid()).c_str(), 1);
+    std::signal(SIGCHLD, first_action);
+    ::sigprocmask(SIG_SETMASK, &first_mask, nullptr);
+    ::close(node_pipe[0]);
+    return node_pipe[1];
+  }
+  give_up_descriptors({node_pipe[0]});
+  const int status = wait_for_program(program, signals);
+  pollfd node_exit{node_pipe[0], POLLIN, 0};
+  while (::poll(&node_exit, 1, kNodeExitMs) < 0 && errno == EINTR) {
+  }
+  exit_like(status);
+}
+
+// --- the node ---
 
 constexpr size_t kMessageBytes = 1024;
 constexpr std::string_view kSqliteHeader = "SQLite format 3";
@@ -145,7 +276,9 @@ Status run_node(const std::string& database, const std::string& extension) {
   return serve(database, extension, 0, -1);
 }
 
-Status run_node_beside(const std::string& database, const std::string& extension, int held) {
+Status run_node_beside(const std::string& database, const std::string& extension) {
+  fill_standard_streams();
+  DQLITE_TRY_VALUE(const int held, needs_supervisor() ? fork_under_supervisor() : Result<int>(-1));
   const pid_t program = ::getpid();
   int opened[2];
   if (::pipe2(opened, O_CLOEXEC) != 0)

@@ -18,6 +18,9 @@ struct Reachability {
   bool accepts_preload = true;  // false if the preloaded library would keep the program from starting
 };
 
+// Returns the file that `command` runs, found in PATH if it has no slash; of a script, the interpreter. Empty if there is
+// none.
+std::string executable_of(const std::string& command);
 Reachability reachability_of(const std::string& file);
 
 }  // namespace dqlite::launcher
