@@ -45,7 +45,7 @@ class BatchEncoder {
   Status finish() {
     if (flushed_ == position_.offset) return segment_.file->append_synced(flushed_, buffer_);
     Status status = flush();
-    return status ? segment_.file->sync_data() : status;
+    return status ? segment_.file->sync() : status;
   }
 
   [[nodiscard]] uint64_t end() const { return flushed_ + buffer_.size(); }

@@ -120,7 +120,7 @@ Status replace_file(Disk& disk, const std::string& directory, const std::string&
   if (left_over) DQLITE_TRY(disk.remove(fresh));
   DQLITE_TRY_VALUE(std::unique_ptr<File> file, disk.open(fresh, true));
   DQLITE_TRY(file->write(0, bytes));
-  DQLITE_TRY(file->sync_data());
+  DQLITE_TRY(file->sync());
   DQLITE_TRY(disk.rename(fresh, path));
   return disk.sync_directory(directory);
 }
@@ -153,7 +153,7 @@ Status rewrite_copies(Disk& disk, const std::string& path, ByteView bytes) {
   size_t half = bytes.size() / 2;
   for (size_t at : {size_t{0}, half}) {
     DQLITE_TRY(file->write(at, bytes.subspan(at, half)));
-    DQLITE_TRY(file->sync_data());
+    DQLITE_TRY(file->sync());
   }
   return Status::ok();
 }

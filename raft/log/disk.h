@@ -27,12 +27,12 @@ class File {
   virtual Status write(uint64_t offset, ByteView bytes) = 0;
   // Calls fdatasync. A failure is kIo and final for the node: a sync is never retried. It also fails if
   // somebody unlinked the file, since what is written to it then is lost.
-  virtual Status sync_data() = 0;
+  virtual Status sync() = 0;
   // Writes and syncs, in the fastest way there is. The file must have only zeros from `offset` on. Used by
   // one thread at a time.
   virtual Status append_synced(uint64_t offset, ByteView bytes) {
     Status written = write(offset, bytes);
-    return written ? sync_data() : written;
+    return written ? sync() : written;
   }
   // Tells that no `append_synced` follows, so that what it needs can be freed.
   virtual void end_appends() {}

@@ -67,7 +67,7 @@ class PosixFile : public File {
     return error == 0 ? Status::ok() : failed_at("writing", offset + done, error);
   }
 
-  Status sync_data() override {
+  Status sync() override {
     if (fdatasync(descriptor_) != 0) return {Code::kIo, failed("sync", path_, errno).message()};
     return check_name();
   }

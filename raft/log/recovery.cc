@@ -209,7 +209,7 @@ Status Recovery::write_again(const Segment& segment, uint64_t from, uint64_t kee
     }
     DQLITE_TRY(segment.file->write(at, piece));
   }
-  return segment.file->sync_data();
+  return segment.file->sync();
 }
 
 Status Recovery::make_durable(size_t active) {

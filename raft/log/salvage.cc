@@ -39,7 +39,7 @@ Status copy_readable(Disk& disk, const ReadablePart& readable, const std::string
     }
     DQLITE_TRY(copy->file->write(at, piece));
   }
-  return copy->file->sync_data();
+  return copy->file->sync();
 }
 
 }  // namespace

@@ -65,7 +65,7 @@ Status fill(File& file, const SegmentHeader& header) {
     DQLITE_TRY(file.write(at, piece));
     // Every piece is synced: if the disk had the whole file to write at once, the syncs of commits would wait
     // for it.
-    DQLITE_TRY(file.sync_data());
+    DQLITE_TRY(file.sync());
   }
   return Status::ok();
 }

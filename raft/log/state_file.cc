@@ -99,7 +99,7 @@ Status StateFile::write_slot(int slot, ByteView bytes) {
     return open_slot(slot);
   }
   DQLITE_TRY(slots_[slot].file->write(0, bytes));
-  return slots_[slot].file->sync_data();
+  return slots_[slot].file->sync();
 }
 
 Status StateFile::write_older_slot(ByteView body) {

@@ -209,7 +209,7 @@ mutation("a torn batch is taken for damage", RECOVERY,
          "evidence.batch > replay_.expected_batch()", "evidence.batch >= replay_.expected_batch()")
 mutation("damage is taken for a torn tail", RECOVERY, "  if (evidence.batch > replay_.expected_batch()) {", "  if (false) {")
 mutation("a lost committed entry is taken for a torn tail", RECOVERY, "  if (commit >= replay_.next_index()) {", "  if (false) {")
-mutation("recovery does not sync what it found", RECOVERY, "  return segment.file->sync_data();", "  return Status::ok();")
+mutation("recovery does not sync what it found", RECOVERY, "  return segment.file->sync();", "  return Status::ok();")
 mutation("recovery does not write the last batch again", RECOVERY,
          "uint64_t keep_until = holds_last ? last.end : kSegmentHeaderBytes;", "uint64_t keep_until = kSegmentHeaderBytes;",
          "write_again(segment, holds_last ? last.begin : keep_until, keep_until, zero_until)",
@@ -248,7 +248,7 @@ mutation("a failed sync is tried again", WRITER,
 mutation("a batch is not synced", WRITER, "return segment_.file->append_synced(flushed_, buffer_);",
          "return segment_.file->write(flushed_, buffer_);")
 mutation("term and vote go over their newest copy", "raft/log/state_file.cc", "int slot = 1 - newest_;", "int slot = newest_;")
-mutation("term and vote are not synced", "raft/log/state_file.cc", "  return slots_[slot].file->sync_data();", "  return Status::ok();")
+mutation("term and vote are not synced", "raft/log/state_file.cc", "  return slots_[slot].file->sync();", "  return Status::ok();")
 mutation("with one bad copy of term and vote the older one counts silently", "raft/log/state_file.cc",
          "  if (!contents[0] && !contents[1]) {", "  if (!contents[0] && !contents[1]) return false;\n  if (false) {")
 

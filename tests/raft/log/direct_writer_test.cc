@@ -23,7 +23,7 @@ TEST_GROUP(DirectWriter) {
     file = std::move(*created);
     expected.assign(600 << 10, 0);
     OK(file->write(0, expected));
-    OK(file->sync_data());
+    OK(file->sync());
     // A prepared segment gets its name in the same way.
     OK(disk.rename(directory.path() + "/spare", directory.path() + "/live"));
   }
@@ -61,7 +61,7 @@ TEST(DirectWriter, what_was_written_the_long_way_in_between_stays) {
     OK(file->write(end, bytes));
     std::copy(bytes.begin(), bytes.end(), expected.begin() + static_cast<ptrdiff_t>(end));
     end += bytes.size();
-    if (i % 2 == 0) OK(file->sync_data());
+    if (i % 2 == 0) OK(file->sync());
   }
   check_content();
 }

@@ -72,7 +72,7 @@ class FaultDisk::FaultFile : public File {
     return fits ? Status::ok() : Status(Code::kFull, "write to " + path_ + " failed: no space left");
   }
 
-  Status sync_data() override {
+  Status sync() override {
     std::lock_guard lock(disk_.mutex_);
     Outcome outcome = outcome_of_call();
     if (outcome == Outcome::kNormal) disk_.sync_calls_++;

@@ -29,7 +29,7 @@ TEST_GROUP(PosixDisk) {
 TEST(PosixDisk, what_was_written_is_read_and_a_read_ends_at_the_files_end) {
   std::unique_ptr<File> file = create("a");
   OK(file->write(3, Bytes{1, 2, 3}));
-  OK(file->sync_data());
+  OK(file->sync());
   LONGS_EQUAL(6, *file->size());
   Bytes bytes(10, 0xEE);
   LONGS_EQUAL(4, *file->read(2, bytes));
