@@ -44,7 +44,7 @@ Result<RememberedParameters> RememberedParameters::read(const std::string& node_
   RememberedParameters parameters;
   parameters.node_directory_ = node_directory;
   const std::string path = node_directory + "/" + kParametersFile;
-  const Result<Bytes> text = raft::read_whole_file(raft::posix_disk(), path);
+  const Result<Bytes> text = base::read_whole_file(raft::posix_disk(), path);
   if (text.status().code() == Code::kFull) return text.status();
   const auto copies = read_checked_parameters(node_directory);
   if (!raft::is_file_damage(copies.status())) DQLITE_TRY(copies);
@@ -99,7 +99,7 @@ Status RememberedParameters::store() const {
   const uint64_t sequence = copies && !copies->empty() ? copies->front().sequence + 1 : 1;
   DQLITE_TRY(raft::replace_mirrored(raft::posix_disk(), node_directory_, kCheckedParametersFile,
                                     raft::encode_checked(kCheckedParametersMagic, sequence, body)));
-  return raft::replace_file(raft::posix_disk(), node_directory_, kParametersFile, body);
+  return base::replace_file(raft::posix_disk(), node_directory_, kParametersFile, body);
 }
 
 }  // namespace dqlite::extension

@@ -48,7 +48,7 @@ std::string RestoredFiles::path_of(uint64_t id) const {
 
 Result<std::string> RestoredFiles::recover(const raft::ClusterId& cluster) {
   raft::Disk& disk = raft::posix_disk();
-  const Result<Bytes> at = raft::read_whole_file(disk, node_directory() + "/" + kRestoringFile);
+  const Result<Bytes> at = base::read_whole_file(disk, node_directory() + "/" + kRestoringFile);
   if (at.status().code() == Code::kNotFound) return std::string();
   DQLITE_TRY(at);
   if (!cluster.is_set()) {
@@ -56,7 +56,7 @@ Result<std::string> RestoredFiles::recover(const raft::ClusterId& cluster) {
     return std::string(at->begin(), at->end());
   }
   const Result<Bytes> listed =
-      raft::read_whole_file(disk, node_directory() + "/" + kRestoredPrefix + cluster.text());
+      base::read_whole_file(disk, node_directory() + "/" + kRestoredPrefix + cluster.text());
   if (listed.status().code() != Code::kNotFound) {
     Result<vfs::SnapshotHeader> header = listed ? vfs::decode_snapshot_header(*listed) : listed.status();
     if (!header) return header.status().in("cannot read the list of the restored databases");
@@ -67,7 +67,7 @@ Result<std::string> RestoredFiles::recover(const raft::ClusterId& cluster) {
 }
 
 Status RestoredFiles::remember(const std::string& at) {
-  return raft::replace_file(raft::posix_disk(), node_directory(), kRestoringFile,
+  return base::replace_file(raft::posix_disk(), node_directory(), kRestoringFile,
                             Bytes(at.begin(), at.end()));
 }
 
@@ -114,7 +114,7 @@ Status RestoredFiles::replay_all(archive::ObjectStore& objects, archive::Restore
 }
 
 Status RestoredFiles::prepare(const raft::ClusterId& cluster) {
-  return raft::replace_file(raft::posix_disk(), node_directory(), kRestoredPrefix + cluster.text(),
+  return base::replace_file(raft::posix_disk(), node_directory(), kRestoredPrefix + cluster.text(),
                             vfs::encode(header_));
 }
 

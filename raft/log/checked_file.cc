@@ -78,23 +78,9 @@ Result<CheckedContent> decode_checked(uint32_t magic, ByteView file, const std::
   return std::move(*newest);
 }
 
-Result<Bytes> read_whole_file(Disk& disk, const std::string& path) {
-  DQLITE_TRY_VALUE(std::unique_ptr<File> file, disk.open(path, false));
-  DQLITE_TRY_VALUE(uint64_t size, file->size());
-  if (size > kMaxCheckedFileBytes) {
-    return Status(Code::kCorrupt, path + " is corrupt: it is " + std::to_string(size) +
-                                      " bytes long, but the maximum is " +
-                                      std::to_string(kMaxCheckedFileBytes));
-  }
-  Bytes bytes(size);
-  DQLITE_TRY_VALUE(size_t got, file->read(0, bytes));
-  bytes.resize(got);
-  return bytes;
-}
-
 Result<CheckedContent> read_checked(Disk& disk, uint32_t magic, const std::string& path,
                                     uint32_t newest_version) {
-  const Result<Bytes> file = read_whole_file(disk, path);
+  const Result<Bytes> file = base::read_whole_file(disk, path);
   return file ? decode_checked(magic, *file, path, newest_version) : file.status();
 }
 
@@ -113,21 +99,9 @@ Status remove_file(Disk& disk, const std::string& directory, const std::string& 
   return removed ? disk.sync_directory(directory) : removed;
 }
 
-Status replace_file(Disk& disk, const std::string& directory, const std::string& name, ByteView bytes) {
-  std::string path = directory + "/" + name;
-  std::string fresh = path + ".new";
-  DQLITE_TRY_VALUE(bool left_over, disk.exists(fresh));
-  if (left_over) DQLITE_TRY(disk.remove(fresh));
-  DQLITE_TRY_VALUE(std::unique_ptr<File> file, disk.open(fresh, true));
-  DQLITE_TRY(file->write(0, bytes));
-  DQLITE_TRY(file->sync());
-  DQLITE_TRY(disk.rename(fresh, path));
-  return disk.sync_directory(directory);
-}
-
 Status replace_mirrored(Disk& disk, const std::string& directory, const std::string& name, ByteView bytes) {
-  DQLITE_TRY(replace_file(disk, directory, name, bytes));
-  return replace_file(disk, directory, name + kMirrorSuffix, bytes);
+  DQLITE_TRY(base::replace_file(disk, directory, name, bytes));
+  return base::replace_file(disk, directory, name + kMirrorSuffix, bytes);
 }
 
 Result<std::vector<CheckedContent>> read_mirrored(Disk& disk, uint32_t magic, const std::string& path) {

@@ -32,7 +32,6 @@
 namespace dqlite::raft {
 
 constexpr size_t kCopyAlignment = 4096;
-constexpr uint64_t kMaxCheckedFileBytes = 64 << 20;
 
 struct CheckedContent {
   uint64_t sequence = 0;
@@ -51,7 +50,6 @@ Bytes encode_checked(uint32_t magic, uint64_t sequence, ByteView body, uint32_t 
 Result<CheckedContent> decode_checked(uint32_t magic, ByteView file, const std::string& path,
                                       uint32_t newest_version = 1);
 
-Result<Bytes> read_whole_file(Disk& disk, const std::string& path);
 // Reads and decodes the file at `path`.
 Result<CheckedContent> read_checked(Disk& disk, uint32_t magic, const std::string& path,
                                     uint32_t newest_version = 1);
@@ -60,9 +58,6 @@ Result<std::optional<CheckedContent>> read_checked_if_exists(Disk& disk, uint32_
                                                              const std::string& path);
 // Removes `<directory>/<name>` durably, if it exists.
 Status remove_file(Disk& disk, const std::string& directory, const std::string& name);
-
-// Replaces `<directory>/<name>` by `bytes`, durably and atomically: new file, sync, rename, directory sync.
-Status replace_file(Disk& disk, const std::string& directory, const std::string& name, ByteView bytes);
 
 // A mirrored file is stored as `<name>` and `<name>.copy`, because its loss could not be noticed otherwise. The two may
 // differ after a crash or a failure, and older versions maintain only the first.

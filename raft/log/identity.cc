@@ -116,7 +116,7 @@ Status IdentityFile::find_location() {
 
 Status IdentityFile::load() {
   std::string path = directory_ + "/" + kIdentityName;
-  const Result<Bytes> bytes = read_whole_file(disk_, path);
+  const Result<Bytes> bytes = base::read_whole_file(disk_, path);
   const Result<CheckedContent> content =
       bytes ? decode_checked(kIdentityMagic, *bytes, path, kSupportedFeatureLevel) : bytes.status();
   if (is_file_damage(content.status())) return lost_identity(content.status());
@@ -185,7 +185,7 @@ Status IdentityFile::store(const Identity& identity, uint32_t level) {
   Bytes bytes = encode_checked(kIdentityMagic, sequence_ + 1, write_fields(identity), level, flags_);
   Status status = bytes.size() == in_place_size_
                       ? rewrite_copies(disk_, directory_ + "/" + kIdentityName, bytes)
-                      : replace_file(disk_, directory_, kIdentityName, bytes);
+                      : base::replace_file(disk_, directory_, kIdentityName, bytes);
   if (!status) {
     in_place_size_ = 0;  // a copy may be torn: the next write must not touch the other one
     return status.in("saving the node's identity");
@@ -258,8 +258,8 @@ Status IdentityFile::store_peers(std::map<uint64_t, uint64_t> peers) {
     writer.u64(peer);
     writer.u64(counter);
   }
-  Status status =
-      replace_file(disk_, directory_, kPeersName, encode_checked(kPeersMagic, peers_sequence_ + 1, body));
+  Status status = base::replace_file(disk_, directory_, kPeersName,
+                                     encode_checked(kPeersMagic, peers_sequence_ + 1, body));
   if (!status) return status.in("saving the boot counters of peers");
   peers_sequence_++;
   MutexLock lock(mutex_);

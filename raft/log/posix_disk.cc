@@ -45,16 +45,16 @@ void keep_in_place(int descriptor) {
 // The list is leaked on purpose: a file may be closed after the static destructors ran.
 base::Descriptors& open_files = *new base::Descriptors;
 
-class PosixFile : public File {
+class DiskFile : public File {
  public:
-  PosixFile(std::string path, int descriptor)
+  DiskFile(std::string path, int descriptor)
       : path_(std::move(path)), descriptor_(descriptor), slot_(open_files.add(descriptor)) {}
-  ~PosixFile() override {
+  ~DiskFile() override {
     base::Descriptors::remove(slot_);
     base::close_file(descriptor_);
   }
-  PosixFile(const PosixFile&) = delete;
-  PosixFile& operator=(const PosixFile&) = delete;
+  DiskFile(const DiskFile&) = delete;
+  DiskFile& operator=(const DiskFile&) = delete;
 
   Result<size_t> read(uint64_t offset, std::span<uint8_t> out) override {
     const auto [done, error] = base::read_at(descriptor_, offset, out);
@@ -118,7 +118,7 @@ class PosixDisk : public Disk {
     if (descriptor < 0) return failed(create ? "creation" : "opening", path, errno);
     if (create) keep_in_place(descriptor);
     return base::close_unless_owned(
-        descriptor, [&] { return std::unique_ptr<File>(std::make_unique<PosixFile>(path, descriptor)); });
+        descriptor, [&] { return std::unique_ptr<File>(std::make_unique<DiskFile>(path, descriptor)); });
   }
 
   Status make_directory(const std::string& path) override {

@@ -95,7 +95,7 @@ Result<bool> StateFile::load() {
 
 Status StateFile::write_slot(int slot, ByteView bytes) {
   if (!slots_[slot].file) {
-    DQLITE_TRY(replace_file(disk_, directory_, name(slot), bytes));
+    DQLITE_TRY(base::replace_file(disk_, directory_, name(slot), bytes));
     return open_slot(slot);
   }
   DQLITE_TRY(slots_[slot].file->write(0, bytes));

@@ -13,7 +13,8 @@ constexpr char kLevelsName[] = "levels";
 
 Status write_announced_levels(Disk& disk, const std::string& directory,
                               const std::vector<AnnouncedLevel>& levels) {
-  return replace_file(disk, directory, kLevelsName, encode_checked(kLevelsMagic, 1, write_fields(levels)));
+  return base::replace_file(disk, directory, kLevelsName,
+                            encode_checked(kLevelsMagic, 1, write_fields(levels)));
 }
 
 std::vector<AnnouncedLevel> read_announced_levels(Disk& disk, const std::string& directory) {

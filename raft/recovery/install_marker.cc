@@ -13,7 +13,7 @@ constexpr char kName[] = "installing";
 
 Status write_install_marker(Disk& disk, const std::string& directory, const LogStart& start) {
   const Bytes body = write_fields(start.last, start.configuration_index, encode(start.configuration));
-  return replace_file(disk, directory, kName, encode_checked(kMarkerMagic, 1, body));
+  return base::replace_file(disk, directory, kName, encode_checked(kMarkerMagic, 1, body));
 }
 
 Result<std::optional<LogStart>> read_install_marker(Disk& disk, const std::string& directory) {

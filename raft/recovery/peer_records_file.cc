@@ -14,7 +14,7 @@ constexpr char kHeardName[] = "heard";
 Status write_peer_records(Disk& disk, const std::string& directory, const ClusterId& cluster,
                           const HeardCommit& heard) {
   const Bytes body = write_fields(cluster, heard.entry, heard.in);
-  return replace_file(disk, directory, kHeardName, encode_checked(kHeardMagic, 1, body));
+  return base::replace_file(disk, directory, kHeardName, encode_checked(kHeardMagic, 1, body));
 }
 
 HeardCommit read_peer_records(Disk& disk, const std::string& directory, const ClusterId& cluster) {

@@ -125,6 +125,10 @@ class FaultFiles : public Files {
   Status remove(const std::string& path) override;
   Status sync_directory(const std::string& path) override;
   Result<uint64_t> free_bytes(const std::string&) override { return UINT64_MAX; }
+  Status link(const std::string& from, const std::string&) override {
+    return {Code::kUnsupported, "cannot link " + from};
+  }
+  Status make_directory(const std::string&) override { return Status::ok(); }
   void close_after_fork() override {}
 
  private:

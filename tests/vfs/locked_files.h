@@ -63,6 +63,10 @@ class LockedFiles : public Files {
     std::lock_guard lock(*mutex_);
     return files_.free_bytes(path);
   }
+  Status link(const std::string& from, const std::string&) override {
+    return {Code::kUnsupported, "cannot link " + from};
+  }
+  Status make_directory(const std::string&) override { return Status::ok(); }
   void close_after_fork() override {}
 
  private:

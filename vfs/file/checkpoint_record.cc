@@ -184,12 +184,9 @@ Status RecordStore::write(RecordSlot slot, const CheckpointRecord& record) {
                                 " bytes, and a checkpoint record has room for " +
                                 std::to_string(kBlockSize - (bytes.size() - record.name.size()))};
   }
-  const std::string unfinished = stem_ + ".new";
-  DQLITE_TRY_VALUE(auto file, files_.open(unfinished, true));
-  DQLITE_TRY(file->write(0, bytes));
-  DQLITE_TRY(file->sync());
-  DQLITE_TRY(files_.rename(unfinished, path(slot)));
-  return files_.sync_directory(node_directory_);
+  const std::string name = "db-" + std::to_string(database_);
+  return base::replace_file(files_, node_directory_, name + (slot == RecordSlot::kA ? ".a" : ".b"), bytes,
+                            name + ".new");
 }
 
 Status RecordStore::write_end(RecordSlot slot, const CheckpointRecord& record, const FileInfo& info) {

@@ -1,19 +1,16 @@
-// The files of a node, as its databases use them: an interface over the operating system, behind which tests
-// inject faults.
+// The file system (codec/base/file_system.h), as the databases use it. They need what SQLite's locking asks for:
+// open-file-description locks, and descriptors that are closed only while the application has no lock on the file [V-C6].
 //
-// raft/log/disk.h is the counterpart for the Raft log. The two are separate because `vfs` and `raft` do not
-// include each other, and because databases need what SQLite's locking asks for: open-file-description locks,
-// and descriptors that are closed only while the application has no lock on the file [V-C6].
-//
-// All calls block. Several threads may read a file at once.
+// Failures have the codes of base::code_of. `remove` is ok if there is no such file. `make_directory` gives access to those
+// who may write the parent. `sync_directory` returns kUnsupported if the file system cannot sync directories, and kRefused
+// if the directory may not be read.
 #pragma once
 
 #include <cstdint>
 #include <memory>
 #include <string>
-#include <vector>
 
-#include "codec/base/status.h"
+#include "codec/base/file_system.h"
 #include "codec/bytes.h"
 
 namespace dqlite::vfs {
@@ -30,16 +27,9 @@ struct FileInfo {
 
 enum class LockKind : uint8_t { kNone, kRead, kWrite };
 
-class DataFile {
+// `sync` calls fsync. After it has failed, every later `sync` fails, too.
+class DataFile : public base::File {
  public:
-  virtual ~DataFile() = default;
-  // Returns fewer bytes than asked for only at the end of the file.
-  virtual Result<size_t> read(uint64_t offset, std::span<uint8_t> out) = 0;
-  virtual Status write(uint64_t offset, ByteView bytes) = 0;
-  virtual Status truncate(uint64_t size) = 0;
-  // Syncs data and size. A failure is final: the kernel may have dropped the pages, so every later call
-  // fails, too.
-  virtual Status sync() = 0;
   // Write-back ahead of `sync`: `begin_write_back` starts writing dirty pages to the disk, and waits for
   // those of the call before. Callers that write much call it every kWriteBackBytes. Then the final `sync` is
   // short, and the small writes of the Raft log do not queue behind a lot of data. Best effort: a failure
@@ -47,6 +37,10 @@ class DataFile {
   static constexpr uint64_t kWriteBackBytes = 256 << 10;
   virtual void begin_write_back() {}
   virtual Result<FileInfo> info() = 0;
+  Result<uint64_t> size() override {
+    DQLITE_TRY_VALUE(const FileInfo found, info());
+    return found.size_bytes;
+  }
   // Drops the file from the page cache, so that the next reads come from the disk. Best effort.
   virtual void forget_cached() {}
   // True if this process or another one has the file open apart from this object, and where the system cannot
@@ -59,9 +53,8 @@ class DataFile {
   virtual Status copy_owner_to(const std::string& path) = 0;
 };
 
-class Files {
+class Files : public base::FileSystem {
  public:
-  virtual ~Files() = default;
   // Opens a database file: returns the same object for the same inode. Its locks end with its last owner. An idle
   // one may have no descriptor (vfs/os/virtual_file.h).
   virtual Result<std::shared_ptr<DataFile>> open_database(const std::string& path, bool create) = 0;
@@ -79,28 +72,23 @@ class Files {
   }
   // True if permissions, or a read-only file system, keep this process from reading or writing the file.
   virtual bool is_forbidden(const std::string& /*path*/) { return false; }
-  virtual Result<bool> exists(const std::string& path) = 0;
   // Describes a file without opening it; kNotFound if there is none.
   virtual Result<FileInfo> path_info(const std::string& path) = 0;
-  virtual Result<std::vector<std::string>> list(const std::string& directory) = 0;
-  virtual Status rename(const std::string& from, const std::string& to) = 0;
   // Gives `to` the owner and the permissions of `from`.
   virtual Status copy_owner(const std::string& from, const std::string& to) = 0;
   // Renames like `rename`, but returns kRefused if `to` exists, and leaves that file alone.
   virtual Status rename_new(const std::string& from, const std::string& to) = 0;
-  // Gives a file a second name. Fails if `to` exists, or if the file system cannot do that.
-  virtual Status link(const std::string& from, const std::string& /*to*/) {
-    return {Code::kUnsupported, "cannot link " + from};
-  }
-  // Creates a directory for those who may write its parent; ok if it exists.
-  virtual Status make_directory(const std::string& /*path*/) { return Status::ok(); }
-  virtual Status remove(const std::string& path) = 0;  // ok if there is no such file
-  // kUnsupported: the file system cannot sync directories; kRefused: the directory may not be read.
-  virtual Status sync_directory(const std::string& path) = 0;
-  // Returns how much more this process may store on the file system of `path`; a quota may allow less.
-  virtual Result<uint64_t> free_bytes(const std::string& path) = 0;
   // Closes every descriptor that this object still holds. Called in a forked child.
   virtual void close_after_fork() = 0;
+
+  Result<std::shared_ptr<base::File>> open_existing(const std::string& path) final {
+    DQLITE_TRY_VALUE(std::shared_ptr<base::File> file, open(path, false));
+    return file;
+  }
+  Result<std::shared_ptr<base::File>> create_empty(const std::string& path) final {
+    DQLITE_TRY_VALUE(std::shared_ptr<base::File> file, open(path, true));
+    return file;
+  }
 };
 
 Files& posix_files();

@@ -29,23 +29,16 @@ void encode_catalog_change(const CatalogChange& change, Bytes& out) {
 }  // namespace
 
 Result<Bytes> CatalogFile::read_file(const char* name) {
-  Result<Bytes> content = [&]() -> Result<Bytes> {
-    DQLITE_TRY_VALUE(const std::shared_ptr<DataFile> file, files_.open(node_directory_ + name, false));
-    DQLITE_TRY_VALUE(const FileInfo info, file->info());
-    Bytes bytes(std::min(info.size_bytes, kLargestCatalogBytes));
-    DQLITE_TRY(file->read(0, bytes));
-    return bytes;
-  }();
+  Result<Bytes> content = base::read_whole_file(files_, node_directory_ + name, kLargestCatalogBytes);
   if (content || content.status().code() == Code::kFull) return content;
   if (content.status().code() != Code::kNotFound) base::queue_log(content.status().message());
   return Bytes();
 }
 
+// Unlike base::replace_file, this moves aside what cannot be replaced, such as a directory.
 Status CatalogFile::replace_file(const char* name, ByteView bytes) {
   const std::string path = node_directory_ + name;
-  DQLITE_TRY_VALUE(const std::shared_ptr<DataFile> file, files_.open(path + ".new", true));
-  DQLITE_TRY(file->write(0, bytes));
-  DQLITE_TRY(file->sync());
+  DQLITE_TRY(base::write_whole_file(files_, path + ".new", bytes));
   Status renamed = files_.rename(path + ".new", path);
   if (renamed.code() == Code::kRefused && free_name(files_, path))
     renamed = files_.rename(path + ".new", path);

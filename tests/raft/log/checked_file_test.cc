@@ -76,7 +76,7 @@ TEST(CheckedFile, rewriting_copies_leaves_one_whole_at_every_byte) {
   FaultDisk disk;
   OK(disk.make_directory("d"));
   OK(disk.sync_directory("."));
-  OK(replace_file(disk, "d", "f", encode_checked(kMagic, 1, Bytes(100, 1))));
+  OK(base::replace_file(disk, "d", "f", encode_checked(kMagic, 1, Bytes(100, 1))));
   for (uint64_t call = 1; call <= 4; call++) {
     for (uint64_t seed = 0; seed < 20; seed++) {
       std::unique_ptr<FaultDisk> copy = disk.clone();
@@ -95,16 +95,16 @@ TEST(CheckedFile, replacing_leaves_the_old_file_or_the_new_one) {
   FaultDisk disk;
   OK(disk.make_directory("d"));
   OK(disk.sync_directory("."));
-  OK(replace_file(disk, "d", "f", Bytes(2000, 1)));
+  OK(base::replace_file(disk, "d", "f", Bytes(2000, 1)));
   for (uint64_t call = 1; call <= 5; call++) {
     for (uint64_t seed = 0; seed < 20; seed++) {
       std::unique_ptr<FaultDisk> copy = disk.clone();
       copy->crash_at(call);
-      CHECK_FALSE(replace_file(*copy, "d", "f", Bytes(3000, 2)).is_ok());
+      CHECK_FALSE(base::replace_file(*copy, "d", "f", Bytes(3000, 2)).is_ok());
       copy->power_loss(FaultDisk::Survival::kRandom, seed);
       Bytes content = copy->content("d/f");
       CHECK(content == Bytes(2000, 1) || content == Bytes(3000, 2));
-      OK(replace_file(*copy, "d", "f", Bytes(10, 3)));  // works whatever files the crash left
+      OK(base::replace_file(*copy, "d", "f", Bytes(10, 3)));  // works whatever files the crash left
       CHECK(copy->content("d/f") == Bytes(10, 3));
     }
   }
