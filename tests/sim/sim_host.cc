@@ -155,7 +155,7 @@ void SimHost::note_sound(Index committed) {
 Status SimHost::judge_start(const Status& status) {
   if (disk.is_off()) {
     world.counters[Count::kCrashesInRecovery]++;
-    disk.power_loss(test::FaultDisk::Survival::kRandom, random.next());
+    disk.power_loss(FaultDisk::Survival::kRandom, random.next());
     return {Code::kIo, "the power failed"};
   }
   disk.crash_at(0);
@@ -185,7 +185,7 @@ void SimHost::end(End how, bool in_the_middle) {
     disk.kill();
   } else {
     world.counters[Count::kPowerLosses]++;
-    const auto survival = static_cast<test::FaultDisk::Survival>(random.below(3));
+    const auto survival = static_cast<FaultDisk::Survival>(random.below(3));
     disk.power_loss(survival, random.next());
   }
   world.network.detach(*process_, has_successor_);
@@ -297,7 +297,7 @@ void SimHost::lose_file(const std::string& path, FileLoss loss) {
     is_restored_ = true;
   }
   end(End::kKill, false);
-  disk.power_loss(test::FaultDisk::Survival::kEverything);  // so that no pending write undoes the loss
+  disk.power_loss(FaultDisk::Survival::kEverything);  // so that no pending write undoes the loss
   world.trace.note(number_, "lost file", static_cast<uint64_t>(loss));
   world.trace.line(number_, path);
   world.counters[Count::kFilesLost]++;
@@ -325,7 +325,7 @@ void SimHost::restore() {
   world.counters[Count::kRestores]++;
   disk.go_back_to(*snapshot_->disk);
   const uint64_t loss_seed = random.next();
-  disk.power_loss(static_cast<test::FaultDisk::Survival>(random.below(3)), loss_seed);
+  disk.power_loss(static_cast<FaultDisk::Survival>(random.below(3)), loss_seed);
   identity = snapshot_->identity;
   peer_boots = snapshot_->peer_boots;
   storage = snapshot_->storage;
@@ -351,8 +351,8 @@ void SimHost::empty_disk() {
 }
 
 void SimHost::prove_durable(const Log& log) {
-  const std::unique_ptr<test::FaultDisk> copy = disk.clone();
-  copy->power_loss(test::FaultDisk::Survival::kNothing);
+  const std::unique_ptr<FaultDisk> copy = disk.clone();
+  copy->power_loss(FaultDisk::Survival::kNothing);
   copy->set_space(UINT64_MAX);
   const Result<std::unique_ptr<Log>> opened =
       Log::open(*copy, kDirectory, log_options(options, identity.cluster_id));

@@ -11,7 +11,7 @@
 #include <optional>
 
 #include "raft/recovery/member_files.h"
-#include "tests/raft/log/fault_disk.h"
+#include "tests/lib/fault_file_system.h"
 #include "tests/sim/sim_network.h"
 #include "tests/sim/sim_state_machine.h"
 
@@ -126,7 +126,7 @@ class SimHost {
   NodeOptions options;
 
   // --- what outlives a process ---
-  test::FaultDisk disk;
+  FaultDisk disk;
   Identity identity;
   std::string address;
   std::map<uint64_t, uint64_t> peer_boots;
@@ -137,7 +137,7 @@ class SimHost {
  private:
   friend class SimProcess;
   struct Snapshot {
-    std::unique_ptr<test::FaultDisk> disk;
+    std::unique_ptr<FaultDisk> disk;
     Identity identity;
     std::string address;
     std::map<uint64_t, uint64_t> peer_boots;

@@ -1,8 +1,7 @@
 // A member adopts a file, or moves a stray one aside, and its machine stops at any call to the disk. The file is never
 // lost, and the database is never a part of it.
-#include "tests/vfs/fault_files.h"
+#include "tests/lib/fault_file_system.h"
 #include "tests/vfs/fixture.h"
-#include "tests/vfs/locked_files.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -17,7 +16,7 @@ constexpr int kAdoptionTimeoutMs = 20000;
 struct AdoptingProcess {
   AdoptingProcess(FaultDisk& disk, const std::string& directory, std::vector<LogEntry> log,
                   uint64_t dropped = 0)
-      : files(disk), locked(files), node(directory, std::move(log), kAdoptionLimits, locked, dropped) {}
+      : files(disk), node(directory, std::move(log), kAdoptionLimits, files, dropped) {}
 
   Status adopt() {
     OpenRequest request;
@@ -27,7 +26,6 @@ struct AdoptingProcess {
   }
 
   FaultFiles files;
-  LockedFiles locked;
   TestNode node;
 };
 
@@ -61,7 +59,7 @@ TEST_GROUP(AdoptionCrash) {
 
   std::string files_beside(const FaultDisk& disk) const {
     std::string suffixes;
-    for (const std::string& each : disk.paths()) {
+    for (const std::string& each : disk.files()) {
       if (each.starts_with(path + ".")) suffixes += each.substr(path.size()) + " ";
     }
     return suffixes;
@@ -80,19 +78,19 @@ TEST(AdoptionCrash, B8_an_adoption_stopped_at_any_call_is_completed_by_the_next_
       {
         AdoptingProcess process(disk, directory.path(), before);
         {
-          const auto file = *process.locked.open(path, true);
+          const auto file = *process.files.open(path, true);
           CHECK_TRUE(file->write(0, content) && file->sync() &&
-                     process.locked.sync_directory(directory.path()));
+                     process.files.sync_directory(directory.path()));
         }
-        disk.fail_call(call, Fault::kStop);
+        disk.crash_at(call);
         const Status adopted = process.adopt();
         process.node.cluster().wait_idle();
-        in_time = disk.stopped();
+        in_time = disk.is_off();
         if (!in_time && !adopted) FAIL(adopted.message().c_str());
         log = process.node.cluster().log();
         dropped = process.node.cluster().droppable();
       }
-      is_power ? disk.lose_power() : disk.kill_processes();
+      is_power ? disk.power_loss() : disk.kill();
       {
         AdoptingProcess process(disk, directory.path(), log, dropped);
         if (const Status again = process.adopt(); !again) FAIL(again.message().c_str());
@@ -119,22 +117,22 @@ TEST(AdoptionCrash, a_stray_file_and_its_wal_stay_together_after_a_stop_at_any_c
     {
       AdoptingProcess process(disk, directory.path(), {});
       DatabaseSet& databases = process.node.databases();
-      disk.fail_call(call, Fault::kStop);
+      disk.crash_at(call);
       for (size_t i = 0; i < log.size(); i++) {
         if (log[i].payload && !databases.applier().apply(i + 1, log[i].term, *log[i].payload, std::nullopt))
           break;
         databases.applier().applied(i + 1, log[i].term);
       }
-      in_time = disk.stopped();
+      in_time = disk.is_off();
     }
-    disk.lose_power();
+    disk.power_loss();
     {
       AdoptingProcess process(disk, directory.path(), log);
       STRCMP_EQUAL("0", Sql(process.node, "new.db").value("SELECT count(*) FROM t").c_str());
     }
     STRCMP_EQUAL(".aside-1 .aside-1-wal ", files_beside(disk).c_str());
-    CHECK_TRUE(disk.content(path + ".aside-1") == content);
-    CHECK_TRUE(disk.content(path + ".aside-1-wal") == wal);
+    CHECK_TRUE(disk.content_if_any(path + ".aside-1") == content);
+    CHECK_TRUE(disk.content_if_any(path + ".aside-1-wal") == wal);
   }
   CHECK(call > 20);
 }

@@ -10,10 +10,9 @@
 #include <thread>
 
 #include "codec/base/clock.h"
+#include "tests/lib/fault_file_system.h"
 #include "tests/lib/sanitizers.h"
-#include "tests/vfs/fault_files.h"
 #include "tests/vfs/fixture.h"
-#include "tests/vfs/locked_files.h"
 #include "vfs/replica/snapshot.h"
 
 using namespace dqlite;
@@ -36,12 +35,11 @@ constexpr TransactionLimits kSmall{8 << 10, 4 << 10, 2};
 class ProcessRun {
  public:
   ProcessRun(FaultDisk& disk, const std::string& directory, std::vector<LogEntry> log, uint64_t dropped = 0)
-      : files_(disk), locked_(files_), node_(directory, std::move(log), kSmall, locked_, dropped) {}
+      : files_(disk), node_(directory, std::move(log), kSmall, files_, dropped) {}
   TestNode& node() { return node_; }
 
  private:
   FaultFiles files_;
-  LockedFiles locked_;
   TestNode node_;
 };
 
@@ -74,7 +72,7 @@ class Workload {
     rows(sql, 9, 12);
     large(sql, 100, 160);
     checkpoint();
-    if (!disk_.stopped()) (void)sql.attempt("DELETE FROM filler; VACUUM");
+    if (!disk_.is_off()) (void)sql.attempt("DELETE FROM filler; VACUUM");
     large(sql, 200, 230);
     checkpoint();
     rows(sql, 13, 16);
@@ -83,7 +81,7 @@ class Workload {
 
  private:
   void commit(Sql& sql, const std::vector<int>& ids, const std::string& statements) {
-    if (disk_.stopped()) return;
+    if (disk_.is_off()) return;
     const bool done = sql.attempt("BEGIN IMMEDIATE;" + statements + "COMMIT") == SQLITE_OK;
     for (int id : ids) (done ? ledger_.acknowledged : ledger_.uncertain).insert(std::to_string(id));
     if (!done && sqlite3_get_autocommit(sql.handle()) == 0) (void)sql.attempt("ROLLBACK");
@@ -111,7 +109,7 @@ class Workload {
     std::atomic<bool> is_over{false};
     std::thread beside([&] {
       Sql third("file:" + node_.directory() + "/third.db?vfs=dqlite");  // fails if the machine has stopped
-      while (!is_over && !disk_.stopped()) {
+      while (!is_over && !disk_.is_off()) {
         (void)third.attempt("INSERT INTO t VALUES(1)");
         (void)node_.cluster().request_checkpoint(std::chrono::steady_clock::now() + std::chrono::seconds(20));
       }
@@ -122,10 +120,10 @@ class Workload {
   }
   // Asks for a checkpoint. Errors are ignored: only a stopped machine causes them.
   void checkpoint() {
-    if (disk_.stopped()) return;
+    if (disk_.is_off()) return;
     const Deadline end = std::chrono::steady_clock::now() + std::chrono::seconds(20);
     const Result<uint64_t> asked = node_.cluster().request_checkpoint(end);
-    while (asked && !disk_.stopped() && std::chrono::steady_clock::now() < end) {
+    while (asked && !disk_.is_off() && std::chrono::steady_clock::now() < end) {
       const Deadline soon = std::chrono::steady_clock::now() + std::chrono::milliseconds(2);
       if (node_.databases().checkpointer().wait(*asked, soon)) return;
     }
@@ -174,14 +172,14 @@ TEST_GROUP(MachineCrash) {
         Sql third(process.node(), "third.db");
         third.run("CREATE TABLE t(x)");
       }
-      disk.fail_call(call, Fault::kStop);
+      disk.crash_at(call);
       Workload(process.node(), disk, ledger).run();
       process.node().cluster().wait_idle();
-      in_time = disk.stopped();
+      in_time = disk.is_off();
       log = process.node().cluster().log();
       durable = process.node().cluster().droppable();
     }
-    power ? disk.lose_power() : disk.kill_processes();
+    power ? disk.power_loss() : disk.kill();
     {
       ProcessRun process(disk, directory.path(), log, durable);
       FaultDisk calm;
@@ -240,12 +238,12 @@ TEST(MachineCrash, B10_a_first_copy_stopped_at_any_call_leaves_a_node_that_takes
       {
         ProcessRun process(disk, directory.path(), {});
         CHECK_TRUE(process.node().databases().open_database("app.db", true).is_ok());
-        disk.fail_call(call, Fault::kStop);
+        disk.crash_at(call);
         const Status installed = install(process.node());
-        in_time = disk.stopped();
+        in_time = disk.is_off();
         CHECK_TRUE(in_time || installed.is_ok());
       }
-      is_power ? disk.lose_power() : disk.kill_processes();
+      is_power ? disk.power_loss() : disk.kill();
       ProcessRun process(disk, directory.path(), {});
       const Status again = install(process.node());
       if (!again) FAIL(again.message().c_str());
@@ -294,13 +292,13 @@ TEST(MachineCrash, B10_an_installation_stopped_at_any_call_leaves_a_node_that_ta
     {
       ProcessRun process(disk, directory.path(), old_log);
       process.node().checkpoint();
-      disk.fail_call(call, Fault::kStop);
+      disk.crash_at(call);
       const Status installed = install(process.node());
-      in_time = disk.stopped();
+      in_time = disk.is_off();
       if (in_time) stops++;
       CHECK_TRUE(in_time || installed.is_ok());
     }
-    call % 2 == 0 ? disk.kill_processes() : disk.lose_power();
+    call % 2 == 0 ? disk.kill() : disk.power_loss();
     ProcessRun process(disk, directory.path(), {});
     const Status again = install(process.node());
     if (!again) FAIL(again.message().c_str());

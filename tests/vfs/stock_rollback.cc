@@ -15,11 +15,11 @@ uint32_t big(const Bytes& bytes, size_t at) {
 
 void open_like_stock(FaultDisk& disk, const std::string& path, int records) {
   const std::string journal_path = path + "-journal";
-  const auto journal = disk.content(journal_path);
-  auto content = disk.content(path);
+  const auto journal = disk.content_if_any(journal_path);
+  auto content = disk.content_if_any(path);
   if (!journal || !content) return;
   if (content->empty()) {
-    disk.erase(journal_path);
+    disk.drop_file(journal_path);
     return;
   }
   if (journal->empty() || (*journal)[0] == 0) return;  // not hot
@@ -46,7 +46,7 @@ void open_like_stock(FaultDisk& disk, const std::string& path, int records) {
     }
   }
   disk.put(path, *content);
-  if (records < 0) disk.erase(journal_path);
+  if (records < 0) disk.drop_file(journal_path);
 }
 
 }  // namespace dqlite::vfs

@@ -6,7 +6,7 @@
 
 #include <string>
 
-#include "tests/vfs/fault_files.h"
+#include "tests/lib/fault_file_system.h"
 
 namespace dqlite::vfs {
 

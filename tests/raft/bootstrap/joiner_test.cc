@@ -43,7 +43,7 @@ struct GivenFirstState : FirstState {
 
 TEST_GROUP_BASE(Joiner, net::fixtures::TransportFixture) {
   TemporaryDirectory directory;
-  test::FaultDisk disk;
+  FaultDisk disk;
   NodeOptions options;
   std::unique_ptr<IdentityFile> file;
   Checkpoint checkpoint;

@@ -7,8 +7,8 @@
 #include <functional>
 #include <random>
 
+#include "tests/lib/fault_file_system.h"
 #include "tests/raft/log/check.h"
-#include "tests/raft/log/fault_disk.h"
 #include "tests/raft/log/log_fixture.h"
 
 using namespace dqlite;

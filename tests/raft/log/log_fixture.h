@@ -11,7 +11,7 @@
 
 #include "raft/log/log.h"
 #include "raft/log/record.h"
-#include "tests/raft/log/fault_disk.h"
+#include "tests/lib/fault_file_system.h"
 
 namespace dqlite::raft::test {
 

@@ -8,7 +8,7 @@ using namespace dqlite::raft;
 
 TEST_GROUP_BASE(ForcedRecovery, MemberFixture) {
   TemporaryDirectory directory;
-  test::FaultDisk identity_disk;
+  FaultDisk identity_disk;
   std::unique_ptr<IdentityFile> identity;
   std::unique_ptr<ForcedRecovery> recovery;
   std::optional<Identity> decided;

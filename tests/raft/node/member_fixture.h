@@ -2,8 +2,8 @@
 #pragma once
 
 #include "raft/node/member_runtime.h"
+#include "tests/lib/fault_file_system.h"
 #include "tests/raft/core/cluster.h"
-#include "tests/raft/log/fault_disk.h"
 #include "tests/raft/node/manual_event_loop.h"
 #include "tests/raft/node/manual_executor.h"
 #include "tests/raft/node/test_node.h"
@@ -24,7 +24,7 @@ inline Identity first_of_three() {
 }
 
 // Opens a new identity in `path`, which must also exist on the real disk, because the lock is a file there.
-inline std::unique_ptr<IdentityFile> open_identity(test::FaultDisk& disk, const std::string& path) {
+inline std::unique_ptr<IdentityFile> open_identity(FaultDisk& disk, const std::string& path) {
   for (size_t slash = path.find('/', 1); slash != std::string::npos; slash = path.find('/', slash + 1))
     WORKS(disk.make_directory(path.substr(0, slash)));
   Result<std::unique_ptr<IdentityFile>> opened = IdentityFile::open(disk, path);
@@ -35,7 +35,7 @@ inline std::unique_ptr<IdentityFile> open_identity(test::FaultDisk& disk, const 
 class MemberFixture : public Utest {
  public:
   NodeOptions options;
-  test::FaultDisk disk;
+  FaultDisk disk;
   Checkpoint file;
   FakeStateMachine state_machine{file};
   SharedNodeState shared;

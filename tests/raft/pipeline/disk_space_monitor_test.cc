@@ -2,7 +2,7 @@
 // everything again.
 #include "raft/pipeline/disk_space_monitor.h"
 
-#include "tests/raft/log/fault_disk.h"
+#include "tests/lib/fault_file_system.h"
 #include "tests/raft/node/manual_executor.h"
 #include "tests/raft/node/test_node.h"
 
@@ -10,7 +10,7 @@ using namespace dqlite;
 using namespace dqlite::raft;
 
 TEST_GROUP(DiskSpaceMonitor) {
-  test::FaultDisk disk;
+  FaultDisk disk;
   NodeOptions options;
   ManualExecutor* writer_executor = new ManualExecutor;
   LogWriter writer{std::unique_ptr<SerialExecutor>(writer_executor),

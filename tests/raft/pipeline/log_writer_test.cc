@@ -1,13 +1,12 @@
 // The log-writer thread over a disk that fails on demand.
 #include "raft/pipeline/log_writer.h"
 
-#include "tests/raft/log/fault_disk.h"
+#include "tests/lib/fault_file_system.h"
 #include "tests/raft/node/manual_executor.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;
 using namespace dqlite::raft;
-using dqlite::raft::test::FaultDisk;
 
 TEST_GROUP(LogWriter) {
   FaultDisk disk;

@@ -5,7 +5,7 @@
 #include "codec/checksum.h"
 #include "raft/pipeline/snapshot_sender.h"
 #include "raft/recovery/install_marker.h"
-#include "tests/raft/log/fault_disk.h"
+#include "tests/lib/fault_file_system.h"
 #include "tests/raft/node/manual_event_loop.h"
 #include "tests/raft/node/manual_executor.h"
 #include "tests/raft/node/test_node.h"
@@ -46,7 +46,7 @@ LogOptions small_log() {
 TEST_GROUP(SnapshotReceiver) {
   const Checkpoint leaders{{10, 1}, {std::string(3 * kSnapshotPieceBytes - 1000, 'x')}};
   const Bytes bytes = encode(leaders);
-  test::FaultDisk disk;
+  FaultDisk disk;
   Checkpoint file;
   FakeStateMachine state_machine{file};
   SharedNodeState shared;

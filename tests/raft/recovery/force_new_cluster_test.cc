@@ -3,12 +3,11 @@
 
 #include "raft/recovery/member_files.h"
 #include "raft/recovery/repair_marker.h"
-#include "tests/raft/log/fault_disk.h"
+#include "tests/lib/fault_file_system.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;
 using namespace dqlite::raft;
-using dqlite::raft::test::FaultDisk;
 
 namespace {
 

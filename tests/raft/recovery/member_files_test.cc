@@ -4,12 +4,11 @@
 #include "raft/log/state_file.h"
 #include "raft/recovery/install_marker.h"
 #include "raft/recovery/repair_marker.h"
-#include "tests/raft/log/fault_disk.h"
+#include "tests/lib/fault_file_system.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;
 using namespace dqlite::raft;
-using dqlite::raft::test::FaultDisk;
 
 TEST_GROUP(MemberFiles) {
   TemporaryDirectory directory;  // the lock is a file on the real disk

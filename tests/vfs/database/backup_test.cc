@@ -10,7 +10,7 @@
 #include <thread>
 
 #include "codec/page.h"
-#include "tests/vfs/fault_files.h"
+#include "tests/lib/fault_file_system.h"
 #include "tests/vfs/fixture.h"
 #include "vfs/database/state_scan.h"
 
@@ -323,28 +323,28 @@ TEST_GROUP(BackupFaults) {
     FaultDisk good;
     FaultFiles files(good);
     CHECK(write_backup(files, node.database(), path, without_pause).is_ok());
-    Bytes bytes = *good.content(path);
+    Bytes bytes = good.content(path);
     return {bytes.begin(), bytes.end()};
   }
 };
 
 TEST(BackupFaults, a_full_disk_or_an_error_at_any_call_leaves_nothing) {
   bool was_full = false;
-  for (Fault fault : {Fault::kNoSpace, Fault::kError}) {
+  for (Code fault : {Code::kFull, Code::kIo}) {
     for (uint64_t call = 1;; call++) {
       disk.fail_call(call, fault);
       Result<uint64_t> index = back_up();
-      const bool was_reached = disk.calls() >= call;
+      const bool was_reached = disk.recent_calls() >= call;
       disk.forgive();
       if (index) {
-        disk.erase(path);
+        disk.drop_file(path);
         if (!was_reached) break;
         continue;
       }
-      CHECK(index.status().code() == (fault == Fault::kNoSpace ? Code::kFull : Code::kRefused));
-      was_full = was_full || fault == Fault::kNoSpace;
+      CHECK(index.status().code() == (fault == Code::kFull ? Code::kFull : Code::kRefused));
+      was_full = was_full || fault == Code::kFull;
       STRCMP_CONTAINS(path.c_str(), index.status().message().c_str());
-      CHECK(disk.paths().empty());
+      CHECK(disk.files().empty());
     }
   }
   CHECK(was_full);
@@ -354,12 +354,12 @@ TEST(BackupFaults, B12_a_machine_that_stops_at_any_call_leaves_no_half_file_unde
   const std::string whole = whole_backup();
   bool was_whole = false;
   for (uint64_t call = 1;; call++) {
-    disk = FaultDisk(call);
-    disk.fail_call(call, Fault::kStop);
+    disk.reset(call);
+    disk.crash_at(call);
     Result<uint64_t> index = back_up();
-    const bool was_stopped = disk.stopped();
-    disk.lose_power();
-    std::optional<Bytes> found = disk.content(path);
+    const bool was_stopped = disk.is_off();
+    disk.power_loss();
+    std::optional<Bytes> found = disk.content_if_any(path);
     if (found) CHECK(std::string(found->begin(), found->end()) == whole);
     was_whole = was_whole || found.has_value();
     if (index) CHECK(found.has_value());
@@ -376,11 +376,11 @@ TEST(BackupFaults, a_directory_that_cannot_be_synced_keeps_its_backup) {
   };
   const std::string whole = whole_backup();
   for (Code code : {Code::kUnsupported, Code::kRefused, Code::kIo}) {
-    disk = FaultDisk(1);
+    disk.reset(1);
     Unsyncable files(disk);
     files.code = code;
     const Status written = write_backup(files, node.database(), path, without_pause).status();
     CHECK_EQUAL(code != Code::kIo, written.is_ok());
-    CHECK_EQUAL(code != Code::kIo, disk.content(path).has_value());
+    CHECK_EQUAL(code != Code::kIo, disk.content_if_any(path).has_value());
   }
 }

@@ -3,8 +3,8 @@
 
 #include <thread>
 
+#include "tests/lib/fault_file_system.h"
 #include "tests/vfs/database_image.h"
-#include "tests/vfs/fault_files.h"
 
 // CppUTest comes last, since it redefines `new`.
 #include <CppUTest/TestHarness.h>
@@ -38,20 +38,20 @@ TEST(FileWatcher, an_intact_file_needs_no_other_thread) {
 }
 
 TEST(FileWatcher, a_deleted_file_is_an_error_until_it_is_restored) {
-  disk.erase(kPath);
+  disk.drop_file(kPath);
   CHECK_TRUE(watcher->check().code() == Code::kNotFound);
   LONGS_EQUAL(1, missing);
-  CHECK_FALSE(disk.content(kPath).has_value());
+  CHECK_FALSE(disk.content_if_any(kPath).has_value());
   watcher->restore();
   LONGS_EQUAL(1, restored);
-  CHECK_TRUE(disk.content(kPath) == file_of(image, kOldIndex));
+  CHECK_TRUE(disk.content_if_any(kPath) == file_of(image, kOldIndex));
   CHECK_TRUE(watcher->check().is_ok());
 }
 
 TEST(FileWatcher, a_check_waits_for_the_thread_that_restores_the_file) {
   std::thread restorer;
   watcher->on_missing([&] { restorer = std::thread([this] { watcher->restore(); }); });
-  disk.erase(kPath);
+  disk.drop_file(kPath);
   const Status checked = watcher->check(Clock::now() + std::chrono::minutes(2));
   restorer.join();
   CHECK_TRUE(checked.is_ok());
@@ -59,12 +59,12 @@ TEST(FileWatcher, a_check_waits_for_the_thread_that_restores_the_file) {
 
 TEST(FileWatcher, another_file_at_the_path_is_refused_without_a_wait_and_left_alone) {
   const Bytes other = file_of(random_image(3, 2), 1);
-  disk.erase(kPath);
+  disk.drop_file(kPath);
   disk.put(kPath, other);
   CHECK_TRUE(watcher->check(Clock::now() + std::chrono::hours(1)).code() == Code::kRefused);
   CHECK_TRUE(watcher->restore_at_exit().code() == Code::kRefused);
   CHECK_FALSE(versions->file().state() == FileState::kOverwritten);
-  CHECK_TRUE(disk.content(kPath) == other);
+  CHECK_TRUE(disk.content_if_any(kPath) == other);
 }
 
 TEST(FileWatcher, an_overwritten_file_is_corrupt) {
@@ -74,9 +74,9 @@ TEST(FileWatcher, an_overwritten_file_is_corrupt) {
 }
 
 TEST(FileWatcher, the_exit_restores_a_file_that_no_check_has_missed) {
-  disk.erase(kPath);
+  disk.drop_file(kPath);
   CHECK_TRUE(watcher->restore_at_exit().is_ok());
-  CHECK_TRUE(disk.content(kPath) == file_of(image, kOldIndex));
+  CHECK_TRUE(disk.content_if_any(kPath) == file_of(image, kOldIndex));
 }
 
 TEST(FileWatcher, nobody_waits_for_a_thread_that_is_changing_the_file) {

@@ -1,8 +1,8 @@
 // Plain SQLite writes to a database file while no node runs, and the node takes the file as its newest state.
 #include "vfs/file/changed_file.h"
 
+#include "tests/lib/fault_file_system.h"
 #include "tests/vfs/database_image.h"
-#include "tests/vfs/fault_files.h"
 #include "tests/vfs/stock_rollback.h"
 
 // CppUTest comes last, since it redefines `new`.
@@ -23,7 +23,7 @@ TEST_GROUP(ChangedFile) {
     CHECK_TRUE((*file)->establish(record_of(image, kOldIndex)).is_ok());
     file->reset();
     disk.sync_all();
-    disk.kill_processes();
+    disk.kill();
   }
 
   KnownFile known() {
@@ -66,29 +66,29 @@ TEST(ChangedFile, A9_stopped_at_any_call_it_is_changed_still_or_the_newest_state
   bool seen_changed = false, seen_taken = false, stopped = true;
   for (uint64_t call = 1; stopped; call++) {
     for (const bool is_power : {true, false}) {
-      disk = FaultDisk(call);
+      disk.reset(call);
       put_image();
       disk.put(kPath, file_of(changed, 99));
       const KnownFile file = known();
-      disk.fail_call(call, Fault::kStop);
+      disk.crash_at(call);
       const bool done = take(file).is_ok();
-      stopped = disk.stopped();
-      is_power ? disk.lose_power() : disk.kill_processes();
+      stopped = disk.is_off();
+      is_power ? disk.power_loss() : disk.kill();
       open_like_stock(disk, kPath);
       if (opens_at() == 0) {
         CHECK_FALSE(done);
         CHECK_TRUE(is_changed());
         seen_changed = true;
-        disk.kill_processes();
+        disk.kill();
         const Status taken = take(known());
         if (!taken) FAIL(taken.message().c_str());
-        disk.lose_power();
+        disk.power_loss();
       } else {
         seen_taken = true;
-        disk.kill_processes();
+        disk.kill();
       }
       CHECK_EQUAL(kNewIndex, opens_at());
-      CHECK_TRUE(disk.content(kPath) == file_of(changed, kNewIndex));
+      CHECK_TRUE(disk.content_if_any(kPath) == file_of(changed, kNewIndex));
     }
   }
   CHECK_TRUE(seen_changed && seen_taken);

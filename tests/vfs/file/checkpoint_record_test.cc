@@ -1,8 +1,8 @@
 #include "vfs/file/checkpoint_record.h"
 
 #include "codec/checksum.h"
+#include "tests/lib/fault_file_system.h"
 #include "tests/vfs/database_image.h"
-#include "tests/vfs/fault_files.h"
 
 // CppUTest comes last, since it redefines `new`.
 #include <CppUTest/TestHarness.h>

@@ -1,8 +1,8 @@
 // The machine stops at each call that a checkpoint, an adoption or a recovery makes, and loses power.
 // Afterwards the file is exactly one checkpoint: the one that its record names.
+#include "tests/lib/fault_file_system.h"
 #include "tests/lib/sanitizers.h"
 #include "tests/vfs/database_image.h"
-#include "tests/vfs/fault_files.h"
 #include "tests/vfs/stock_rollback.h"
 #include "vfs/file/checkpoint_record.h"
 #include "vfs/file/database_file.h"
@@ -83,9 +83,9 @@ class CrashingMachine {
     auto file = DatabaseFile::open_unrecorded(files, "/n1", "/n1/dqlite-node", "app.db", true);
     CHECK_TRUE(file.is_ok());
     CHECK_TRUE((*file)->establish(record_of(image, kOldIndex)).is_ok());
-    CHECK_TRUE(*disk.content(kPath) == file_of(image, kOldIndex));
+    CHECK_TRUE(disk.content(kPath) == file_of(image, kOldIndex));
     file->reset();
-    disk.kill_processes();
+    disk.kill();
   }
 
   Result<CheckpointCost> checkpoint(const Image& base, const Image& next) {
@@ -110,8 +110,8 @@ class CrashingMachine {
     const uint64_t index = (*file)->record().index;
     CHECK_TRUE(index == kOldIndex || index == kNewIndex);
     const Image& image = index == kNewIndex ? step.new_image : step.old_image;
-    if (*disk.content(kPath) != file_of(image, index)) FAIL((step.name + ": the file is a mixture").c_str());
-    CHECK_FALSE(disk.content(std::string(kPath) + "-journal").has_value());
+    if (disk.content(kPath) != file_of(image, index)) FAIL((step.name + ": the file is a mixture").c_str());
+    CHECK_FALSE(disk.content_if_any(std::string(kPath) + "-journal").has_value());
     for (uint32_t number = 1; number <= image.pages.size(); number++) {
       Bytes page(image.page_size);
       Status read = (*file)->read(number, page);
@@ -122,14 +122,14 @@ class CrashingMachine {
     Image later = grown(with_pages(image, {}, 0), 5, 99);
     auto cost = (*file)->checkpoint(record_of(later, kLaterIndex), changed_pages(image, later), soon());
     if (!cost) FAIL((step.name + ": " + cost.status().message()).c_str());
-    CHECK_TRUE(*disk.content(kPath) == file_of(later, kLaterIndex));
+    CHECK_TRUE(disk.content(kPath) == file_of(later, kLaterIndex));
     file->reset();
-    disk.lose_power();
+    disk.power_loss();
     FaultFiles again(disk);
     auto reopened = DatabaseFile::open(again, "/n1", "/n1/dqlite-node", 7);
     if (!reopened) FAIL((step.name + ": " + reopened.status().message()).c_str());
     CHECK_EQUAL(kLaterIndex, (*reopened)->record().index);
-    CHECK_TRUE(*disk.content(kPath) == file_of(later, kLaterIndex));
+    CHECK_TRUE(disk.content(kPath) == file_of(later, kLaterIndex));
     return index == kNewIndex;
   }
 
@@ -145,15 +145,15 @@ struct Stopped {
 
 Stopped stop_in_checkpoint(CrashingMachine& machine, const Step& step, uint64_t call, bool power) {
   machine.set_up(step.old_image);
-  machine.disk.fail_call(call, Fault::kStop);
+  machine.disk.crash_at(call);
   Stopped result;
   result.answered = machine.checkpoint(step.old_image, step.new_image).is_ok();
-  result.in_time = machine.disk.stopped();
+  result.in_time = machine.disk.is_off();
   CHECK_TRUE(result.in_time || result.answered);
   if (power) {
-    machine.disk.lose_power();
+    machine.disk.power_loss();
   } else {
-    machine.disk.kill_processes();
+    machine.disk.kill();
   }
   return result;
 }
@@ -193,13 +193,13 @@ TEST(DatabaseFileCrash, A12_a_recovery_stopped_at_any_call_recovers_again) {
         if (!is_sampled(call + recovery_call)) continue;
         CrashingMachine machine(call * 100 + recovery_call);
         stopped = stop_in_checkpoint(machine, step, call, (call + recovery_call) % 3 != 0);
-        machine.disk.fail_call(recovery_call, Fault::kStop);
+        machine.disk.crash_at(recovery_call);
         (void)machine.open();
-        recovering = machine.disk.stopped();
+        recovering = machine.disk.is_off();
         if (recovery_call % 2 == 0) {
-          machine.disk.lose_power();
+          machine.disk.power_loss();
         } else {
-          machine.disk.kill_processes();
+          machine.disk.kill();
         }
         bool is_new = machine.check_whole(step);
         if (stopped.answered) CHECK_TRUE(is_new);
@@ -217,7 +217,7 @@ TEST(DatabaseFileCrash, A12_a_recovery_from_what_was_only_cached_holds_when_the_
         CrashingMachine machine(seed * 1000 + call);
         stopped = stop_in_checkpoint(machine, step, call, false);
         CHECK_TRUE(machine.open().is_ok());
-        machine.disk.lose_power();
+        machine.disk.power_loss();
         // If the power failure undid the removal of the journal, nobody may roll back to a state before the
         // record's.
         open_like_stock(machine.disk, kPath);
@@ -235,7 +235,7 @@ TEST(DatabaseFileCrash, a_failing_call_fails_the_checkpoint_and_the_next_open_re
       machine.set_up(step.old_image);
       machine.disk.forgive();
       CHECK_TRUE(machine.checkpoint(step.old_image, step.new_image).is_ok());
-      calls = machine.disk.calls();
+      calls = machine.disk.recent_calls();
     }
     for (uint64_t call = 1; call <= calls; call++) {
       if (!is_sampled(call)) continue;
@@ -243,7 +243,7 @@ TEST(DatabaseFileCrash, a_failing_call_fails_the_checkpoint_and_the_next_open_re
       machine.set_up(step.old_image);
       {
         FaultFiles files(machine.disk);
-        machine.disk.fail_call(call, Fault::kError);
+        machine.disk.fail_call(call, Code::kIo);
         auto file = DatabaseFile::open(files, "/n1", "/n1/dqlite-node", 7);
         if (file) {
           auto cost = (*file)->checkpoint(record_of(step.new_image, kNewIndex),
@@ -262,7 +262,7 @@ TEST(DatabaseFileCrash, a_failing_call_fails_the_checkpoint_and_the_next_open_re
           }
         }
       }
-      machine.disk.lose_power();
+      machine.disk.power_loss();
       machine.check_whole(step);
     }
   }
@@ -276,7 +276,7 @@ TEST(DatabaseFileCrash, whatever_fails_before_the_first_page_is_overwritten_is_u
     machine.set_up(step.old_image);
     FaultFiles files(machine.disk);
     auto file = DatabaseFile::open(files, "/n1", "/n1/dqlite-node", 7);
-    machine.disk.fail_call(call, Fault::kError);
+    machine.disk.fail_call(call, Code::kIo);
     bool is_copying = false;
     const auto checkpoint = [&] {
       return (*file)->checkpoint(record_of(step.new_image, kNewIndex),
@@ -289,7 +289,7 @@ TEST(DatabaseFileCrash, whatever_fails_before_the_first_page_is_overwritten_is_u
     if (is_copying) break;
     if (!(*file)->failure()) FAIL((*file)->failure().message().c_str());
     CHECK_TRUE(checkpoint().is_ok());
-    machine.disk.lose_power();
+    machine.disk.power_loss();
     machine.check_whole(step);
     undone++;
   }
@@ -304,14 +304,14 @@ TEST(DatabaseFileCrash, a_full_disk_undoes_the_checkpoint_and_the_same_one_succe
       FaultFiles files(machine.disk);
       auto file = DatabaseFile::open(files, "/n1", "/n1/dqlite-node", 7);
       CHECK_TRUE(file.is_ok());
-      machine.disk.fail_call(call, Fault::kNoSpace);
+      machine.disk.fail_call(call, Code::kFull);
       auto pages = changed_pages(step.old_image, step.new_image);
       auto cost = (*file)->checkpoint(record_of(step.new_image, kNewIndex), pages, soon());
       if (!cost) {
         LONGS_EQUAL(static_cast<int>(Code::kFull), static_cast<int>(cost.status().code()));
         CHECK_EQUAL(kOldIndex, (*file)->record().index);
-        CHECK_TRUE(*machine.disk.content(kPath) == file_of(step.old_image, kOldIndex));
-        CHECK_FALSE(machine.disk.content("/n1/dqlite-node/db-7.b").has_value());
+        CHECK_TRUE(machine.disk.content(kPath) == file_of(step.old_image, kOldIndex));
+        CHECK_FALSE(machine.disk.content_if_any("/n1/dqlite-node/db-7.b").has_value());
         for (uint32_t number = 1; number <= step.old_image.pages.size(); number++) {
           Bytes page(step.old_image.page_size);
           CHECK_TRUE((*file)->read(number, page).is_ok());
@@ -320,9 +320,9 @@ TEST(DatabaseFileCrash, a_full_disk_undoes_the_checkpoint_and_the_same_one_succe
         machine.disk.forgive();
         CHECK_TRUE((*file)->checkpoint(record_of(step.new_image, kNewIndex), pages, soon()).is_ok());
       }
-      const bool through = machine.disk.calls() < call;
+      const bool through = machine.disk.recent_calls() < call;
       file->reset();
-      machine.disk.lose_power();
+      machine.disk.power_loss();
       CHECK_TRUE(machine.check_whole(step));
       if (through) break;
     }
@@ -349,10 +349,10 @@ TEST(DatabaseFileCrash, B8_an_adoption_stopped_at_any_call_leaves_the_content_as
           CHECK_EQUAL(record_of(image, 1).checksum, *checksum);
           return (*file)->establish(record_of(image, kOldIndex));
         };
-        disk.fail_call(call, Fault::kStop);
+        disk.crash_at(call);
         const bool answered = adopt().is_ok();
-        stopped = disk.stopped();
-        disk.lose_power();
+        stopped = disk.is_off();
+        disk.power_loss();
         if (seed % 3 == 1) open_like_stock(disk, kPath);
         if (seed % 3 == 2) open_like_stock(disk, kPath, 0);
         FaultFiles files(disk);
@@ -362,13 +362,13 @@ TEST(DatabaseFileCrash, B8_an_adoption_stopped_at_any_call_leaves_the_content_as
           CHECK_FALSE(answered);
           Status adopted = adopt();
           if (!adopted) FAIL(adopted.message().c_str());
-          disk.kill_processes();
+          disk.kill();
         }
         FaultFiles later(disk);
         auto file = DatabaseFile::open(later, "/n1", "/n1/dqlite-node", 7);
         if (!file) FAIL(file.status().message().c_str());
-        CHECK_TRUE(*disk.content(kPath) == file_of(image, kOldIndex));
-        CHECK_FALSE(disk.content(std::string(kPath) + "-journal").has_value());
+        CHECK_TRUE(disk.content(kPath) == file_of(image, kOldIndex));
+        CHECK_FALSE(disk.content_if_any(std::string(kPath) + "-journal").has_value());
       }
     }
   }
@@ -386,22 +386,22 @@ TEST(DatabaseFileCrash, a_new_empty_database_stopped_at_any_call_is_there_or_can
         if (!file) return file.status();
         return (*file)->establish(record_of(nothing, kOldIndex));
       };
-      disk.fail_call(call, Fault::kStop);
+      disk.crash_at(call);
       const bool answered = create().is_ok();
-      stopped = disk.stopped();
-      disk.lose_power();
+      stopped = disk.is_off();
+      disk.power_loss();
       FaultFiles files(disk);
       auto ids = RecordStore::list(files, "/n1/dqlite-node");
       CHECK_TRUE(ids.is_ok());
       if (ids->empty()) {
         CHECK_FALSE(answered);
         CHECK_TRUE(create().is_ok());
-        disk.kill_processes();
+        disk.kill();
       }
       FaultFiles later(disk);
       auto file = DatabaseFile::open(later, "/n1", "/n1/dqlite-node", 7);
       if (!file) FAIL(file.status().message().c_str());
-      CHECK_TRUE(disk.content(kPath)->empty());
+      CHECK_TRUE(disk.content(kPath).empty());
     }
   }
 }
@@ -420,16 +420,16 @@ TEST(DatabaseFileCrash, A9_a_repair_stopped_at_any_call_leaves_a_file_that_opens
         FaultFiles files(machine.disk);
         auto file = DatabaseFile::open(files, "/n1", "/n1/dqlite-node", 7);
         CHECK_TRUE(file.is_ok());
-        for (uint64_t number : {1, 3, 5}) machine.disk.corrupt(kPath, (number - 1) * 512 + 200);
-        machine.disk.fail_call(call, Fault::kStop);
+        for (uint64_t number : {1, 3, 5}) machine.disk.flip_bit(kPath, (number - 1) * 512 + 200);
+        machine.disk.crash_at(call);
         const uint32_t number = seed % 2 == 0 ? 3 : 1;
         answered = (*file)->repair({shared_page(number, image.pages[number - 1])}).is_ok();
-        stopped = machine.disk.stopped();
+        stopped = machine.disk.is_off();
       }
       if (seed % 3 == 0) {
-        machine.disk.kill_processes();
+        machine.disk.kill();
       } else {
-        machine.disk.lose_power();
+        machine.disk.power_loss();
       }
       FaultFiles files(machine.disk);
       auto file = DatabaseFile::open(files, "/n1", "/n1/dqlite-node", 7);
@@ -440,13 +440,13 @@ TEST(DatabaseFileCrash, A9_a_repair_stopped_at_any_call_leaves_a_file_that_opens
       for (uint32_t number : {1, 3, 5}) {
         CHECK_TRUE((*file)->repair({shared_page(number, image.pages[number - 1])}).is_ok());
       }
-      CHECK_TRUE(*machine.disk.content(kPath) == file_of(image, kOldIndex));
+      CHECK_TRUE(machine.disk.content(kPath) == file_of(image, kOldIndex));
       file->reset();
       // A file that was found whole is guarded against changes like any other.
-      machine.disk.kill_processes();
+      machine.disk.kill();
       CHECK_TRUE(machine.open().is_ok());
-      machine.disk.kill_processes();
-      machine.disk.corrupt(kPath, 2 * 512 + 200);
+      machine.disk.kill();
+      machine.disk.flip_bit(kPath, 2 * 512 + 200);
       machine.disk.touch(kPath);
       CHECK_TRUE(machine.open().code() == Code::kRefused);
     }

@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <array>
 
+#include "tests/lib/fault_file_system.h"
 #include "tests/vfs/database_image.h"
-#include "tests/vfs/fault_files.h"
 
 // CppUTest comes last, since it redefines `new`.
 #include <CppUTest/TestHarness.h>
@@ -26,7 +26,7 @@ TEST_GROUP(DatabaseFileMoveAside) {
     disk.put(kPath, content);
     disk.put(std::string(kPath) + "-wal", foreign_wal);
     disk.sync_all();
-    disk.kill_processes();
+    disk.kill();
   }
 
   // Opens the database and, if it is lost, gives it the pages of `state` as another member would.
@@ -47,7 +47,7 @@ TEST_GROUP(DatabaseFileMoveAside) {
 
   bool is_kept(const Bytes& content, const std::string& suffix) {
     return std::ranges::any_of(std::array{"1", "2"}, [&](const char* number) {
-      return disk.content(std::string(kPath) + ".changed-" + number + suffix) == content;
+      return disk.content_if_any(std::string(kPath) + ".changed-" + number + suffix) == content;
     });
   }
 
@@ -55,19 +55,19 @@ TEST_GROUP(DatabaseFileMoveAside) {
     bool stopped = true;
     for (uint64_t call = 1; stopped; call++) {
       for (const bool is_power : {true, false}) {
-        disk = FaultDisk(call);
+        disk.reset(call);
         put_changed(changed);
-        disk.fail_call(call, Fault::kStop);
+        disk.crash_at(call);
         bool was_lost = false;
         const Status first = open_and_fetch(state, index, was_lost);
-        stopped = disk.stopped();
+        stopped = disk.is_off();
         if (!stopped) CHECK_TRUE(first.is_ok() && was_lost == is_lost);
-        is_power ? disk.lose_power() : disk.kill_processes();
+        is_power ? disk.power_loss() : disk.kill();
         const Status second = open_and_fetch(state, index, was_lost);
         if (!second) FAIL((std::to_string(call) + ": " + second.message()).c_str());
         CHECK_TRUE(is_lost || !was_lost);
-        CHECK_TRUE(disk.content(kPath) == file_of(state, index));
-        CHECK_FALSE(disk.content(std::string(kPath) + "-wal").has_value());
+        CHECK_TRUE(disk.content_if_any(kPath) == file_of(state, index));
+        CHECK_FALSE(disk.content_if_any(std::string(kPath) + "-wal").has_value());
         CHECK_TRUE(is_kept(changed, "") && is_kept(foreign_wal, "-wal"));
       }
     }

@@ -1,6 +1,6 @@
 // Somebody deletes the database file, or moves another one over it, while the node has it open.
+#include "tests/lib/fault_file_system.h"
 #include "tests/vfs/database_image.h"
-#include "tests/vfs/fault_files.h"
 #include "vfs/file/database_file.h"
 
 // CppUTest comes last, since it redefines `new`.
@@ -36,7 +36,7 @@ TEST_GROUP(DatabaseFilePath) {
   }
 
   bool is_whole(const Image& expected, uint64_t index) {
-    return disk.content(kPath) == file_of(expected, index);
+    return disk.content_if_any(kPath) == file_of(expected, index);
   }
 };
 
@@ -45,7 +45,7 @@ TEST(DatabaseFilePath, a_deleted_file_is_written_anew_and_continues) {
   auto file = make(files);
   CHECK_TRUE(file->has_path());
   CHECK_FALSE(*file->ensure_path());
-  disk.erase(kPath);
+  disk.drop_file(kPath);
   CHECK_FALSE(file->has_path());
   CHECK_TRUE(*file->ensure_path());
   CHECK_TRUE(file->has_path());
@@ -56,7 +56,7 @@ TEST(DatabaseFilePath, a_deleted_file_is_written_anew_and_continues) {
   CHECK_TRUE(file->checkpoint(record_of(next, kNewIndex), changed_pages(image, next), soon()).is_ok());
   CHECK_TRUE(is_whole(next, kNewIndex));
   file.reset();
-  disk.lose_power();
+  disk.power_loss();
   CHECK_TRUE(open().is_ok());
   CHECK_TRUE(is_whole(next, kNewIndex));
 }
@@ -64,16 +64,16 @@ TEST(DatabaseFilePath, a_deleted_file_is_written_anew_and_continues) {
 TEST(DatabaseFilePath, another_file_at_its_path_is_left_alone_until_it_is_moved_away) {
   FaultFiles files(disk);
   auto file = make(files);
-  disk.erase(kPath);
+  disk.drop_file(kPath);
   disk.put(kPath, foreign);
   for (int i = 0; i < 2; i++) {
     const Status refused = file->ensure_path().status();
     CHECK_TRUE(refused.code() == Code::kRefused);
     STRCMP_CONTAINS("another file has replaced this node's database at /n1/app.db",
                     refused.message().c_str());
-    CHECK_TRUE(disk.content(kPath) == foreign);
+    CHECK_TRUE(disk.content_if_any(kPath) == foreign);
   }
-  disk.erase(kPath);
+  disk.drop_file(kPath);
   CHECK_TRUE(*file->ensure_path());
   CHECK_TRUE(is_whole(image, kOldIndex));
 }
@@ -81,7 +81,7 @@ TEST(DatabaseFilePath, another_file_at_its_path_is_left_alone_until_it_is_moved_
 TEST(DatabaseFilePath, an_empty_file_that_sqlite_made_at_its_path_gives_way) {
   FaultFiles files(disk);
   auto file = make(files);
-  disk.erase(kPath);
+  disk.drop_file(kPath);
   disk.put(kPath, {});
   CHECK_TRUE(*file->ensure_path());
   CHECK_TRUE(is_whole(image, kOldIndex));
@@ -91,16 +91,16 @@ TEST(DatabaseFilePath, what_lost_its_path_comes_back_with_the_first_start_that_f
   {
     FaultFiles files(disk);
     auto file = make(files);
-    disk.erase(kPath);
+    disk.drop_file(kPath);
     disk.put(kPath, foreign);
     CHECK_FALSE(file->ensure_path().is_ok());
   }
-  disk.lose_power();
+  disk.power_loss();
   const Status refused = open();
   CHECK_TRUE(refused.code() == Code::kRefused);
   STRCMP_CONTAINS("Move it away", refused.message().c_str());
-  CHECK_TRUE(disk.content(kPath) == foreign);
-  disk.erase(kPath);
+  CHECK_TRUE(disk.content_if_any(kPath) == foreign);
+  disk.drop_file(kPath);
   const Status opened = open();
   if (!opened) FAIL(opened.message().c_str());
   CHECK_TRUE(is_whole(image, kOldIndex));
@@ -119,33 +119,33 @@ TEST(DatabaseFilePath, a_file_that_is_put_back_is_taken_again) {
   CHECK_TRUE(is_whole(next, kNewIndex));
   file.reset();
   disk.sync_all();
-  disk.kill_processes();
+  disk.kill();
   CHECK_TRUE(open().is_ok());
 }
 
 TEST(DatabaseFilePath, a_file_deleted_in_the_midst_of_a_checkpoint_is_whole_afterwards) {
   FaultFiles files(disk);
   auto file = make(files);
-  disk.at_next_read([&] { disk.erase(kPath); });
+  disk.at_next_read([&] { disk.drop_file(kPath); });
   CHECK_TRUE(file->checkpoint(record_of(next, kNewIndex), changed_pages(image, next), soon()).is_ok());
   CHECK_TRUE(*file->ensure_path());
   CHECK_TRUE(is_whole(next, kNewIndex));
   file.reset();
-  disk.lose_power();
+  disk.power_loss();
   CHECK_TRUE(open().is_ok());
 }
 
 TEST(DatabaseFilePath, a_file_deleted_before_anything_was_in_it_is_made_again) {
   FaultFiles files(disk);
   auto file = DatabaseFile::open_unrecorded(files, "/n1", kNode, "app.db", true);
-  disk.erase(kPath);
+  disk.drop_file(kPath);
   CHECK_TRUE((*file)->establish(record_of(Image{}, kOldIndex)).is_ok());
-  CHECK_TRUE(disk.content(kPath).has_value());
+  CHECK_TRUE(disk.content_if_any(kPath).has_value());
   file = DatabaseFile::open_unrecorded(files, "/n1", kNode, "other.db", true);
-  disk.erase("/n1/other.db");
+  disk.drop_file("/n1/other.db");
   disk.put("/n1/other.db", foreign);
   CHECK_TRUE((*file)->establish(record_of(Image{}, kOldIndex)).code() == Code::kBusy);
-  CHECK_TRUE(disk.content("/n1/other.db") == foreign);
+  CHECK_TRUE(disk.content_if_any("/n1/other.db") == foreign);
 }
 
 TEST(DatabaseFilePath, a_file_that_somebody_wrote_into_is_found_out_before_it_becomes_a_mixture) {
@@ -158,7 +158,7 @@ TEST(DatabaseFilePath, a_file_that_somebody_wrote_into_is_found_out_before_it_be
   disk.put(kPath, other);
   CHECK_FALSE(file->has_path());
   CHECK_TRUE(file->ensure_path().status().code() == Code::kCorrupt);
-  CHECK_TRUE(disk.content(kPath) == other);
+  CHECK_TRUE(disk.content_if_any(kPath) == other);
   // Pages from other members repair the file.
   for (uint32_t number = 1; number <= image.pages.size(); number++) {
     CHECK_TRUE(file->repair({shared_page(number, image.pages[number - 1])}).is_ok());
@@ -172,14 +172,14 @@ TEST(DatabaseFilePath, a_checkpoint_that_failed_is_not_taken_for_somebody_who_wr
   bool is_reached = true;
   int failed = 0;
   for (uint64_t call = 1; is_reached; call++) {
-    disk = FaultDisk(call);
+    disk.reset(call);
     FaultFiles files(disk);
     auto file = make(files);
     bool is_corrupt = false;
     file->watch_corruption([&](uint32_t, const Status&) { is_corrupt = true; });
-    disk.fail_call(call, Fault::kError);
+    disk.fail_call(call, Code::kIo);
     (void)file->checkpoint(record_of(next, kNewIndex), changed_pages(image, next), soon());
-    is_reached = disk.calls() >= call;
+    is_reached = disk.recent_calls() >= call;
     disk.forgive();
     if (!file->failure()) failed++;
     is_corrupt = false;  // page 1 counts as corrupt if its read failed
@@ -202,8 +202,8 @@ TEST(DatabaseFilePath, what_others_put_beside_the_file_makes_a_checkpoint_wait) 
         file->checkpoint(record_of(next, kNewIndex), changed_pages(image, next), soon()).status();
     CHECK_TRUE(busy.code() == Code::kBusy);
     STRCMP_CONTAINS(name, busy.message().c_str());
-    CHECK_TRUE(disk.content(name) == bytes);
-    disk.erase(name);
+    CHECK_TRUE(disk.content_if_any(name) == bytes);
+    disk.drop_file(name);
   }
   CHECK_TRUE(file->checkpoint(record_of(next, kNewIndex), changed_pages(image, next), soon()).is_ok());
 }
@@ -216,27 +216,27 @@ TEST(DatabaseFilePath, B12_a_stop_at_any_call_leaves_the_whole_file_or_none) {
     bool stopped = true;
     for (uint64_t call = 1; stopped; call++) {
       for (const bool is_power : {true, false}) {
-        disk = FaultDisk(call);
+        disk.reset(call);
         bool kept = false;
         {
           FaultFiles files(disk);
           auto file = make(files);
-          disk.erase(kPath);
+          disk.drop_file(kPath);
           if (is_replaced) disk.put(kPath, foreign);
-          disk.fail_call(call, Fault::kStop);
+          disk.crash_at(call);
           const Result<bool> written = file->ensure_path();
           kept = written && *written;
-          stopped = disk.stopped();
+          stopped = disk.is_off();
         }
-        is_power ? disk.lose_power() : disk.kill_processes();
+        is_power ? disk.power_loss() : disk.kill();
         if (is_replaced) {
           CHECK_TRUE(open().code() == Code::kRefused);
-          CHECK_TRUE(disk.content(kPath) == foreign);
-          disk.erase(kPath);
+          CHECK_TRUE(disk.content_if_any(kPath) == foreign);
+          disk.drop_file(kPath);
         }
         const Status opened = open();
         CHECK_TRUE(opened.is_ok() || (stopped && opened.code() == Code::kRefused));
-        CHECK_TRUE(opened.is_ok() ? is_whole(image, kOldIndex) : !disk.content(kPath).has_value());
+        CHECK_TRUE(opened.is_ok() ? is_whole(image, kOldIndex) : !disk.content_if_any(kPath).has_value());
         CHECK_TRUE(opened.is_ok() || !kept);
         (opened ? seen_whole : seen_lost) = true;
       }

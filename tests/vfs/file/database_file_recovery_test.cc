@@ -1,8 +1,8 @@
 // Every combination of files that can lie beside a database file when it is opened, and what becomes of it.
 #include <set>
 
+#include "tests/lib/fault_file_system.h"
 #include "tests/vfs/database_image.h"
-#include "tests/vfs/fault_files.h"
 #include "vfs/file/checkpoint_record.h"
 #include "vfs/file/checkpoint_recovery.h"
 #include "vfs/file/page_sums.h"
@@ -90,7 +90,7 @@ TEST_GROUP(DatabaseFileRecovery) {
   void put_journal(J journal) {
     if (journal == J::kNone) return;
     write_journal(journal == J::kStale ? 5 : kOldIndex);
-    Bytes bytes = *disk.content(kJournalPath);
+    Bytes bytes = disk.content(kJournalPath);
     if (journal == J::kInert) std::fill_n(bytes.begin(), 12, uint8_t{0});
     if (journal == J::kForeign) std::fill_n(bytes.begin() + 28, 48, uint8_t{0});
     // Damages a byte that SQLite's checksum skips, or one of the header if there is no record.
@@ -113,7 +113,7 @@ TEST_GROUP(DatabaseFileRecovery) {
   }
 
   void put(const Row& row) {
-    disk = FaultDisk();
+    disk.reset();
     old_image = row.header == H::kBlank ? Image{} : random_image(6, 1);
     new_image = random_image(7, 2);
     put_journal(row.journal);
@@ -137,7 +137,7 @@ TEST_GROUP(DatabaseFileRecovery) {
 
   std::map<std::string, Bytes> everything() {
     std::map<std::string, Bytes> all;
-    for (const std::string& path : disk.paths()) all[path] = *disk.content(path);
+    for (const std::string& path : disk.files()) all[path] = disk.content(path);
     return all;
   }
 
@@ -153,12 +153,12 @@ TEST_GROUP(DatabaseFileRecovery) {
       if (file.status().code() == Code::kRefused) return "refused";
       return file.status().code() == Code::kCorrupt ? "corrupt" : file.status().message();
     }
-    CHECK_FALSE(disk.content(kJournalPath).has_value());
+    CHECK_FALSE(disk.content_if_any(kJournalPath).has_value());
     const bool newer = (*file)->record().index == kNewIndex;
-    CHECK_TRUE(*disk.content(kPath) ==
+    CHECK_TRUE(disk.content(kPath) ==
                (newer ? file_of(new_image, kNewIndex) : file_of(old_image, kOldIndex)));
     file->reset();
-    disk.lose_power();
+    disk.power_loss();
     FaultFiles again(disk);
     auto reopened = DatabaseFile::open(again, "/n1", kNode, 7);
     if (!reopened) return "reopened: " + reopened.status().message();
@@ -245,7 +245,7 @@ TEST(DatabaseFileRecovery, an_untouched_file_is_not_read_as_a_whole) {
     FaultFiles files(disk);
     disk.forgive();
     CHECK_TRUE(DatabaseFile::open(files, "/n1", kNode, 7).is_ok());
-    return disk.calls();
+    return disk.recent_calls();
   };
   const uint64_t untouched = calls_to_open();
   disk.touch(kPath);
@@ -262,22 +262,22 @@ TEST(DatabaseFileRecovery, A9_a_wal_with_frames_is_refused_and_an_empty_one_remo
   STRCMP_CONTAINS("app.db-wal contains transactions", message.message().c_str());
   disk.put("/n1/app.db-wal", Bytes(32));
   STRCMP_EQUAL("older", open().c_str());
-  CHECK_FALSE(disk.content("/n1/app.db-wal").has_value());
+  CHECK_FALSE(disk.content_if_any("/n1/app.db-wal").has_value());
 }
 
 TEST(DatabaseFileRecovery, a_missing_file_is_refused_unless_the_database_is_empty) {
   put({J::kNone, R::kOne, H::kOlder, ""});
-  disk.erase(kPath);
+  disk.drop_file(kPath);
   STRCMP_EQUAL("refused", open().c_str());
   STRCMP_CONTAINS("is missing", message.message().c_str());
 
-  disk = FaultDisk();
+  disk.reset();
   old_image = Image{};
   put_records(R::kOne);
   FaultFiles files(disk);
   auto file = DatabaseFile::open(files, "/n1", kNode, 7);
   CHECK_TRUE(file.is_ok());
-  CHECK_TRUE(disk.content(kPath)->empty());
+  CHECK_TRUE(disk.content(kPath).empty());
 }
 
 TEST(DatabaseFileRecovery, a_lost_removal_of_the_old_record_beside_a_new_journal_leads_to_the_newer) {
@@ -292,13 +292,13 @@ TEST(DatabaseFileRecovery, a_lost_removal_of_the_old_record_beside_a_new_journal
 
 TEST(DatabaseFileRecovery, a_damaged_record_alone_is_corrupt_and_beside_the_true_one_forgotten) {
   put({J::kNone, R::kTwo, H::kNewer, ""});
-  Bytes record = *disk.content("/n1/dqlite-node/db-7.a");
+  Bytes record = disk.content("/n1/dqlite-node/db-7.a");
   record[30] ^= 1;
   disk.put("/n1/dqlite-node/db-7.a", record);
   STRCMP_EQUAL("newer", open().c_str());
 
   put({J::kNone, R::kOne, H::kOlder, ""});
-  record = *disk.content("/n1/dqlite-node/db-7.a");
+  record = disk.content("/n1/dqlite-node/db-7.a");
   record[30] ^= 1;
   disk.put("/n1/dqlite-node/db-7.a", record);
   STRCMP_EQUAL("corrupt", open().c_str());

@@ -4,8 +4,8 @@
 #include <filesystem>
 #include <thread>
 
+#include "tests/lib/fault_file_system.h"
 #include "tests/vfs/database_image.h"
-#include "tests/vfs/fault_files.h"
 #include "tests/vfs/stock_sqlite.h"
 #include "vfs/file/checkpoint_record.h"
 
@@ -76,7 +76,7 @@ TEST(DatabaseFile, a_new_database_is_an_empty_file_with_a_record) {
   CheckpointRecord record = record_of(Image{}, 10);
   CHECK_TRUE(file->establish(record).is_ok());
   CHECK_TRUE(file->record().database != 0);
-  CHECK_TRUE(disk.content(kPath)->empty());
+  CHECK_TRUE(disk.content(kPath).empty());
   Bytes page(512, 9);
   CHECK_TRUE(file->read(1, page).is_ok());
   CHECK_TRUE(page == Bytes(512));
@@ -90,7 +90,7 @@ TEST(DatabaseFile, V_A1_each_checkpoint_stamps_page_1_though_it_did_not_change) 
   next.pages[2] = random_image(3, 2).pages[2];
   set_up(base, 10);
   CHECK_TRUE(checkpoint(base, next, 20).is_ok());
-  CHECK_TRUE(*disk.content(kPath) == file_of(next, 20));
+  CHECK_TRUE(disk.content(kPath) == file_of(next, 20));
   check_content(next);
 }
 
@@ -106,7 +106,7 @@ TEST(DatabaseFile, A4_pages_between_the_old_end_and_new_pages_are_zeros) {
   Image cut = next;
   cut.pages.resize(2);
   CHECK_TRUE(checkpoint(next, cut, 30).is_ok());
-  CHECK_EQUAL(1024U, disk.content(kPath)->size());
+  CHECK_EQUAL(1024U, disk.content(kPath).size());
   Image regrown = cut;
   regrown.pages.resize(8, Bytes(512));
   CHECK_TRUE(file->checkpoint(record_of(regrown, 40), {}, soon()).is_ok());
@@ -120,7 +120,7 @@ TEST(DatabaseFile, A4_a_page_that_the_caller_forgot_is_found_before_anything_is_
   pages.erase(pages.begin() + 2);
   auto cost = file->checkpoint(record_of(next, 20), pages, soon());
   check_code(Code::kCorrupt, cost.status());
-  CHECK_TRUE(*disk.content(kPath) == file_of(base, 10));
+  CHECK_TRUE(disk.content(kPath) == file_of(base, 10));
   CHECK_TRUE(checkpoint(base, next, 20).is_ok());
 }
 
@@ -154,14 +154,14 @@ TEST(DatabaseFile, a_checkpoint_that_makes_no_sense_is_invalid_and_changes_nothi
   try_it(record_of(next, 20), pages);
   try_it(record_of(next, 20), {shared_page(5, next.pages[1])});
   try_it(record_of(next, 20), {shared_page(1, Bytes(100))});
-  CHECK_TRUE(*disk.content(kPath) == file_of(base, 10));
+  CHECK_TRUE(disk.content(kPath) == file_of(base, 10));
   check_content(base);
 }
 
 TEST(DatabaseFile, A6_a_corrupt_page_is_found_when_it_is_read) {
   Image image = random_image(4, 1);
   set_up(image, 10);
-  Bytes corrupt = *disk.content(kPath);
+  Bytes corrupt = disk.content(kPath);
   corrupt[512 * 2 + 100] ^= 1;
   disk.put(kPath, corrupt);
   Bytes page(512);
@@ -178,7 +178,7 @@ TEST(DatabaseFile, A6_a_corrupt_page_is_found_by_a_reader_after_a_restart_too) {
   // Corruption leaves the ctime as it is, so opening the file does not read all pages.
   auto raw = *files->open_database(kPath, false);
   const int64_t before = raw->info()->changed_ns;
-  Bytes corrupt = *disk.content(kPath);
+  Bytes corrupt = disk.content(kPath);
   corrupt[512 * 2 + 100] ^= 1;
   disk.put(kPath, corrupt);
   disk.set_changed(kPath, before);
@@ -194,7 +194,7 @@ TEST(DatabaseFile, A6_lost_page_sums_are_made_anew_from_a_file_that_adds_up) {
   disk.put("/n1/dqlite-node/db-7.sums", Bytes(32));
   CHECK_TRUE(open().is_ok());
   check_content(image);
-  CHECK_TRUE(*disk.content("/n1/dqlite-node/db-7.sums") != Bytes(32));
+  CHECK_TRUE(disk.content("/n1/dqlite-node/db-7.sums") != Bytes(32));
 }
 
 TEST(DatabaseFile, B10_a_copy_that_arrived_replaces_the_content_in_place) {
@@ -211,7 +211,7 @@ TEST(DatabaseFile, B10_a_copy_that_arrived_replaces_the_content_in_place) {
       soon());
   CHECK_TRUE(cost.is_ok());
   CHECK_EQUAL(2U, cost->pages);  // the changed one, and page 1 for its stamp
-  CHECK_TRUE(*disk.content(kPath) == file_of(next, 20));
+  CHECK_TRUE(disk.content(kPath) == file_of(next, 20));
   check_content(next);
   CHECK_TRUE(open().is_ok());
   CHECK_EQUAL(20U, file->record().index);
@@ -220,12 +220,12 @@ TEST(DatabaseFile, B10_a_copy_that_arrived_replaces_the_content_in_place) {
 TEST(DatabaseFile, B9_a_replacement_heals_a_corrupt_page) {
   Image base = random_image(6, 1);
   set_up(base, 10);
-  Bytes corrupt = *disk.content(kPath);
+  Bytes corrupt = disk.content(kPath);
   corrupt[512 * 2 + 100] ^= 1;
   disk.put(kPath, corrupt);
   CHECK_TRUE(replace(base, 20).is_ok());
   check_content(base);
-  CHECK_TRUE(*disk.content(kPath) == file_of(base, 20));
+  CHECK_TRUE(disk.content(kPath) == file_of(base, 20));
 }
 
 TEST(DatabaseFile, B10_a_source_that_fails_or_changes_leaves_the_content_as_it_was) {
@@ -242,7 +242,7 @@ TEST(DatabaseFile, B10_a_source_that_fails_or_changes_leaves_the_content_as_it_w
       };
       check_code(fails ? Code::kNotFound : Code::kCorrupt,
                  file->replace(record_of(next, 20), source, soon()).status());
-      CHECK_TRUE(*disk.content(kPath) == file_of(base, 10));
+      CHECK_TRUE(disk.content(kPath) == file_of(base, 10));
       check_content(base);
     }
   }
@@ -268,14 +268,14 @@ TEST(DatabaseFile, a_file_that_is_no_database_is_refused_with_a_message) {
        {Case{Bytes(5000, 'x'), "does not begin with"}, Case{Bytes(20), "does not begin with"},
         Case{cut, "1023 bytes"}, Case{short_of_header, "it is truncated"}, Case{future, "format versions"},
         Case{odd_size, "page size"}}) {
-    disk = FaultDisk();
+    disk.reset();
     files = std::make_unique<FaultFiles>(disk);
     disk.put(kPath, each.bytes);
     Status refused = open_unrecorded(true);
     check_code(Code::kRefused, refused);
     STRCMP_CONTAINS(each.message, refused.message().c_str());
     STRCMP_CONTAINS(kPath, refused.message().c_str());
-    CHECK_TRUE(*disk.content(kPath) == each.bytes);
+    CHECK_TRUE(disk.content(kPath) == each.bytes);
   }
 }
 
@@ -290,7 +290,7 @@ TEST(DatabaseFile, a_first_record_that_does_not_speak_of_the_file_is_invalid) {
   record.checksum++;
   check_code(Code::kInvalid, file->establish(record));
   check_code(Code::kInvalid, file->establish(record_of(image, 0)));
-  CHECK_TRUE(*disk.content(kPath) == file_of(image, 1));
+  CHECK_TRUE(disk.content(kPath) == file_of(image, 1));
   CHECK_TRUE(file->establish(record_of(image, 10)).is_ok());
   check_code(Code::kInvalid, file->establish(record_of(image, 10)));
 }
@@ -403,12 +403,12 @@ TEST(DatabaseFile, A12_a_repair_whose_sync_failed_is_not_believed) {
   bool has_failed = false;
   for (uint64_t call = 1;; call++) {
     file.reset();
-    disk = FaultDisk(call);
+    disk.reset(call);
     files = std::make_unique<FaultFiles>(disk);
     set_up(image, 5);
-    disk.corrupt(kPath, 2 * 512 + 200);
+    disk.flip_bit(kPath, 2 * 512 + 200);
     const uint64_t syncs = disk.file_syncs();
-    disk.fail_call(call, Fault::kError);
+    disk.fail_call(call, Code::kIo);
     const Status repaired = file->repair({shared_page(3, image.pages[2])});
     if (repaired) break;
     disk.forgive();

@@ -1,7 +1,7 @@
 #include "vfs/file/rollback_journal.h"
 
+#include "tests/lib/fault_file_system.h"
 #include "tests/vfs/database_image.h"
-#include "tests/vfs/fault_files.h"
 #include "tests/vfs/stock_rollback.h"
 #include "tests/vfs/stock_sqlite.h"
 
@@ -44,7 +44,7 @@ TEST(RollbackJournal, begins_as_the_example_in_the_header_says) {
   auto journal = JournalWriter::create(files, path, mark);
   CHECK_TRUE(journal->add(1, Bytes(4096)).is_ok());
   CHECK_TRUE(journal->finish().is_ok());
-  Bytes bytes = *disk.content(path);
+  Bytes bytes = disk.content(path);
   CHECK_EQUAL(65536U, bytes.size());
   CHECK_EQUAL(512U + 4096 + 8, journal->size_bytes());
   const uint8_t before_nonce[] = {0xd9, 0xd5, 0x05, 0xf9, 0x20, 0xa1, 0x63, 0xd7, 0, 0, 0, 1};
@@ -76,13 +76,13 @@ TEST(RollbackJournal, puts_old_pages_back_and_restores_the_size) {
     FaultFiles files(disk);
     auto database = *files.open_database("/n1/app.db", false);
     CHECK_TRUE(roll_back(files, path, inspect().mark, *database).is_ok());
-    CHECK_TRUE(*disk.content("/n1/app.db") == old_file);
+    CHECK_TRUE(disk.content("/n1/app.db") == old_file);
   }
 }
 
 TEST(RollbackJournal, a_flipped_byte_anywhere_in_header_or_records_is_damage_or_no_journal_of_ours) {
   CHECK_TRUE(write({1, 3, 5}).is_ok());
-  const Bytes whole = *disk.content(path);
+  const Bytes whole = disk.content(path);
   const size_t end = 512 + 3 * (512 + 8);
   for (size_t i = 0; i < end + 10; i++) {
     Bytes bytes = whole;
@@ -108,7 +108,7 @@ TEST(RollbackJournal, a_flipped_byte_anywhere_in_header_or_records_is_damage_or_
 
 TEST(RollbackJournal, A9_is_as_long_as_any_sector_and_ends_with_no_name_of_a_super_journal) {
   CHECK_TRUE(write({1}).is_ok());
-  CHECK_EQUAL(65536U, disk.content(path)->size());
+  CHECK_EQUAL(65536U, disk.content(path).size());
   image = random_image(200, 1);
   FaultFiles files(disk);
   auto journal = JournalWriter::create(files, path, {7, 10, 20, 512, 200, 200});
@@ -116,7 +116,7 @@ TEST(RollbackJournal, A9_is_as_long_as_any_sector_and_ends_with_no_name_of_a_sup
     CHECK_TRUE(journal->add(number, image.pages[number - 1]).is_ok());
   }
   CHECK_TRUE(journal->finish().is_ok());
-  const Bytes bytes = *disk.content(path);
+  const Bytes bytes = disk.content(path);
   CHECK_EQUAL(512U + 200 * 520 + 16, bytes.size());
   CHECK_TRUE(std::all_of(bytes.end() - 16, bytes.end(), [](uint8_t byte) { return byte == 0; }));
 }
@@ -127,11 +127,11 @@ TEST(RollbackJournal, A9_its_header_counts_only_once_its_records_are_on_disk) {
   for (uint64_t seed = 0; seed < 40; seed++) {
     bool stopped = true;
     for (uint64_t call = 1; stopped; call++) {
-      disk = FaultDisk(seed * 100 + call);
+      disk.reset(seed * 100 + call);
       disk.put(path, {});
-      disk.fail_call(call, Fault::kStop);
+      disk.crash_at(call);
       stopped = !write({1, 2, 3, 4, 5}).is_ok();
-      disk.lose_power();
+      disk.power_loss();
       JournalState state = inspect().state;
       CHECK_TRUE(state == JournalState::kWhole || state == JournalState::kInert);
       if (!stopped) CHECK_TRUE(state == JournalState::kWhole);

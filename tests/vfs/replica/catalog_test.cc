@@ -3,8 +3,7 @@
 #include <fstream>
 
 #include "codec/checksum.h"
-#include "tests/vfs/fault_files.h"
-#include "tests/vfs/locked_files.h"
+#include "tests/lib/fault_file_system.h"
 #include "tests/vfs/replica/tenants.h"
 #include "tests/vfs/sharing/machines.h"
 #include "vfs/replica/catalog_file.h"
@@ -310,18 +309,17 @@ TEST(Catalog, a_start_without_a_record_may_be_stopped_at_any_call) {
     FaultDisk disk(call);
     const auto with_files = [&disk](const auto& run) {
       FaultFiles files(disk);
-      LockedFiles locked(files);
-      run(locked);
+      run(files);
     };
     with_files([&](Files& files) {
       { const TestNode node(at, leader->cluster().log(), {}, files); }
       CHECK_TRUE(files.remove(at + "/" + stem + ".b").is_ok());
       disk.sync_all();
-      disk.fail_call(call, Fault::kStop);
+      disk.crash_at(call);
       (void)DatabaseSet::open(files, {at, at + "/dqlite-node"}, recovery_with(Members::kSeveral));
     });
-    is_stopped = disk.stopped();
-    call % 4 == 0 ? disk.kill_processes() : disk.lose_power();
+    is_stopped = disk.is_off();
+    call % 4 == 0 ? disk.kill() : disk.power_loss();
     with_files([&](Files& files) {
       const std::unique_ptr<TestNode> node = started(at, Members::kSeveral, files);
       CHECK_TRUE(node->database("tenant.db").is_quarantined());

@@ -6,11 +6,10 @@
 #include <fstream>
 #include <set>
 
+#include "tests/lib/fault_file_system.h"
 #include "tests/lib/sanitizers.h"
-#include "tests/vfs/fault_files.h"
 #include "tests/vfs/fixture.h"
 #include "tests/vfs/forwarding_files.h"
-#include "tests/vfs/locked_files.h"
 #include "tests/vfs/replica/tenants.h"
 
 using namespace dqlite;
@@ -35,10 +34,9 @@ constexpr TransactionLimits kFragmentLimits{8 << 10, 4 << 10, 2};
 // A node on a disk that can lose power.
 struct NodeOnDisk {
   NodeOnDisk(FaultDisk& disk, const std::string& directory, std::vector<LogEntry> log, uint64_t dropped = 0)
-      : files(disk), locked(files), node(directory, std::move(log), kFragmentLimits, locked, dropped) {}
+      : files(disk), node(directory, std::move(log), kFragmentLimits, files, dropped) {}
 
   FaultFiles files;
-  LockedFiles locked;
   TestNode node;
 };
 
@@ -271,15 +269,15 @@ TEST(Drop, an_inferred_drop_that_is_stopped_at_any_call_leaves_its_copy) {
     FaultDisk disk(call);
     {
       NodeOnDisk run(disk, directory.path(), {log.begin(), log.end() - 1});
-      disk.fail_call(call, Fault::kStop);
+      disk.crash_at(call);
       run.node.cluster().follow(log);
       run.node.cluster().wait_idle();
-      is_stopped = disk.stopped();
+      is_stopped = disk.is_off();
     }
-    disk.lose_power();
+    disk.power_loss();
     NodeOnDisk run(disk, directory.path(), log, log.size() - 1);  // the mark has left the log
     STRCMP_EQUAL("", inventory(run.node).c_str());
-    const auto file = run.locked.open(directory.path() + copy, false);
+    const auto file = run.files.open(directory.path() + copy, false);
     Bytes content(expected.size());
     CHECK_TRUE(file && (*file)->read(0, content));
     CHECK_TRUE(content == Bytes(expected.begin(), expected.end()));
@@ -307,19 +305,19 @@ TEST(Drop, a_node_that_is_stopped_at_any_call_ends_with_the_same_databases) {
     uint64_t droppable = 0;
     {
       NodeOnDisk run(disk, directory.path(), {});
-      disk.fail_call(call, Fault::kStop);
+      disk.crash_at(call);
       std::vector<LogEntry> known;
-      for (size_t i = 0; i < log.size() && !disk.stopped(); i++) {
+      for (size_t i = 0; i < log.size() && !disk.is_off(); i++) {
         known.push_back(log[i]);
         run.node.cluster().follow(known);
         run.node.cluster().wait_idle();
         if (log[i].is_checkpoint()) run.node.databases().checkpointer().try_all(i + 1, Deadline::max());
         // A real node applies nothing after a failure, and so drops no more of its log.
-        if (!disk.stopped()) droppable = run.node.databases().durable_point().index;
+        if (!disk.is_off()) droppable = run.node.databases().durable_point().index;
       }
-      is_stopped = disk.stopped();
+      is_stopped = disk.is_off();
     }
-    call % 4 == 0 ? disk.kill_processes() : disk.lose_power();
+    call % 4 == 0 ? disk.kill() : disk.power_loss();
     NodeOnDisk run(disk, directory.path(), log, call % 2 == 0 ? droppable : 0);
     STRCMP_EQUAL(inventory(leader).c_str(), inventory(run.node).c_str());
   }
@@ -338,12 +336,12 @@ TEST(Drop, a_snapshot_that_is_stopped_at_any_call_removes_what_the_sender_has_dr
     FaultDisk disk(call);
     {
       NodeOnDisk run(disk, directory.path(), early);
-      disk.fail_call(call, Fault::kStop);
+      disk.crash_at(call);
       const Status installed = receive(run.node, stream);
-      is_stopped = disk.stopped();
+      is_stopped = disk.is_off();
       CHECK_TRUE(is_stopped || installed.is_ok());
     }
-    call % 4 == 0 ? disk.kill_processes() : disk.lose_power();
+    call % 4 == 0 ? disk.kill() : disk.power_loss();
     if (is_stopped) {
       NodeOnDisk run(disk, directory.path(), {});
       CHECK_TRUE(receive(run.node, stream).is_ok());
