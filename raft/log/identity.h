@@ -90,6 +90,7 @@ class IdentityFile final : public BootMemory {
   ~IdentityFile() override;  // releases the lock
 
   [[nodiscard]] const Identity& identity() const { return identity_; }
+  [[nodiscard]] Disk& disk() const { return disk_; }  // where all files of the member are
   // True if the directory has another inode than when it was created or last accepted. Also true if the node
   // belongs to no cluster and is on another machine: an image of a disk keeps the inodes, and the machines
   // made from it are many new nodes. It stays true from start to start until the location is accepted, since a

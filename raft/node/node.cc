@@ -78,7 +78,7 @@ class RealNode final : public Node {
                     post_to_member(
                         [ticket, outcome](MemberRuntime& member) { member.ticket_decided(ticket, outcome); });
                   }}),
-        driver_({options_, posix_disk(), *file_, state_machine, shared_, reader_, writer_, applier_}),
+        driver_({options_, file_->disk(), *file_, state_machine, shared_, reader_, writer_, applier_}),
         state_machine_(state_machine) {}
 
   // Called by tests alone: the library leaks its nodes. Waits for every thread.
@@ -290,7 +290,7 @@ Status RealNode::listen() {
 Status RealNode::begin_as_what_it_is() {
   const Identity& identity = file_->identity();
   if (identity.node_id != 0) {
-    DQLITE_TRY_VALUE(MemberFiles files, open_member_files(posix_disk(), options_, *file_, state_machine_));
+    DQLITE_TRY_VALUE(MemberFiles files, open_member_files(file_->disk(), options_, *file_, state_machine_));
     failed_ = files.failed;
     if (!failed_ && files.may_force_new_cluster) failed_plan_ = plan_for(files.identity, files);
     if (files.log == nullptr) {
@@ -302,7 +302,7 @@ Status RealNode::begin_as_what_it_is() {
   } else if (!identity.join_target.empty()) {
     Result<net::Addresses> targets = net::parse_address_list(identity.join_target);
     if (!targets) return targets.status().in("the saved join target");
-    DQLITE_TRY_VALUE(FoundingPromise promise, read_promise_marker(posix_disk(), options_.directory));
+    DQLITE_TRY_VALUE(FoundingPromise promise, read_promise_marker(file_->disk(), options_.directory));
     driver_.joiner().resume_join(*targets, promise);
   }
   return Status::ok();
