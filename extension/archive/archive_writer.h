@@ -1,8 +1,7 @@
 // Decides when a member writes pieces and bases. Members exchange no message about this, and keep no file.
 //
-// A member *inspects* the store: it lists it, and continues after the newest object that ends in its own log. If there is
-// none, or its branch has no base, a base is due. Every member inspects at its start and after a failure; a leader also
-// when its term begins, and after each hour with writes.
+// Every member inspects the store (branch_writer.h) at its start and after a failure; a leader also when its term
+// begins, and after each hour with writes.
 //
 // The leader writes a piece each `every`, or when one is full, and each base that is due. A follower replaces a leader
 // that does not: it writes what is still missing after a delay that depends on its rank. Two writers do no harm.
@@ -11,23 +10,72 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <future>
 #include <memory>
 #include <optional>
 
-#include "extension/archive/archive_monitor.h"
-#include "extension/archive/base_writer.h"
-#include "extension/archive/drill.h"
-#include "extension/archive/log_copier.h"
-#include "extension/archive/retry.h"
+#include "extension/archive/branch_writer.h"
 
 namespace dqlite::extension::archive {
+
+// The last failure of a job, and the backoff before its next attempt.
+class Retry {
+ public:
+  explicit Retry(const LogSource& clock) : clock_(clock) {}
+
+  [[nodiscard]] bool is_due() const { return time_between(clock_.now(), failed_at_) >= backoff_; }
+  [[nodiscard]] const Status& failure() const { return failure_; }
+  // Runs `job`, and returns true if it has succeeded. An earlier failure stays until `reset`.
+  bool attempt(const std::function<Status()>& job);
+  void reset();
+
+ private:
+  const LogSource& clock_;
+  Status failure_;
+  UtcTime failed_at_;
+  std::chrono::seconds backoff_{0};
+};
+
+// The order and the time of bases and drills. A drill follows the first base and the successor of a partial one, and
+// precedes each other base.
+class BaseSchedule {
+ public:
+  BaseSchedule(const LogSource& clock, BranchWriter& branch)
+      : clock_(clock), branch_(branch), retry_(clock) {}
+
+  // Takes one step of the first task, and returns true if that has succeeded. If `is_base_requested`, it waits neither
+  // for the backoff nor for this member's turn.
+  bool advance(bool is_base_requested);
+  void abandon_stalled_base();
+  void forget_failure() { retry_.reset(); }
+  [[nodiscard]] const Status& failure() const { return retry_.failure(); }
+  [[nodiscard]] bool has_tasks() const { return !tasks_.empty(); }
+  [[nodiscard]] bool is_drilling() const { return drill_.valid(); }
+
+ private:
+  // A repair is a base whose pieces are written again, too.
+  enum class Task : uint8_t { kDrill, kBase, kRepair };
+
+  Result<bool> has_turn();
+  Status begin_task(bool is_base_requested);
+  Status continue_base();
+  Status finish_drill();
+
+  const LogSource& clock_;
+  BranchWriter& branch_;
+  Retry retry_;
+  std::deque<Task> tasks_;
+  UtcTime base_advanced_at_;
+  int interrupted_drills_ = 0;
+  std::future<Result<Drill::Outcome>> drill_;  // its destructor waits
+};
 
 class ArchiveWriter {
  public:
   // The references must outlive the writer. `is_cancelled` is called on the thread of a drill, too.
   ArchiveWriter(LogSource& source, ArchiveMonitor& monitor, IsCancelled is_cancelled)
-      : source_(source), monitor_(monitor), is_cancelled_(std::move(is_cancelled)) {}
+      : source_(source), monitor_(monitor), branch_(source, monitor, std::move(is_cancelled)) {}
 
   // Called before the first step, and when the settings have changed. A base that was begun is continued.
   void use(std::shared_ptr<ObjectStore> objects);
@@ -35,87 +83,22 @@ class ArchiveWriter {
   // `request` unless that needs further steps. Called at least once a second, and again at once if it returns true.
   bool step(const std::optional<ArchiveMonitor::Request>& request);
   // Releases the database files that a base pins. Called when steps are suspended; a later one begins the base anew.
-  void abandon_base();
-  [[nodiscard]] bool is_drilling() const { return drill_.valid(); }
+  void abandon_base() { branch_.abandon_base(); }
+  [[nodiscard]] bool is_drilling() const { return bases_.is_drilling(); }
 
  private:
-  // The node's branch in the store.
-  struct Progress {
-    raft::EntryId origin;
-    raft::EntryId tip;
-  };
-  struct NewestBase {
-    Object head;
-    uint64_t size_bytes = 0;
-    uint64_t later_bytes = 0;  // the weight of the pieces since
-    std::vector<vfs::CheckpointRecord> missing{};
-  };
-  // A repair is a base whose pieces are written again, too.
-  enum class Task : uint8_t { kDrill, kBase, kRepair };
-
-  void refresh();
-  void forget_store();
-  void publish();
-  void note_incident(const std::string& incident);
-
-  [[nodiscard]] bool is_inspection_due() const;
-  Result<std::optional<raft::EntryId>> find_own_end(const Listing& listing, std::string* objection);
-  Status inspect();
-  void adopt(const Listing& listing, const Branch& branch);
-  Status read_newest_head();
-  Status read_drill_report(const Listing& listing);
-  Status follow();
-
-  Status copy_log(bool is_requested);
-  Status write_pieces(raft::Index end);
-  void add_piece(const Object& piece);
-
-  [[nodiscard]] std::chrono::milliseconds base_interval() const;
-  [[nodiscard]] bool is_base_due() const;
-  Result<bool> has_turn_for_base();
-  Status advance_tasks(bool is_base_requested);
-  Status begin_base();
-  Status continue_base();
-  void begin_drill();
-  Status finish_drill();
-
-  [[nodiscard]] LogCopier copier() const { return {source_, facts_, *objects_, is_cancelled_}; }
-  [[nodiscard]] bool is_leader() const { return facts_.role == LogFacts::Role::kLeader; }
-  [[nodiscard]] std::chrono::milliseconds age_of(UtcTime time) const {
-    return time_between(source_.now(), time);
+  [[nodiscard]] const Status& failure() const {
+    return piece_retry_.failure().is_ok() ? bases_.failure() : piece_retry_.failure();
   }
-  [[nodiscard]] std::chrono::milliseconds follower_delay() const;
+  [[nodiscard]] bool is_inspection_due() const;
+  Status copy_log(bool is_requested);
 
   LogSource& source_;
   ArchiveMonitor& monitor_;
-  const IsCancelled is_cancelled_;
-  std::shared_ptr<ObjectStore> objects_;
-  LogFacts facts_;
-  WriterStatus status_;
-
-  // What is known of the store.
-  std::optional<Progress> progress_;
-  std::optional<NewestBase> base_;           // set only with `progress_`
-  std::optional<raft::EntryId> restorable_;  // the tip when the branch last had a base
-  bool had_base_ = false;                    // the store has held some base of this cluster
-  bool needs_inspection_ = true;
-  UtcTime inspected_at_;
-  raft::Index inspected_index_ = 0;
+  BranchWriter branch_;
   uint64_t inspected_request_ = 0;
-  raft::Term led_term_ = 0;
-  size_t orphan_parts_ = 0;  // of no listed head, at the last inspection
-
-  Retry piece_retry_;
-  UtcTime piece_at_;
-  uint64_t appended_at_piece_ = 0;
-
-  Retry task_retry_;
-  std::deque<Task> tasks_;
-  std::optional<BaseWriter> base_writer_;
-  UtcTime base_advanced_at_;
-  UtcTime drill_at_;
-  int interrupted_drills_ = 0;
-  std::future<Result<Drill::Outcome>> drill_;  // last: its destructor waits
+  Retry piece_retry_{source_};
+  BaseSchedule bases_{source_, branch_};
 };
 
 }  // namespace dqlite::extension::archive

@@ -1,0 +1,287 @@
+#include "extension/archive/branch_writer.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "codec/base/event_log.h"
+#include "extension/archive/fetcher.h"
+
+namespace dqlite::extension::archive {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr std::chrono::days kBusyBaseInterval{1};
+constexpr std::chrono::days kIdleBaseInterval{7};
+// These two bound the time of a restore, in which each piece costs a request.
+constexpr uint64_t kLeastBytesBetweenBases = 64 << 20;
+constexpr uint64_t kLeastPieceWeight = 16 << 10;
+
+std::string gap_before(raft::Index index) {
+  return "the archive has a gap before Raft log entry " + std::to_string(index) +
+         ": objects or their key were lost, or the store was unavailable for longer than the log could be "
+         "held; dqlite_archive shows what can be restored";
+}
+
+}  // namespace
+
+void BranchWriter::use(std::shared_ptr<ObjectStore> objects) {
+  if (objects_ && objects_->store().description() != objects->store().description()) forget_store();
+  if (objects_ && objects_->settings().keys.front() != objects->settings().keys.front()) abandon_base();
+  objects_ = std::move(objects);
+  status_.every = objects_->settings().every;
+  require_inspection();
+}
+
+// A forced recovery gives the node another cluster, and so another folder.
+void BranchWriter::refresh() {
+  const raft::ClusterId cluster = facts_.cluster;
+  facts_ = source_.facts();
+  if (facts_.cluster != cluster) forget_store();
+}
+
+void BranchWriter::forget_store() {
+  progress_.reset();
+  base_.reset();
+  restorable_.reset();
+  base_writer_.reset();
+  had_base_ = false;
+  require_inspection();
+}
+
+void BranchWriter::publish(const Status& failure) {
+  status_.failure = failure.message();
+  publish();
+}
+
+void BranchWriter::publish() {
+  if (base_ && progress_) restorable_ = progress_->tip;
+  status_.has_data = facts_.role >= LogFacts::Role::kFollower;
+  status_.hold_after = progress_ ? progress_->tip.index : 0;
+  status_.restorable = restorable_ ? restorable_->index : 0;
+  status_.base_time = base_ ? std::optional(base_->head.time) : std::nullopt;
+  if (!status_.has_data || !is_base_due()) {
+    status_.base_due_since.reset();
+  } else if (!status_.base_due_since) {
+    status_.base_due_since = source_.now();
+  }
+  monitor_.publish(status_);
+}
+
+void BranchWriter::note_incident(const std::string& incident) {
+  status_.incident = incident;
+  status_.incident_time = source_.now();
+}
+
+// --- what the store has ---
+
+// A compaction may drop the entries that are being compared. The log then has another start to compare with.
+Result<std::optional<raft::EntryId>> BranchWriter::find_own_end(const Listing& listing,
+                                                                std::string* objection) {
+  for (;;) {
+    const raft::EntryId start = facts_.start;
+    Result<std::optional<raft::EntryId>> end = copier().find_own_end(listing, objection);
+    if (!end) refresh();
+    if (facts_.start == start || facts_.cluster != listing.cluster) return end;
+  }
+}
+
+Status BranchWriter::inspect() {
+  DQLITE_TRY_VALUE(const Listing listing, list_cluster(objects_->store(), facts_.cluster, is_cancelled_));
+  const raft::ClusterId cluster = facts_.cluster;
+  refresh();  // the node may have applied what was written during the listing
+  if (facts_.cluster != cluster) return {Code::kBusy, "the cluster's ID has changed"};
+  std::string objection;
+  DQLITE_TRY_VALUE(const std::optional<raft::EntryId> end, find_own_end(listing, &objection));
+  if (!objection.empty())
+    note_incident("the archive has a piece that this node cannot continue: " + objection);
+  const std::optional<Branch> branch = end ? std::optional(Branch(listing, *end)) : std::nullopt;
+  // A member that began with a snapshot may have left a gap, which this node can close.
+  if (branch && base_ && progress_ && progress_->tip.index < branch->origin().index &&
+      progress_->tip.index >= facts_.start.index) {
+    const Status written = write_pieces(branch->origin().index);
+    return written ? inspect() : written;
+  }
+  const std::optional<Base> known = std::exchange(base_, std::nullopt);
+  progress_.reset();
+  if (branch) {
+    adopt(listing, *branch);
+    const bool has_lost_base = known && branch->first_time() > known->head.time + 1s;
+    const bool has_lost_tip =
+        restorable_ && restorable_->index <= branch->tip().index && !branch->contains(*restorable_);
+    if (base_ && (has_lost_base || has_lost_tip)) note_incident(gap_before(branch->origin().index + 1));
+  }
+  DQLITE_TRY(read_newest_head());
+  had_base_ |= !listing.heads.empty();
+  const auto orphan_parts = std::ranges::count_if(listing.parts, [&](const Object& part) {
+    return std::ranges::none_of(listing.heads, std::bind_front(is_same_base, part));
+  });
+  inspection_ = {false, source_.now(), facts_.applied, is_leader() ? facts_.term : 0,
+                 static_cast<size_t>(orphan_parts)};
+  Status status = read_drill_report(listing);
+  publish();
+  return status;
+}
+
+// The newest base is the one nearest to the present, because a wrong clock may have dated one years ahead.
+void BranchWriter::adopt(const Listing& listing, const Branch& branch) {
+  progress_ = Progress{branch.origin(), branch.tip()};
+  if (branch.heads().empty()) return;
+  const UtcTime now = source_.now();
+  const Object& head = *std::ranges::min_element(
+      branch.heads(), {}, [now](const Object& each) { return time_between(now, each.time); });
+  base_ = Base{head, listing.base_bytes(head)};
+  std::optional<UtcTime> written_at;
+  for (const Object& piece : branch.pieces()) {
+    if (piece.time <= head.time || piece.last <= head.last) continue;
+    add_piece(piece);
+    if (!written_at) written_at = piece.time;
+  }
+  // A restart must not restart the wait for a base that is overdue.
+  if (!restorable_ && head.time + base_interval() <= now)
+    status_.base_due_since = std::max(head.time + base_interval(), written_at.value_or(head.time));
+}
+
+// A branch is not continued if its base needs a key that has been removed from the settings.
+Status BranchWriter::read_newest_head() {
+  if (!base_) return Status::ok();
+  const Result<Bytes> head = objects_->read(name_of(facts_.cluster, base_->head), is_cancelled_);
+  const Status read = head.status();
+  if (const auto header = head ? vfs::decode_snapshot_header(*head) : read) base_->missing = header->missing;
+  if (read.code() != Code::kRefused) return is_damage(read) ? Status::ok() : read;
+  if (!base_writer_) progress_.reset();
+  base_.reset();
+  return Status::ok();
+}
+
+Status BranchWriter::read_drill_report(const Listing& listing) {
+  const Object* drill = listing.newest_drill();
+  if (drill == nullptr || age_of(drill->time) >= age_of(drill_at_)) return Status::ok();
+  const Result<Bytes> report = objects_->read(name_of(facts_.cluster, *drill), is_cancelled_);
+  if (!report) return is_damage(report.status()) ? Status::ok() : report.status();
+  drill_at_ = drill->time;
+  status_.drill_problem = drill_problem_in(*report);
+  return Status::ok();
+}
+
+Status BranchWriter::follow() {
+  if (!progress_) return Status::ok();
+  const raft::EntryId tip = progress_->tip;
+  const Result<Listing> listing = list_cluster(objects_->store(), facts_.cluster, is_cancelled_,
+                                               folder_of(facts_.cluster, ObjectKind::kPiece),
+                                               name_of(facts_.cluster, {.last = {tip.index + 1, 0}}));
+  DQLITE_TRY_VALUE(const std::optional<raft::EntryId> end,
+                   listing ? find_own_end(*listing, nullptr) : listing.status());
+  if (!end) return Status::ok();
+  const Branch branch(*listing, *end);
+  if (branch.contains(tip)) {
+    for (const Object& piece : branch.pieces()) add_piece(piece);
+    progress_->tip = *end;
+  } else {
+    require_inspection();
+  }
+  publish();
+  return Status::ok();
+}
+
+// --- pieces ---
+
+bool BranchWriter::is_piece_due() const {
+  return age_of(piece_at_) >= status_.every || facts_.appended_bytes >= appended_at_piece_ + kPieceBytes;
+}
+
+Status BranchWriter::write_pieces(raft::Index end) {
+  while (progress_ && progress_->tip.index < end) {
+    const Result<Object> piece = copier().write_piece(progress_->tip, end);
+    if (piece.status().code() == Code::kNotFound) {
+      progress_.reset();
+      base_.reset();
+      abandon_base();
+    } else if (!piece) {
+      return piece.status();
+    } else {
+      progress_->tip = piece->last;
+      add_piece(*piece);
+      piece_at_ = facts_.time;
+      appended_at_piece_ = facts_.appended_bytes;
+    }
+    publish();
+  }
+  return Status::ok();
+}
+
+void BranchWriter::add_piece(const Object& piece) {
+  if (base_) base_->later_bytes += std::max(piece.size_bytes, kLeastPieceWeight);
+}
+
+// --- bases and drills ---
+
+std::chrono::milliseconds BranchWriter::base_interval() const {
+  return base_ && source_.newest_change() <= base_->head.last.index ? kIdleBaseInterval : kBusyBaseInterval;
+}
+
+bool BranchWriter::is_base_due() const {
+  const auto is_back = [this](const vfs::CheckpointRecord& record) {
+    return !source_.lacks_database(record.database);
+  };
+  return !base_ || std::ranges::any_of(base_->missing, is_back) ||
+         base_->later_bytes > std::max(base_->size_bytes, kLeastBytesBetweenBases) ||
+         age_of(base_->head.time) >= base_interval();
+}
+
+Status BranchWriter::begin_base(bool is_repair) {
+  BaseWriter writer(facts_.cluster, is_cancelled_);
+  DQLITE_TRY(writer.begin(source_));
+  const Object head = base_writer_.emplace(std::move(writer)).head();
+  if (!base_ && (restorable_ || (had_base_ && is_leader()))) note_incident(gap_before(head.last.index + 1));
+  if (is_repair && progress_) progress_->tip = std::min(progress_->tip, head.previous);
+  return Status::ok();
+}
+
+Result<bool> BranchWriter::continue_base() {
+  refresh();
+  if (!base_writer_) return false;
+  const Object head = base_writer_->head();
+  if (!progress_ || progress_->origin.index > head.previous.index)
+    progress_ = Progress{head.previous, head.previous};
+  publish();
+  const bool is_last = !base_writer_->has_parts_left();
+  const Status written =
+      is_last ? write_pieces(std::max(facts_.applied, head.last.index)) : base_writer_->write_part(*objects_);
+  if (!base_writer_) return Status(Code::kBusy, "the Raft log was compacted while a base was written");
+  DQLITE_TRY(written);
+  if (!is_last) return false;
+  DQLITE_TRY(base_writer_->write_head(*objects_));
+
+  base_ = Base{head, base_writer_->head().size_bytes, 0, base_writer_->missing()};
+  had_base_ = true;
+  base_writer_.reset();
+  base::log_event(base::Level::kInfo, "base archived",
+                  {{"index", head.last.index}, {"bytes", base_->size_bytes}});
+  return true;
+}
+
+void BranchWriter::abandon_base() {
+  if (base_writer_) base_writer_->remove_parts(*objects_);
+  base_writer_.reset();
+}
+
+Drill BranchWriter::prepare_drill(bool is_last_attempt) {
+  drill_at_ = source_.now();
+  return {.objects = objects_,
+          .cluster = facts_.cluster,
+          .tip = progress_ ? progress_->tip : raft::EntryId{},
+          .now = drill_at_,
+          .scratch_directory = source_.scratch_directory(),
+          .database_bytes = source_.database_bytes(),
+          .is_last_attempt = is_last_attempt,
+          .is_cancelled = is_cancelled_};
+}
+
+void BranchWriter::note_drill(const Drill::Outcome& outcome) {
+  require_inspection();  // the deletion has moved the branch's origin
+  status_.drill_problem = outcome.problem;
+  if (outcome.problem.empty()) base::log_event(base::Level::kInfo, "drill passed");
+}
+
+}  // namespace dqlite::extension::archive

@@ -1,0 +1,118 @@
+// The node's branch in the store: what is known of it, and the operations that extend it. archive_writer.h decides
+// when they are called.
+//
+// A member *inspects* the store: it lists it, and continues after the newest object that ends in its own log. If there is
+// none, or its branch has no base, a base is due.
+//
+// One thread. The operations block on the store, and publish their progress to the monitor.
+#pragma once
+
+#include <memory>
+#include <optional>
+
+#include "extension/archive/archive_monitor.h"
+#include "extension/archive/base_writer.h"
+#include "extension/archive/drill.h"
+#include "extension/archive/log_copier.h"
+
+namespace dqlite::extension::archive {
+
+class BranchWriter {
+ public:
+  struct Base {
+    Object head;
+    uint64_t size_bytes = 0;
+    uint64_t later_bytes = 0;  // the weight of the pieces since
+    std::vector<vfs::CheckpointRecord> missing{};
+  };
+  struct Inspection {
+    bool is_outdated = true;
+    UtcTime time{};
+    raft::Index applied = 0;
+    raft::Term led_term = 0;  // 0: this member was a follower
+    size_t orphan_parts = 0;  // of no listed head
+  };
+
+  // The references must outlive the writer. `is_cancelled` is called on the thread of a drill, too.
+  BranchWriter(LogSource& source, ArchiveMonitor& monitor, IsCancelled is_cancelled)
+      : source_(source), monitor_(monitor), is_cancelled_(std::move(is_cancelled)) {}
+
+  void use(std::shared_ptr<ObjectStore> objects);
+  // Reads the facts from the node again.
+  void refresh();
+  // `failure` is that of the last attempt to use the store.
+  void publish(const Status& failure);
+
+  [[nodiscard]] const LogFacts& facts() const { return facts_; }
+  [[nodiscard]] bool is_leader() const { return facts_.role == LogFacts::Role::kLeader; }
+  [[nodiscard]] std::chrono::milliseconds age_of(UtcTime time) const {
+    return time_between(source_.now(), time);
+  }
+  [[nodiscard]] const WriterStatus& status() const { return status_; }
+  // The newest base of the branch.
+  [[nodiscard]] const std::optional<Base>& base() const { return base_; }
+  [[nodiscard]] const Inspection& inspection() const { return inspection_; }
+  // True if the store is known to lack applied entries that can continue a base.
+  [[nodiscard]] bool is_behind() const {
+    return base_ && progress_ && progress_->tip.index < facts_.applied && !inspection_.is_outdated;
+  }
+  // True if `every` has passed since this member's last piece, or the next one is full.
+  [[nodiscard]] bool is_piece_due() const;
+  [[nodiscard]] bool is_base_due() const;
+  [[nodiscard]] bool is_writing_base() const { return base_writer_.has_value(); }
+
+  void require_inspection() { inspection_.is_outdated = true; }
+  Status inspect();
+  // Lists only the pieces after the tip, and moves the tip to the last piece that ends in the Raft log.
+  Status follow();
+  // If the Raft log no longer has the entries, the branch is abandoned, and a base is due.
+  Status write_pieces(raft::Index end);
+
+  // Writes nothing yet. A repair also writes again the pieces that the base needs.
+  Status begin_base(bool is_repair);
+  // Writes one part, or at last the pieces and the head. Returns true if the base is complete.
+  Result<bool> continue_base();
+  // Releases the database files that a base pins, and removes its parts.
+  void abandon_base();
+
+  // Returns a drill of the present tip, which counts as the newest drill from now on.
+  Drill prepare_drill(bool is_last_attempt);
+  void note_drill(const Drill::Outcome& outcome);
+
+ private:
+  struct Progress {
+    raft::EntryId origin;
+    raft::EntryId tip;
+  };
+
+  void forget_store();
+  void publish();
+  void note_incident(const std::string& incident);
+  Result<std::optional<raft::EntryId>> find_own_end(const Listing& listing, std::string* objection);
+  void adopt(const Listing& listing, const Branch& branch);
+  Status read_newest_head();
+  Status read_drill_report(const Listing& listing);
+  void add_piece(const Object& piece);
+  [[nodiscard]] std::chrono::milliseconds base_interval() const;
+  [[nodiscard]] LogCopier copier() const { return {source_, facts_, *objects_, is_cancelled_}; }
+
+  LogSource& source_;
+  ArchiveMonitor& monitor_;
+  const IsCancelled is_cancelled_;
+  std::shared_ptr<ObjectStore> objects_;
+  LogFacts facts_;
+  WriterStatus status_;
+
+  Inspection inspection_;
+  std::optional<Progress> progress_;
+  std::optional<Base> base_;                 // set only with `progress_`
+  std::optional<raft::EntryId> restorable_;  // the tip when the branch last had a base
+  bool had_base_ = false;                    // the store has held some base of this cluster
+  UtcTime drill_at_;
+
+  UtcTime piece_at_;
+  uint64_t appended_at_piece_ = 0;
+  std::optional<BaseWriter> base_writer_;
+};
+
+}  // namespace dqlite::extension::archive
