@@ -17,6 +17,13 @@ constexpr std::chrono::days kIdleBaseInterval{7};
 constexpr uint64_t kLeastBytesBetweenBases = 64 << 20;
 constexpr uint64_t kLeastPieceWeight = 16 << 10;
 
+// True if `branch` can restore every state that could be restored from `base`. The order by time and the order by
+// index must agree, because the clock of another member may be wrong, and an idle cluster repeats an index.
+bool reaches_back_to(const Branch& branch, const Object& base) {
+  return std::ranges::any_of(
+      branch.heads(), [&](const Object& head) { return head.last <= base.last && head.time <= base.time; });
+}
+
 std::string gap_before(raft::Index index) {
   return "the archive has a gap before Raft log entry " + std::to_string(index) +
          ": objects or their key were lost, or the store was unavailable for longer than the log could be "
@@ -55,10 +62,10 @@ void BranchWriter::publish(const Status& failure) {
 }
 
 void BranchWriter::publish() {
-  if (base_ && progress_) restorable_ = progress_->tip;
+  if (base_ && progress_) restorable_ = {base_->head, progress_->tip.index};
   status_.has_data = facts_.role >= LogFacts::Role::kFollower;
   status_.hold_after = progress_ ? progress_->tip.index : 0;
-  status_.restorable = restorable_ ? restorable_->index : 0;
+  status_.restorable = restorable_ ? restorable_->tip : 0;
   status_.base_time = base_ ? std::optional(base_->head.time) : std::nullopt;
   if (!status_.has_data || !is_base_due()) {
     status_.base_due_since.reset();
@@ -102,15 +109,11 @@ Status BranchWriter::inspect() {
     const Status written = write_pieces(branch->origin().index);
     return written ? inspect() : written;
   }
-  const std::optional<Base> known = std::exchange(base_, std::nullopt);
+  base_.reset();
   progress_.reset();
-  if (branch) {
-    adopt(listing, *branch);
-    const bool has_lost_base = known && branch->first_time() > known->head.time + 1s;
-    const bool has_lost_tip =
-        restorable_ && restorable_->index <= branch->tip().index && !branch->contains(*restorable_);
-    if (base_ && (has_lost_base || has_lost_tip)) note_incident(gap_before(branch->origin().index + 1));
-  }
+  if (branch) adopt(listing, *branch);
+  if (base_ && restorable_ && !reaches_back_to(*branch, restorable_->base))
+    note_incident(gap_before(branch->origin().index + 1));
   DQLITE_TRY(read_newest_head());
   had_base_ |= !listing.heads.empty();
   const auto orphan_parts = std::ranges::count_if(listing.parts, [&](const Object& part) {
@@ -233,6 +236,7 @@ Status BranchWriter::begin_base(bool is_repair) {
   BaseWriter writer(facts_.cluster, is_cancelled_);
   DQLITE_TRY(writer.begin(source_));
   const Object head = base_writer_.emplace(std::move(writer)).head();
+  // Without a base, no branch reaches back to an earlier one. After a restart only the listing tells that there was one.
   if (!base_ && (restorable_ || (had_base_ && is_leader()))) note_incident(gap_before(head.last.index + 1));
   if (is_repair && progress_) progress_->tip = std::min(progress_->tip, head.previous);
   return Status::ok();

@@ -2,7 +2,8 @@
 // when they are called.
 //
 // A member *inspects* the store: it lists it, and continues after the newest object that ends in its own log. If there is
-// none, or its branch has no base, a base is due.
+// none, or its branch has no base, a base is due. The archive has a *gap* if the branch no longer reaches back to the
+// last base that the member has known.
 //
 // One thread. The operations block on the store, and publish their progress to the monitor.
 #pragma once
@@ -84,6 +85,10 @@ class BranchWriter {
     raft::EntryId origin;
     raft::EntryId tip;
   };
+  struct Restorable {
+    Object base;
+    raft::Index tip = 0;
+  };
 
   void forget_store();
   void publish();
@@ -105,9 +110,9 @@ class BranchWriter {
 
   Inspection inspection_;
   std::optional<Progress> progress_;
-  std::optional<Base> base_;                 // set only with `progress_`
-  std::optional<raft::EntryId> restorable_;  // the tip when the branch last had a base
-  bool had_base_ = false;                    // the store has held some base of this cluster
+  std::optional<Base> base_;              // set only with `progress_`
+  std::optional<Restorable> restorable_;  // when the branch last had a base
+  bool had_base_ = false;                 // the store has held some base of this cluster
   UtcTime drill_at_;
 
   UtcTime piece_at_;

@@ -234,6 +234,22 @@ TEST(ArchiveWriter, a_store_that_was_emptied_gets_a_base_within_the_hour) {
   CHECK_IS("right", cluster.restores("latest", cluster.last()));
 }
 
+TEST(ArchiveWriter, a_follower_reports_a_gap_if_only_a_later_base_of_the_same_entry_is_left) {
+  store.objects.clear();
+  CHECK_SUCCEEDS(cluster.leader().archive_now());
+  CHECK_SUCCEEDS(cluster.member(1).archive_now());
+  CHECK_HAS("the archive has a gap", cluster.member(1).warnings());
+}
+
+TEST(ArchiveWriter, the_loss_of_the_newest_base_is_no_gap_while_an_older_one_leads_to_the_tip) {
+  cluster.work_for(26h);
+  CHECK_SUCCEEDS(cluster.member(1).archive_now());
+  CHECK_EQUAL(2, count("base"));
+  store.objects.erase(store.names("/base/").back());
+  CHECK_SUCCEEDS(cluster.member(1).archive_now());
+  CHECK_IS("", cluster.member(1).warnings());
+}
+
 TEST(ArchiveWriter, a_damaged_newest_piece_is_written_again) {
   write_for(10s);
   cluster.run(10s);
