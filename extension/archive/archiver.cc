@@ -11,7 +11,7 @@ namespace dqlite::extension::archive {
 namespace {
 
 constexpr std::chrono::milliseconds kLongestStep{1000};
-constexpr std::chrono::milliseconds kRequestCheck{50};
+constexpr std::chrono::milliseconds kRequestCheck{50};  // how soon a request notices that it is cancelled
 constexpr std::chrono::milliseconds kEndTime{300};
 constexpr std::chrono::seconds kCatchUpTime{5};
 
@@ -36,25 +36,32 @@ void Archiver::join_unless_hung() {
   if (thread_.joinable() && ended_.wait(Clock::now() + kEndTime)) thread_.join();
 }
 
-// A COMMIT returns a moment before its entry counts as applied, so one request may not cover it.
+// The node may be catching up, and a COMMIT returns a moment before its entry counts as applied. In both cases the
+// request is repeated when the node has applied the entry.
 Result<raft::Index> Archiver::request(bool checks_store, const IsCancelled& is_cancelled) {
   const raft::Index wanted = source_.newest_change();
-  for (const Deadline caught_up = Clock::now() + kCatchUpTime;; std::this_thread::sleep_for(kRequestCheck)) {
-    const uint64_t number = monitor_.request(checks_store);
-    wakeup_.wake();
-    std::optional<Status> answer;
-    while (!answer) {
-      if (is_cancelled()) return cancelled();
-      if (is_stopping_) return Status(Code::kBusy, "cannot archive now: the node is stopping");
-      answer = monitor_.await(number, Clock::now() + kRequestCheck);
-    }
-    const raft::Index index = state().index;
-    if (*answer && index >= wanted) return index;
-    const Status failure =
-        *answer ? Status(Code::kNoQuorum, "this node is still applying transactions") : *answer;
-    if (failure.code() != Code::kNoQuorum || Clock::now() >= caught_up)
-      return failure.in("cannot archive now");
+  const Deadline caught_up = Clock::now() + kCatchUpTime;
+  Result<raft::Index> archived = ask_writer(checks_store, wanted, is_cancelled);
+  if (archived.status().code() != Code::kNoQuorum) return archived;
+  while (Clock::now() < caught_up && !is_stopping_ && !is_cancelled() &&
+         source_.wait_applied(wanted, Clock::now() + kRequestCheck).code() == Code::kTimeout) {
   }
+  return ask_writer(checks_store, wanted, is_cancelled);
+}
+
+Result<raft::Index> Archiver::ask_writer(bool checks_store, raft::Index wanted,
+                                         const IsCancelled& is_cancelled) {
+  const uint64_t number = monitor_.request(checks_store);
+  wakeup_.wake();
+  std::optional<Status> answer;
+  while (!answer) {
+    if (is_cancelled()) return cancelled();
+    if (is_stopping_) return Status(Code::kBusy, "cannot archive now: the node is stopping");
+    answer = monitor_.await(number, Clock::now() + kRequestCheck);
+  }
+  DQLITE_TRY(answer->in("cannot archive now"));
+  if (const raft::Index index = state().index; index >= wanted) return index;
+  return Status(Code::kNoQuorum, "cannot archive now: this node is still applying transactions");
 }
 
 void Archiver::flush(Deadline deadline) {

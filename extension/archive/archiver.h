@@ -41,6 +41,7 @@ class Archiver {
 
  private:
   Result<raft::Index> request(bool checks_store, const IsCancelled& is_cancelled);
+  Result<raft::Index> ask_writer(bool checks_store, raft::Index wanted, const IsCancelled& is_cancelled);
   void run();
   void write_until_stopped();
   void wait(std::chrono::milliseconds longest);

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/clock.h"
 #include "extension/archive/utc_time.h"
 #include "raft/state_machine.h"
 
@@ -35,6 +36,8 @@ class LogSource {
   [[nodiscard]] virtual UtcTime now() const { return utc_now(); }
   // Returns the newest applied entry that has changed a database.
   virtual raft::Index newest_change() = 0;
+  // Waits until the node has caught up since its start, and has applied the entry `index`. Any thread.
+  virtual Status wait_applied(raft::Index index, Deadline deadline) = 0;
 
   virtual LogFacts facts() = 0;
   // As raft::Node::read_committed.

@@ -32,6 +32,11 @@ raft::LogHold NodeArchive::hold() {
   return {archiver_.hold_after(), std::max(kLeastHoldBytes, database_bytes())};
 }
 
+Status NodeArchive::wait_applied(raft::Index index, Deadline deadline) {
+  DQLITE_TRY(node_->wait_caught_up(deadline));
+  return node_->wait_applied(std::max<raft::Index>(index, 1), deadline);
+}
+
 archive::LogFacts NodeArchive::facts() {
   using Role = archive::LogFacts::Role;
   const bool is_caught_up = node_->is_caught_up();

@@ -32,6 +32,7 @@ class NodeArchive final : private archive::LogSource {
   raft::Index newest_change() override {
     return std::max(state_machine_.newest_change(), stored_change_.load());
   }
+  Status wait_applied(raft::Index index, Deadline deadline) override;
   archive::LogFacts facts() override;
   Result<std::vector<raft::Entry>> read(raft::Index from, size_t max_bytes) override;
   void hold_moved() override { node_->durable_point_moved(); }

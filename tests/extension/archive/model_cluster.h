@@ -94,6 +94,7 @@ class Member final : public LogSource {
 
   [[nodiscard]] UtcTime now() const override;
   raft::Index newest_change() override;
+  Status wait_applied(raft::Index, Deadline) override { return Status::ok(); }
   LogFacts facts() override;
   Result<std::vector<raft::Entry>> read(raft::Index from, size_t max_bytes) override;
   void hold_moved() override {}
