@@ -80,8 +80,7 @@ Status BaseReader::read_pages(DatabaseImage& image, uint64_t begin, uint64_t end
   while (begin < end) {
     if (part_number_ != begin / kPartBytes) {
       part_ = Bytes();
-      DQLITE_TRY_VALUE(Bytes part, fetcher_.next(is_cancelled));
-      part_ = std::move(part);
+      DQLITE_TRY_VALUE(part_, fetcher_.next(is_cancelled));
       part_number_ = begin / kPartBytes;
     }
     const size_t offset = begin % kPartBytes;

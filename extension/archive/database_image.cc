@@ -70,9 +70,8 @@ Result<DatabaseImage::CachedPage> DatabaseImage::load(uint32_t number) {
   DQLITE_TRY(cache_.evict());
   Bytes bytes(page_size_);
   if (number <= page_count_) {
-    const Result<vfs::DataFile*> file = cache_.file_of(name_);
-    const Status read = file ? (*file)->read(offset_of(number), bytes).status() : file.status();
-    if (!read) return read;
+    DQLITE_TRY_VALUE(vfs::DataFile* const file, cache_.file_of(name_));
+    DQLITE_TRY(file->read(offset_of(number), bytes));
   }
   const uint64_t hash = codec::page_hash(number, bytes);
   std::list<ImageCache::Page> added{{this, number, std::make_shared<const Bytes>(std::move(bytes)), hash}};
@@ -146,14 +145,14 @@ Status DatabaseImage::cut(uint32_t page_count, const PageObserver& observer) {
 
 Status DatabaseImage::finish(const std::function<Status()>& pause) {
   for (const auto& [number, page] : cached_) DQLITE_TRY(cache_.write(*page));
-  const Result<SharedBytes> first = page(1);
-  const Result<vfs::DataFile*> file = first ? cache_.file_of(name_) : first.status();
-  Status status = file ? (*file)->truncate(size_bytes()) : file.status();
-  if (status) status = verify_file(**file, pause);
-  if (!status || page_count_ == 0) return status;
-  Bytes stamped = **first;
+  DQLITE_TRY_VALUE(const SharedBytes first, page(1));
+  DQLITE_TRY_VALUE(vfs::DataFile* const file, cache_.file_of(name_));
+  DQLITE_TRY(file->truncate(size_bytes()));
+  DQLITE_TRY(verify_file(*file, pause));
+  if (page_count_ == 0) return Status::ok();
+  Bytes stamped = *first;
   codec::stamp_page1(stamped, codec::stamp_of(index_));
-  return (*file)->write(0, stamped);
+  return file->write(0, stamped);
 }
 
 Status DatabaseImage::verify_file(vfs::DataFile& file, const std::function<Status()>& pause) const {
@@ -161,9 +160,8 @@ Status DatabaseImage::verify_file(vfs::DataFile& file, const std::function<Statu
   Bytes pages;
   for (uint64_t offset = 0; offset < size_bytes(); offset += pages.size()) {
     pages.assign(std::min<uint64_t>(kVerifiedBytes, size_bytes() - offset), 0);
-    Status status = file.read(offset, pages).status();
-    if (status) status = pause();
-    if (!status) return status;
+    DQLITE_TRY(file.read(offset, pages));
+    DQLITE_TRY(pause());
     checksum ^= checksum_of_pages(static_cast<uint32_t>(offset / page_size_ + 1), pages, page_size_);
   }
   if (checksum == checksum_) return Status::ok();

@@ -103,11 +103,9 @@ Status Drill::delete_expired(const Listing& listing) const {
   const std::optional<std::chrono::milliseconds> keep = objects->settings().keep;
   if (!keep) return Status::ok();
   DQLITE_TRY_VALUE(const std::vector<Object> expired, expired_objects(listing, tip, now - *keep));
-  for (const Object& object : expired) {
-    Status removed =
-        is_cancelled() ? cancelled() : objects->store().remove(name_of(cluster, object), is_cancelled);
-    if (!removed) return removed;
-  }
+  for (const Object& object : expired)
+    DQLITE_TRY(is_cancelled() ? cancelled()
+                              : objects->store().remove(name_of(cluster, object), is_cancelled));
   return Status::ok();
 }
 

@@ -63,9 +63,7 @@ Result<TimedEntry> EntryReader::next(const IsCancelled& is_cancelled) {
 }
 
 Status EntryReader::check_rest(const IsCancelled& is_cancelled) {
-  while (fetcher_.upcoming() != nullptr) {
-    DQLITE_TRY(load_piece(is_cancelled));
-  }
+  while (fetcher_.upcoming() != nullptr) DQLITE_TRY(load_piece(is_cancelled));
   return Status::ok();
 }
 

@@ -24,8 +24,7 @@ Status FragmentSpool::add(const codec::TransactionFragment& fragment, ByteView c
   }
   if (command.empty()) return Status::ok();
   if (file_ == nullptr) {
-    DQLITE_TRY_VALUE(std::shared_ptr<vfs::DataFile> file, create_scratch_file(directory_));
-    file_ = std::move(file);
+    DQLITE_TRY_VALUE(file_, create_scratch_file(directory_));
   }
   set.kept.push_back({fragment.change.database, size_bytes_, command.size()});
   return file_->write(std::exchange(size_bytes_, size_bytes_ + command.size()), command);

@@ -81,9 +81,7 @@ bool Replay::State::report_and_check(const Fetcher* parts) const {
 }
 
 Result<bool> Replay::State::load_base(const Object& head, bool whole) {
-  while (!databases.empty()) {
-    DQLITE_TRY(remove(databases.begin()->first));
-  }
+  while (!databases.empty()) DQLITE_TRY(remove(databases.begin()->first));
   DQLITE_TRY_VALUE(const vfs::SnapshotHeader header,
                    read_head(objects, plan.branch.cluster(), head, options.is_cancelled));
   for (const vfs::CheckpointRecord& record : header.missing) {
@@ -146,10 +144,9 @@ Status Replay::State::apply(const TimedEntry& entry, const codec::CreateDatabase
 
 Status Replay::State::apply(const TimedEntry& entry, const codec::DropDatabase& command) {
   DatabaseImage* image = image_of(command.database);
-  const Status told = image != nullptr && observer != nullptr
-                          ? observer->dropping(*image, entry.id.index, entry.time)
-                          : Status::ok();
-  return told ? remove(command.database) : told;
+  if (image != nullptr && observer != nullptr)
+    DQLITE_TRY(observer->dropping(*image, entry.id.index, entry.time));
+  return remove(command.database);
 }
 
 Status Replay::State::apply(const TimedEntry& entry, const codec::Transaction& command) {
@@ -163,15 +160,14 @@ Status Replay::State::apply(const TimedEntry& entry, const codec::Transaction& c
     const auto apply_pages = [&](const codec::DatabaseChange& pages) {
       return options.is_cancelled() ? cancelled() : image->apply_pages(pages, page_observer);
     };
-    Status status = command.set == 0 ? image->apply_pages(change, page_observer)
-                                     : spool.replay(command, change.database, apply_pages);
+    DQLITE_TRY(command.set == 0 ? image->apply_pages(change, page_observer)
+                                : spool.replay(command, change.database, apply_pages));
     const auto cutting = [this](uint32_t number, ByteView page) {
       if (number % kPagesBetweenChecks == 0 && options.is_cancelled()) return cancelled();
       return page_observer ? page_observer(number, page) : Status::ok();
     };
-    if (status) status = image->commit(change, index, cutting);
-    if (status && observer != nullptr) status = observer->committed(*image, index, entry.time);
-    if (!status) return status;
+    DQLITE_TRY(image->commit(change, index, cutting));
+    if (observer != nullptr) DQLITE_TRY(observer->committed(*image, index, entry.time));
   }
   spool.end(command.set);
   return Status::ok();
@@ -240,12 +236,10 @@ void Replay::observe(ReplayObserver& observer) {
 }
 
 Status Replay::finish() {
-  Status status = advance_to(state_->plan.end);
-  for (DatabaseImage* image : images()) {
-    if (status)
-      status = image->finish([this] { return state_->is_cancelled() ? cancelled() : Status::ok(); });
-  }
-  return status;
+  DQLITE_TRY(advance_to(state_->plan.end));
+  for (DatabaseImage* image : images())
+    DQLITE_TRY(image->finish([this] { return state_->is_cancelled() ? cancelled() : Status::ok(); }));
+  return Status::ok();
 }
 
 std::vector<DatabaseImage*> Replay::images() const {

@@ -110,8 +110,7 @@ class Planner {
 };
 
 Status Planner::list() {
-  DQLITE_TRY_VALUE(std::vector<Listing> listings, list_clusters(objects_.store(), is_cancelled_));
-  listings_ = std::move(listings);
+  DQLITE_TRY_VALUE(listings_, list_clusters(objects_.store(), is_cancelled_));
   for (const Listing& listing : listings_) {
     DQLITE_TRY_VALUE(std::vector<Branch> branches, find_branches(listing));
     for (Branch& branch : branches) branches_.push_back(std::move(branch));
@@ -283,27 +282,25 @@ Result<RestorePlan> plan_restore(ObjectStore& objects, const std::string& at, co
                                  const std::string& own_cluster) {
   DQLITE_TRY_VALUE(const Moment moment, parse_moment(at));
   Planner planner(objects, is_cancelled);
-  const Status listed = planner.list();
-  return listed ? planner.plan(moment, own_cluster) : listed;
+  DQLITE_TRY(planner.list());
+  return planner.plan(moment, own_cluster);
 }
 
 Result<RestorePlan> plan_history(ObjectStore& objects, const std::string& from, const std::string& to,
                                  const IsCancelled& is_cancelled, const std::string& own_cluster) {
-  const Result<Moment> begin = parse_moment(from);
-  DQLITE_TRY_VALUE(const Moment end, begin ? parse_moment(to) : begin);
+  DQLITE_TRY_VALUE(const Moment begin, parse_moment(from));
+  DQLITE_TRY_VALUE(const Moment end, parse_moment(to));
   Planner planner(objects, is_cancelled);
-  const Status listed = planner.list();
-  Result<RestorePlan> plan = listed ? planner.plan(end, own_cluster) : listed;
-  DQLITE_TRY_VALUE(const raft::Index index,
-                   plan ? planner.begin_of_history(plan->branch, *begin, own_cluster) : plan.status());
-  plan->from = index;
+  DQLITE_TRY(planner.list());
+  DQLITE_TRY_VALUE(RestorePlan plan, planner.plan(end, own_cluster));
+  DQLITE_TRY_VALUE(plan.from, planner.begin_of_history(plan.branch, begin, own_cluster));
   return plan;
 }
 
 Result<std::vector<Span>> list_spans(ObjectStore& objects, const IsCancelled& is_cancelled) {
   Planner planner(objects, is_cancelled);
-  const Status listed = planner.list();
-  return listed ? planner.spans() : listed;
+  DQLITE_TRY(planner.list());
+  return planner.spans();
 }
 
 }  // namespace dqlite::extension::archive

@@ -1,7 +1,6 @@
 #include "extension/sql/archive_access.h"
 
 #include <algorithm>
-#include <filesystem>
 
 #include "extension/admin/node_commands.h"
 #include "extension/archive/replay.h"
@@ -92,13 +91,9 @@ Result<std::string> database_to_restore(sqlite3* handle, const std::optional<std
   if (given) return *given;
   if (const vfs::Connection* main = vfs::connection_of(handle, "main")) return main->name();
   // The names in the base are not enough, because later entries create and drop databases. The empty name
-  // selects no database.
-  std::error_code ignored;
+  // selects no database, so no file is written.
   const Result<std::unique_ptr<archive::Replay>> replay =
-      archive::Replay::begin(objects, plan,
-                             {.database = "",
-                              .scratch_directory = std::filesystem::temp_directory_path(ignored),
-                              .is_cancelled = is_cancelled});
+      archive::Replay::begin(objects, plan, {.database = "", .is_cancelled = is_cancelled});
   DQLITE_TRY(replay ? (*replay)->advance_to(plan.end) : replay.status());
   const std::vector<std::string> names = (*replay)->names();
   if (names.size() == 1) return names.front();

@@ -136,10 +136,8 @@ class HistoryCursor : public sqlite3_vtab_cursor {
     DQLITE_TRY_VALUE(
         const archive::RestorePlan plan,
         archive::plan_history(*objects_, *from, to.value_or("latest"), is_cancelled, opened.own_cluster));
-    DQLITE_TRY_VALUE(const std::string name,
-                     database_to_restore(handle, database, *objects_, plan, is_cancelled));
+    DQLITE_TRY_VALUE(database_, database_to_restore(handle, database, *objects_, plan, is_cancelled));
     cluster_ = plan.branch.cluster();
-    database_ = name;
     reader_ = std::make_unique<archive::HistoryReader>(
         archive::ReplayOptions{.database = database_,
                                .scratch_directory = temporary_directory(),

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "codec/big_endian.h"
 #include "codec/checksum.h"
 
 namespace dqlite::extension::archive {
@@ -20,10 +21,6 @@ uint64_t local_size(uint64_t size, uint32_t usable_size, bool has_rowid) {
   const uint64_t least = (usable_size - 12) * 32 / 255 - 23;
   const uint64_t rest = least + (size - least) % (usable_size - 4);
   return rest <= most ? rest : least;
-}
-
-uint32_t page_number_at(const uint8_t* at) {
-  return uint32_t{at[0]} << 24 | uint32_t{at[1]} << 16 | uint32_t{at[2]} << 8 | at[3];
 }
 
 }  // namespace
@@ -54,8 +51,8 @@ uint32_t TreePage::cell_offset(uint32_t cell) const {
 }
 
 uint32_t TreePage::child(uint32_t position) const {
-  return page_number_at(bytes->data() +
-                        (position < cell_count ? cell_offset(position) : pointers_offset - 4));
+  return codec::get_big_endian(bytes->data() +
+                               (position < cell_count ? cell_offset(position) : pointers_offset - 4));
 }
 
 Result<TreeRow> TreePage::row(uint32_t cell) const {
@@ -128,7 +125,7 @@ Status TreeReader::read_record(const TreeRow& row, const std::function<void(Byte
     take(ByteView(*page).subspan(4, size));
     missing -= size;
     if (missing == 0) break;
-    const uint32_t next = page_number_at(page->data());
+    const uint32_t next = codec::get_big_endian(page->data());
     DQLITE_TRY(link(number, next));
     number = next;
   }

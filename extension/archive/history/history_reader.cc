@@ -16,8 +16,7 @@ Status HistoryReader::begin(ObjectStore& objects, const RestorePlan& plan) {
   const Result<std::shared_ptr<vfs::DataFile>> file = create_scratch_file(options_.scratch_directory);
   DQLITE_TRY(file);
   options_.open_image = [file = *file](const std::string&) { return file; };
-  DQLITE_TRY_VALUE(std::unique_ptr<Replay> begun, Replay::begin(objects, plan, options_));
-  replay_ = std::move(begun);
+  DQLITE_TRY_VALUE(replay_, Replay::begin(objects, plan, options_));
   DQLITE_TRY(replay_->advance_to(plan.from));
   // The counter learns the first state as one transaction, whose rows are not reported.
   for (DatabaseImage* image : replay_->images()) DQLITE_TRY(committed(*image, plan.from, {}));

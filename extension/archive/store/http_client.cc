@@ -84,9 +84,7 @@ Result<std::unique_ptr<HttpConnection>> HttpClient::connect(const IsCancelled& i
     if (!trusted)
       return Status(Code::kRefused,
                     "no certificate authorities: " + trusted.status().message() + "; check ca=");
-    DQLITE_TRY_VALUE(raft::tls::HttpsChannel channel,
-                     raft::tls::HttpsChannel::begin(*trusted, options_.server.host));
-    tls = std::move(channel);
+    DQLITE_TRY_VALUE(tls, raft::tls::HttpsChannel::begin(*trusted, options_.server.host));
   }
   const Result<int> socket = connect_to(options_.server.text(), Clock::now() + options_.timeout, [&] {
     return is_cancelled && is_cancelled() ? cancelled() : Status::ok();
