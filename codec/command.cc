@@ -15,7 +15,7 @@
 //     u32  number of pages, then for each, ascending by number:
 //
 //       u32  page number       1 to page count
-//       u8   form              1 whole, 2 compressed, 3 difference (page_diff.cc), 4 ranges (page_ranges.h)
+//       u8   form              1 whole, 2 compressed, 3 difference (page_diff.cc), 4 ranges (page_diff.h)
 //       u64  previous hash     only with forms 3 and 4
 //       u32  length, bytes     whole: a page size, the same for all of this database; compressed and
 //                              ranges: 1 to 65535; difference: 0 to 65535
