@@ -4,16 +4,30 @@
 // thread; no call blocks, except `await`.
 #pragma once
 
+#include <chrono>
 #include <deque>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "codec/base/status.h"
-#include "extension/archive/archive_state.h"
+#include "extension/archive/utc_time.h"
+#include "raft/core/types.h"
 
 namespace dqlite::extension::archive {
+
+// What a node knows of its archive, for dqlite_status and the metrics.
+struct ArchiveState {
+  raft::Index index = 0;               // the last entry that is known to be restorable; 0: none
+  std::chrono::milliseconds lag{0};    // age of the oldest transaction that is not known to be
+  std::optional<UtcTime> base_time{};  // of the newest base
+  // What has failed and has not succeeded since, with the store's own error; empty: nothing.
+  std::string problem{};
+  // The problems that need attention. A store that fails is among them only when the lag or a base is overdue.
+  std::vector<std::string> warnings{};
+};
 
 // The wall clock may be set back, and no timer must stand still then.
 inline std::chrono::milliseconds time_between(UtcTime a, UtcTime b) {

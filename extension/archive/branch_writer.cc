@@ -1,16 +1,25 @@
 #include "extension/archive/branch_writer.h"
 
 #include <algorithm>
+#include <optional>
+#include <string>
+#include <tuple>
 #include <utility>
 
 #include "codec/base/event_log.h"
+#include "extension/archive/entry_reader.h"
 #include "extension/archive/fetcher.h"
+#include "extension/archive/listing.h"
+#include "extension/archive/log_source.h"
+#include "extension/archive/store/object_store.h"
 
 namespace dqlite::extension::archive {
 namespace {
 
 using namespace std::chrono_literals;
 
+constexpr size_t kPieceBytes = 8 << 20;
+constexpr int kMostComparisons = 4;  // a replaced key makes every piece unreadable
 constexpr std::chrono::days kBusyBaseInterval{1};
 constexpr std::chrono::days kIdleBaseInterval{7};
 // These two bound the time of a restore, in which each piece costs a request.
@@ -30,7 +39,144 @@ std::string gap_before(raft::Index index) {
          "held; dqlite_archive shows what can be restored";
 }
 
+// Compares the pieces in a store with a node's Raft log, and writes new ones. It keeps no state.
+struct LogCopier {
+  // Returns the last entry of the newest piece or base that ends in the node's log. With `objection` the content of a
+  // piece must equal the log, too; why one was rejected is then stored there.
+  Result<std::optional<raft::EntryId>> find_own_end(const Listing& listing, std::string* objection) const;
+  // Writes the entries after `previous` up to `end`, which is applied, as far as they fit one piece. kNotFound: the log does
+  // not have them any more. Errors of the store never have that code.
+  Result<Object> write_piece(raft::EntryId previous, raft::Index end) const;
+
+  LogSource& source;
+  const LogFacts& facts;
+  ObjectStore& objects;
+  const IsCancelled& is_cancelled;
+
+ private:
+  Result<bool> is_in_log(raft::EntryId entry) const;
+  Status compare(const Object& piece) const;
+};
+
+Result<std::optional<raft::EntryId>> LogCopier::find_own_end(const Listing& listing,
+                                                             std::string* objection) const {
+  std::vector<const Object*> ends;
+  for (const std::vector<Object>* list : {&listing.pieces, &listing.heads}) {
+    for (const Object& object : *list) {
+      if (object.last.index >= facts.start.index && object.last.index <= facts.applied)
+        ends.push_back(&object);
+    }
+  }
+  std::ranges::sort(ends, std::greater(), [](const Object* end) {
+    return std::tuple(end->last, end->kind == ObjectKind::kPiece, end->time);
+  });
+  int comparisons = 0;
+  for (const Object* end : ends) {
+    DQLITE_TRY_VALUE(const bool is_own, is_in_log(end->last));
+    if (!is_own) continue;
+    const Status same =
+        objection != nullptr && end->kind == ObjectKind::kPiece ? compare(*end) : Status::ok();
+    if (same) return std::optional(end->last);
+    if (!is_damage(same)) return same;
+    if (comparisons++ == 0) *objection = same.message();
+    if (comparisons == kMostComparisons) break;
+  }
+  return std::optional<raft::EntryId>();
+}
+
+Result<bool> LogCopier::is_in_log(raft::EntryId entry) const {
+  if (entry.index == facts.start.index) return entry == facts.start;
+  DQLITE_TRY_VALUE(const std::vector<raft::Entry> entries, source.read(entry.index, 1));
+  return !entries.empty() && entries.front().id() == entry;
+}
+
+// Compares those entries of `piece` that the Raft log still has.
+Status LogCopier::compare(const Object& piece) const {
+  const std::string name = name_of(facts.cluster, piece);
+  DQLITE_TRY_VALUE(const Bytes content, objects.read(name, is_cancelled));
+  const Result<std::vector<PieceEntry>> stored = decode_piece(piece, content);
+  if (!stored) return stored.status().in(name + " is corrupt");
+  const raft::Index first = std::max(piece.previous.index, facts.start.index) + 1;
+  const Result<std::vector<raft::Entry>> entries = source.read(first, content.size());
+  if (!entries) return {Code::kBusy, entries.status().message()};
+  for (const raft::Entry& entry : *entries) {
+    if (entry.index > piece.last.index) break;
+    const ByteView payload = entry.payload ? ByteView(*entry.payload) : ByteView();
+    if (!std::ranges::equal(payload, (*stored)[entry.index - piece.previous.index - 1].payload)) {
+      return {Code::kRefused,
+              name +
+                  " differs from this node's Raft log, so a copy of this cluster writes to the "
+                  "same store; stop that copy, or give it another store"};
+    }
+  }
+  return Status::ok();
+}
+
+Result<Object> LogCopier::write_piece(raft::EntryId previous, raft::Index end) const {
+  DQLITE_TRY_VALUE(std::vector<raft::Entry> read, source.read(previous.index + 1, kPieceBytes));
+  if (read.empty()) return Status(Code::kBusy, "the Raft log is still being written");
+  const auto is_beyond = [&](const raft::Entry& entry) {
+    return entry.term != read.front().term || entry.index > end ||
+           entry.index - previous.index > kMostPieceEntries;
+  };
+  const std::span<const raft::Entry> entries(read.begin(), std::ranges::find_if(read, is_beyond));
+  // The archive must have every transaction up to the time of a piece. Therefore only a leader that writes all its
+  // applied entries may use the current time.
+  const UtcTime marked = latest_time_of(entries).value_or(facts.time);
+  const bool is_complete = facts.role == LogFacts::Role::kLeader && entries.back().index == facts.applied;
+  Object piece{ObjectKind::kPiece, entries.back().id(), previous,
+               is_complete ? std::max(facts.time, marked) : marked};
+  const Bytes content = encode_piece(entries);
+  read.clear();  // frees their memory before the compression takes as much again
+  const Result<uint64_t> size = objects.write(name_of(facts.cluster, piece), content, is_cancelled);
+  if (!size) return Status(Code::kIo, size.status().message());
+  piece.size_bytes = *size;
+  return piece;
+}
+
 }  // namespace
+
+Status BaseWriter::begin(LogSource& source) {
+  Result<std::unique_ptr<raft::SnapshotSource>> stream = source.open_base();
+  Result<Bytes> bytes = stream ? (*stream)->read(0, vfs::kSnapshotPrefixBytes) : stream.status();
+  if (bytes) bytes = (*stream)->read(0, vfs::snapshot_header_size(*bytes));
+  const Result<vfs::SnapshotHeader> header = bytes ? vfs::decode_snapshot_header(*bytes) : bytes.status();
+  if (!header) return header.status().in("cannot read the databases for a base");
+  header_ = std::move(*bytes);
+  missing_ = header->missing;
+  head_ = {ObjectKind::kHead, last_entry_of(*header), (*stream)->last(), source.now()};
+  if ((*stream)->size_bytes() > header_.size()) stream_ = std::move(*stream);
+  return Status::ok();
+}
+
+std::string BaseWriter::part_name(uint64_t number) const {
+  return name_of(cluster_, {ObjectKind::kPart, head_.last, head_.previous, head_.time, number});
+}
+
+Status BaseWriter::write_part(ObjectStore& objects) {
+  const uint64_t offset = header_.size() + written_parts_ * kPartBytes;
+  const Result<Bytes> pages = stream_->read(offset, kPartBytes);
+  if (!pages) return pages.status().in("cannot read the databases for a base");
+  DQLITE_TRY_VALUE(const uint64_t size, objects.write(part_name(written_parts_), *pages, is_cancelled_));
+  written_parts_++;
+  head_.size_bytes += size;
+  if (offset + pages->size() == stream_->size_bytes()) stream_.reset();
+  return Status::ok();
+}
+
+Status BaseWriter::write_head(ObjectStore& objects) {
+  may_have_head_ = true;
+  const Result<uint64_t> size = objects.write(name_of(cluster_, head_), header_, is_cancelled_);
+  if (size) head_.size_bytes += *size;
+  return size.status();
+}
+
+void BaseWriter::remove_parts(ObjectStore& objects) {
+  stream_.reset();
+  while (!may_have_head_ && written_parts_ > 0 && !is_cancelled_() &&
+         objects.store().remove(part_name(--written_parts_), is_cancelled_)) {
+  }
+}
 
 void BranchWriter::use(std::shared_ptr<ObjectStore> objects) {
   if (objects_ && objects_->store().description() != objects->store().description()) forget_store();
@@ -87,7 +233,8 @@ Result<std::optional<raft::EntryId>> BranchWriter::find_own_end(const Listing& l
                                                                 std::string* objection) {
   for (;;) {
     const raft::EntryId start = facts_.start;
-    Result<std::optional<raft::EntryId>> end = copier().find_own_end(listing, objection);
+    Result<std::optional<raft::EntryId>> end =
+        LogCopier{source_, facts_, *objects_, is_cancelled_}.find_own_end(listing, objection);
     if (!end) refresh();
     if (facts_.start == start || facts_.cluster != listing.cluster) return end;
   }
@@ -195,7 +342,8 @@ bool BranchWriter::is_piece_due() const {
 
 Status BranchWriter::write_pieces(raft::Index end) {
   while (progress_ && progress_->tip.index < end) {
-    const Result<Object> piece = copier().write_piece(progress_->tip, end);
+    const Result<Object> piece =
+        LogCopier{source_, facts_, *objects_, is_cancelled_}.write_piece(progress_->tip, end);
     if (piece.status().code() == Code::kNotFound) {
       progress_.reset();
       base_.reset();

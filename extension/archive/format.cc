@@ -63,6 +63,14 @@ std::optional<ParsedName> parse_name(std::string_view name) {
                                                         : std::nullopt;
 }
 
+raft::EntryId last_entry_of(const vfs::SnapshotHeader& header) {
+  raft::EntryId last = std::max(raft::EntryId{header.last.index, header.last.term},
+                                raft::EntryId{header.last_drop.index, header.last_drop.term});
+  for (const vfs::CheckpointRecord& record : header.databases)
+    last = std::max(last, {record.index, record.term});
+  return last;
+}
+
 Bytes encode_piece(std::span<const raft::Entry> entries) {
   size_t size = 0;
   for (const raft::Entry& entry : entries) size += sizeof(uint8_t) + sizeof(uint32_t) + entry.size_bytes();

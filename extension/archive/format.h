@@ -36,6 +36,7 @@
 #include "codec/base/status.h"
 #include "extension/archive/utc_time.h"
 #include "raft/core/types.h"
+#include "vfs/replica/snapshot_header.h"
 
 namespace dqlite::extension::archive {
 
@@ -69,6 +70,9 @@ struct ParsedName {
 };
 // Returns nothing for a name that no writer gives to an object.
 std::optional<ParsedName> parse_name(std::string_view name);
+
+// Returns the newest entry whose effect is in any database of a base.
+raft::EntryId last_entry_of(const vfs::SnapshotHeader& header);
 
 // An entry of a piece. `payload` points into the piece's content.
 struct PieceEntry {

@@ -2,12 +2,21 @@
 
 #include <algorithm>
 #include <deque>
+#include <functional>
 #include <map>
+#include <memory>
 #include <set>
+#include <string>
 #include <utility>
+#include <vector>
 
-#include "extension/archive/base_reader.h"
+#include "codec/base/random.h"
+#include "codec/command.h"
+#include "extension/archive/database_image.h"
 #include "extension/archive/entry_reader.h"
+#include "extension/archive/fetcher.h"
+#include "vfs/os/files.h"
+#include "vfs/replica/snapshot_header.h"
 
 namespace dqlite::extension::archive {
 namespace {
@@ -15,8 +24,191 @@ namespace {
 constexpr size_t kImageCacheBytes = 16 << 20;
 constexpr raft::Index kEntriesBetweenChecks = 256;
 constexpr uint32_t kPagesBetweenChecks = 4096;
+constexpr uint64_t kMostBaseBytes = uint64_t{1} << 43;  // bounds the list of parts
+
+// Reads the pages of the wanted databases from the parts of a base.
+class BaseReader {
+ public:
+  // `images` has an element for each database of `header`; null if it is not wanted. The arguments must outlive the
+  // reader.
+  BaseReader(ObjectStore& store, const raft::ClusterId& cluster, const Object& head,
+             const vfs::SnapshotHeader& header, const std::vector<DatabaseImage*>& images);
+
+  // Fills the images, which must be empty. kCorrupt: the pages do not add up to the checksums in the header.
+  Status read(const IsCancelled& is_cancelled);
+  [[nodiscard]] const Fetcher& fetcher() const { return fetcher_; }
+
+ private:
+  Status read_pages(DatabaseImage& image, uint64_t begin, uint64_t end, const IsCancelled& is_cancelled);
+
+  const std::string name_;
+  const vfs::SnapshotHeader& header_;
+  const std::vector<DatabaseImage*>& images_;
+  Fetcher fetcher_;
+  std::optional<uint64_t> part_number_;
+  Bytes part_;
+};
+
+// Returns the parts that have pages of the wanted databases.
+std::vector<Object> parts_for(Object part, const vfs::SnapshotHeader& header,
+                              const std::vector<DatabaseImage*>& images) {
+  std::vector<Object> parts;
+  part.kind = ObjectKind::kPart;
+  part.size_bytes = kPartBytes;
+  uint64_t end = 0;
+  for (size_t i = 0; i < images.size(); i++) {
+    const uint64_t begin = std::exchange(end, end + vfs::pages_bytes(header.databases[i]));
+    if (images[i] == nullptr || begin == end) continue;
+    for (part.part = begin / kPartBytes; part.part * kPartBytes < end; part.part++) {
+      if (parts.empty() || parts.back().part != part.part) parts.push_back(part);
+    }
+  }
+  if (!parts.empty())
+    parts.back().size_bytes = std::min<uint64_t>(kPartBytes, end - parts.back().part * kPartBytes);
+  return parts;
+}
+
+// kCorrupt: the head is damaged, or contradicts its name.
+Result<vfs::SnapshotHeader> read_head(ObjectStore& store, const raft::ClusterId& cluster, const Object& head,
+                                      const IsCancelled& is_cancelled) {
+  const std::string name = name_of(cluster, head);
+  DQLITE_TRY_VALUE(const Bytes content, store.read(name, is_cancelled));
+  Result<vfs::SnapshotHeader> header = vfs::decode_snapshot_header(content);
+  if (!header) return header.status().in(name);
+  uint64_t bytes = 0;
+  for (const vfs::CheckpointRecord& record : header->databases)
+    bytes = std::min(bytes + vfs::pages_bytes(record), kMostBaseBytes);
+  if (bytes < kMostBaseBytes && last_entry_of(*header) == head.last &&
+      header->last.index == head.previous.index)
+    return header;
+  return Status(Code::kCorrupt, name + " is corrupt: it does not describe the base in its name");
+}
+
+BaseReader::BaseReader(ObjectStore& store, const raft::ClusterId& cluster, const Object& head,
+                       const vfs::SnapshotHeader& header, const std::vector<DatabaseImage*>& images)
+    : name_(name_of(cluster, head)),
+      header_(header),
+      images_(images),
+      fetcher_(store, cluster, parts_for(head, header, images)) {}
+
+Status BaseReader::read(const IsCancelled& is_cancelled) {
+  uint64_t end = 0;
+  for (size_t i = 0; i < images_.size(); i++) {
+    const vfs::CheckpointRecord& record = header_.databases[i];
+    const uint64_t begin = std::exchange(end, end + vfs::pages_bytes(record));
+    if (images_[i] == nullptr) continue;
+    DQLITE_TRY(read_pages(*images_[i], begin, end, is_cancelled));
+    if (images_[i]->checksum() != record.checksum)
+      return {Code::kCorrupt,
+              name_ + " is corrupt: the pages of " + record.name + " do not add up to its checksum"};
+  }
+  return Status::ok();
+}
+
+// A page spans two parts if a database with smaller pages comes before it.
+Status BaseReader::read_pages(DatabaseImage& image, uint64_t begin, uint64_t end,
+                              const IsCancelled& is_cancelled) {
+  Bytes split;
+  while (begin < end) {
+    if (part_number_ != begin / kPartBytes) {
+      part_ = Bytes();
+      DQLITE_TRY_VALUE(part_, fetcher_.next(is_cancelled));
+      part_number_ = begin / kPartBytes;
+    }
+    const size_t offset = begin % kPartBytes;
+    const size_t size = std::min<uint64_t>(end - begin, kPartBytes - offset);
+    if (offset + size > part_.size())
+      return {Code::kCorrupt, name_ + " is corrupt: one of its parts is too short"};
+    const ByteView bytes = ByteView(part_).subspan(offset, size);
+    const bool is_whole = split.empty() && size >= image.page_size();
+    ByteView taken = bytes.first(is_whole ? size - size % image.page_size()
+                                          : std::min(size, image.page_size() - split.size()));
+    begin += taken.size();
+    if (!is_whole) {
+      codec::Writer(split).raw(taken);
+      if (split.size() < image.page_size()) continue;
+      taken = split;
+    }
+    DQLITE_TRY(image.append(taken));
+    split.clear();
+  }
+  return Status::ok();
+}
 
 }  // namespace
+
+// A node removes files with this prefix from its directory when it starts (vfs/pages/spill_file.h).
+Result<std::shared_ptr<vfs::DataFile>> create_scratch_file(const std::string& directory) {
+  DQLITE_TRY_VALUE(const uint64_t random, base::random_number());
+  const std::string path = directory + "/spill-" + std::to_string(random);
+  Result<std::shared_ptr<vfs::DataFile>> file = vfs::posix_files().create_copy(path, "");
+  const Status removed = file ? vfs::posix_files().remove(path) : file.status();
+  return removed ? std::move(file) : removed;
+}
+
+// Keeps the fragments of large transactions on the disk until their closing entry, as vfs/commit/transaction_stage.h
+// does on a node. One thread.
+class FragmentSpool {
+ public:
+  explicit FragmentSpool(std::string directory) : directory_(std::move(directory)) {}
+
+  // Counts a fragment, and keeps its `command` unless that is empty.
+  Status add(const codec::TransactionFragment& fragment, ByteView command);
+  // Visits, in their order, the kept fragments that `transaction` has in `database`. kCorrupt: some are missing.
+  Status replay(const codec::Transaction& transaction, codec::DatabaseId database,
+                const std::function<Status(const codec::DatabaseChange&)>& visit);
+  void end(uint64_t set) { sets_.erase(set); }
+  void end_all() { sets_.clear(); }
+
+ private:
+  struct Kept {
+    codec::DatabaseId database = 0;
+    uint64_t offset = 0;
+    size_t size_bytes = 0;
+  };
+  struct Set {
+    uint32_t count = 0;
+    std::vector<Kept> kept;
+  };
+
+  const std::string directory_;
+  std::shared_ptr<vfs::DataFile> file_;  // created when it is needed
+  uint64_t size_bytes_ = 0;
+  std::map<uint64_t, Set> sets_;  // the open ones
+};
+
+Status FragmentSpool::add(const codec::TransactionFragment& fragment, ByteView command) {
+  if (sets_.empty()) size_bytes_ = 0;
+  Set& set = sets_[fragment.set];
+  if (fragment.number != ++set.count) {
+    end(fragment.set);
+    return Status::ok();
+  }
+  if (command.empty()) return Status::ok();
+  if (file_ == nullptr) {
+    DQLITE_TRY_VALUE(file_, create_scratch_file(directory_));
+  }
+  set.kept.push_back({fragment.change.database, size_bytes_, command.size()});
+  return file_->write(std::exchange(size_bytes_, size_bytes_ + command.size()), command);
+}
+
+Status FragmentSpool::replay(const codec::Transaction& transaction, codec::DatabaseId database,
+                             const std::function<Status(const codec::DatabaseChange&)>& visit) {
+  const auto set = sets_.find(transaction.set);
+  if (set == sets_.end() || set->second.count != transaction.fragment_count)
+    return {Code::kCorrupt, "fragments of its transaction are missing"};
+  for (const Kept& kept : set->second.kept) {
+    if (kept.database != database) continue;
+    Bytes bytes(kept.size_bytes);
+    DQLITE_TRY(file_->read(kept.offset, bytes).status());
+    const Result<codec::Command> command = codec::decode(bytes);
+    const auto* fragment = command ? std::get_if<codec::TransactionFragment>(&*command) : nullptr;
+    if (fragment == nullptr)
+      return {Code::kIo, "a temporary file in " + directory_ + " has changed; check the disk"};
+    DQLITE_TRY(visit(fragment->change));
+  }
+  return Status::ok();
+}
 
 // Applies commands by the rules of vfs::LogApplier::apply.
 struct Replay::State {

@@ -11,10 +11,12 @@
 #include <vector>
 
 #include "extension/archive/database_image.h"
-#include "extension/archive/fragment_spool.h"
 #include "extension/archive/restore_plan.h"
 
 namespace dqlite::extension::archive {
+
+// Creates a file without a name in `directory`.
+Result<std::shared_ptr<vfs::DataFile>> create_scratch_file(const std::string& directory);
 
 // Told about the changes of the wanted databases, from the call of `Replay::observe` on.
 class ReplayObserver {

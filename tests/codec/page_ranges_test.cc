@@ -1,7 +1,6 @@
-#include "codec/page_ranges.h"
-
 #include <CppUTest/TestHarness.h>
 
+#include "codec/page_diff.h"
 #include "tests/codec/random_bytes.h"
 
 using namespace dqlite;

@@ -4,11 +4,10 @@
 
 #include "codec/archive_object.h"
 #include "extension/archive/format.h"
-#include "extension/archive/store/http_response.h"
+#include "extension/archive/store/http_client.h"
 #include "extension/archive/store/s3_request.h"
-#include "extension/archive/store/s3_xml.h"
 #include "extension/archive/store/settings.h"
-#include "extension/archive/store/texts.h"
+#include "extension/archive/store/store.h"
 #include "extension/archive/utc_time.h"
 
 namespace {

@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include "extension/archive/fragment_spool.h"
-
 namespace dqlite::extension::archive {
 
 HistoryReader::HistoryReader(ReplayOptions options)

@@ -13,7 +13,7 @@
 #include "codec/base/posix_io.h"
 #include "codec/base/random.h"
 #include "codec/base/reserved_descriptors.h"
-#include "extension/archive/store/texts.h"
+#include "extension/archive/store/store.h"
 #include "extension/archive/store/whole_file.h"
 #include "vfs/link/held_descriptor.h"
 

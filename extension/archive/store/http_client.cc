@@ -1,20 +1,43 @@
 #include "extension/archive/store/http_client.h"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
 #include <cstdlib>
+#include <cstring>
 #include <optional>
+#include <string>
+#include <string_view>
 #include <utility>
 
+#include "codec/base/clock.h"
 #include "codec/base/reserved_descriptors.h"
-#include "extension/archive/store/http_connection.h"
+#include "codec/base/socket_stream.h"
+#include "extension/archive/store/store.h"
 #include "extension/archive/store/whole_file.h"
 #include "extension/client/host_connector.h"
+#include "raft/tls/https_channel.h"
 #include "raft/tls/pem_file.h"
+#include "vfs/link/held_descriptor.h"
+#include "vfs/options/settings.h"
 
 namespace dqlite::extension::archive {
 namespace {
 
+// Lines may take this much, and a quarter of the body for the sizes of chunks.
+constexpr size_t kMostHeaderBytes = 64 << 10;
+
+constexpr int kWireBytes = 64 << 10;  // the most that one call encrypts, sends or receives
+constexpr size_t kLeastBytesPerMs = 16;
+constexpr std::chrono::milliseconds kCancelCheckInterval{50};
+// A router may forget an idle connection without telling either side.
+constexpr std::chrono::seconds kReusableFor{15};
 constexpr size_t kMostIdleConnections = 8;
 constexpr size_t kMostBundleBytes = 4 << 20;
 // Of Debian, Red Hat, SUSE and Alpine.
@@ -39,6 +62,202 @@ Result<raft::tls::HttpsTrust> load_https_trust(const std::string& path) {
 }
 
 }  // namespace
+
+Status ResponseParser::feed(ByteView bytes) {
+  Bytes& body = response_.body;
+  while (!bytes.empty() && !is_complete()) {
+    if (state_ == State::kBody) {
+      const size_t count = std::min<uint64_t>(bytes.size(), remaining_.value_or(bytes.size()));
+      if (remaining_.value_or(count) > most_body_bytes_ - body.size())
+        return {Code::kInvalid, "the server's response is too large"};
+      if (body.empty()) body.reserve(remaining_.value_or(0));
+      codec::Writer(body).raw(bytes.first(count));
+      bytes = bytes.subspan(count);
+      if (remaining_) *remaining_ -= count;
+      if (remaining_ == 0U) state_ = is_chunked_ ? State::kChunkEnd : State::kComplete;
+      continue;
+    }
+    const char c = static_cast<char>(bytes.front());
+    bytes = bytes.subspan(1);
+    if (++line_bytes_ > kMostHeaderBytes + body.size() / 4)
+      return {Code::kInvalid, "the headers of the server's response are too large"};
+    if (c != '\n') {
+      line_.push_back(c);
+      continue;
+    }
+    if (!read_line(vfs::trimmed(line_))) return {Code::kInvalid, "the server's response is not valid HTTP"};
+    line_.clear();
+  }
+  if (!bytes.empty()) keeps_connection_ = false;
+  return Status::ok();
+}
+
+void ResponseParser::end_of_input() {
+  keeps_connection_ = false;
+  if (state_ == State::kBody && !remaining_) state_ = State::kComplete;
+}
+
+bool ResponseParser::read_line(std::string_view line) {
+  switch (state_) {
+    case State::kStatusLine:  // "HTTP/1.1 200 OK"
+      if (line.size() < 12 || !line.starts_with("HTTP/1.") || line[8] != ' ') return false;
+      keeps_connection_ = line[7] == '1';
+      response_.status = static_cast<int>(whole_number(line.substr(9, 3)).value_or(0));
+      remaining_.reset();
+      is_chunked_ = false;
+      state_ = State::kHeaders;
+      return response_.status >= 100;
+    case State::kHeaders:
+      if (!line.empty()) return read_header(line);
+      begin_body();
+      return true;
+    case State::kChunkSize:
+      remaining_ = whole_number(vfs::trimmed(line.substr(0, line.find(';'))), 16);
+      state_ = remaining_ == 0U ? State::kTrailers : State::kBody;
+      return remaining_.has_value();
+    case State::kChunkEnd:
+      state_ = State::kChunkSize;
+      return line.empty();
+    default:  // kTrailers
+      if (line.empty()) state_ = State::kComplete;
+      return true;
+  }
+}
+
+bool ResponseParser::read_header(std::string_view line) {
+  const size_t colon = line.find(':');
+  if (colon == std::string_view::npos) return false;
+  const std::string name = vfs::lower_case(std::string(line.substr(0, colon)));
+  const std::string value = vfs::lower_case(std::string(vfs::trimmed(line.substr(colon + 1))));
+  if (name == "connection" && value.find("close") != std::string::npos) keeps_connection_ = false;
+  if (name == "transfer-encoding") {
+    is_chunked_ = true;
+    return value == "chunked";
+  }
+  if (name != "content-length") return true;
+  const std::optional<uint64_t> earlier = remaining_;
+  remaining_ = whole_number(value);
+  return remaining_ && (!earlier || earlier == remaining_);
+}
+
+void ResponseParser::begin_body() {
+  if (response_.status < 200) {
+    state_ = State::kStatusLine;  // the final response follows
+  } else if (response_.status == 204 || response_.status == 304) {
+    state_ = State::kComplete;
+  } else if (is_chunked_) {
+    state_ = State::kChunkSize;
+  } else {
+    state_ = remaining_ == 0U ? State::kComplete : State::kBody;
+  }
+}
+
+// One connection to a web server, with or without TLS. A forked child closes its socket, and no call raises SIGPIPE.
+// One thread at a time.
+class HttpConnection {
+ public:
+  // Takes over a connected, non-blocking socket.
+  HttpConnection(int socket, std::optional<raft::tls::HttpsChannel> tls);
+
+  // Sends a request, and receives until `parser` is complete. It receives while it sends, because a server may refuse a
+  // request without reading its body.
+  Status exchange(std::string_view head, ByteView body, ResponseParser& parser,
+                  std::chrono::milliseconds timeout, const IsCancelled& is_cancelled);
+  // True if the last exchange has succeeded, was recent, and has left the connection fit for another.
+  [[nodiscard]] bool is_reusable() const { return Clock::now() < reusable_until_ && socket_.is_ours(); }
+
+ private:
+  [[nodiscard]] bool has_unsent() const { return !head_.empty() || !body_.empty() || !wire_.empty(); }
+  Status fill_wire();
+  // These return the number of bytes that count as progress.
+  size_t send_some();
+  Result<size_t> receive_some(ResponseParser& parser);
+
+  vfs::HeldDescriptor socket_;
+  std::optional<raft::tls::HttpsChannel> tls_;
+  // What is left of the request, during `exchange`.
+  ByteView head_;
+  ByteView body_;
+  Bytes wire_;
+  bool can_send_ = true;
+  Deadline reusable_until_;
+};
+
+HttpConnection::HttpConnection(int socket, std::optional<raft::tls::HttpsChannel> tls)
+    : socket_(socket), tls_(std::move(tls)) {
+  const int yes = 1;
+  ::setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
+  // Otherwise the kernel takes megabytes at once, and a slow upload looks like a silent server.
+  ::setsockopt(socket, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kWireBytes, sizeof(kWireBytes));
+}
+
+Status HttpConnection::exchange(std::string_view head, ByteView body, ResponseParser& parser,
+                                std::chrono::milliseconds timeout, const IsCancelled& is_cancelled) {
+  head_ = as_bytes(head);
+  body_ = body;
+  reusable_until_ = {};
+  const Deadline began = Clock::now();
+  Deadline deadline = began + timeout;
+  Deadline next_check = began + kCancelCheckInterval;
+  for (size_t moved = 0; !parser.is_complete();) {
+    DQLITE_TRY(fill_wire());
+    base::wait_for_socket(socket_.number(), can_send_ && !wire_.empty() ? POLLIN | POLLOUT : POLLIN,
+                          next_check);
+    const size_t sent = send_some();
+    DQLITE_TRY_VALUE(const size_t received, receive_some(parser));
+    const Deadline now = Clock::now();
+    if (sent + received > 0) {
+      moved += sent + received;
+      deadline = timeout + std::min(now, began + std::chrono::milliseconds(moved / kLeastBytesPerMs));
+    }
+    if (parser.is_complete() || now < next_check) continue;
+    if (is_cancelled && is_cancelled()) return cancelled();
+    if (now >= deadline) return {Code::kTimeout, "timed out: the server is not responding, or is too slow"};
+    next_check = now + kCancelCheckInterval;
+  }
+  if (has_unsent() && parser.response().status < 300)
+    return {Code::kIo, "the server reported success before it had the whole request"};
+  if (!has_unsent() && parser.keeps_connection()) reusable_until_ = Clock::now() + kReusableFor;
+  return Status::ok();
+}
+
+Status HttpConnection::fill_wire() {
+  if (!wire_.empty() || !has_unsent()) return Status::ok();
+  ByteView& rest = head_.empty() ? body_ : head_;
+  const ByteView part =
+      rest.first(tls_ && !tls_->is_established() ? 0 : std::min<size_t>(rest.size(), kWireBytes));
+  rest = rest.subspan(part.size());
+  if (tls_) return tls_->encrypt(part, wire_);
+  wire_.assign(part.begin(), part.end());
+  return Status::ok();
+}
+
+// A failure is left to `receive_some`, which may still find the server's reason.
+size_t HttpConnection::send_some() {
+  if (!can_send_ || wire_.empty()) return 0;
+  const ssize_t sent = ::send(socket_.number(), wire_.data(), wire_.size(), MSG_NOSIGNAL);
+  if (sent < 0) {
+    can_send_ = errno == EAGAIN || errno == EINTR;
+    return 0;
+  }
+  wire_.erase(wire_.begin(), wire_.begin() + sent);
+  return sent;
+}
+
+Result<size_t> HttpConnection::receive_some(ResponseParser& parser) {
+  Bytes bytes(kWireBytes);
+  const ssize_t size = ::recv(socket_.number(), bytes.data(), bytes.size(), 0);
+  if (size < 0 && (errno == EAGAIN || errno == EINTR)) return size_t{0};
+  if (size < 0) return Status(Code::kIo, std::string("connection lost: ") + std::strerror(errno));
+  if (size == 0) parser.end_of_input();
+  if (size == 0 && !parser.is_complete())
+    return Status(Code::kIo, "connection lost: the server closed it without a complete response");
+  bytes.resize(size);
+  const Status decrypted = tls_ && size > 0 ? tls_->decrypt(std::exchange(bytes, {}), bytes) : Status::ok();
+  DQLITE_TRY(parser.feed(bytes));
+  if (!decrypted && !parser.is_complete()) return decrypted;
+  return bytes.size();
+}
 
 HttpClient::HttpClient(Options options) : options_(std::move(options)) {}
 

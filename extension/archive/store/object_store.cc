@@ -13,7 +13,7 @@
 #include "codec/base/random.h"
 #include "extension/archive/store/directory_store.h"
 #include "extension/archive/store/s3_store.h"
-#include "extension/archive/store/texts.h"
+#include "extension/archive/store/store.h"
 #include "extension/archive/store/whole_file.h"
 #include "raft/tls/symmetric.h"
 

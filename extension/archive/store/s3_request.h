@@ -1,9 +1,13 @@
-// Where the requests for a bucket go, and their signatures (AWS Signature Version 4). Pure functions.
+// Where the requests for a bucket go, and their signatures (AWS Signature Version 4); the documents that
+// answer them. Pure functions.
 #pragma once
 
+#include <cstdint>
 #include <ctime>
 #include <map>
 #include <string>
+#include <string_view>
+#include <vector>
 
 #include "codec/base/status.h"
 #include "extension/archive/store/settings.h"
@@ -32,5 +36,29 @@ struct S3Request {
 
 // Returns the request line and the headers, with the empty line after them.
 std::string signed_head(const Settings& settings, const Bucket& bucket, const S3Request& request, time_t now);
+
+// Reads the XML documents of an S3 server, with expat. A document with a DTD is refused, so no entity is expanded.
+
+// A response to ListObjectsV2.
+struct ListingPage {
+  struct Entry {
+    std::string key;
+    uint64_t size_bytes = 0;
+  };
+
+  std::vector<Entry> entries;
+  std::string next_token;  // empty on the last page
+};
+
+Result<ListingPage> parse_listing_page(std::string_view xml);
+
+struct S3Error {
+  std::string code;
+  std::string message;
+};
+
+// Both fields are empty if this is no error document. They are fit to be shown: short, printable, on one line, and
+// without `secrets`. The message also lacks all words that are as long as a signature, since it may quote the request.
+S3Error parse_s3_error(std::string_view xml, const std::vector<std::string>& secrets);
 
 }  // namespace dqlite::extension::archive

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "codec/checksum.h"
-#include "extension/archive/store/s3_xml.h"
-#include "extension/archive/store/texts.h"
+#include "extension/archive/store/s3_request.h"
+#include "extension/archive/store/store.h"
 
 namespace dqlite::extension::archive {
 namespace {

@@ -9,7 +9,7 @@
 #include <thread>
 
 #include "codec/archive_object.h"
-#include "extension/archive/store/texts.h"
+#include "extension/archive/store/store.h"
 #include "tests/lib/temporary_directory.h"
 
 using namespace dqlite;

@@ -1,10 +1,9 @@
 // The pure parts of the S3 client: URLs, signatures, HTTP responses and XML.
 #include <CppUTest/TestHarness.h>
 
-#include "extension/archive/store/http_response.h"
+#include "extension/archive/store/http_client.h"
 #include "extension/archive/store/s3_request.h"
-#include "extension/archive/store/s3_xml.h"
-#include "extension/archive/store/texts.h"
+#include "extension/archive/store/store.h"
 
 using namespace dqlite;
 using namespace dqlite::extension;

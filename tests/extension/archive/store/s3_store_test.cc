@@ -9,7 +9,7 @@
 #include <atomic>
 #include <thread>
 
-#include "extension/archive/store/texts.h"
+#include "extension/archive/store/store.h"
 
 using namespace dqlite;
 using namespace dqlite::extension;
