@@ -154,7 +154,7 @@ Result<SqlRows> locate_archive(LocalNode& node, const CommandCall&) {
 Result<SqlRows> archive_applied(LocalNode& node, const CommandCall& call) {
   if (node.archiver() == nullptr) return SqlRows{};
   DQLITE_TRY_VALUE(const raft::Index index, node.archiver()->archive_now(call.is_cancelled));
-  return one_value(archive::position_text(node.consensus().status().identity.cluster_id, index));
+  return one_value(position_text(node.consensus().status().identity.cluster_id, index));
 }
 
 }  // namespace

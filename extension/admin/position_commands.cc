@@ -1,10 +1,6 @@
 #include "extension/admin/position_commands.h"
 
 #include <algorithm>
-#include <array>
-#include <cinttypes>
-#include <cstdio>
-#include <cstdlib>
 #include <functional>
 #include <utility>
 
@@ -157,7 +153,7 @@ constexpr std::chrono::milliseconds kWaitStep{50};
 
 std::optional<uint32_t> cluster_of(const raft::NodeStatus& status) {
   if (!status.identity.cluster_id.is_set()) return std::nullopt;
-  return static_cast<uint32_t>(status.identity.cluster_id.high >> 32);
+  return LogPosition::prefix_of(status.identity.cluster_id);
 }
 
 // Waits until the node has applied the entry of `position`. kTimeout: it has not in time.
@@ -226,29 +222,6 @@ Result<SqlRows> tell_outcome(LocalNode& node, const CommandCall& call) {
 }
 
 }  // namespace
-
-std::string LogPosition::text() const {
-  std::array<char, 48> out{};
-  if (name == 0) {
-    std::snprintf(out.data(), out.size(), "p-%08" PRIx32 "-%" PRIx64, cluster, index);
-  } else {
-    std::snprintf(out.data(), out.size(), "t-%08" PRIx32 "-%" PRIx64 "-%" PRIx64, cluster, index, name);
-  }
-  return out.data();
-}
-
-std::optional<LogPosition> LogPosition::parse(const std::string& text) {
-  std::array<uint64_t, 3> numbers{};
-  size_t dash = 0;
-  for (uint64_t& number : numbers) {
-    dash = text.find('-', dash);
-    if (dash != std::string::npos) number = std::strtoull(text.c_str() + ++dash, nullptr, 16);
-  }
-  const LogPosition position{static_cast<uint32_t>(numbers[0]), numbers[1], numbers[2]};
-  const bool is_possible =
-      position.name == 0 || (position.name == vfs::Outcomes::name_of(position.name) && position.index != 0);
-  return is_possible && position.text() == text ? std::optional(position) : std::nullopt;
-}
 
 const AdminCommand kPositionCommand = {"place", applied_position};
 const AdminCommand kWaitCommand = {"dqlite_wait", wait_until_applied};

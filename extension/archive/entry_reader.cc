@@ -5,7 +5,7 @@
 
 #include "codec/checksum.h"
 #include "codec/command.h"
-#include "extension/archive/restore_plan.h"
+#include "extension/client/log_position.h"
 
 namespace dqlite::extension::archive {
 namespace {

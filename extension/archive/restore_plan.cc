@@ -1,9 +1,6 @@
 #include "extension/archive/restore_plan.h"
 
 #include <algorithm>
-#include <array>
-#include <cinttypes>
-#include <cstdio>
 #include <cstdlib>
 
 #include "codec/command.h"
@@ -38,12 +35,12 @@ Result<Moment> parse_moment(std::string text) {
   if (text == "latest") return Moment{};
   const size_t slash = text.find('/');
   Moment moment{.position = text.substr(0, slash)};
-  if (text.starts_with("p-")) {
-    const raft::ClusterId cluster{std::strtoull(text.c_str() + 2, nullptr, 16) << 32};
-    moment.index = std::strtoull(text.c_str() + text.rfind('-') + 1, nullptr, 16);
+  if (const std::optional<LogPosition> position = LogPosition::parse(moment.position);
+      position && position->name == 0) {
+    moment.index = position->index;
     if (slash != text.npos) moment.term = std::strtoull(text.c_str() + slash + 1, nullptr, 10);
     const std::string term = moment.term != 0 ? "/" + std::to_string(moment.term) : "";
-    if (text == position_text(cluster, moment.index) + term) return moment;
+    if (text == moment.position + term) return moment;
   }
   return Status(Code::kInvalid,
                 "invalid moment: expected 'latest', a position such as 'p-50b7b80a-28c', or a time such as "
@@ -271,12 +268,6 @@ Result<std::vector<Span>> Planner::spans() {
 }
 
 }  // namespace
-
-std::string position_text(const raft::ClusterId& cluster, raft::Index index) {
-  std::array<char, 32> text{};
-  std::snprintf(text.data(), text.size(), "p-%08" PRIx64 "-%" PRIx64, cluster.high >> 32, index);
-  return text.data();
-}
 
 Result<RestorePlan> plan_restore(ObjectStore& objects, const std::string& at, const IsCancelled& is_cancelled,
                                  const std::string& own_cluster) {

@@ -8,6 +8,7 @@
 
 #include "extension/archive/listing.h"
 #include "extension/archive/store/object_store.h"
+#include "extension/client/log_position.h"
 
 namespace dqlite::extension::archive {
 
@@ -16,9 +17,6 @@ struct RestorePlan {
   raft::Index end = 0;   // the last entry to replay
   raft::Index from = 0;  // the base must not be newer than this entry
 };
-
-// Returns a text such as p-50b7b80a-28c, as dqlite_position() does.
-std::string position_text(const raft::ClusterId& cluster, raft::Index index);
 
 // `at` is 'latest', a position with or without "/term", or a time (utc_time.h). `from` is `end`.
 //

@@ -148,7 +148,7 @@ Result<raft::Index> FoundingRestore::restore(archive::ObjectStore& objects, cons
           what + " (" + std::to_string(done * 100 / std::max<uint64_t>(total, 1)) + " %)");
   };
   DQLITE_TRY_VALUE(archive::RestorePlan plan, archive::plan_restore(objects, at, options.is_cancelled));
-  base::queue_log(what + " at position " + archive::position_text(plan.branch.cluster(), plan.end),
+  base::queue_log(what + " at position " + position_text(plan.branch.cluster(), plan.end),
                   base::Level::kInfo);
   return files_.download(objects, std::move(plan), std::move(options));
 }

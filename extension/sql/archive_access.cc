@@ -99,7 +99,7 @@ Result<std::string> database_to_restore(sqlite3* handle, const std::optional<std
   if (names.size() == 1) return names.front();
   return Status(Code::kRefused,
                 "no database was named, and the archive has " + std::to_string(names.size()) +
-                    " databases at " + archive::position_text(plan.branch.cluster(), plan.end) +
+                    " databases at " + position_text(plan.branch.cluster(), plan.end) +
                     (names.empty() ? "; choose another moment" : "; name one of " + databases_text(names)));
 }
 

@@ -37,7 +37,7 @@ Result<RestoredFile> replay_into_file(archive::ObjectStore& objects, const archi
                    archive::Replay::begin(objects, plan, std::move(options)));
   archive::Replay& replay = *begun;
   DQLITE_TRY(replay.finish());
-  const std::string position = archive::position_text(plan.branch.cluster(), plan.end);
+  const std::string position = position_text(plan.branch.cluster(), plan.end);
   if (replay.images().empty()) return no_such_database(name, position, replay.names());
   const archive::DatabaseImage& image = *replay.images().front();
   if (image.page_count() == 0)

@@ -95,8 +95,7 @@ class HistoryCursor : public sqlite3_vtab_cursor {
     row_id_++;
     if (reader_->has_found_database()) return SQLITE_OK;
     const archive::Replay& replay = reader_->replay();
-    return fail(
-        no_such_database(database_, archive::position_text(cluster_, replay.index()), replay.names()));
+    return fail(no_such_database(database_, position_text(cluster_, replay.index()), replay.names()));
   }
 
   [[nodiscard]] bool is_at_end() const { return !row_; }
@@ -111,8 +110,8 @@ class HistoryCursor : public sqlite3_vtab_cursor {
       return SQLITE_OK;
     }
     const std::string text = number == 0   ? archive::time_text(row_->time)
-                             : number == 1 ? archive::position_text(cluster_, row_->index)
-                             : number == 2 ? archive::position_text(cluster_, row_->index - 1)
+                             : number == 1 ? position_text(cluster_, row_->index)
+                             : number == 2 ? position_text(cluster_, row_->index - 1)
                                            : row_->change.name;
     sqlite3_result_text64(context, text.data(), text.size(), SQLITE_TRANSIENT, SQLITE_UTF8);
     return SQLITE_OK;

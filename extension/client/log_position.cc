@@ -1,0 +1,33 @@
+#include "extension/client/log_position.h"
+
+#include <array>
+#include <cinttypes>
+#include <cstdio>
+#include <cstdlib>
+
+namespace dqlite::extension {
+
+std::string LogPosition::text() const {
+  std::array<char, 48> out{};
+  if (name == 0) {
+    std::snprintf(out.data(), out.size(), "p-%08" PRIx32 "-%" PRIx64, cluster, index);
+  } else {
+    std::snprintf(out.data(), out.size(), "t-%08" PRIx32 "-%" PRIx64 "-%" PRIx64, cluster, index, name);
+  }
+  return out.data();
+}
+
+std::optional<LogPosition> LogPosition::parse(const std::string& text) {
+  std::array<uint64_t, 3> numbers{};
+  size_t dash = 0;
+  for (uint64_t& number : numbers) {
+    dash = text.find('-', dash);
+    if (dash != std::string::npos) number = std::strtoull(text.c_str() + ++dash, nullptr, 16);
+  }
+  const LogPosition position{static_cast<uint32_t>(numbers[0]), numbers[1], numbers[2]};
+  const bool is_possible =
+      position.name == 0 || (position.name == vfs::Outcomes::name_of(position.name) && position.index != 0);
+  return is_possible && position.text() == text ? std::optional(position) : std::nullopt;
+}
+
+}  // namespace dqlite::extension
