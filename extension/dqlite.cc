@@ -13,7 +13,6 @@
 #include "extension/process/process_handlers.h"
 #include "extension/sql/archive_functions.h"
 #include "extension/sql/connection_node.h"
-#include "extension/sql/history_table.h"
 #include "extension/sql/query_table.h"
 #include "extension/sql/sql_functions.h"
 #include "extension/sql/tables.h"

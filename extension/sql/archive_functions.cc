@@ -1,20 +1,159 @@
 #include "extension/sql/archive_functions.h"
 
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
 #include <array>
 #include <cinttypes>
 #include <cstdio>
+#include <cstdlib>
 #include <filesystem>
+#include <functional>
+#include <initializer_list>
+#include <memory>
+#include <optional>
+#include <vector>
 
 #include "extension/admin/node_commands.h"
+#include "extension/archive/history/history_reader.h"
 #include "extension/archive/replay.h"
+#include "extension/gateway/client_rights.h"
 #include "extension/sql/backup_function.h"
+#include "extension/sql/connection_node.h"
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/read_only_table.h"
 #include "extension/sql/tables.h"
 #include "vfs/file/backup_file.h"
+#include "vfs/options/path_values.h"
+#include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
 namespace {
+
+// --- the archive and the database that a call means ---
+
+enum class ArchiveFirst : bool { kNo, kYes };
+
+struct OpenedArchive {
+  std::unique_ptr<archive::ObjectStore> objects;
+  std::string own_cluster{};  // the id of the connection's cluster, if this is its archive
+};
+
+Result<OpenedArchive> open_location(const std::string& location, const std::string& own_cluster = "") {
+  DQLITE_TRY_VALUE(std::unique_ptr<archive::ObjectStore> objects, archive::ObjectStore::open(location));
+  return OpenedArchive{std::move(objects), own_cluster};
+}
+
+Result<OpenedArchive> open_given_archive(const std::string& typed) {
+  const Result<std::string> location = vfs::archive_location_of(typed);
+  if (location && !location->empty()) return open_location(*location);
+  return Status(Code::kInvalid,
+                "invalid archive: expected a directory, a file of settings, or s3://bucket/prefix");
+}
+
+// A guest may have other permissions and other AWS_ variables than its host.
+Status check_guest_access(archive::Store& store, const std::string& store_of_host,
+                          const archive::IsCancelled& is_cancelled) {
+  if (!store_of_host.empty() && store.description() != store_of_host)
+    return {Code::kRefused,
+            "its store is " + store_of_host + ", but this process would read " + store.description()};
+  const auto ignore = [](const std::string&, uint64_t) { return Status::ok(); };
+  return store.list("0/", "", ignore, is_cancelled);  // no object has this prefix
+}
+
+Result<OpenedArchive> open_archive_of(const ConnectionNode& node, const archive::IsCancelled& is_cancelled) {
+  const Result<SqlRows> rows = node.run(kArchiveLocationCommand, {.is_cancelled = is_cancelled});
+  if (!rows)
+    return rows.status().in("cannot ask the node for its archive, which an argument can name instead");
+  if (rows->empty())
+    return Status(Code::kRefused,
+                  "this node has no archive: it was started without archive=; name an archive in the call");
+  Result<OpenedArchive> opened = open_location(text_at(rows->front(), 0), text_at(rows->front(), 2));
+  if (node.local() != nullptr) return opened;
+  const Status usable =
+      opened ? check_guest_access(opened->objects->store(), text_at(rows->front(), 1), is_cancelled)
+             : opened.status();
+  if (usable) return opened;
+  return Status(Code::kRefused, "cannot read the archive of the node: " + usable.message() +
+                                    "; this process is a guest and reads the store itself, so it needs the "
+                                    "permissions and the AWS_ variables of the host, or settings of its own");
+}
+
+void try_to_archive(const ConnectionNode& node, const archive::IsCancelled& is_cancelled) {
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(node.connection->options().timeout_ms);
+  const auto is_late = [deadline] { return Clock::now() >= deadline; };
+  const Result<SqlRows> done =
+      node.run(kArchiveNowCommand, {.is_cancelled = [&] { return is_late() || is_cancelled(); }});
+  if (done) return;
+  vfs::report_error(node.connection->handle(), SQLITE_WARNING,
+                    "the archive may lack the newest transactions: " +
+                        (is_late() ? "timed out archiving them" : done.status().message()));
+}
+
+std::string databases_text(const std::vector<std::string>& names) {
+  constexpr size_t kMostNames = 10;
+  std::string text = names.empty() ? "none" : names.front();
+  for (size_t i = 1; i < std::min(names.size(), kMostNames); i++) text += ", " + names[i];
+  return names.size() > kMostNames ? text + " and " + std::to_string(names.size() - kMostNames) + " more"
+                                   : text;
+}
+
+// Opens `location`, which is a value of `archive=`, or else the archive of the connection's node. Refuses clients.
+//
+// With kYes, the connection's node first archives what it has applied, within the connection's timeout. If that fails,
+// the call continues, and dqlite_last_error() has the reason.
+Result<OpenedArchive> open_archive(sqlite3* handle, const std::optional<std::string>& location,
+                                   const archive::IsCancelled& is_cancelled,
+                                   ArchiveFirst first = ArchiveFirst::kYes) {
+  if (is_client_connection(handle)) return Status(Code::kRefused, "not authorized");
+  const Result<ConnectionNode> node = node_of_connection(handle);
+  if (!location && !node) return node.status().in("no archive was named");
+  Result<OpenedArchive> opened =
+      location ? open_given_archive(*location) : open_archive_of(*node, is_cancelled);
+  if (opened && node && first == ArchiveFirst::kYes) try_to_archive(*node, is_cancelled);
+  return opened;
+}
+
+// Returns `given`, or else the name of the connection's main database if that is replicated, or else that of the only
+// database at the end of `plan`. The last case reads the pieces of the plan.
+Result<std::string> database_to_restore(sqlite3* handle, const std::optional<std::string>& given,
+                                        archive::ObjectStore& objects, const archive::RestorePlan& plan,
+                                        const archive::IsCancelled& is_cancelled) {
+  if (given) return *given;
+  if (const vfs::Connection* main = vfs::connection_of(handle, "main")) return main->name();
+  // The names in the base are not enough, because later entries create and drop databases. The empty name
+  // selects no database, so no file is written.
+  const Result<std::unique_ptr<archive::Replay>> replay =
+      archive::Replay::begin(objects, plan, {.database = "", .is_cancelled = is_cancelled});
+  DQLITE_TRY(replay ? (*replay)->advance_to(plan.end) : replay.status());
+  const std::vector<std::string> names = (*replay)->names();
+  if (names.size() == 1) return names.front();
+  return Status(Code::kRefused,
+                "no database was named, and the archive has " + std::to_string(names.size()) +
+                    " databases at " + position_text(plan.branch.cluster(), plan.end) +
+                    (names.empty() ? "; choose another moment" : "; name one of " + databases_text(names)));
+}
+
+// Returns the error for a database that is not among the `names` that exist at `position`.
+Status no_such_database(const std::string& name, const std::string& position,
+                        const std::vector<std::string>& names) {
+  return {Code::kNotFound, "no such database: '" + name + "' does not exist at " + position +
+                               "; the databases at that position are: " + databases_text(names)};
+}
+
+// Returns a value for ReplayOptions::progress. It calls the SQL function dqlite_progress(done, total), which does
+// nothing unless the application has replaced it.
+std::function<void(uint64_t, uint64_t)> progress_reporter(sqlite3* handle) {
+  return [handle](uint64_t done, uint64_t total) {
+    const std::string sql =
+        "SELECT dqlite_progress(" + std::to_string(done) + ", " + std::to_string(total) + ")";
+    sqlite3_exec(handle, sql.c_str(), nullptr, nullptr, nullptr);
+  };
+}
+
+// --- dqlite_restore() and dqlite_archive ---
 
 // Returns nothing for NULL, and an empty text, which no argument accepts, for a number or a blob.
 std::optional<std::string> archive_argument(std::span<sqlite3_value*> arguments, size_t number) {
@@ -97,6 +236,146 @@ struct ArchiveCursor : RowCursor {
   }
 };
 
+// --- dqlite_history ---
+
+constexpr const char* kHistoryDeclaration =
+    "CREATE TABLE dqlite_history(time TEXT, position TEXT, before TEXT, name TEXT, inserted INTEGER, "
+    "updated INTEGER, deleted INTEGER, \"from\" HIDDEN, \"to\" HIDDEN, archive HIDDEN, database HIDDEN)";
+constexpr int kHistoryTexts = 4;
+constexpr int kHistoryColumns = 7;
+constexpr const char* kHistoryUsage =
+    "invalid arguments to dqlite_history(): expected a time or a position, and optionally an end, an archive "
+    "and a database, as in dqlite_history(datetime('now', '-1 hour'))";
+
+// from, to, archive and database. NULL means the default.
+using HistoryArguments = std::array<std::optional<std::string>, 4>;
+
+// Chooses as SQLite does for its temporary files.
+std::string temporary_directory() {
+  for (const char* path : std::initializer_list<const char*>{
+           std::getenv("SQLITE_TMPDIR"), std::getenv("TMPDIR"), "/var/tmp", "/usr/tmp", "/tmp"}) {
+    struct stat info {};
+    if (path != nullptr && ::stat(path, &info) == 0 && S_ISDIR(info.st_mode) &&
+        ::access(path, W_OK | X_OK) == 0)
+      return path;
+  }
+  return ".";
+}
+
+struct HistoryTable : ReadOnlyTable {
+  HistoryTable(sqlite3* connection, void*) : ReadOnlyTable(connection) {}
+
+  int declare() const {
+    if (int rc = sqlite3_declare_vtab(handle, kHistoryDeclaration); rc != SQLITE_OK) return rc;
+    return sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);
+  }
+
+  // Arguments arrive as conditions on the hidden columns. None may be left out before the last.
+  int best_index(sqlite3_index_info* info) {
+    std::array<int, std::tuple_size_v<HistoryArguments>> condition_of{};  // by argument, from 1
+    for (int i = 0; i < info->nConstraint; i++) {
+      const auto& constraint = info->aConstraint[i];
+      if (constraint.iColumn < kHistoryColumns || constraint.op != SQLITE_INDEX_CONSTRAINT_EQ) continue;
+      if (constraint.usable == 0) return SQLITE_CONSTRAINT;
+      condition_of[constraint.iColumn - kHistoryColumns] = i + 1;
+    }
+    int count = 0;
+    for (int argument = 0; argument < std::ssize(condition_of); argument++) {
+      if (condition_of[argument] == 0) continue;
+      if (count != argument) return fail(SQLITE_ERROR, kHistoryUsage);
+      info->aConstraintUsage[condition_of[argument] - 1] = {.argvIndex = ++count, .omit = 1};
+    }
+    info->estimatedCost = 1e12;  // high, so that SQLite reads this table only once in a join
+    return SQLITE_OK;
+  }
+};
+
+class HistoryCursor : public sqlite3_vtab_cursor {
+ public:
+  HistoryCursor() : sqlite3_vtab_cursor{} {}
+
+  int filter(int count, sqlite3_value** values) {
+    if (is_client_connection(table().handle)) return table().fail(SQLITE_AUTH, "not authorized");
+    vfs::pass_on_log_lines();
+    HistoryArguments arguments;
+    for (int i = 0; i < count; i++) {
+      const auto* text = reinterpret_cast<const char*>(sqlite3_value_text(values[i]));
+      if (text != nullptr) arguments[i] = text;
+    }
+    reader_.reset();
+    row_.reset();
+    row_id_ = 0;
+    probe_ = std::make_unique<InterruptProbe>(table().handle);
+    const Status status = begin(arguments);
+    return status ? next() : fail(status);
+  }
+
+  int next() {
+    Result<std::optional<archive::HistoryRow>> row = reader_->next();
+    if (!row) return fail(row.status());
+    row_ = std::move(*row);
+    row_id_++;
+    if (reader_->has_found_database()) return SQLITE_OK;
+    const archive::Replay& replay = reader_->replay();
+    return fail(no_such_database(database_, position_text(cluster_, replay.index()), replay.names()));
+  }
+
+  [[nodiscard]] bool is_at_end() const { return !row_; }
+  [[nodiscard]] sqlite3_int64 row_id() const { return row_id_; }
+
+  int column(sqlite3_context* context, int number) const {
+    if (!row_ || number >= kHistoryColumns) return SQLITE_OK;
+    if (number >= kHistoryTexts) {
+      const archive::RowCounts& counts = row_->change.counts;
+      const std::array values = {counts.inserted, counts.updated, counts.deleted};
+      sqlite3_result_int64(context, static_cast<sqlite3_int64>(values[number - kHistoryTexts]));
+      return SQLITE_OK;
+    }
+    const std::string text = number == 0   ? archive::time_text(row_->time)
+                             : number == 1 ? position_text(cluster_, row_->index)
+                             : number == 2 ? position_text(cluster_, row_->index - 1)
+                                           : row_->change.name;
+    sqlite3_result_text64(context, text.data(), text.size(), SQLITE_TRANSIENT, SQLITE_UTF8);
+    return SQLITE_OK;
+  }
+
+ private:
+  [[nodiscard]] HistoryTable& table() const { return *static_cast<HistoryTable*>(pVtab); }
+
+  int fail(const Status& status) {
+    return table().fail(probe_->is_interrupted() ? SQLITE_INTERRUPT : archive_error_code(status),
+                        status.message());
+  }
+
+  Status begin(const HistoryArguments& arguments) {
+    const auto& [from, to, location, database] = arguments;
+    if (!from) return {Code::kInvalid, kHistoryUsage};
+    sqlite3* handle = table().handle;
+    const archive::IsCancelled is_cancelled = [this] { return probe_->is_interrupted(); };
+    DQLITE_TRY_VALUE(OpenedArchive opened, open_archive(handle, location, is_cancelled));
+    objects_ = std::move(opened.objects);
+    DQLITE_TRY_VALUE(
+        const archive::RestorePlan plan,
+        archive::plan_history(*objects_, *from, to.value_or("latest"), is_cancelled, opened.own_cluster));
+    DQLITE_TRY_VALUE(database_, database_to_restore(handle, database, *objects_, plan, is_cancelled));
+    cluster_ = plan.branch.cluster();
+    reader_ = std::make_unique<archive::HistoryReader>(
+        archive::ReplayOptions{.database = database_,
+                               .scratch_directory = temporary_directory(),
+                               .is_cancelled = is_cancelled,
+                               .progress = progress_reporter(handle)});
+    return reader_->begin(*objects_, plan);
+  }
+
+  std::unique_ptr<InterruptProbe> probe_;
+  std::unique_ptr<archive::ObjectStore> objects_;
+  std::unique_ptr<archive::HistoryReader> reader_;  // uses the two above
+  raft::ClusterId cluster_{};
+  std::string database_;
+  std::optional<archive::HistoryRow> row_;
+  sqlite3_int64 row_id_ = 0;
+};
+
 }  // namespace
 
 Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_value*> arguments,
@@ -149,6 +428,11 @@ Result<std::string> archive_on_node(sqlite3* handle, std::span<sqlite3_value*>,
 int register_archive_table(sqlite3* handle) {
   static const sqlite3_module module = ReadOnlyModule<ArchiveTable, ArchiveCursor>::make();
   return sqlite3_create_module_v2(handle, "dqlite_archive", &module, nullptr, nullptr);
+}
+
+int register_history_table(sqlite3* handle) {
+  static const sqlite3_module module = ReadOnlyModule<HistoryTable, HistoryCursor>::make();
+  return sqlite3_create_module_v2(handle, "dqlite_history", &module, nullptr, nullptr);
 }
 
 }  // namespace dqlite::extension

@@ -1,11 +1,15 @@
-// The work of the SQL functions dqlite_restore() and dqlite_archive_now(), and the table dqlite_archive. Called on
-// application threads, inside a call of SQLite.
+// The work of the SQL functions dqlite_restore() and dqlite_archive_now(), the table dqlite_archive, and the table
+// dqlite_history(from [, to, archive, database]): the rows that each archived transaction has inserted, updated and
+// deleted in each table (extension/archive/history/).
+//
+// They read the store in the calling process, also in a guest. Called on application threads, inside a call of SQLite.
 #pragma once
 
 #include <span>
 #include <string>
 
-#include "extension/sql/archive_access.h"
+#include "extension/archive/store/store.h"
+#include "vfs/os/sqlite_api.h"
 
 namespace dqlite::extension {
 
@@ -16,7 +20,13 @@ Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_valu
 Result<std::string> archive_on_node(sqlite3* handle, std::span<sqlite3_value*> arguments,
                                     const archive::IsCancelled& is_cancelled);
 
-// Returns an SQLite result code.
+// Returns the SQLite result code for a failure. A damaged archive is no failure of the node or of the database.
+inline int archive_error_code(const Status& status) {
+  return status.code() == Code::kFull ? SQLITE_FULL : SQLITE_ERROR;
+}
+
+// These return an SQLite result code.
 int register_archive_table(sqlite3* handle);
+int register_history_table(sqlite3* handle);
 
 }  // namespace dqlite::extension
