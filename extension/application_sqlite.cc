@@ -3,9 +3,6 @@
 namespace dqlite::extension {
 namespace {
 
-// SQLite 3.35 is of 2021. The newest function that the extension calls is sqlite3_txn_state (3.34).
-constexpr int kOldestSqlite = 3035000;
-
 struct Option {
   const char* name;  // as sqlite3_compileoption_used() expects it
   const char* consequence;
@@ -21,8 +18,7 @@ constexpr Option kUnusable[] = {
 
 std::string obstacle_in(const sqlite3_api_routines& api) {
   if (api.libversion_number() < kOldestSqlite) {
-    return std::string("SQLite is too old: dqlite requires 3.35 or later, but this program has ") +
-           api.libversion();
+    return "SQLite is too old: " + oldest_sqlite_text() + ", but this program has " + api.libversion();
   }
   // SQLITE_OMIT_COMPILEOPTION_DIAGS removes this function; nothing is known then.
   if (api.compileoption_used == nullptr) return {};

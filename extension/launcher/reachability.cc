@@ -19,6 +19,8 @@
 #include <string_view>
 #include <vector>
 
+#include "extension/application_sqlite.h"
+
 extern "C" {
 #include "extension/launcher/sqlite_search.h"
 }
@@ -244,9 +246,6 @@ bool ElfFile::exports(std::string_view symbol) const {
 
 // --- the decision ---
 
-// As in extension/application_sqlite.cc.
-constexpr int kOldestVersion = 3035000;
-
 #ifdef __GLIBC__
 constexpr bool kIsForMusl = false;
 #else
@@ -317,9 +316,9 @@ Reachability with_own_sqlite(const std::string& file, const ElfFile& elf) {
                        "SQLITE_OMIT_LOAD_EXTENSION, or one that uses the system's SQLite");
   }
   const std::string sqlite = table.address != 0 ? version_text(table.version) : "SQLite";
-  if (table.address != 0 && table.version < kOldestVersion)
-    return unreachable(file,
-                       "it contains " + sqlite + ", but dqlite requires 3.35 or later; use a newer build");
+  if (table.address != 0 && table.version < extension::kOldestSqlite)
+    return unreachable(
+        file, "it contains " + sqlite + ", but " + extension::oldest_sqlite_text() + "; use a newer build");
   if (find_unix_vfs(&elf.image(), 0) == 0) {
     return unreachable(file,
                        "its SQLite lacks the standard VFS for Unix; use a build with the system's SQLite");
