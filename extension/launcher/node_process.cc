@@ -18,6 +18,7 @@
 #include <fstream>
 #include <iostream>
 #include <numeric>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -27,10 +28,6 @@
 #include "extension/launcher/installed_files.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
-
-extern "C" {
-#include "extension/launcher/sqlite_library.h"
-}
 
 namespace dqlite::launcher {
 namespace {
@@ -161,11 +158,10 @@ Result<int> fork_under_supervisor() {
 
 // --- the node ---
 
-constexpr size_t kMessageBytes = 1024;
 constexpr std::string_view kSqliteHeader = "SQLite format 3";
 
-// The outcome of the open is static, since its thread may outlive run_node().
-char open_failure[kMessageBytes];
+// The outcome of the open is never destroyed, since its thread may outlive run_node().
+std::string& open_failure = *new std::string;
 std::atomic<bool> has_failed{false};
 
 // Blocks the signals that end the node, so that sigwait() gets them. One that is ignored, as under nohup,
@@ -182,13 +178,27 @@ sigset_t block_ending_signals() {
   return ends;
 }
 
+// Returns the first column of the last row, or an empty text. Unset if the statement fails.
+std::optional<std::string> run_sql(void* library, void* handle, const std::string& sql) {
+  using Row = int(void* value, int count, char** columns, char** names);
+  using Execute = int(void* handle, const char* sql, Row* row, void* value, char** error);
+  Row* const keep_first = [](void* value, int count, char** columns, char**) {
+    if (count > 0 && columns[0] != nullptr) *static_cast<std::string*>(value) = columns[0];
+    return 0;
+  };
+  const auto execute = reinterpret_cast<Execute*>(::dlsym(library, "sqlite3_exec"));
+  std::string value;
+  if (execute == nullptr || execute(handle, sql.c_str(), keep_first, &value, nullptr) != 0)
+    return std::nullopt;
+  return value;
+}
+
 // A new node that joins nobody founds a cluster with its first write, and serves no client before. There is
 // no program to make that write. dqlite_found() would not ask whether another cluster misses this node.
 bool found_if_new(void* library, void* handle) {
-  char state[kMessageBytes];
-  run_sql(library, handle, "SELECT value FROM dqlite_status WHERE name = 'state'", state, sizeof state);
-  if (std::string_view(state) != "new" || vfs::settings_in(environ).contains("join")) return true;
-  return run_sql(library, handle, "BEGIN IMMEDIATE; COMMIT", state, sizeof state) != 0;
+  const auto state = run_sql(library, handle, "SELECT value FROM dqlite_status WHERE name = 'state'");
+  if (state != "new" || vfs::settings_in(environ).contains("join")) return true;
+  return run_sql(library, handle, "BEGIN IMMEDIATE; COMMIT").has_value();
 }
 
 // Only a node without a cluster adopts an existing database without copying it, when a program first opens it.
@@ -206,8 +216,7 @@ bool start_directory(void* library, void* handle, const std::string& directory, 
   std::string sql = "SELECT dqlite_start('";
   for (const char c : directory) sql.append(c == '\'' ? 2 : 1, c);
   sql += founds && !has_plain_database(directory) ? "', 'found')" : "')";
-  char unused[kMessageBytes];
-  return run_sql(library, handle, sql.c_str(), unused, sizeof unused) != 0;
+  return run_sql(library, handle, sql).has_value();
 }
 
 // Starts the node. A failure goes to `open_failure`, and ends the wait for a signal.
@@ -215,19 +224,18 @@ void open_database(void* library, const std::string& database, bool founds, int 
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
   const bool is_file = vfs::without_links(database).has_filename();
   void* handle = nullptr;
-  if (open(is_file ? database.c_str() : ":memory:", &handle) != 0) {
-    ask_last_error(library, open_failure, sizeof open_failure);
-  } else if (is_file ? founds && !found_if_new(library, handle)
-                     : !start_directory(library, handle, database, founds)) {
-    run_sql(library, handle, "SELECT dqlite_last_error()", open_failure, sizeof open_failure);
-  } else {
+  const bool is_open = open(is_file ? database.c_str() : ":memory:", &handle) == 0;
+  if (is_open && (is_file ? !founds || found_if_new(library, handle)
+                          : start_directory(library, handle, database, founds))) {
     std::cerr << "dqlite-run: the node of " + database + " is running\n";
     if (opened >= 0) (void)!::write(opened, "", 1);
     // If another process runs the node, this one is next. The signals stay with sigwait().
-    char unused[kMessageBytes];
-    if (is_file) run_sql(library, handle, "SELECT dqlite_serve()", unused, sizeof unused);
+    if (is_file) run_sql(library, handle, "SELECT dqlite_serve()");
     return;
   }
+  // After a failed open, SQLite itself says only "unable to open database file".
+  if (is_open || open(":memory:", &handle) == 0)
+    open_failure = run_sql(library, handle, "SELECT dqlite_last_error()").value_or("");
   has_failed = true;
   ::kill(::getpid(), SIGTERM);
 }
@@ -267,7 +275,7 @@ Status serve(const std::string& database, const std::string& extension, pid_t pr
   int signal = 0;
   sigwait(&ends, &signal);
   if (!has_failed) return Status::ok();
-  return {Code::kRefused, *open_failure != 0 ? open_failure : "cannot open " + database};
+  return {Code::kRefused, open_failure.empty() ? "cannot open " + database : open_failure};
 }
 
 }  // namespace

@@ -9,8 +9,6 @@ typedef int Open(const char* name, void** handle);
 typedef int Close(void* handle);
 typedef int EntryPoint(void* handle, char** error, const sqlite3_api_routines* routines);
 typedef int AutoExtension(EntryPoint* entry_point);
-typedef int Row(void* data, int count, char** values, char** names);
-typedef int Execute(void* handle, const char* sql, Row* row, void* data, char** error);
 
 static _Thread_local const sqlite3_api_routines* passed_routines;
 
@@ -55,33 +53,4 @@ int load_extension_with(const sqlite3_api_routines* routines, const char* extens
   if (!is_loaded) snprintf(reason, size, "%s", error ? error : "out of memory");
   routines->free(error);
   return is_loaded;
-}
-
-struct Text {
-  char* begin;
-  unsigned long size;
-};
-
-static int keep_text(void* data, int count, char** values, char** names) {
-  (void)names;
-  const struct Text* text = data;
-  if (count > 0 && values[0]) snprintf(text->begin, text->size, "%s", values[0]);
-  return 0;
-}
-
-int run_sql(void* library, void* handle, const char* sql, char* value, unsigned long size) {
-  Execute* execute = (Execute*)dlsym(library, "sqlite3_exec");
-  struct Text text = {value, size};
-  *value = 0;
-  return execute && execute(handle, sql, keep_text, &text, NULL) == 0;
-}
-
-void ask_last_error(void* library, char* reason, unsigned long size) {
-  Open* open_database = (Open*)dlsym(library, "sqlite3_open");
-  Close* close_database = (Close*)dlsym(library, "sqlite3_close");
-  *reason = 0;
-  if (!open_database || !close_database) return;
-  void* handle = NULL;
-  if (open_database(":memory:", &handle) == 0) run_sql(library, handle, "SELECT dqlite_last_error()", reason, size);
-  close_database(handle);
 }

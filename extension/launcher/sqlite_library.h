@@ -12,9 +12,5 @@ const struct sqlite3_api_routines* routines_of_library(void* library);
 /* `routines` may be null. `extension` is the path of dqlite.so. Returns 1 on success; otherwise `reason` has a message. */
 int load_extension_with(const struct sqlite3_api_routines* routines, const char* extension, char* reason,
                         unsigned long size);
-/* Returns 1 on success. `value` has the first column of the last row, or an empty text. */
-int run_sql(void* library, void* handle, const char* sql, char* value, unsigned long size);
-/* Fills `reason` with dqlite_last_error(), or an empty text. SQLite itself says "unable to open database file". */
-void ask_last_error(void* library, char* reason, unsigned long size);
 
 #endif
