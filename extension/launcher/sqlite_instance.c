@@ -38,26 +38,31 @@ static int is_connected(const struct SqliteInstance* instance) {
   return instance->target != &instance->plain_vfs;
 }
 
+static int is_named(const char* name, const char* path) {
+  return is_named_database(path) || is_named_database(name);
+}
+
 /* SQLite calls this before it opens a database file. */
 static int resolve(struct SqliteInstance* instance, const char* name, int size, char* path) {
   const int code = instance->plain_vfs.xFullPathname(&instance->plain_vfs, name, size, path);
   if ((code & 0xff) != SQLITE_OK) return code;
-  const int is_named = is_named_database(path) || is_named_database(name);
-  if (!is_named && !is_connected(instance)) return code;
+  if (!is_connected(instance) && !is_named(name, path)) return code;
   /* After any other obstacle than a failure, the caller may be the extension, so watch_open() decides. */
   load_extension_into(instance, kDuringOpen);
   if (instance->state == kFailed)
-    return !is_named || allow_unreplicated(path, instance->failure) ? code : SQLITE_CANTOPEN;
+    return !is_named(name, path) || allow_unreplicated(path, instance->failure) ? code : SQLITE_CANTOPEN;
   sqlite3_vfs* target = instance->target;
   return target->xFullPathname(target, name, size, path);
 }
 
 /* A wrong path is the most common mistake. Once the extension is loaded, it reports those of its SQLite. */
 static void report_other_database(const char* path) {
-  static _Atomic int has_reported;
+  static _Atomic int is_done;
   const char* database = named_database();
-  if (has_reported || !database || is_extension_in_process() || is_named_database(path)) return;
-  has_reported = 1;
+  if (is_done || !database) return;
+  if (is_extension_in_process()) is_done = 1; /* it is never unloaded */
+  if (is_done || is_named_database(path)) return;
+  is_done = 1;
   report("warning", "%s is opened for writing but is not replicated: DQLITE_DATABASE or --database names %s", path,
          database);
 }
