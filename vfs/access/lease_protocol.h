@@ -70,7 +70,7 @@ class CommitRetry {
 struct LeasedDatabase {
   std::string_view name;
   uint64_t lease_term = 0;
-  uint64_t newest_index = 0;  // of its newest commit
+  uint64_t newest_index = 0;  // of its newest commit; only a retry needs it
   bool base_is_tip = false;   // true if the client computed its pages on the content of the tip
 };
 

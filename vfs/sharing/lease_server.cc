@@ -325,11 +325,6 @@ bool LeaseServer::close(Deadline deadline) {
   return served_.empty();
 }
 
-bool LeaseServer::refuse(Link& link, const Status& reason) {
-  const sharing::Failure failure{static_cast<uint32_t>(reason.code()), reason.message()};
-  return link.send(failure, Clock::now() + node_.timings().lease_timeout.load()).is_ok();
-}
-
 // A database that nobody has written to yet may be unknown to a leader, or to the next host.
 Result<SharedDatabase> LeaseServer::open_database(const std::string& name, uint64_t id, Origin origin) {
   if (!codec::is_database_name(name)) return Status(Code::kInvalid, "invalid database name '" + name + "'");

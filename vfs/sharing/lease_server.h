@@ -96,10 +96,11 @@ class LeaseServer {
   // These two return false if the client has not taken the reply within `lease_timeout`.
   template <typename Message>
   bool reply(Link& link, const Result<Message>& result) {
-    if (!result) return refuse(link, result.status());
-    return link.send(*result, Clock::now() + node_.timings().lease_timeout.load()).is_ok();
+    return result ? send(link, *result) : refuse(link, result.status());
   }
-  bool refuse(Link& link, const Status& reason);
+  bool refuse(Link& link, const Status& reason) {
+    return send(link, sharing::Failure{static_cast<uint32_t>(reason.code()), reason.message()});
+  }
 
  private:
   struct Served {
@@ -107,6 +108,9 @@ class LeaseServer {
     std::thread thread;
   };
 
+  bool send(Link& link, const auto& message) {
+    return link.send(message, Clock::now() + node_.timings().lease_timeout.load()).is_ok();
+  }
   void serve(Served& served, Origin origin);
   void join_exited() DQLITE_REQUIRES(mutex_);
 

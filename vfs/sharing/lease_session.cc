@@ -335,7 +335,9 @@ Status LeaseSession::commit_as_leader(const sharing::Commit& request, std::span<
       return {Code::kBusy, "timed out waiting for a majority to confirm the transaction"};
     DatabaseView tip = database.tip();
     // A client that knew no ID may have sent its earlier attempt to a dropped database of this name.
-    const uint64_t newest = std::max(database.committed().mark.index, databases_.catalog().last_drop().index);
+    const uint64_t newest = request.sent_term == 0 ? 0
+                                                   : std::max(database.committed().mark.index,
+                                                              databases_.catalog().last_drop().index);
     leased.push_back(
         {database.name(), part.grant.term, newest, is_same_content(tip.mark, part.change.base.mark)});
     part.change.base = std::move(tip);
