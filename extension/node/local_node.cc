@@ -394,11 +394,10 @@ Status LocalNode::settle_file(const std::string& name) {
   const vfs::SharedDatabase database = databases_->find_name(name);
   if (database == nullptr || !is_unusable(database->versions().file().state())) return Status::ok();
   const bool is_missing = base::inode_at(directory() + "/" + name) == 0;
-  const vfs::OnDelete on_delete = deleted_files_ ? vfs::OnDelete::kDrop : vfs::OnDelete::kRestore;
   // Only the replayed Raft log shows whether the file had all commits.
   const bool is_stale = (deleted_files_ && !consensus_->wait_caught_up(deadline())) || database->file_lags();
   const vfs::FileState missing = is_stale ? vfs::FileState::kMissingStale : vfs::FileState::kMissing;
-  if (is_missing && decide(missing, members(), on_delete) == vfs::FileAction::kDrop) {
+  if (is_missing && decide(missing, members(), databases_->on_delete()) == vfs::FileAction::kDrop) {
     const Status dropped = drop_database(*this, *database, DropCause::kInferred, deadline()).status();
     if (database->is_dropped()) return Status::ok();
     base::queue_log(dropped.message());

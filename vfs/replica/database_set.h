@@ -111,6 +111,7 @@ class DatabaseSet {
   [[nodiscard]] FileAction action_for(Database& database, Members members) const {
     return decide(database.versions().file().locate(), members, on_delete_);
   }
+  [[nodiscard]] OnDelete on_delete() const { return on_delete_; }
   void set_on_delete(OnDelete on_delete) { on_delete_ = on_delete; }
   // Returns the database of that name with a file of the node's own. Any other file is moved away (StrayFiles).
   Result<SharedDatabase> claim_name(const std::string& name);
