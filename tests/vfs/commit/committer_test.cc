@@ -3,6 +3,7 @@
 
 #include "vfs/commit/committer.h"
 
+#include <condition_variable>
 #include <future>
 
 #include "codec/base/clock.h"
