@@ -22,7 +22,7 @@
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/sqlite_vfs.h"
-#include "vfs/sqlite/stock_settlement.h"
+#include "vfs/sqlite/stock_recovery.h"
 
 namespace dqlite::extension {
 namespace {
@@ -72,7 +72,7 @@ int refuse_lost_vfs(sqlite3* handle, char** error_message) {
 
 int refuse_other_vfs(sqlite3* handle, char** error_message) {
   const char* name = plain_file_of(handle);
-  if (name == nullptr || sqlite3_db_readonly(handle, "main") == 1 || vfs::is_opening_for_settlement())
+  if (name == nullptr || sqlite3_db_readonly(handle, "main") == 1 || vfs::is_opening_for_recovery())
     return SQLITE_OK;
   sqlite3_vfs* used = nullptr;
   sqlite3_file_control(handle, "main", SQLITE_FCNTL_VFS_POINTER, &used);

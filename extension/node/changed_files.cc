@@ -10,7 +10,7 @@
 #include "raft/recovery/offline_log.h"
 #include "vfs/file/changed_file.h"
 #include "vfs/os/launcher.h"
-#include "vfs/sqlite/stock_settlement.h"
+#include "vfs/sqlite/stock_recovery.h"
 
 namespace dqlite::extension {
 namespace {
@@ -47,7 +47,7 @@ Status check_entry(vfs::Catalog& catalog, const raft::Entry& entry) {
 Result<Files> find_changed(const Files& files) {
   Files changed;
   for (const vfs::KnownFile& file : files) {
-    DQLITE_TRY(vfs::settle_with_sqlite(file.path));
+    DQLITE_TRY(vfs::recover_with_sqlite(file.path));
     DQLITE_TRY_VALUE(const bool is_changed, vfs::was_changed_by_sqlite(vfs::posix_files(), file));
     if (!is_changed) continue;
     if (Status whole = vfs::check_with_sqlite(file.path); !whole) return refuse(whole.message());

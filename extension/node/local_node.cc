@@ -59,7 +59,7 @@ Status refuse_copy(const std::string& node_directory) {
 }
 
 // Makes a copied directory a node of its own. The original belonged to no cluster when it was copied.
-Status settle_copy_of_new(raft::IdentityFile& file) {
+Status give_copy_own_identity(raft::IdentityFile& file) {
   DQLITE_TRY_VALUE(uint64_t instance, base::random_number());
   raft::Identity identity = file.identity();
   identity.instance = instance;
@@ -115,7 +115,7 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   inode_ = file->at_current_location().inode;
   bool is_copy = file->was_copied();
   if (is_copy && file->identity().belongs_to_nothing()) {
-    DQLITE_TRY(settle_copy_of_new(*file));
+    DQLITE_TRY(give_copy_own_identity(*file));
     is_copy = false;
   }
   // A copy of a member is judged by the other members or, if there are none, by its operator: see
@@ -123,9 +123,9 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   if (is_copy && file->identity().node_id == 0) return refuse_copy(node_directory());
   DQLITE_TRY_VALUE(RememberedParameters remembered, RememberedParameters::read(node_directory()));
   remembered.repair(*file);
-  DQLITE_TRY(security_.settle(remembered));
+  DQLITE_TRY(security_.reconcile(remembered));
   DQLITE_TRY_VALUE(NodeAddresses addresses,
-                   settle_addresses(parameters, file->identity().listen, remembered));
+                   choose_addresses(parameters, file->identity().listen, remembered));
   addresses_ = std::move(addresses);
   if (!addresses_.http_port.empty()) DQLITE_TRY(hooks_.listen_for_http(addresses_.http_port));
   DQLITE_TRY(remember_parameters(*file, parameters));
@@ -150,7 +150,7 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   founding_gate_ =
       std::make_unique<FoundingGate>(*databases_, remembered, file->identity().voters, parameters.join);
   state_machine_ = std::make_unique<ReplicatedDatabases>(*databases_, *founding_gate_);
-  DQLITE_TRY(settle_archive(parameters, remembered, file->identity().belongs_to_nothing()));
+  DQLITE_TRY(configure_archive(parameters, remembered, file->identity().belongs_to_nothing()));
 
   DQLITE_TRY(start_consensus(std::move(file)));
   DQLITE_TRY(remembered.save());
@@ -168,8 +168,8 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
 }
 
 // A new node refuses invalid settings. A member starts even if they are invalid, and warns.
-Status LocalNode::settle_archive(const vfs::OpenParameters& parameters, RememberedParameters& remembered,
-                                 bool is_new) {
+Status LocalNode::configure_archive(const vfs::OpenParameters& parameters, RememberedParameters& remembered,
+                                    bool is_new) {
   if (parameters.archive) remembered.set(kArchiveParameter, *parameters.archive);
   const std::string location = remembered.value(kArchiveParameter);
   if (location.empty()) return Status::ok();
@@ -354,7 +354,7 @@ Status LocalNode::open_database(const vfs::OpenRequest& request, bool create) {
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
   DQLITE_TRY(maybe_restore(request.parameters));
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
-  DQLITE_TRY(settle_file(request.path.name));
+  DQLITE_TRY(prepare_file(request.path.name));
   if (adopter_->is_needed(request.path.name)) {
     DQLITE_TRY(find_cluster(request.parameters));
     DQLITE_TRY(adopter_->adopt(request, timeout_ms));
@@ -388,7 +388,7 @@ Status LocalNode::await_record(const std::string& name) {
   }
 }
 
-Status LocalNode::settle_file(const std::string& name) {
+Status LocalNode::prepare_file(const std::string& name) {
   DQLITE_TRY(await_record(name));
   if (deleted_files_) deleted_files_->before_open(name);
   const vfs::SharedDatabase database = databases_->find_name(name);

@@ -148,13 +148,14 @@ class LocalNode {
   Status start_locked(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters,
                       Start how);
   Status remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters);
-  Status settle_archive(const vfs::OpenParameters& parameters, RememberedParameters& remembered, bool is_new);
+  Status configure_archive(const vfs::OpenParameters& parameters, RememberedParameters& remembered,
+                           bool is_new);
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file);
   void start_lease_server();
   void log_start();
   Status maybe_restore(const vfs::OpenParameters& parameters);
   // Deals with a file that was deleted, or that was unusable at the start, before its database is opened.
-  Status settle_file(const std::string& name);
+  Status prepare_file(const std::string& name);
   Status await_record(const std::string& name);
   vfs::Members members();
   void drop_deleted_at_exit(Deadline deadline);

@@ -70,7 +70,7 @@ std::string listen_address(const vfs::OpenParameters& parameters, const std::str
   return parameters.listen ? *raft::net::complete_listen_address(*parameters.listen) : otherwise;
 }
 
-Result<NodeAddresses> settle_addresses(const vfs::OpenParameters& parameters, const std::string& listened,
+Result<NodeAddresses> choose_addresses(const vfs::OpenParameters& parameters, const std::string& listened,
                                        RememberedParameters& remembered) {
   const std::string listen = listen_address(parameters, listened);
   // A node that has moved is not where its old address led.

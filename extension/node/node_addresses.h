@@ -25,7 +25,7 @@ Status check_addresses(const vfs::OpenParameters& parameters);
 std::string listen_address(const vfs::OpenParameters& parameters, const std::string& otherwise);
 // Returns the addresses of a node with checked parameters, and brings `remembered` up to date. `listened`: the
 // address at which it listened before, or empty.
-Result<NodeAddresses> settle_addresses(const vfs::OpenParameters& parameters, const std::string& listened,
+Result<NodeAddresses> choose_addresses(const vfs::OpenParameters& parameters, const std::string& listened,
                                        RememberedParameters& remembered);
 
 }  // namespace dqlite::extension

@@ -19,7 +19,7 @@ Status NodeSecurity::take_from_uri(const vfs::OpenParameters& parameters) {
   return is_in_uri_ && !parameters.tls->empty() ? open_keyring(*parameters.tls) : Status::ok();
 }
 
-Status NodeSecurity::settle(RememberedParameters& remembered) {
+Status NodeSecurity::reconcile(RememberedParameters& remembered) {
   if (is_in_uri_) {
     remembered.set(RememberedParameters::kTls, security_.keyring ? path() : RememberedParameters::kNoTls);
     return Status::ok();

@@ -20,7 +20,7 @@ class NodeSecurity {
   // Reads the key that the URI names. Called before anything is made in the node's directory.
   Status take_from_uri(const vfs::OpenParameters& parameters);
   // Reads the remembered key or, if the URI has `tls=`, puts that into `remembered`.
-  Status settle(RememberedParameters& remembered);
+  Status reconcile(RememberedParameters& remembered);
 
   [[nodiscard]] const raft::tls::Security& settings() const { return security_; }
   // Empty without encryption.

@@ -346,7 +346,7 @@ PARTS = "vfs/commit/committer_proposals.cc"
 mutation("the log may lose parts of a set that is open", LOG_APPLIER,
          "return retention_point && retention_point->index < applied.index ? *retention_point : applied;", "return applied;")
 mutation("a snapshot passes the first part of a set that is open", "vfs/replica/snapshot.cc",
-         "last = databases.applier().settled_point();", "last = databases.applier().applied_point();")
+         "last = databases.applier().transaction_boundary();", "last = databases.applier().applied_point();")
 mutation("parts outlive the term of their leader", STAGE, "return set.term < term;", "return set.term + 100 < term;")
 mutation("parts outlive a snapshot", LOG_APPLIER,
          "  stage_.clear();\n", "")

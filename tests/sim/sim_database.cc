@@ -32,7 +32,7 @@ void SimDatabase::applied(const Entry& entry, ProposalId own) {
   check();
 }
 
-// Does what Committer::settle does with an own proposal, and LogApplier::apply_transaction with all others.
+// Does what Committer::publish does with an own proposal, and LogApplier::apply_transaction with all others.
 void SimDatabase::apply_update(EntryId entry, const Update& update, ProposalId own) {
   if (own == 0 && write_term_ != 0 && !is_drained())
     return world_.checker.fail("a leader with proposals applies the foreign entry " + text(entry));

@@ -139,7 +139,7 @@ TEST(OutOfMemory, B13_a_commit_in_parts_fails_whole_or_succeeds) {
   exhaust(sql, "INSERT INTO t(x) VALUES(randomblob(20000))", 1);
   node->cluster().wait_idle();
   CHECK_EQUAL(node->databases().applier().applied_point().index,
-              node->databases().applier().settled_point().index);
+              node->databases().applier().transaction_boundary().index);
 }
 
 TEST(OutOfMemory, what_depends_on_a_proposal_fails_whole_or_succeeds) {

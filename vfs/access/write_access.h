@@ -5,7 +5,7 @@
 //
 //   guest ──lease──▶ its host, a follower ──lease──▶ the leader's host
 //
-// So whatever concerns threads and interpreter locks is settled within one process [G22]. Any thread; an object
+// So whatever concerns threads and interpreter locks is decided within one process [G22]. Any thread; an object
 // ends with its last connection or lease.
 #pragma once
 

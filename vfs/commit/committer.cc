@@ -193,7 +193,7 @@ Status Committer::wait(Pending& pending, Deadline deadline) {
   }
 }
 
-Result<bool> Committer::settle(uint64_t id, uint64_t index, uint64_t term) {
+Result<bool> Committer::publish(uint64_t id, uint64_t index, uint64_t term) {
   mutex_.lock();
   const auto found = pending_.find(id);
   const Handle pending = found == pending_.end() ? nullptr : found->second;
@@ -224,7 +224,7 @@ Result<bool> Committer::settle(uint64_t id, uint64_t index, uint64_t term) {
   return true;
 }
 
-void Committer::settled_elsewhere(uint64_t id) {
+void Committer::applied_elsewhere(uint64_t id) {
   MutexLock lock(mutex_);
   const auto found = pending_.extract(id);
   if (!found) return;

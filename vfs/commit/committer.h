@@ -112,9 +112,9 @@ class Committer {
   // Called when the proposal `id` of this node is committed as the entry (index, term). True: it was a
   // transaction of this committer, and is published. False: it is to be applied like any other entry.
   // kCorrupt: it does not depend on what is published here.
-  Result<bool> settle(uint64_t id, uint64_t index, uint64_t term);
+  Result<bool> publish(uint64_t id, uint64_t index, uint64_t term);
   // Wakes the waiter of a proposal that was applied like any other entry, as a CREATE is.
-  void settled_elsewhere(uint64_t id);
+  void applied_elsewhere(uint64_t id);
   // Ends a proposal that is certainly without effect, unless `reason` is kUnknown.
   void drop(uint64_t id, const Status& reason);
   void drop_all(const Status& reason);
@@ -136,7 +136,7 @@ class Committer {
     }
 
     std::vector<DatabaseCommit> parts;  // empty for a CREATE, a fragment and an abort
-    std::vector<CommitMark> marks;      // one for each part; `settle` fills in entry and sequence
+    std::vector<CommitMark> marks;      // one for each part; `publish` fills in entry and sequence
     // The pages count in `total_bytes` as long as somebody may publish them.
     uint64_t bytes = 0;
     std::atomic<uint64_t>* total_bytes = nullptr;

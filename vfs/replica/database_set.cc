@@ -74,7 +74,7 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
   (void)set->catalog_.save();
   if (!expected.empty()) set->permissions_.refresh();
   DQLITE_TRY(finish_installation(*set));
-  set->strays_.settle();
+  set->strays_.dispose_of_candidates();
   if (!recover && !unusable_of(*set).empty()) return unusable_of(*set).front()->versions().file().failure();
   return set;
 }
@@ -456,7 +456,7 @@ void DatabaseSet::failed(const Status& reason) {
 
 LogPoint DatabaseSet::durable_point() {
   if (!catalog_.check_complete()) return {};  // the log may have the only copy of the skipped entries
-  LogPoint applied = applier_.settled_point();
+  LogPoint applied = applier_.transaction_boundary();
   LogPoint point = applied;
   for (const SharedDatabase& database : active_databases()) {
     if (database->id() == 0) continue;

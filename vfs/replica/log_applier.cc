@@ -36,8 +36,8 @@ Status LogApplier::apply(uint64_t index, uint64_t term, ByteView payload,
   enter_term(term);
   outcomes_.applying(index, term);
   if (own_proposal) {
-    DQLITE_TRY_VALUE(bool settled, databases_.committer().settle(*own_proposal, index, term));
-    if (settled) {
+    DQLITE_TRY_VALUE(bool published, databases_.committer().publish(*own_proposal, index, term));
+    if (published) {
       if (!stage_.empty()) {
         DQLITE_TRY_VALUE(codec::Command own, codec::decode(payload));
         if (const auto* transaction = std::get_if<codec::Transaction>(&own)) end_sets(*transaction);
@@ -66,7 +66,7 @@ Status LogApplier::apply(uint64_t index, uint64_t term, ByteView payload,
     if (const auto mark = codec::drop_mark_of(*abort); mark && databases_.check_directory())
       databases_.dropped_copies().mark(*mark);
   }
-  if (status && own_proposal) databases_.committer().settled_elsewhere(*own_proposal);
+  if (status && own_proposal) databases_.committer().applied_elsewhere(*own_proposal);
   return status;
 }
 
@@ -205,7 +205,7 @@ void LogApplier::end_sets(const codec::Transaction& command) {
 void LogApplier::applied(uint64_t index, uint64_t term) {
   enter_term(term);
   outcomes_.applied(index);
-  databases_.strays().settle();
+  databases_.strays().dispose_of_candidates();
   if (!stage_.empty()) databases_.committer().retry_aborts(leadership_.write_term());
   leadership_.note_leader();
   MutexLock lock(mutex_);
@@ -226,7 +226,7 @@ LogPoint LogApplier::applied_point() {
 
 // Reads the applied point first. If a set was open then, and is closed when the retention point is read, its frames are
 // published, and not in a file yet.
-LogPoint LogApplier::settled_point() {
+LogPoint LogApplier::transaction_boundary() {
   const LogPoint applied = applied_point();
   const std::optional<LogPoint> retention_point = stage_.retention_point();
   return retention_point && retention_point->index < applied.index ? *retention_point : applied;

@@ -37,7 +37,7 @@ class LogApplier {
   [[nodiscard]] LogPoint applied_point();
   // The applied point, but never within a transaction whose fragments are still arriving: whoever has the
   // effects up to here needs the log from here on [A3].
-  [[nodiscard]] LogPoint settled_point();
+  [[nodiscard]] LogPoint transaction_boundary();
   // Says why the applier waits; empty if it does not.
   [[nodiscard]] std::string apply_waits_for() const { return stage_.waiting_for(); }
   // Transactions of any node that have taken effect here since the start.

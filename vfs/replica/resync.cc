@@ -148,7 +148,7 @@ Status Resync::install() {
   }
   DQLITE_TRY(database_.replace_state(sums_.state, pages, Clock::now() + kResyncLockWait));
   databases_.copy_arrived(database_);
-  databases_.strays().settle();
+  databases_.strays().dispose_of_candidates();
   return Status::ok();
 }
 

@@ -135,7 +135,7 @@ Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> 
 Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(DatabaseSet& databases, LogPoint log_start) {
   std::unique_ptr<SnapshotReader> reader(new SnapshotReader);
   // Read first: entries that are applied afterwards only make the files newer than this says.
-  LogPoint last = databases.applier().settled_point();
+  LogPoint last = databases.applier().transaction_boundary();
   DQLITE_TRY(databases.catalog().check_complete());
   Catalog::Listing listing = databases.catalog().list_with_drops();
   reader->header_.last_drop = listing.last_drop;

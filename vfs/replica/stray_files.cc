@@ -97,7 +97,7 @@ Status StrayFiles::move_aside(const std::string& from, const std::string& path) 
   return Status::ok();
 }
 
-void StrayFiles::settle() {
+void StrayFiles::dispose_of_candidates() {
   if (!has_candidates_) return;
   const MutexLock moving(moving_);
   MutexLock lock(mutex_);
@@ -107,14 +107,14 @@ void StrayFiles::settle() {
       const SharedDatabase database = catalog_.find_name(name);
       const DatabaseView state = database != nullptr ? database->committed() : DatabaseView();
       if (state.mark.page_count == 0) continue;
-      settle(name, state);
+      dispose_of_candidate(name, state);
     }
     candidates_.erase(name);
   }
   has_candidates_ = !candidates_.empty();
 }
 
-void StrayFiles::settle(const std::string& name, const DatabaseView& state) {
+void StrayFiles::dispose_of_candidate(const std::string& name, const DatabaseView& state) {
   if (!remove_if_same(name, state)) move_candidate_aside(name);
   guard_open_files();  // the comparison has released its locks
 }
@@ -160,7 +160,7 @@ void StrayFiles::keep_dropped(const std::string& name) {
 }
 
 void StrayFiles::give_up_all() {
-  settle();
+  dispose_of_candidates();
   mutex_.lock();
   const std::map<std::string, Deadline> candidates = std::exchange(candidates_, {});
   mutex_.unlock();

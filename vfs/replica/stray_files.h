@@ -45,7 +45,7 @@ class StrayFiles {
   Status move_away(const std::string& name);
   // Removes or moves aside the candidates of databases that have pages. Called after each log entry and snapshot, so
   // it finds the first state of a database. Cheap if there is no candidate.
-  void settle();
+  void dispose_of_candidates();
   // Moves the candidate of a database aside, so that no open adopts it after a drop. Durable on return.
   // A failure is only a warning, because a foreign file must not keep a log entry from being applied.
   void give_up(const std::string& name);
@@ -65,7 +65,7 @@ class StrayFiles {
     std::string message;
   };
 
-  void settle(const std::string& name, const DatabaseView& state) DQLITE_REQUIRES(moving_);
+  void dispose_of_candidate(const std::string& name, const DatabaseView& state) DQLITE_REQUIRES(moving_);
   Status remove_if_same(const std::string& name, const DatabaseView& state) DQLITE_REQUIRES(moving_);
   Status move_aside(const std::string& from, const std::string& path) DQLITE_REQUIRES(moving_);
   void move_candidate_aside(const std::string& name) DQLITE_REQUIRES(moving_);

@@ -172,10 +172,11 @@ Result<std::shared_ptr<Mapping>> GuestNode::map(const std::string& name, uint64_
 }
 
 bool GuestNode::follow(const std::shared_ptr<ReadLink>& link) {
-  bool is_settled = true;
-  for (const std::shared_ptr<GuestDatabase>& database : databases()) is_settled &= database->follow(link);
+  bool all_have_followed = true;
+  for (const std::shared_ptr<GuestDatabase>& database : databases())
+    all_have_followed &= database->follow(link);
   release_unused(Clock::now());
-  return is_settled;
+  return all_have_followed;
 }
 
 bool GuestNode::free_old_generations() {
@@ -187,8 +188,8 @@ bool GuestNode::watch_host(Deadline deadline) {
   do {
     const Result<std::shared_ptr<ReadLink>> link = read_link(Clock::now());
     if (!link) return false;
-    const bool is_settled = follow(*link);
-    const Deadline next = Clock::now() + (is_settled ? 50 : 5) * kGuestStep;
+    const bool all_have_followed = follow(*link);
+    const Deadline next = Clock::now() + (all_have_followed ? 50 : 5) * kGuestStep;
     if ((*link)->wait_ended(std::min(deadline, next))) return false;
   } while (Clock::now() < deadline);
   return true;

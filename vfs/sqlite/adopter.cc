@@ -3,7 +3,7 @@
 #include <memory>
 #include <thread>
 
-#include "vfs/sqlite/stock_settlement.h"
+#include "vfs/sqlite/stock_recovery.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -39,10 +39,10 @@ struct AdoptionLock : LockOwner {
 };
 
 // Completes or undoes a write that another program left unfinished.
-Status settle_for(const OpenRequest& request, const std::string& path) {
-  const Result<bool> is_needed = needs_settlement(path);
+Status recover_for(const OpenRequest& request, const std::string& path) {
+  const Result<bool> is_needed = needs_recovery(path);
   if (!is_needed || !*is_needed) return is_needed.status();
-  if (request.may_call_sqlite) return settle_with_sqlite(path);
+  if (request.may_call_sqlite) return recover_with_sqlite(path);
   return {Code::kRefused, "cannot recover " + path +
                               " from an interrupted write: the SQLite library in the process that runs the "
                               "node is single-threaded; read the file once with plain SQLite, then retry"};
@@ -53,7 +53,7 @@ Result<std::unique_ptr<DatabaseFile>> open_sound_file(DatabaseSet& databases, co
                                                       const std::string& name) {
   const NodePaths& paths = databases.paths();
   const std::string path = paths.directory + "/" + name;
-  DQLITE_TRY(settle_for(request, path));
+  DQLITE_TRY(recover_for(request, path));
   Result<std::unique_ptr<DatabaseFile>> file =
       DatabaseFile::open_unrecorded(databases.files(), paths.directory, paths.node_directory, name, false);
   if (!file) return file;
@@ -107,7 +107,7 @@ Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
   for (;; std::this_thread::sleep_for(kAdoptionPause)) {
     const Status status = attempt(request, timeout_ms, deadline);
-    node_.databases().strays().settle();
+    node_.databases().strays().dispose_of_candidates();
     node_.databases().strays().check();
     if (status || !is_needed(name)) return Status::ok();
     const bool may_pass = failure_class(status.code()) == FailureClass::kTemporary;
@@ -129,7 +129,7 @@ Result<bool> Adopter::adopt_in_place(const OpenRequest& request) {
     return Status(Code::kNoQuorum, "cannot adopt " + path_of(name) + ": the join has not begun; try again");
   if (!is_occupied(databases.files(), path_of(name))) return false;
   if (const SharedDatabase known = databases.find_name(name)) known->close_unrecorded();
-  DQLITE_TRY(settle_for(request, path_of(name)));
+  DQLITE_TRY(recover_for(request, path_of(name)));
   DQLITE_TRY_VALUE(const SharedDatabase database, databases.open_database(name, false));
   Result<bool> founded = found_(*database);
   database->close_unrecorded();

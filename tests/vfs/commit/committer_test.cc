@@ -140,8 +140,8 @@ TEST(Committer, a_proposal_is_the_tip_at_once_and_published_before_commit_return
   wait_for_lock();
   CHECK_EQUAL(5, on_tip());
   CHECK_FALSE(published() == 5);
-  Result<bool> settled = committer->settle(proposal.id, 50, 7);
-  CHECK_TRUE(settled.is_ok() && *settled);
+  Result<bool> is_published = committer->publish(proposal.id, 50, 7);
+  CHECK_TRUE(is_published.is_ok() && *is_published);
   CHECK_TRUE(status.get().is_ok());
   CHECK_EQUAL(5, published());
   CHECK_EQUAL(50U, node->database().committed().mark.index);
@@ -156,10 +156,10 @@ TEST(Committer, A1_one_after_the_other_each_names_the_proposal_it_depends_on) {
   CHECK_EQUAL(first_id, on_it.bases[0].proposal);
   wait_for_lock();
   CHECK_EQUAL(6, on_tip());
-  CHECK_TRUE(*committer->settle(first_id, 50, 7));
+  CHECK_TRUE(*committer->publish(first_id, 50, 7));
   CHECK_TRUE(first.get().is_ok());
   CHECK_EQUAL(5, published());
-  CHECK_TRUE(*committer->settle(on_it.id, 51, 7));
+  CHECK_TRUE(*committer->publish(on_it.id, 51, 7));
   CHECK_TRUE(second.get().is_ok());
   CHECK_EQUAL(6, published());
 }
@@ -182,8 +182,8 @@ TEST(Committer, A1_ii_what_depends_on_a_refused_proposal_goes_with_it_and_the_re
   CHECK_EQUAL(2U, replicator.count());  // the late one was not proposed
   std::future<Status> third = commit(7);
   CHECK_EQUAL(first_id, replicator.wait_for(2).bases[0].proposal);
-  CHECK_TRUE(*committer->settle(first_id, 50, 7));
-  CHECK_TRUE(*committer->settle(replicator.wait_for(2).id, 51, 7));
+  CHECK_TRUE(*committer->publish(first_id, 50, 7));
+  CHECK_TRUE(*committer->publish(replicator.wait_for(2).id, 51, 7));
   CHECK_TRUE(first.get().is_ok() && third.get().is_ok());
   CHECK_EQUAL(7, published());
 }
@@ -223,7 +223,7 @@ TEST(Committer, B14_the_proposal_names_what_each_database_depends_on_in_order) {
   Result<codec::Command> command = codec::decode(*proposal.payload);
   CHECK_TRUE(command.is_ok());
   CHECK_EQUAL(2U, std::get<codec::Transaction>(*command).changes.size());
-  CHECK_TRUE(committer->settle(proposal.id, 60, 7).is_ok());
+  CHECK_TRUE(committer->publish(proposal.id, 60, 7).is_ok());
   CHECK_TRUE(result.get().is_ok());
   CHECK_EQUAL(60U, other.committed().mark.index);
   CHECK_EQUAL(60U, node->database().committed().mark.index);
@@ -251,7 +251,7 @@ TEST(Committer, a_dropped_proposal_is_certainly_not_committed) {
   CHECK_FALSE(on_tip() == 5);
   CHECK_TRUE(told.code() == Code::kNotCommitted);
   STRCMP_CONTAINS("overwritten", told.message().c_str());
-  CHECK_FALSE(*committer->settle(proposal.id, 50, 7));  // no thread waits for it any more
+  CHECK_FALSE(*committer->publish(proposal.id, 50, 7));  // no thread waits for it any more
 }
 
 TEST(Committer, A7_a_proposal_whose_outcome_a_snapshot_hides_is_unknown_and_not_called_uncommitted) {
@@ -261,7 +261,7 @@ TEST(Committer, A7_a_proposal_whose_outcome_a_snapshot_hides_is_unknown_and_not_
   Status told = status.get();
   CHECK_TRUE(told.code() == Code::kUnknown);
   STRCMP_CONTAINS("a snapshot replaced the state", told.message().c_str());
-  CHECK_FALSE(*committer->settle(proposal.id, 50, 7));  // no thread waits for it any more
+  CHECK_FALSE(*committer->publish(proposal.id, 50, 7));  // no thread waits for it any more
 }
 
 TEST(Committer, a_time_out_is_unknown_and_the_next_one_depends_on_it_all_the_same) {
@@ -269,7 +269,7 @@ TEST(Committer, a_time_out_is_unknown_and_the_next_one_depends_on_it_all_the_sam
   CHECK_TRUE(status.get().code() == Code::kUnknown);
   CHECK_EQUAL(5, on_tip());
   CHECK_FALSE(published() == 5);
-  CHECK_TRUE(*committer->settle(replicator.wait_for(0).id, 50, 7));
+  CHECK_TRUE(*committer->publish(replicator.wait_for(0).id, 50, 7));
   CHECK_EQUAL(5, published());
 }
 
@@ -278,7 +278,7 @@ TEST(Committer, A7_a_waiter_continues_waiting_until_its_entry_is_overwritten_or_
   ReplicatedProposal proposal = replicator.wait_for(0);
   node->cluster().lose_leadership(true);
   CHECK_TRUE(status.wait_for(std::chrono::milliseconds(0)) == std::future_status::timeout);
-  CHECK_TRUE(*committer->settle(proposal.id, 50, 7));
+  CHECK_TRUE(*committer->publish(proposal.id, 50, 7));
   CHECK_TRUE(status.get().is_ok());
 }
 
@@ -299,11 +299,11 @@ TEST(Committer, A1_frames_are_not_published_over_another_entry_than_they_depend_
   foreign.index += 1;
   foreign.proposal = 0;
   node->database().publish({}, foreign);
-  Result<bool> settled = committer->settle(proposal.id, 50, 7);
-  CHECK_FALSE(settled.is_ok());
-  CHECK_TRUE(settled.status().code() == Code::kCorrupt);
+  Result<bool> is_published = committer->publish(proposal.id, 50, 7);
+  CHECK_FALSE(is_published.is_ok());
+  CHECK_TRUE(is_published.status().code() == Code::kCorrupt);
   CHECK_FALSE(published() == 5);
-  committer->drop_all(settled.status());
+  committer->drop_all(is_published.status());
   CHECK_TRUE(status.get().code() == Code::kUnknown);
 }
 
@@ -318,9 +318,9 @@ TEST(Committer, A1_a_database_of_another_page_size_is_refused_before_the_proposa
 }
 
 TEST(Committer, an_unknown_proposal_is_somebody_elses) {
-  CHECK_FALSE(*committer->settle(Committer::next_proposal_id(), 50, 7));
+  CHECK_FALSE(*committer->publish(Committer::next_proposal_id(), 50, 7));
   committer->drop(Committer::next_proposal_id(), {Code::kNotLeader, ""});
-  committer->settled_elsewhere(Committer::next_proposal_id());
+  committer->applied_elsewhere(Committer::next_proposal_id());
 }
 
 TEST(Committer, A3_a_set_of_an_older_term_that_is_given_up_late_takes_no_newer_one_with_it) {

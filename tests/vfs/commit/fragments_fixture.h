@@ -95,9 +95,9 @@ class PartsFixture : public Utest {
     const int found = code.get();
     CHECK_EQUAL(expected, found);
   }
-  static void check_settled(TestNode& node) {
+  static void check_at_boundary(TestNode& node) {
     CHECK_EQUAL(node.databases().applier().applied_point().index,
-                node.databases().applier().settled_point().index);
+                node.databases().applier().transaction_boundary().index);
   }
   // Checks that a follower which applies the leader's log has the same database file.
   void check_follower(TestNode& leader) {

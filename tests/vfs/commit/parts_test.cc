@@ -32,13 +32,13 @@ TEST(Parts, readers_see_the_old_state_until_the_closing_entry) {
   for (size_t i = 5; i < log.size(); i++) {
     CHECK_TRUE(apply(*follower, log, i, i).is_ok());
     STRCMP_EQUAL("1000|old\n", reader.rows("SELECT * FROM t").c_str());
-    CHECK_EQUAL(4U, follower->databases().applier().settled_point().index);
+    CHECK_EQUAL(4U, follower->databases().applier().transaction_boundary().index);
   }
   CHECK(faults.writes > 0);
   CHECK_TRUE(apply(*follower, log, log.size(), log.size()).is_ok());
   STRCMP_EQUAL("18|66303\n", reader.rows("SELECT count(*), sum(length(x)) FROM t").c_str());
   STRCMP_EQUAL("ok", reader.value("PRAGMA integrity_check").c_str());
-  check_settled(*follower);
+  check_at_boundary(*follower);
 }
 
 TEST(Parts, a_connection_that_committed_in_parts_continues_with_what_it_has) {
@@ -76,7 +76,7 @@ TEST(Parts, A3_leadership_lost_between_any_two_parts_leaves_no_trace) {
     check_code(kNotCommitted, code);
     STRCMP_EQUAL("1000|old\n", sql.rows("SELECT * FROM t").c_str());
     node->cluster().gain_leadership();
-    check_settled(*node);
+    check_at_boundary(*node);
     Sql other(*node);
     other.run("UPDATE t SET x = 'old'");
   }
@@ -98,7 +98,7 @@ TEST(Parts, A3_a_new_leader_that_has_the_parts_leaves_no_trace_of_them) {
   check_code(kNotCommitted, code);
   node->cluster().gain_leadership();
   STRCMP_EQUAL("1000|old\n", sql.rows("SELECT * FROM t").c_str());
-  check_settled(*node);
+  check_at_boundary(*node);
   sql.run(kLarge);
   check_follower(*node);
 }
@@ -130,7 +130,7 @@ TEST(Parts, A11_only_the_closing_entry_can_be_of_unknown_outcome) {
   node->cluster().resume();
   node->cluster().wait_idle();
   STRCMP_EQUAL("ndtppa", kinds_of(node->cluster().log()).c_str());
-  check_settled(*node);
+  check_at_boundary(*node);
 
   Sql other(*node, "app.db", "&timeout=1000");
   code = commit_while_paused(*node, other);
@@ -140,7 +140,7 @@ TEST(Parts, A11_only_the_closing_entry_can_be_of_unknown_outcome) {
   node->cluster().wait_idle();
   STRCMP_EQUAL("17", long_waiter.value("SELECT count(*) FROM t").c_str());
   long_waiter.run("INSERT INTO t(x) VALUES('the turn is free')");
-  check_settled(*node);
+  check_at_boundary(*node);
 }
 
 TEST(Parts, A11_a_node_that_fails_between_parts_has_certainly_not_committed) {
@@ -166,13 +166,13 @@ TEST(Parts, A3_a_part_that_is_refused_ends_the_set_for_everybody) {
     CHECK_EQUAL(kNotCommitted, code);
     STRCMP_CONTAINS("handed over", sql.message().c_str());
     node->cluster().wait_idle();
-    check_settled(*node);
+    check_at_boundary(*node);
     STRCMP_EQUAL("1000|old\n", sql.rows("SELECT * FROM t").c_str());
     sql.run(kLarge);
     const std::vector<LogEntry> log = node->cluster().log();
     TemporaryDirectory there;
     auto follower = node_in(there, log);
-    check_settled(*follower);
+    check_at_boundary(*follower);
     STRCMP_EQUAL("18|66303\n", rows(*follower).c_str());
   }
 }
@@ -187,11 +187,11 @@ TEST(Parts, A3_an_abort_that_is_refused_is_tried_again_with_the_next_entry) {
   const int code = sql.attempt(kLarge);
   CHECK_EQUAL(kNotCommitted, code);
   node->cluster().wait_idle();
-  CHECK(node->databases().applier().settled_point().index <
+  CHECK(node->databases().applier().transaction_boundary().index <
         node->databases().applier().applied_point().index);
   unrelated.run("INSERT INTO t VALUES(1, 1)");
   node->cluster().wait_idle();
-  check_settled(*node);
+  check_at_boundary(*node);
   CHECK_EQUAL('a', kinds_of(node->cluster().log()).back());
 }
 
@@ -205,7 +205,7 @@ TEST(Parts, B5_a_log_that_has_no_space_for_a_part_takes_the_abort) {
   check_code(SQLITE_FULL, code);
   node->cluster().wait_idle();
   STRCMP_EQUAL("ndtppa", kinds_of(node->cluster().log()).c_str());
-  check_settled(*node);
+  check_at_boundary(*node);
 }
 
 TEST(Parts, B14_several_databases_take_effect_together_or_not_at_all) {

@@ -26,11 +26,11 @@ TEST(TransactionStage, A3_a_change_of_the_same_database_ends_a_set_that_nobody_a
   }
   auto follower = node_in(elsewhere);
   CHECK_TRUE(apply(*follower, log, 1, 6).is_ok());
-  CHECK_EQUAL(4U, follower->databases().applier().settled_point().index);
+  CHECK_EQUAL(4U, follower->databases().applier().transaction_boundary().index);
   CHECK_TRUE(
       follower->databases().applier().apply(7, log[5].term, *other.back().payload, std::nullopt).is_ok());
   follower->databases().applier().applied(7, log[5].term);
-  check_settled(*follower);
+  check_at_boundary(*follower);
   STRCMP_EQUAL("1|3\n", rows(*follower).c_str());
 }
 
@@ -108,7 +108,7 @@ TEST(TransactionStage, A3_a_snapshot_between_parts_lets_its_receiver_get_all_of_
     CHECK_TRUE(bytes.is_ok() && (*writer)->write(0, *bytes).is_ok());
     CHECK_TRUE((*writer)->install().is_ok());
   }
-  check_settled(*receiver);
+  check_at_boundary(*receiver);
   CHECK_TRUE(apply(*receiver, log, 5, log.size()).is_ok());
   STRCMP_EQUAL("18|66303\n", rows(*receiver).c_str());
 }
@@ -132,7 +132,7 @@ TEST(TransactionStage, A3_a_snapshot_that_cannot_be_installed_for_now_leaves_the
     faults.journals_full = false;
   }
   // The node continues with its own log.
-  CHECK_EQUAL(4U, receiver->databases().applier().settled_point().index);
+  CHECK_EQUAL(4U, receiver->databases().applier().transaction_boundary().index);
   CHECK_TRUE(apply(*receiver, log, 7, log.size()).is_ok());
   STRCMP_EQUAL("18|66303\n", rows(*receiver).c_str());
 }
@@ -151,7 +151,7 @@ TEST(TransactionStage, A5_parts_of_what_is_in_the_file_are_skipped) {
     const size_t writes = faults.writes;
     CHECK_TRUE(apply(*follower, log, begin, log.size()).is_ok());
     CHECK_EQUAL(writes, faults.writes);
-    check_settled(*follower);
+    check_at_boundary(*follower);
     STRCMP_EQUAL("18|66303\n", rows(*follower).c_str());
   }
 }

@@ -1,5 +1,5 @@
 // A node opens an existing file for the first time, after its program was killed in the middle of a write.
-#include "vfs/sqlite/stock_settlement.h"
+#include "vfs/sqlite/stock_recovery.h"
 
 #include <algorithm>
 #include <cstring>
@@ -61,9 +61,9 @@ struct FoundFiles {
 
 }  // namespace
 
-TEST_GROUP(StockSettlement){};
+TEST_GROUP(StockRecovery){};
 
-TEST(StockSettlement, B8_a_file_in_wal_mode_whose_program_crashed_is_adopted_with_all_its_rows) {
+TEST(StockRecovery, B8_a_file_in_wal_mode_whose_program_crashed_is_adopted_with_all_its_rows) {
   for (const char* setting :
        {"page_size = 512", "page_size = 65536", "auto_vacuum = incremental", "encoding = 'UTF-16le'"}) {
     const FoundFiles machine;
@@ -73,7 +73,7 @@ TEST(StockSettlement, B8_a_file_in_wal_mode_whose_program_crashed_is_adopted_wit
   }
 }
 
-TEST(StockSettlement, indexes_that_need_the_application_s_own_collation_or_function_are_no_damage) {
+TEST(StockRecovery, indexes_that_need_the_application_s_own_collation_or_function_are_no_damage) {
   const FoundFiles machine;
   Sql program(machine.before);
   const auto backwards = [](void*, int left_size, const void* left, int right_size, const void* right) {
@@ -96,7 +96,7 @@ TEST(StockSettlement, indexes_that_need_the_application_s_own_collation_or_funct
   STRCMP_EQUAL("3", sql.value("SELECT count(*) FROM t NOT INDEXED").c_str());
 }
 
-TEST(StockSettlement, B8_a_write_that_was_cut_off_is_undone) {
+TEST(StockRecovery, B8_a_write_that_was_cut_off_is_undone) {
   const FoundFiles machine;
   machine.cut_off(
       std::string(
@@ -107,7 +107,7 @@ TEST(StockSettlement, B8_a_write_that_was_cut_off_is_undone) {
   STRCMP_EQUAL("old\nnew\n", machine.adopted_rows().c_str());
 }
 
-TEST(StockSettlement, B8_a_wal_that_does_not_belong_to_the_file_is_refused_and_nothing_is_changed) {
+TEST(StockRecovery, B8_a_wal_that_does_not_belong_to_the_file_is_refused_and_nothing_is_changed) {
   const FoundFiles machine;
   Sql program(machine.before);
   program.run("PRAGMA journal_mode = wal; CREATE TABLE many(x); CREATE INDEX i ON many(x)");
@@ -119,7 +119,7 @@ TEST(StockSettlement, B8_a_wal_that_does_not_belong_to_the_file_is_refused_and_n
   STRCMP_CONTAINS("may not belong together", machine.refusal().c_str());
 }
 
-TEST(StockSettlement, a_file_that_another_program_has_open_is_refused) {
+TEST(StockRecovery, a_file_that_another_program_has_open_is_refused) {
   const FoundFiles machine;
   Sql program(machine.path);
   program.run("PRAGMA journal_mode = wal; CREATE TABLE t(x); INSERT INTO t VALUES('old')");
@@ -127,14 +127,14 @@ TEST(StockSettlement, a_file_that_another_program_has_open_is_refused) {
   program.run("INSERT INTO t VALUES('goes on')");
 }
 
-TEST(StockSettlement, what_is_no_database_is_refused) {
+TEST(StockRecovery, what_is_no_database_is_refused) {
   const FoundFiles machine;
   std::ofstream(machine.path) << std::string(5000, 'x');
   std::ofstream(machine.path + "-wal") << std::string(5000, 'y');
   STRCMP_CONTAINS("file is not a database", machine.refusal().c_str());
 }
 
-TEST(StockSettlement, pages_are_checked_without_the_functions_and_tokenizers_of_the_application) {
+TEST(StockRecovery, pages_are_checked_without_the_functions_and_tokenizers_of_the_application) {
   for (const char* schema :
        {"CREATE TABLE u(x, y AS (own(x)) NOT NULL); INSERT INTO u VALUES('A')",
         "CREATE TABLE u(x); CREATE INDEX i ON u(lower(x)); INSERT INTO u VALUES('A')",
@@ -153,7 +153,7 @@ TEST(StockSettlement, pages_are_checked_without_the_functions_and_tokenizers_of_
     program.run("PRAGMA journal_mode = wal; CREATE TABLE t(x); INSERT INTO t VALUES(1);" +
                 std::string(schema));
     for (const char* suffix : {"", "-wal"}) machine.copy(suffix);
-    STRCMP_EQUAL("", settle_with_sqlite(machine.path).message().c_str());
+    STRCMP_EQUAL("", recover_with_sqlite(machine.path).message().c_str());
     STRCMP_EQUAL("", check_locked_file(machine.path).message().c_str());
     corrupt_byte(machine.path, 4096 + 7);  // the number of fragmented bytes in the page of t
     CHECK(check_locked_file(machine.path).code() == Code::kRefused);
@@ -161,7 +161,7 @@ TEST(StockSettlement, pages_are_checked_without_the_functions_and_tokenizers_of_
   }
 }
 
-TEST(StockSettlement, a_row_that_violates_a_constraint_is_no_damage_to_the_pages) {
+TEST(StockRecovery, a_row_that_violates_a_constraint_is_no_damage_to_the_pages) {
   const FoundFiles machine;
   machine.cut_off(
       "CREATE TABLE t(x); INSERT INTO t VALUES(NULL); PRAGMA writable_schema = 1;"
@@ -169,7 +169,7 @@ TEST(StockSettlement, a_row_that_violates_a_constraint_is_no_damage_to_the_pages
   STRCMP_EQUAL("", check_locked_file(machine.path).message().c_str());
 }
 
-TEST(StockSettlement, an_encrypted_file_that_begins_with_plain_text_is_refused_and_not_changed) {
+TEST(StockRecovery, an_encrypted_file_that_begins_with_plain_text_is_refused_and_not_changed) {
   const FoundFiles machine;
   machine.cut_off("CREATE TABLE t(x)");
   std::string content = file_content(machine.path);

@@ -16,15 +16,15 @@
 namespace dqlite::vfs {
 
 // True while a function of this file opens a database on this thread, on purpose as a plain file.
-bool is_opening_for_settlement();
+bool is_opening_for_recovery();
 
 // True if a WAL or a journal beside the file has content. Does not call SQLite.
-Result<bool> needs_settlement(const std::string& path);
+Result<bool> needs_recovery(const std::string& path);
 
 // Leaves the file complete, in rollback mode, and without a WAL or a journal. Does nothing if neither has
 // content. kBusy: another program has it open. kRefused: it is no whole database, or cannot be written. After
 // an error the file and its WAL are as they were.
-Status settle_with_sqlite(const std::string& path);
+Status recover_with_sqlite(const std::string& path);
 
 // Returns kRefused, with what SQLite found, if the database is not whole.
 Status check_with_sqlite(const std::string& path);

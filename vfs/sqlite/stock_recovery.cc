@@ -1,4 +1,4 @@
-#include "vfs/sqlite/stock_settlement.h"
+#include "vfs/sqlite/stock_recovery.h"
 
 #include <algorithm>
 #include <cctype>
@@ -150,7 +150,7 @@ Status check(StockDatabase& database, const std::string& what) {
   return damage.empty() ? Status::ok() : Status(Code::kRefused, what + ": " + damage);
 }
 
-Status settle(const std::string& path) {
+Status recover(const std::string& path) {
   StockDatabase database(path);
   Status whole =
       check(database, path + " and its -wal file failed the integrity check and may not belong together");
@@ -163,11 +163,11 @@ Status settle(const std::string& path) {
 
 }  // namespace
 
-bool is_opening_for_settlement() {
+bool is_opening_for_recovery() {
   return opens_stock_database;
 }
 
-Result<bool> needs_settlement(const std::string& path) {
+Result<bool> needs_recovery(const std::string& path) {
   Result<bool> has_wal = has_content(path + "-wal");
   if (!has_wal || *has_wal) return has_wal;
   DQLITE_TRY_VALUE(const FoundJournal journal, inspect_journal(posix_files(), path + "-journal"));
@@ -191,12 +191,12 @@ Status check_locked_file(const std::string& path) {
 }
 
 // Threads that open the database at the same time wait for the first one, which does the work for all.
-Status settle_with_sqlite(const std::string& path) {
+Status recover_with_sqlite(const std::string& path) {
   const base::NoFork no_fork;           // a child would inherit the mutex, and what SQLite knows of its locks
   static Mutex& settling = *new Mutex;  // guards no field; it serializes this function
   const MutexLock one_at_a_time(settling);
-  const Result<bool> needed = needs_settlement(path);
-  return needed && *needed ? settle(path) : needed.status();
+  const Result<bool> needed = needs_recovery(path);
+  return needed && *needed ? recover(path) : needed.status();
 }
 
 }  // namespace dqlite::vfs
