@@ -12,6 +12,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
+#include "codec/base/worker.h"
 #include "extension/node/local_node.h"
 #include "extension/node/node_condition.h"
 
@@ -48,17 +49,13 @@ struct CommandCall {
   SqlRow arguments{};
   int timeout_ms = 0;  // the connection's
   // True when nobody wants the rows any more. The command may then return `interrupted()`.
-  std::function<bool()> is_cancelled = [] { return false; };
+  Cancel is_cancelled{};
   // Lets the application's busy handler wait for a moment, if set. Returns false if the handler gives up.
   std::function<bool()> busy_handler{};
 
   // The cluster must answer by then.
   [[nodiscard]] Deadline deadline() const { return Clock::now() + std::chrono::milliseconds(timeout_ms); }
 };
-
-inline Status interrupted() {
-  return {Code::kBusy, "interrupted"};
-}
 
 struct AdminCommand {
   enum class Effect : uint8_t {

@@ -102,11 +102,12 @@ SqlRows own_view(LocalNode& node) {
 }
 
 // Returns no rows if the member runs but does not serve the request: it is older, or it serves no clients.
-Result<SqlRows> view_of_member(LocalNode& node, const SqlRow& member, const Pause& pause) {
+Result<SqlRows> view_of_member(LocalNode& node, const SqlRow& member, const Cancel& is_cancelled) {
   const bool is_known_silent = member[kSilentMs] != SqlValue();
-  DQLITE_TRY_VALUE(RemoteNode remote,
-                   RemoteNode::connect(text_at(member, kMemberAddress), node.security().settings(),
-                                       is_known_silent ? kSilentMemberTimeout : kMemberTimeout, pause));
+  DQLITE_TRY_VALUE(
+      RemoteNode remote,
+      RemoteNode::connect(text_at(member, kMemberAddress), node.security().settings(),
+                          is_known_silent ? kSilentMemberTimeout : kMemberTimeout, is_cancelled));
   Result<SqlRows> view = request_health(remote, HealthScope::kOwnView);
   const bool has_declined = remote.failure_code() != 0 || view.status().code() == Code::kUnknown;
   return has_declined ? SqlRows{} : view;
@@ -131,9 +132,9 @@ void take_leader_view(SqlRows& rows, SqlRows view) {
 }
 
 // Completes the row of `member` with its own report. Returns its view if it is the leader, and otherwise no rows.
-SqlRows ask_member(LocalNode& node, SqlRow& member, const Pause& pause) {
+SqlRows ask_member(LocalNode& node, SqlRow& member, const Cancel& is_cancelled) {
   if (describes_sender(member)) return {};
-  Result<SqlRows> view = view_of_member(node, member, pause);
+  Result<SqlRows> view = view_of_member(node, member, is_cancelled);
   if (!view) {
     if (member[kSilentMs] != SqlValue()) return {};
     member[kMemberState] = "unreachable";
@@ -156,7 +157,7 @@ SqlRows ask_member(LocalNode& node, SqlRow& member, const Pause& pause) {
   return text_at(*own, kMemberState) == "leader" ? std::move(*view) : SqlRows{};
 }
 
-Result<SqlRows> health_rows(LocalNode& node, HealthScope scope, const Pause& pause) {
+Result<SqlRows> health_rows(LocalNode& node, HealthScope scope, const Cancel& is_cancelled) {
   SqlRows rows = own_view(node);
   std::vector<SqlValue> asked;
   const auto is_next = [&asked](const SqlRow& row) { return std::ranges::count(asked, row[kMemberId]) == 0; };
@@ -164,16 +165,15 @@ Result<SqlRows> health_rows(LocalNode& node, HealthScope scope, const Pause& pau
     const auto member = std::ranges::find_if(rows, is_next);
     if (member == rows.end()) break;
     asked.push_back((*member)[kMemberId]);
-    SqlRows leader_view = ask_member(node, *member, pause);
-    DQLITE_TRY(pause());
+    SqlRows leader_view = ask_member(node, *member, is_cancelled);
+    if (is_cancelled()) return interrupted();
     if (!leader_view.empty()) take_leader_view(rows, std::move(leader_view));
   }
   return rows;
 }
 
 Result<SqlRows> collect_health(LocalNode& node, const CommandCall& call) {
-  return health_rows(node, HealthScope::kAllMembers,
-                     [&call] { return call.is_cancelled() ? interrupted() : Status::ok(); });
+  return health_rows(node, HealthScope::kAllMembers, call.is_cancelled);
 }
 
 codec::Value to_protocol(const SqlValue& value) {
@@ -191,8 +191,8 @@ SqlValue from_protocol(const codec::Value& value) {
 
 const AdminCommand kHealthCommand = {"dqlite_health", collect_health};
 
-Result<Bytes> answer_health_request(LocalNode& node, HealthScope scope, const Pause& pause) {
-  DQLITE_TRY_VALUE(const SqlRows rows, health_rows(node, scope, pause));
+Result<Bytes> answer_health_request(LocalNode& node, HealthScope scope, const Cancel& is_cancelled) {
+  DQLITE_TRY_VALUE(const SqlRows rows, health_rows(node, scope, is_cancelled));
   const std::vector<std::string> unnamed_columns(kHealthColumnCount);
   Bytes message;
   codec::RowsWriter writer(message, unnamed_columns);

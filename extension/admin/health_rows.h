@@ -4,6 +4,7 @@
 // it knows itself. No step needs a leader or a majority. Any thread that may block.
 #pragma once
 
+#include "codec/base/worker.h"
 #include "codec/client_response.h"
 #include "extension/admin/admin_command.h"
 #include "extension/client/remote_node.h"
@@ -20,7 +21,7 @@ enum class HealthScope : uint8_t {
 extern const AdminCommand kHealthCommand;
 
 // Returns the whole message that answers the request HEALTH.
-Result<Bytes> answer_health_request(LocalNode& node, HealthScope scope, const Pause& pause);
+Result<Bytes> answer_health_request(LocalNode& node, HealthScope scope, const Cancel& is_cancelled);
 // Sends that request, and returns the rows of the answer.
 Result<SqlRows> request_health(RemoteNode& node, HealthScope scope);
 

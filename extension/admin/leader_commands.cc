@@ -62,7 +62,7 @@ Result<SqlRows> catch_up_with_leader(LocalNode& node, const CommandCall& call) {
   const Deadline deadline = call.deadline();
   DQLITE_TRY_VALUE(const raft::Index index, node.consensus().read_index(deadline));
   while (true) {
-    Status seen = node.consensus().wait_applied(index, std::min(deadline, Clock::now() + kPauseInterval));
+    Status seen = node.consensus().wait_applied(index, std::min(deadline, Clock::now() + kCancelInterval));
     if (seen) return SqlRows{};
     if (seen.code() != Code::kTimeout || Clock::now() >= deadline || call.is_cancelled()) return seen;
   }

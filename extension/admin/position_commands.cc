@@ -20,8 +20,7 @@ namespace {
 class OutcomeSearch {
  public:
   // The node has applied the entry `named.after`.
-  OutcomeSearch(LocalNode& node, const vfs::TransactionName& named, std::function<bool()> is_cancelled,
-                Deadline deadline)
+  OutcomeSearch(LocalNode& node, const vfs::TransactionName& named, Cancel is_cancelled, Deadline deadline)
       : node_(node),
         name_(named.name),
         after_(named.after),
@@ -46,7 +45,7 @@ class OutcomeSearch {
   LocalNode& node_;
   const uint64_t name_;
   uint64_t after_;  // what the entries up to here say is in `outcome_`
-  const std::function<bool()> is_cancelled_;
+  const Cancel is_cancelled_;
   const Deadline deadline_;
   Outcome outcome_ = Outcome::kOpen;
   uint64_t index_ = 0;         // of the entry that says so

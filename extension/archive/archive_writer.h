@@ -15,6 +15,7 @@
 #include <memory>
 #include <optional>
 
+#include "codec/base/worker.h"
 #include "extension/archive/branch_writer.h"
 
 namespace dqlite::extension::archive {
@@ -74,7 +75,7 @@ class BaseSchedule {
 class ArchiveWriter {
  public:
   // The references must outlive the writer. `is_cancelled` is called on the thread of a drill, too.
-  ArchiveWriter(LogSource& source, ArchiveMonitor& monitor, IsCancelled is_cancelled)
+  ArchiveWriter(LogSource& source, ArchiveMonitor& monitor, Cancel is_cancelled)
       : source_(source), monitor_(monitor), branch_(source, monitor, std::move(is_cancelled)) {}
 
   // Called before the first step, and when the settings have changed. A base that was begun is continued.

@@ -38,7 +38,7 @@ void Archiver::join_unless_hung() {
 
 // The node may be catching up, and a COMMIT returns a moment before its entry counts as applied. In both cases the
 // request is repeated when the node has applied the entry.
-Result<raft::Index> Archiver::request(bool checks_store, const IsCancelled& is_cancelled) {
+Result<raft::Index> Archiver::request(bool checks_store, const Cancel& is_cancelled) {
   const raft::Index wanted = source_.newest_change();
   const Deadline caught_up = Clock::now() + kCatchUpTime;
   Result<raft::Index> archived = ask_writer(checks_store, wanted, is_cancelled);
@@ -49,13 +49,12 @@ Result<raft::Index> Archiver::request(bool checks_store, const IsCancelled& is_c
   return ask_writer(checks_store, wanted, is_cancelled);
 }
 
-Result<raft::Index> Archiver::ask_writer(bool checks_store, raft::Index wanted,
-                                         const IsCancelled& is_cancelled) {
+Result<raft::Index> Archiver::ask_writer(bool checks_store, raft::Index wanted, const Cancel& is_cancelled) {
   const uint64_t number = monitor_.request(checks_store);
   wakeup_.wake();
   std::optional<Status> answer;
   while (!answer) {
-    if (is_cancelled()) return cancelled();
+    if (is_cancelled()) return interrupted();
     if (is_stopping_) return Status(Code::kBusy, "cannot archive now: the node is stopping");
     answer = monitor_.await(number, Clock::now() + kRequestCheck);
   }

@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "codec/base/wakeup.h"
+#include "codec/base/worker.h"
 #include "extension/archive/archive_monitor.h"
 #include "extension/archive/log_source.h"
 #include "extension/archive/store/store.h"
@@ -30,7 +31,7 @@ class Archiver {
   ArchiveState state() { return monitor_.sample(source_.newest_change(), source_.now()); }
   [[nodiscard]] raft::Index hold_after() const { return monitor_.hold_after(); }
   // Checks the store, and writes all that this node has applied and the store lacks. Returns the last archived entry.
-  Result<raft::Index> archive_now(const IsCancelled& is_cancelled) { return request(true, is_cancelled); }
+  Result<raft::Index> archive_now(const Cancel& is_cancelled) { return request(true, is_cancelled); }
   // Writes the transactions that are not archived yet, as far as `deadline` allows.
   void flush(Deadline deadline);
   // Cancels what is under way. `join` waits until the thread has ended, which a hung disk may delay.
@@ -40,8 +41,8 @@ class Archiver {
   void join_unless_hung();
 
  private:
-  Result<raft::Index> request(bool checks_store, const IsCancelled& is_cancelled);
-  Result<raft::Index> ask_writer(bool checks_store, raft::Index wanted, const IsCancelled& is_cancelled);
+  Result<raft::Index> request(bool checks_store, const Cancel& is_cancelled);
+  Result<raft::Index> ask_writer(bool checks_store, raft::Index wanted, const Cancel& is_cancelled);
   void run();
   void write_until_stopped();
   void wait(std::chrono::milliseconds longest);

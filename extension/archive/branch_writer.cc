@@ -51,7 +51,7 @@ struct LogCopier {
   LogSource& source;
   const LogFacts& facts;
   ObjectStore& objects;
-  const IsCancelled& is_cancelled;
+  const Cancel& is_cancelled;
 
  private:
   Result<bool> is_in_log(raft::EntryId entry) const;

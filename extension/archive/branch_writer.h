@@ -11,6 +11,7 @@
 #include <memory>
 #include <optional>
 
+#include "codec/base/worker.h"
 #include "extension/archive/archive_monitor.h"
 #include "extension/archive/drill.h"
 #include "extension/archive/format.h"
@@ -24,7 +25,7 @@ namespace dqlite::extension::archive {
 // is written, while checkpoints continue. The writer's thread.
 class BaseWriter {
  public:
-  BaseWriter(const raft::ClusterId& cluster, IsCancelled is_cancelled)
+  BaseWriter(const raft::ClusterId& cluster, Cancel is_cancelled)
       : cluster_(cluster), is_cancelled_(std::move(is_cancelled)) {}
 
   // Opens the databases, and writes nothing yet.
@@ -44,7 +45,7 @@ class BaseWriter {
   [[nodiscard]] std::string part_name(uint64_t number) const;
 
   raft::ClusterId cluster_;
-  IsCancelled is_cancelled_;
+  Cancel is_cancelled_;
   std::unique_ptr<raft::SnapshotSource> stream_;
   Bytes header_;
   std::vector<vfs::CheckpointRecord> missing_;
@@ -70,7 +71,7 @@ class BranchWriter {
   };
 
   // The references must outlive the writer. `is_cancelled` is called on the thread of a drill, too.
-  BranchWriter(LogSource& source, ArchiveMonitor& monitor, IsCancelled is_cancelled)
+  BranchWriter(LogSource& source, ArchiveMonitor& monitor, Cancel is_cancelled)
       : source_(source), monitor_(monitor), is_cancelled_(std::move(is_cancelled)) {}
 
   void use(std::shared_ptr<ObjectStore> objects);
@@ -137,7 +138,7 @@ class BranchWriter {
 
   LogSource& source_;
   ArchiveMonitor& monitor_;
-  const IsCancelled is_cancelled_;
+  const Cancel is_cancelled_;
   std::shared_ptr<ObjectStore> objects_;
   LogFacts facts_;
   WriterStatus status_;

@@ -143,25 +143,25 @@ Status DatabaseImage::cut(uint32_t page_count, const PageObserver& observer) {
   return file ? (*file)->truncate(size_bytes()) : file.status();
 }
 
-Status DatabaseImage::finish(const std::function<Status()>& pause) {
+Status DatabaseImage::finish(const Cancel& is_cancelled) {
   for (const auto& [number, page] : cached_) DQLITE_TRY(cache_.write(*page));
   DQLITE_TRY_VALUE(const SharedBytes first, page(1));
   DQLITE_TRY_VALUE(vfs::DataFile* const file, cache_.file_of(name_));
   DQLITE_TRY(file->truncate(size_bytes()));
-  DQLITE_TRY(verify_file(*file, pause));
+  DQLITE_TRY(verify_file(*file, is_cancelled));
   if (page_count_ == 0) return Status::ok();
   Bytes stamped = *first;
   codec::stamp_page1(stamped, codec::stamp_of(index_));
   return file->write(0, stamped);
 }
 
-Status DatabaseImage::verify_file(vfs::DataFile& file, const std::function<Status()>& pause) const {
+Status DatabaseImage::verify_file(vfs::DataFile& file, const Cancel& is_cancelled) const {
   uint64_t checksum = 0;
   Bytes pages;
   for (uint64_t offset = 0; offset < size_bytes(); offset += pages.size()) {
     pages.assign(std::min<uint64_t>(kVerifiedBytes, size_bytes() - offset), 0);
     DQLITE_TRY(file.read(offset, pages));
-    DQLITE_TRY(pause());
+    if (is_cancelled()) return interrupted();
     checksum ^= checksum_of_pages(static_cast<uint32_t>(offset / page_size_ + 1), pages, page_size_);
   }
   if (checksum == checksum_) return Status::ok();

@@ -8,6 +8,7 @@
 #include <string>
 #include <unordered_map>
 
+#include "codec/base/worker.h"
 #include "codec/command.h"
 #include "vfs/os/files.h"
 
@@ -77,9 +78,8 @@ class DatabaseImage {
   Status apply_pages(const codec::DatabaseChange& change, const PageObserver& observer);
   // Ends the transaction of entry `index`. kCorrupt: the result is not the one that the entry names.
   Status commit(const codec::DatabaseChange& change, uint64_t index, const PageObserver& observer);
-  // Completes the file, reads it back, and compares it with the checksum. Then stamps page 1 as dqlite_backup() does.
-  // `pause` is called between reads, and may end them with an error. Does not sync.
-  Status finish(const std::function<Status()>& pause);
+  // Completes the file, reads it back, and compares it with the checksum. Then stamps page 1 as dqlite_backup() does. Does not sync.
+  Status finish(const Cancel& is_cancelled);
 
  private:
   friend class ImageCache;
@@ -88,7 +88,7 @@ class DatabaseImage {
   Result<CachedPage> load(uint32_t number);
   void forget(CachedPage page);
   Status cut(uint32_t page_count, const PageObserver& observer);
-  Status verify_file(vfs::DataFile& file, const std::function<Status()>& pause) const;
+  Status verify_file(vfs::DataFile& file, const Cancel& is_cancelled) const;
   [[nodiscard]] uint64_t offset_of(uint32_t number) const { return uint64_t{number - 1} * page_size_; }
 
   ImageCache& cache_;

@@ -138,7 +138,7 @@ std::future<Result<Drill::Outcome>> Drill::start() const {
 Result<Drill::Outcome> Drill::run() const {
   DQLITE_TRY_VALUE(const Listing listing, list_cluster(objects->store(), cluster, is_cancelled));
   Result<Outcome> outcome = restore_and_delete(listing);
-  if (is_cancelled()) return cancelled();
+  if (is_cancelled()) return interrupted();
   if (!outcome) return outcome;
   // The error is ignored, because a store that refuses the report also refuses the next piece, which is reported.
   (void)objects->write(name_of(cluster, {.kind = ObjectKind::kDrill, .last = tip, .time = now}),
@@ -189,7 +189,7 @@ Status Drill::delete_expired(const Listing& listing) const {
   if (!keep) return Status::ok();
   DQLITE_TRY_VALUE(const std::vector<Object> expired, expired_objects(listing, tip, now - *keep));
   for (const Object& object : expired)
-    DQLITE_TRY(is_cancelled() ? cancelled()
+    DQLITE_TRY(is_cancelled() ? interrupted()
                               : objects->store().remove(name_of(cluster, object), is_cancelled));
   return Status::ok();
 }

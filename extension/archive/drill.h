@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "codec/base/worker.h"
 #include "extension/archive/listing.h"
 #include "extension/archive/store/object_store.h"
 
@@ -27,7 +28,7 @@ struct Drill {
   std::string scratch_directory;
   uint64_t database_bytes = 0;
   bool is_last_attempt = false;  // an interruption is then reported as the outcome
-  IsCancelled is_cancelled;
+  Cancel is_cancelled;
 
  private:
   [[nodiscard]] Result<Outcome> run() const;

@@ -51,7 +51,7 @@ EntryReader::EntryReader(ObjectStore& store, const Branch& branch, raft::Index a
       fetcher_(store, branch.cluster(), pieces_between(branch, after, end)),
       index_(after) {}
 
-Result<TimedEntry> EntryReader::next(const IsCancelled& is_cancelled) {
+Result<TimedEntry> EntryReader::next(const Cancel& is_cancelled) {
   while (entries_.empty() || entries_.back().id.index <= index_) {
     if (fetcher_.upcoming() == nullptr || fetcher_.upcoming()->previous.index > index_) {
       return Status(Code::kCorrupt, damage_.message() + "; the last position that can be restored is " +
@@ -62,13 +62,13 @@ Result<TimedEntry> EntryReader::next(const IsCancelled& is_cancelled) {
   return entries_[++index_ - entries_.front().id.index];
 }
 
-Status EntryReader::check_rest(const IsCancelled& is_cancelled) {
+Status EntryReader::check_rest(const Cancel& is_cancelled) {
   while (fetcher_.upcoming() != nullptr) DQLITE_TRY(load_piece(is_cancelled));
   return Status::ok();
 }
 
 // A corrupt piece yields no entries. That is not an error yet, because another piece may overlap it.
-Status EntryReader::load_piece(const IsCancelled& is_cancelled) {
+Status EntryReader::load_piece(const Cancel& is_cancelled) {
   const Object piece = *fetcher_.upcoming();
   entries_.clear();
   content_ = Bytes();

@@ -12,6 +12,7 @@
 #include <span>
 #include <vector>
 
+#include "codec/base/worker.h"
 #include "extension/archive/fetcher.h"
 #include "extension/archive/listing.h"
 
@@ -36,13 +37,13 @@ class EntryReader {
   [[nodiscard]] raft::Index index() const { return index_; }
   [[nodiscard]] bool is_at_end() const { return index_ == end_; }
   // The error for a missing or damaged piece names it, and the last position that can be read.
-  Result<TimedEntry> next(const IsCancelled& is_cancelled);
+  Result<TimedEntry> next(const Cancel& is_cancelled);
   // Compares the overlapping pieces that were not needed. Called at the end.
-  Status check_rest(const IsCancelled& is_cancelled);
+  Status check_rest(const Cancel& is_cancelled);
   [[nodiscard]] const Fetcher& fetcher() const { return fetcher_; }
 
  private:
-  Status load_piece(const IsCancelled& is_cancelled);
+  Status load_piece(const Cancel& is_cancelled);
   void take_entries(const Object& piece, const std::vector<PieceEntry>& entries);
   Status compare_overlap(const Object& piece);
 

@@ -31,14 +31,14 @@ uint64_t Fetcher::total_bytes() const {
   return bytes;
 }
 
-Result<Bytes> Fetcher::next(const IsCancelled& is_cancelled) {
+Result<Bytes> Fetcher::next(const Cancel& is_cancelled) {
   threads_.reserve(kFetchThreads);
   while (threads_.size() < std::min(kFetchThreads, objects_.size()))
     threads_.push_back(base::start_thread("dqlite-fetch", [this] { run(); }));
   const Object& object = objects_[taken_];
   std::optional<Result<Bytes>> stored;
   while (!stored) {
-    if (is_cancelled()) return cancelled();
+    if (is_cancelled()) return interrupted();
     const MutexLock lock(mutex_);
     std::optional<Result<Bytes>>& slot = fetched_[taken_ % kMostAhead];
     if (!slot) changed_.wait_until(mutex_, Clock::now() + kCancelCheck);

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "codec/base/mutex.h"
+#include "codec/base/worker.h"
 #include "extension/archive/format.h"
 #include "extension/archive/store/object_store.h"
 
@@ -29,7 +30,7 @@ class Fetcher {
     return taken_ < objects_.size() ? &objects_[taken_] : nullptr;
   }
   // Returns the content of the upcoming object. After an error that `is_damage` the following ones can still be read.
-  Result<Bytes> next(const IsCancelled& is_cancelled);
+  Result<Bytes> next(const Cancel& is_cancelled);
   // Sums of Object::size_bytes.
   [[nodiscard]] uint64_t done_bytes() const { return done_bytes_; }
   [[nodiscard]] uint64_t total_bytes() const;

@@ -17,7 +17,7 @@ constexpr size_t kMostSharedPieces = 1'000'000;
 constexpr size_t kMostClusters = 10'000;
 
 Result<std::vector<Listing>> list_objects(Store& store, const std::string& prefix, const std::string& after,
-                                          const IsCancelled& is_cancelled) {
+                                          const Cancel& is_cancelled) {
   std::map<std::pair<uint64_t, uint64_t>, Listing> clusters;
   size_t count = 0;
   const auto visit = [&](const std::string& name, uint64_t size_bytes) -> Status {
@@ -56,22 +56,22 @@ const Object* Listing::newest_drill() const {
   return drills.empty() ? nullptr : &*std::ranges::max_element(drills, {}, order);
 }
 
-Result<std::vector<Listing>> list_clusters(Store& store, const IsCancelled& is_cancelled) {
+Result<std::vector<Listing>> list_clusters(Store& store, const Cancel& is_cancelled) {
   return list_objects(store, "", "", is_cancelled);
 }
 
-Result<bool> has_any_base(Store& store, const IsCancelled& is_cancelled) {
+Result<bool> has_any_base(Store& store, const Cancel& is_cancelled) {
   bool has_base = false;
   const auto visit = [&](const std::string& name, uint64_t) {
     const std::optional<ParsedName> parsed = parse_name(name);
     has_base = parsed && parsed->object.kind == ObjectKind::kHead;
-    return has_base ? cancelled() : Status::ok();
+    return has_base ? interrupted() : Status::ok();
   };
   const Status listed = store.list("", "", visit, is_cancelled);
   return has_base || listed ? Result<bool>(has_base) : listed;
 }
 
-Result<Listing> list_cluster(Store& store, const raft::ClusterId& cluster, const IsCancelled& is_cancelled,
+Result<Listing> list_cluster(Store& store, const raft::ClusterId& cluster, const Cancel& is_cancelled,
                              const std::string& prefix, const std::string& after) {
   DQLITE_TRY_VALUE(std::vector<Listing> listings,
                    list_objects(store, prefix.empty() ? cluster.text() + "/" : prefix, after, is_cancelled));

@@ -10,6 +10,7 @@
 #include <optional>
 #include <vector>
 
+#include "codec/base/worker.h"
 #include "extension/archive/format.h"
 #include "extension/archive/store/store.h"
 
@@ -30,11 +31,11 @@ struct Listing {
 };
 
 // Objects with foreign names are ignored.
-Result<std::vector<Listing>> list_clusters(Store& store, const IsCancelled& is_cancelled);
+Result<std::vector<Listing>> list_clusters(Store& store, const Cancel& is_cancelled);
 // Ends the listing at the first head, so that it is quick however many pieces there are.
-Result<bool> has_any_base(Store& store, const IsCancelled& is_cancelled);
+Result<bool> has_any_base(Store& store, const Cancel& is_cancelled);
 // Lists only the names that begin with `prefix` and sort after `after`, if these are not empty.
-Result<Listing> list_cluster(Store& store, const raft::ClusterId& cluster, const IsCancelled& is_cancelled,
+Result<Listing> list_cluster(Store& store, const raft::ClusterId& cluster, const Cancel& is_cancelled,
                              const std::string& prefix = "", const std::string& after = "");
 
 // The consecutive entries that lead to one entry, as far back as the pieces reach.

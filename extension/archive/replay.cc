@@ -35,11 +35,11 @@ class BaseReader {
              const vfs::SnapshotHeader& header, const std::vector<DatabaseImage*>& images);
 
   // Fills the images, which must be empty. kCorrupt: the pages do not add up to the checksums in the header.
-  Status read(const IsCancelled& is_cancelled);
+  Status read(const Cancel& is_cancelled);
   [[nodiscard]] const Fetcher& fetcher() const { return fetcher_; }
 
  private:
-  Status read_pages(DatabaseImage& image, uint64_t begin, uint64_t end, const IsCancelled& is_cancelled);
+  Status read_pages(DatabaseImage& image, uint64_t begin, uint64_t end, const Cancel& is_cancelled);
 
   const std::string name_;
   const vfs::SnapshotHeader& header_;
@@ -70,7 +70,7 @@ std::vector<Object> parts_for(Object part, const vfs::SnapshotHeader& header,
 
 // kCorrupt: the head is damaged, or contradicts its name.
 Result<vfs::SnapshotHeader> read_head(ObjectStore& store, const raft::ClusterId& cluster, const Object& head,
-                                      const IsCancelled& is_cancelled) {
+                                      const Cancel& is_cancelled) {
   const std::string name = name_of(cluster, head);
   DQLITE_TRY_VALUE(const Bytes content, store.read(name, is_cancelled));
   Result<vfs::SnapshotHeader> header = vfs::decode_snapshot_header(content);
@@ -91,7 +91,7 @@ BaseReader::BaseReader(ObjectStore& store, const raft::ClusterId& cluster, const
       images_(images),
       fetcher_(store, cluster, parts_for(head, header, images)) {}
 
-Status BaseReader::read(const IsCancelled& is_cancelled) {
+Status BaseReader::read(const Cancel& is_cancelled) {
   uint64_t end = 0;
   for (size_t i = 0; i < images_.size(); i++) {
     const vfs::CheckpointRecord& record = header_.databases[i];
@@ -107,7 +107,7 @@ Status BaseReader::read(const IsCancelled& is_cancelled) {
 
 // A page spans two parts if a database with smaller pages comes before it.
 Status BaseReader::read_pages(DatabaseImage& image, uint64_t begin, uint64_t end,
-                              const IsCancelled& is_cancelled) {
+                              const Cancel& is_cancelled) {
   Bytes split;
   while (begin < end) {
     if (part_number_ != begin / kPartBytes) {
@@ -248,7 +248,7 @@ struct Replay::State {
   ObjectStore& objects;
   const RestorePlan plan;
   const ReplayOptions options;
-  const IsCancelled is_cancelled = [this] { return report_and_check(); };
+  const Cancel is_cancelled = [this] { return report_and_check(); };
   ImageCache cache{options.open_image, kImageCacheBytes};
   FragmentSpool spool{options.scratch_directory};
   std::map<codec::DatabaseId, Database> databases;
@@ -350,12 +350,12 @@ Status Replay::State::apply(const TimedEntry& entry, const codec::Transaction& c
     DatabaseImage* image = image_of(change.database);
     if (image == nullptr || index <= image->index()) continue;
     const auto apply_pages = [&](const codec::DatabaseChange& pages) {
-      return options.is_cancelled() ? cancelled() : image->apply_pages(pages, page_observer);
+      return options.is_cancelled() ? interrupted() : image->apply_pages(pages, page_observer);
     };
     DQLITE_TRY(command.set == 0 ? image->apply_pages(change, page_observer)
                                 : spool.replay(command, change.database, apply_pages));
     const auto cutting = [this](uint32_t number, ByteView page) {
-      if (number % kPagesBetweenChecks == 0 && options.is_cancelled()) return cancelled();
+      if (number % kPagesBetweenChecks == 0 && options.is_cancelled()) return interrupted();
       return page_observer ? page_observer(number, page) : Status::ok();
     };
     DQLITE_TRY(image->commit(change, index, cutting));
@@ -403,7 +403,7 @@ bool Replay::is_at_end() const {
 Status Replay::advance_to(raft::Index index) {
   EntryReader& reader = *state_->reader;
   while (reader.index() < index && !reader.is_at_end()) {
-    if (reader.index() % kEntriesBetweenChecks == 0 && state_->is_cancelled()) return cancelled();
+    if (reader.index() % kEntriesBetweenChecks == 0 && state_->is_cancelled()) return interrupted();
     DQLITE_TRY_VALUE(const TimedEntry entry, reader.next(state_->is_cancelled));
     Status applied = state_->apply(entry);
     if (applied) continue;
@@ -429,8 +429,7 @@ void Replay::observe(ReplayObserver& observer) {
 
 Status Replay::finish() {
   DQLITE_TRY(advance_to(state_->plan.end));
-  for (DatabaseImage* image : images())
-    DQLITE_TRY(image->finish([this] { return state_->is_cancelled() ? cancelled() : Status::ok(); }));
+  for (DatabaseImage* image : images()) DQLITE_TRY(image->finish(state_->is_cancelled));
   return Status::ok();
 }
 

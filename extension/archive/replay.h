@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/worker.h"
 #include "extension/archive/database_image.h"
 #include "extension/archive/restore_plan.h"
 
@@ -35,7 +36,7 @@ struct ReplayOptions {
   std::string
       scratch_directory{};  // for a file without a name, which holds the fragments of large transactions
   bool may_use_older_base = true;  // if the newest one is damaged, or lacks a wanted database
-  IsCancelled is_cancelled = [] { return false; };
+  Cancel is_cancelled{};
   // Called now and then with the bytes that were fetched so far, and those that are needed in all.
   std::function<void(uint64_t done, uint64_t total)> progress{};
 };

@@ -80,7 +80,7 @@ UtcTime time_of_fork(const Branch& branch, const Branch& other) {
 // All branches of all clusters in a store.
 class Planner {
  public:
-  Planner(ObjectStore& objects, const IsCancelled& is_cancelled)
+  Planner(ObjectStore& objects, const Cancel& is_cancelled)
       : objects_(objects), is_cancelled_(is_cancelled) {}
 
   Status list();
@@ -101,7 +101,7 @@ class Planner {
   }
 
   ObjectStore& objects_;
-  const IsCancelled& is_cancelled_;
+  const Cancel& is_cancelled_;
   std::vector<Listing> listings_;
   std::vector<Branch> branches_;  // the one that was written last comes last
 };
@@ -269,7 +269,7 @@ Result<std::vector<Span>> Planner::spans() {
 
 }  // namespace
 
-Result<RestorePlan> plan_restore(ObjectStore& objects, const std::string& at, const IsCancelled& is_cancelled,
+Result<RestorePlan> plan_restore(ObjectStore& objects, const std::string& at, const Cancel& is_cancelled,
                                  const std::string& own_cluster) {
   DQLITE_TRY_VALUE(const Moment moment, parse_moment(at));
   Planner planner(objects, is_cancelled);
@@ -278,7 +278,7 @@ Result<RestorePlan> plan_restore(ObjectStore& objects, const std::string& at, co
 }
 
 Result<RestorePlan> plan_history(ObjectStore& objects, const std::string& from, const std::string& to,
-                                 const IsCancelled& is_cancelled, const std::string& own_cluster) {
+                                 const Cancel& is_cancelled, const std::string& own_cluster) {
   DQLITE_TRY_VALUE(const Moment begin, parse_moment(from));
   DQLITE_TRY_VALUE(const Moment end, parse_moment(to));
   Planner planner(objects, is_cancelled);
@@ -288,7 +288,7 @@ Result<RestorePlan> plan_history(ObjectStore& objects, const std::string& from, 
   return plan;
 }
 
-Result<std::vector<Span>> list_spans(ObjectStore& objects, const IsCancelled& is_cancelled) {
+Result<std::vector<Span>> list_spans(ObjectStore& objects, const Cancel& is_cancelled) {
   Planner planner(objects, is_cancelled);
   DQLITE_TRY(planner.list());
   return planner.spans();

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/worker.h"
 #include "extension/archive/listing.h"
 #include "extension/archive/store/object_store.h"
 #include "extension/client/log_position.h"
@@ -25,12 +26,12 @@ struct RestorePlan {
 //
 // kInvalid: `at` is none of these. kNotFound: the store has no archive. kRefused: the archive does not have that state,
 // or has several; the message says what can be had.
-Result<RestorePlan> plan_restore(ObjectStore& objects, const std::string& at, const IsCancelled& is_cancelled,
+Result<RestorePlan> plan_restore(ObjectStore& objects, const std::string& at, const Cancel& is_cancelled,
                                  const std::string& own_cluster = "");
 // Plans a replay of the transactions after `from` up to `to`, which are texts like `at`. A time before the archive
 // begins means its beginning. Refuses to pass over a gap.
 Result<RestorePlan> plan_history(ObjectStore& objects, const std::string& from, const std::string& to,
-                                 const IsCancelled& is_cancelled, const std::string& own_cluster = "");
+                                 const Cancel& is_cancelled, const std::string& own_cluster = "");
 
 // A branch that can be restored.
 struct Span {
@@ -44,6 +45,6 @@ struct Span {
 };
 
 // Returns the spans of all clusters, oldest first.
-Result<std::vector<Span>> list_spans(ObjectStore& objects, const IsCancelled& is_cancelled);
+Result<std::vector<Span>> list_spans(ObjectStore& objects, const Cancel& is_cancelled);
 
 }  // namespace dqlite::extension::archive

@@ -31,7 +31,8 @@ struct Lookup {
   std::optional<Result<Addresses>> found DQLITE_GUARDED_BY(mutex);
 };
 
-Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point deadline, const Pause& pause) {
+Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point deadline,
+                          const Cancel& is_cancelled) {
   if (sockaddr_storage numeric; raft::net::numeric_socket_address(host, numeric)) return Addresses{numeric};
   const auto lookup = std::make_shared<Lookup>();
   try {
@@ -49,13 +50,13 @@ Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point dead
     {
       const MutexLock lock(lookup->mutex);
       while (!lookup->found &&
-             lookup->changed.wait_until(lookup->mutex, std::min(deadline, now + kPauseInterval))) {
+             lookup->changed.wait_until(lookup->mutex, std::min(deadline, now + kCancelInterval))) {
       }
       if (lookup->found) return std::move(*lookup->found);
     }
     if (now >= deadline)
       return Status(Code::kTimeout, "timed out resolving the host name '" + host.host + "'");
-    DQLITE_TRY(pause ? pause() : Status::ok());
+    if (is_cancelled()) return interrupted();
   }
 }
 
@@ -69,7 +70,7 @@ class Race {
   Race(const Race&) = delete;
   Race& operator=(const Race&) = delete;
 
-  Result<int> run(Clock::time_point deadline, const Pause& pause);
+  Result<int> run(Clock::time_point deadline, const Cancel& is_cancelled);
 
  private:
   void start_next();
@@ -120,7 +121,7 @@ std::optional<int> Race::winner() {
   return std::nullopt;
 }
 
-Result<int> Race::run(Clock::time_point deadline, const Pause& pause) {
+Result<int> Race::run(Clock::time_point deadline, const Cancel& is_cancelled) {
   while (true) {
     const Clock::time_point now = Clock::now();
     if (now >= deadline) return Status(Code::kTimeout, "timed out connecting to " + name_);
@@ -131,36 +132,36 @@ Result<int> Race::run(Clock::time_point deadline, const Pause& pause) {
     if (runners_.empty()) {
       return Status(Code::kNoQuorum, "cannot connect to " + name_ + ": " + std::strerror(last_error_));
     }
-    Clock::time_point until = std::min(deadline, now + kPauseInterval);
+    Clock::time_point until = std::min(deadline, now + kCancelInterval);
     if (next_ < addresses_.size()) until = std::min(until, next_at_);
     const auto wait = std::chrono::ceil<milliseconds>(until - now);
     if (::poll(runners_.data(), runners_.size(), static_cast<int>(wait.count())) > 0) {
       if (const std::optional<int> descriptor = winner()) return *descriptor;
     }
-    DQLITE_TRY(pause ? pause() : Status::ok());
+    if (is_cancelled()) return interrupted();
   }
 }
 
 }  // namespace
 
-Result<int> connect_to(const std::string& address, Clock::time_point deadline, const Pause& pause) {
+Result<int> connect_to(const std::string& address, Clock::time_point deadline, const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const std::string whole, raft::net::complete_address(address));
   const Result<raft::net::Address> host = raft::net::parse_address(whole);
-  DQLITE_TRY_VALUE(Addresses addresses, look_up(*host, deadline, pause));
-  return connect_to_any(whole, std::move(addresses), deadline, pause);
+  DQLITE_TRY_VALUE(Addresses addresses, look_up(*host, deadline, is_cancelled));
+  return connect_to_any(whole, std::move(addresses), deadline, is_cancelled);
 }
 
 Result<int> connect_to_any(const std::string& name, std::vector<sockaddr_storage> addresses,
-                           Clock::time_point deadline, const Pause& pause) {
-  return Race(name, std::move(addresses)).run(deadline, pause);
+                           Clock::time_point deadline, const Cancel& is_cancelled) {
+  return Race(name, std::move(addresses)).run(deadline, is_cancelled);
 }
 
-Status wait_with_pauses(int socket, short events, const std::string& name, Deadline deadline,
-                        const Pause& pause) {
+Status wait_or_cancel(int socket, short events, const std::string& name, Deadline deadline,
+                      const Cancel& is_cancelled) {
   while (Clock::now() < deadline) {
-    if (base::wait_for_socket(socket, events, std::min(deadline, Clock::now() + kPauseInterval)))
+    if (base::wait_for_socket(socket, events, std::min(deadline, Clock::now() + kCancelInterval)))
       return Status::ok();
-    DQLITE_TRY(pause ? pause() : Status::ok());
+    if (is_cancelled()) return interrupted();
   }
   return {Code::kTimeout, "timed out waiting for a response from " + name};
 }

@@ -16,14 +16,15 @@ constexpr size_t kAnswerPart = 1 << 20;
 }  // namespace
 
 Result<RemoteNode> RemoteNode::connect(const std::string& address, const raft::tls::Security& security,
-                                       Clock::duration timeout, Pause pause) {
-  DQLITE_TRY_VALUE(OpenedSocket socket, connect_securely(address, security, Clock::now() + timeout, pause));
-  return over(std::move(socket), address, timeout, std::move(pause));
+                                       Clock::duration timeout, Cancel is_cancelled) {
+  DQLITE_TRY_VALUE(OpenedSocket socket,
+                   connect_securely(address, security, Clock::now() + timeout, is_cancelled));
+  return over(std::move(socket), address, timeout, std::move(is_cancelled));
 }
 
 Result<RemoteNode> RemoteNode::over(OpenedSocket socket, const std::string& name, Clock::duration timeout,
-                                    Pause pause) {
-  RemoteNode node(std::move(socket), name, timeout, std::move(pause));
+                                    Cancel is_cancelled) {
+  RemoteNode node(std::move(socket), name, timeout, std::move(is_cancelled));
   Bytes protocol;
   codec::Writer(protocol).u64(codec::kClientProtocol);
   DQLITE_TRY(node.send(protocol));
@@ -36,7 +37,7 @@ RemoteNode::RemoteNode(RemoteNode&& other) noexcept
       process_(other.process_),
       name_(std::move(other.name_)),
       timeout_(other.timeout_),
-      pause_(std::move(other.pause_)) {}
+      is_cancelled_(std::move(other.is_cancelled_)) {}
 
 // A child that was forked meanwhile also has the socket, so closing it would not end the connection.
 RemoteNode::~RemoteNode() {
@@ -46,7 +47,7 @@ RemoteNode::~RemoteNode() {
 }
 
 Status RemoteNode::wait_for(short events) {
-  return wait_with_pauses(descriptor_, events, name_, Clock::now() + timeout_, pause_);
+  return wait_or_cancel(descriptor_, events, name_, Clock::now() + timeout_, is_cancelled_);
 }
 
 // A node that refuses this side's key has taken nothing. If this side stops trusting the node's key, the node may

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "codec/base/clock.h"
+#include "codec/base/worker.h"
 #include "codec/client_response.h"
 #include "extension/client/secure_connector.h"
 
@@ -19,10 +20,10 @@ class RemoteNode {
   // `timeout` limits the connection attempt, over all addresses of the host, and then each wait for further
   // bytes. A whole answer has no time limit, since the node may work on it for long.
   static Result<RemoteNode> connect(const std::string& address, const raft::tls::Security& security,
-                                    Clock::duration timeout, Pause pause = {});
+                                    Clock::duration timeout, Cancel is_cancelled = {});
   // Takes ownership of a socket that is connected already.
   static Result<RemoteNode> over(OpenedSocket socket, const std::string& name, Clock::duration timeout,
-                                 Pause pause = {});
+                                 Cancel is_cancelled = {});
   RemoteNode(RemoteNode&& other) noexcept;
   RemoteNode& operator=(RemoteNode&&) = delete;
   ~RemoteNode();
@@ -43,12 +44,12 @@ class RemoteNode {
   [[nodiscard]] uint64_t failure_code() const { return failure_code_; }
 
  private:
-  RemoteNode(OpenedSocket socket, std::string name, Clock::duration timeout, Pause pause)
+  RemoteNode(OpenedSocket socket, std::string name, Clock::duration timeout, Cancel is_cancelled)
       : descriptor_(socket.descriptor),
         stream_(std::move(socket.stream)),
         name_(std::move(name)),
         timeout_(timeout),
-        pause_(std::move(pause)) {}
+        is_cancelled_(std::move(is_cancelled)) {}
 
   Status send(ByteView bytes);
   Result<uint64_t> receive_head(codec::ResponseType expected);
@@ -63,7 +64,7 @@ class RemoteNode {
   pid_t process_ = ::getpid();
   std::string name_;
   Clock::duration timeout_;
-  Pause pause_;
+  Cancel is_cancelled_;
   Bytes body_;
   uint64_t failure_code_ = 0;
   bool has_answered_ = false;

@@ -20,8 +20,8 @@ using raft::tls::SecureChannel;
 // One attempt at a connection. Closes its socket unless that is taken.
 class Attempt {
  public:
-  Attempt(const std::string& address, Deadline deadline, const Pause& pause)
-      : address_(address), deadline_(deadline), pause_(pause) {}
+  Attempt(const std::string& address, Deadline deadline, const Cancel& is_cancelled)
+      : address_(address), deadline_(deadline), is_cancelled_(is_cancelled) {}
   ~Attempt() {
     if (socket_ >= 0) ::close(socket_);
   }
@@ -41,12 +41,12 @@ class Attempt {
 
   const std::string& address_;
   const Deadline deadline_;
-  const Pause& pause_;
+  const Cancel& is_cancelled_;
   int socket_ = -1;
 };
 
 Status Attempt::connect() {
-  DQLITE_TRY_VALUE(const int socket, connect_to(address_, deadline_, pause_));
+  DQLITE_TRY_VALUE(const int socket, connect_to(address_, deadline_, is_cancelled_));
   socket_ = socket;
   const int yes = 1;
   ::setsockopt(socket_, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
@@ -69,7 +69,7 @@ Status Attempt::send_output(SecureChannel& channel) {
   Status status = channel.encrypt({}, wire);
   Status ready;
   const int error = base::SocketStream().send(socket_, wire, [&] {
-    ready = wait_with_pauses(socket_, POLLOUT, address_, deadline_, pause_);
+    ready = wait_or_cancel(socket_, POLLOUT, address_, deadline_, is_cancelled_);
     return ready.is_ok();
   });
   if (!status || error == 0) return status;
@@ -78,7 +78,7 @@ Status Attempt::send_output(SecureChannel& channel) {
 
 // A node says nothing before it is asked, so the handshake brings no plain text.
 Status Attempt::receive_input(SecureChannel& channel) {
-  DQLITE_TRY(wait_with_pauses(socket_, POLLIN, address_, deadline_, pause_));
+  DQLITE_TRY(wait_or_cancel(socket_, POLLIN, address_, deadline_, is_cancelled_));
   uint8_t wire[4096];
   const ssize_t size = ::recv(socket_, wire, sizeof(wire), 0);
   if (size < 0) return errno == EAGAIN || errno == EINTR ? Status::ok() : lost(std::strerror(errno));
@@ -92,15 +92,15 @@ Status Attempt::receive_input(SecureChannel& channel) {
 }  // namespace
 
 Result<OpenedSocket> connect_securely(const std::string& address, const raft::tls::Security& security,
-                                      Deadline deadline, const Pause& pause) {
-  Attempt attempt(address, deadline, pause);
+                                      Deadline deadline, const Cancel& is_cancelled) {
+  Attempt attempt(address, deadline, is_cancelled);
   DQLITE_TRY(attempt.connect());
   if (!security.keyring) return OpenedSocket{attempt.take_socket()};
   auto channel = std::make_unique<SecureChannel>(security.keyring, SecureChannel::Side::kConnector, address);
   const Status shaken = attempt.shake_hands(*channel);
   if (shaken) return OpenedSocket{attempt.take_socket(), base::SocketStream(std::move(channel))};
   if (!channel->other_lacks_tls() || !security.allows_plaintext) return shaken;
-  return connect_securely(address, {}, deadline, pause);
+  return connect_securely(address, {}, deadline, is_cancelled);
 }
 
 }  // namespace dqlite::extension

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "codec/base/socket_stream.h"
+#include "codec/base/worker.h"
 #include "extension/client/host_connector.h"
 #include "raft/tls/keyring.h"
 
@@ -20,6 +21,6 @@ struct OpenedSocket {
 // Fails as `connect_to` does, and with kRefused if this side does not accept the node. That the node does not
 // accept this side shows with its first answer.
 Result<OpenedSocket> connect_securely(const std::string& address, const raft::tls::Security& security,
-                                      Deadline deadline, const Pause& pause);
+                                      Deadline deadline, const Cancel& is_cancelled);
 
 }  // namespace dqlite::extension

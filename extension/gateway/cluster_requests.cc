@@ -76,10 +76,9 @@ Failure ClusterRequests::describe(const ClientRequest& request) {
 
 Failure ClusterRequests::health(const ClientRequest& request) {
   if (request.number > static_cast<uint64_t>(HealthScope::kAllMembers)) return unknown_format(request.number);
-  const Pause pause = [this] {
-    return socket_.poll_interest() == ClientSocket::Interest::kAnswer ? Status::ok() : interrupted();
-  };
-  const Result<Bytes> answer = answer_health_request(node_, static_cast<HealthScope>(request.number), pause);
+  const Cancel is_cancelled = [this] { return socket_.poll_interest() != ClientSocket::Interest::kAnswer; };
+  const Result<Bytes> answer =
+      answer_health_request(node_, static_cast<HealthScope>(request.number), is_cancelled);
   if (!answer) return failure_of(answer.status());
   socket_.send(*answer);
   return {};

@@ -56,11 +56,9 @@ Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name) 
   }
   const std::string path =
       node.databases().paths().node_directory + "/" + kDumpPrefix + std::to_string(count.fetch_add(1));
-  const Result<uint64_t> written =
-      vfs::write_backup(node.databases().files(), *database, path, [&]() -> Status {
-        if (socket.poll_interest() == ClientSocket::Interest::kAnswer) return Status::ok();
-        return {Code::kBusy, "interrupted"};
-      });
+  const Result<uint64_t> written = vfs::write_backup(node.databases().files(), *database, path, [&] {
+    return socket.poll_interest() != ClientSocket::Interest::kAnswer;
+  });
   if (!written) return failure_of(written.status());
   std::optional<vfs::HeldDescriptor> file;
   if (const int opened = ::open(path.c_str(), O_RDONLY | O_CLOEXEC); opened >= 0) file.emplace(opened);

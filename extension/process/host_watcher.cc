@@ -63,7 +63,7 @@ Status HostWatcher::attach(const vfs::OpenRequest& request, bool create) {
   may_host_ = request.parameters.may_host.value_or(true);
   Status opened = ask_host(request, create, open_deadline(request.parameters), [&] {
     has_host = raft::DirectoryLock::holder(paths_.node_directory).has_value();
-    return has_host;
+    return !has_host;
   });
   if (!opened) return has_host ? opened : Status(Code::kUnknown, opened.message());
   first_generation_ = dialer_.peer();
@@ -124,7 +124,7 @@ bool HostWatcher::needs_adoption(const std::string& name) {
 
 // An adoption may take longer than `deadline`, by a time for each byte, as long as the host answers other requests.
 Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadline deadline,
-                             const std::function<bool()>& continues) {
+                             const Cancel& is_cancelled) {
   const std::string path = directory() + "/" + request.path.name;
   const bool is_new = !was_accepted(request);
   // A first open with join= may see the file arrive from the cluster.
@@ -132,10 +132,10 @@ Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadl
   const uint64_t bytes = vfs::bytes_to_adopt(vfs::posix_files(), path);
   const Deadline limit = deadline + static_cast<int64_t>(bytes) * guest_.timings().reply_per_byte;
   const Result<HostSettings> host = open_at_host(guest_, request, create, limit, [&] {
-    if (continues && !continues()) return false;
-    if (Clock::now() < deadline) return true;
+    if (is_cancelled()) return true;
+    if (Clock::now() < deadline) return false;
     deadline = Clock::now() + kOpenMargin;
-    return guest_.wait({codec::sharing::Wait::kCaughtUp}, Clock::now()).status().code() != Code::kTimeout;
+    return guest_.wait({codec::sharing::Wait::kCaughtUp}, Clock::now()).status().code() == Code::kTimeout;
   });
   DQLITE_TRY(host);
   if (is_deleted && !vfs::OpenMark::is_enabled(directory())) {

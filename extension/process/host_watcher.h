@@ -16,6 +16,7 @@
 #include <string>
 
 #include "codec/base/mutex.h"
+#include "codec/base/worker.h"
 #include "extension/process/node_server.h"
 #include "extension/sharing/generation_file.h"
 #include "extension/sharing/guest_socket.h"
@@ -71,7 +72,7 @@ class HostWatcher {
   [[nodiscard]] Deadline open_deadline(const vfs::OpenParameters& parameters) const;
   [[nodiscard]] bool needs_adoption(const std::string& name);
   Status ask_host(const vfs::OpenRequest& request, bool create, Deadline deadline,
-                  const std::function<bool()>& continues);
+                  const Cancel& is_cancelled);
   bool was_accepted(const vfs::OpenRequest& request);
   void take_settings(const HostSettings& host, const vfs::OpenParameters& parameters) DQLITE_REQUIRES(mutex_);
   Rank announce();

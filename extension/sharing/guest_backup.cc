@@ -23,14 +23,13 @@ class BackupSnapshot {
   BackupSnapshot(const BackupSnapshot&) = delete;
   BackupSnapshot& operator=(const BackupSnapshot&) = delete;
 
-  Result<uint64_t> write(const std::string& original, const std::string& path,
-                         const std::function<Status()>& pause) {
+  Result<uint64_t> write(const std::string& original, const std::string& path, const Cancel& is_cancelled) {
     vfs::BackupFile file(vfs::posix_files(), path);
     Status status = file.begin(original);
     if (status) status = find_frames();
     Bytes page(view_.page_size);
     for (uint32_t done = 0; status && done < view_.mark.page_count; done++) {
-      if (done % kPagesBetweenPauses == 0) status = pause();
+      if (done % kPagesBetweenPauses == 0) status = is_cancelled() ? interrupted() : Status::ok();
       if (status) status = copy(done + 1, page, file);
     }
     if (!status) return status;
@@ -86,11 +85,11 @@ class BackupSnapshot {
 }  // namespace
 
 Result<uint64_t> write_guest_backup(vfs::StateAccess& state, const std::string& original,
-                                    const std::string& path, const std::function<Status()>& pause) {
+                                    const std::string& path, const Cancel& is_cancelled) {
   for (int attempt = 1;; attempt++) {
     DQLITE_TRY(state.availability());
-    Result<uint64_t> index = BackupSnapshot(state).write(original, path, pause);
-    if (index.status().code() != Code::kBusy || attempt == kBackupAttempts || !pause()) return index;
+    Result<uint64_t> index = BackupSnapshot(state).write(original, path, is_cancelled);
+    if (index.status().code() != Code::kBusy || attempt == kBackupAttempts || is_cancelled()) return index;
   }
 }
 

@@ -37,15 +37,15 @@ Status NodeLeaseService::admit_member(const codec::sharing::Hello& hello) {
           node_.consensus().status().address + " does not recognize this node as a member of its cluster"};
 }
 
-Result<Bytes> NodeLeaseService::call(ByteView request, const std::function<bool()>& is_gone) {
+Result<Bytes> NodeLeaseService::call(ByteView request, const Cancel& is_cancelled) {
   const uint8_t kind = request.empty() ? 0 : request.front();
   if (kind == kOpenCall) return answer_open(node_, request.subspan(1));
-  if (kind == kCommandRequest) return answer_call(node_, request.subspan(1), is_gone);
+  if (kind == kCommandRequest) return answer_call(node_, request.subspan(1), is_cancelled);
   return Status(Code::kUnsupported, "unknown request: the process that runs the node does not support it");
 }
 
 Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,
-                                  Deadline deadline, const std::function<bool()>& continues) {
+                                  Deadline deadline, const Cancel& is_cancelled) {
   const vfs::OpenParameters& parameters = request.parameters;
   OpenCall call{request.path.name, create ? 1U : 0U, parameters.parameter_error};
   // The call has no field for archive=, and the host remembers its value.
@@ -59,7 +59,7 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   if (parameters.tls) call.tls.push_back(*parameters.tls);
   call.is_read_only = request.is_read_only ? 1 : 0;
   const Bytes bytes = write_fields(kOpenCall, call);
-  DQLITE_TRY_VALUE(const Bytes answer, guest.call(bytes, deadline, continues));
+  DQLITE_TRY_VALUE(const Bytes answer, guest.call(bytes, deadline, is_cancelled));
   return codec::sharing::decode_fields<HostSettings>(answer);
 }
 

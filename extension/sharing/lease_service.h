@@ -2,9 +2,9 @@
 // guests. Called on the threads of link handlers.
 #pragma once
 
-#include <functional>
 #include <string>
 
+#include "codec/base/worker.h"
 #include "extension/node/local_node.h"
 #include "vfs/options/open_request.h"
 #include "vfs/sharing/guest_node.h"
@@ -17,7 +17,7 @@ class NodeLeaseService final : public vfs::LeaseService {
   explicit NodeLeaseService(LocalNode& node) : node_(node) {}
 
   Status admit_member(const codec::sharing::Hello& hello) override;
-  Result<Bytes> call(ByteView request, const std::function<bool()>& is_gone) override;
+  Result<Bytes> call(ByteView request, const Cancel& is_cancelled) override;
 
  private:
   LocalNode& node_;
@@ -42,7 +42,7 @@ HostSettings settings_of(LocalNode& node);
 
 // Called in the guest; may be retried. Waits and fails as vfs::GuestNode::call does.
 Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,
-                                  Deadline deadline, const std::function<bool()>& continues);
+                                  Deadline deadline, const Cancel& is_cancelled);
 // Called on a link handler's thread with what follows the first byte.
 Result<Bytes> answer_open(LocalNode& node, ByteView rest);
 

@@ -115,19 +115,19 @@ class HostWait {
         calls_busy_handler_(static_cast<bool>(call.busy_handler)),
         ping_at_(call.deadline()) {}
 
-  bool continues() {
-    if (!is_wanted()) return false;
+  bool gives_up() {
+    if (is_cancelled()) return true;
     calls_busy_handler_ = calls_busy_handler_ && call_.busy_handler();
-    if (Clock::now() < ping_at_) return true;
-    const Result<Bytes> answer =
-        guest_.call(request_for(kPingCommand, {}), Clock::now() + kPingTime, [this] { return is_wanted(); });
+    if (Clock::now() < ping_at_) return false;
+    const Result<Bytes> answer = guest_.call(request_for(kPingCommand, {}), Clock::now() + kPingTime,
+                                             [this] { return is_cancelled(); });
     is_silent_ = answer.status().code() == Code::kTimeout;
     ping_at_ = call_.deadline();
-    return !is_silent_;
+    return is_silent_;
   }
-  bool is_wanted() {
+  bool is_cancelled() {
     was_cancelled_ = was_cancelled_ || call_.is_cancelled();
-    return !was_cancelled_;
+    return was_cancelled_;
   }
   [[nodiscard]] bool is_silent() const { return is_silent_; }
 
@@ -148,9 +148,9 @@ Result<CommandAnswer> ask_one_host(vfs::GuestNode& guest, const AdminCommand& co
                                       std::to_string(kMaxCommandRequest >> 10) + " KB");
   }
   HostWait wait(guest, call);
-  const Result<Bytes> answer = guest.call(request, Deadline::max(), [&] { return wait.continues(); });
+  const Result<Bytes> answer = guest.call(request, Deadline::max(), [&] { return wait.gives_up(); });
   if (answer) return codec::sharing::decode_fields<CommandAnswer>(*answer);
-  if (!wait.is_wanted()) return interrupted();
+  if (wait.is_cancelled()) return interrupted();
   const bool has_ended = answer.status().code() == Code::kUnknown;
   if (command.effect == AdminCommand::Effect::kOnce && (has_ended || wait.is_silent())) {
     return Status(Code::kUnknown, answer.status().message() + ". " + command.name +
@@ -182,7 +182,7 @@ Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& command, co
   return rows;
 }
 
-Result<Bytes> answer_call(LocalNode& node, ByteView rest, const std::function<bool()>& is_gone) {
+Result<Bytes> answer_call(LocalNode& node, ByteView rest, const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const CommandRequest request, codec::sharing::decode_fields<CommandRequest>(rest));
   const AdminCommand* command = find_command(request.name);
   if (command == nullptr) {
@@ -191,7 +191,7 @@ Result<Bytes> answer_call(LocalNode& node, ByteView rest, const std::function<bo
                                       "; stop the programs that use the older version first");
   }
   // A host that was stopped finds requests that their senders have cancelled long ago.
-  const auto is_over = [&] { return node.lease_server().is_leaving() || is_gone(); };
+  const auto is_over = [&] { return node.lease_server().is_leaving() || is_cancelled(); };
   if (is_over()) return write_fields(CommandAnswer{.is_leaving = 1});
   const Result<SqlRows> rows = run_locally(
       *command, node, {from_sent(request.arguments), static_cast<int>(request.timeout_ms), is_over});

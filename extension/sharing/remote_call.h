@@ -7,8 +7,7 @@
 // codec/fields.h.
 #pragma once
 
-#include <functional>
-
+#include "codec/base/worker.h"
 #include "codec/bytes.h"
 #include "extension/admin/admin_command.h"
 #include "vfs/sharing/guest_node.h"
@@ -23,6 +22,6 @@ constexpr uint8_t kCommandRequest = 2;
 Result<SqlRows> call_host(vfs::GuestNode& guest, const AdminCommand& command, const CommandCall& call);
 
 // Answers a request, of which `rest` lacks the first byte. Called on the thread of a link handler.
-Result<Bytes> answer_call(LocalNode& node, ByteView rest, const std::function<bool()>& is_gone);
+Result<Bytes> answer_call(LocalNode& node, ByteView rest, const Cancel& is_cancelled);
 
 }  // namespace dqlite::extension

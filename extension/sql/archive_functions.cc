@@ -55,7 +55,7 @@ Result<OpenedArchive> open_given_archive(const std::string& typed) {
 
 // A guest may have other permissions and other AWS_ variables than its host.
 Status check_guest_access(archive::Store& store, const std::string& store_of_host,
-                          const archive::IsCancelled& is_cancelled) {
+                          const Cancel& is_cancelled) {
   if (!store_of_host.empty() && store.description() != store_of_host)
     return {Code::kRefused,
             "its store is " + store_of_host + ", but this process would read " + store.description()};
@@ -63,7 +63,7 @@ Status check_guest_access(archive::Store& store, const std::string& store_of_hos
   return store.list("0/", "", ignore, is_cancelled);  // no object has this prefix
 }
 
-Result<OpenedArchive> open_archive_of(const ConnectionNode& node, const archive::IsCancelled& is_cancelled) {
+Result<OpenedArchive> open_archive_of(const ConnectionNode& node, const Cancel& is_cancelled) {
   const Result<SqlRows> rows = node.run(kArchiveLocationCommand, {.is_cancelled = is_cancelled});
   if (!rows)
     return rows.status().in("cannot ask the node for its archive, which an argument can name instead");
@@ -81,7 +81,7 @@ Result<OpenedArchive> open_archive_of(const ConnectionNode& node, const archive:
                                     "permissions and the AWS_ variables of the host, or settings of its own");
 }
 
-void try_to_archive(const ConnectionNode& node, const archive::IsCancelled& is_cancelled) {
+void try_to_archive(const ConnectionNode& node, const Cancel& is_cancelled) {
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(node.connection->options().timeout_ms);
   const auto is_late = [deadline] { return Clock::now() >= deadline; };
   const Result<SqlRows> done =
@@ -105,8 +105,7 @@ std::string databases_text(const std::vector<std::string>& names) {
 // With kYes, the connection's node first archives what it has applied, within the connection's timeout. If that fails,
 // the call continues, and dqlite_last_error() has the reason.
 Result<OpenedArchive> open_archive(sqlite3* handle, const std::optional<std::string>& location,
-                                   const archive::IsCancelled& is_cancelled,
-                                   ArchiveFirst first = ArchiveFirst::kYes) {
+                                   const Cancel& is_cancelled, ArchiveFirst first = ArchiveFirst::kYes) {
   if (is_client_connection(handle)) return Status(Code::kRefused, "not authorized");
   const Result<ConnectionNode> node = node_of_connection(handle);
   if (!location && !node) return node.status().in("no archive was named");
@@ -120,7 +119,7 @@ Result<OpenedArchive> open_archive(sqlite3* handle, const std::optional<std::str
 // database at the end of `plan`. The last case reads the pieces of the plan.
 Result<std::string> database_to_restore(sqlite3* handle, const std::optional<std::string>& given,
                                         archive::ObjectStore& objects, const archive::RestorePlan& plan,
-                                        const archive::IsCancelled& is_cancelled) {
+                                        const Cancel& is_cancelled) {
   if (given) return *given;
   if (const vfs::Connection* main = vfs::connection_of(handle, "main")) return main->name();
   // The names in the base are not enough, because later entries create and drop databases. The empty name
@@ -191,7 +190,7 @@ Result<RestoredFile> replay_into_file(archive::ObjectStore& objects, const archi
 }
 
 Result<SqlRows> rows_of_spans(sqlite3* handle, const std::optional<std::string>& location,
-                              const archive::IsCancelled& is_cancelled) {
+                              const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const OpenedArchive opened,
                    open_archive(handle, location, is_cancelled, ArchiveFirst::kNo));
   DQLITE_TRY_VALUE(const std::vector<archive::Span> spans,
@@ -351,7 +350,7 @@ class HistoryCursor : public sqlite3_vtab_cursor {
     const auto& [from, to, location, database] = arguments;
     if (!from) return {Code::kInvalid, kHistoryUsage};
     sqlite3* handle = table().handle;
-    const archive::IsCancelled is_cancelled = [this] { return probe_->is_interrupted(); };
+    const Cancel is_cancelled = [this] { return probe_->is_interrupted(); };
     DQLITE_TRY_VALUE(OpenedArchive opened, open_archive(handle, location, is_cancelled));
     objects_ = std::move(opened.objects);
     DQLITE_TRY_VALUE(
@@ -379,7 +378,7 @@ class HistoryCursor : public sqlite3_vtab_cursor {
 }  // namespace
 
 Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_value*> arguments,
-                                         const archive::IsCancelled& is_cancelled) {
+                                         const Cancel& is_cancelled) {
   const std::string path = archive_argument(arguments, 0).value_or("");
   const std::string at = archive_argument(arguments, 1).value_or("");
   const std::optional<std::string> database = archive_argument(arguments, 3);
@@ -415,8 +414,7 @@ Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_valu
   return restored->json;
 }
 
-Result<std::string> archive_on_node(sqlite3* handle, std::span<sqlite3_value*>,
-                                    const archive::IsCancelled& is_cancelled) {
+Result<std::string> archive_on_node(sqlite3* handle, std::span<sqlite3_value*>, const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const ConnectionNode node, node_of_connection(handle));
   const Result<SqlRows> rows = node.run(kArchiveNowCommand, {.is_cancelled = is_cancelled});
   // SQLITE_FULL would tell the application that its own disk is full.

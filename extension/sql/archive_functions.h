@@ -8,6 +8,7 @@
 #include <span>
 #include <string>
 
+#include "codec/base/worker.h"
 #include "extension/archive/store/store.h"
 #include "vfs/os/sqlite_api.h"
 
@@ -15,10 +16,10 @@ namespace dqlite::extension {
 
 // Returns a JSON object that describes the file. After a failure no file is left.
 Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_value*> arguments,
-                                         const archive::IsCancelled& is_cancelled);
+                                         const Cancel& is_cancelled);
 // Returns a position.
 Result<std::string> archive_on_node(sqlite3* handle, std::span<sqlite3_value*> arguments,
-                                    const archive::IsCancelled& is_cancelled);
+                                    const Cancel& is_cancelled);
 
 // Returns the SQLite result code for a failure. A damaged archive is no failure of the node or of the database.
 inline int archive_error_code(const Status& status) {

@@ -74,18 +74,18 @@ class FilesAnswer {
 };
 
 // Writes the database `location` of a node in another process to the new file `path`, and returns its size in bytes.
-// `pause` is called now and then, and its failure ends the backup. After any failure no file is left.
+// `is_cancelled` is called now and then, and its failure ends the backup. After any failure no file is left.
 //
 // The node writes and checks the copy before it sends the first byte (extension/gateway/database_dump.h).
 // What arrives is written to the disk at once, so memory is bounded.
 Result<uint64_t> fetch_backup(const std::string& location, const raft::tls::Security& security,
-                              const std::string& path, const std::function<Status()>& pause) {
+                              const std::string& path, const Cancel& is_cancelled) {
   vfs::BackupFile file(vfs::posix_files(), path);
   DQLITE_TRY(file.begin());
   const size_t slash = location.find('/');
   const std::string name = location.substr(slash + 1);
   DQLITE_TRY_VALUE(RemoteNode node,
-                   RemoteNode::connect(location.substr(0, slash), security, kConnectTimeout, pause));
+                   RemoteNode::connect(location.substr(0, slash), security, kConnectTimeout, is_cancelled));
   node.set_timeout(kFirstByteTimeout);
   const Result<uint64_t> body =
       node.ask_for_parts({.type = codec::RequestType::kDump, .text = name}, codec::ResponseType::kFiles);
@@ -138,18 +138,18 @@ Result<std::string> check_backup_target(const std::string& path) {
 }
 
 Result<uint64_t> back_up_remote(sqlite3* handle, const std::string& path, const std::string& location,
-                                const Pause& pause) {
+                                const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const std::string target, check_backup_target(path));
   std::string database = location;
   DQLITE_TRY_VALUE(const raft::tls::Security security, take_security(handle, database));
   if (!is_remote_database(database))
     return Status(Code::kInvalid,
                   "database name missing: add it to the address, as in 'db1.example:9001/app.db'");
-  return fetch_backup(database, security, target, pause);
+  return fetch_backup(database, security, target, is_cancelled);
 }
 
 Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::string& schema,
-                         const Pause& pause) {
+                         const Cancel& is_cancelled) {
   vfs::Connection* connection = vfs::connection_of(handle, schema.c_str());
   if (connection == nullptr) {
     return Status(Code::kRefused, "cannot back up '" + schema +
@@ -168,11 +168,11 @@ Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::st
   LocalNode* local = node.local();
   if (local == nullptr || access.node != &local->access()) {
     const std::string original = connection->node().directory() + "/" + connection->name();
-    return write_guest_backup(*access.state, original, target, pause);
+    return write_guest_backup(*access.state, original, target, is_cancelled);
   }
   DQLITE_TRY_VALUE(const vfs::SharedDatabase database,
                    vfs::find_database(local->databases(), connection->name(), access.write->id()));
-  return vfs::write_backup(vfs::posix_files(), *database, target, pause);
+  return vfs::write_backup(vfs::posix_files(), *database, target, is_cancelled);
 }
 
 bool is_remote_database(const std::string& text) {

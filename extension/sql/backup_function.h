@@ -3,10 +3,10 @@
 // inside a call of SQLite.
 #pragma once
 
-#include <functional>
 #include <string>
 
 #include "codec/base/status.h"
+#include "codec/base/worker.h"
 #include "extension/client/host_connector.h"
 #include "extension/sql/connection_node.h"
 #include "raft/tls/keyring.h"
@@ -19,14 +19,13 @@ inline bool is_file_path(const std::string& path) {
 // Returns the absolute path of the file that is to be written. Its directory must exist, and belong to no node.
 Result<std::string> check_backup_target(const std::string& path);
 
-// Returns the log index of the state that was written. `pause` is called regularly; its failure cancels the backup, and no
-// file is left.
+// Returns the log index of the state that was written. A backup that is cancelled leaves no file.
 Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::string& schema,
-                         const Pause& pause);
+                         const Cancel& is_cancelled);
 // Returns the size of the file in bytes. `location` names a database as 'host:port/name', which `?tls=` may follow.
 // Its node may run in any process and belong to any cluster.
 Result<uint64_t> back_up_remote(sqlite3* handle, const std::string& path, const std::string& location,
-                                const Pause& pause);
+                                const Cancel& is_cancelled);
 
 // Returns true for 'host:port/name' and 'host/name'.
 bool is_remote_database(const std::string& text);

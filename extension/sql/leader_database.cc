@@ -26,7 +26,7 @@ Result<LeaderConnection> connected(Result<RemoteNode> node) {
 }
 
 Result<LeaderConnection> connect_here(const ConnectionNode& own, Clock::time_point deadline,
-                                      const Pause& pause) {
+                                      const Cancel& is_cancelled) {
   NodeServer* server = node_registry().server_of(own.connection->node());
   auto session = server == nullptr ? std::make_unique<GuestSession>() : nullptr;
   DQLITE_TRY_VALUE(const int descriptor, server != nullptr
@@ -34,20 +34,20 @@ Result<LeaderConnection> connect_here(const ConnectionNode& own, Clock::time_poi
                                              : session->start(own.connection->node().directory(),
                                                               own.connection->options().timeout_ms));
   DQLITE_TRY_VALUE(RemoteNode node,
-                   RemoteNode::over({descriptor}, "this node", deadline - Clock::now(), pause));
+                   RemoteNode::over({descriptor}, "this node", deadline - Clock::now(), is_cancelled));
   return LeaderConnection{std::move(session), std::move(node), true};
 }
 
 // Asks the other members for the leader, since a spare is not told of it. Each gets an equal share of the
 // time that is left.
 Result<LeaderConnection> ask_others(const SqlRow& route, const raft::tls::Security& security,
-                                    Clock::time_point deadline, const Pause& pause) {
+                                    Clock::time_point deadline, const Cancel& is_cancelled) {
   Status failure(Code::kNoQuorum,
                  "cannot find the leader: this node is a spare and has no other member to ask");
   for (size_t i = 1; i < route.size(); i++) {
     const Clock::time_point now = Clock::now();
     const Clock::time_point share = now + (deadline - now) / (route.size() - i);
-    Result<LeaderConnection> leader = connect_to_leader_of(text_at(route, i), security, share, pause);
+    Result<LeaderConnection> leader = connect_to_leader_of(text_at(route, i), security, share, is_cancelled);
     if (leader) return leader;
     failure = leader.status();
   }
@@ -118,37 +118,39 @@ std::string explained(const std::string& message) {
 }  // namespace
 
 Result<LeaderConnection> connect_to_leader_of(const std::string& member, const raft::tls::Security& security,
-                                              Clock::time_point deadline, const Pause& pause) {
-  DQLITE_TRY_VALUE(RemoteNode node, RemoteNode::connect(member, security, deadline - Clock::now(), pause));
+                                              Clock::time_point deadline, const Cancel& is_cancelled) {
+  DQLITE_TRY_VALUE(RemoteNode node,
+                   RemoteNode::connect(member, security, deadline - Clock::now(), is_cancelled));
   const Result<ByteView> answer =
       node.ask({.type = codec::RequestType::kLeader}, codec::ResponseType::kServer);
   if (!answer) return answer.status().in(member);
   const Result<codec::ClientMember> leader = codec::decode_server(*answer);
   if (!leader) return leader.status().in(member);
   if (leader->address.empty()) return Status(Code::kNoQuorum, "no leader is known to " + member);
-  return connected(RemoteNode::connect(leader->address, security, deadline - Clock::now(), pause));
+  return connected(RemoteNode::connect(leader->address, security, deadline - Clock::now(), is_cancelled));
 }
 
 Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const SqlRow& route,
-                                              Clock::time_point deadline, const Pause& pause) {
+                                              Clock::time_point deadline, const Cancel& is_cancelled) {
   const std::string way = text_at(route, 0);
-  if (way == kRouteHere) return connect_here(node, deadline, pause);
+  if (way == kRouteHere) return connect_here(node, deadline, is_cancelled);
   DQLITE_TRY_VALUE(const raft::tls::Security security, security_of(node));
   if (way == kRouteLeader)
-    return connected(RemoteNode::connect(text_at(route, 1), security, deadline - Clock::now(), pause));
-  if (way == kRouteMembers) return ask_others(route, security, deadline, pause);
+    return connected(RemoteNode::connect(text_at(route, 1), security, deadline - Clock::now(), is_cancelled));
+  if (way == kRouteMembers) return ask_others(route, security, deadline, is_cancelled);
   return Status(Code::kRefused,
                 "cannot find the leader: this node does not belong to a cluster yet; create a cluster by "
                 "writing to the database, or join one with dqlite_join('host:port')");
 }
 
-Status LeaderDatabase::pause() {
+bool LeaderDatabase::is_interrupted() {
   was_interrupted_ = was_interrupted_ || probe_.is_interrupted();
-  return was_interrupted_ ? interrupted() : Status::ok();
+  return was_interrupted_;
 }
 
 Result<SqlRows> LeaderDatabase::run_on_node(const AdminCommand& command, SqlRow arguments) {
-  return own_->run(command, {.arguments = std::move(arguments), .is_cancelled = [this] { return !pause(); }});
+  return own_->run(command,
+                   {.arguments = std::move(arguments), .is_cancelled = [this] { return is_interrupted(); }});
 }
 
 // --- finding the leader ---
@@ -209,7 +211,7 @@ Result<SqlRows> LeaderDatabase::find_route() {
 }
 
 Status LeaderDatabase::connect(Clock::time_point deadline) {
-  const Pause on_pause = [this] { return pause(); };
+  const Cancel is_cancelled = [this] { return is_interrupted(); };
   node_.reset();
   session_.reset();
   DQLITE_TRY_VALUE(const SqlRows route, target_.address.empty() ? find_route() : SqlRows{});
@@ -217,8 +219,8 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
   const Clock::time_point now = Clock::now();
   const Clock::time_point half = now + std::max<Clock::duration>((deadline - now) / 2, kShortestAttempt);
   DQLITE_TRY_VALUE(LeaderConnection leader,
-                   route.empty() ? connect_to_leader_of(target_.address, target_.security, half, on_pause)
-                                 : connect_to_leader_of(*own_, route.front(), half, on_pause));
+                   route.empty() ? connect_to_leader_of(target_.address, target_.security, half, is_cancelled)
+                                 : connect_to_leader_of(*own_, route.front(), half, is_cancelled));
   is_here_ = leader.is_here;
   node_ = std::make_unique<RemoteNode>(std::move(leader.node));
   session_ = std::move(leader.session);
@@ -255,7 +257,7 @@ std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string
   while (true) {
     const Status status = ask(request, expected, answer, deadline);
     if (status) return std::nullopt;
-    if (!may_be_retried(status) || !pause() || Clock::now() >= deadline) return failure_of(status);
+    if (!may_be_retried(status) || is_interrupted() || Clock::now() >= deadline) return failure_of(status);
     std::this_thread::sleep_for(kBetweenAttempts);
   }
 }

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/worker.h"
 #include "codec/tuple.h"
 #include "extension/client/remote_node.h"
 #include "extension/gateway/guest_session.h"
@@ -35,10 +36,10 @@ struct LeaderConnection {
 
 // Asks `member`, 'host:port', who leads. It may be the leader itself.
 Result<LeaderConnection> connect_to_leader_of(const std::string& member, const raft::tls::Security& security,
-                                              Clock::time_point deadline, const Pause& pause);
+                                              Clock::time_point deadline, const Cancel& is_cancelled);
 // Finds the leader of the cluster to which `node` belongs. `route`: the row of kRouteCommand.
 Result<LeaderConnection> connect_to_leader_of(const ConnectionNode& node, const SqlRow& route,
-                                              Clock::time_point deadline, const Pause& pause);
+                                              Clock::time_point deadline, const Cancel& is_cancelled);
 
 // The failure of SQL that was sent to the leader, with the result code that SQLite returns here.
 struct RemoteFailure {
@@ -84,7 +85,7 @@ class LeaderDatabase {
   Status connect(Clock::time_point deadline);
   Status ask(const codec::ClientRequest& request, codec::ResponseType expected, ByteView& answer,
              Clock::time_point deadline);
-  Status pause();
+  bool is_interrupted();
   [[nodiscard]] bool may_be_retried(const Status& status) const;
   RemoteFailure failure_of(const Status& status);
   // Rolls back on the leader. Returns whether a transaction was open there; unset if nobody knows.

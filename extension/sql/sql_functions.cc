@@ -299,7 +299,7 @@ Status run_backup(sqlite3_context* context, const SqlRow& row, decltype(back_up)
   bool was_interrupted = false;
   const Result<uint64_t> written = write(handle, text_at(row, 0), text_at(row, 1), [&] {
     was_interrupted = was_interrupted || probe.is_interrupted();
-    return was_interrupted ? interrupted() : Status::ok();
+    return was_interrupted;
   });
   if (was_interrupted) return return_interrupt(context);
   if (written) sqlite3_result_int64(context, static_cast<sqlite3_int64>(*written));

@@ -192,10 +192,10 @@ constexpr std::chrono::milliseconds kNodeTimeout{2000};
 // The node that collects the rows may wait for several members that hang.
 constexpr std::chrono::seconds kCollectionTimeout{20};
 
-Result<SqlRows> health_at_address(sqlite3* handle, std::string address, const Pause& pause) {
+Result<SqlRows> health_at_address(sqlite3* handle, std::string address, const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const raft::tls::Security security, take_security(handle, address));
   address = address.substr(0, address.find('/'));  // dqlite_query() takes a database's name there
-  DQLITE_TRY_VALUE(RemoteNode node, RemoteNode::connect(address, security, kNodeTimeout, pause));
+  DQLITE_TRY_VALUE(RemoteNode node, RemoteNode::connect(address, security, kNodeTimeout, is_cancelled));
   // The first request takes no time, so that a node that hangs is noticed early.
   Result<SqlRows> rows = request_health(node, HealthScope::kOwnView);
   node.set_timeout(kCollectionTimeout);
@@ -223,8 +223,7 @@ Result<SqlRows> find_health(sqlite3* handle, const char* node, InterruptProbe& p
   }
   if (is_client_connection(handle)) return Status(Code::kRefused, "not authorized");
   if (*node == '/') return health_in_directory(node, call);
-  return health_at_address(handle, node,
-                           [&call] { return call.is_cancelled() ? interrupted() : Status::ok(); });
+  return health_at_address(handle, node, call.is_cancelled);
 }
 
 struct HealthTable : ReadOnlyTable {

@@ -360,8 +360,8 @@ mutation("a part is not checked before the close", STAGE,
          "return status ? check_checksum_after(database, part.change, index, change.checksum) : status;", "return status;")
 mutation("parts of what is in the file are staged", LOG_APPLIER,
          " && index > database->committed().mark.index && database->availability()", " && database->availability()")
-mutation("a node whose disk is full stops at once", STAGE, "while (status.code() == Code::kFull && is_running_())", "if (false)")
-mutation("a node that ends goes on waiting for space", STAGE, " && is_running_()", "")
+mutation("a node whose disk is full stops at once", STAGE, "while (status.code() == Code::kFull && !is_cancelled_())", "if (false)")
+mutation("a node that ends goes on waiting for space", STAGE, " && !is_cancelled_()", "")
 mutation("an old set that is given up takes newer ones with it", PARTS, "set.second.term < write_term", "set.second.term != write_term")
 mutation("no space is left for the checkpoint of parts", SET, "applier_.staged_bytes() + ", "")
 mutation("the closing entry is proposed before the parts are applied", PARTS,

@@ -98,8 +98,7 @@ Status RemoteCommit::run(uint64_t name) {
     if (result.needs_pause()) client_.links().pause(deadline_);
     const bool has_time = Clock::now() < deadline_;
     const Status leased = has_time ? lease_again() : result.status;
-    if (terms_.is_gone && terms_.is_gone())
-      return {Code::kUnknown, "the guest process closed its connection"};
+    if (terms_.is_cancelled()) return {Code::kUnknown, "the guest process closed its connection"};
     if (has_time && leased.reason() == Reason::kDropped && retry_.may_be_committed())
       return outcome_after_drop(name, leased);
     if (!has_time || !leased)

@@ -9,12 +9,12 @@
 // ends with its last connection or lease.
 #pragma once
 
-#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/worker.h"
 #include "codec/sharing.h"
 #include "vfs/commit/committer.h"
 #include "vfs/lock/blocking_write_lock.h"
@@ -74,7 +74,7 @@ struct CommitTerms {
   uint64_t sent_term = 0;
   uint64_t sent_after = 0;
   // True if that process has lost its link. It may retry the transaction then, so this one must not.
-  std::function<bool()> is_gone{};
+  Cancel is_cancelled{};
   // Not 0: the application has asked for `name`. See TransactionName::after.
   uint64_t named_after = 0;
 };

@@ -115,7 +115,7 @@ Status TransactionStage::wait_for_space(const std::function<Status()>& attempt) 
   set_waiting_for(status.message());
   base::queue_log("cannot apply committed transactions on this node until space is available: " +
                   status.message());
-  while (status.code() == Code::kFull && is_running_()) {
+  while (status.code() == Code::kFull && !is_cancelled_()) {
     std::this_thread::sleep_for(limits_.space_interval);
     status = attempt();
   }

@@ -29,6 +29,7 @@
 #include <vector>
 
 #include "codec/base/mutex.h"
+#include "codec/base/worker.h"
 #include "vfs/commit/change_codec.h"
 #include "vfs/database/transaction_limits.h"
 #include "vfs/pages/frame_list.h"
@@ -43,14 +44,13 @@ struct LogPoint {
 
 class TransactionStage {
  public:
-  // `is_running`: false when the node has failed or stops; then nobody waits for disk space any more. Any
+  // `is_cancelled`: true when the node has failed or stops; then nobody waits for disk space any more. Any
   // thread.
-  TransactionStage(Files& files, std::string directory, const TransactionLimits& limits,
-                   std::function<bool()> is_running)
+  TransactionStage(Files& files, std::string directory, const TransactionLimits& limits, Cancel is_cancelled)
       : files_(files),
         directory_(std::move(directory)),
         limits_(limits),
-        is_running_(std::move(is_running)) {}
+        is_cancelled_(std::move(is_cancelled)) {}
 
   // Called when an entry of this term is applied.
   void enter_term(uint64_t term);
@@ -112,7 +112,7 @@ class TransactionStage {
   Files& files_;
   const std::string directory_;
   const TransactionLimits& limits_;
-  const std::function<bool()> is_running_;
+  const Cancel is_cancelled_;
   std::map<uint64_t, Set> sets_;  // open ones, by id
   mutable Mutex mutex_;
   std::optional<LogPoint> retention_point_ DQLITE_GUARDED_BY(mutex_);

@@ -16,7 +16,7 @@ bool is_zero(ByteView page) {
 }  // namespace
 
 Result<uint64_t> write_backup(Files& files, Database& database, const std::string& path,
-                              const std::function<Status()>& pause) {
+                              const Cancel& is_cancelled) {
   BackupFile file(files, path);
   DQLITE_TRY(file.begin(database.versions().file().path()));
   const StateScan* begun = nullptr;
@@ -32,9 +32,9 @@ Result<uint64_t> write_backup(Files& files, Database& database, const std::strin
   });
   begun = &scan;
   DQLITE_TRY(scan.begin());
-  Status status = scan.run([&] {
-    Status synced = file.maybe_sync();
-    return synced ? pause() : synced;
+  Status status = scan.run([&]() -> Status {
+    DQLITE_TRY(file.maybe_sync());
+    return is_cancelled() ? interrupted() : Status::ok();
   });
   if (!status) return status;
   if (scan.checksum() != scan.mark().checksum) {

@@ -10,21 +10,20 @@
 // Called on the application's thread; commits and checkpoints continue (vfs/database/state_scan.h).
 #pragma once
 
-#include <functional>
 #include <string>
 
+#include "codec/base/worker.h"
 #include "vfs/database/database.h"
 #include "vfs/os/files.h"
 
 namespace dqlite::vfs {
 
 // Returns the log index of the state that was written; 0: the database is not created yet, and the file is
-// empty. `pause` is called every so many pages, and ends the backup if it fails. After a failure nothing is
-// left over, except for a .part that another call writes.
+// empty. After a failure nothing is left over, except for a .part that another call writes.
 //
 // kFull: no disk space. kBusy: see StateScan::run. kCorrupt: this node's copy is damaged. kRefused: `path`
 // cannot be written, and the message says why.
 Result<uint64_t> write_backup(Files& files, Database& database, const std::string& path,
-                              const std::function<Status()>& pause);
+                              const Cancel& is_cancelled);
 
 }  // namespace dqlite::vfs

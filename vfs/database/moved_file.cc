@@ -33,7 +33,7 @@ Result<bool> complete_moved_file(Files& files, Database& database, const std::st
   DQLITE_TRY_VALUE(const std::string path, find_moved_file(files, directory, moved));
   if (path == file.path()) return false;  // it was moved back
   const std::string backup = SpillFile::new_path(node_directory);
-  DQLITE_TRY(write_backup(files, database, backup, Status::ok));
+  DQLITE_TRY(write_backup(files, database, backup, {}));
   Status replaced = files.copy_owner(path, backup);
   if (replaced && !is_path_of(files, path, moved)) replaced = {Code::kBusy, "it was moved again"};
   if (replaced) replaced = files.rename(backup, path);

@@ -115,7 +115,7 @@ Status DroppedCopies::write_copy(Database& database, bool is_current) {
   DQLITE_TRY(files_.make_directory(directory()));
   DQLITE_TRY(files_.sync_directory(node_directory_));
   if (database.file_lags() || database.is_quarantined() || !link(database, file_name)) {
-    const Result<uint64_t> written = write_backup(files_, database, path_of(file_name), Status::ok);
+    const Result<uint64_t> written = write_backup(files_, database, path_of(file_name), {});
     if (!written) file_name = incomplete;
     if (!written && !link(database, file_name)) return written.status();
   }

@@ -23,7 +23,7 @@ LogApplier::LogApplier(DatabaseSet& databases)
       catalog_(databases.catalog()),
       leadership_(databases.leadership()),
       stage_(databases.files(), databases.paths().node_directory, databases.limits(),
-             [this] { return databases_.replicator().node_state() != NodeState::kFailed; }) {}
+             [this] { return databases_.replicator().node_state() == NodeState::kFailed; }) {}
 
 void LogApplier::enter_term(uint64_t term) {
   stage_.enter_term(term);

@@ -273,16 +273,16 @@ void Repairer::resync_all() {
 
 // An outdated copy does not tell which state is new enough. The comparison does, and otherwise only the leader is trusted.
 Status Repairer::fetch_copy(Database& database, const Difference& difference) {
-  const auto is_running = [this] {
+  const auto is_stopping = [this] {
     MutexLock lock(mutex_);
-    return !stopping_;
+    return stopping_;
   };
   const bool knows_index = !databases_.catalog().is_outdated(database.id()) ||
                            (findings_ && findings_->offered.contains(database.id()));
   if (!knows_index && !(findings_ && findings_->has_older_member))
     return {Code::kNotFound, "no member that is reachable and up to date has a copy"};
   return Resync(databases_, database, {.was_served = difference.was_served, .asks_leader = !knows_index},
-                is_running)
+                is_stopping)
       .run();
 }
 

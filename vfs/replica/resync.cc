@@ -73,7 +73,7 @@ Status Resync::find_corrupt() {
   const uint64_t pages_at_once = std::max<uint64_t>(1, kFetchBytes / std::max<size_t>(1, size));
   Bytes run(pages_at_once * size);
   for (uint64_t first = 1; first <= record.page_count; first += pages_at_once) {
-    if (!is_running_()) return {Code::kBusy, "the node is shutting down"};
+    if (is_cancelled_()) return {Code::kBusy, "the node is shutting down"};
     const uint64_t count = std::min(pages_at_once, record.page_count - first + 1);
     if (file.read_run(static_cast<uint32_t>(first), std::span(run).first(count * size))) continue;
     for (uint64_t number = first; number < first + count; number++) {
@@ -116,7 +116,7 @@ Status Resync::fetch_missing() {
 }
 
 Status Resync::fetch(const std::vector<uint32_t>& page_numbers, FrameList& list) {
-  if (!is_running_()) return {Code::kBusy, "the node is shutting down"};
+  if (is_cancelled_()) return {Code::kBusy, "the node is shutting down"};
   DQLITE_TRY_VALUE(Bytes pages,
                    databases_.replicator().ask_others(
                        encode_question(ExportedPages{export_id_, page_numbers}), Clock::now() + kExportTime));

@@ -14,10 +14,10 @@
 // again. Used by the repairer, on its thread.
 #pragma once
 
-#include <functional>
 #include <map>
 #include <vector>
 
+#include "codec/base/worker.h"
 #include "vfs/replica/verification.h"
 
 namespace dqlite::vfs {
@@ -33,9 +33,12 @@ class Resync {
     bool asks_leader = false;  // true if no other member's state will do
   };
 
-  // `is_running`: false when the node is ending.
-  Resync(DatabaseSet& databases, Database& database, Options options, std::function<bool()> is_running)
-      : databases_(databases), database_(database), options_(options), is_running_(std::move(is_running)) {}
+  // `is_cancelled`: true when the node is ending.
+  Resync(DatabaseSet& databases, Database& database, Options options, Cancel is_cancelled)
+      : databases_(databases),
+        database_(database),
+        options_(options),
+        is_cancelled_(std::move(is_cancelled)) {}
 
   // Ok: the database is served again. kRefused: there is no other member. Other failures may be temporary.
   Status run();
@@ -52,7 +55,7 @@ class Resync {
   DatabaseSet& databases_;
   Database& database_;
   const Options options_;
-  const std::function<bool()> is_running_;
+  const Cancel is_cancelled_;
   uint64_t export_id_ = 0;
   StateSums sums_;
   // True for each page, by number, that is not in the file as its hash says; empty: not known yet.

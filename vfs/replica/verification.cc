@@ -18,7 +18,7 @@ Status unknown_answer() {
           "the member's response has a format that this build does not support; upgrade this node"};
 }
 
-CopyFinding verify_once(Database& database, const std::function<Status()>& pause) {
+CopyFinding verify_once(Database& database, const Cancel& is_cancelled) {
   CopyFinding finding;
   finding.name = database.name();
   Status first_fault;
@@ -35,7 +35,7 @@ CopyFinding verify_once(Database& database, const std::function<Status()>& pause
   finding.term = scan.mark().term;
   finding.pages = scan.mark().page_count;
   finding.expected = scan.mark().checksum;
-  finding.status = scan.run(pause);
+  finding.status = scan.run([&] { return is_cancelled() ? interrupted() : Status::ok(); });
   finding.found = scan.checksum();
   if (!finding.status) return finding;
   if (finding.wrong_pages > 0) {
@@ -63,12 +63,12 @@ void mark_difference(CopyFinding& finding) {
 
 }  // namespace
 
-CopyFinding verify_copy(Database& database, const std::function<Status()>& pause) {
+CopyFinding verify_copy(Database& database, const Cancel& is_cancelled) {
   CopyFinding finding;
   for (int i = 0; i < kAttempts; i++) {
-    Status paused;
-    finding = verify_once(database, [&] { return paused = pause(); });
-    if (finding.status.code() != Code::kBusy || !paused) break;
+    bool was_cancelled = false;
+    finding = verify_once(database, [&] { return was_cancelled = is_cancelled(); });
+    if (finding.status.code() != Code::kBusy || was_cancelled) break;
   }
   return finding;
 }

@@ -27,11 +27,11 @@
 //   01 00 | 02 | 07 00 00 00 00 00 00 00 | 03 00 00 00 | hash
 #pragma once
 
-#include <functional>
 #include <string>
 #include <variant>
 #include <vector>
 
+#include "codec/base/worker.h"
 #include "vfs/database/database.h"
 
 namespace dqlite::vfs {
@@ -53,8 +53,8 @@ struct CopyFinding {
   }
 };
 
-// Reads a whole copy again. `pause` is called every so many pages, and ends the reading if it fails.
-CopyFinding verify_copy(Database& database, const std::function<Status()>& pause);
+// Reads a whole copy again. `is_cancelled` is asked every so many pages.
+CopyFinding verify_copy(Database& database, const Cancel& is_cancelled);
 
 // Compares the findings of several members. Where two of them have different checksums at the same index,
 // those that are not the majority's become kCorrupt; all of them if there is no majority.

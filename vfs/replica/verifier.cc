@@ -134,10 +134,12 @@ Result<Bytes> Verifier::read_all() {
   std::vector<CopyFinding> findings;
   for (const SharedDatabase& database : databases_.databases()) {
     if (database->id() == 0) continue;
-    const auto read = [&] { return verify_copy(*database, [this] { return rest(); }); };
+    bool is_stopping = false;
+    const auto read = [&] { return verify_copy(*database, [&] { return is_stopping = !rest(); }); };
     CopyFinding finding = read();
     // Read once more, before the whole copy is given up.
     if (differs_somewhere(finding)) finding = read();
+    if (is_stopping) finding.status = {Code::kBusy, "the node is shutting down"};
     if (differs_somewhere(finding)) databases_.quarantine(*database, finding.status);
     if (!database->is_dropped()) findings.push_back(std::move(finding));
   }
@@ -170,18 +172,18 @@ Result<Bytes> Verifier::find_answer(const Question& question) {
                          : exports_.begin_export(*database, state->at_least);
 }
 
-Status Verifier::rest() {
+bool Verifier::rest() {
   const auto now = Clock::now();
   const auto until = now + std::min<Clock::duration>(now - rested_at_, kLongestRest);
   {
     MutexLock lock(mutex_);
     while (!stopping_ && wake_.wait_until(mutex_, until)) {
     }
-    if (stopping_) return {Code::kBusy, "the node is shutting down"};
+    if (stopping_) return false;
   }
   answer_short();
   rested_at_ = Clock::now();
-  return Status::ok();
+  return true;
 }
 
 }  // namespace dqlite::vfs

@@ -67,7 +67,8 @@ class Verifier {
   Result<Bytes> read_all();
   void answer_short();
   Result<Bytes> find_answer(const Question& question);
-  Status rest();
+  // Pauses a reading. Returns false if the verifier is stopping.
+  bool rest();
 
   DatabaseSet& databases_;
   std::atomic<bool> answers_{false};

@@ -163,7 +163,7 @@ bool GuestDatabase::follow(const std::shared_ptr<ReadLink>& link) {
   if (!known->is_current() || known->link() != link) (void)renew(known, Clock::now() + kFollowTime);
   known = newest();
   // A node that was restored or recovered may never reach the old index.
-  if (move_on() != known && node_.wait({sharing::Wait::kCaughtUp}, Clock::now(), [] { return false; }))
+  if (move_on() != known && node_.wait({sharing::Wait::kCaughtUp}, Clock::now(), [] { return true; }))
     known->is_caught_up = known->is_current();
   MutexLock lock(mutex_);
   return (is_dropped_ || shown_->is_current()) && superseded_.empty();

@@ -201,8 +201,7 @@ bool GuestNode::is_in_touch() {
 }
 
 template <typename Request>
-Result<sharing::Done> GuestNode::ask(const Request& request, Deadline deadline,
-                                     const std::function<bool()>& keeps_waiting) {
+Result<sharing::Done> GuestNode::ask(const Request& request, Deadline deadline, const Cancel& is_cancelled) {
   LinkPool& links = lease_client_.links();
   std::shared_ptr<Link> link;
   Status waiting;
@@ -231,27 +230,24 @@ Result<sharing::Done> GuestNode::ask(const Request& request, Deadline deadline,
     }
     if (link->is_broken())
       return Status(Code::kUnknown, "the process that ran the node exited before it responded");
-  } while (Clock::now() < deadline && (!keeps_waiting || keeps_waiting()));
+  } while (Clock::now() < deadline && !is_cancelled());
   return waiting ? Status(Code::kTimeout, host_.silence()) : waiting;
 }
 
-Result<Bytes> GuestNode::call(ByteView request, Deadline deadline,
-                              const std::function<bool()>& keeps_waiting) {
+Result<Bytes> GuestNode::call(ByteView request, Deadline deadline, const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(sharing::Done done,
-                   ask(sharing::Call{Bytes(request.begin(), request.end())}, deadline, keeps_waiting));
+                   ask(sharing::Call{Bytes(request.begin(), request.end())}, deadline, is_cancelled));
   return std::move(done.bytes);
 }
 
-Result<sharing::Done> GuestNode::wait(sharing::Wait request, Deadline deadline,
-                                      const std::function<bool()>& keeps_waiting) {
+Result<sharing::Done> GuestNode::wait(sharing::Wait request, Deadline deadline, const Cancel& is_cancelled) {
   const Deadline end = deadline + timings_.reply_margin;
   for (;; lease_client_.links().pause(end)) {
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now()).count();
     request.timeout_ms = static_cast<uint32_t>(std::max<int64_t>(left, 0));
-    Result<sharing::Done> done = ask(request, end, keeps_waiting);
+    Result<sharing::Done> done = ask(request, end, is_cancelled);
     if (done.status().code() != Code::kUnknown) return done;
-    if (Clock::now() >= end || (keeps_waiting && !keeps_waiting()))
-      return Status(Code::kTimeout, done.status().message());
+    if (Clock::now() >= end || is_cancelled()) return Status(Code::kTimeout, done.status().message());
   }
 }
 
@@ -273,11 +269,11 @@ Status GuestNode::commit(std::span<CommitPart> parts, const CommitTerms& terms) 
 // The busy handler lets other threads of an interpreter run, one of which may be the reader in the way.
 Status GuestNode::checkpoint(Deadline deadline, const BusyHandler& busy_handler) {
   bool may_wait = static_cast<bool>(busy_handler);
-  const auto keeps_waiting = [&] {
+  const Cancel never_cancels = [&] {
     may_wait = may_wait && busy_handler();
-    return true;
+    return false;
   };
-  return wait({sharing::Wait::kCheckpoint}, deadline, keeps_waiting).status();
+  return wait({sharing::Wait::kCheckpoint}, deadline, never_cancels).status();
 }
 
 // Does not wait for the next host, which makes no checkpoint in its first second [G8].

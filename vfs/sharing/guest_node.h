@@ -4,13 +4,13 @@
 
 #include <atomic>
 #include <chrono>
-#include <functional>
 #include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/worker.h"
 #include "vfs/access/lease_client.h"
 #include "vfs/access/node_access.h"
 #include "vfs/access/weak_map.h"
@@ -51,9 +51,9 @@ class GuestNode final : public NodeAccess {
 
   // --- for the extension ---
   // Has LeaseService::call answer `request`, and waits for a host if there is none. kTimeout: there was none
-  // by `deadline`, or it did not answer by then or while `keeps_waiting`, which is asked every 20 ms. kUnknown: it
+  // by `deadline`, or it did not answer by then or before `is_cancelled`, which is asked every 20 ms. kUnknown: it
   // ended before it answered.
-  Result<Bytes> call(ByteView request, Deadline deadline, const std::function<bool()>& keeps_waiting = {});
+  Result<Bytes> call(ByteView request, Deadline deadline, const Cancel& is_cancelled = {});
   // Keeps in touch with the host until `deadline`: moves the databases to a new generation, and frees old ones. One
   // thread calls this again and again. False, at once: no host is there, or it has just ended.
   bool watch_host(Deadline deadline);
@@ -108,16 +108,14 @@ class GuestNode final : public NodeAccess {
   void note_answer() { answers_++; }
   Result<std::shared_ptr<Mapping>> map(const std::string& name, uint64_t id, Deadline deadline);
   // Asks the host, and the next one if that ends meanwhile. kTimeout: none answered.
-  Result<sharing::Done> wait(sharing::Wait request, Deadline deadline,
-                             const std::function<bool()>& keeps_waiting = {});
+  Result<sharing::Done> wait(sharing::Wait request, Deadline deadline, const Cancel& is_cancelled = {});
   // Called when a connection is closed or has moved.
   void connection_left();
 
  private:
   Result<std::shared_ptr<ReadLink>> read_link(Deadline deadline);
   template <typename Request>
-  Result<sharing::Done> ask(const Request& request, Deadline deadline,
-                            const std::function<bool()>& keeps_waiting);
+  Result<sharing::Done> ask(const Request& request, Deadline deadline, const Cancel& is_cancelled);
   std::shared_ptr<GuestDatabase> find(const std::string& name);
   Result<std::shared_ptr<GuestDatabase>> open(const std::string& name, uint64_t id, int timeout_ms);
   std::vector<std::shared_ptr<GuestDatabase>> databases();

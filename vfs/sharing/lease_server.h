@@ -3,13 +3,13 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <list>
 #include <map>
 #include <memory>
 #include <string>
 #include <thread>
 
+#include "codec/base/worker.h"
 #include "vfs/link/link.h"
 #include "vfs/sharing/guest_refusals.h"
 #include "vfs/sharing/lease_table.h"
@@ -49,8 +49,8 @@ class LeaseService {
   virtual ~LeaseService() = default;
   // Checks the hello of a follower. kBusy: it may retry.
   virtual Status admit_member(const sharing::Hello& hello) = 0;
-  // Answers GuestNode::call. `is_gone` returns true when nobody waits for the reply any more.
-  virtual Result<Bytes> call(ByteView request, const std::function<bool()>& is_gone) = 0;
+  // Answers GuestNode::call. `is_cancelled` returns true when nobody waits for the reply any more.
+  virtual Result<Bytes> call(ByteView request, const Cancel& is_cancelled) = 0;
 };
 
 class LeaseServer {

@@ -7,7 +7,7 @@ namespace dqlite::extension::archive {
 HistoryReader::HistoryReader(ReplayOptions options)
     : options_(std::move(options)),
       counter_({.create_file = [this] { return create_scratch_file(options_.scratch_directory); },
-                .pause = [this] { return pause(); }}) {}
+                .is_cancelled = [this] { return is_cancelled(); }}) {}
 
 Status HistoryReader::begin(ObjectStore& objects, const RestorePlan& plan) {
   cluster_ = plan.branch.cluster();
@@ -26,7 +26,7 @@ Status HistoryReader::begin(ObjectStore& objects, const RestorePlan& plan) {
 Result<std::optional<HistoryRow>> HistoryReader::next() {
   while (rows_.empty()) {
     if (replay_->is_at_end()) return std::optional<HistoryRow>();
-    DQLITE_TRY(pause());
+    if (is_cancelled()) return interrupted();
     DQLITE_TRY(replay_->advance_to(replay_->index() + 1));
   }
   std::optional<HistoryRow> row = std::move(rows_.front());
@@ -59,8 +59,8 @@ Status HistoryReader::add_rows(DatabaseImage& image, uint32_t page_count, raft::
   return Status::ok();
 }
 
-Status HistoryReader::pause() {
-  return ++pause_count_ % 256 == 0 && options_.is_cancelled() ? cancelled() : Status::ok();
+bool HistoryReader::is_cancelled() {
+  return ++cancel_checks_ % 256 == 0 && options_.is_cancelled();
 }
 
 }  // namespace dqlite::extension::archive

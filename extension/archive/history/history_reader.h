@@ -38,14 +38,14 @@ class HistoryReader : private ReplayObserver {
   Status committed(DatabaseImage& image, raft::Index index, UtcTime time) override;
   Status dropping(DatabaseImage& image, raft::Index index, UtcTime time) override;
   Status add_rows(DatabaseImage& image, uint32_t page_count, raft::Index index, UtcTime time);
-  Status pause();
+  bool is_cancelled();
 
   ReplayOptions options_;
   raft::ClusterId cluster_{};
   RowCounter counter_;
   std::unique_ptr<Replay> replay_;
   std::deque<HistoryRow> rows_;
-  uint64_t pause_count_ = 0;
+  uint64_t cancel_checks_ = 0;
   bool has_found_database_ = false;
 };
 

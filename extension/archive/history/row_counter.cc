@@ -100,7 +100,7 @@ Status DuplicateCounter::read_block(Run& run) {
   run.block.resize(std::min(kBlockBytes, run.end - run.offset) / sizeof(uint64_t));
   run.position = 0;
   if (run.block.empty()) return Status::ok();
-  DQLITE_TRY(scratch_.pause());
+  if (scratch_.is_cancelled()) return interrupted();
   const std::span<uint8_t> bytes = bytes_of_hashes(run.block);
   return read_scratch(*file_, std::exchange(run.offset, run.offset + bytes.size()), bytes);
 }
@@ -135,11 +135,11 @@ Status RowCounter::page_changing(uint32_t number, ByteView previous) {
 
 Status RowCounter::open_states(uint32_t page_count, const ReadPage& read) {
   const auto read_after = [this, &read](uint32_t number) -> Result<SharedBytes> {
-    DQLITE_TRY(scratch_.pause());
+    if (scratch_.is_cancelled()) return interrupted();
     return read(number);
   };
   const auto read_before = [this, &read](uint32_t number) -> Result<SharedBytes> {
-    DQLITE_TRY(scratch_.pause());
+    if (scratch_.is_cancelled()) return interrupted();
     Result<SharedBytes> saved = saved_.find(number);
     return saved && *saved == nullptr ? read(number) : saved;
   };

@@ -23,6 +23,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "codec/base/worker.h"
 #include "extension/archive/history/btree.h"
 #include "vfs/os/files.h"
 
@@ -32,8 +33,7 @@ namespace dqlite::extension::archive {
 // files. One thread.
 struct Scratch {
   std::function<Result<std::shared_ptr<vfs::DataFile>>()> create_file;
-  // Called for each page or block that is read. An error ends the comparison.
-  std::function<Status()> pause = [] { return Status::ok(); };
+  Cancel is_cancelled{};          // asked for each page or block that is read
   size_t memory_bytes = 8 << 20;  // for each of the classes below
 };
 

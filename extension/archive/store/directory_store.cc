@@ -102,7 +102,7 @@ Status DirectoryStore::check_root() const {
   return {Code::kIo, file_failure("use the directory", root_, errno).message() + "; create or mount it"};
 }
 
-Status DirectoryStore::put(const std::string& name, ByteView bytes, const IsCancelled&) {
+Status DirectoryStore::put(const std::string& name, ByteView bytes, const Cancel&) {
   DQLITE_TRY_VALUE(const uint64_t random, base::random_number());
   const std::string temporary = kTemporaryPrefix + std::to_string(random);
   const std::optional<base::Writers> writers = base::writers_of(root_);
@@ -114,7 +114,7 @@ Status DirectoryStore::put(const std::string& name, ByteView bytes, const IsCanc
   return root ? file_failure("write", path_of(name), error) : root;
 }
 
-Result<Bytes> DirectoryStore::get(const std::string& name, const IsCancelled&) {
+Result<Bytes> DirectoryStore::get(const std::string& name, const Cancel&) {
   Result<Bytes> bytes = read_whole_file(path_of(name), kMostObjectBytes);
   if (bytes) return bytes;
   const Status root = check_root();
@@ -122,7 +122,7 @@ Result<Bytes> DirectoryStore::get(const std::string& name, const IsCancelled&) {
 }
 
 // The folder is synced so that deletions survive a crash in their order: a head must not outlive its parts.
-Status DirectoryStore::remove(const std::string& name, const IsCancelled&) {
+Status DirectoryStore::remove(const std::string& name, const Cancel&) {
   const std::string path = path_of(name);
   if (::unlink(path.c_str()) != 0)
     return errno == ENOENT ? check_root() : file_failure("delete", path, errno);
@@ -132,14 +132,14 @@ Status DirectoryStore::remove(const std::string& name, const IsCancelled&) {
 }
 
 Status DirectoryStore::list(const std::string& prefix, const std::string& after, const Visit& visit,
-                            const IsCancelled& is_cancelled) {
+                            const Cancel& is_cancelled) {
   const std::string folder = path_of(prefix);
   int error = 0;
   const std::vector<std::string> entries = names_without_holes(folder, error);
   if (error != 0) return error == ENOENT ? check_root() : file_failure("list", folder, error);
   const bool may_descend = std::count(prefix.begin(), prefix.end(), '/') < kMostFolderLevels;
   for (const std::string& entry : entries) {
-    if (is_cancelled && is_cancelled()) return cancelled();
+    if (is_cancelled()) return interrupted();
     if (entry.starts_with(kTemporaryPrefix)) remove_if_abandoned(folder, entry);
     if (!is_object_name(entry)) continue;
     const std::string name = prefix + entry;

@@ -8,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "codec/base/worker.h"
 #include "extension/archive/store/store.h"
 
 namespace dqlite::extension::archive {
@@ -16,12 +17,12 @@ class DirectoryStore final : public Store {
  public:
   explicit DirectoryStore(std::string root) : root_(std::move(root)) {}
 
-  Status put(const std::string& name, ByteView bytes, const IsCancelled& is_cancelled) override;
-  Result<Bytes> get(const std::string& name, const IsCancelled& is_cancelled) override;
-  Status remove(const std::string& name, const IsCancelled& is_cancelled) override;
+  Status put(const std::string& name, ByteView bytes, const Cancel& is_cancelled) override;
+  Result<Bytes> get(const std::string& name, const Cancel& is_cancelled) override;
+  Status remove(const std::string& name, const Cancel& is_cancelled) override;
   // Also removes the temporary files that killed writers have left.
   Status list(const std::string& prefix, const std::string& after, const Visit& visit,
-              const IsCancelled& is_cancelled) override;
+              const Cancel& is_cancelled) override;
   [[nodiscard]] std::string description() const override { return root_; }
 
  private:

@@ -162,7 +162,7 @@ class HttpConnection {
   // Sends a request, and receives until `parser` is complete. It receives while it sends, because a server may refuse a
   // request without reading its body.
   Status exchange(std::string_view head, ByteView body, ResponseParser& parser,
-                  std::chrono::milliseconds timeout, const IsCancelled& is_cancelled);
+                  std::chrono::milliseconds timeout, const Cancel& is_cancelled);
   // True if the last exchange has succeeded, was recent, and has left the connection fit for another.
   [[nodiscard]] bool is_reusable() const { return Clock::now() < reusable_until_ && socket_.is_ours(); }
 
@@ -192,7 +192,7 @@ HttpConnection::HttpConnection(int socket, std::optional<raft::tls::HttpsChannel
 }
 
 Status HttpConnection::exchange(std::string_view head, ByteView body, ResponseParser& parser,
-                                std::chrono::milliseconds timeout, const IsCancelled& is_cancelled) {
+                                std::chrono::milliseconds timeout, const Cancel& is_cancelled) {
   head_ = as_bytes(head);
   body_ = body;
   reusable_until_ = {};
@@ -211,7 +211,7 @@ Status HttpConnection::exchange(std::string_view head, ByteView body, ResponsePa
       deadline = timeout + std::min(now, began + std::chrono::milliseconds(moved / kLeastBytesPerMs));
     }
     if (parser.is_complete() || now < next_check) continue;
-    if (is_cancelled && is_cancelled()) return cancelled();
+    if (is_cancelled()) return interrupted();
     if (now >= deadline) return {Code::kTimeout, "timed out: the server is not responding, or is too slow"};
     next_check = now + kCancelCheckInterval;
   }
@@ -264,7 +264,7 @@ HttpClient::HttpClient(Options options) : options_(std::move(options)) {}
 HttpClient::~HttpClient() = default;
 
 Result<HttpResponse> HttpClient::request(std::string_view head, ByteView body, size_t most_response_bytes,
-                                         const IsCancelled& is_cancelled) {
+                                         const Cancel& is_cancelled) {
   Result<std::unique_ptr<HttpConnection>> connection = take_idle();
   if (*connection == nullptr) connection = connect(is_cancelled);
   DQLITE_TRY(connection);
@@ -296,7 +296,7 @@ std::unique_ptr<HttpConnection> HttpClient::take_idle() {
   return newest;
 }
 
-Result<std::unique_ptr<HttpConnection>> HttpClient::connect(const IsCancelled& is_cancelled) {
+Result<std::unique_ptr<HttpConnection>> HttpClient::connect(const Cancel& is_cancelled) {
   std::optional<raft::tls::HttpsChannel> tls;
   if (options_.uses_tls) {
     const Result<raft::tls::HttpsTrust> trusted = trust();
@@ -305,9 +305,8 @@ Result<std::unique_ptr<HttpConnection>> HttpClient::connect(const IsCancelled& i
                     "no certificate authorities: " + trusted.status().message() + "; check ca=");
     DQLITE_TRY_VALUE(tls, raft::tls::HttpsChannel::begin(*trusted, options_.server.host));
   }
-  const Result<int> socket = connect_to(options_.server.text(), Clock::now() + options_.timeout, [&] {
-    return is_cancelled && is_cancelled() ? cancelled() : Status::ok();
-  });
+  const Result<int> socket =
+      connect_to(options_.server.text(), Clock::now() + options_.timeout, is_cancelled);
   if (socket) return std::make_unique<HttpConnection>(base::above_standard_streams(*socket), std::move(tls));
   if (socket.status().code() == Code::kNoQuorum) return Status(Code::kIo, socket.status().message());
   return socket.status();

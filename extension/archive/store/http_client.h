@@ -14,6 +14,7 @@
 
 #include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/worker.h"
 #include "codec/bytes.h"
 #include "extension/archive/store/store.h"
 #include "raft/net/address.h"
@@ -76,11 +77,11 @@ class HttpClient {
 
   // `head` ends with its empty line. kIo: the connection has failed, and a new one may succeed.
   Result<HttpResponse> request(std::string_view head, ByteView body, size_t most_response_bytes,
-                               const IsCancelled& is_cancelled);
+                               const Cancel& is_cancelled);
 
  private:
   std::unique_ptr<HttpConnection> take_idle();
-  Result<std::unique_ptr<HttpConnection>> connect(const IsCancelled& is_cancelled);
+  Result<std::unique_ptr<HttpConnection>> connect(const Cancel& is_cancelled);
   Result<raft::tls::HttpsTrust> trust();
 
   const Options options_;

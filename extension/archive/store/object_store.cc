@@ -100,8 +100,7 @@ bool ObjectStore::is_outdated() const {
   return !text || *text != file_text_;
 }
 
-Result<uint64_t> ObjectStore::write(const std::string& name, ByteView content,
-                                    const IsCancelled& is_cancelled) {
+Result<uint64_t> ObjectStore::write(const std::string& name, ByteView content, const Cancel& is_cancelled) {
   const Status too_large(Code::kInvalid, "cannot write " + name + ": the object is too large");
   if (content.size() > kMostObjectBytes) return too_large;
   std::array<uint8_t, 32> salt{};
@@ -126,13 +125,13 @@ Result<Bytes> ObjectStore::unpack(const std::string& name, ByteView stored) cons
   return content;
 }
 
-Result<Bytes> ObjectStore::fetch(const std::string& name, const IsCancelled& is_cancelled) {
+Result<Bytes> ObjectStore::fetch(const std::string& name, const Cancel& is_cancelled) {
   Result<Bytes> stored = store_->get(name, is_cancelled);
   if (stored.status().code() == Code::kRefused) return Status(Code::kIo, stored.status().message());
   return stored;
 }
 
-Result<Bytes> ObjectStore::read(const std::string& name, const IsCancelled& is_cancelled) {
+Result<Bytes> ObjectStore::read(const std::string& name, const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const Bytes stored, fetch(name, is_cancelled));
   return unpack(name, stored);
 }

@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 
+#include "codec/base/worker.h"
 #include "extension/archive/store/settings.h"
 #include "extension/archive/store/store.h"
 
@@ -23,13 +24,13 @@ class ObjectStore {
   [[nodiscard]] Store& store() { return *store_; }
 
   // Returns the size of the object in the store.
-  Result<uint64_t> write(const std::string& name, ByteView content, const IsCancelled& is_cancelled);
+  Result<uint64_t> write(const std::string& name, ByteView content, const Cancel& is_cancelled);
   // Like `Store::get`, but a refusal is kIo, because it says nothing about the object.
-  Result<Bytes> fetch(const std::string& name, const IsCancelled& is_cancelled);
+  Result<Bytes> fetch(const std::string& name, const Cancel& is_cancelled);
   // Returns the content of what `fetch` has returned. kCorrupt: the object is damaged, or has another name than it
   // was written with. kRefused: the settings lack its key. kUnsupported: a later version has written it.
   [[nodiscard]] Result<Bytes> unpack(const std::string& name, ByteView stored) const;
-  Result<Bytes> read(const std::string& name, const IsCancelled& is_cancelled);
+  Result<Bytes> read(const std::string& name, const Cancel& is_cancelled);
 
  private:
   const Settings settings_;

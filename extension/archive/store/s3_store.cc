@@ -42,21 +42,21 @@ std::string S3Store::description() const {
   return settings_.store.substr(0, settings_.store.find_last_not_of('/') + 1);
 }
 
-Status S3Store::put(const std::string& name, ByteView bytes, const IsCancelled& is_cancelled) {
+Status S3Store::put(const std::string& name, ByteView bytes, const Cancel& is_cancelled) {
   return send("write", name, {"PUT", bucket_.prefix + name, {}, bytes}, is_cancelled).status();
 }
 
-Result<Bytes> S3Store::get(const std::string& name, const IsCancelled& is_cancelled) {
+Result<Bytes> S3Store::get(const std::string& name, const Cancel& is_cancelled) {
   return send("read", name, {"GET", bucket_.prefix + name}, is_cancelled);
 }
 
-Status S3Store::remove(const std::string& name, const IsCancelled& is_cancelled) {
+Status S3Store::remove(const std::string& name, const Cancel& is_cancelled) {
   const Status status = send("delete", name, {"DELETE", bucket_.prefix + name}, is_cancelled).status();
   return status.code() == Code::kNotFound ? Status::ok() : status;
 }
 
 Status S3Store::list(const std::string& prefix, const std::string& after, const Visit& visit,
-                     const IsCancelled& is_cancelled) {
+                     const Cancel& is_cancelled) {
   const std::string key_prefix = bucket_.prefix + prefix;
   const std::string context = "cannot list " + description() + "/" + prefix;
   S3Request request{"GET", "", {{"list-type", "2"}, {"prefix", key_prefix}}};
@@ -87,28 +87,28 @@ Status S3Store::list(const std::string& prefix, const std::string& after, const 
 }
 
 Result<Bytes> S3Store::send(const char* action, const std::string& name, const S3Request& request,
-                            const IsCancelled& is_cancelled) {
+                            const Cancel& is_cancelled) {
   Result<HttpResponse> response = send_with_retries(request, is_cancelled);
   const int success = request.method == "GET" ? 200 : 204;
   if (response && (response->status == 200 || response->status == success)) return std::move(response->body);
   const Status failure = response ? refusal(request, *response) : response.status();
-  if (failure.code() == cancelled().code()) return failure;
+  if (failure.code() == interrupted().code()) return failure;
   // A host without an address, or a malformed response, is not the caller's mistake.
   return Status(
       failure.code() == Code::kInvalid ? Code::kIo : failure.code(),
       std::string("cannot ") + action + " " + description() + "/" + name + ": " + failure.message());
 }
 
-Result<HttpResponse> S3Store::send_with_retries(const S3Request& request, const IsCancelled& is_cancelled) {
+Result<HttpResponse> S3Store::send_with_retries(const S3Request& request, const Cancel& is_cancelled) {
   const size_t most_bytes =
       request.method == "GET" && !request.key.empty() ? kMostObjectBytes : kMostXmlBytes;
   const std::string head = signed_head(settings_, bucket_, request, std::time(nullptr));
   for (size_t retry = 0;; retry++) {
-    if (is_cancelled && is_cancelled()) return cancelled();
+    if (is_cancelled()) return interrupted();
     Result<HttpResponse> response = client_.request(head, request.body, most_bytes, is_cancelled);
     if (retry == std::size(kRetrySteps) || !is_worth_retrying(response)) return response;
     for (int step = 0; step < kRetrySteps[retry]; step++) {
-      if (is_cancelled && is_cancelled()) return cancelled();
+      if (is_cancelled()) return interrupted();
       std::this_thread::sleep_for(kRetryStep);
     }
   }

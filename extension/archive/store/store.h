@@ -13,16 +13,10 @@
 #include <string_view>
 
 #include "codec/base/status.h"
+#include "codec/base/worker.h"
 #include "codec/bytes.h"
 
 namespace dqlite::extension::archive {
-
-// Asked on the calling thread, at least ten times a second while a call waits for the network.
-using IsCancelled = std::function<bool()>;
-
-inline Status cancelled() {
-  return {Code::kBusy, "interrupted"};
-}
 
 // No object is larger, either as it is stored or decompressed.
 constexpr size_t kMostObjectBytes = 32 << 20;
@@ -34,15 +28,15 @@ class Store {
 
   virtual ~Store() = default;
   // Durable on return. After a failure the object may exist.
-  virtual Status put(const std::string& name, ByteView bytes, const IsCancelled& is_cancelled) = 0;
+  virtual Status put(const std::string& name, ByteView bytes, const Cancel& is_cancelled) = 0;
   // kNotFound: the store answers, and has no such object.
-  virtual Result<Bytes> get(const std::string& name, const IsCancelled& is_cancelled) = 0;
+  virtual Result<Bytes> get(const std::string& name, const Cancel& is_cancelled) = 0;
   // Ok if there is no such object.
-  virtual Status remove(const std::string& name, const IsCancelled& is_cancelled) = 0;
+  virtual Status remove(const std::string& name, const Cancel& is_cancelled) = 0;
   // Visits, in any order, the objects whose names begin with `prefix` and sort after `after`. The prefix is empty or
   // ends with '/'. A directory or bucket that does not exist is an error, and not an empty store.
   virtual Status list(const std::string& prefix, const std::string& after, const Visit& visit,
-                      const IsCancelled& is_cancelled) = 0;
+                      const Cancel& is_cancelled) = 0;
   // The path or the URL, for messages.
   [[nodiscard]] virtual std::string description() const = 0;
 };

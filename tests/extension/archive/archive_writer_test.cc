@@ -32,7 +32,7 @@ TEST_GROUP(ArchiveWriter) {
     for (Member& member : cluster.members) CHECK_IS("", member.warnings() + member.state().problem);
   }
   size_t spans() {
-    return list_spans(world.objects, [] { return false; })->size();
+    return list_spans(world.objects, {})->size();
   }
   size_t count(const std::string& folder) {
     return store.names("/" + folder + "/").size();
@@ -168,7 +168,7 @@ TEST(ArchiveWriter, a_base_is_begun_anew_when_the_key_changes) {
   cluster.leader().renew_settings(encrypted);
   world.now += 1s;
   CHECK_SUCCEEDS(cluster.leader().archive_now());
-  CHECK_IS("", list_spans(*encrypted, [] { return false; })->at(0).drill_problem);
+  CHECK_IS("", list_spans(*encrypted, {})->at(0).drill_problem);
 }
 
 TEST(ArchiveWriter, a_member_that_may_not_read_reports_that_and_writes_no_base) {
@@ -280,7 +280,7 @@ TEST(ArchiveWriter, a_failed_drill_deletes_nothing_causes_a_base_and_makes_all_m
     cluster.run(10s);
     cluster.work_for(24h);
     check_all_warn("the archive's drill has failed");
-    CHECK_HAS("has failed", list_spans(world.objects, [] { return false; })->back().drill_problem);
+    CHECK_HAS("has failed", list_spans(world.objects, {})->back().drill_problem);
     for (const std::string& name : before) CHECK(store.objects.contains(name));
     CHECK_IS("right", cluster.restores("latest", cluster.last()));
     cluster.work_for(24h);

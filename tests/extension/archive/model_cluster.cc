@@ -57,11 +57,11 @@ Status MemoryStore::serve(const std::string& verb, const std::function<void()>& 
   return met == Fault::kNone ? Status::ok() : Status(Code::kRefused, "the store does not " + verb);
 }
 
-Status MemoryStore::put(const std::string& name, ByteView bytes, const IsCancelled&) {
+Status MemoryStore::put(const std::string& name, ByteView bytes, const Cancel&) {
   return serve("put", [&] { objects[name].assign(bytes.begin(), bytes.end()); });
 }
 
-Result<Bytes> MemoryStore::get(const std::string& name, const IsCancelled&) {
+Result<Bytes> MemoryStore::get(const std::string& name, const Cancel&) {
   Result<Bytes> bytes = Status(Code::kNotFound, name + " does not exist");
   const Status served = serve("get", [&] {
     if (objects.contains(name)) bytes = objects[name];
@@ -69,12 +69,12 @@ Result<Bytes> MemoryStore::get(const std::string& name, const IsCancelled&) {
   return served ? bytes : served;
 }
 
-Status MemoryStore::remove(const std::string& name, const IsCancelled&) {
+Status MemoryStore::remove(const std::string& name, const Cancel&) {
   return serve("remove", [&] { objects.erase(name); });
 }
 
 Status MemoryStore::list(const std::string& prefix, const std::string& after, const Visit& visit,
-                         const IsCancelled&) {
+                         const Cancel&) {
   return serve("list", [&] {
     for (const auto& [name, bytes] : objects) {
       if (name.starts_with(prefix) && name > after) (void)visit(name, bytes.size());
@@ -93,7 +93,7 @@ std::vector<std::string> MemoryStore::names(const std::string& containing) const
 World::World(const Settings& settings) : objects(settings, std::unique_ptr<Store>(store)) {}
 
 Result<std::map<std::string, Bytes>> World::restore(const std::string& at) {
-  Result<RestorePlan> plan = plan_restore(objects, at, [] { return false; });
+  Result<RestorePlan> plan = plan_restore(objects, at, {});
   if (!plan) return plan.status();
   std::map<std::string, std::shared_ptr<vfs::DataFile>> files;
   const auto open = [&](const std::string& name) {
@@ -118,7 +118,7 @@ Member::Member(ModelCluster& cluster, size_t rank) : cluster_(cluster), rank_(ra
 void Member::restart() {
   writer_.reset();
   monitor = std::make_unique<ArchiveMonitor>();
-  writer_ = std::make_unique<ArchiveWriter>(*this, *monitor, [] { return false; });
+  writer_ = std::make_unique<ArchiveWriter>(*this, *monitor, Cancel());
   renew_settings();
 }
 

@@ -21,11 +21,11 @@ class MemoryStore final : public Store {
  public:
   enum class Fault : uint8_t { kNone, kRefused, kAnswerLost };
 
-  Status put(const std::string& name, ByteView bytes, const IsCancelled&) override;
-  Result<Bytes> get(const std::string& name, const IsCancelled&) override;
-  Status remove(const std::string& name, const IsCancelled&) override;
+  Status put(const std::string& name, ByteView bytes, const Cancel&) override;
+  Result<Bytes> get(const std::string& name, const Cancel&) override;
+  Status remove(const std::string& name, const Cancel&) override;
   Status list(const std::string& prefix, const std::string& after, const Visit& visit,
-              const IsCancelled&) override;
+              const Cancel&) override;
   [[nodiscard]] std::string description() const override { return "the model's store"; }
 
   [[nodiscard]] std::vector<std::string> names(const std::string& containing = "") const;

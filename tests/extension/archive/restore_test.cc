@@ -34,7 +34,7 @@ TEST(ArchiveRestore, every_position_of_a_random_history_is_restored_byte_for_byt
   }
   CHECK_SUCCEEDS(cluster.leader().archive_now());
   CHECK(world.store->names("/base/").size() > 3);
-  const Result<std::vector<Span>> spans = list_spans(world.objects, [] { return false; });
+  const Result<std::vector<Span>> spans = list_spans(world.objects, {});
   CHECK_EQUAL(1, spans->size());
   CHECK_IS(cluster.position(cluster.last()), spans->front().position);
   const raft::Index first =
@@ -178,11 +178,9 @@ TEST(ArchiveRestore, a_running_cluster_that_is_idle_is_not_given_the_state_of_it
   ModelCluster copy(world, 2);
   write_pieces(copy, 2);
   for (const std::string& at : {std::string("latest"), time_text(world.now - 5s)}) {
-    const Result<RestorePlan> plan = plan_restore(
-        world.objects, at, [] { return false; }, cluster.log.cluster.text());
+    const Result<RestorePlan> plan = plan_restore(world.objects, at, {}, cluster.log.cluster.text());
     CHECK_HAS("choose the position " + cluster.position(cluster.last()), plan.status().message());
-    CHECK_SUCCEEDS(plan_restore(
-        world.objects, at, [] { return false; }, copy.log.cluster.text()));
+    CHECK_SUCCEEDS(plan_restore(world.objects, at, {}, copy.log.cluster.text()));
   }
 }
 
@@ -201,7 +199,7 @@ TEST(ArchiveRestore, a_clone_in_the_same_term_is_noticed_by_the_restore_and_by_t
 
 TEST(ArchiveRestore, a_history_begins_with_the_archive_and_does_not_pass_over_a_gap) {
   const auto from = [this](const std::string& text) {
-    const Result<RestorePlan> plan = plan_history(world.objects, text, "latest", [] { return false; });
+    const Result<RestorePlan> plan = plan_history(world.objects, text, "latest", {});
     return plan ? std::to_string(plan->from) : plan.status().message();
   };
   const raft::Index first = write_pieces(cluster, 1);

@@ -19,10 +19,9 @@ using PlainPages = std::vector<SharedBytes>;
 class CountedStates {
  public:
   explicit CountedStates(size_t memory_bytes = Scratch().memory_bytes)
-      : counter_(
-            {.create_file = [this] { return create_file(); },
-             .pause = [this] { return ++reads > most_reads ? Status(Code::kBusy, "paused") : Status::ok(); },
-             .memory_bytes = memory_bytes}) {}
+      : counter_({.create_file = [this] { return create_file(); },
+                  .is_cancelled = [this] { return ++reads > most_reads; },
+                  .memory_bytes = memory_bytes}) {}
 
   Result<std::vector<TableChange>> change_to(const PlainPages& pages) {
     reads = 0;
@@ -296,7 +295,7 @@ TEST(RowCounter, a_small_transaction_reads_few_pages_of_a_large_table) {
   states.most_reads = 40;
   CHECK_IS("t +0 ~1 -0; ", after("UPDATE t SET v = upper(v) WHERE k = 2002"));
   CHECK_IS("w +1 ~0 -1; ", after("UPDATE w SET v = upper(v) WHERE k = 2002"));
-  CHECK_IS("paused", after("DELETE FROM w").substr(std::string("table w: ").size()));
+  CHECK_IS("interrupted", after("DELETE FROM w").substr(std::string("table w: ").size()));
 }
 
 TEST(RowCounter, a_renamed_table_has_no_changed_rows) {

@@ -106,9 +106,8 @@ TEST(HostConnector, says_why_when_all_refuse_or_are_silent) {
 }
 
 TEST(HostConnector, stops_when_the_caller_cancels) {
-  const Pause interrupted = [] { return Status(Code::kBusy, "interrupted"); };
   fails(Code::kBusy, "interrupted",
-        connect_to_any("db1:9001", {silent()}, Clock::now() + kLong, interrupted));
+        connect_to_any("db1:9001", {silent()}, Clock::now() + kLong, [] { return true; }));
 }
 
 TEST(HostConnector, an_address_is_taken_as_people_write_it) {

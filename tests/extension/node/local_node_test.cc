@@ -13,7 +13,7 @@ namespace {
 
 struct NoLeaseService : vfs::LeaseService {
   Status admit_member(const codec::sharing::Hello&) override { return Status::ok(); }
-  Result<Bytes> call(ByteView, const std::function<bool()>&) override { return Bytes(); }
+  Result<Bytes> call(ByteView, const Cancel&) override { return Bytes(); }
 };
 
 std::string warnings_of(LocalNode& node) {

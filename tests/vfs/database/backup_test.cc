@@ -18,26 +18,18 @@ using namespace dqlite;
 using namespace dqlite::vfs;
 using namespace dqlite::vfs::test;
 
-namespace {
-
-Status without_pause() {
-  return Status::ok();
-}
-
-}  // namespace
-
 TEST_GROUP(Backup) {
   TemporaryDirectory directory;
   TemporaryDirectory target;
   std::string path = target.path() + "/copy.db";
 
   uint64_t back_up(TestNode & node, const std::string& name = "app.db") {
-    Result<uint64_t> index = write_backup(posix_files(), node.database(name), path, without_pause);
+    Result<uint64_t> index = write_backup(posix_files(), node.database(name), path, {});
     if (!index) FAIL(index.status().message().c_str());
     return *index;
   }
   std::string refusal(TestNode & node) {
-    Result<uint64_t> index = write_backup(posix_files(), node.database(), path, without_pause);
+    Result<uint64_t> index = write_backup(posix_files(), node.database(), path, {});
     CHECK_FALSE(index.is_ok());
     return index.status().message();
   }
@@ -128,7 +120,7 @@ TEST(Backup, a_checkpoint_that_overwrites_pages_hands_them_over_first_and_keeps_
     node.checkpoint();
     CHECK_EQUAL(0U, node.database().versions().kept_bytes());
     CHECK_EQUAL(0U, node.database().wal_size().frames);
-    return Status::ok();
+    return false;
   });
   if (!index) FAIL(index.status().message().c_str());
   CHECK(pauses > 2);
@@ -157,7 +149,7 @@ TEST(Backup, C7_a_target_that_hangs_keeps_no_checkpoint_waiting_and_costs_bounde
       is_scanning = true;
       changed.notify_all();
     }
-    ended = begun ? scan.run(without_pause) : begun;
+    ended = begun ? scan.run(Status::ok) : begun;
   });
   {
     std::unique_lock lock(mutex);
@@ -203,7 +195,7 @@ TEST(Backup, taken_while_others_write_and_checkpoint_is_always_one_state) {
   });
   for (int i = 0; i < 20; i++) {
     const std::string each = path + std::to_string(i);
-    Result<uint64_t> index = write_backup(posix_files(), node.database(), each, without_pause);
+    Result<uint64_t> index = write_backup(posix_files(), node.database(), each, {});
     if (!index) {
       failed = true;
       break;
@@ -244,7 +236,7 @@ TEST(Backup, a_file_that_appears_meanwhile_stays) {
       Sql other(path);
       other.run("CREATE TABLE theirs(x)");
     }
-    return Status::ok();
+    return false;
   });
   CHECK(index.status().code() == Code::kRefused);
   CHECK_FALSE(std::filesystem::exists(path + ".part"));
@@ -257,9 +249,7 @@ TEST(Backup, that_is_interrupted_leaves_nothing) {
   Sql sql(node);
   sql.run("CREATE TABLE t(x); INSERT INTO t VALUES(randomblob(1000000))");
   int left = 3;
-  Result<uint64_t> index = write_backup(posix_files(), node.database(), path, [&]() -> Status {
-    return --left > 0 ? Status::ok() : Status(Code::kBusy, "interrupted");
-  });
+  Result<uint64_t> index = write_backup(posix_files(), node.database(), path, [&] { return --left <= 0; });
   STRCMP_EQUAL("interrupted", index.status().message().c_str());
   CHECK(leaves_nothing());
 }
@@ -281,12 +271,12 @@ TEST(Backup, ends_when_the_whole_copy_is_replaced) {
   node.checkpoint();
   int pauses = 0;
   Result<uint64_t> index = write_backup(posix_files(), node.database(), path, [&] {
-    if (pauses++ != 2) return Status::ok();
+    if (pauses++ != 2) return false;
     // A newer copy replaces the database. Its pages are the same, except page 1.
     CheckpointRecord next = node.database().versions().file().record();
     next.index++;
     auto copy = std::make_shared<std::string>(file_content(directory.path() + "/app.db"));
-    return node.database().replace(
+    return !node.database().replace(
         next,
         [copy, next](uint32_t number, std::span<uint8_t> out) {
           std::copy_n(copy->begin() + static_cast<long>(number - 1) * next.page_size, out.size(),
@@ -317,12 +307,12 @@ TEST_GROUP(BackupFaults) {
   }
   Result<uint64_t> back_up() {
     FaultFiles files(disk);
-    return write_backup(files, node.database(), path, without_pause);
+    return write_backup(files, node.database(), path, {});
   }
   std::string whole_backup() {
     FaultDisk good;
     FaultFiles files(good);
-    CHECK(write_backup(files, node.database(), path, without_pause).is_ok());
+    CHECK(write_backup(files, node.database(), path, {}).is_ok());
     Bytes bytes = good.content(path);
     return {bytes.begin(), bytes.end()};
   }
@@ -379,7 +369,7 @@ TEST(BackupFaults, a_directory_that_cannot_be_synced_keeps_its_backup) {
     disk.reset(1);
     Unsyncable files(disk);
     files.code = code;
-    const Status written = write_backup(files, node.database(), path, without_pause).status();
+    const Status written = write_backup(files, node.database(), path, {}).status();
     CHECK_EQUAL(code != Code::kIo, written.is_ok());
     CHECK_EQUAL(code != Code::kIo, disk.content_if_any(path).has_value());
   }

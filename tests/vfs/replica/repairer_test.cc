@@ -87,7 +87,7 @@ TEST(Repairer, B9_corrupt_pages_are_fetched_and_the_report_is_cleared) {
   node->cluster().set_other(&other->databases());
   CHECK(comes_true([this] { return is_well(); }));
   CHECK(is_healed());
-  CHECK(verify_copy(node->database(), [] { return Status::ok(); }).status.is_ok());
+  CHECK(verify_copy(node->database(), {}).status.is_ok());
   // The next start must not take the repaired page for a change by another program.
   node.reset();
   node = std::make_unique<TestNode>(directory.path());
@@ -119,7 +119,7 @@ TEST(Repairer, a_page_that_only_newer_states_of_the_other_have_is_taken_from_bel
   spoil(*node, 11);
   node->databases().verifier().suspect();
   CHECK(comes_true([this] { return is_well(); }));
-  CHECK(verify_copy(node->database(), [] { return Status::ok(); }).status.is_ok());
+  CHECK(verify_copy(node->database(), {}).status.is_ok());
 }
 
 TEST(Repairer, B9_reports_corruption_while_nobody_has_the_page_and_continues_when_somebody_does) {
@@ -220,9 +220,7 @@ TEST(Repairer, B9_a_backup_meets_corruption) {
   TemporaryDirectory target;
   spoil(*node, 11);
   const auto back_up = [&] {
-    return write_backup(posix_files(), node->database(), target.path() + "/copy.db",
-                        [] { return Status::ok(); })
-        .status();
+    return write_backup(posix_files(), node->database(), target.path() + "/copy.db", {}).status();
   };
   CHECK(back_up().code() == Code::kCorrupt);
   CHECK(comes_true([this] { return is_well(); }));
@@ -252,7 +250,7 @@ TEST(Repairer, a_checkpoint_heals_pages_that_cannot_be_read_and_waits_for_the_re
   CHECK(files.is_readable(4096 * 10) && files.is_readable(4096 * 12) && files.is_readable(0));
   STRCMP_CONTAINS("page 1 of ", node->cluster().corruption_reports().front().c_str());
   STRCMP_EQUAL("ok", sql.value("PRAGMA integrity_check").c_str());
-  CHECK(verify_copy(node->database(), [] { return Status::ok(); }).status.is_ok());
+  CHECK(verify_copy(node->database(), {}).status.is_ok());
 }
 
 TEST(Repairer, a_copy_that_arrives_heals_pages_that_cannot_be_read) {

@@ -192,7 +192,7 @@ TEST_GROUP(Resync) {
     return node->database().availability().is_ok() && node->cluster().corruption().empty();
   }
   void check_whole() const {
-    const CopyFinding finding = verify_copy(node->database(), [] { return Status::ok(); });
+    const CopyFinding finding = verify_copy(node->database(), {});
     if (!finding.status) FAIL(finding.status.message().c_str());
     Sql sql(*node);
     STRCMP_EQUAL("ok", sql.value("PRAGMA integrity_check").c_str());

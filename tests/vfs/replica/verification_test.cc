@@ -23,10 +23,6 @@ using namespace dqlite::vfs::test;
 
 namespace {
 
-Status no_pause() {
-  return Status::ok();
-}
-
 CopyFinding finding_at(uint64_t database, uint64_t index, uint64_t checksum) {
   CopyFinding finding;
   finding.database = database;
@@ -55,7 +51,7 @@ TEST(Verification, a_copy_gives_the_checksum_that_was_agreed_on) {
   fill(sql, 30);
   node.checkpoint();
   sql.run("UPDATE t SET x = 1 WHERE id % 2 = 0");
-  const CopyFinding finding = verify_copy(node.database(), no_pause);
+  const CopyFinding finding = verify_copy(node.database(), {});
   STRCMP_EQUAL("ok", outcome(finding).c_str());
   const DatabaseView view = node.database().committed();
   CHECK_EQUAL(view.mark.index, finding.index);
@@ -70,13 +66,13 @@ TEST(Verification, A6_corrupt_pages_in_the_file_are_named_and_counted) {
   fill(sql, 30);
   node.checkpoint();
   corrupt_byte(directory.path() + "/app.db", 4096 * 10 + 5);
-  CopyFinding finding = verify_copy(node.database(), no_pause);
+  CopyFinding finding = verify_copy(node.database(), {});
   CHECK(finding.status.code() == Code::kCorrupt);
   STRCMP_CONTAINS("page 11 of ", outcome(finding).c_str());
   CHECK_EQUAL(1U, finding.wrong_pages);
   CHECK(finding.found != finding.expected);
   corrupt_byte(directory.path() + "/app.db", 4096 * 20 + 5);
-  finding = verify_copy(node.database(), no_pause);
+  finding = verify_copy(node.database(), {});
   STRCMP_CONTAINS("page 11 of ", outcome(finding).c_str());
   STRCMP_CONTAINS(" (other pages affected: 1)", outcome(finding).c_str());
   CHECK_EQUAL(2U, finding.wrong_pages);
@@ -89,7 +85,7 @@ TEST(Verification, corruption_below_a_newer_version_does_not_count) {
   node.checkpoint();
   sql.run("UPDATE t SET x = randomblob(3000)");
   corrupt_byte(directory.path() + "/app.db", 4096 * 10 + 5);
-  STRCMP_EQUAL("ok", outcome(verify_copy(node.database(), no_pause)).c_str());
+  STRCMP_EQUAL("ok", outcome(verify_copy(node.database(), {})).c_str());
 }
 
 TEST(Verification, a_file_that_is_too_short_is_found) {
@@ -98,7 +94,7 @@ TEST(Verification, a_file_that_is_too_short_is_found) {
   fill(sql, 30);
   node.checkpoint();
   CHECK_EQUAL(0, ::truncate((directory.path() + "/app.db").c_str(), 4096 * 20));
-  const CopyFinding finding = verify_copy(node.database(), no_pause);
+  const CopyFinding finding = verify_copy(node.database(), {});
   CHECK(finding.status.code() == Code::kCorrupt);
   STRCMP_CONTAINS("page 21 of ", outcome(finding).c_str());
 }
@@ -110,7 +106,7 @@ TEST(Verification, a_wrong_page_in_memory_is_found) {
   const DatabaseView view = node.database().committed();
   SharedPage newest = LocalSnapshot(node.databases(), node.database(), 0).frame(view.mark.sequence).bytes();
   const_cast<Bytes&>(*newest)[100] ^= 1;
-  const CopyFinding finding = verify_copy(node.database(), no_pause);
+  const CopyFinding finding = verify_copy(node.database(), {});
   CHECK(finding.status.code() == Code::kCorrupt);
   CHECK_EQUAL(0U, finding.wrong_pages);
   STRCMP_CONTAINS("the corruption is in memory", outcome(finding).c_str());
@@ -127,7 +123,7 @@ TEST(Verification, commits_and_checkpoints_continue_beneath) {
   const CopyFinding finding = verify_copy(node.database(), [&] {
     sql.run("UPDATE t SET x = randomblob(3000) WHERE id % 5 = " + std::to_string(pauses++ % 5));
     node.checkpoint();
-    return Status::ok();
+    return false;
   });
   STRCMP_EQUAL("ok", outcome(finding).c_str());
   CHECK_EQUAL(index, finding.index);

@@ -351,7 +351,7 @@ TEST(HostChange, a_call_is_not_sent_again_if_its_host_ends) {
   guest.route.hold_next(Kind::kCall);
   const auto cut_when_sent = [&] {
     if (guest.route.is_holding()) guest.route.cut();
-    return true;
+    return false;
   };
   CHECK_TRUE(guest.node.call(request, far_deadline(), cut_when_sent).status().code() == Code::kUnknown);
   host.restart();

@@ -142,7 +142,7 @@ class Machine final : public Process, private LeaseService {
   void open_guest_listener();
   Status admit_member(const sharing::Hello&) override { return Status::ok(); }
   // Returns the request.
-  Result<Bytes> call(ByteView request, const std::function<bool()>&) override {
+  Result<Bytes> call(ByteView request, const Cancel&) override {
     return Bytes(request.begin(), request.end());
   }
 

@@ -66,7 +66,7 @@ TEST(ArchiveObjectStore, objects_are_put_listed_and_removed) {
   STRCMP_EQUAL("", listed("c/log/").c_str());
   CHECK(store.remove("a/log/1", {}) && store.remove("a/log/1", {}));
   CHECK(store.get("a/log/1", {}).status().code() == Code::kNotFound);
-  CHECK(store.list("", "", {}, [] { return true; }).code() == archive::cancelled().code());
+  CHECK(store.list("", "", {}, [] { return true; }).code() == interrupted().code());
 }
 
 TEST(ArchiveObjectStore, a_missing_directory_is_an_error_and_is_not_created) {
