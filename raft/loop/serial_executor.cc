@@ -2,7 +2,7 @@
 
 namespace dqlite::raft {
 
-Status ThreadExecutor::start(const char* name, Body body, Thread::Failed failed) {
+Status ThreadExecutor::start(const char* name, Body body, base::Thread::Failed failed) {
   body_ = std::move(body);
   return thread_.start(
       name, [this] { run(); }, std::move(failed));

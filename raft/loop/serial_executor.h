@@ -12,7 +12,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
-#include "raft/loop/thread.h"
+#include "codec/base/worker.h"
 
 namespace dqlite::raft {
 
@@ -27,7 +27,7 @@ class SerialExecutor {
 
   virtual ~SerialExecutor() = default;
   // `name`: at most 15 characters. `failed`: see Thread.
-  virtual Status start(const char* name, Body body, Thread::Failed failed) = 0;
+  virtual Status start(const char* name, Body body, base::Thread::Failed failed) = 0;
   virtual void wake() = 0;
   // Runs pending work on the calling thread, which may block. Returns false if the executor is already
   // running or pausing; it then does the work itself.
@@ -42,7 +42,7 @@ class SerialExecutor {
 
 class ThreadExecutor final : public SerialExecutor {
  public:
-  Status start(const char* name, Body body, Thread::Failed failed) override;
+  Status start(const char* name, Body body, base::Thread::Failed failed) override;
   void wake() override;
   bool work_here() override;
   void rest(std::chrono::milliseconds pause) override { rest_until_ = Clock::now() + pause; }
@@ -61,7 +61,7 @@ class ThreadExecutor final : public SerialExecutor {
   bool is_at_work_ DQLITE_GUARDED_BY(mutex_) = true;
   bool woken_ DQLITE_GUARDED_BY(mutex_) = false;  // since the last call began
   bool closed_ DQLITE_GUARDED_BY(mutex_) = false;
-  Thread thread_;
+  base::Thread thread_;
 };
 
 }  // namespace dqlite::raft

@@ -65,7 +65,7 @@ Status UvLoop::open_handles() {
   return Status::ok();
 }
 
-Status UvLoop::start(int tick_ms, Thread::Failed failed) {
+Status UvLoop::start(int tick_ms, base::Thread::Failed failed) {
   const auto ticked = [](uv_timer_t* handle) {
     static_cast<UvLoop*>(handle->data)->delegate_.on_tick();
     uv_stop(handle->loop);  // ends the iteration before the loop waits again

@@ -17,10 +17,10 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
+#include "codec/base/worker.h"
 #include "raft/loop/busy_poll.h"
 #include "raft/loop/event_loop.h"
 #include "raft/loop/loop_ownership.h"
-#include "raft/loop/thread.h"
 #include "raft/net/connection.h"
 
 namespace dqlite::raft {
@@ -47,7 +47,7 @@ class UvLoop final : public EventLoop {
 
   Status open();
   // `failed`: an exception has ended the thread. No job is taken, and none is left, when it is called.
-  Status start(int tick_ms, Thread::Failed failed);
+  Status start(int tick_ms, base::Thread::Failed failed);
   // Like `post`, but does not wake a loop whose delegate is gathering: the job then runs with the next
   // iteration, at the next tick at the latest. Jobs of both kinds keep their order.
   bool post_gathered(Job job) { return queue(std::move(job), true); }
@@ -108,8 +108,8 @@ class UvLoop final : public EventLoop {
   std::vector<Job> jobs_ DQLITE_GUARDED_BY(mutex_);
   bool accepts_ DQLITE_GUARDED_BY(mutex_) = false;
   LoopOwnership ownership_{kTimeout};
-  Thread thread_;
-  Thread standby_;
+  base::Thread thread_;
+  base::Thread standby_;
 };
 
 }  // namespace dqlite::raft

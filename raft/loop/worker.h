@@ -19,7 +19,7 @@ class Worker {
   explicit Worker(std::unique_ptr<SerialExecutor> executor)
       : mailbox_(*executor), executor_(std::move(executor)) {}
 
-  Status start(const char* name, Thread::Failed failed) {
+  Status start(const char* name, base::Thread::Failed failed) {
     return executor_->start(name, {[this] { run(); }}, std::move(failed));
   }
   // False: the worker is ending, and the job will not run.

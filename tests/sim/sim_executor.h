@@ -17,7 +17,7 @@ class SimExecutor final : public SerialExecutor {
   SimExecutor(Schedule schedule, Latency latency)
       : schedule_(std::move(schedule)), latency_(std::move(latency)) {}
 
-  Status start(const char*, Body body, Thread::Failed) override {
+  Status start(const char*, Body body, base::Thread::Failed) override {
     body_ = std::move(body);
     return Status::ok();
   }

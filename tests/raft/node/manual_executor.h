@@ -8,7 +8,7 @@ namespace dqlite::raft {
 
 class ManualExecutor final : public SerialExecutor {
  public:
-  Status start(const char*, Body body, Thread::Failed) override {
+  Status start(const char*, Body body, base::Thread::Failed) override {
     body_ = std::move(body);
     return Status::ok();
   }

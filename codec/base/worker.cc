@@ -1,4 +1,4 @@
-#include "raft/loop/thread.h"
+#include "codec/base/worker.h"
 
 #include <new>
 #include <system_error>
@@ -7,7 +7,7 @@
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 
-namespace dqlite::raft {
+namespace dqlite::base {
 
 namespace {
 
@@ -33,18 +33,17 @@ Thread::~Thread() {
 
 Status Thread::start(const char* name, std::function<void()> body, Failed failed) {
   try {
-    thread_ =
-        base::start_thread(name, [name, ended = ended_, run = std::move(body), failed = std::move(failed)] {
-          base::wait_for_memory();
-          try {
-            run();
-          } catch (const std::exception& error) {
-            report_exception(name, error, failed);
-          }
-          MutexLock lock(ended->mutex);  // last of all: `wait_ended` joins with this lock held
-          ended->is_set = true;
-          ended->changed.notify_all();
-        });
+    thread_ = start_thread(name, [name, ended = ended_, run = std::move(body), failed = std::move(failed)] {
+      wait_for_memory();
+      try {
+        run();
+      } catch (const std::exception& error) {
+        report_exception(name, error, failed);
+      }
+      MutexLock lock(ended->mutex);  // last of all: `wait_ended` joins with this lock held
+      ended->is_set = true;
+      ended->changed.notify_all();
+    });
   } catch (const std::system_error& error) {
     return {Code::kIo, std::string("cannot start thread '") + name + "': " + error.what()};
   }
@@ -61,4 +60,4 @@ bool Thread::wait_ended(Deadline deadline) {
   return true;
 }
 
-}  // namespace dqlite::raft
+}  // namespace dqlite::base
