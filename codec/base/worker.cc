@@ -1,11 +1,15 @@
 #include "codec/base/worker.h"
 
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
 #include <new>
 #include <system_error>
 #include <thread>
 
 #include "codec/base/memory_retry.h"
-#include "codec/base/thread.h"
+#include "codec/base/syscall_filter.h"
 
 namespace dqlite::base {
 
@@ -58,6 +62,86 @@ bool Thread::wait_ended(Deadline deadline) {
   }
   if (thread_.joinable()) thread_.join();  // another waiter may have been faster
   return true;
+}
+
+void Worker::start(Deadline first_step) {
+  const MutexLock lock(mutex_);
+  if (is_stopping_ || thread_.joinable()) return;
+  thread_ = start_thread(name_, [this, first_step] { run(first_step); });
+}
+
+Status Worker::try_start() {
+  try {
+    start();
+  } catch (const std::system_error& error) {
+    return {Code::kIo, std::string("cannot start a thread: ") + error.what()};
+  }
+  return Status::ok();
+}
+
+void Worker::wake() {
+  const MutexLock lock(mutex_);
+  is_woken_ = true;
+  changed_.notify_all();
+}
+
+void Worker::stop() {
+  const MutexLock lock(mutex_);
+  is_stopping_ = true;
+  changed_.notify_all();
+}
+
+void Worker::join() {
+  stop();
+  mutex_.lock();
+  std::thread thread = std::move(thread_);
+  mutex_.unlock();
+  if (thread.joinable()) thread.join();
+}
+
+bool Worker::sleep_until(Deadline deadline) {
+  const MutexLock lock(mutex_);
+  while (!is_stopping_ && changed_.wait_until(mutex_, deadline)) continue;
+  return !is_stopping_;
+}
+
+bool Worker::is_running() {
+  const MutexLock lock(mutex_);
+  return thread_.joinable();
+}
+
+bool Worker::is_this_thread() {
+  const MutexLock lock(mutex_);
+  return thread_.get_id() == std::this_thread::get_id();
+}
+
+void Worker::run(Deadline due) {
+  on_no_memory_ == OnNoMemory::kWait ? wait_for_memory() : have_thread_data();
+  while (wait_for_work(due)) {
+    try {
+      due = step_();
+    } catch (const std::exception&) {
+      due = Clock::now() + kPauseAfterException;
+      sleep_until(due);
+    }
+  }
+}
+
+bool Worker::wait_for_work(Deadline due) {
+  const MutexLock lock(mutex_);
+  while (!is_stopping_ && !is_woken_ && Clock::now() < due) {
+    due == kWhenWoken ? changed_.wait(mutex_) : (void)changed_.wait_until(mutex_, due);
+  }
+  is_woken_ = false;
+  return !is_stopping_;
+}
+
+void lower_thread_priority() {
+  constexpr int kOneThread = 1;       // IOPRIO_WHO_PROCESS
+  constexpr int kWhenIdle = 3 << 13;  // IOPRIO_CLASS_IDLE
+  if (has_syscall_filter()) return;
+  (void)::setpriority(PRIO_PROCESS, static_cast<id_t>(::syscall(SYS_gettid)), 19);
+  (void)::syscall(SYS_ioprio_set, kOneThread, 0, kWhenIdle);
 }
 
 }  // namespace dqlite::base

@@ -1,8 +1,17 @@
 // Background work on the threads of a node, and the cancellation of long calls.
+//
+//   Worker         calls one function whenever it is woken, or at the time that the function asked for
+//   Thread         runs one function to its end, and reports an exception
+//   run_detached   makes one blocking call, for which the caller waits only as long as it wants
+//
+// Each has a thread of its own, because they block on different things. These threads block every signal
+// (codec/base/thread.h).
 #pragma once
 
+#include <atomic>
 #include <concepts>
 #include <functional>
+#include <future>
 #include <memory>
 #include <thread>
 #include <type_traits>
@@ -11,6 +20,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/thread.h"
 
 namespace dqlite {
 
@@ -60,6 +70,68 @@ class Thread {
   std::shared_ptr<Ended> ended_ = std::make_shared<Ended>();
   std::thread thread_;
 };
+
+// Any thread may call the methods, also with a mutex held, except for `join`. The owner declares its Worker last, so
+// that the thread ends before the other members are destroyed.
+class Worker {
+ public:
+  // Does the work that is due, and returns when it wants to be called again; kWhenWoken if it has no such time.
+  using Step = std::function<Deadline()>;
+  static constexpr Deadline kWhenWoken = Deadline::max();
+  // The pause after a step that has thrown an exception, usually for lack of memory. `wake` does not shorten it.
+  static constexpr std::chrono::seconds kPauseAfterException{1};
+  // What `new` does on the thread if there is no memory (codec/base/memory_retry.h).
+  enum class OnNoMemory : uint8_t { kWait, kThrow };
+
+  // `name`: a literal of at most 15 characters.
+  Worker(const char* name, Step step, OnNoMemory on_no_memory = OnNoMemory::kWait)
+      : name_(name), step_(std::move(step)), on_no_memory_(on_no_memory) {}
+  ~Worker() { join(); }
+
+  // Starts the thread, unless it was started or stopped before. Throws std::system_error if none can be created.
+  void start(Deadline first_step = {});
+  // Does the same, but returns that failure.
+  Status try_start();
+  // Causes a step that begins after this call.
+  void wake();
+  // Lets the thread end after its current step.
+  void stop();
+  // Calls `stop`, and waits until the thread has ended. One thread at a time.
+  void join();
+  // Sleeps until `deadline`, regardless of `wake`. Returns false as soon as the worker is stopped.
+  bool sleep_until(Deadline deadline);
+
+  [[nodiscard]] bool is_running();  // true from `start` until `join`
+  [[nodiscard]] bool is_stopping() const { return is_stopping_; }
+  [[nodiscard]] bool is_this_thread();
+
+ private:
+  void run(Deadline due);
+  // Returns false if the worker is stopped.
+  bool wait_for_work(Deadline due);
+
+  const char* const name_;
+  const Step step_;
+  const OnNoMemory on_no_memory_;
+  Mutex mutex_;  // taken last
+  Condition changed_;
+  bool is_woken_ DQLITE_GUARDED_BY(mutex_) = false;  // since the last step began
+  std::atomic<bool> is_stopping_{false};             // read without the mutex, changed under it
+  std::thread thread_ DQLITE_GUARDED_BY(mutex_);
+};
+
+// Calls `function` on a thread for which nobody waits, because the call may hang and cannot be cancelled. The future
+// gets its result or exception, and may be destroyed at any time. Throws std::system_error if no thread can be created.
+template <typename Function>
+auto run_detached(const char* name, Function function) {
+  std::packaged_task<std::invoke_result_t<Function&>()> task(std::move(function));
+  auto result = task.get_future();
+  start_thread(name, std::move(task)).detach();
+  return result;
+}
+
+// Gives the calling thread the lowest priority for the processor and the disk, if the system allows that.
+void lower_thread_priority();
 
 }  // namespace base
 }  // namespace dqlite

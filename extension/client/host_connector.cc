@@ -7,13 +7,11 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
-#include <memory>
+#include <future>
 #include <optional>
 #include <system_error>
 
-#include "codec/base/mutex.h"
 #include "codec/base/socket_stream.h"
-#include "codec/base/thread.h"
 #include "raft/net/address.h"
 
 namespace dqlite::extension {
@@ -24,36 +22,20 @@ using Addresses = std::vector<sockaddr_storage>;
 
 constexpr milliseconds kHeadStart{250};  // how long each address is tried alone (RFC 8305, section 5)
 
-// The result of a name lookup. It runs on a thread of its own, since a lookup that hangs cannot be cancelled.
-struct Lookup {
-  Mutex mutex;
-  Condition changed;
-  std::optional<Result<Addresses>> found DQLITE_GUARDED_BY(mutex);
-};
-
+// The lookup runs on a thread of its own, because one that hangs cannot be cancelled.
 Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point deadline,
                           const Cancel& is_cancelled) {
   if (sockaddr_storage numeric; raft::net::numeric_socket_address(host, numeric)) return Addresses{numeric};
-  const auto lookup = std::make_shared<Lookup>();
+  std::future<Result<Addresses>> found;
   try {
-    base::start_thread("dqlite-resolve", [lookup, host] {
-      Result<Addresses> found = raft::net::resolve_blocking(host);
-      const MutexLock lock(lookup->mutex);
-      lookup->found = std::move(found);
-      lookup->changed.notify_all();
-    }).detach();
+    found = base::run_detached("dqlite-resolve", [host] { return raft::net::resolve_blocking(host); });
   } catch (const std::system_error&) {
     return raft::net::resolve_blocking(host);  // no thread can be started
   }
   while (true) {
     const Clock::time_point now = Clock::now();
-    {
-      const MutexLock lock(lookup->mutex);
-      while (!lookup->found &&
-             lookup->changed.wait_until(lookup->mutex, std::min(deadline, now + kCancelInterval))) {
-      }
-      if (lookup->found) return std::move(*lookup->found);
-    }
+    if (found.wait_until(std::min(deadline, now + kCancelInterval)) == std::future_status::ready)
+      return found.get();
     if (now >= deadline)
       return Status(Code::kTimeout, "timed out resolving the host name '" + host.host + "'");
     if (is_cancelled()) return interrupted();

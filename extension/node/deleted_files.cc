@@ -6,10 +6,7 @@
 #include <utility>
 
 #include "codec/base/log_queue.h"
-#include "codec/base/memory_retry.h"
 #include "codec/base/node_files.h"
-#include "codec/base/thread.h"
-#include "extension/node/directory_watch.h"
 #include "vfs/sqlite/open_mark.h"
 
 namespace dqlite::extension {
@@ -27,38 +24,19 @@ constexpr std::chrono::seconds kLongestDeletion{10};
 
 DeletedFiles::DeletedFiles(vfs::DatabaseSet& databases, std::function<bool()> has_directory, Drop drop)
     : databases_(databases), has_directory_(std::move(has_directory)), drop_(std::move(drop)) {
-  thread_ = base::start_thread("dqlite-drop", [this] { run(); });
+  worker_.start(Clock::now() + kDeletionCheckInterval);
 }
 
-void DeletedFiles::stop() {
-  {
-    const MutexLock lock(mutex_);
-    is_stopping_ = true;
-    stopped_.notify_all();
-  }
-  if (thread_.joinable()) thread_.join();
-}
-
-bool DeletedFiles::sleep_for(Clock::duration time) {
-  const Deadline end = Clock::now() + time;
-  const MutexLock lock(mutex_);
-  while (!is_stopping_ && stopped_.wait_until(mutex_, end)) {
-  }
-  return !is_stopping_;
-}
-
-void DeletedFiles::run() {
-  base::wait_for_memory();
-  DirectoryWatch watch;
-  while (sleep_for(kDeletionCheckInterval)) {
-    try {
-      if (!watch.has_changed(databases_.paths().directory)) continue;
+Deadline DeletedFiles::check() {
+  try {
+    if (watch_.has_changed(databases_.paths().directory)) {
       for (const vfs::SharedDatabase& database : await_last_deletion(kBackgroundPause, Deadline::max()))
         decide(*database, drop_);
-    } catch (const std::bad_alloc&) {
-      watch = {};  // so that the next check looks at the files again
     }
+  } catch (const std::bad_alloc&) {
+    watch_ = {};  // so that the next check looks at the files again
   }
+  return Clock::now() + kDeletionCheckInterval;
 }
 
 // A database that was never written has nothing to restore, and is left to its next open.
@@ -80,7 +58,7 @@ bool DeletedFiles::keep_if_open(vfs::Database& database) {
 
 DeletedFiles::Databases DeletedFiles::await_last_deletion(Clock::duration pause, Deadline deadline) {
   for (Databases deleted = find_deleted(); !deleted.empty();) {
-    if (Clock::now() + pause > deadline || !sleep_for(pause)) break;
+    if (Clock::now() + pause > deadline || !worker_.sleep_until(Clock::now() + pause)) break;
     const Databases before = std::exchange(deleted, find_deleted());
     const auto name_of = [](const vfs::SharedDatabase& database) {
       return std::pair(database->name(), database.get());

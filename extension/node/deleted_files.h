@@ -12,11 +12,11 @@
 
 #include <functional>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/mutex.h"
+#include "codec/base/worker.h"
+#include "extension/node/directory_watch.h"
 #include "vfs/replica/database_set.h"
 
 namespace dqlite::extension {
@@ -27,37 +27,30 @@ class DeletedFiles {
 
   // Starts a thread that notices deletions. `has_directory` tells whether `dqlite-node` is still the node's own.
   DeletedFiles(vfs::DatabaseSet& databases, std::function<bool()> has_directory, Drop drop);
-  ~DeletedFiles() { stop(); }
-  DeletedFiles(const DeletedFiles&) = delete;
-  DeletedFiles& operator=(const DeletedFiles&) = delete;
 
   // Decides about the database that is about to be opened, if its file was deleted.
   void before_open(const std::string& name);
   // Decides about all deleted files, and lets later ones be restored.
   void before_exit(Deadline deadline, const Drop& drop);
   // Waits for the thread, and thus for a drop that is under way.
-  void stop();
+  void stop() { worker_.join(); }
 
  private:
   using Databases = std::vector<vfs::SharedDatabase>;
 
-  void run();
+  Deadline check();
   [[nodiscard]] Databases find_deleted();
   // Restores the file if the database is open, and returns true then.
   bool keep_if_open(vfs::Database& database);
   // Returns the deleted databases once their number has not grown for `pause`, or none if it does until `deadline`.
   Databases await_last_deletion(Clock::duration pause, Deadline deadline);
   void decide(vfs::Database& database, const Drop& drop);
-  // Returns false if the thread is to end.
-  bool sleep_for(Clock::duration time);
 
   vfs::DatabaseSet& databases_;
   const std::function<bool()> has_directory_;
   const Drop drop_;
-  Mutex mutex_;
-  Condition stopped_;
-  bool is_stopping_ DQLITE_GUARDED_BY(mutex_) = false;
-  std::thread thread_;
+  DirectoryWatch watch_;  // belongs to the thread
+  base::Worker worker_{"dqlite-drop", [this] { return check(); }};
 };
 
 }  // namespace dqlite::extension

@@ -5,19 +5,12 @@
 #include <sys/socket.h>
 
 #include <algorithm>
-#include <optional>
 
-#include "codec/base/mutex.h"
-#include "codec/base/thread.h"
+#include "codec/base/worker.h"
 #include "extension/client/secure_connector.h"
 #include "vfs/commit/replicator.h"
 
 namespace dqlite::extension {
-
-struct LeaseSocket {
-  vfs::HeldDescriptor descriptor;
-  base::SocketStream stream;
-};
 
 namespace {
 
@@ -38,14 +31,6 @@ Result<LeaseSocket> connect_for_leases(const std::string& address,
 
 }  // namespace
 
-// The attempt for the leader of one term. That for an older one is ignored when it ends.
-struct LeaderDialer::Attempts {
-  Mutex mutex;
-  Condition ended;
-  uint64_t term DQLITE_GUARDED_BY(mutex) = 0;  // 0: none is under way, or waits to be taken
-  std::optional<Result<LeaseSocket>> result DQLITE_GUARDED_BY(mutex);
-};
-
 bool is_lease_client(ByteView first_bytes) {
   const size_t known = std::min(first_bytes.size(), codec::sharing::kPreamble.size());
   return known != 0 &&
@@ -62,7 +47,7 @@ void tune_for_leases(int socket) {
 }
 
 LeaderDialer::LeaderDialer(raft::Node& node, raft::tls::Security security)
-    : node_(node), security_(std::move(security)), attempts_(std::make_shared<Attempts>()) {}
+    : node_(node), security_(std::move(security)) {}
 
 Status LeaderDialer::obstacle() {
   const raft::NodeStatus status = node_.status();
@@ -80,27 +65,17 @@ Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
   if (status.node_state == raft::NodeState::kStopped || status.node_state == raft::NodeState::kPoisoned)
     return Status(Code::kPoisoned, "this node has stopped");
   if (term == 0 || status.leader_address.empty()) return Status(Code::kNoQuorum, silence());
-  const MutexLock lock(attempts_->mutex);
-  if (attempts_->term != term) {
-    base::start_thread("dqlite-dial", [attempts = attempts_, term, address = status.leader_address,
-                                       security = security_] {
-      Result<LeaseSocket> socket = connect_for_leases(address, security);
-      const MutexLock ended(attempts->mutex);
-      if (attempts->term == term) attempts->result.emplace(std::move(socket));
-      attempts->ended.notify_all();
-    }).detach();
-    attempts_->term = term;
-    attempts_->result.reset();
-  }
   const Deadline until = std::min(deadline, Clock::now() + kLeaderCheckInterval);
-  while (!attempts_->result && attempts_->term == term &&
-         attempts_->ended.wait_until(attempts_->mutex, until)) {
+  if (!mutex_.try_lock_until(until)) return Status(Code::kTimeout, silence());
+  const MutexLock lock(mutex_, std::adopt_lock);
+  if (!attempt_.valid() || attempt_term_ != term) {
+    attempt_ = base::run_detached("dqlite-dial", [address = status.leader_address, security = security_] {
+      return connect_for_leases(address, security);
+    });
+    attempt_term_ = term;
   }
-  std::optional<Result<LeaseSocket>>& result = attempts_->result;
-  if (!result || attempts_->term != term) return Status(Code::kTimeout, silence());
-  Result<LeaseSocket> socket = std::move(*result);
-  result.reset();
-  attempts_->term = 0;
+  if (attempt_.wait_until(until) != std::future_status::ready) return Status(Code::kTimeout, silence());
+  Result<LeaseSocket> socket = attempt_.get();
   DQLITE_TRY(socket);
   const codec::sharing::Hello hello{.who = "member " + status.address,
                                     .cluster = status.identity.cluster_id.text(),

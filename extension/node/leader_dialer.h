@@ -4,9 +4,11 @@
 // thread, `dqlite-dial`, connects, and the next call finds what it got. Any thread.
 #pragma once
 
+#include <future>
 #include <memory>
 #include <string>
 
+#include "codec/base/mutex.h"
 #include "raft/node.h"
 #include "vfs/link/link_pool.h"
 
@@ -16,6 +18,11 @@ namespace dqlite::extension {
 bool is_lease_client(ByteView first_bytes);
 // Sets the options that both ends need: no delay, and an end when the other machine is gone.
 void tune_for_leases(int socket);
+
+struct LeaseSocket {
+  vfs::HeldDescriptor descriptor;
+  base::SocketStream stream;
+};
 
 class LeaderDialer final : public vfs::Dialer {
  public:
@@ -27,11 +34,12 @@ class LeaderDialer final : public vfs::Dialer {
   std::string silence() override;
 
  private:
-  struct Attempts;
-
   raft::Node& node_;
   const raft::tls::Security security_;
-  const std::shared_ptr<Attempts> attempts_;  // shared with the threads, for which nobody waits
+  Mutex mutex_;  // held while a caller waits for the attempt, which is 20 ms at most
+  // The attempt that is under way, or waits to be taken. One for the leader of an older term is abandoned.
+  std::future<Result<LeaseSocket>> attempt_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t attempt_term_ DQLITE_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace dqlite::extension

@@ -8,6 +8,7 @@
 
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
+#include "codec/base/worker.h"
 #include "extension/node/backoff.h"
 
 namespace dqlite::extension {
@@ -167,10 +168,7 @@ void NodeServer::release_locks(Deadline deadline) {
     is_released_ = true;
   };
   try {
-    std::packaged_task<void()> task([release] { release(Deadline::max()); });
-    const std::future<void> released = task.get_future();
-    base::start_thread("dqlite-leave", std::move(task)).detach();
-    released.wait_until(deadline);
+    base::run_detached("dqlite-leave", [release] { release(Deadline::max()); }).wait_until(deadline);
   } catch (const std::system_error&) {
     release(deadline);  // there is no thread; if the time does not suffice, the locks are freed at exit
   }

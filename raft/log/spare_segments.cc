@@ -3,11 +3,9 @@
 #include <algorithm>
 #include <chrono>
 #include <new>
-#include <system_error>
+#include <utility>
 
-#include "codec/base/memory_retry.h"
 #include "codec/base/random.h"
-#include "codec/base/thread.h"
 #include "codec/checksum.h"
 
 namespace dqlite::raft {
@@ -47,38 +45,24 @@ SpareSegments::SpareSegments(Disk& disk, std::string directory, const LogOptions
       cluster_id_high_(options.cluster_id_high),
       cluster_id_low_(options.cluster_id_low) {}
 
-SpareSegments::~SpareSegments() {
-  {
-    MutexLock lock(mutex_);
-    stop_ = true;
-  }
-  changed_.notify_all();
-  if (thread_.joinable()) thread_.join();
-}
-
 void SpareSegments::end() {
   MutexLock lock(mutex_);
-  stop_ = true;
+  worker_.stop();
   ready_.clear();
   changed_.notify_all();
 }
 
 bool SpareSegments::wait_ended(Deadline deadline) {
   MutexLock lock(mutex_);
-  while ((!stop_ || making_) && changed_.wait_until(mutex_, deadline)) continue;
-  return stop_ && !making_;
+  while ((!worker_.is_stopping() || making_) && changed_.wait_until(mutex_, deadline)) continue;
+  return worker_.is_stopping() && !making_;
 }
 
+// If no thread can be created, segments are made on the commit path until `take` gets one. That is only slower.
 void SpareSegments::start() {
-  MutexLock lock(mutex_);
-  if (count_ == 0 || stop_ || thread_.joinable()) return;
+  if (count_ == 0) return;
   is_started_ = true;
-  try {
-    thread_ = base::start_thread("dqlite-segments", [this] { run(); });
-  } catch (const std::system_error&) {
-    // No thread can be created. Until `take` gets one, segments are made on the commit path, which is slower
-    // and just as right.
-  }
+  (void)worker_.try_start();
 }
 
 std::string SpareSegments::shortage() const {
@@ -86,29 +70,22 @@ std::string SpareSegments::shortage() const {
   return shortage_;
 }
 
-void SpareSegments::run() {
-  base::wait_for_memory();
+Deadline SpareSegments::step() {
   MutexLock lock(mutex_);
-  while (!stop_) {
-    if (ready_.size() >= count_) {
-      changed_.wait(mutex_);
-      continue;
-    }
-    making_ = true;
-    mutex_.unlock();
-    Result<std::unique_ptr<Segment>> made = make_in_background();
-    is_short_ = made.status().code() == Code::kFull;
-    mutex_.lock();
-    making_ = false;
-    attempts_++;
-    shortage_ = made.status().message();
-    if (made) ready_.push_back(std::move(*made));
-    changed_.notify_all();
-    const Deadline retry_at = Clock::now() + kRetry;
-    while (!made && !stop_ && !try_again_ && changed_.wait_until(mutex_, retry_at)) continue;
-    try_again_ = false;
-  }
-  ready_.clear();
+  if (worker_.is_stopping() || ready_.size() >= count_) return base::Worker::kWhenWoken;
+  if (!std::exchange(try_again_, false) && Clock::now() < retry_at_) return retry_at_;
+  making_ = true;
+  mutex_.unlock();
+  Result<std::unique_ptr<Segment>> made = make_in_background();
+  is_short_ = made.status().code() == Code::kFull;
+  mutex_.lock();
+  making_ = false;
+  attempts_++;
+  changed_.notify_all();
+  retry_at_ = made ? Deadline() : Clock::now() + kRetry;
+  shortage_ = made.status().message();
+  if (made && !worker_.is_stopping()) ready_.push_back(std::move(*made));
+  return retry_at_;
 }
 
 Result<std::unique_ptr<Segment>> SpareSegments::make_in_background() {
@@ -155,7 +132,7 @@ Result<std::unique_ptr<Segment>> SpareSegments::take(uint64_t size_bytes) {
     if (found != ready_.end()) {
       spare = std::move(*found);
       ready_.erase(found);
-      changed_.notify_all();
+      worker_.wake();
     }
   }
   if (spare) {
@@ -176,18 +153,19 @@ void SpareSegments::taken_into_use(const Status& outcome) {
 void SpareSegments::space_came_back() {
   MutexLock lock(mutex_);
   try_again_ = true;
-  changed_.notify_all();
+  worker_.wake();
 }
 
 void SpareSegments::wait_for_next() {
   const Deadline deadline = Clock::now() + std::chrono::seconds(5);
   MutexLock lock(mutex_);
-  if (!thread_.joinable()) return;
+  if (!worker_.is_running()) return;
   try_again_ = true;
-  changed_.notify_all();
+  worker_.wake();
   // An attempt that is under way may have begun before there was space.
   const uint64_t enough = attempts_ + (making_ ? 2 : 1);
-  while (!stop_ && ready_.size() < count_ && attempts_ < enough && changed_.wait_until(mutex_, deadline))
+  while (!worker_.is_stopping() && ready_.size() < count_ && attempts_ < enough &&
+         changed_.wait_until(mutex_, deadline))
     continue;
 }
 

@@ -12,12 +12,12 @@
 #include <functional>
 #include <memory>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/worker.h"
 #include "raft/log/log.h"
 #include "raft/log/segment.h"
 
@@ -26,7 +26,6 @@ namespace dqlite::raft {
 class SpareSegments {
  public:
   SpareSegments(Disk& disk, std::string directory, const LogOptions& options);
-  ~SpareSegments();  // ends the thread
 
   // Starts the thread. Without it, or if no thread can be created, `take` makes every segment.
   void start();
@@ -56,7 +55,7 @@ class SpareSegments {
   [[nodiscard]] uint64_t ready_bytes() const;
 
  private:
-  void run();
+  Deadline step();
   Result<std::unique_ptr<Segment>> make(uint64_t size_bytes);
   Result<std::unique_ptr<Segment>> make_in_background();
 
@@ -77,12 +76,12 @@ class SpareSegments {
   bool making_ DQLITE_GUARDED_BY(mutex_) = false;    // the thread is making one
   uint64_t attempts_ DQLITE_GUARDED_BY(mutex_) = 0;  // how often the thread has tried
   bool try_again_ DQLITE_GUARDED_BY(mutex_) = false;
-  bool stop_ DQLITE_GUARDED_BY(mutex_) = false;
-  std::atomic<bool> is_started_{false};  // `start` was called
+  Deadline retry_at_ DQLITE_GUARDED_BY(mutex_);  // after a failure, unless `try_again_` is set
+  std::atomic<bool> is_started_{false};          // `start` was called
 
   std::atomic<bool> is_short_{false};
   std::atomic<bool> is_refused_{false};
-  std::thread thread_;
+  base::Worker worker_{"dqlite-segments", [this] { return step(); }};
 };
 
 }  // namespace dqlite::raft

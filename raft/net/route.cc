@@ -9,7 +9,7 @@
 #include <system_error>
 #include <vector>
 
-#include "codec/base/thread.h"
+#include "codec/base/worker.h"
 #include "raft/net/address.h"
 
 namespace dqlite::raft::net {
@@ -62,10 +62,10 @@ Status compare_machines(const std::string& target, const std::string& listen) {
 
 // The resolver has no time-out of ours, so another thread waits for it.
 Status check_reachable_from(const std::string& target, const std::string& listen, Deadline deadline) {
-  std::packaged_task<Status()> task([target, listen] { return compare_machines(target, listen); });
-  std::future<Status> answer = task.get_future();
+  std::future<Status> answer;
   try {
-    base::start_thread("dqlite-resolve", std::move(task)).detach();
+    answer =
+        base::run_detached("dqlite-resolve", [target, listen] { return compare_machines(target, listen); });
   } catch (const std::system_error&) {
     return Status::ok();
   }

@@ -5,19 +5,9 @@
 #include <utility>
 
 #include "codec/base/random.h"
-#include "codec/base/thread.h"
 #include "vfs/commit/outcomes.h"
 
 namespace dqlite::vfs {
-
-LeaseClient::~LeaseClient() {
-  {
-    MutexLock lock(mutex_);
-    is_stopping_ = true;
-    changed_.notify_all();
-  }
-  if (thread_.joinable()) thread_.join();
-}
 
 std::shared_ptr<Lease> LeaseClient::make_lease(WriteAccess& access, sharing::Acquire request,
                                                BlockingWriteLock* local) {
@@ -25,9 +15,9 @@ std::shared_ptr<Lease> LeaseClient::make_lease(WriteAccess& access, sharing::Acq
   leases_.push_back(lease);
   if (const Deadline due = Clock::now() + timings_.lease_check; due < next_check_) {
     next_check_ = due;
-    changed_.notify_all();
+    worker_.wake();
   }
-  if (!thread_.joinable()) thread_ = base::start_thread("dqlite-loans", [this] { run(); });
+  worker_.start();
   return lease;
 }
 
@@ -100,12 +90,10 @@ void LeaseClient::maintain(std::shared_ptr<Lease> lease) noexcept {
   lease.reset();
 }
 
-void LeaseClient::run() {
+Deadline LeaseClient::step() {
   MutexLock lock(mutex_);
-  while (!is_stopping_) {
-    if (Clock::now() >= next_check_) next_check_ = maintain_all();
-    if (!is_stopping_) changed_.wait_until(mutex_, next_check_);
-  }
+  if (Clock::now() >= next_check_) next_check_ = maintain_all();
+  return next_check_;
 }
 
 // Returns the time of the next check. The thread sleeps without a limit only after an interval without any lease, so

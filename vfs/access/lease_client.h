@@ -10,9 +10,9 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <thread>
 #include <vector>
 
+#include "codec/base/worker.h"
 #include "vfs/access/lease.h"
 #include "vfs/access/write_access.h"
 
@@ -24,9 +24,6 @@ class LeaseClient {
   LeaseClient(Dialer& dialer, const LockTimings& timings, Clock::duration peer_check,
               std::optional<Clock::duration> idle = std::nullopt)
       : timings_(timings), links_(dialer, timings, peer_check), idle_(idle) {}
-  ~LeaseClient();
-  LeaseClient(const LeaseClient&) = delete;
-  LeaseClient& operator=(const LeaseClient&) = delete;
 
   [[nodiscard]] const LockTimings& timings() const { return timings_; }
   [[nodiscard]] LinkPool& links() { return links_; }
@@ -51,20 +48,18 @@ class LeaseClient {
   std::shared_ptr<Lease> make_lease(WriteAccess& access, sharing::Acquire request, BlockingWriteLock* local)
       DQLITE_REQUIRES(mutex_);
   void maintain(std::shared_ptr<Lease> lease) noexcept;
-  void run();
+  Deadline step();
   Deadline maintain_all() DQLITE_REQUIRES(mutex_);
 
   const LockTimings& timings_;
   LinkPool links_;
   const std::optional<Clock::duration> idle_;
   Mutex mutex_;
-  Condition changed_;
   std::map<const WriteAccess*, std::shared_ptr<Lease>> pending_ DQLITE_GUARDED_BY(mutex_);
   std::vector<std::weak_ptr<Lease>> leases_ DQLITE_GUARDED_BY(mutex_);
   uint64_t last_name_ DQLITE_GUARDED_BY(mutex_) = 0;
   Deadline next_check_ DQLITE_GUARDED_BY(mutex_) = Deadline::max();
-  bool is_stopping_ DQLITE_GUARDED_BY(mutex_) = false;
-  std::thread thread_;
+  base::Worker worker_{"dqlite-loans", [this] { return step(); }, base::Worker::OnNoMemory::kThrow};
 };
 
 }  // namespace dqlite::vfs

@@ -8,8 +8,6 @@
 #include "codec/base/clock.h"
 #include "codec/base/large_blocks.h"
 #include "codec/base/log_queue.h"
-#include "codec/base/memory_retry.h"
-#include "codec/base/thread.h"
 #include "codec/command.h"
 #include "vfs/replica/database_set.h"
 
@@ -44,29 +42,24 @@ bool needs_update(Database& database, FileUpdate cause) {
 
 Checkpointer::Checkpointer(DatabaseSet& databases, Replicator& replicator)
     : databases_(databases), replicator_(replicator) {
-  thread_ = base::start_thread("dqlite-ckpt", [this] { run(); });
-}
-
-Checkpointer::~Checkpointer() {
-  stop();
+  worker_.start();
 }
 
 void Checkpointer::end() {
   MutexLock lock(mutex_);
-  stopping_ = true;
-  wake_.notify_all();
+  worker_.stop();
   done_.notify_all();
 }
 
 void Checkpointer::stop() {
   end();
-  if (thread_.joinable()) thread_.join();
+  worker_.join();
 }
 
 void Checkpointer::request(uint64_t index) {
   MutexLock lock(mutex_);
   requested_ = std::max(requested_, index);
-  wake_.notify_all();
+  worker_.wake();
 }
 
 void Checkpointer::frames_published(const PendingFrames& pending) {
@@ -77,7 +70,7 @@ void Checkpointer::frames_published(const PendingFrames& pending) {
   is_sampling_ = true;
   if (first) arm(Clock::now());
   if (due) due_known_ = true;
-  wake_.notify_all();
+  worker_.wake();
 }
 
 void Checkpointer::arm(Time now) {
@@ -94,25 +87,25 @@ void Checkpointer::first_page_committed(const std::string& name) noexcept {
   } catch (const std::bad_alloc&) {
     // The first connection that sees the page asks again.
   }
-  wake_.notify_all();
+  worker_.wake();
 }
 
 void Checkpointer::file_lost() {
   MutexLock lock(mutex_);
   is_file_lost_ = true;
-  wake_.notify_all();
+  worker_.wake();
 }
 
 void Checkpointer::leadership_gained() {
   MutexLock lock(mutex_);
   proposed_ = false;
-  wake_.notify_all();
+  worker_.wake();
 }
 
 void Checkpointer::wait_for_guests(Time listening_at) {
   MutexLock lock(mutex_);
   listening_at_ = listening_at;
-  wake_.notify_all();
+  worker_.wake();
 }
 
 Checkpointer::Time Checkpointer::guests_ready() const {
@@ -173,7 +166,8 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested, bool follows_
   Status failure;
   const uint64_t corrupt_pages = databases_.repairer().pages_found();
   for (const SharedDatabase& database : databases_.active_databases()) {
-    if (MutexLock lock(mutex_); !stopping_) serve_update();  // its caller need not wait for all databases
+    if (MutexLock lock(mutex_); !worker_.is_stopping())
+      serve_update();  // its caller need not wait for all databases
     Result<DatabaseCheckpoint> done = database->checkpoint(durable, Clock::now() + kLockWait);
     if (!done) {
       if (failure.is_ok()) failure = done.status();
@@ -190,54 +184,29 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested, bool follows_
   return report;
 }
 
-void Checkpointer::run() {
-  base::wait_for_memory();
-  while (true) {
-    try {
-      return work();
-    } catch (const std::bad_alloc&) {
-      // The request is still there, and is tried again.
-      MutexLock lock(mutex_);
-      is_sampling_ = true;
-      retry_at_ = Clock::now() + kRetryInterval;
-      for (const Time until = retry_at_; !stopping_ && wake_.wait_until(mutex_, until);) {
-      }
-    }
-  }
-}
-
-void Checkpointer::work() {
-  Time last_attempt{};
+Checkpointer::Time Checkpointer::step() {
   MutexLock lock(mutex_);
-  while (!stopping_) {
-    if (std::exchange(is_file_lost_, false)) {
-      const MutexUnlock unlock(mutex_);
-      for (const SharedDatabase& database : databases_.databases()) database->file_watcher().restore();
-      continue;
-    }
-    const Time now = Clock::now();
-    if (requested_ > report_.index && now >= next_attempt()) {
-      serve_request();
-      last_attempt = Clock::now();
-      continue;
-    }
-    if (serve_update() || serve_quiet_file()) last_attempt = Clock::now();
-    {
-      const MutexUnlock unlock(mutex_);
-      propose_if_due(now);
-      if (now >= last_attempt + kMemoryIsKept) base::give_back_kept_blocks();
-    }
-    if (stopping_ || is_file_lost_) continue;
-    Time wake = std::min(next_wake(now), std::max(updates_.next_due(), guests_ready()));
-    if (is_sampling_ && databases_.timings().updates_files)
-      wake = std::min(wake, std::max(quiet_files_.next_due(), guests_ready()));
-    if (base::kept_block_bytes() > 0) wake = std::min(wake, now + kMemoryIsKept);
-    if (wake == Time::max()) {
-      wake_.wait(mutex_);
-    } else {
-      wake_.wait_until(mutex_, wake);
-    }
+  const Time now = Clock::now();
+  if (std::exchange(is_file_lost_, false)) {
+    const MutexUnlock unlock(mutex_);
+    for (const SharedDatabase& database : databases_.databases()) database->file_watcher().restore();
+    return now;
   }
+  if (requested_ > report_.index && now >= next_attempt()) {
+    serve_request();
+    last_attempt_ = Clock::now();
+    return now;
+  }
+  if (serve_update() || serve_quiet_file()) last_attempt_ = Clock::now();
+  {
+    const MutexUnlock unlock(mutex_);
+    propose_if_due(now);
+    if (now >= last_attempt_ + kMemoryIsKept) base::give_back_kept_blocks();
+  }
+  Time wake = std::min(next_wake(now), std::max(updates_.next_due(), guests_ready()));
+  if (is_sampling_ && databases_.timings().updates_files)
+    wake = std::min(wake, std::max(quiet_files_.next_due(), guests_ready()));
+  return base::kept_block_bytes() > 0 ? std::min(wake, now + kMemoryIsKept) : wake;
 }
 
 void Checkpointer::serve_request() {
@@ -292,9 +261,10 @@ void Checkpointer::update_file(const std::string& name, FileUpdate cause, Clock:
   MutexLock lock(mutex_);
   const Time now = Clock::now();
   const Time due = updates_.request(name, cause, now, databases_.timings().close_interval);
-  wake_.notify_all();
+  worker_.wake();
   if (std::max(due, guests_ready()) > now) return;
-  while (updates_.is_pending(name, due) && !stopping_ && done_.wait_until(mutex_, due + timeout)) {
+  while (updates_.is_pending(name, due) && !worker_.is_stopping() &&
+         done_.wait_until(mutex_, due + timeout)) {
   }
 }
 
@@ -314,9 +284,12 @@ bool Checkpointer::serve_quiet_file() {
   if (now >= quiet_files_.next_sample()) {
     is_sampling_ = false;  // first, so that a commit which the sample misses sets it again
     QuietFiles::Sample sample;
-    {
+    try {
       const MutexUnlock unlock(mutex_);
       sample = sample_files();
+    } catch (const std::bad_alloc&) {
+      is_sampling_ = true;  // so that the next step samples again
+      throw;
     }
     if (!sample.empty()) is_sampling_ = true;
     quiet_files_.note(sample, now, schedule_.quiet());
@@ -367,10 +340,10 @@ PendingFrames Checkpointer::checkpoint_one(const std::string& name) {
 
 Result<CheckpointReport> Checkpointer::wait(uint64_t index, Deadline deadline) {
   MutexLock lock(mutex_);
-  while (report_.index < index && !stopping_ && done_.wait_until(mutex_, deadline)) {
+  while (report_.index < index && !worker_.is_stopping() && done_.wait_until(mutex_, deadline)) {
   }
   if (report_.index >= index) return report_;
-  if (stopping_)
+  if (worker_.is_stopping())
     return Status(Code::kBusy, "checkpoint not completed on this node: the node is shutting down");
   return Status(Code::kTimeout, "timed out waiting for the checkpoint to complete on this node" +
                                     (last_failure_ ? std::string() : ": " + last_failure_.message()));
@@ -381,8 +354,9 @@ void Checkpointer::try_all(uint64_t index, Deadline deadline) {
   requested_ = std::max(requested_, index);
   retry_at_ = {};
   const uint64_t next = begun_ + 1;
-  wake_.notify_all();
-  while (ended_ < next && report_.index < index && !stopping_ && done_.wait_until(mutex_, deadline)) {
+  worker_.wake();
+  while (ended_ < next && report_.index < index && !worker_.is_stopping() &&
+         done_.wait_until(mutex_, deadline)) {
   }
 }
 
@@ -394,7 +368,7 @@ Status Checkpointer::last_failure() {
 void Checkpointer::set_quiet(Time::duration quiet) {
   MutexLock lock(mutex_);
   schedule_.set_quiet(quiet);
-  wake_.notify_all();
+  worker_.wake();
 }
 
 uint64_t Checkpointer::completed() {

@@ -11,12 +11,12 @@
 #include <atomic>
 #include <chrono>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "codec/base/status.h"
+#include "codec/base/worker.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/replica/checkpoint_schedule.h"
 #include "vfs/replica/file_updates.h"
@@ -46,7 +46,6 @@ class Checkpointer {
   void stop();
   // Ends the thread without waiting for it, where the object has to stay.
   void end();
-  ~Checkpointer();
 
   // --- the applier thread ---
   void request(uint64_t index);
@@ -75,8 +74,8 @@ class Checkpointer {
   void set_quiet(Time::duration quiet);
 
  private:
-  void run();
-  void work();  // returns when it is stopped, throws when memory runs out
+  // Does what is due, and returns when more will be. Throws if memory runs out; requests then stay for the next call.
+  Time step();
   // Makes one attempt at the requested checkpoint, and records its outcome. Releases the mutex meanwhile.
   void serve_request() DQLITE_REQUIRES(mutex_);
   // Tries a checkpoint of every database once. Returns the index that all have reached.
@@ -101,7 +100,6 @@ class Checkpointer {
   std::atomic<bool> due_known_{false};    // there are many of them, and the thread knows
   std::atomic<bool> is_sampling_{false};  // a file may lag, and the thread knows
   Mutex mutex_;
-  Condition wake_;
   Condition done_;
   uint64_t requested_ DQLITE_GUARDED_BY(mutex_) = 0;
   CheckpointReport report_ DQLITE_GUARDED_BY(mutex_);
@@ -120,8 +118,8 @@ class Checkpointer {
   PendingFrames updated_ DQLITE_GUARDED_BY(mutex_);
   Time proposed_at_ DQLITE_GUARDED_BY(mutex_){};
   bool proposed_ DQLITE_GUARDED_BY(mutex_) = false;  // a checkpoint was proposed, and is not carried out yet
-  bool stopping_ DQLITE_GUARDED_BY(mutex_) = false;
-  std::thread thread_;
+  Time last_attempt_{};                              // belongs to the thread
+  base::Worker worker_{"dqlite-ckpt", [this] { return step(); }};
 };
 
 }  // namespace dqlite::vfs

@@ -2,13 +2,10 @@
 
 #include <algorithm>
 #include <new>
-#include <system_error>
 #include <utility>
 
 #include "codec/base/clock.h"
 #include "codec/base/log_queue.h"
-#include "codec/base/memory_retry.h"
-#include "codec/base/thread.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/replica/resync.h"
 
@@ -30,9 +27,9 @@ void Repairer::begin(Database& database, uint32_t page_number, const Status& fau
   try {
     {
       MutexLock lock(mutex_);
-      if (stopping_ || !pages_.emplace(database.shared_from_this(), page_number).second) return;
+      if (worker_.is_stopping() || !pages_.emplace(database.shared_from_this(), page_number).second) return;
       pages_found_++;
-      start_thread();
+      wake();
       if (pages_.size() > 1) return;
       report_corruption();
     }
@@ -52,15 +49,9 @@ void Repairer::maybe_read_again(uint64_t found_before) {
   if (pages_found() != found_before) databases_.verifier().suspect();
 }
 
-void Repairer::start_thread() {
-  has_news_ = true;
-  wake_.notify_all();
-  if (thread_.joinable()) return;
-  try {
-    thread_ = base::start_thread("dqlite-repair", [this] { run(); });
-  } catch (const std::system_error&) {
-    // The next report tries again.
-  }
+void Repairer::wake() {
+  (void)worker_.try_start();  // if that fails, the next report tries again
+  worker_.wake();
 }
 
 void Repairer::resync(Database& database, const Status& reason) {
@@ -69,14 +60,14 @@ void Repairer::resync(Database& database, const Status& reason) {
                           !databases_.catalog().is_outdated(database.id());
   {
     MutexLock lock(mutex_);
-    if (stopping_) return;
+    if (worker_.is_stopping()) return;
     const auto [known, is_new] =
         differences_.try_emplace(database.shared_from_this(), Difference{reason, was_served});
     // An attempt to create its files may just have failed.
     if (is_new && is_unusable(state)) known->second.retry_at = Clock::now() + kRetryInterval;
     known->second.reports++;
     if (!is_new) return;
-    start_thread();
+    wake();
     report_corruption();
   }
   base::queue_log(reason.message());
@@ -109,7 +100,7 @@ void Repairer::check_catalog(uint64_t index) {
   MutexLock lock(mutex_);
   horizon_ = std::max({horizon_, index, last_drop});
   must_compare_ = true;
-  if (members_at_start_ && !stopping_) start_thread();
+  if (members_at_start_) wake();
 }
 
 void Repairer::begin_checking(Members members) {
@@ -121,7 +112,7 @@ void Repairer::begin_checking(Members members) {
   members_at_start_ = members;
   must_compare_ |= members == Members::kSeveral || !is_complete;
   if (!is_complete || !differences_.empty()) report_corruption();
-  if ((must_compare_ || !differences_.empty()) && !stopping_) start_thread();
+  if (must_compare_ || !differences_.empty()) wake();
 }
 
 uint64_t Repairer::horizon() {
@@ -133,7 +124,7 @@ void Repairer::maybe_compare_catalogs() {
   uint64_t asked = 0;
   {
     MutexLock lock(mutex_);
-    if (stopping_ || !members_at_start_ ||
+    if (worker_.is_stopping() || !members_at_start_ ||
         (!must_compare_ && (differences_.empty() || Clock::now() < next_comparison_)))
       return;
     asked = horizon_;
@@ -183,37 +174,14 @@ void Repairer::report_corruption() {
 }
 
 void Repairer::stop() {
-  {
-    MutexLock lock(mutex_);
-    stopping_ = true;
-    wake_.notify_all();
-  }
-  if (thread_.joinable()) thread_.join();
+  worker_.join();
+  MutexLock lock(mutex_);  // waits for a report that another thread is making
 }
 
-void Repairer::run() {
-  base::wait_for_memory();
-  while (wait_for_work()) {
-    try {
-      repair_all();
-    } catch (const std::bad_alloc&) {
-      // Tried again after kRetryInterval.
-    }
-  }
-}
-
-bool Repairer::wait_for_work() {
+Deadline Repairer::step() {
+  repair_all();
   MutexLock lock(mutex_);
-  const Deadline retry_at = Clock::now() + kRetryInterval;
-  while (!stopping_ && !has_news_) {
-    if (!has_corrupt_copy_ && !must_compare_) {
-      wake_.wait(mutex_);
-    } else if (!wake_.wait_until(mutex_, retry_at)) {
-      break;
-    }
-  }
-  has_news_ = false;
-  return !stopping_;
+  return has_corrupt_copy_ || must_compare_ ? Clock::now() + kRetryInterval : base::Worker::kWhenWoken;
 }
 
 // The comparison comes last, because it waits for members that are down.
@@ -224,12 +192,13 @@ void Repairer::repair_all() {
     page = repair_batch(*page);
     resync_all();
   }
-  if (MutexLock lock(mutex_); !stopping_ && (has_corrupt_copy_ || must_compare_)) report_corruption();
+  if (MutexLock lock(mutex_); !worker_.is_stopping() && (has_corrupt_copy_ || must_compare_))
+    report_corruption();
   maybe_compare_catalogs();
   if (!findings_) return;
   resync_all();
   MutexLock lock(mutex_);
-  if (!stopping_ && has_corrupt_copy_) report_corruption();
+  if (!worker_.is_stopping() && has_corrupt_copy_) report_corruption();
 }
 
 void Repairer::resync_all() {
@@ -243,7 +212,7 @@ void Repairer::resync_all() {
     const uint64_t id = database->id();
     {
       MutexLock lock(mutex_);
-      if (stopping_) return;
+      if (worker_.is_stopping()) return;
       if (findings_)
         differences_.at(database).is_offered = findings_->has_older_member || findings_->offered.contains(id);
       if (findings_ && findings_->has_answer)
@@ -267,22 +236,18 @@ void Repairer::resync_all() {
     // The new copy may be quarantined already, as by the end of a transaction whose first fragments were
     // skipped. If it was reported meanwhile, the next round checks again.
     if (known.reports == difference.reports) differences_.erase(database);
-    has_news_ = true;
+    worker_.wake();
   }
 }
 
 // An outdated copy does not tell which state is new enough. The comparison does, and otherwise only the leader is trusted.
 Status Repairer::fetch_copy(Database& database, const Difference& difference) {
-  const auto is_stopping = [this] {
-    MutexLock lock(mutex_);
-    return stopping_;
-  };
   const bool knows_index = !databases_.catalog().is_outdated(database.id()) ||
                            (findings_ && findings_->offered.contains(database.id()));
   if (!knows_index && !(findings_ && findings_->has_older_member))
     return {Code::kNotFound, "no member that is reachable and up to date has a copy"};
   return Resync(databases_, database, {.was_served = difference.was_served, .asks_leader = !knows_index},
-                is_stopping)
+                [this] { return worker_.is_stopping(); })
       .run();
 }
 
@@ -320,7 +285,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
 std::optional<Repairer::Page> Repairer::next_after(const std::optional<Page>& page) {
   MutexLock lock(mutex_);
   const auto next = page ? pages_.upper_bound(*page) : pages_.begin();
-  if (stopping_ || next == pages_.end()) return std::nullopt;
+  if (worker_.is_stopping() || next == pages_.end()) return std::nullopt;
   return *next;
 }
 

@@ -19,12 +19,12 @@
 #include <map>
 #include <optional>
 #include <set>
-#include <thread>
 #include <utility>
 #include <vector>
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
+#include "codec/base/worker.h"
 #include "vfs/replica/catalog_check.h"
 #include "vfs/replica/verification.h"
 
@@ -39,9 +39,6 @@ class Repairer {
   static constexpr std::chrono::seconds kRetryInterval{1};
 
   explicit Repairer(DatabaseSet& databases) : databases_(databases) {}
-  ~Repairer() { stop(); }
-  Repairer(const Repairer&) = delete;
-  Repairer& operator=(const Repairer&) = delete;
 
   // Called when a read meets a corrupt page of the file. Any thread, also one that holds locks; never waits.
   // Without memory nothing is done: the next read of the page reports it again.
@@ -84,8 +81,7 @@ class Repairer {
   // Pages of one database that have arrived, and are written with one sync.
   using Batch = std::vector<PageImage>;
 
-  void run();
-  bool wait_for_work();
+  Deadline step();
   void repair_all();
   std::optional<Page> next_after(const std::optional<Page>& page);
   Page repair_batch(const Page& first);
@@ -93,7 +89,7 @@ class Repairer {
   void write_batch(Database& database, const Batch& batch);
   void resync_overwritten(Database& database, const Status& reason);
   void forget(const Page& page);
-  void start_thread() DQLITE_REQUIRES(mutex_);
+  void wake();
   void maybe_compare_catalogs();
   std::optional<Difference> difference_of(Database& database);
   Status fetch_copy(Database& database, const Difference& difference);
@@ -103,7 +99,6 @@ class Repairer {
 
   DatabaseSet& databases_;
   Mutex mutex_;  // taken last, but for the replicator's own
-  Condition wake_;
   std::set<Page> pages_ DQLITE_GUARDED_BY(mutex_);
   uint64_t pages_found_ DQLITE_GUARDED_BY(mutex_) = 0;
   std::map<SharedDatabase, Difference> differences_ DQLITE_GUARDED_BY(mutex_);
@@ -113,9 +108,7 @@ class Repairer {
   uint64_t horizon_ DQLITE_GUARDED_BY(mutex_) = 0;
   std::optional<CatalogFindings> findings_;  // of the comparison in this round; belongs to the thread
   Deadline next_comparison_;                 // unless one is requested; belongs to the thread
-  bool has_news_ DQLITE_GUARDED_BY(mutex_) = false;
-  bool stopping_ DQLITE_GUARDED_BY(mutex_) = false;
-  std::thread thread_;  // started under the mutex, and joined once `stopping_` prevents that
+  base::Worker worker_{"dqlite-repair", [this] { return step(); }};
 };
 
 }  // namespace dqlite::vfs

@@ -1,32 +1,15 @@
 #include "vfs/replica/verifier.h"
 
-#include <sys/resource.h>
-#include <sys/syscall.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <new>
-#include <system_error>
 #include <utility>
 
-#include "codec/base/memory_retry.h"
-#include "codec/base/syscall_filter.h"
-#include "codec/base/thread.h"
 #include "vfs/replica/database_set.h"
 
 namespace dqlite::vfs {
 namespace {
 
 constexpr std::chrono::milliseconds kLongestRest{20};
-
-// Lowers the priority of this thread alone. If the system refuses, it works at that of all others.
-void lower_priority() {
-  constexpr int kOneThread = 1;       // IOPRIO_WHO_PROCESS
-  constexpr int kWhenIdle = 3 << 13;  // IOPRIO_CLASS_IDLE
-  if (base::has_syscall_filter()) return;
-  (void)::setpriority(PRIO_PROCESS, static_cast<id_t>(::syscall(SYS_gettid)), 19);
-  (void)::syscall(SYS_ioprio_set, kOneThread, 0, kWhenIdle);
-}
 
 // False for a copy that was not read since it is quarantined: it may have been replaced by now.
 bool differs_somewhere(const CopyFinding& finding) {
@@ -55,78 +38,51 @@ void Verifier::ask(ByteView bytes, Answer answer) {
   Result<Question> question = decode_question(bytes);
   if (!question) return answer(question.status());
   MutexLock lock(mutex_);
-  if (stopping_) return;
-  if (Status woken = wake(); !woken) return answer(woken);
+  if (worker_.is_stopping()) return;
+  if (Status started = worker_.try_start(); !started) return answer(started);
+  worker_.wake();
   if (std::holds_alternative<VerifyAll>(*question)) return waiting_.push_back(std::move(answer));
   short_questions_.push_back({std::move(*question), std::move(answer)});
 }
 
 void Verifier::suspect() {
   MutexLock lock(mutex_);
-  if (stopping_ || !wake()) return;
-  is_suspicious_ = is_suspicious_ || !is_reading_ || std::this_thread::get_id() != thread_.get_id();
-}
-
-Status Verifier::wake() {
-  try {
-    if (!thread_.joinable()) thread_ = base::start_thread("dqlite-verify", [this] { run(); });
-  } catch (const std::system_error& error) {
-    return {Code::kIo, std::string("cannot start a thread: ") + error.what()};
-  }
-  wake_.notify_all();
-  return Status::ok();
+  if (!worker_.try_start()) return;
+  is_suspicious_ = is_suspicious_ || !is_reading_ || !worker_.is_this_thread();
+  worker_.wake();
 }
 
 void Verifier::stop() {
+  worker_.join();
+  MutexLock lock(mutex_);  // waits for an answer that `ask` is giving
+}
+
+Deadline Verifier::step() {
+  if (!std::exchange(has_low_priority_, true)) base::lower_thread_priority();
+  std::vector<Answer> askers;
+  bool reads = false;
   {
     MutexLock lock(mutex_);
-    stopping_ = true;
-    wake_.notify_all();
+    reads = !waiting_.empty() || (is_suspicious_ && Clock::now() >= rescan_at_);
+    is_reading_ = reads;
+    if (reads) is_suspicious_ = false;
+    askers.swap(waiting_);
   }
-  if (thread_.joinable()) thread_.join();
-}
-
-bool Verifier::is_reading_due() const {
-  return !waiting_.empty() || (is_suspicious_ && Clock::now() >= rescan_at_);
-}
-
-// May return without work.
-void Verifier::wait_for_work() {
-  if (stopping_ || is_reading_due() || !short_questions_.empty()) return;
-  if (!is_suspicious_ && exports_.empty()) return wake_.wait(mutex_);
-  const Deadline tidy_at = Clock::now() + StateExports::kIdleTime;
-  wake_.wait_until(mutex_, is_suspicious_ ? std::min(rescan_at_, tidy_at) : tidy_at);
-}
-
-void Verifier::run() {
-  base::wait_for_memory();
-  lower_priority();
-  while (true) {
-    std::vector<Answer> askers;
-    bool reads = false;
-    {
-      MutexLock lock(mutex_);
-      wait_for_work();
-      if (stopping_) return;
-      reads = is_reading_due();
-      is_reading_ = reads;
-      if (reads) is_suspicious_ = false;
-      askers.swap(waiting_);
-    }
-    answer_short();
-    exports_.tidy();
-    const auto begin = Clock::now();
-    if (reads) {
-      Result<Bytes> answer = Status(Code::kFull, "out of memory");
-      give([&](Result<Bytes> read) { answer = std::move(read); }, [this] { return read_all(); });
-      for (const Answer& asker : askers) give(asker, [&] { return answer; });
-    }
-    MutexLock lock(mutex_);
-    is_reading_ = false;
-    const auto end = Clock::now();
-    if (reads)
-      rescan_at_ = end + std::min<Clock::duration>(kRescanDelayFactor * (end - begin), kMaxRescanDelay);
+  answer_short();
+  exports_.tidy();
+  const auto begin = Clock::now();
+  if (reads) {
+    Result<Bytes> answer = Status(Code::kFull, "out of memory");
+    give([&](Result<Bytes> read) { answer = std::move(read); }, [this] { return read_all(); });
+    for (const Answer& asker : askers) give(asker, [&] { return answer; });
   }
+  MutexLock lock(mutex_);
+  is_reading_ = false;
+  const auto end = Clock::now();
+  if (reads)
+    rescan_at_ = end + std::min<Clock::duration>(kRescanDelayFactor * (end - begin), kMaxRescanDelay);
+  const Deadline tidy_at = exports_.empty() ? base::Worker::kWhenWoken : end + StateExports::kIdleTime;
+  return is_suspicious_ ? std::min(rescan_at_, tidy_at) : tidy_at;
 }
 
 Result<Bytes> Verifier::read_all() {
@@ -134,12 +90,12 @@ Result<Bytes> Verifier::read_all() {
   std::vector<CopyFinding> findings;
   for (const SharedDatabase& database : databases_.databases()) {
     if (database->id() == 0) continue;
-    bool is_stopping = false;
-    const auto read = [&] { return verify_copy(*database, [&] { return is_stopping = !rest(); }); };
+    const auto read = [&] { return verify_copy(*database, [this] { return !rest(); }); };
     CopyFinding finding = read();
     // Read once more, before the whole copy is given up.
     if (differs_somewhere(finding)) finding = read();
-    if (is_stopping) finding.status = {Code::kBusy, "the node is shutting down"};
+    if (finding.status.code() == Code::kBusy && worker_.is_stopping())
+      finding.status = {Code::kBusy, "the node is shutting down"};
     if (differs_somewhere(finding)) databases_.quarantine(*database, finding.status);
     if (!database->is_dropped()) findings.push_back(std::move(finding));
   }
@@ -174,13 +130,7 @@ Result<Bytes> Verifier::find_answer(const Question& question) {
 
 bool Verifier::rest() {
   const auto now = Clock::now();
-  const auto until = now + std::min<Clock::duration>(now - rested_at_, kLongestRest);
-  {
-    MutexLock lock(mutex_);
-    while (!stopping_ && wake_.wait_until(mutex_, until)) {
-    }
-    if (stopping_) return false;
-  }
+  if (!worker_.sleep_until(now + std::min<Clock::duration>(now - rested_at_, kLongestRest))) return false;
   answer_short();
   rested_at_ = Clock::now();
   return true;

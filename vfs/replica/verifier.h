@@ -14,11 +14,11 @@
 
 #include <atomic>
 #include <functional>
-#include <thread>
 #include <vector>
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
+#include "codec/base/worker.h"
 #include "vfs/replica/state_export.h"
 #include "vfs/replica/verification.h"
 
@@ -36,9 +36,6 @@ class Verifier {
   using Answer = std::function<void(Result<Bytes>)>;
 
   explicit Verifier(DatabaseSet& databases) : databases_(databases) {}
-  ~Verifier() { stop(); }
-  Verifier(const Verifier&) = delete;
-  Verifier& operator=(const Verifier&) = delete;
 
   // Lets questions in, which are refused before. Whoever asks must outlive the thread, and a node that does
   // not get through its log is destroyed while its databases are still there.
@@ -59,11 +56,7 @@ class Verifier {
     Answer answer;
   };
 
-  // Starts the thread if it does not run yet, and wakes it.
-  Status wake() DQLITE_REQUIRES(mutex_);
-  void run();
-  [[nodiscard]] bool is_reading_due() const DQLITE_REQUIRES(mutex_);
-  void wait_for_work() DQLITE_REQUIRES(mutex_);
+  Deadline step();
   Result<Bytes> read_all();
   void answer_short();
   Result<Bytes> find_answer(const Question& question);
@@ -73,16 +66,16 @@ class Verifier {
   DatabaseSet& databases_;
   std::atomic<bool> answers_{false};
   Mutex mutex_;
-  Condition wake_;
   std::vector<Answer> waiting_ DQLITE_GUARDED_BY(mutex_);
   std::vector<ShortQuestion> short_questions_ DQLITE_GUARDED_BY(mutex_);
   bool is_suspicious_ DQLITE_GUARDED_BY(mutex_) = false;
   bool is_reading_ DQLITE_GUARDED_BY(mutex_) = false;
   Deadline rescan_at_ DQLITE_GUARDED_BY(mutex_);  // no reading that nobody asked for before this time
-  bool stopping_ DQLITE_GUARDED_BY(mutex_) = false;
-  std::thread thread_;
-  Deadline rested_at_;  // used by the thread only, as are the exports
+  // These three belong to the thread.
+  bool has_low_priority_ = false;
+  Deadline rested_at_;
   StateExports exports_;
+  base::Worker worker_{"dqlite-verify", [this] { return step(); }};
 };
 
 }  // namespace dqlite::vfs
