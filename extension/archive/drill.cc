@@ -1,9 +1,5 @@
 #include "extension/archive/drill.h"
 
-#include <sys/resource.h>
-#include <sys/syscall.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <map>
 #include <set>
@@ -12,6 +8,7 @@
 
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
+#include "codec/base/worker.h"
 #include "extension/archive/fetcher.h"
 #include "extension/archive/listing.h"
 #include "extension/archive/replay.h"
@@ -130,7 +127,7 @@ std::future<Result<Drill::Outcome>> Drill::start() const {
   const base::BlockedSignals blocked;
   return std::async(std::launch::async, [drill = *this] {
     base::have_thread_data();
-    (void)::setpriority(PRIO_PROCESS, static_cast<id_t>(::syscall(SYS_gettid)), 19);
+    base::lower_thread_priority();
     return drill.run();
   });
 }
