@@ -4,16 +4,12 @@
 #include <unordered_map>
 #include <vector>
 
-#include "codec/checksum.h"
-#include "codec/page.h"
-#include "vfs/file/backup_file.h"
-#include "vfs/file/file_lock.h"
+#include "vfs/database/backup.h"
 
 namespace dqlite::extension {
 namespace {
 
 constexpr int kBackupAttempts = 3;
-constexpr uint32_t kPagesBetweenPauses = 64;
 
 // The newest committed state, held as long as the object lives.
 class BackupSnapshot {
@@ -25,22 +21,13 @@ class BackupSnapshot {
 
   Result<uint64_t> write(const std::string& original, const std::string& path, const Cancel& is_cancelled) {
     vfs::BackupFile file(vfs::posix_files(), path);
-    Status status = file.begin(original);
-    if (status) status = find_frames();
-    Bytes page(view_.page_size);
-    for (uint32_t done = 0; status && done < view_.mark.page_count; done++) {
-      if (done % kPagesBetweenPauses == 0) status = is_cancelled() ? interrupted() : Status::ok();
-      if (status) status = copy(done + 1, page, file);
-    }
-    if (!status) return status;
-    if (checksum_ != view_.mark.checksum) {
-      return Status(Code::kCorrupt, "backup not written: checksum mismatch: the pages for " + path +
-                                        " have checksum " + std::to_string(checksum_) + " at index " +
-                                        std::to_string(view_.mark.index) + ", expected " +
-                                        std::to_string(view_.mark.checksum));
-    }
-    status = file.finish(uint64_t{view_.mark.page_count} * view_.page_size);
-    if (!status) return status;
+    DQLITE_TRY(file.begin(original));
+    DQLITE_TRY(find_frames());
+    const vfs::CommitMark& mark = view_.mark;
+    const vfs::CheckpointRecord state{view_.database, "",        view_.page_size, mark.page_count,
+                                      mark.index,     mark.term, mark.checksum};
+    const auto source = [this](uint32_t number, std::span<uint8_t> page) { return read(number, page); };
+    DQLITE_TRY(vfs::copy_to_backup(file, state, source, "for " + path, is_cancelled));
     return view_.mark.index;
   }
 
@@ -57,7 +44,7 @@ class BackupSnapshot {
     return Status::ok();
   }
 
-  Status read(uint32_t number, Bytes& page) {
+  Status read(uint32_t number, std::span<uint8_t> page) {
     if (const auto newest = newest_frames_.find(number); newest != newest_frames_.end()) {
       const vfs::PageImage frame = state_.frame(newest->second);
       return frame.number == number ? frame.read(page) : lost();
@@ -66,20 +53,9 @@ class BackupSnapshot {
     return number > view_.file_page_count ? Status::ok() : state_.read_file(view_, number, page);
   }
 
-  Status copy(uint32_t number, Bytes& page, vfs::BackupFile& file) {
-    if (number == vfs::lock_byte_page(view_.page_size)) return Status::ok();
-    DQLITE_TRY(read(number, page));
-    checksum_ ^= codec::page_hash(number, page);
-    if (number == 1) codec::stamp_page1(page, codec::stamp_of(view_.mark.index));
-    if (std::all_of(page.begin(), page.end(), [](uint8_t byte) { return byte == 0; })) return Status::ok();
-    DQLITE_TRY(file.write(uint64_t{number - 1} * page.size(), page));
-    return file.maybe_sync();
-  }
-
   vfs::StateAccess& state_;
   vfs::DatabaseView view_;
   std::unordered_map<uint32_t, uint64_t> newest_frames_;  // sequences, by page number
-  uint64_t checksum_ = 0;                                 // of the pages that were copied
 };
 
 }  // namespace

@@ -2,50 +2,45 @@
 
 #include <algorithm>
 
+#include "codec/checksum.h"
 #include "codec/page.h"
-#include "vfs/database/state_scan.h"
-#include "vfs/file/backup_file.h"
+#include "vfs/database/state_reader.h"
+#include "vfs/file/file_lock.h"
 
 namespace dqlite::vfs {
-namespace {
 
-bool is_zero(ByteView page) {
-  return std::all_of(page.begin(), page.end(), [](uint8_t byte) { return byte == 0; });
+Status copy_to_backup(BackupFile& file, const CheckpointRecord& state, const DatabaseFile::PageSource& read,
+                      const std::string& subject, const Cancel& is_cancelled) {
+  Bytes page(state.page_size);
+  uint64_t checksum = 0;
+  for (uint32_t done = 0; done < state.page_count; done++) {
+    if (done % StateReader::kPagesBetweenChecks == 0 && is_cancelled()) return interrupted();
+    const uint32_t number = done + 1;
+    if (number == lock_byte_page(state.page_size)) continue;
+    DQLITE_TRY(read(number, page));
+    checksum ^= codec::page_hash(number, page);
+    if (number == 1) codec::stamp_page1(page, codec::stamp_of(state.index));
+    if (std::ranges::all_of(page, [](uint8_t byte) { return byte == 0; })) continue;
+    DQLITE_TRY(file.write(uint64_t{done} * page.size(), page));
+    DQLITE_TRY(file.maybe_sync());
+  }
+  if (checksum != state.checksum) {
+    return {Code::kCorrupt, "backup not written: checksum mismatch: the pages " + subject +
+                                " have checksum " + std::to_string(checksum) + " at index " +
+                                std::to_string(state.index) + ", expected " + std::to_string(state.checksum)};
+  }
+  return file.finish(uint64_t{state.page_count} * state.page_size);
 }
-
-}  // namespace
 
 Result<uint64_t> write_backup(Files& files, Database& database, const std::string& path,
                               const Cancel& is_cancelled) {
   BackupFile file(files, path);
   DQLITE_TRY(file.begin(database.versions().file().path()));
-  const StateScan* begun = nullptr;
-  StateScan scan(database, [&](uint32_t number, ByteView page, const Status& fault) -> Status {
-    if (!fault) return fault;
-    const uint64_t offset = uint64_t{number - 1} * page.size();
-    if (number == 1) {
-      Bytes stamped(page.begin(), page.end());
-      codec::stamp_page1(stamped, codec::stamp_of(begun->mark().index));
-      return file.write(offset, stamped);
-    }
-    return is_zero(page) ? Status::ok() : file.write(offset, page);
-  });
-  begun = &scan;
-  DQLITE_TRY(scan.begin());
-  Status status = scan.run([&]() -> Status {
-    DQLITE_TRY(file.maybe_sync());
-    return is_cancelled() ? interrupted() : Status::ok();
-  });
-  if (!status) return status;
-  if (scan.checksum() != scan.mark().checksum) {
-    return Status(Code::kCorrupt, "backup not written: checksum mismatch: the pages of " + database.name() +
-                                      " have checksum " + std::to_string(scan.checksum()) + " at index " +
-                                      std::to_string(scan.mark().index) + ", expected " +
-                                      std::to_string(scan.mark().checksum));
-  }
-  status = file.finish(uint64_t{scan.mark().page_count} * scan.page_size());
-  if (!status) return status;
-  return scan.mark().index;
+  DQLITE_TRY(database.availability());
+  StateReader reader(database);
+  const auto read = [&](uint32_t number, std::span<uint8_t> out) { return reader.read(number, out); };
+  DQLITE_TRY(copy_to_backup(file, reader.state(), read, "of " + database.name(), is_cancelled));
+  return reader.state().index;
 }
 
 }  // namespace dqlite::vfs

@@ -132,6 +132,11 @@ PinnedVersion Database::begin_file_read(ReadSnapshot& reader, uint64_t& index, u
   return version;
 }
 
+void Database::wait_for_checkpoint() {
+  MutexLock lock(mutex_);
+  while (readers_.checkpoint_target() != 0) checkpoint_ended_.wait(mutex_);
+}
+
 void Database::remove_reader(ReadSnapshot& reader) {
   MutexLock lock(mutex_);
   readers_.remove(reader);
@@ -151,12 +156,6 @@ CommitMark Database::mark_at(uint64_t index) {
   MutexLock lock(mutex_);
   const CommitMark& mark = wal_.newest_at(index);
   return mark.index == index ? mark : CommitMark{.index = index};
-}
-
-DatabaseView Database::committed_changes(std::vector<PageImage>& changes) {
-  MutexLock lock(mutex_);
-  changes = wal_.changes_until(wal_.newest());
-  return view(wal_.newest());
 }
 
 Result<SharedPage> Database::newest_page(uint32_t page_number) {
@@ -517,6 +516,13 @@ void Database::replaced_by(const CheckpointRecord& record) {
 // --- checkpoints ---
 
 Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Deadline deadline) {
+  Result<DatabaseCheckpoint> done = try_checkpoint(durable_index, deadline);
+  if (done.status().code() != Code::kFull) return done;
+  if (MutexLock lock(mutex_); !readers_.give_up_spilling_scans(versions_)) return done;
+  return try_checkpoint(durable_index, deadline);
+}
+
+Result<DatabaseCheckpoint> Database::try_checkpoint(uint64_t durable_index, Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
   // Nobody waits for a quarantined copy. The log keeps what it lacks: see `durable_point`.
   if (!availability()) return DatabaseCheckpoint{{}, durable_index};

@@ -104,14 +104,13 @@ class Database : public std::enable_shared_from_this<Database> {
   // Pins the file without its frames, between two checkpoints and until `remove_reader`, to send it to another node.
   // If there are frames above it, (index, term) is lowered to the entry that the file holds.
   PinnedVersion begin_file_read(ReadSnapshot& reader, uint64_t& index, uint64_t& term);
+  void wait_for_checkpoint();  // that is running
   void remove_reader(ReadSnapshot& reader);
   DatabaseView committed();
   // Waits until the log entry `index` of this database is published. False: it is not by `deadline`.
   bool wait_published(uint64_t index, Deadline deadline);
   // Returns the state after that entry; only its index if it is not published, or a checkpoint has passed it.
   CommitMark mark_at(uint64_t index);
-  // Returns the newest committed state and, ascending, the pages that are newer than the file's.
-  DatabaseView committed_changes(std::vector<PageImage>& changes);
 
   // Returns the newest committed content of a page, for differences and hashes [A4]. Null: it has none, since
   // it is zeros or out of range.
@@ -216,7 +215,7 @@ class Database : public std::enable_shared_from_this<Database> {
 
   // --- the checkpoint thread ---
   // Moves the commits up to `durable_index` to the file, or fewer (CheckpointPlanner). kBusy: not possible now,
-  // and the message says why.
+  // and the message says why. If the disk is full, the StateReaders that take space on it are ended first.
   Result<DatabaseCheckpoint> checkpoint(uint64_t durable_index, Deadline deadline);
   // Says what has kept a checkpoint waiting, or old pages in memory, for long; empty: nothing.
   [[nodiscard]] std::string long_wait(Deadline now);
@@ -250,6 +249,7 @@ class Database : public std::enable_shared_from_this<Database> {
   // Called when the file was replaced by another copy, at `record`.
   void replaced_by(const CheckpointRecord& record);
 
+  Result<DatabaseCheckpoint> try_checkpoint(uint64_t durable_index, Deadline deadline);
   Result<CheckpointCost> carry_out(const CheckpointPlan& plan, CheckpointRecord record,
                                    MemoryWal::Excerpt& excerpt, Deadline deadline);
   void spill_frames();

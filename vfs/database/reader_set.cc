@@ -61,6 +61,17 @@ void ReaderSet::copy_replaced() {
   for (ReadSnapshot* reader : readers_) reader->valid = std::min(reader->valid, reader->backfill);
 }
 
+bool ReaderSet::give_up_spilling_scans(const FileVersions& versions) {
+  bool has_given_up = false;
+  for (ReadSnapshot* reader : readers_) {
+    if (reader->scanned_file == nullptr || !versions.spills(*reader->scanned_file)) continue;
+    reader->active = false;
+    reader->scanned_file.reset();
+    has_given_up = true;
+  }
+  return has_given_up;
+}
+
 void ReaderSet::release_frames() {
   uint64_t needed = wal_.checkpointed();
   for_each([&](ReadSnapshot& reader) {

@@ -19,7 +19,7 @@ namespace dqlite::vfs {
 // too, except for `active`, `writes` and `idle_file`.
 struct ReadSnapshot {
   std::atomic<bool> active{false};
-  bool of_file = false;   // read for another node, which gets the file: no checkpoint waits for it [B2]
+  bool of_file = false;   // reads a pinned file, but no frames: no checkpoint waits for it [B2]
   uint64_t backfill = 0;  // frames above this one are needed
   uint64_t sequence = 0;  // the state that is read ends with this frame
   // Frames above this one are gone: discarded, or replaced with the whole copy. A reader that needs them can
@@ -33,6 +33,7 @@ struct ReadSnapshot {
   uint64_t state = 0;
   // The file's version in that state. While the reader is not active, whoever changes the state releases it.
   PinnedVersion idle_file;
+  PinnedVersion scanned_file;  // of a StateReader, until `give_up_spilling_scans`
 };
 
 // What readers check without the mutex, in a cache line of its own. A reader sets `active` and then compares; a
@@ -94,6 +95,8 @@ class ReaderSet {
   [[nodiscard]] uint64_t checkpoint_target() const { return checkpoint_target_; }
   void set_checkpoint_target(uint64_t sequence) { checkpoint_target_ = sequence; }
 
+  // Ends the StateReaders whose old pages do not fit in memory. Returns false if there is none.
+  bool give_up_spilling_scans(const FileVersions& versions);
   // Frees the frames that are in the file and that no reader needs.
   void release_frames();
   // Frees frames that later ones replace and that no reader sees. Called with each commit, so it searches only

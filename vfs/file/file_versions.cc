@@ -14,7 +14,8 @@ PinnedVersion FileVersions::current() const {
   return current_;
 }
 
-std::optional<PageImage> FileVersions::find_kept(const FileVersion& version, uint32_t page_number) const {
+std::optional<FileVersion::KeptPage> FileVersions::find_kept(const FileVersion& version,
+                                                             uint32_t page_number) const {
   for (const FileVersion* v = &version; v != nullptr; v = v->next_.get()) {
     auto found = v->kept_.find(page_number);
     if (found != v->kept_.end()) return found->second;
@@ -29,17 +30,29 @@ bool FileVersions::is_lost(const FileVersion& version) const {
   return false;
 }
 
-Status FileVersions::read(const FileVersion& version, uint32_t page_number, std::span<uint8_t> out) {
-  Status status = file_->read_cached(page_number, out);
+bool FileVersions::spills(const FileVersion& version) const {
+  MutexLock lock(mutex_);
+  for (const FileVersion* v = &version; v != nullptr; v = v->next_.get()) {
+    if (v->spills_) return true;
+  }
+  return false;
+}
+
+Status FileVersions::read(const FileVersion& version, uint32_t page_number, std::span<uint8_t> out,
+                          Cache cache) {
+  Status status = cache == Cache::kUse ? file_->read_cached(page_number, out) : file_->read(page_number, out);
   // Reads the page first and the flag second: whoever overwrites the page sets the flag first.
   std::atomic_thread_fence(std::memory_order_acquire);
   if (!version.is_replaced_.load(std::memory_order_relaxed)) return status;
   // A page is kept before it is overwritten, so a page that is not kept after the read was read untouched.
   mutex_.lock();
-  const std::optional<PageImage> kept = find_kept(version, page_number);
+  const std::optional<FileVersion::KeptPage> kept = find_kept(version, page_number);
   const bool is_gone = !kept && is_lost(version);
   mutex_.unlock();
-  if (kept) return kept->read(out);
+  if (kept) {
+    DQLITE_TRY(kept->image.read(out));
+    return kept->fault != nullptr ? *kept->fault : Status::ok();
+  }
   if (is_gone) {
     return {Code::kBusy,
             "read snapshot lost: this node's copy of " + file_->path() +
@@ -77,22 +90,6 @@ bool FileVersions::were_untouched(const FileVersion& version, uint32_t first_pag
   return !is_kept && !is_lost(version);
 }
 
-namespace {
-
-using PageUse = std::function<Status(uint32_t page_number)>;
-
-// Calls `use` for every page that a checkpoint takes away: those it overwrites and those it truncates.
-Status for_each_replaced(const CheckpointRecord& present, const CheckpointRecord& next,
-                         const std::vector<PageImage>& pages, const PageUse& use) {
-  for (const PageImage& image : pages) DQLITE_TRY(use(image.number));
-  for (uint64_t number = uint64_t{next.page_count} + 1; number <= present.page_count; number++) {
-    DQLITE_TRY(use(static_cast<uint32_t>(number)));
-  }
-  return Status::ok();
-}
-
-}  // namespace
-
 Status FileVersions::keep_old_pages(const CheckpointRecord& next, const std::vector<PageImage>& pages,
                                     bool is_present_pinned) {
   std::shared_ptr<const FileVersion> before;
@@ -103,22 +100,26 @@ Status FileVersions::keep_old_pages(const CheckpointRecord& next, const std::vec
   }
   FrameList list = file_->page_list(kMemoryLimit - std::min(kMemoryLimit, kept_bytes()));
   const CheckpointRecord& present = file_->record();
-  Status kept = for_each_replaced(present, next, pages, [&](uint32_t number) -> Status {
+  std::unordered_map<uint32_t, FileVersion::KeptPage> old_pages;
+  uint64_t in_memory = 0;
+  const auto keep = [&](uint32_t number) -> Status {
     if (number > present.page_count) return Status::ok();  // a new page has no old content
     // Only this thread changes what a version has kept, so this needs no mutex.
     if (before != nullptr && before->kept_.contains(number)) return Status::ok();
     Bytes page(present.page_size);
-    Status status = file_->read(number, page);
-    return status ? list.append(number, std::move(page)) : status;
-  });
-  if (!kept) return kept;
-  uint64_t in_memory = 0;
-  std::unordered_map<uint32_t, PageImage> old_pages;
-  for (PageImage& page : list.take()) {
-    if (!page.is_spilled()) in_memory += page.size();
-    old_pages.emplace(page.number, std::move(page));
-  }
+    const Status read = file_->read(number, page);
+    DQLITE_TRY(list.append(number, std::move(page)));
+    const PageImage& image = list.frames().back();
+    if (!image.is_spilled()) in_memory += image.size();
+    old_pages[number] = {image, read ? nullptr : std::make_shared<const Status>(read)};
+    return Status::ok();
+  };
+  Status kept;
+  for (auto page = pages.begin(); kept && page != pages.end(); ++page) kept = keep(page->number);
+  for (uint32_t last = present.page_count; kept && last > next.page_count; last--) kept = keep(last);
   MutexLock lock(mutex_);
+  current_->spills_ = !kept || (!list.empty() && list.frames().back().is_spilled());
+  if (!kept) return kept;
   current_->forget_kept();
   kept_total_->fetch_add(in_memory);
   current_->kept_in_memory_ = in_memory;
@@ -126,42 +127,11 @@ Status FileVersions::keep_old_pages(const CheckpointRecord& next, const std::vec
   return Status::ok();
 }
 
-void FileVersions::give_to_keepers(const CheckpointRecord& next, const std::vector<PageImage>& pages) {
-  MutexLock lock(keeping_);
-  if (keepers_.empty()) return;
-  const CheckpointRecord& present = file_->record();
-  Bytes page(present.page_size);
-  // A page that cannot be read ends its keeper's work, not the checkpoint.
-  (void)for_each_replaced(present, next, pages, [&](uint32_t number) DQLITE_REQUIRES(keeping_) {
-    std::optional<Status> read;
-    for (PageKeeper* keeper : keepers_) {
-      if (!keeper->needs(number)) continue;
-      if (!read) read = file_->read(number, page);
-      keeper->keep(number, page, *read);
-    }
-    return Status::ok();
-  });
-}
-
-bool FileVersions::add_keeper(PageKeeper& keeper) {
-  MutexLock keeping(keeping_);
-  MutexLock lock(mutex_);
-  if (current_->lost_) return false;
-  keepers_.push_back(&keeper);
-  return true;
-}
-
-void FileVersions::remove_keeper(PageKeeper& keeper) {
-  MutexLock keeping(keeping_);
-  std::erase(keepers_, &keeper);
-}
-
 Result<CheckpointCost> FileVersions::advance(const CheckpointRecord& next,
                                              const std::vector<PageImage>& pages, bool older_pinned,
                                              Deadline deadline, bool is_present_pinned) {
   prepare_next(next);
   if (older_pinned) DQLITE_TRY(keep_old_pages(next, pages, is_present_pinned));
-  give_to_keepers(next, pages);
   // Set only when the copy begins: before, the checkpoint may have to wait for other programs, or fail.
   const auto before_copy = [this] { current()->is_replaced_ = true; };
   Result<CheckpointCost> cost = file_->checkpoint(next, pages, deadline, before_copy);
@@ -173,8 +143,6 @@ Result<CheckpointCost> FileVersions::advance(const CheckpointRecord& next,
 
 Status FileVersions::replace(const Change& change) {
   Status changed = change([this] {
-    MutexLock keeping(keeping_);
-    for (PageKeeper* keeper : keepers_) keeper->lose();
     MutexLock lock(mutex_);
     current_->is_replaced_ = true;
     current_->lost_ = true;
@@ -208,11 +176,12 @@ void FileVersion::absorb(FileVersion& next) {
   kept_.reserve(kept_.size() + next.kept_.size());
   uint64_t taken = 0;
   for (const auto& [number, page] : next.kept_) {
-    if (!page.is_spilled() && !kept_.contains(number)) taken += page.size();
+    if (!page.image.is_spilled() && !kept_.contains(number)) taken += page.image.size();
   }
   kept_.merge(next.kept_);  // a page that both have stays here: it is the older one
   kept_in_memory_ += taken;
   next.kept_in_memory_ -= taken;
+  spills_ |= next.spills_;
   lost_ |= next.lost_;
   next_ = std::move(next.next_);
 }

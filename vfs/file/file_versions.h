@@ -11,11 +11,10 @@
 // the rest of the chain alive, and the last one to go frees it. Versions that nobody has pinned are merged
 // into the one before, so that each page is kept only once for a long reader.
 //
-// Scans that take long, as a backup does, pin nothing. They are PageKeepers, to which a checkpoint hands the
-// pages that they still need. No checkpoint waits for them, and they may take as long as they like.
+// An old page that is corrupt does not stop the checkpoint. Its fault is kept with it, and goes to whoever reads it.
 //
 // Threads: any thread calls `read`; one thread at a time calls `advance` and `replace`. The locks here come
-// last in the order of docs/architecture.md, but for `keeping_`, which is held while keepers are called.
+// last in the order of docs/architecture.md.
 #pragma once
 
 #include <atomic>
@@ -44,6 +43,11 @@ class FileVersion {
 
  private:
   friend class FileVersions;
+  struct KeptPage {
+    PageImage image;
+    std::shared_ptr<const Status> fault;  // null if the page was intact
+  };
+
   void forget_kept() {
     kept_total_->fetch_sub(kept_in_memory_);
     kept_in_memory_ = 0;
@@ -57,29 +61,21 @@ class FileVersion {
   CheckpointRecord record_;
   mutable std::atomic<bool> is_replaced_{false};  // the file has left this version, or is about to
   std::shared_ptr<FileVersion> next_;
-  std::unordered_map<uint32_t, PageImage> kept_;  // old content of pages that `next_` overwrote
-  uint64_t kept_in_memory_ = 0;                   // the part that is in memory
+  std::unordered_map<uint32_t, KeptPage> kept_;  // old content of pages that `next_` overwrote
+  uint64_t kept_in_memory_ = 0;                  // the part that is in memory
+  bool spills_ = false;                          // the last attempt to keep them exceeded kMemoryLimit
   bool lost_ = false;  // the file was replaced as a whole, and its pages were not kept
 };
 
 using PinnedVersion = std::shared_ptr<const FileVersion>;
 
-// A scan that reads the file as it is now, and takes the pages that it still needs before they are
-// overwritten. Called by the thread that changes the file, which must not be kept waiting.
-class PageKeeper {
- public:
-  virtual ~PageKeeper() = default;
-  [[nodiscard]] virtual bool needs(uint32_t page_number) = 0;
-  // `page` is in canonical form. `fault`: why it is not what it should be, or ok.
-  virtual void keep(uint32_t page_number, ByteView page, const Status& fault) = 0;
-  // Called when another copy of the database replaces the file: the pages are gone.
-  virtual void lose() = 0;
-};
-
 class FileVersions {
  public:
   // Memory for the old pages that pinned versions need.
   static constexpr uint64_t kMemoryLimit = 64 << 20;
+
+  // A reader of all pages bypasses the page cache, so that it checks the disk and displaces nothing.
+  enum class Cache : uint8_t { kUse, kBypass };
 
   explicit FileVersions(std::unique_ptr<DatabaseFile> file);
 
@@ -92,7 +88,8 @@ class FileVersions {
   void record_changed();
 
   // Reads one page as of `version`, in canonical form. kBusy: another copy of the database replaced the file.
-  Status read(const FileVersion& version, uint32_t page_number, std::span<uint8_t> out);
+  Status read(const FileVersion& version, uint32_t page_number, std::span<uint8_t> out,
+              Cache cache = Cache::kUse);
   // Returns the page as of `version` if it is at hand in memory, else null.
   SharedPage cached_page(const FileVersion& version, uint32_t page_number);
   // Reads consecutive pages, as many as `out` has room for; faster than one by one.
@@ -113,19 +110,16 @@ class FileVersions {
   using Change = std::function<Status(const std::function<void()>& before_copy)>;
   Status replace(const Change& change);
 
-  // Registers a keeper: it is asked about every page before a checkpoint overwrites it. False if another copy
-  // of the database is replacing the file at this moment.
-  bool add_keeper(PageKeeper& keeper);
-  // Returns when no call of the keeper is under way any more.
-  void remove_keeper(PageKeeper& keeper);
-
+  // True if old pages that `version` needs are in a spill file, or could not be written to one.
+  [[nodiscard]] bool spills(const FileVersion& version) const;
   // Memory that old pages take.
   [[nodiscard]] uint64_t kept_bytes() const { return kept_total_->load(); }
 
  private:
   // Returns the old content of a page, from `version` or the next later one that has it. Nothing: it was not
   // overwritten.
-  [[nodiscard]] std::optional<PageImage> find_kept(const FileVersion& version, uint32_t page_number) const
+  [[nodiscard]] std::optional<FileVersion::KeptPage> find_kept(const FileVersion& version,
+                                                               uint32_t page_number) const
       DQLITE_REQUIRES(mutex_);
   // True if the file was replaced as a whole since `version`.
   [[nodiscard]] bool is_lost(const FileVersion& version) const DQLITE_REQUIRES(mutex_);
@@ -138,7 +132,6 @@ class FileVersions {
   // Keeps, with the current version, the old content of the pages that `next` overwrites or truncates.
   Status keep_old_pages(const CheckpointRecord& next, const std::vector<PageImage>& pages,
                         bool is_present_pinned);
-  void give_to_keepers(const CheckpointRecord& next, const std::vector<PageImage>& pages);
 
   // True if a failed call left the file as it was.
   [[nodiscard]] bool is_untouched() const { return file_->failure().is_ok(); }
@@ -148,14 +141,12 @@ class FileVersions {
 
   std::unique_ptr<DatabaseFile> file_;
   FileVersion::Total kept_total_ = std::make_shared<std::atomic<uint64_t>>(0);
-  mutable Mutex mutex_;  // also guards next_, kept_ and lost_ of each version
+  mutable Mutex mutex_;  // also guards next_, kept_, spills_ and lost_ of each version
   std::shared_ptr<FileVersion> current_ DQLITE_GUARDED_BY(mutex_);
   std::shared_ptr<FileVersion> prepared_
       DQLITE_GUARDED_BY(mutex_);  // allocated for the next `record_changed`
   // Versions before current_, ascending, as far as somebody has pinned them or one before them.
   std::vector<std::weak_ptr<FileVersion>> older_ DQLITE_GUARDED_BY(mutex_);
-  Mutex keeping_;  // held while keepers are called; taken before mutex_
-  std::vector<PageKeeper*> keepers_ DQLITE_GUARDED_BY(keeping_);
 };
 
 }  // namespace dqlite::vfs

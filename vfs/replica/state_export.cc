@@ -30,6 +30,7 @@ uint64_t new_number() {
 Result<std::unique_ptr<StateExport>> StateExport::open(Database& database, uint64_t at_least) {
   Status status;
   for (int i = 0; i < kExportAttempts; i++) {
+    database.wait_for_checkpoint();  // the hashes of the file change while one runs
     std::unique_ptr<StateExport> state(new StateExport(database));
     status = state->begin(at_least);
     if (status) return state;
@@ -38,50 +39,25 @@ Result<std::unique_ptr<StateExport>> StateExport::open(Database& database, uint6
   return status;
 }
 
-StateExport::~StateExport() {
-  database_.remove_reader(reader_);
-}
-
 Status StateExport::begin(uint64_t at_least) {
-  // Registers the reader first: from here on every checkpoint keeps what it overwrites.
-  uint64_t index = 0;
-  uint64_t term = 0;
-  (void)database_.begin_file_read(reader_, index, term);
-  if (Status served = database_.availability(); !served) return {Code::kNotFound, served.message()};
-  view_ = database_.committed_changes(changes_);
-  if (view_.mark.index < at_least) {
-    return {Code::kNotFound, "Raft log entry " + std::to_string(at_least) + " of " + database_.name() +
+  if (Status served = database_->availability(); !served) return {Code::kNotFound, served.message()};
+  sums_.state = reader_.state();
+  if (sums_.state.index < at_least) {
+    return {Code::kNotFound, "Raft log entry " + std::to_string(at_least) + " of " + database_->name() +
                                  " has not been applied on this member yet"};
   }
-  sums_.state = view_.file->record();
-  sums_.state.page_count = view_.mark.page_count;
-  sums_.state.index = view_.mark.index;
-  sums_.state.term = view_.mark.term;
-  sums_.state.checksum = view_.mark.checksum;
-  std::vector<uint64_t>& hashes = sums_.hashes;
-  hashes.resize(view_.mark.page_count);
-  const uint32_t in_file = std::min(view_.mark.page_count, view_.file->record().page_count);
-  const DatabaseFile& file = database_.versions().file();
-  for (uint32_t number = 1; number <= in_file; number++) hashes[number - 1] = file.expected_hash(number);
-  for (const PageImage& image : changes_) hashes[image.number - 1] = image.hash();
-  return sums_.is_whole() ? Status::ok()
-                          : Status(Code::kBusy, "a checkpoint of " + database_.name() + " is just finishing");
+  sums_.hashes.resize(sums_.state.page_count);
+  for (uint32_t i = 0; i < sums_.state.page_count; i++) sums_.hashes[i] = reader_.expected_hash(i + 1);
+  return sums_.is_whole()
+             ? Status::ok()
+             : Status(Code::kBusy, "a checkpoint of " + database_->name() + " is just finishing");
 }
 
 Result<Bytes> StateExport::read(const std::vector<uint32_t>& page_numbers) {
-  const size_t size = view_.page_size;
+  const size_t size = sums_.state.page_size;
   Bytes pages(page_numbers.size() * size);
-  std::span<uint8_t> rest(pages);
-  for (const uint32_t number : page_numbers) {
-    const auto change =
-        std::lower_bound(changes_.begin(), changes_.end(), number,
-                         [](const PageImage& image, uint32_t wanted) { return image.number < wanted; });
-    const bool is_change = change != changes_.end() && change->number == number;
-    Status read = is_change ? change->read(rest.first(size))
-                            : database_.versions().read(*view_.file, number, rest.first(size));
-    if (!read) return read;
-    rest = rest.subspan(size);
-  }
+  for (size_t i = 0; i < page_numbers.size(); i++)
+    DQLITE_TRY(reader_.read(page_numbers[i], std::span(pages).subspan(i * size, size)));
   return pages;
 }
 

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "vfs/database/state_reader.h"
 #include "vfs/replica/verification.h"
 
 namespace dqlite::vfs {
@@ -22,9 +23,6 @@ class StateExport {
   // Exports the newest state. kNotFound: it does not reach entry `at_least` yet. kBusy: a checkpoint is under
   // way.
   static Result<std::unique_ptr<StateExport>> open(Database& database, uint64_t at_least);
-  ~StateExport();
-  StateExport(const StateExport&) = delete;
-  StateExport& operator=(const StateExport&) = delete;
 
   // The hash of each page, from page 1. The XOR of all is the checksum that the cluster agreed on.
   [[nodiscard]] const StateSums& sums() const { return sums_; }
@@ -32,14 +30,11 @@ class StateExport {
   Result<Bytes> read(const std::vector<uint32_t>& page_numbers);
 
  private:
-  explicit StateExport(Database& database) : database_(database) {}
+  explicit StateExport(Database& database) : database_(database.shared_from_this()), reader_(database) {}
   Status begin(uint64_t at_least);
 
-  Database& database_;
-  const SharedDatabase owned_ = database_.shared_from_this();
-  ReadSnapshot reader_;
-  DatabaseView view_;
-  std::vector<PageImage> changes_;  // pages that are newer than the file's, ascending
+  const SharedDatabase database_;
+  StateReader reader_;
   StateSums sums_;
 };
 

@@ -3,8 +3,9 @@
 #include <map>
 #include <tuple>
 
+#include "codec/checksum.h"
 #include "codec/fields.h"
-#include "vfs/database/state_scan.h"
+#include "vfs/database/state_reader.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -21,23 +22,30 @@ Status unknown_answer() {
 CopyFinding verify_once(Database& database, const Cancel& is_cancelled) {
   CopyFinding finding;
   finding.name = database.name();
-  Status first_fault;
-  StateScan scan(database, [&](uint32_t, ByteView, const Status& fault) -> Status {
-    if (fault) return Status::ok();
-    if (finding.wrong_pages++ == 0) first_fault = fault;
-    return Status::ok();
-  });
   database.versions().file().forget_cached();
-  finding.status = scan.begin();
+  finding.status = database.availability();
   if (!finding.status) return finding;
-  finding.database = scan.database();
-  finding.index = scan.mark().index;
-  finding.term = scan.mark().term;
-  finding.pages = scan.mark().page_count;
-  finding.expected = scan.mark().checksum;
-  finding.status = scan.run([&] { return is_cancelled() ? interrupted() : Status::ok(); });
-  finding.found = scan.checksum();
-  if (!finding.status) return finding;
+  StateReader reader(database);
+  const CheckpointRecord& state = reader.state();
+  finding.database = state.database;
+  finding.index = state.index;
+  finding.term = state.term;
+  finding.pages = state.page_count;
+  finding.expected = state.checksum;
+  Status first_fault;
+  Bytes page(state.page_size);
+  for (uint32_t done = 0; done < state.page_count; done++) {
+    const uint32_t number = done + 1;
+    const bool ends = done % StateReader::kPagesBetweenChecks == 0 && is_cancelled();
+    const Status read = ends ? interrupted() : reader.read(number, page);
+    // A frame that cannot be read ends the reading: another member could not give it back, as it could a page.
+    if (!read && (failure_class(read.code()) == FailureClass::kTemporary || !reader.is_in_file(number))) {
+      finding.status = read;
+      return finding;
+    }
+    if (!read && finding.wrong_pages++ == 0) first_fault = read;
+    finding.found ^= codec::page_hash(number, page);
+  }
   if (finding.wrong_pages > 0) {
     const std::string others =
         finding.wrong_pages == 1 ? ""

@@ -4,15 +4,13 @@
 
 #include <fcntl.h>
 
-#include <condition_variable>
 #include <filesystem>
-#include <mutex>
 #include <thread>
 
 #include "codec/page.h"
 #include "tests/lib/fault_file_system.h"
 #include "tests/vfs/fixture.h"
-#include "vfs/database/state_scan.h"
+#include "tests/vfs/spill_faults.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -33,9 +31,24 @@ TEST_GROUP(Backup) {
     CHECK_FALSE(index.is_ok());
     return index.status().message();
   }
-  std::mutex mutex;  // guards is_scanning
-  std::condition_variable changed;
-  bool is_scanning = false;
+
+  // Creates a database that is larger than the memory for old pages.
+  static void fill_beyond_memory(Sql & sql) {
+    sql.run("PRAGMA page_size = 65536; CREATE TABLE t(id INTEGER PRIMARY KEY, x)");
+    sql.run("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < " +
+            std::to_string(FileVersions::kMemoryLimit / 65536 + 10) +
+            ") INSERT INTO t(x) SELECT zeroblob(60000) FROM n");
+  }
+  // Runs `meanwhile` before the backup reads its first page.
+  Status back_up_during(TestNode & node, const std::function<void()>& meanwhile) {
+    bool has_run = false;
+    return write_backup(posix_files(), node.database(), path,
+                        [&] {
+                          if (!std::exchange(has_run, true)) meanwhile();
+                          return false;
+                        })
+        .status();
+  }
 
   bool leaves_nothing() {
     return std::filesystem::is_empty(target.path());
@@ -103,7 +116,7 @@ TEST(Backup, an_open_transaction_is_not_in_it) {
   STRCMP_EQUAL("1", stock.value("SELECT count(*) FROM t").c_str());
 }
 
-TEST(Backup, a_checkpoint_that_overwrites_pages_hands_them_over_first_and_keeps_none_in_memory) {
+TEST(Backup, a_checkpoint_that_overwrites_pages_keeps_them_until_the_backup_ends) {
   TestNode node(directory.path());
   Sql sql(node);
   sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x)");
@@ -118,49 +131,86 @@ TEST(Backup, a_checkpoint_that_overwrites_pages_hands_them_over_first_and_keeps_
     sql.run("UPDATE t SET x = randomblob(3000) WHERE id % 5 = " + std::to_string(pauses % 5));
     if (pauses == 3) sql.run("DELETE FROM t WHERE id > 300; VACUUM");
     node.checkpoint();
-    CHECK_EQUAL(0U, node.database().versions().kept_bytes());
     CHECK_EQUAL(0U, node.database().wal_size().frames);
     return false;
   });
   if (!index) FAIL(index.status().message().c_str());
   CHECK(pauses > 2);
+  CHECK_EQUAL(0U, node.database().versions().kept_bytes());
   check_copy(before);
 }
 
 TEST(Backup, C7_a_target_that_hangs_keeps_no_checkpoint_waiting_and_costs_bounded_memory) {
   TestNode node(directory.path());
   Sql sql(node);
-  sql.run("PRAGMA page_size = 65536; CREATE TABLE t(id INTEGER PRIMARY KEY, x)");
-  const int pages = static_cast<int>(StateScan::kQueueLimit / 65536) + 10;
-  sql.run("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < " +
-          std::to_string(pages) + ") INSERT INTO t(x) SELECT zeroblob(60000) FROM n");
+  fill_beyond_memory(sql);
   node.checkpoint();
-  std::mutex hanging;  // the target waits for this mutex in the middle of a write
-  std::unique_lock hangs(hanging);
-  Status ended;
-  std::thread scanning([&] {
-    StateScan scan(node.database(), [&](uint32_t, ByteView, const Status&) {
-      std::lock_guard until_released(hanging);
-      return Status::ok();
-    });
-    Status begun = scan.begin();
-    {
-      std::lock_guard lock(mutex);
-      is_scanning = true;
-      changed.notify_all();
-    }
-    ended = begun ? scan.run(Status::ok) : begun;
+  const Status ended = back_up_during(node, [&] {
+    sql.run("UPDATE t SET x = x || 'a'");
+    node.checkpoint();
+    CHECK_EQUAL(0U, node.database().wal_size().frames);
+    CHECK(node.database().versions().kept_bytes() <= FileVersions::kMemoryLimit);
   });
-  {
-    std::unique_lock lock(mutex);
-    changed.wait(lock, [&] { return is_scanning; });
-  }
-  sql.run("UPDATE t SET x = x || 'a'");
+  STRCMP_EQUAL("", ended.message().c_str());
+  STRCMP_EQUAL("60000", Sql(path).value("SELECT max(length(x)) FROM t").c_str());
+}
+
+TEST(Backup, under_writes_on_a_nearly_full_disk_fails_and_lets_the_checkpoint_succeed) {
+  SpillFaults faults;
+  FaultySpills files(faults);
+  TestNode node(directory.path(), {}, {}, files);
+  node.databases().checkpointer().stop();
+  const auto checkpoint = [&] {
+    return node.database()
+        .checkpoint(node.cluster().durable_index(), Clock::now() + std::chrono::seconds(60))
+        .status();
+  };
+  Sql sql(node);
+  fill_beyond_memory(sql);
+  CHECK(checkpoint().is_ok());
+  const Status ended = back_up_during(node, [&] {
+    sql.run("UPDATE t SET x = x || 'a'");
+    faults.full = true;
+    STRCMP_EQUAL("", checkpoint().message().c_str());
+    CHECK_FALSE(node.database().file_lags());
+  });
+  CHECK(ended.code() == Code::kFull);
+  STRCMP_CONTAINS("no space for the pages that were overwritten", ended.message().c_str());
+  CHECK(leaves_nothing());
+}
+
+TEST(Backup, that_takes_no_space_of_the_node_survives_its_full_disk) {
+  SpillFaults faults;
+  FaultySpills files(faults);
+  TestNode node(directory.path(), {}, {}, files);
+  Sql sql(node);
+  sql.run("CREATE TABLE t(x); INSERT INTO t VALUES(randomblob(100000))");
   node.checkpoint();
-  hangs.unlock();
-  scanning.join();
-  CHECK(ended.code() == Code::kBusy);
-  STRCMP_CONTAINS("faster than the old versions could be saved", ended.message().c_str());
+  node.databases().checkpointer().stop();
+  const std::string before = dump(sql);
+  const Status ended = back_up_during(node, [&] {
+    sql.run("UPDATE t SET x = randomblob(100000)");
+    faults.full = true;
+    faults.journals_full = true;
+    (void)node.database().checkpoint(node.cluster().durable_index(), Clock::now() + std::chrono::seconds(60));
+  });
+  CHECK(ended.is_ok());
+  check_copy(before);
+}
+
+TEST(Backup, A6_a_corrupt_page_that_a_checkpoint_overwrites_fails_the_backup_and_not_the_checkpoint) {
+  TestNode node(directory.path());
+  Sql sql(node);
+  sql.run("CREATE TABLE t(x); INSERT INTO t VALUES(randomblob(100000))");
+  node.checkpoint();
+  const Status ended = back_up_during(node, [&] {
+    sql.run("UPDATE t SET x = randomblob(100000)");
+    corrupt_byte(directory.path() + "/app.db", 4096 * 10 + 17);
+    node.checkpoint();
+    CHECK_FALSE(node.database().file_lags());
+  });
+  STRCMP_CONTAINS("page 11 of ", ended.message().c_str());
+  CHECK(leaves_nothing());
 }
 
 TEST(Backup, taken_while_others_write_and_checkpoint_is_always_one_state) {

@@ -14,7 +14,6 @@
 #include "tests/vfs/failing_new.h"
 #include "tests/vfs/fixture.h"
 #include "vfs/access/local_snapshot.h"
-#include "vfs/database/state_scan.h"
 #include "vfs/replica/verifier.h"
 
 using namespace dqlite;
@@ -246,9 +245,9 @@ constexpr bool kNewCanFail = false;
 constexpr bool kNewCanFail = true;
 #endif
 
-TEST(Verification, a_checkpoint_that_has_no_memory_for_a_page_ends_the_reading_and_makes_no_difference) {
+TEST(Verification, a_checkpoint_that_has_no_memory_for_a_page_makes_no_difference) {
   bool has_failed = false;
-  bool has_ended = false;
+  int failures = 0;
   for (int granted = 0; granted < 200; granted++) {
     TemporaryDirectory fresh;
     TestNode node(fresh.path());
@@ -256,11 +255,9 @@ TEST(Verification, a_checkpoint_that_has_no_memory_for_a_page_ends_the_reading_a
     fill(sql, 3);
     node.checkpoint();
     bool is_through = false;
-    StateScan scan(node.database(), [](uint32_t, ByteView, const Status& fault) { return fault; });
-    CHECK(scan.begin().is_ok());
-    sql.run("UPDATE t SET x = randomblob(3000)");
-    const Status ended = scan.run([&] {
-      if (std::exchange(is_through, true)) return Status::ok();
+    const CopyFinding finding = verify_copy(node.database(), [&] {
+      if (std::exchange(is_through, true)) return false;
+      sql.run("UPDATE t SET x = randomblob(3000)");
       fail_new_after(granted);
       try {
         (void)node.database().checkpoint(node.cluster().durable_index(),
@@ -270,16 +267,12 @@ TEST(Verification, a_checkpoint_that_has_no_memory_for_a_page_ends_the_reading_a
       }
       has_failed = new_has_failed();
       fail_new_after(-1);
-      return Status::ok();
+      return false;
     });
-    if (ended) {
-      CHECK_EQUAL(scan.mark().checksum, scan.checksum());
-    } else {
-      CHECK(ended.code() == Code::kFull);
-      has_ended = true;
-    }
+    STRCMP_EQUAL("ok", outcome(finding).c_str());
     if (!has_failed) break;
+    failures++;
   }
   CHECK_FALSE(has_failed);
-  CHECK(has_ended || !kNewCanFail);
+  CHECK(failures > 0 || !kNewCanFail);
 }

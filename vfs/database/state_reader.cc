@@ -1,0 +1,63 @@
+#include "vfs/database/state_reader.h"
+
+#include <algorithm>
+
+namespace dqlite::vfs {
+
+// A checkpoint that is already running keeps no pages for this reader. It overwrites only pages that are in `changes_`.
+StateReader::StateReader(Database& database) : database_(database) {
+  const MutexLock lock(database.mutex());
+  const CommitMark& mark = database.wal().newest();
+  changes_ = database.wal().changes_until(mark);
+  reader_.scanned_file = database.versions().current();
+  state_ = reader_.scanned_file->record();
+  file_page_count_ = state_.page_count;
+  state_.page_count = mark.page_count;
+  state_.index = mark.index;
+  state_.term = mark.term;
+  state_.checksum = mark.checksum;
+  reader_.of_file = true;
+  reader_.backfill = UINT64_MAX;
+  reader_.sequence = mark.sequence;
+  reader_.active = true;
+  database.readers().add(reader_);
+}
+
+const PageImage* StateReader::find_change(uint32_t page_number) const {
+  const auto change = std::ranges::lower_bound(changes_, page_number, {}, &PageImage::number);
+  return change != changes_.end() && change->number == page_number ? &*change : nullptr;
+}
+
+bool StateReader::is_in_file(uint32_t page_number) const {
+  return page_number <= file_page_count_ && find_change(page_number) == nullptr;
+}
+
+uint64_t StateReader::expected_hash(uint32_t page_number) const {
+  if (const PageImage* change = find_change(page_number)) return change->hash();
+  return page_number <= file_page_count_ ? database_.versions().file().expected_hash(page_number) : 0;
+}
+
+Status StateReader::read(uint32_t page_number, std::span<uint8_t> out) {
+  std::ranges::fill(out, uint8_t{0});
+  if (const PageImage* change = find_change(page_number)) return change->read(out);
+  if (page_number > file_page_count_) return Status::ok();
+  const auto pinned_file = [this] {
+    const MutexLock lock(database_.mutex());
+    return reader_.scanned_file;
+  };
+  if (const PinnedVersion file = pinned_file()) {
+    Status status = database_.versions().read(*file, page_number, out, FileVersions::Cache::kBypass);
+    if (status.code() == Code::kBusy) {
+      status = {Code::kBusy, "the copy of " + database_.name() +
+                                 " was replaced by a newer one while it was being read; try again"};
+    }
+    // Checked again, because checkpoints keep no pages for this reader once its pin is gone.
+    if (pinned_file() != nullptr) return status;
+  }
+  return {
+      Code::kFull,
+      "cannot read all of " + database_.name() +
+          ": the disk of its node has no space for the pages that were overwritten meanwhile; free some space and try again"};
+}
+
+}  // namespace dqlite::vfs
