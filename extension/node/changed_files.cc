@@ -7,7 +7,7 @@
 #include "extension/node/node_condition.h"
 #include "raft/node.h"
 #include "raft/recovery/force_new_cluster.h"
-#include "raft/recovery/offline_log.h"
+#include "raft/recovery/member_files.h"
 #include "vfs/file/changed_file.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/stock_recovery.h"

@@ -9,19 +9,130 @@
 #include <linux/stat.h>
 #endif
 
+#include <algorithm>
 #include <cerrno>
+#include <cstdint>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
+#include <memory>
+#include <string>
+#include <utility>
 
 #include "codec/base/descriptors.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
-#include "raft/log/direct_writer.h"
+#include "codec/base/reserved_descriptors.h"
+#include "codec/base/status.h"
+#include "codec/bytes.h"
 #include "raft/log/disk.h"
 
 namespace dqlite::raft {
-
 namespace {
+
+// Appends to a file past the page cache, by one call that returns when the bytes are durable (O_DIRECT,
+// O_DSYNC). This is faster than a write and a sync where several processes sync at once.
+//
+// A disk takes whole blocks, so the last one is written again together with what is appended to it, as the
+// page cache would do, too. Not every file system supports this: then nothing is written, and the caller
+// writes and syncs the usual way. Used by one thread at a time.
+class DirectWriter {
+ public:
+  // `descriptor`: the file, opened through the page cache. `open_files`: the list in which this object notes
+  // its own descriptor. Both must outlive this object.
+  DirectWriter(int descriptor, base::Descriptors& open_files)
+      : descriptor_(descriptor), open_files_(open_files) {}
+  ~DirectWriter() { close(); }
+  DirectWriter(const DirectWriter&) = delete;
+  DirectWriter& operator=(const DirectWriter&) = delete;
+
+  // Appends at `offset`, if the file is long enough already and has only zeros from there on. False: not
+  // possible this way, and the caller must write all of `bytes`.
+  Result<bool> append(uint64_t offset, ByteView bytes);
+  void close();
+
+ private:
+  static constexpr size_t kBlockBytes = 4096;
+  static constexpr size_t kMaxBytes = 32 * kBlockBytes;  // larger writes are as fast through the page cache
+
+  bool open();
+  bool load_first_block(uint64_t block, uint64_t offset);
+  bool is_inside(uint64_t end);
+
+  struct Free {
+    void operator()(uint8_t* memory) const { std::free(memory); }
+  };
+
+  const int descriptor_;
+  base::Descriptors& open_files_;
+  int direct_ = -1;
+  bool is_possible_ = true;
+  uint64_t size_ = 0;  // lower bound of the file's size
+  std::unique_ptr<uint8_t[], Free> blocks_;
+  uint64_t end_ = 0;  // end of the last append, whose last block is first in `blocks_`; 0: unknown
+};
+
+void DirectWriter::close() {
+  blocks_.reset();
+  end_ = 0;
+  if (direct_ < 0) return;
+  open_files_.remove(direct_);
+  ::close(std::exchange(direct_, -1));
+}
+
+// Opens the file a second time through its descriptor, since its name may have changed.
+bool DirectWriter::open() {
+  if (direct_ >= 0) return true;
+  if (!is_possible_) return false;
+  blocks_.reset(static_cast<uint8_t*>(std::aligned_alloc(kBlockBytes, kMaxBytes)));
+  const std::string file = "/proc/self/fd/" + std::to_string(descriptor_);
+  if (blocks_)
+    direct_ = base::above_standard_streams(::open(file.c_str(), O_WRONLY | O_DIRECT | O_DSYNC | O_CLOEXEC));
+  is_possible_ = direct_ >= 0;
+  if (is_possible_) open_files_.add(direct_);
+  return is_possible_;
+}
+
+bool DirectWriter::is_inside(uint64_t end) {
+  if (end <= size_) return true;
+  struct stat found {};
+  if (fstat(descriptor_, &found) == 0) size_ = static_cast<uint64_t>(found.st_size);
+  return end <= size_;
+}
+
+// Loads the bytes of the first block that are in front of `offset`.
+bool DirectWriter::load_first_block(uint64_t block, uint64_t offset) {
+  if (end_ == offset) return true;
+  const size_t size = offset - block;
+  return pread(descriptor_, blocks_.get(), size, static_cast<off_t>(block)) == static_cast<ssize_t>(size);
+}
+
+Result<bool> DirectWriter::append(uint64_t offset, ByteView bytes) {
+  const uint64_t block = offset / kBlockBytes * kBlockBytes;
+  const size_t before = offset - block;
+  const size_t used = before + bytes.size();
+  const size_t size = (used + kBlockBytes - 1) / kBlockBytes * kBlockBytes;
+  const bool is_usable =
+      size <= kMaxBytes && is_inside(block + size) && open() && load_first_block(block, offset);
+  end_ = 0;
+  if (!is_usable) return false;
+  std::memcpy(blocks_.get() + before, bytes.data(), bytes.size());
+  std::memset(blocks_.get() + used, 0, size - used);
+  const ssize_t put = pwrite(direct_, blocks_.get(), size, static_cast<off_t>(block));
+  // Without space, all of it is written again through the page cache. That tells a failed write, which may be
+  // repeated, from a failed sync, which must not.
+  const bool is_full = put < 0 && (errno == ENOSPC || errno == EDQUOT);
+  if (put < 0 && !is_full && errno != EINVAL && errno != EINTR)
+    return Status(Code::kIo, std::strerror(errno));
+  // Some file systems refuse direct writes only here. What was written is written again through the page
+  // cache.
+  if (put < 0) is_possible_ = is_full || errno == EINTR;
+  if (put != static_cast<ssize_t>(size)) return false;
+  const size_t last = (used - 1) / kBlockBytes * kBlockBytes;
+  if (used % kBlockBytes != 0 && last != 0) std::memcpy(blocks_.get(), blocks_.get() + last, kBlockBytes);
+  end_ = offset + bytes.size();
+  return true;
+}
 
 Status failed(const std::string& call, const std::string& path, int error) {
   Code code = base::code_of(error);

@@ -16,7 +16,6 @@
 #include "raft/log/entry_index.h"
 #include "raft/log/record.h"
 #include "raft/log/segment.h"
-#include "raft/log/segment_reader.h"
 #include "raft/log/state_file.h"
 
 namespace dqlite::raft {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "raft/log/segment_reader.h"
+#include "raft/log/segment.h"
 
 namespace dqlite::raft {
 

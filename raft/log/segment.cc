@@ -4,11 +4,11 @@
 #include <charconv>
 #include <cstdio>
 #include <cstring>
+#include <string>
 
 #include "codec/checksum.h"
 
 namespace dqlite::raft {
-
 namespace {
 
 constexpr uint8_t kSegmentMagic[8] = {'d', 'q', 'l', 'i', 't', 'e', 'L', 'G'};
@@ -159,6 +159,29 @@ std::string spare_name(uint64_t number) {
 
 bool is_spare_name(const std::string& name) {
   return name.starts_with("spare-");
+}
+
+Result<ByteView> SegmentReader::view(uint64_t offset, size_t length) {
+  if (offset < buffer_offset_ || offset + length > buffer_offset_ + buffer_.size()) {
+    buffer_.resize(std::min<uint64_t>(kBufferBytes, size_bytes_ - offset));
+    buffer_offset_ = offset;
+    Result<size_t> got = file_.read(offset, buffer_);
+    if (!got && length < buffer_.size()) {
+      // A sector cannot be read, but it may be after what is needed now.
+      buffer_.resize(length);
+      got = file_.read(offset, buffer_);
+    }
+    if (!got) {
+      buffer_.clear();
+      return got.status();
+    }
+    if (*got < buffer_.size()) {
+      buffer_.clear();
+      return Status(Code::kCorrupt, "the file ends at offset " + std::to_string(offset + *got) +
+                                        " instead of " + std::to_string(size_bytes_));
+    }
+  }
+  return ByteView(buffer_).subspan(offset - buffer_offset_, length);
 }
 
 }  // namespace dqlite::raft

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "raft/recovery/departures_file.h"
+#include "raft/recovery/marker_files.h"
 
 namespace dqlite::raft {
 

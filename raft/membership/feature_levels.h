@@ -16,7 +16,7 @@
 #include "raft/loop/worker.h"
 #include "raft/membership/handshake_policy.h"
 #include "raft/net/network.h"
-#include "raft/recovery/announced_levels.h"
+#include "raft/recovery/marker_files.h"
 
 namespace dqlite::raft {
 

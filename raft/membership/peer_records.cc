@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "raft/recovery/peer_records_file.h"
+#include "raft/recovery/marker_files.h"
 
 namespace dqlite::raft {
 

@@ -4,7 +4,7 @@
 // A member that finds out that it was restored must not vote after a restart, too. A crash between any of
 // these steps leaves a member that finds it out again, or one whose vote is suspended:
 //   1. It gives no vote from the moment at which it knows.
-//   2. It writes the marker `repairing` (raft/recovery/repair_marker.h).
+//   2. It writes the marker `repairing` (raft/recovery/marker_files.h).
 //   3. It raises its term, by way of the core.
 //   4. Its boot counter is raised above that of its newest start that other members know: these refuse it
 //      until then.
@@ -23,7 +23,7 @@
 #include "raft/membership/feature_levels.h"
 #include "raft/membership/handshake_policy.h"
 #include "raft/net/network.h"
-#include "raft/recovery/repair_marker.h"
+#include "raft/recovery/marker_files.h"
 
 namespace dqlite::raft {
 

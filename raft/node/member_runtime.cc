@@ -6,7 +6,7 @@
 
 #include "raft/log/checked_file.h"
 #include "raft/recovery/damaged_log.h"
-#include "raft/recovery/repair_marker.h"
+#include "raft/recovery/marker_files.h"
 
 namespace dqlite::raft {
 

@@ -5,7 +5,7 @@
 
 #include "codec/checksum.h"
 #include "raft/pipeline/snapshot_sender.h"
-#include "raft/recovery/install_marker.h"
+#include "raft/recovery/marker_files.h"
 
 namespace dqlite::raft {
 

@@ -9,7 +9,7 @@
 //   1. The core takes no appends and does not campaign until it is told of the outcome. The core hands out the
 //      last piece only when no entry is on its way to the disk.
 //   2. The reader writes the install marker, with the log start that belongs to the snapshot
-//      (raft/recovery/install_marker.h).
+//      (raft/recovery/marker_files.h).
 //   3. The applier installs the snapshot in the state machine, durably.
 //   4. The reader resets the log after it and removes the marker.
 //   5. The core is told, and then the leader.

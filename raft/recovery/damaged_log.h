@@ -6,7 +6,7 @@
 // leader has brought it up to date. A crash between any of these steps leaves either the damage as it was
 // found, or a member whose vote is suspended:
 //   1. write the marker `repairing`, with the term below which the vote stays suspended
-//      (raft/recovery/repair_marker.h)
+//      (raft/recovery/marker_files.h)
 //   2. store that term as the member's own, in the state file
 //   3. move the damaged files aside (raft/log/salvage.h)
 // Step 3 is left out for a member that was restored (raft/membership/peer_records.h): its log is sound.
@@ -24,7 +24,7 @@
 #include "raft/log/identity.h"
 #include "raft/log/log.h"
 #include "raft/node.h"
-#include "raft/recovery/repair_marker.h"
+#include "raft/recovery/marker_files.h"
 
 namespace dqlite::raft {
 

@@ -5,11 +5,10 @@
 #include "codec/base/random.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
-#include "raft/log/rebuilt_state.h"
+#include "raft/log/state_file.h"
 #include "raft/recovery/damaged_log.h"
-#include "raft/recovery/install_marker.h"
+#include "raft/recovery/marker_files.h"
 #include "raft/recovery/member_files.h"
-#include "raft/recovery/repair_marker.h"
 
 namespace dqlite::raft {
 

@@ -2,16 +2,15 @@
 
 #include <algorithm>
 
+#include "raft/core/configuration.h"
 #include "raft/log/checked_file.h"
+#include "raft/log/log.h"
 #include "raft/recovery/damaged_log.h"
-#include "raft/recovery/departures_file.h"
 #include "raft/recovery/first_state.h"
 #include "raft/recovery/force_new_cluster.h"
-#include "raft/recovery/install_marker.h"
-#include "raft/recovery/peer_records_file.h"
+#include "raft/recovery/marker_files.h"
 
 namespace dqlite::raft {
-
 namespace {
 
 // Completes the install of a snapshot that was cut off: if the state machine has the snapshot, the log must
@@ -177,6 +176,8 @@ Result<MemberFiles> settle_copy(Disk& disk, const NodeOptions& options, Identity
   return open_member_files(disk, options, file.identity(), false, state_machine);
 }
 
+constexpr size_t kBytesAtOnce = 1 << 20;
+
 }  // namespace
 
 Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, IdentityFile& file,
@@ -266,6 +267,24 @@ Result<MemberFiles> enter_cluster(Disk& disk, const NodeOptions& options, Identi
                                   const ClusterId& cluster, NodeId node_id, StateMachine& state_machine) {
   DQLITE_TRY(begin_log(disk, options, file, cluster));
   return become_member(disk, options, file, node_id, state_machine);
+}
+
+Result<OfflineLog> read_offline_log(Disk& disk, const NodeOptions& options, const Identity& identity,
+                                    const std::function<Status(const Entry&)>& visit) {
+  LogOptions for_a_moment = log_options(options, identity);
+  for_a_moment.spare_segments = 0;  // prepared when the member opens its log
+  DQLITE_TRY_VALUE(const std::unique_ptr<Log> opened, Log::open(disk, options.directory, for_a_moment));
+  Log& log = *opened;
+  const Configuration& members = newest_configuration(log.recovered());
+  OfflineLog result;
+  result.is_alone = members.members.size() == 1 && members.find(identity.node_id) != nullptr;
+  result.last = {log.last_index(), log.term_at(log.last_index())};
+  for (Index next = log.start().last.index + 1; next <= log.last_index();) {
+    DQLITE_TRY_VALUE(std::vector<Entry> entries, log.read(next, log.last_index(), kBytesAtOnce));
+    for (const Entry& entry : entries) DQLITE_TRY(visit(entry));
+    next = entries.back().index + 1;
+  }
+  return result;
 }
 
 }  // namespace dqlite::raft

@@ -12,14 +12,16 @@
 // member without one has forgotten its votes.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
 
+#include "raft/log/disk.h"
 #include "raft/log/identity.h"
 #include "raft/log/log.h"
 #include "raft/node.h"
-#include "raft/recovery/announced_levels.h"
+#include "raft/recovery/marker_files.h"
 
 namespace dqlite::raft {
 
@@ -59,5 +61,20 @@ Result<MemberFiles> found_cluster(Disk& disk, const NodeOptions& options, Identi
                                   Index supplied = 0);
 Result<MemberFiles> enter_cluster(Disk& disk, const NodeOptions& options, IdentityFile& file,
                                   const ClusterId& cluster, NodeId node_id, StateMachine& state_machine);
+
+// Reads the log of a member that is not running. Its caller has to know before the start whether other
+// members may wait for this one, and what the start would replay.
+//
+// The log is recovered, as by every start, and otherwise left as it is. Blocking: the thread that opens the
+// node, which has the directory's lock.
+struct OfflineLog {
+  bool is_alone = false;  // there is no other member
+  EntryId last;
+};
+
+// Calls `visit` with every entry in order, and returns its failure if it has one. Returns kCorrupt if the log
+// is damaged.
+Result<OfflineLog> read_offline_log(Disk& disk, const NodeOptions& options, const Identity& identity,
+                                    const std::function<Status(const Entry&)>& visit);
 
 }  // namespace dqlite::raft

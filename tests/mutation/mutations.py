@@ -239,7 +239,7 @@ mutation("the log takes a vote back", APPEND,
 mutation("the log truncates what is committed", APPEND, "    if (persist.truncate_from <= work.committed) {", "    if (false) {")
 mutation("a segment's name is not synced before its first record", APPEND,
          "Status synced = disk.sync_directory(directory);", "Status synced;")
-WRITER = "raft/log/batch_writer.cc"
+WRITER = "raft/log/log_append.cc"
 mutation("a failed sync is tried again", WRITER,
          "    if (flushed_ == position_.offset) return segment_.file->append_synced(flushed_, buffer_);",
          "    if (flushed_ == position_.offset) {\n"

@@ -89,7 +89,7 @@ class RecordStore {
   Status remove(RecordSlot slot);
   // Removes all that a dropped database has in the node's directory, and `dropped_path` last.
   Status remove_all();
-  // Path of the file that marks the database as dropped (database_file_remove.cc).
+  // Path of the file that marks the database as dropped (database_file_path.cc).
   [[nodiscard]] std::string dropped_path() const { return stem_ + ".dropped"; }
   // Path of the page sums (page_sums.h).
   [[nodiscard]] std::string sums_path() const { return stem_ + ".sums"; }

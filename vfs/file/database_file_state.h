@@ -101,7 +101,7 @@ struct DatabaseFile::State {
   [[nodiscard]] Status taken_by_another() const;
   Status finish_restore();
 
-  // Replacing an empty file by another one (database_file_take.cc).
+  // Replacing an empty file by another one (database_file_adopt.cc).
   Status prepare(DataFile& arrived, const std::string& arrived_path, const CheckpointRecord& next);
   Status exchange_paths(const CheckpointRecord& next, const std::string& arrived_path,
                         const std::function<void()>& before_copy);
@@ -113,7 +113,7 @@ struct DatabaseFile::State {
   Status reopen_if_deleted();
   Status check_adopted(const CheckpointRecord& first);
 
-  // Removing a dropped database (database_file_remove.cc).
+  // Removing a dropped database (database_file_path.cc).
   Status remove_unwritten();
   Status mark_dropped(bool has_name);
 

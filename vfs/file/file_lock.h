@@ -19,7 +19,6 @@
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "vfs/os/files.h"
-#include "vfs/os/lock_bytes.h"
 
 namespace dqlite::vfs {
 

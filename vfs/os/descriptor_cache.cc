@@ -10,7 +10,7 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/node_files.h"
-#include "vfs/os/lock_bytes.h"
+#include "vfs/os/files.h"
 #include "vfs/os/virtual_file.h"
 
 namespace dqlite::vfs {

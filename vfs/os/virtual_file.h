@@ -1,6 +1,6 @@
 // A database file whose descriptor may be closed and reopened without its owner noticing (descriptor_cache.h).
 //
-// Before the descriptor is closed, its open file description is pinned (file_pin.h). The locks that it holds then, which
+// Before the descriptor is closed, its open file description is pinned (FilePin). The locks that it holds then, which
 // are RESERVED and the guests' byte, stay with the pin, so there is no moment without them. The next use opens the path
 // again and checks the inode. If that fails, as for a deleted file, reads go through the pin, and changes fail.
 //
@@ -13,18 +13,47 @@
 
 #include <array>
 #include <atomic>
+#include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
+#include "codec/base/status.h"
 #include "vfs/os/descriptor_cache.h"
-#include "vfs/os/file_pin.h"
 #include "vfs/os/posix_file.h"
 
 namespace dqlite::vfs {
+
+// Keeps a file open without a descriptor, by mapping one page of it.
+//
+// A mapping refers to the open file description from which it was made. So the description, its locks and the inode
+// last until the page is unmapped, also if the file is deleted. A forked child does not inherit the mapping. Private to
+// vfs/os; used by one thread at a time.
+class FilePin {
+ public:
+  // Returns null if the file cannot be mapped, or if pins have used up their half of vm.max_map_count.
+  static std::unique_ptr<FilePin> of(int descriptor);
+  FilePin() = default;
+  ~FilePin();
+  FilePin(const FilePin&) = delete;
+  FilePin& operator=(const FilePin&) = delete;
+
+  // Reads a file that cannot be opened any more; slow. Its last page of memory is padded with zeros, and a page that
+  // the disk cannot read counts as its end. `path` is for messages.
+  Result<size_t> read(uint64_t offset, std::span<uint8_t> out, const std::string& path);
+  // Called in a forked child, where the address may belong to another mapping.
+  void abandon() { address_ = nullptr; }
+
+ private:
+  bool resize(size_t size);
+
+  void* address_ = nullptr;
+  size_t size_ = 1;
+};
 
 class VirtualFile final : public DataFile, public std::enable_shared_from_this<VirtualFile> {
  public:

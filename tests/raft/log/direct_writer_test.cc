@@ -1,6 +1,4 @@
 // Appends with direct I/O, where the file system supports it, and reads back through the page cache.
-#include "raft/log/direct_writer.h"
-
 #include <random>
 
 #include "tests/raft/log/check.h"

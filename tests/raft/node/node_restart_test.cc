@@ -3,7 +3,7 @@
 #include <mutex>
 
 #include "raft/pipeline/snapshot_sender.h"
-#include "raft/recovery/install_marker.h"
+#include "raft/recovery/marker_files.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;

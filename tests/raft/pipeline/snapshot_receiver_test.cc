@@ -4,7 +4,7 @@
 
 #include "codec/checksum.h"
 #include "raft/pipeline/snapshot_sender.h"
-#include "raft/recovery/install_marker.h"
+#include "raft/recovery/marker_files.h"
 #include "tests/lib/fault_file_system.h"
 #include "tests/raft/node/manual_event_loop.h"
 #include "tests/raft/node/manual_executor.h"

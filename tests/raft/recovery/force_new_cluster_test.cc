@@ -1,8 +1,8 @@
 // A member is made a cluster of one, and the power fails at every call to the disk [B7, C2].
 #include "raft/recovery/force_new_cluster.h"
 
+#include "raft/recovery/marker_files.h"
 #include "raft/recovery/member_files.h"
-#include "raft/recovery/repair_marker.h"
 #include "tests/lib/fault_file_system.h"
 #include "tests/raft/node/test_node.h"
 

@@ -2,8 +2,7 @@
 #include "raft/recovery/member_files.h"
 
 #include "raft/log/state_file.h"
-#include "raft/recovery/install_marker.h"
-#include "raft/recovery/repair_marker.h"
+#include "raft/recovery/marker_files.h"
 #include "tests/lib/fault_file_system.h"
 #include "tests/raft/node/test_node.h"
 

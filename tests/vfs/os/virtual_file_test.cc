@@ -8,7 +8,7 @@
 
 #include "tests/vfs/stock_sqlite.h"
 #include "vfs/os/descriptor_cache.h"
-#include "vfs/os/lock_bytes.h"
+#include "vfs/os/files.h"
 
 // CppUTest comes last, since it redefines `new`.
 #include <CppUTest/TestHarness.h>
