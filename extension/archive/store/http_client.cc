@@ -54,7 +54,7 @@ std::string system_bundle() {
 }
 
 Result<raft::tls::HttpsTrust> load_https_trust(const std::string& path) {
-  DQLITE_TRY_VALUE(Bytes text, read_whole_file(path, kMostBundleBytes));
+  DQLITE_TRY_VALUE(Bytes text, read_regular_file(path, kMostBundleBytes));
   DQLITE_TRY_VALUE(const raft::tls::PemFile file, raft::tls::parse_pem(path, text));
   if (file.certificates.empty())
     return Status(Code::kInvalid, path + " contains no certificate in PEM format");

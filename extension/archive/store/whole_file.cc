@@ -17,7 +17,7 @@ Status file_failure(const char* action, const std::string& path, int error) {
 }
 
 // O_NONBLOCK: the open of a named pipe would wait for a writer.
-Result<Bytes> read_whole_file(const std::string& path, size_t most_bytes) {
+Result<Bytes> read_regular_file(const std::string& path, size_t most_bytes) {
   const int descriptor =
       base::above_standard_streams(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
   if (descriptor < 0) return file_failure("read", path, errno);

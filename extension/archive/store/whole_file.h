@@ -9,7 +9,7 @@
 namespace dqlite::extension::archive {
 
 // kNotFound: there is no such file. kCorrupt: it is no regular file, or is larger than `most_bytes`.
-Result<Bytes> read_whole_file(const std::string& path, size_t most_bytes);
+Result<Bytes> read_regular_file(const std::string& path, size_t most_bytes);
 
 // Returns the failure "cannot <action> <path>: <errno's text>".
 Status file_failure(const char* action, const std::string& path, int error);
