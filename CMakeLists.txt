@@ -4,7 +4,7 @@ project(dqlite VERSION 0.8.0 LANGUAGES C CXX)
 # DQLITE_SANITIZE is empty, "address" (which includes undefined behaviour) or "thread".
 set(DQLITE_SANITIZE "" CACHE STRING "Sanitizer build: address or thread")
 if(NOT CMAKE_BUILD_TYPE)
-  set(CMAKE_BUILD_TYPE RelWithDebInfo)
+  set(CMAKE_BUILD_TYPE Release)
 endif()
 
 set(CMAKE_CXX_STANDARD 20)
@@ -15,7 +15,10 @@ set(CMAKE_CXX_VISIBILITY_PRESET hidden)
 set(CMAKE_VISIBILITY_INLINES_HIDDEN ON)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
-set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1")  # no NDEBUG, so assertions stay on; -g1 for stack traces
+# Without NDEBUG, so that assertions stay on. -g1 gives stack traces their line numbers.
+set(CMAKE_C_FLAGS_RELEASE "-O2")
+set(CMAKE_CXX_FLAGS_RELEASE "-O2")
+set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1")
 
 add_compile_options(-Wall -Wextra -Wpedantic -Wshadow $<$<COMPILE_LANGUAGE:CXX>:-Wnon-virtual-dtor>
   $<$<COMPILE_LANGUAGE:CXX>:-Woverloaded-virtual>)
@@ -34,41 +37,60 @@ endif()
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
+include(packaging/build_time.cmake)
 include(packaging/static/libraries.cmake)  # the targets uv, lz4, expat and openssl
 # xxHash is used as a header only (codec/checksum.cc). Before 0.8 its function returned other values.
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash>=0.8)
 pkg_check_modules(SQLITE REQUIRED IMPORTED_TARGET sqlite3>=3.35)  # only tests link it
 
-# dqlite_module(NAME FOLDER [LIBRARY...]): a module as a static library. It may include only the modules that it links, which
-# tests/lib/layers.py checks.
-function(dqlite_module name folder)
+dqlite_add_headers(product_headers)
+
+# dqlite_module(NAME FOLDER TYPE [LIBRARY...]): a module as a STATIC or OBJECT library. It may include only the modules that it links,
+# which tests/lib/layers.py checks.
+function(dqlite_module name folder type)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/${folder}/*.cc)
-  list(FILTER sources EXCLUDE REGEX "/${folder}/base/")
-  add_library(${name} STATIC ${sources})
+  list(FILTER sources EXCLUDE REGEX "/${folder}/(base/|launcher/|ctl/|operator_new\\.cc|small_footprint\\.cc)")
+  set(cold_sources ${sources})
+  list(FILTER cold_sources INCLUDE REGEX ${DQLITE_COLD_SOURCES})
+  list(FILTER sources EXCLUDE REGEX ${DQLITE_COLD_SOURCES})
+  add_library(${name} ${type} ${sources})
   target_include_directories(${name} PUBLIC ${CMAKE_SOURCE_DIR})
   target_link_libraries(${name} PUBLIC Threads::Threads ${ARGN})
+  dqlite_use_headers(${name} product_headers)
+  if(NOT cold_sources)
+    return()
+  endif()
+  # A target of their own, because sources with options of their own are left out of unity builds.
+  add_library(${name}_cold OBJECT ${cold_sources})
+  target_include_directories(${name}_cold PRIVATE $<TARGET_PROPERTY:${name},INCLUDE_DIRECTORIES>)
+  target_compile_definitions(${name}_cold PRIVATE $<TARGET_PROPERTY:${name},COMPILE_DEFINITIONS>)
+  target_compile_options(${name}_cold PRIVATE ${DQLITE_COLD_OPTIONS})
+  target_link_libraries(${name}_cold PRIVATE Threads::Threads)
+  dqlite_use_headers(${name}_cold product_headers)
+  if(type STREQUAL "STATIC")
+    target_sources(${name} PRIVATE $<TARGET_OBJECTS:${name}_cold>)
+  else()
+    target_sources(${name} INTERFACE $<TARGET_OBJECTS:${name}_cold>)
+  endif()
 endfunction()
 
-dqlite_module(base codec/base)
-dqlite_module(codec codec base lz4)
+dqlite_module(base codec/base STATIC)
+dqlite_module(codec codec STATIC base lz4)
 target_include_directories(codec PRIVATE ${XXHASH_INCLUDE_DIRS})
-set_source_files_properties(codec/checksum_avx2.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(codec/checksum_avx2.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   set_source_files_properties(codec/checksum_avx2.cc PROPERTIES COMPILE_OPTIONS -mavx2)
   target_compile_definitions(codec PRIVATE DQLITE_HAS_AVX2_FILE)
 endif()
-dqlite_module(raft raft codec uv openssl)
+dqlite_module(raft raft STATIC codec uv openssl)
 target_compile_definitions(raft PRIVATE DQLITE_VERSION="${PROJECT_VERSION}")
-dqlite_module(vfs vfs codec)
+dqlite_module(vfs vfs STATIC codec)
 target_include_directories(vfs PUBLIC ${SQLITE_INCLUDE_DIRS})
 
 # The loadable library and test_extension link the same objects. Only the library replaces `new` and pthread_create, and only
 # without a sanitizer.
-file(GLOB_RECURSE extension_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/*.cc)
-list(FILTER extension_sources EXCLUDE REGEX "/extension/((launcher|ctl)/[^/]*|operator_new\\.cc|small_footprint\\.cc)$")
-add_library(extension OBJECT ${extension_sources})
+dqlite_module(extension extension OBJECT vfs raft expat)
 target_compile_definitions(extension PRIVATE DQLITE_VERSION="${PROJECT_VERSION}")
-target_link_libraries(extension PUBLIC vfs raft expat)
 add_library(dqlite MODULE)
 target_link_libraries(dqlite PRIVATE extension)
 dqlite_runs_on_old_glibc(dqlite)
@@ -107,14 +129,22 @@ if(NOT DQLITE_SANITIZE)
   dqlite_runs_on_old_glibc(dqlite_preload DQLITE_DL_ALONE)
 endif()
 
+# The C sources that the commands share with that library.
+add_library(launcher_c STATIC extension/launcher/image.c extension/launcher/sqlite_library.c extension/launcher/sqlite_search.c)
+set_target_properties(launcher_c PROPERTIES UNITY_BUILD OFF)
+target_compile_definitions(launcher_c PRIVATE _GNU_SOURCE)
+target_include_directories(launcher_c PRIVATE ${CMAKE_SOURCE_DIR} ${SQLITE_INCLUDE_DIRS})
+
 # dqlite_command(NAME SOURCE...): a program that loads SQLite and the extension at run time.
 function(dqlite_command name)
-  add_executable(${name} ${ARGN} extension/launcher/sqlite_library.c)
-  target_link_libraries(${name} PRIVATE base Threads::Threads ${CMAKE_DL_LIBS})
+  add_executable(${name} ${ARGN})
+  target_link_libraries(${name} PRIVATE base launcher_c Threads::Threads ${CMAKE_DL_LIBS})
   target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR} ${SQLITE_INCLUDE_DIRS})
-  target_compile_definitions(${name} PRIVATE _GNU_SOURCE DQLITE_VERSION="${PROJECT_VERSION}"
+  target_compile_definitions(${name} PRIVATE DQLITE_VERSION="${PROJECT_VERSION}"
     DQLITE_LIBRARY_FOLDER="${CMAKE_INSTALL_LIBDIR}")
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+  target_compile_options(${name} PRIVATE ${DQLITE_COLD_OPTIONS})
+  dqlite_use_headers(${name} product_headers)
   if(NOT DQLITE_SANITIZE)
     target_link_options(${name} PRIVATE -static-libstdc++ -static-libgcc -Wl,--gc-sections)
     dqlite_runs_on_old_glibc(${name} DQLITE_PROGRAM)
@@ -122,7 +152,7 @@ function(dqlite_command name)
 endfunction()
 
 file(GLOB launcher_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/launcher/*.cc)
-dqlite_command(dqlite-run ${launcher_sources} extension/launcher/image.c extension/launcher/sqlite_search.c)
+dqlite_command(dqlite-run ${launcher_sources})
 file(GLOB ctl_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/ctl/*.cc)
 dqlite_command(dqlite-ctl ${ctl_sources} extension/launcher/command_line.cc extension/launcher/installed_files.cc
   vfs/options/similar_names.cc)

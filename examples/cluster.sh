@@ -14,5 +14,5 @@ case ${1:-} in
 esac
 install_missing "${packages[@]}"
 echo "Building the library. The first build takes several minutes."
-build build dqlite dqlite_preload dqlite-run dqlite-ctl  # all that `cmake --install` copies
+build_with_progress build dqlite dqlite_preload dqlite-run dqlite-ctl  # all that `cmake --install` copies
 exec "$PYTHON" "$ROOT/examples/demonstration.py" "$@"

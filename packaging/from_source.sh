@@ -24,7 +24,7 @@ show_progress() {
 notice="building from source, which takes several minutes"
 echo "sqlite-quorum: $notice"
 tell_terminal "$notice"
-if ! cmake -S "$(dirname "$0")/.." -B "$1" -DBUILD_TESTING=OFF -DCMAKE_UNITY_BUILD=ON -DCMAKE_UNITY_BUILD_BATCH_SIZE=24; then
+if ! cmake -S "$(dirname "$0")/.." -B "$1" -DBUILD_TESTING=OFF; then
   echo "sqlite-quorum: cannot configure the build: a tool or library is missing. On Debian and Ubuntu, run:"
   echo "  apt-get install g++ make cmake pkg-config libuv1-dev liblz4-dev libexpat1-dev libssl-dev libxxhash-dev libsqlite3-dev"
   echo "On Alpine, run:"

@@ -2,6 +2,17 @@
 # tests/<module>/**/*_test.cc, and the helpers beside them.
 pkg_check_modules(CPPUTEST REQUIRED IMPORTED_TARGET cpputest)
 
+# Tests are not optimized, which halves the time of their build. Their helpers (simulated disks and networks) are, because long runs
+# spend their time there.
+dqlite_add_headers(test_headers <future> <random>)
+dqlite_add_headers(helper_headers <future> <random>)
+target_compile_options(test_headers PRIVATE -O0)
+
+function(dqlite_unoptimized target)
+  target_compile_options(${target} PRIVATE -O0)
+  dqlite_use_headers(${target} test_headers)
+endfunction()
+
 function(dqlite_tests module)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${module}/*.cc)
   if(DQLITE_SANITIZE STREQUAL "thread")
@@ -10,18 +21,18 @@ function(dqlite_tests module)
       "/(core/[a-z_]*_test|core/simulation|transcripts/[a-z_]*|log/log_crash_test|file/database_file_crash_test)\\.cc$")
   endif()
   if(sources)
-    # Tests are not optimised, which halves the time of the whole build. Their helpers (simulated disks and networks)
-    # are, since long runs spend their time there. The helpers are a library: with options of their own, single sources
-    # would not take part in unity builds.
+    # The helpers are a library, because sources with options of their own are left out of unity builds.
     set(helpers ${sources})
     list(FILTER helpers EXCLUDE REGEX "(_test|/transcripts/[a-z_]*)\\.cc$")
     list(REMOVE_ITEM sources ${helpers})
     add_executable(test_${module} ${sources} ${CMAKE_CURRENT_SOURCE_DIR}/main.cc)
-    target_compile_options(test_${module} PRIVATE -O0 -g1)
+    dqlite_unoptimized(test_${module})
     set(parts test_${module})
     if(helpers)
       add_library(${module}_helpers OBJECT ${helpers})
       target_link_libraries(test_${module} PRIVATE ${module}_helpers)
+      target_compile_options(${module}_helpers PRIVATE ${DQLITE_COLD_OPTIONS})
+      dqlite_use_headers(${module}_helpers helper_headers)
       list(APPEND parts ${module}_helpers)
     endif()
     foreach(part ${parts})
@@ -41,6 +52,7 @@ endfunction()
 # The simulated disk. It uses only interfaces of raft and vfs, and so links neither.
 add_library(fault_file_system STATIC lib/fault_file_system.cc)
 target_link_libraries(fault_file_system PUBLIC codec)
+dqlite_use_headers(fault_file_system helper_headers)
 
 dqlite_tests(codec codec)
 dqlite_tests(raft raft fault_file_system)
@@ -63,10 +75,11 @@ list(FILTER sim_tests INCLUDE REGEX "_test\\.cc$")
 list(FILTER sim_sources EXCLUDE REGEX "(_test|simulate)\\.cc$")
 add_library(sim STATIC ${sim_sources})
 target_link_libraries(sim PUBLIC raft vfs fault_file_system)
+dqlite_use_headers(sim helper_headers)
 add_executable(test_sim ${sim_tests} main.cc)
 target_link_libraries(test_sim PRIVATE sim PkgConfig::CPPUTEST)
 target_compile_definitions(test_sim PRIVATE CPPUTEST_MEM_LEAK_DETECTION_DISABLED)
-target_compile_options(test_sim PRIVATE -O0 -g1)
+dqlite_unoptimized(test_sim)
 if(DQLITE_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   target_link_options(test_sim PRIVATE -Wl,--allow-multiple-definition)
 endif()
@@ -74,6 +87,21 @@ add_test(NAME sim COMMAND test_sim)
 set_tests_properties(sim PROPERTIES COST 1)
 add_executable(simulate sim/simulate.cc)
 target_link_libraries(simulate PRIVATE sim)
+
+# tests/fuzz: the fuzzers, which need clang's libFuzzer.
+if(DQLITE_SANITIZE STREQUAL "address" AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+  add_custom_target(fuzzers)
+  file(GLOB fuzzer_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/*_fuzzer.cc)
+  foreach(source ${fuzzer_sources})
+    cmake_path(GET source STEM fuzzer)
+    add_executable(${fuzzer} EXCLUDE_FROM_ALL ${source})
+    target_compile_options(${fuzzer} PRIVATE -fsanitize=fuzzer)
+    target_link_options(${fuzzer} PRIVATE -fsanitize=fuzzer)
+    target_link_libraries(${fuzzer} PRIVATE extension)
+    dqlite_use_headers(${fuzzer} helper_headers)
+    add_dependencies(fuzzers ${fuzzer})
+  endforeach()
+endif()
 
 # tests/bench: the measured process. Built on demand.
 file(GLOB bench_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench/*.cc)

@@ -13,7 +13,9 @@ PYTHON=/usr/bin/python3  # of Debian: its sqlite3 module can load extensions
 BUILD_PACKAGES=(g++ cmake ninja-build pkg-config libuv1-dev liblz4-dev libexpat1-dev libssl-dev libxxhash-dev libsqlite3-dev
   libcpputest-dev sqlite3 python3 unicode-data openssl)
 # Packages for the other checks of tests/run.sh. Without the symbolizer of llvm no suppression by name matches.
-CHECK_PACKAGES=(clang clang-format clang-tidy libclang-rt-dev llvm flake8 mypy shellcheck)
+CHECK_PACKAGES=(clang clang-format clang-tidy libclang-rt-dev llvm lld flake8 mypy shellcheck git)
+# Packages for the networks, file systems and filters that the tests of real processes create.
+PROCESS_PACKAGES=(iproute2 btrfs-progs systemd libseccomp2 python3-django)
 
 fail() {
   echo "$*" >&2
@@ -74,23 +76,39 @@ unpack() (
   echo "$*" >complete
 )
 
-# configure DIRECTORY [cmake argument...]: configures a build below $ROOT; quiet unless it fails. Sixteen files are
-# compiled as one, which takes a third of the time. Another step of run.sh compiles each file by itself.
+# configure DIRECTORY [cmake argument...]: configures a build below $ROOT; quiet unless it fails.
 configure() {
-  local directory=$ROOT/$1 output options=(-DCMAKE_UNITY_BUILD=ON -DCMAKE_UNITY_BUILD_BATCH_SIZE=16)
-  shift
-  command -v ccache >/dev/null && options+=(-DCMAKE_C_COMPILER_LAUNCHER=ccache -DCMAKE_CXX_COMPILER_LAUNCHER=ccache)
-  output=$(cmake -S "$ROOT" -B "$directory" -G Ninja "${options[@]}" "$@" 2>&1) || fail "$output"
+  local output
+  output=$(cmake -S "$ROOT" -B "$ROOT/$1" -G Ninja "${@:2}" 2>&1) || fail "$output"
 }
 
-# build DIRECTORY [target...]: builds below $ROOT. Shows progress on a terminal, and is otherwise quiet unless it fails.
+# Configures build/ in the same way for users and for tests, so that nothing is compiled twice. Warnings are errors only with the
+# compiler that the project is tested with: a newer one must not stop a user's build.
+configure_default() {
+  local strict=OFF
+  [ "$(${CXX:-c++} -dumpfullversion 2>/dev/null)" != 12.2.0 ] || strict=ON
+  configure build -DCMAKE_COMPILE_WARNING_AS_ERROR=$strict
+}
+
+# configure_sanitizer DIRECTORY address|thread [cmake argument...]: a build with clang, which also checks -Wthread-safety. Nobody
+# waits for one changed file there, so its units are larger.
+configure_sanitizer() {
+  configure "$1" -DDQLITE_SANITIZE="$2" -DCMAKE_CXX_COMPILER=clang++ -DCMAKE_BUILD_TYPE=Sanitizer "-DCMAKE_CXX_FLAGS_SANITIZER=-O0 -g1" \
+    -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld -DCMAKE_UNITY_BUILD_BATCH_SIZE=64 -DCMAKE_COMPILE_WARNING_AS_ERROR=ON "${@:3}"
+}
+
+# build_with_progress DIRECTORY [target...]: builds below $ROOT. Scripts that run at the same time take turns.
+build_with_progress() {
+  [ -f "$ROOT/$1/build.ninja" ] || configure_default
+  flock "$ROOT/$1" cmake --build "$ROOT/$1" --parallel "$(nproc)" ${2:+--target "${@:2}"} || fail "The build failed."
+}
+
+# build DIRECTORY [target...]: the same, but without a terminal it is quiet unless it fails.
 build() {
-  local directory=$ROOT/$1 output
-  shift
-  [ -f "$directory/build.ninja" ] || configure "${directory#"$ROOT"/}"
+  local output
   if [ -t 1 ]; then
-    cmake --build "$directory" ${1:+--target "$@"} || fail "The build failed."
+    build_with_progress "$@"
   else
-    output=$(cmake --build "$directory" ${1:+--target "$@"} 2>&1) || fail "$output"
+    output=$(build_with_progress "$@" 2>&1) || fail "$output"
   fi
 }

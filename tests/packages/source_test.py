@@ -55,8 +55,7 @@ class SourceTest(InstalledTest):
         self.assertRegex(self.pip_install(self.source, code=1), "apt-get install .* libuv1-dev")
 
     def test_a_distribution_links_its_shared_libraries(self):
-        self.output("cmake", "-G", "Ninja", "-S", self.source, "-B", "build", "-DDQLITE_SHARED_LIBS=ON", "-DBUILD_TESTING=OFF",
-                    "-DCMAKE_UNITY_BUILD=ON", "-DCMAKE_UNITY_BUILD_BATCH_SIZE=24")
+        self.output("cmake", "-G", "Ninja", "-S", self.source, "-B", "build", "-DDQLITE_SHARED_LIBS=ON", "-DBUILD_TESTING=OFF")
         self.output("cmake", "--build", "build", "--target", "package")
         package, = self.directory.glob("build/*.deb")
         depends = {each.split()[0] for each in self.output("dpkg-deb", "--field", package, "Depends").split(",")}
