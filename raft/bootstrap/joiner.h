@@ -88,7 +88,7 @@ class Joiner {
     StateMachine& state_machine;
     SharedNodeState& shared;
     EventLoop& loop;
-    Worker& reader;
+    JobQueue& reader;
     net::Context& context;
     net::Network& network;
     HandshakePolicy& handshake;  // holds the loop's copy of the identity

@@ -17,7 +17,7 @@
 #include "raft/core/core.h"
 #include "raft/log/disk.h"
 #include "raft/loop/event_loop.h"
-#include "raft/loop/worker.h"
+#include "raft/loop/job_queue.h"
 #include "raft/membership/handshake_policy.h"
 #include "raft/net/exchange.h"
 #include "raft/net/network.h"
@@ -30,7 +30,7 @@ class Departures {
     const Core& core;
     net::Network& network;
     EventLoop& loop;
-    Worker& reader;
+    JobQueue& reader;
     Disk& disk;
     const HandshakePolicy& handshake;
     const std::string& directory;

@@ -13,7 +13,7 @@
 
 #include "raft/core/core.h"
 #include "raft/log/disk.h"
-#include "raft/loop/worker.h"
+#include "raft/loop/job_queue.h"
 #include "raft/membership/handshake_policy.h"
 #include "raft/net/network.h"
 #include "raft/recovery/marker_files.h"
@@ -26,7 +26,7 @@ class FeatureLevels {
     const Core& core;
     const HandshakePolicy& handshake;
     net::Network& network;
-    Worker& reader;
+    JobQueue& reader;
     Disk& disk;
     const std::string& directory;
   };

@@ -22,7 +22,7 @@
 #include <utility>
 
 #include "raft/log/identity.h"
-#include "raft/loop/worker.h"
+#include "raft/loop/job_queue.h"
 #include "raft/net/wire.h"
 
 namespace dqlite::raft {
@@ -49,7 +49,7 @@ struct PeerRecordHooks {
 
 class HandshakePolicy {
  public:
-  HandshakePolicy(BootMemory& boot_memory, Worker& reader) : boot_memory_(boot_memory), reader_(reader) {}
+  HandshakePolicy(BootMemory& boot_memory, JobQueue& reader) : boot_memory_(boot_memory), reader_(reader) {}
 
   void set_identity(const Identity& identity, const std::string& address);
   [[nodiscard]] const Identity& identity() const { return identity_; }
@@ -150,7 +150,7 @@ class HandshakePolicy {
   void remember(uint64_t instance, const Boot& boot);
 
   BootMemory& boot_memory_;
-  Worker& reader_;
+  JobQueue& reader_;
   Identity identity_;
   std::string address_;
   Placement placement_;

@@ -19,7 +19,7 @@
 #include "raft/core/core.h"
 #include "raft/log/disk.h"
 #include "raft/loop/event_loop.h"
-#include "raft/loop/worker.h"
+#include "raft/loop/job_queue.h"
 #include "raft/membership/feature_levels.h"
 #include "raft/membership/handshake_policy.h"
 #include "raft/net/network.h"
@@ -33,7 +33,7 @@ class PeerRecords {
     Core& core;
     net::Network& network;
     EventLoop& loop;
-    Worker& reader;
+    JobQueue& reader;
     Disk& disk;
     HandshakePolicy& handshake;
     const std::string& directory;

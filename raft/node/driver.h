@@ -52,7 +52,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
     IdentityFile& file;
     StateMachine& state_machine;
     SharedNodeState& shared;
-    Worker& reader;
+    JobQueue& reader;
     LogWriter& writer;
     Applier& applier;
   };

@@ -31,7 +31,7 @@ class ForcedRecovery {
   };
 
   ForcedRecovery(MemberRuntime& member, IdentityFile& file, const SharedNodeState& shared, EventLoop& loop,
-                 Worker& reader, Events events)
+                 JobQueue& reader, Events events)
       : member_(member),
         file_(file),
         shared_(shared),
@@ -59,7 +59,7 @@ class ForcedRecovery {
   IdentityFile& file_;
   const SharedNodeState& shared_;
   EventLoop& loop_;
-  Worker& reader_;
+  JobQueue& reader_;
   const Events events_;
   bool is_leaving_ = false;
   Index alone_at_ = 0;  // index of the new configuration until it is committed; otherwise 0

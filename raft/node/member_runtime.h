@@ -43,7 +43,7 @@ struct MemberServices {
   StateMachine& state_machine;
   SharedNodeState& shared;
   EventLoop& loop;
-  Worker& reader;
+  JobQueue& reader;
   LogWriter& writer;
   Applier& applier;
   net::Network& network;

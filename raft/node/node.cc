@@ -219,7 +219,7 @@ class RealNode final : public Node {
   const NodeOptions options_;
   std::unique_ptr<IdentityFile> file_;  // holds the lock; null after `release_directory`
   SharedNodeState shared_;
-  Worker reader_;
+  JobQueue reader_;
   LogWriter writer_;
   Applier applier_;
   mutable Driver driver_;  // `status` posts to its loop

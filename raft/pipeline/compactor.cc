@@ -5,7 +5,7 @@
 
 namespace dqlite::raft {
 
-Compactor::Compactor(Core& core, EventLoop& loop, Worker& reader, StateMachine& state_machine,
+Compactor::Compactor(Core& core, EventLoop& loop, JobQueue& reader, StateMachine& state_machine,
                      std::shared_ptr<Log> log, uint64_t tail_bytes,
                      std::function<std::optional<Index>()> pinned, std::function<bool()> has_followers,
                      std::function<LogHold()> hold)

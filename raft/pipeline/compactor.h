@@ -16,7 +16,7 @@
 #include "raft/log/log.h"
 #include "raft/loop/completion.h"
 #include "raft/loop/event_loop.h"
-#include "raft/loop/worker.h"
+#include "raft/loop/job_queue.h"
 #include "raft/node.h"
 #include "raft/state_machine.h"
 
@@ -26,7 +26,7 @@ using BytesCompletion = std::shared_ptr<Completion<Result<uint64_t>>>;
 
 class Compactor {
  public:
-  Compactor(Core& core, EventLoop& loop, Worker& reader, StateMachine& state_machine,
+  Compactor(Core& core, EventLoop& loop, JobQueue& reader, StateMachine& state_machine,
             std::shared_ptr<Log> log, uint64_t tail_bytes, std::function<std::optional<Index>()> pinned,
             std::function<bool()> has_followers, std::function<LogHold()> hold);
 
@@ -51,7 +51,7 @@ class Compactor {
 
   Core& core_;
   EventLoop& loop_;
-  Worker& reader_;
+  JobQueue& reader_;
   StateMachine& state_machine_;
   const std::shared_ptr<Log> log_;
   const uint64_t tail_bytes_;

@@ -27,7 +27,7 @@ bool is_untouched(const Status& status) {
 
 }  // namespace
 
-SnapshotReceiver::SnapshotReceiver(Core& core, net::Network& network, EventLoop& loop, Worker& reader,
+SnapshotReceiver::SnapshotReceiver(Core& core, net::Network& network, EventLoop& loop, JobQueue& reader,
                                    Applier& applier, StateMachine& state_machine, Disk& disk,
                                    std::shared_ptr<Log> log, std::string directory, Events events)
     : core_(core),

@@ -22,7 +22,7 @@
 #include <utility>
 
 #include "raft/loop/event_loop.h"
-#include "raft/loop/worker.h"
+#include "raft/loop/job_queue.h"
 #include "raft/net/network.h"
 #include "raft/pipeline/applier.h"
 #include "raft/pipeline/log_writer.h"
@@ -41,7 +41,7 @@ class SnapshotReceiver {
     RaiseDirectoryLevel raise_level{};
   };
 
-  SnapshotReceiver(Core& core, net::Network& network, EventLoop& loop, Worker& reader, Applier& applier,
+  SnapshotReceiver(Core& core, net::Network& network, EventLoop& loop, JobQueue& reader, Applier& applier,
                    StateMachine& state_machine, Disk& disk, std::shared_ptr<Log> log, std::string directory,
                    Events events);
 
@@ -100,7 +100,7 @@ class SnapshotReceiver {
   Core& core_;
   net::Network& network_;
   EventLoop& loop_;
-  Worker& reader_;
+  JobQueue& reader_;
   Applier& applier_;
   StateMachine& state_machine_;
   Disk& disk_;

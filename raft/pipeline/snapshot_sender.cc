@@ -28,7 +28,7 @@ uint64_t extend_chain(uint64_t chain, uint64_t piece_checksum) {
   return codec::checksum(bytes, chain);
 }
 
-SnapshotSender::SnapshotSender(Core& core, net::Network& network, EventLoop& loop, Worker& reader,
+SnapshotSender::SnapshotSender(Core& core, net::Network& network, EventLoop& loop, JobQueue& reader,
                                StateMachine& state_machine, int election_ticks, uint64_t first_stream)
     : core_(core),
       network_(network),

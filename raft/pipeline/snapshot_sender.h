@@ -21,7 +21,7 @@
 #include <optional>
 
 #include "raft/loop/event_loop.h"
-#include "raft/loop/worker.h"
+#include "raft/loop/job_queue.h"
 #include "raft/net/network.h"
 #include "raft/state_machine.h"
 
@@ -34,7 +34,7 @@ uint64_t extend_chain(uint64_t chain, uint64_t piece_checksum);
 
 class SnapshotSender {
  public:
-  SnapshotSender(Core& core, net::Network& network, EventLoop& loop, Worker& reader,
+  SnapshotSender(Core& core, net::Network& network, EventLoop& loop, JobQueue& reader,
                  StateMachine& state_machine, int election_ticks, uint64_t first_stream);
 
   // `takes_partial`: see SnapshotSource::is_partial.
@@ -83,7 +83,7 @@ class SnapshotSender {
   Core& core_;
   net::Network& network_;
   EventLoop& loop_;
-  Worker& reader_;
+  JobQueue& reader_;
   StateMachine& state_machine_;
   const int election_ticks_;
   uint64_t next_stream_;

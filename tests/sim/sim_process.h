@@ -202,7 +202,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   SimExecutor* reader_executor_ = nullptr;
   SimExecutor* writer_executor_ = nullptr;
   SimExecutor* applier_executor_ = nullptr;
-  Worker reader_;
+  JobQueue reader_;
   LogWriter writer_;
   Applier applier_;
   HandshakePolicy handshake_;

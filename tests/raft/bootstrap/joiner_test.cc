@@ -52,7 +52,7 @@ TEST_GROUP_BASE(Joiner, net::fixtures::TransportFixture) {
   ManualEventLoop jobs;
   KeepingNetwork network;
   ManualExecutor* reader_executor = new ManualExecutor;
-  Worker reader{std::unique_ptr<SerialExecutor>(reader_executor)};
+  JobQueue reader{std::unique_ptr<SerialExecutor>(reader_executor)};
   NoMemory no_memory;
   HandshakePolicy handshake{no_memory, reader};
   std::unique_ptr<JoinTarget> target;

@@ -44,7 +44,7 @@ TEST_GROUP_BASE(PeerDiscovery, net::fixtures::TransportFixture) {
   using Membership = PeerDiscovery::Membership;
   static constexpr int kTickMs = 50;
   NoMemory no_memory;
-  Worker reader{std::make_unique<ManualExecutor>()};
+  JobQueue reader{std::make_unique<ManualExecutor>()};
   HandshakePolicy handshake{no_memory, reader};
   SharedNodeState shared;
   Membership membership = Membership::kNew;

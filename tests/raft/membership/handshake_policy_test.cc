@@ -11,7 +11,7 @@ using namespace dqlite::raft;
 TEST_GROUP(HandshakePolicy) {
   TemporaryDirectory directory;
   std::unique_ptr<IdentityFile> file;
-  Worker reader{std::make_unique<ThreadExecutor>()};
+  JobQueue reader{std::make_unique<ThreadExecutor>()};
   std::unique_ptr<HandshakePolicy> handshake;
 
   void setup() override {

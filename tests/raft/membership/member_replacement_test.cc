@@ -23,7 +23,7 @@ class NoBoots final : public BootMemory {
 TEST_GROUP(MemberReplacement) {
   Cluster cluster{3};
   NoBoots no_boots;
-  Worker reader{std::make_unique<ThreadExecutor>()};
+  JobQueue reader{std::make_unique<ThreadExecutor>()};
   HandshakePolicy handshake{no_boots, reader};
   uint64_t silent_ms = kGraceMs;
   Status may_go_without;

@@ -24,7 +24,7 @@ TEST_GROUP(QuorumProbe) {
   Cluster cluster{3};
   KeepingNetwork network;
   NoPeers no_peers;
-  Worker reader{std::make_unique<ThreadExecutor>()};
+  JobQueue reader{std::make_unique<ThreadExecutor>()};
   HandshakePolicy handshake{no_peers, reader};
 
   // Returns the answer that member 1 gets. `each_tick` runs meanwhile.

@@ -44,7 +44,7 @@ class MemberFixture : public Utest {
   ManualExecutor* writer_executor = new ManualExecutor;
   ManualExecutor* applier_executor = new ManualExecutor;
   ManualExecutor* reader_executor = new ManualExecutor;
-  Worker reader{std::unique_ptr<SerialExecutor>(reader_executor)};
+  JobQueue reader{std::unique_ptr<SerialExecutor>(reader_executor)};
   LogWriter writer{std::unique_ptr<SerialExecutor>(writer_executor),
                    {[] {}, [](const Status&) {}, [](const Status&) {}}};
   Applier applier{std::unique_ptr<SerialExecutor>(applier_executor),

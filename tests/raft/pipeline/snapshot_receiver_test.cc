@@ -52,7 +52,7 @@ TEST_GROUP(SnapshotReceiver) {
   SharedNodeState shared;
   ManualExecutor* applier_executor = new ManualExecutor;
   ManualExecutor* reader_executor = new ManualExecutor;
-  Worker reader{std::unique_ptr<SerialExecutor>(reader_executor)};
+  JobQueue reader{std::unique_ptr<SerialExecutor>(reader_executor)};
   Applier applier{std::unique_ptr<SerialExecutor>(applier_executor),
                   state_machine,
                   shared,

@@ -64,7 +64,7 @@ TEST_GROUP(SnapshotSender) {
   Mirror mirror;
   UvLoop loop{idle_delegate};
   net::Transport transport{loop.context(), mirror};
-  Worker reader{std::make_unique<ThreadExecutor>()};
+  JobQueue reader{std::make_unique<ThreadExecutor>()};
   Core core{options_of_self(), log_behind(file.last)};
   SnapshotSender sender{core, transport, loop, reader, state_machine, 20, 1};
 

@@ -12,17 +12,17 @@
 
 namespace dqlite::raft {
 
-class Worker {
+class JobQueue {
  public:
   using Job = std::function<void()>;
 
-  explicit Worker(std::unique_ptr<SerialExecutor> executor)
+  explicit JobQueue(std::unique_ptr<SerialExecutor> executor)
       : mailbox_(*executor), executor_(std::move(executor)) {}
 
   Status start(const char* name, base::Thread::Failed failed) {
     return executor_->start(name, {[this] { run(); }}, std::move(failed));
   }
-  // False: the worker is ending, and the job will not run.
+  // False: the queue is closed, and the job will not run.
   bool post(Job job) { return mailbox_.put(std::move(job)); }
   void close() { mailbox_.close(); }
   bool wait_ended(Deadline deadline) { return executor_->wait_ended(deadline); }
