@@ -1,9 +1,37 @@
 #include "codec/base/descriptors.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <array>
+#include <atomic>
+#include <cerrno>
+
 namespace dqlite::base {
+namespace {
+
+// The size of the reserve. A checkpoint needs two descriptors at a time, the log one for its next segment,
+// and a connection of another member one.
+constexpr int kReserve = 8;
+
+// Each slot holds a descriptor + 1, or 0 for none. The first one is never given away, so that there is
+// always something to fill a gap with.
+std::array<std::atomic<int>, kReserve + 1> reserve_slots;
+
+// A chroot or a sandbox may have no /dev.
+int open_null() {
+  const int null = ::open("/dev/null", O_RDONLY | O_CLOEXEC);
+  return null >= 0 ? null : ::open("/", O_PATH | O_CLOEXEC);
+}
+
+// Returns false if another thread was faster; the caller still has the descriptor then.
+bool put(std::atomic<int>& slot, int descriptor) {
+  int empty = 0;
+  return slot.compare_exchange_strong(empty, descriptor + 1);
+}
+
+}  // namespace
 
 Descriptors::~Descriptors() {
   for (Slot* slot = slots_.load(); slot != nullptr;) {
@@ -50,6 +78,66 @@ void Descriptors::close_all() {
     struct stat file {};
     if (slot->inode_ == 0 || (fstat(descriptor, &file) == 0 && file.st_ino == slot->inode_))
       close(descriptor);
+  }
+}
+
+bool give_from_reserve() {
+  const int error = errno;
+  if (error != EMFILE && error != ENFILE) return false;
+  for (int i = 1; i <= kReserve; i++) {
+    const int kept = reserve_slots[i].exchange(0);
+    if (kept == 0) continue;
+    ::close(kept - 1);
+    errno = error;
+    return true;
+  }
+  return false;
+}
+
+int above_standard_streams(int descriptor) {
+  if (descriptor < 0 || descriptor > STDERR_FILENO) return descriptor;
+  const int high = open_with_reserve([&] { return ::fcntl(descriptor, F_DUPFD_CLOEXEC, STDERR_FILENO + 1); });
+  if (high < 0) return descriptor;
+  ::close(descriptor);
+  return high;
+}
+
+void close_file(int descriptor) {
+  const int null = reserve_slots[0].load() - 1;
+  for (int i = 1; i <= kReserve && null >= 0; i++) {
+    if (reserve_slots[i].load() != 0) continue;
+    // dup3 closes the old file and takes its number in one step.
+    if (::dup3(null, descriptor, O_CLOEXEC) < 0) break;
+    if (put(reserve_slots[i], descriptor)) return;
+  }
+  ::close(descriptor);
+}
+
+void fill_reserve() {
+  const int error = errno;
+  const bool has_spare_descriptors = can_open(3 * kReserve);
+  for (std::atomic<int>& slot : reserve_slots) {
+    if (slot.load() != 0 || !has_spare_descriptors) continue;
+    const int descriptor = open_null();
+    if (descriptor < 0) break;
+    if (!put(slot, descriptor)) ::close(descriptor);
+  }
+  errno = error;
+}
+
+bool can_open(int count) {
+  if (count == 0) return true;
+  const int descriptor = open_null();
+  if (descriptor < 0) return false;
+  const bool can = can_open(count - 1);
+  ::close(descriptor);
+  return can;
+}
+
+void close_reserve_after_fork() {
+  for (std::atomic<int>& slot : reserve_slots) {
+    const int kept = slot.exchange(0);
+    if (kept != 0) ::close(kept - 1);
   }
 }
 

@@ -1,6 +1,6 @@
 // Opens and creates the files of a node, for the log and for the databases alike.
 //
-// If the process has no descriptor left, these functions use a reserve (codec/base/reserved_descriptors.h).
+// If the process has no descriptor left, these functions use a reserve (codec/base/descriptors.h).
 // What root creates is given to the owner of its directory, as SQLite does with its journals: a command that
 // was run once with `sudo` must not lock out the service's own user. A file is given away by the descriptor
 // that has just created it, never by its name: the owner of a directory can put a link there that leads to
@@ -15,8 +15,8 @@
 #include <memory>
 #include <string>
 
+#include "codec/base/descriptors.h"
 #include "codec/base/file_access.h"
-#include "codec/base/reserved_descriptors.h"
 
 namespace dqlite::base {
 

@@ -9,7 +9,7 @@
 #include <thread>
 
 #include "codec/base/memory_retry.h"
-#include "codec/base/syscall_filter.h"
+#include "codec/base/thread.h"
 
 namespace dqlite::base {
 

@@ -3,7 +3,7 @@
 #include "extension/node/backoff.h"
 #include "extension/node/node_condition.h"
 #include "raft/net/address.h"
-#include "raft/net/route.h"
+#include "raft/net/own_address.h"
 
 namespace dqlite::extension {
 

@@ -13,7 +13,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
-#include "extension/node/directory_watch.h"
+#include "extension/node/deleted_files.h"
 #include "extension/node/health.h"
 #include "vfs/access/host_access.h"
 #include "vfs/replica/database_set.h"

@@ -1,4 +1,5 @@
-// The URI parameters that a node remembers beside those in its identity, whose format takes no more fields.
+// The URI parameters that a node remembers beside those in its identity, whose format takes no more fields, and what
+// they mean: its addresses and its encryption.
 //
 // `dqlite-node/parameters` is a text file with a line `name=value` for each, in the order of the names. Unknown
 // names are kept, and an older version ignores the file. The line for `tls` is always there:
@@ -19,6 +20,8 @@
 
 #include "codec/base/status.h"
 #include "raft/log/identity.h"
+#include "raft/tls/keyring.h"
+#include "vfs/options/open_request.h"
 
 namespace dqlite::extension {
 
@@ -48,6 +51,60 @@ class RememberedParameters {
   bool is_changed_ = false;
   bool needs_repair_ = false;
   bool is_text_damaged_ = false;
+};
+
+// What a node is called by others: `advertise=`, `url=` and `http=`, from its URI or its directory.
+//
+// Called at the start of a node. Blocks as the resolver does.
+struct NodeAddresses {
+  std::string advertise;  // as raft::NodeOptions takes it
+  bool is_guessed = false;
+  std::string url;
+  std::string http_port;  // the address of a port for HTTP alone, or empty
+  bool http_at_listen = true;
+};
+
+// Checks the form of all addresses in a URI.
+Status check_addresses(const vfs::OpenParameters& parameters);
+// Returns the complete `listen=` of checked parameters, or `otherwise`.
+std::string listen_address(const vfs::OpenParameters& parameters, const std::string& otherwise);
+// Returns the addresses of a node with checked parameters, and brings `remembered` up to date. `listened`: the
+// address at which it listened before, or empty.
+Result<NodeAddresses> choose_addresses(const vfs::OpenParameters& parameters, const std::string& listened,
+                                       RememberedParameters& remembered);
+
+// The encryption of one node: what `tls=` and `plaintext=` in its URIs mean, what its directory remembers of
+// them, and what its status says.
+//
+// A node never goes back to plain text by accident: one that remembers a key and cannot read it does not
+// start. The first two calls belong to the node's start, and block on the disk; then any thread may call the
+// others.
+class NodeSecurity {
+ public:
+  // Reads the key that the URI names. Called before anything is made in the node's directory.
+  Status take_from_uri(const vfs::OpenParameters& parameters);
+  // Reads the remembered key or, if the URI has `tls=`, puts that into `remembered`.
+  Status reconcile(RememberedParameters& remembered);
+
+  [[nodiscard]] const raft::tls::Security& settings() const { return security_; }
+  // Empty without encryption.
+  [[nodiscard]] std::string path() const { return security_.keyring ? security_.keyring->path() : ""; }
+  // True if a further open with these parameters asks for the encryption that the node has.
+  [[nodiscard]] bool fits(const vfs::OpenParameters& parameters) const;
+
+  // The value of `encryption` in dqlite_status. `address`: where the node listens, or empty.
+  [[nodiscard]] std::string description(const std::string& address) const;
+  // These two are empty without encryption.
+  [[nodiscard]] std::string fingerprint() const;
+  [[nodiscard]] std::string warning() const;
+  // Returns the part of `warning` which says that the certificate has expired; else empty.
+  [[nodiscard]] std::string expiry() const;
+
+ private:
+  Status open_keyring(const std::string& path);
+
+  raft::tls::Security security_;
+  bool is_in_uri_ = false;
 };
 
 }  // namespace dqlite::extension

@@ -14,11 +14,11 @@
 #include <utility>
 
 #include "codec/base/clock.h"
+#include "codec/base/descriptors.h"
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/memory_retry.h"
 #include "codec/base/node_files.h"
-#include "codec/base/reserved_descriptors.h"
 #include "codec/base/thread.h"
 #include "extension/gateway/guest_session.h"
 #include "extension/node/backoff.h"

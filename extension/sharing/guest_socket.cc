@@ -12,10 +12,10 @@
 #include <string_view>
 #include <system_error>
 
+#include "codec/base/descriptors.h"
 #include "codec/base/fork.h"
 #include "codec/base/memory_retry.h"
 #include "codec/base/node_files.h"
-#include "codec/base/reserved_descriptors.h"
 #include "codec/base/thread.h"
 #include "raft/log/directory_lock.h"
 

@@ -40,7 +40,7 @@ namespace dqlite::raft {
 enum class OnDamage : uint8_t {
   kRefuse,        // returns kCorrupt, and names file, offset and index range; changes nothing
   kKeepReadable,  // keeps what can be read in front of the damage; every call that would write fails
-  kMoveAside,     // keeps that part as the log, which continues, and renames the rest (raft/log/salvage.h)
+  kMoveAside,     // keeps that part as the log, which continues, and renames the rest (raft/log/recovery.cc)
 };
 
 struct LogOptions {

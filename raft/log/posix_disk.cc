@@ -22,7 +22,6 @@
 #include "codec/base/descriptors.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
-#include "codec/base/reserved_descriptors.h"
 #include "codec/base/status.h"
 #include "codec/bytes.h"
 #include "raft/log/disk.h"

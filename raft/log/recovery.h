@@ -24,7 +24,7 @@
 // of the log is the caller's choice (OnDamage):
 //   kRefuse        returns kCorrupt; changes nothing
 //   kKeepReadable  keeps the part in front of the damage, for reading only; changes nothing
-//   kMoveAside      makes that part the log, which continues, and renames the rest (raft/log/salvage.h). Only
+//   kMoveAside      makes that part the log, which continues, and renames the rest (raft/log/recovery.cc). Only
 //                  for a member that has stored before that its vote is suspended
 //                  (`Recovered::vote_suspended_below`): it may have acknowledged entries that are no longer in its
 //                  log

@@ -7,7 +7,7 @@
 #include <type_traits>
 
 #include "codec/base/clock.h"
-#include "codec/base/syscall_filter.h"
+#include "codec/base/thread.h"
 #include "raft/bootstrap/founding_client.h"
 #include "raft/loop/completion.h"
 #include "raft/net/address.h"

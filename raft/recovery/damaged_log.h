@@ -8,7 +8,7 @@
 //   1. write the marker `repairing`, with the term below which the vote stays suspended
 //      (raft/recovery/marker_files.h)
 //   2. store that term as the member's own, in the state file
-//   3. move the damaged files aside (raft/log/salvage.h)
+//   3. move the damaged files aside (raft/log/recovery.cc)
 // Step 3 is left out for a member that was restored (raft/membership/peer_records.h): its log is sound.
 //
 // A log that nobody could repair stays as it is. A member that is alone shows what is readable and has

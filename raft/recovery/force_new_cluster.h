@@ -11,7 +11,7 @@
 //      current location of the directory, and `forces_new_cluster`. This one save is the decision.
 //   2. The log gets a term above every one that was seen, and in it the configuration of this member alone.
 //      All earlier entries stay, known to be committed or not: the lost majority may have acknowledged them.
-//      What is damaged is moved aside (raft/log/salvage.h).
+//      What is damaged is moved aside (raft/log/recovery.cc).
 //   3. The identity loses `forces_new_cluster`.
 // A healthy member does step 2 in its running core (`Core::force_new_cluster`). Any other member, and one
 // whose process ended before step 3, does it when it is next opened. Step 2 may be repeated: it then appends

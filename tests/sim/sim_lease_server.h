@@ -9,7 +9,7 @@
 
 #include "tests/sim/sim_link.h"
 #include "vfs/access/lease_protocol.h"
-#include "vfs/commit/commit_timer.h"
+#include "vfs/commit/committer.h"
 #include "vfs/lock/failover_grace.h"
 
 namespace dqlite::raft::sim {

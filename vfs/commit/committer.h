@@ -18,6 +18,7 @@
 // `mutex_` is taken before a database's mutex.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <functional>
 #include <map>
@@ -28,13 +29,34 @@
 #include "codec/base/mutex.h"
 #include "codec/base/wakeup.h"
 #include "vfs/commit/change_codec.h"
-#include "vfs/commit/commit_timer.h"
 #include "vfs/commit/proposal_batch.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/database/database.h"
 #include "vfs/database/transaction_limits.h"
 
 namespace dqlite::vfs {
+
+// Decides when a proposal is overdue: when it has taken several times as long as recent commits did.
+//
+// An overdue proposal may never be committed, so no writer builds on it. Otherwise a statement could report a
+// constraint violation for a row that is then lost [B15]. Guarded by the Committer's mutex.
+class CommitTimer {
+ public:
+  // `shortest`: no younger proposal is overdue, however fast commits are.
+  explicit CommitTimer(Clock::duration shortest) : shortest_(shortest) {}
+
+  // Returns the age from which a proposal is overdue.
+  [[nodiscard]] Clock::duration limit() const { return std::max(shortest_, kFactor * average_); }
+  // Notes the time from a proposal to its commit. One slow commit raises the limit by less than half.
+  void committed(Clock::duration time) { average_ += (std::min(time, limit()) - average_) / kWeight; }
+
+ private:
+  static constexpr int kFactor = 4;
+  static constexpr int kWeight = 8;  // of the moving average
+
+  const Clock::duration shortest_;
+  Clock::duration average_{0};
+};
 
 // What one connection brings to a COMMIT for one database.
 struct DatabaseCommit {
@@ -105,7 +127,7 @@ class Committer {
   // Holds no proposal back any longer, since the caller is about to wait for one.
   void hurry() { batch_.send(); }
 
-  // True if a proposal for `database` is overdue (vfs/commit/commit_timer.h).
+  // True if a proposal for `database` is overdue (see CommitTimer).
   [[nodiscard]] bool has_overdue(const Database& database);
 
   // --- the applier thread ---

@@ -10,7 +10,7 @@
 
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
-#include "codec/base/syscall_filter.h"
+#include "codec/base/thread.h"
 
 namespace dqlite::vfs {
 namespace {

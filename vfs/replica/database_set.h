@@ -23,7 +23,6 @@
 #include "vfs/lock/app_threads.h"
 #include "vfs/replica/catalog.h"
 #include "vfs/replica/checkpointer.h"
-#include "vfs/replica/copy_modes.h"
 #include "vfs/replica/dropped_copies.h"
 #include "vfs/replica/leadership.h"
 #include "vfs/replica/log_applier.h"

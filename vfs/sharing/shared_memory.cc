@@ -14,7 +14,7 @@
 #include <utility>
 
 #include "codec/base/address_space.h"
-#include "codec/base/reserved_descriptors.h"
+#include "codec/base/descriptors.h"
 
 namespace dqlite::vfs {
 namespace {

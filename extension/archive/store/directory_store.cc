@@ -9,10 +9,10 @@
 #include <cstdio>
 #include <optional>
 
+#include "codec/base/descriptors.h"
 #include "codec/base/file_access.h"
 #include "codec/base/posix_io.h"
 #include "codec/base/random.h"
-#include "codec/base/reserved_descriptors.h"
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/whole_file.h"
 #include "vfs/link/held_descriptor.h"

@@ -17,7 +17,7 @@
 #include <utility>
 
 #include "codec/base/clock.h"
-#include "codec/base/reserved_descriptors.h"
+#include "codec/base/descriptors.h"
 #include "codec/base/socket_stream.h"
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/whole_file.h"

@@ -6,8 +6,8 @@
 #include <cerrno>
 #include <cstring>
 
+#include "codec/base/descriptors.h"
 #include "codec/base/posix_io.h"
-#include "codec/base/reserved_descriptors.h"
 #include "vfs/link/held_descriptor.h"
 
 namespace dqlite::extension::archive {

@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/reserved_descriptors.h"
+#include "codec/base/descriptors.h"
 #include "tests/lib/sanitizers.h"
 #include "tests/lib/temporary_directory.h"
 

@@ -1,7 +1,7 @@
 // No writer builds on a proposal that is overdue.
 
 #include "tests/vfs/sharing/machines.h"
-#include "vfs/commit/commit_timer.h"
+#include "vfs/commit/committer.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;

@@ -1,4 +1,6 @@
 // A member that has lost some of its files knows which databases exist, and harms no other member.
+#include "vfs/replica/catalog.h"
+
 #include <filesystem>
 #include <fstream>
 
@@ -6,7 +8,6 @@
 #include "tests/lib/fault_file_system.h"
 #include "tests/vfs/replica/tenants.h"
 #include "tests/vfs/sharing/machines.h"
-#include "vfs/replica/catalog_file.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
