@@ -66,7 +66,7 @@ class Lease {
   void touch() { was_called_.store(true, std::memory_order_relaxed); }
   void finish() { wanted_until_ = Clock::now() + timings_.lease_linger; }
   // Gives the present transaction an idle timeout of its own. 0: it has the timeout that `maintain` is given.
-  void set_idle_timeout(uint32_t milliseconds) { idle_ms_ = milliseconds; }
+  void set_idle_timeout(uint32_t idle_ms) { idle_ms_ = idle_ms; }
   // Makes `maintain` call `touch` whenever `was_active` returns true. That function must not block. When this call
   // returns, the previous function is not running.
   void watch(std::function<bool()> was_active);

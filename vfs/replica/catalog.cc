@@ -140,7 +140,7 @@ bool Catalog::apply(const CatalogChange& change) {
     return before.kind != change.kind || before.page_size != change.page_size;
   }
   const bool was_listed = listed_.erase(id) != 0;
-  if (change.kind != ChangeKind::kDropped || !dropped_.insert(id).second) return was_listed;
+  if (change.kind != ChangeKind::kDrop || !dropped_.insert(id).second) return was_listed;
   drop_order_.push_back(id);
   if (drop_order_.size() > kMostRememberedDrops) {
     dropped_.erase(drop_order_.front());
@@ -158,7 +158,7 @@ std::vector<CatalogChange> Catalog::all_changes() {
   std::vector<CatalogChange> changes;
   MutexLock lock(mutex_);
   changes.reserve(drop_order_.size() + listed_.size() + 1);
-  for (const uint64_t id : drop_order_) changes.push_back({ChangeKind::kDropped, id});
+  for (const uint64_t id : drop_order_) changes.push_back({ChangeKind::kDrop, id});
   for (const auto& [id, listed] : listed_)
     changes.push_back({listed.kind, id, listed.name, listed.page_size});
   changes.push_back({.last_drop = last_drop_});
@@ -272,12 +272,12 @@ void Catalog::remove(Database& database, bool is_dropped) {
     recent_.erase(named->second.get());
   by_name_.erase(database.name());
   by_id_.erase(id);
-  if (id != 0) change({is_dropped ? ChangeKind::kDropped : ChangeKind::kForgotten, id});
+  if (id != 0) change({is_dropped ? ChangeKind::kDrop : ChangeKind::kForgotten, id});
 }
 
 void Catalog::note_drop(uint64_t id) {
   MutexLock lock(mutex_);
-  change({ChangeKind::kDropped, id});
+  change({ChangeKind::kDrop, id});
 }
 
 bool Catalog::is_outdated(uint64_t id) {

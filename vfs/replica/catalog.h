@@ -40,7 +40,7 @@ struct CatalogChange {
   enum class Kind : uint8_t {
     kListed = 1,
     kOutdated = 2,  // it is listed, and this node's copy may lack entries that are not in its Raft log
-    kDropped = 3,
+    kDrop = 3,
     kForgotten = 4,  // it is not listed, although no drop of it is known
   };
 
