@@ -6,9 +6,6 @@
 option(CMAKE_UNITY_BUILD "Compile several sources as one translation unit" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 28 CACHE STRING "The number of sources in a translation unit; 0 means all of a target")
 
-# gcc collects its garbage less often. One compiler then needs up to 800 MB instead of 600.
-add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:--param=ggc-min-heapsize=524288>)
-
 # The folders whose code does not run for each row, page or log entry. -O1 compiles them in two thirds of the time.
 set(DQLITE_COLD_SOURCES "/(raft/(bootstrap|membership|recovery|tls)|vfs/options|extension(/(admin|archive|archive/store|client|http|node|process|sharing|sql))?)/[^/]*$")
 set(DQLITE_COLD_OPTIONS $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<CONFIG:Release,RelWithDebInfo>>:-O1>)

@@ -49,7 +49,7 @@ step() {
     return
   fi
   echo "$level 1 0 1" >"$LOGS/$name.result"  # in case it is interrupted
-  { time (cd "$ROOT" && "${@:4}") >"$log" 2>&1 </dev/null; } 2>"$LOGS/$name.time"
+  { time { (cd "$ROOT" && "${@:4}") >"$log" 2>&1 </dev/null; }; } 2>"$LOGS/$name.time"
   code=$?
   read -r elapsed user system < <(tail -n 1 "$LOGS/$name.time")
   if [[ $(tail -n 1 "$log") =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed$ ]]; then
