@@ -52,6 +52,7 @@ endfunction()
 # The simulated disk. It uses only interfaces of raft and vfs, and so links neither.
 add_library(fault_file_system STATIC lib/fault_file_system.cc)
 target_link_libraries(fault_file_system PUBLIC codec)
+set_target_properties(fault_file_system PROPERTIES UNITY_BUILD OFF)
 dqlite_use_headers(fault_file_system helper_headers)
 
 dqlite_tests(codec codec)

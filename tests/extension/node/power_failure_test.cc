@@ -76,10 +76,10 @@ class PoweredNode : public vfs::NodeProvider {
   }
 
   Result<vfs::OpenedNode> open(const vfs::OpenRequest& request, bool create) override {
-    constexpr int kTimeoutMs = std::chrono::milliseconds(kTestTimeout).count();
-    DQLITE_TRY(vfs::open_on_node(*databases_, request, create, kTimeoutMs,
+    constexpr int kWaitMs = std::chrono::milliseconds(kTestTimeout).count();
+    DQLITE_TRY(vfs::open_on_node(*databases_, request, create, kWaitMs,
                                  [](vfs::Database&) { return Status::ok(); }));
-    return vfs::OpenedNode{&*access_, kTimeoutMs};
+    return vfs::OpenedNode{&*access_, kWaitMs};
   }
   std::shared_ptr<vfs::NodeAccess> find(const std::string&) override {
     return {std::shared_ptr<void>(), &*access_};
@@ -134,11 +134,11 @@ class NumberedCommits {
 
   // Compares the database with what stock SQLite makes of the same transactions. kCorrupt: they differ.
   Status verify() {
-    DQLITE_TRY_VALUE(const std::string version, values_of(uri_, "PRAGMA user_version"));
-    const int found = std::stoi(version);
+    DQLITE_TRY_VALUE(const std::string stored_version, values_of(uri_, "PRAGMA user_version"));
+    const int found = std::stoi(stored_version);
     if (found < acknowledged_ || found > attempted_)
       return {Code::kCorrupt,
-              uri_ + " has " + version + "transactions, not " + std::to_string(acknowledged_)};
+              uri_ + " has " + stored_version + "transactions, not " + std::to_string(acknowledged_)};
     acknowledged_ = attempted_ = found;  // what was read once must stay, too
     if (found == 0) return Status::ok();
     const std::string dump = "PRAGMA integrity_check; SELECT * FROM t";
