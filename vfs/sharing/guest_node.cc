@@ -282,7 +282,7 @@ void GuestNode::update_file(const std::string& name, FileUpdate cause, int timeo
   const auto what =
       cause == FileUpdate::kFirstContent ? sharing::Wait::kFirstContent : sharing::Wait::kLastClose;
   (void)ask(sharing::Wait{what, static_cast<uint32_t>(timeout_ms), name},
-            Clock::now() + std::chrono::milliseconds(timeout_ms), [this] { return is_in_touch(); });
+            Clock::now() + std::chrono::milliseconds(timeout_ms), [this] { return !is_in_touch(); });
 }
 
 }  // namespace dqlite::vfs

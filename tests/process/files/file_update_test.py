@@ -2,7 +2,8 @@
 
 import sqlite3
 
-from processes import free_port, wait_until
+from archiving import compiled
+from processes import C_SOURCES, free_port, wait_until
 from sharing import URI, SharingTest
 
 # Returns the rows of a copy that is taken right after the close.
@@ -33,6 +34,10 @@ class FileUpdateTest(SharingTest):
         _, _, uri = self.cluster()
         self.create_close_and_copy(self.enter(uri), "n2/app.db")
         wait_until(lambda: (self.directory / "n1" / "app.db").stat().st_size, "content on the leader")
+
+    def test_a_guest_waits_for_the_slow_disk_of_its_host(self):
+        self.enter(prefix=["env", f"LD_PRELOAD={compiled(C_SOURCES / 'slow_disk.c')}"])
+        self.create_close_and_copy(self.enter())
 
     def test_a_follower_has_content_when_it_shows_the_table_and_gets_what_the_leader_wrote_alone(self):
         leader, follower, uri = self.cluster()
