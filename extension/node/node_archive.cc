@@ -34,7 +34,9 @@ raft::LogHold NodeArchive::hold() {
 
 Status NodeArchive::wait_applied(raft::Index index, Deadline deadline) {
   DQLITE_TRY(node_->wait_caught_up(deadline));
-  return node_->wait_applied(std::max<raft::Index>(index, 1), deadline);
+  // After a restart, the databases have no applied point until they get the first entry of the log.
+  const raft::Index first = node_->status().applied_index + 1;
+  return node_->wait_applied(databases_.applier().applied_point().index == 0 ? first : index, deadline);
 }
 
 archive::LogFacts NodeArchive::facts() {

@@ -4,7 +4,7 @@ import errno
 import subprocess
 
 from archiving import ANY_CALL, DAY, HANG, HOUR, MINUTE, NODES, ArchiveTest, last_index, time_text
-from processes import IS_LONG
+from processes import C_SOURCES, IS_LONG
 
 
 class WritingTest(ArchiveTest):
@@ -47,6 +47,13 @@ class WritingTest(ArchiveTest):
         for stop in (lambda node: None, lambda node: node.sql("SELECT dqlite_stop()")):
             self.wait(lambda: is_archived_by(stop), "the last piece")  # a node does not wait for a slow disk
             self.check_whole()
+
+    def test_a_request_waits_for_the_first_entry_after_a_restart(self):
+        self.write(self.alone())
+        self.PRELOADED = (C_SOURCES / "slow_disk.c",)
+        for _ in range(3):
+            self.end("n1")
+            self.open("n1").archive_now()
 
     def test_a_restore_on_a_node_has_what_was_just_committed(self):
         self.configure(every="1h")
