@@ -99,7 +99,6 @@ if(DQLITE_SANITIZE STREQUAL "address" AND CMAKE_CXX_COMPILER_ID STREQUAL "Clang"
     target_compile_options(${fuzzer} PRIVATE -fsanitize=fuzzer)
     target_link_options(${fuzzer} PRIVATE -fsanitize=fuzzer)
     target_link_libraries(${fuzzer} PRIVATE extension)
-    dqlite_use_headers(${fuzzer} helper_headers)
     add_dependencies(fuzzers ${fuzzer})
   endforeach()
 endif()

@@ -93,7 +93,7 @@ configure_default() {
 # configure_sanitizer DIRECTORY address|thread [cmake argument...]: a build with clang, which also checks -Wthread-safety. Nobody
 # waits for one changed file there, so its units are larger.
 configure_sanitizer() {
-  configure "$1" -DDQLITE_SANITIZE="$2" -DCMAKE_CXX_COMPILER=clang++ -DCMAKE_BUILD_TYPE=Sanitizer "-DCMAKE_CXX_FLAGS_SANITIZER=-O0 -g1" \
+  configure "$1" -DDQLITE_SANITIZE="$2" -DCMAKE_CXX_COMPILER=clang++ -DCMAKE_BUILD_TYPE=Sanitizer "-DCMAKE_CXX_FLAGS_SANITIZER=-O1 -g1" \
     -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld -DCMAKE_UNITY_BUILD_BATCH_SIZE=64 -DCMAKE_COMPILE_WARNING_AS_ERROR=ON "${@:3}"
 }
 

@@ -27,8 +27,8 @@ TEST_GROUP(NodeFeatureLevel) {
   }
   // Reads the identity as a version does that supports only the first level.
   static Status read_as_older_version(const TestNode& node) {
-    constexpr uint32_t kMagic = 0x49514C44;
-    return read_checked(posix_disk(), kMagic, node.options.directory + "/identity").status();
+    constexpr uint32_t kIdentityMagic = 0x49514C44;
+    return read_checked(posix_disk(), kIdentityMagic, node.options.directory + "/identity").status();
   }
   static bool knows_all_versions(const TestNode& node) {
     const std::vector<MemberStatus> members = node.node->status().members;

@@ -4,7 +4,7 @@
 
 require 'active_record'
 require 'json'
-require_relative '../../../examples/languages/rails_initializer'
+require_relative '../../../../examples/languages/rails_initializer'
 
 THREADS = 8
 REQUESTS = 16
