@@ -6,8 +6,23 @@
 option(CMAKE_UNITY_BUILD "Compile several sources as one translation unit" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 28 CACHE STRING "The number of sources in a translation unit; 0 means all of a target")
 
-# The folders whose code does not run for each row, page or log entry. -O1 compiles them in two thirds of the time.
-set(DQLITE_COLD_SOURCES "/(raft/(bootstrap|membership|recovery|tls)|vfs/options|extension(/(admin|archive|archive/store|client|http|node|process|sharing|sql))?)/[^/]*$")
+# The sources that do not run for each row, page or log entry, or whose time goes into system calls. -O1 compiles them in two
+# thirds of the time. tests/bench/counts.py notices if a commit becomes more expensive.
+set(DQLITE_COLD_SOURCES
+  "/extension(/(admin|archive|archive/store|client|http|node|process|sharing|sql))?/[^/]*$"
+  "/extension/gateway/(cluster_requests|client_rights|database_dump|failure|gateway|guest_session|service)"
+  "/raft/(bootstrap|membership|recovery|tls)/"
+  "/raft/core/(configuration|election|membership|peer_record|resume|role_policy|transfer)"
+  "/raft/log/(checked_file|directory_lock|identity|recovery|replay|spare_segments|state_file)"
+  "/raft/net/(address|exchange|listener|lookup|own_address|resolver|unauthenticated_limits)"
+  "/raft/node/(forced_recovery|member_runtime|member_status)"
+  "/raft/pipeline/(compactor|disk_space_monitor|snapshot_|state_queries)"
+  "/vfs/(link|options)/"
+  "/vfs/database/(backup|moved_file|pending_databases|state_reader)"
+  "/vfs/file/(backup_file|changed_file|checkpoint_rec|database_file_(adopt|open|path|unusable)|move_aside)"
+  "/vfs/replica/(catalog|dropped_copies|incoming_stream|node_permissions|repairer|resync|snapshot|state_export|stray_files|verif)"
+  "/vfs/sharing/(guest_node|lease_server|lease_table|shared_memory)"
+  "/vfs/sqlite/(adopter|default_vfs|joining_schema|open_mark|plain_files|stock_recovery)")
 set(DQLITE_COLD_OPTIONS $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<CONFIG:Release,RelWithDebInfo>>:-O1>)
 
 # dqlite_add_headers(NAME [HEADER...]): precompiles the standard library and these headers.
