@@ -135,7 +135,9 @@ class MemoryWal {
   bool discard(uint64_t proposal);
 
   // The newest commit; proposals may follow it.
-  [[nodiscard]] const CommitMark& newest() const { return marks_[marks_.size() - 1 - proposed_]; }
+  [[nodiscard]] const CommitMark& newest() const {
+    return proposed_ == 0 ? tip() : marks_[marks_.size() - 1 - proposed_];
+  }
   [[nodiscard]] const CommitMark& tip() const { return marks_.back(); }
   [[nodiscard]] const CommitMark& oldest_proposed() const { return marks_[marks_.size() - proposed_]; }
   [[nodiscard]] bool has_proposed() const { return proposed_ != 0; }

@@ -25,6 +25,9 @@ bool uses_wal(sqlite3* handle, const char* schema) {
          file->pMethods->xRead(file, &version, 1, kReadVersion) == SQLITE_OK && version == kWal;
 }
 
+constexpr int kMain = 0;  // positions in a handle's list of databases
+constexpr int kTemp = 1;
+
 bool is_file(sqlite3* handle, const char* schema) {
   const char* name = sqlite3_db_filename(handle, schema);
   return name != nullptr && *name != 0;
@@ -33,14 +36,17 @@ bool is_file(sqlite3* handle, const char* schema) {
 }  // namespace
 
 PlainDatabases plain_databases_written(sqlite3* handle, WriteOf write_of) {
-  const bool is_main_plain = write_of(handle, "main") == nullptr;
+  const PendingWrite* main = write_of(handle, "main");
+  const bool is_main_plain = main == nullptr;
   const bool is_main_plain_file = is_main_plain && is_file(handle, "main");
   if (!can_list_databases()) return {is_main_plain_file, is_main_plain};  // assumes the worst
   int journals = 0;
   bool would_stay = false;
   bool is_after_ours = false;
   for (int i = 0; const char* schema = sqlite3_db_name(handle, i); i++) {
-    if (const PendingWrite* ours = write_of(handle, schema)) {
+    const PendingWrite* ours = i == kMain ? main : nullptr;
+    if (i > kTemp) ours = write_of(handle, schema);
+    if (ours != nullptr) {
       is_after_ours |= ours->is_write_of(handle);
     } else if (sqlite3_txn_state(handle, schema) == SQLITE_TXN_WRITE) {
       const bool is_in_wal_mode = is_file(handle, schema) && uses_wal(handle, schema);

@@ -333,8 +333,8 @@ int Connection::wait_until_current() {
 // together, unless their node shows a stale state.
 Status Connection::follow_node() {
   if (view_.is_second_attempt()) return Status::ok();
-  for (const Connection* sibling : ConnectionRegistry::of(handle())) {
-    if (sibling != this && sibling->access_.node == access_.node && sibling->view_.has_read_lock() &&
+  for (const Connection* sibling : ConnectionRegistry::siblings_of(*this)) {
+    if (sibling->access_.node == access_.node && sibling->view_.has_read_lock() &&
         !access_.node->is_retired())
       return Status::ok();
   }
@@ -420,9 +420,8 @@ SnapshotUpgrade::Freedom Connection::upgrade_freedom() const {
   if (schema_.shows_placeholder() || view_.hides_pages()) return SnapshotUpgrade::Freedom::kNone;
   // The snapshot of a database that the transaction only reads cannot move. If that database has changed since, the
   // transaction could see half of another transaction over both [P13].
-  for (const Connection* sibling : ConnectionRegistry::of(handle())) {
-    if (sibling != this && sibling->view_.has_read_lock() && sibling->write_.is_idle() &&
-        !sibling->sees_tip())
+  for (const Connection* sibling : ConnectionRegistry::siblings_of(*this)) {
+    if (sibling->view_.has_read_lock() && sibling->write_.is_idle() && !sibling->sees_tip())
       return SnapshotUpgrade::Freedom::kNone;
   }
   return follows_foreign_database(handle(), write_of, write_) ? SnapshotUpgrade::Freedom::kMove

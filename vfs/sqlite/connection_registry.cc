@@ -29,14 +29,19 @@ void ConnectionRegistry::remove(Connection* connection) {
   std::erase(all_connections.list, connection);
 }
 
-std::vector<Connection*> ConnectionRegistry::of(sqlite3* handle, bool inherited) {
+std::vector<Connection*> ConnectionRegistry::of(sqlite3* handle, bool inherited, const Connection* except) {
   std::vector<Connection*> found;
   const MutexLock lock(all_connections.mutex);
   for (Connection* connection : all_connections.list) {
     const bool is_used = connection->handle() == handle || connection->is_write_of(handle);
-    if (is_used && connection->is_inherited() == inherited) found.push_back(connection);
+    if (is_used && connection != except && connection->is_inherited() == inherited)
+      found.push_back(connection);
   }
   return found;
+}
+
+std::vector<Connection*> ConnectionRegistry::siblings_of(const Connection& connection) {
+  return of(connection.handle(), false, &connection);
 }
 
 bool ConnectionRegistry::has_inherited(const Path& path) {

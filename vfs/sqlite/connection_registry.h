@@ -20,7 +20,10 @@ class ConnectionRegistry {
   static void remove(Connection* connection);
   // Returns the connections of one handle: to its main database and to attached ones, in the order of
   // their opening. `inherited`: those that a forked child has not reopened yet, instead of the others.
-  static std::vector<Connection*> of(sqlite3* handle, bool inherited = false);
+  static std::vector<Connection*> of(sqlite3* handle, bool inherited = false,
+                                     const Connection* except = nullptr);
+  // The other databases of the same handle. Usually there is none, and then nothing is allocated.
+  static std::vector<Connection*> siblings_of(const Connection& connection);
   // True if a connection to that file is inherited.
   static bool has_inherited(const Path& path);
   // True if an open connection of this process has written to that file.
