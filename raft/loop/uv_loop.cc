@@ -229,7 +229,7 @@ void UvLoop::call_soon(int delay_ms) {
 }
 
 void UvLoop::run_jobs() {
-  std::vector<Job> jobs;
+  std::vector<Job> jobs = std::move(spare_jobs_);
   {
     MutexLock lock(mutex_);
     jobs.swap(jobs_);
@@ -237,6 +237,8 @@ void UvLoop::run_jobs() {
     gathers_ = false;
   }
   for (Job& job : jobs) job();
+  jobs.clear();
+  spare_jobs_ = std::move(jobs);
 }
 
 void UvLoop::refuse_jobs() {

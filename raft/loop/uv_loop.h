@@ -104,6 +104,7 @@ class UvLoop final : public EventLoop {
   std::atomic<bool> gathers_{false};
   std::atomic<bool> is_woken_{false};  // since the jobs were taken; changes under mutex_
   std::atomic<bool> may_sleep_{true};  // else the loop sees `is_woken_` without a system call
+  std::vector<Job> spare_jobs_;        // empty; its memory is reused for `jobs_`
   Mutex mutex_;
   std::vector<Job> jobs_ DQLITE_GUARDED_BY(mutex_);
   bool accepts_ DQLITE_GUARDED_BY(mutex_) = false;
