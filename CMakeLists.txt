@@ -43,8 +43,6 @@ include(packaging/static/libraries.cmake)  # the targets uv, lz4, expat and open
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash>=0.8)
 pkg_check_modules(SQLITE REQUIRED IMPORTED_TARGET sqlite3>=3.35)  # only tests link it
 
-dqlite_add_headers(product_headers)
-
 # dqlite_module(NAME FOLDER TYPE [LIBRARY...]): a module as a STATIC or OBJECT library. It may include only the modules that it links,
 # which tests/lib/layers.py checks.
 function(dqlite_module name folder type)
@@ -66,9 +64,8 @@ function(dqlite_module name folder type)
   add_library(${name}_cold OBJECT ${cold_sources})
   target_include_directories(${name}_cold PRIVATE $<TARGET_PROPERTY:${name},INCLUDE_DIRECTORIES>)
   target_compile_definitions(${name}_cold PRIVATE $<TARGET_PROPERTY:${name},COMPILE_DEFINITIONS>)
-  target_compile_options(${name}_cold PRIVATE ${DQLITE_COLD_OPTIONS})
   target_link_libraries(${name}_cold PRIVATE Threads::Threads)
-  dqlite_use_headers(${name}_cold product_headers)
+  dqlite_cold(${name}_cold)
   if(type STREQUAL "STATIC")
     target_sources(${name} PRIVATE $<TARGET_OBJECTS:${name}_cold>)
   else()

@@ -45,3 +45,26 @@ function(dqlite_use_headers target headers)
   set_target_properties(${target} PROPERTIES POSITION_INDEPENDENT_CODE OFF)
   target_compile_options(${target} PRIVATE -fPIC)
 endfunction()
+
+dqlite_add_headers(product_headers)
+
+# dqlite_unoptimized(TARGET): compiles a target with -O0.
+function(dqlite_unoptimized target)
+  # Defined at the first use, because hardening.cmake must not give these headers options that the tests lack.
+  if(NOT TARGET unoptimized_headers)
+    dqlite_add_headers(unoptimized_headers <future> <random>)
+    target_compile_options(unoptimized_headers PRIVATE -O0)
+  endif()
+  target_compile_options(${target} PRIVATE -O0)
+  dqlite_use_headers(${target} unoptimized_headers)
+endfunction()
+
+# dqlite_cold(TARGET): compiles a target of DQLITE_COLD_SOURCES. To optimize the checks of a sanitizer takes longer than to run them.
+function(dqlite_cold target)
+  if(DQLITE_SANITIZE)
+    dqlite_unoptimized(${target})
+  else()
+    target_compile_options(${target} PRIVATE ${DQLITE_COLD_OPTIONS})
+    dqlite_use_headers(${target} product_headers)
+  endif()
+endfunction()

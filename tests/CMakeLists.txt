@@ -4,14 +4,7 @@ pkg_check_modules(CPPUTEST REQUIRED IMPORTED_TARGET cpputest)
 
 # Tests are not optimized, which halves the time of their build. Their helpers (simulated disks and networks) are, because long runs
 # spend their time there.
-dqlite_add_headers(test_headers <future> <random>)
 dqlite_add_headers(helper_headers <future> <random>)
-target_compile_options(test_headers PRIVATE -O0)
-
-function(dqlite_unoptimized target)
-  target_compile_options(${target} PRIVATE -O0)
-  dqlite_use_headers(${target} test_headers)
-endfunction()
 
 function(dqlite_tests module)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${module}/*.cc)
