@@ -214,8 +214,8 @@ build_steps() {
   step builds long "dqlite-run finds SQLite in many builds, and nowhere else" tests/integration/builds/run
   step musl long "the packages for musl, in programs that use musl" tests/musl/run
   step bare long "both commands on a machine with nothing" tests/lib/bare_machine.sh
-  for part in 1 2 3; do
-    step "mutation-$part" long "a test notices each planted fault, part $part of 3" tests/mutation/run --part "$part/3"
+  for part in {1..6}; do
+    step "mutation-$part" long "a test notices each planted fault, part $part of 6" tests/mutation/run --part "$part/6"
   done
 }
 

@@ -502,7 +502,7 @@ mutation("a follower writes on a tip that is not the leader's", FOLLOWER_TIP,
          "  }\n  return is_same_content(", "  }\n  return true || is_same_content(")
 # FollowerRound.a_leader_that_takes_no_proposals_is_sent_pages
 mutation("a proposal is sent to a leader that does not know the message", "vfs/access/lease.cc",
-         "  grant_ = head;\n", "  grant_ = head;\n  grant_.takes_proposals = 1;\n", " || round_size_ == 0", "")
+         "if (head.takes_proposals != 0) unadopted_", "unadopted_")
 # FollowerRound.pages_do_not_overtake_a_proposal_on_another_link_W14
 mutation("pages are sent before the proposals that they depend on are committed", "vfs/access/host_access.cc", "if (needs_drain && ",
          "if (false && needs_drain && ")
