@@ -10,7 +10,6 @@
 #include <optional>
 #include <string>
 #include <utility>
-#include <variant>
 
 namespace dqlite {
 
@@ -54,10 +53,11 @@ enum class Reason : uint8_t {
 // Part of every message with Reason::kDropped. Other versions recognize the reason by it, so it must not change.
 constexpr const char* kWasDropped = " was dropped; ";
 
+// Failures are built without inlining, because thousands of places build one.
 class [[nodiscard]] Status {
  public:
   Status() = default;
-  Status(Code code, std::string message, Reason reason = Reason::kNone)
+  [[gnu::noinline]] Status(Code code, std::string message, Reason reason = Reason::kNone)
       : code_(code), reason_(reason), message_(std::move(message)) {}
 
   static Status ok() { return {}; }
@@ -76,7 +76,7 @@ class [[nodiscard]] Status {
   [[nodiscard]] const std::string& message() const { return message_; }
 
   // Adds context in front of the message: "<context>: <message>".
-  [[nodiscard]] Status in(const std::string& context) const {
+  [[nodiscard, gnu::noinline]] Status in(const std::string& context) const {
     if (is_ok()) return *this;
     return reason_ == Reason::kUnexplained ? Status(code_, context)
                                            : Status(code_, context + ": " + message_, reason_);
@@ -88,25 +88,47 @@ class [[nodiscard]] Status {
   std::string message_;
 };
 
-// A value, or the Status that says why there is none.
+// A value, or the Status that says why there is none. A std::variant here would make the build a tenth longer.
 template <typename T>
 class [[nodiscard]] Result {
  public:
-  Result(T value) : content_(std::move(value)) {}         // NOLINT: implicit on purpose
-  Result(Status status) : content_(std::move(status)) {}  // NOLINT: implicit on purpose
+  Result(T value) : value_(std::move(value)), is_ok_(true) {}              // NOLINT: implicit on purpose
+  [[gnu::noinline]] Result(Status status) : status_(std::move(status)) {}  // NOLINT: implicit on purpose
+  Result(const Result& other) requires std::is_copy_constructible_v<T> { construct(other); }
+  Result(Result&& other) noexcept(std::is_nothrow_move_constructible_v<T>) { construct(std::move(other)); }
+  Result& operator=(Result other) noexcept {
+    static_assert(std::is_nothrow_move_constructible_v<T>);
+    destroy();
+    construct(std::move(other));
+    return *this;
+  }
+  ~Result() { destroy(); }
 
-  [[nodiscard]] bool is_ok() const { return std::holds_alternative<T>(content_); }
+  [[nodiscard]] bool is_ok() const { return is_ok_; }
   explicit operator bool() const { return is_ok(); }
-  [[nodiscard]] Status status() const { return is_ok() ? Status::ok() : std::get<Status>(content_); }
-  T& value() { return std::get<T>(content_); }
-  const T& value() const { return std::get<T>(content_); }
+  [[nodiscard]] Status status() const { return is_ok() ? Status::ok() : failure(); }
+  T& value() { return is_ok_ ? value_ : throw std::bad_optional_access(); }
+  const T& value() const { return is_ok_ ? value_ : throw std::bad_optional_access(); }
   T& operator*() { return value(); }
   const T& operator*() const { return value(); }
   T* operator->() { return &value(); }
   const T* operator->() const { return &value(); }
 
  private:
-  std::variant<T, Status> content_;
+  [[nodiscard, gnu::noinline]] Status failure() const { return status_; }
+  template <typename Other>
+  void construct(Other&& other) {
+    is_ok_ = other.is_ok_;
+    if (is_ok_) new (&value_) T(std::forward<Other>(other).value_);
+    if (!is_ok_) new (&status_) Status(std::forward<Other>(other).status_);
+  }
+  void destroy() { is_ok_ ? value_.~T() : status_.~Status(); }
+
+  union {
+    T value_;
+    Status status_;
+  };
+  bool is_ok_ = false;
 };
 
 inline Status status_of(Status status) {

@@ -2,6 +2,7 @@
 
 #include <CppUTest/TestHarness.h>
 
+#include <memory>
 #include <string>
 
 using namespace dqlite;
@@ -37,4 +38,20 @@ TEST(Status, a_result_is_a_value_or_the_reason_why_there_is_none) {
   Result<std::string> failure = Status(Code::kBusy, "somebody else is at it");
   CHECK_FALSE(failure.is_ok());
   CHECK(failure.status().code() == Code::kBusy);
+}
+
+TEST(Status, a_result_keeps_its_content_through_copies_and_assignments) {
+  const auto shared = std::make_shared<int>(7);
+  const Result<std::shared_ptr<int>> failure =
+      Status(Code::kIo, "a message that is too long to be stored in place");
+  Result<std::shared_ptr<int>> result = shared;
+  Result<std::shared_ptr<int>> copy = result;
+  CHECK_EQUAL(3, shared.use_count());
+  result = failure;
+  CHECK_EQUAL(2, shared.use_count());
+  CHECK(result.status().message() == failure.status().message());
+  CHECK_THROWS(std::bad_optional_access, (void)result.value());
+  result = std::move(copy);
+  CHECK_EQUAL(7, **result);
+  CHECK_EQUAL(2, shared.use_count());
 }
