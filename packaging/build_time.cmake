@@ -6,10 +6,12 @@
 option(CMAKE_UNITY_BUILD "Compile several sources as one translation unit" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 28 CACHE STRING "The number of sources in a translation unit; 0 means all of a target")
 
-# The sources that do not run for each row, page or log entry, or whose time goes into system calls. -O1 compiles them in two
-# thirds of the time. tests/bench/counts.py notices if a commit becomes more expensive.
+# The sources that do not run for each row, page or log entry, or whose time goes into system calls. -Og compiles them in half
+# the time. tests/bench/counts.py notices if a commit becomes more expensive.
 set(DQLITE_COLD_SOURCES
-  "/extension(/(admin|archive|archive/store|client|http|node|process|sharing|sql))?/[^/]*$"
+  "/extension(/(admin|archive/store|client|http|process|sharing|sql))?/[^/]*$"
+  "/extension/archive/(archive|branch_writer|drill|restore_plan|utc_time)"
+  "/extension/node/([^n]|node_[^r])"  # all but node_replicator.cc
   "/extension/gateway/(cluster_requests|client_rights|database_dump|failure|gateway|guest_session|service)"
   "/raft/(bootstrap|membership|recovery|tls)/"
   "/raft/core/(configuration|election|membership|peer_record|resume|role_policy|transfer)"
@@ -23,7 +25,11 @@ set(DQLITE_COLD_SOURCES
   "/vfs/replica/(catalog|dropped_copies|incoming_stream|node_permissions|repairer|resync|snapshot|state_export|stray_files|verif)"
   "/vfs/sharing/(guest_node|lease_server|lease_table|shared_memory)"
   "/vfs/sqlite/(adopter|default_vfs|joining_schema|open_mark|plain_files|stock_recovery)")
-set(DQLITE_COLD_OPTIONS $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<CONFIG:Release,RelWithDebInfo>>:-O1>)
+set(DQLITE_COLD_OPTIONS $<$<CONFIG:Release,RelWithDebInfo>:-Og>
+  $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)  # it is wrong about std::optional at this level
+
+# gcc collects its garbage from 128 MB on. From 1 GB on, it needs 6 % less time and a quarter more memory.
+add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:--param=ggc-min-heapsize=1048576>)
 
 # dqlite_add_headers(NAME [HEADER...]): precompiles the standard library and these headers.
 function(dqlite_add_headers name)
@@ -47,6 +53,11 @@ function(dqlite_use_headers target headers)
 endfunction()
 
 dqlite_add_headers(product_headers)
+# gcc takes the optimizations from a precompiled header, so each level needs its own.
+if(NOT DQLITE_SANITIZE)
+  dqlite_add_headers(cold_headers)
+  target_compile_options(cold_headers PRIVATE ${DQLITE_COLD_OPTIONS})
+endif()
 
 # dqlite_unoptimized(TARGET): compiles a target with -O0.
 function(dqlite_unoptimized target)
@@ -65,6 +76,6 @@ function(dqlite_cold target)
     dqlite_unoptimized(${target})
   else()
     target_compile_options(${target} PRIVATE ${DQLITE_COLD_OPTIONS})
-    dqlite_use_headers(${target} product_headers)
+    dqlite_use_headers(${target} cold_headers)
   endif()
 endfunction()
