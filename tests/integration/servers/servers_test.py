@@ -57,7 +57,8 @@ def is_explained(request, faults):
     if request.name == "deferred" and request.code in (BUSY, BUSY_SNAPSHOT):  # as on a plain file
         return True
     # A transaction loses its lease if its process, or the host of its node, stalls or comes back too late.
-    is_late = request.end - request.begin >= ELECTION_S and any(fault.action == "kill" for fault in faults)
+    # The election timeout runs from the kill, so it can also end a lease that the next host has just granted.
+    is_late = any(fault.action == "kill" and request.end - (fault.begin if fault.target == "leader" else request.begin) >= ELECTION_S for fault in faults)
     return request.code == NOT_COMMITTED and (is_late or any(fault.action == "stop" for fault in faults))
 
 
@@ -158,7 +159,7 @@ class ServersTest(ScratchTest):
               f"the slowest took {max(each.end - each.begin for each in requests):.1f} s")
         for (error, fault), failed in sorted(causes.items()):
             print(f"  {len(failed):4} {error} ({fault}), as in {failed[0].name} {failed[0].sql[:6]}: {(failed[0].message or '')[:100]}")
-        self.assertFalse(wrong[:10])
+        self.assertFalse(wrong[:10], faults)
 
     def check(self, server):
         self.deploy(server)
