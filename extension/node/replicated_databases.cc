@@ -39,8 +39,7 @@ Status ReplicatedDatabases::apply(const raft::Entry& entry, std::optional<raft::
   if (entry.kind == raft::EntryKind::kCommand) {
     ByteView payload = entry.payload ? ByteView(*entry.payload) : ByteView();
     if (codec::changes_databases(payload)) newest_change_.store(entry.index, std::memory_order_relaxed);
-    Status status = databases_.applier().apply(entry.index, entry.term, payload, own);
-    if (!status) return status;
+    DQLITE_TRY(databases_.applier().apply(entry.index, entry.term, payload, own));
   }
   databases_.applier().applied(entry.index, entry.term);
   if (entry.kind == raft::EntryKind::kConfiguration) gate_.members_changed();

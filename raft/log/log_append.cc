@@ -291,8 +291,7 @@ Status Log::State::make_live(Batch& batch) {
   if (batch.fresh.empty()) return Status::ok();
   for (size_t i = batch.live.size(); i < batch.fresh.size(); i++) {
     batch.fresh[i]->first_batch = next_batch + i + 1;
-    Status status = rename_live(*batch.fresh[i], tail().first->sequence + i + 1, batch.parts[i + 1].next);
-    if (!status) return status;
+    DQLITE_TRY(rename_live(*batch.fresh[i], tail().first->sequence + i + 1, batch.parts[i + 1].next));
     batch.live.push_back(std::move(batch.fresh[i]));
   }
   batch.fresh.clear();

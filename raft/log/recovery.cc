@@ -366,8 +366,7 @@ Status Recovery::keep_readable(bool move_aside, RecoveredLog& log) {
     }
     // The footer may be in the page cache only [A12].
     if (is_usable && last.completes_segment) {
-      Status written = write_again(*segments_.back(), last.begin, last.end, last.end);
-      if (!written) return written;
+      DQLITE_TRY(write_again(*segments_.back(), last.begin, last.end, last.end));
     }
     DQLITE_TRY(move_damage_aside(disk_, directory_, readable));
     if (readable.segment != nullptr) {
@@ -418,8 +417,7 @@ Result<RecoveredLog> Recovery::run() {
               kJoinAnew);
     }
     log.highest_term = evidence_.term;
-    Status kept = keep_readable(on_damage == OnDamage::kMoveAside, log);
-    if (!kept) return kept;
+    DQLITE_TRY(keep_readable(on_damage == OnDamage::kMoveAside, log));
     log.commit = std::min(log.commit, log.index.last_index());
     return log;
   }

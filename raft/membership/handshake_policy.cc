@@ -191,8 +191,7 @@ bool HandshakePolicy::is_of_removed(const net::Hello& hello) const {
 }
 
 Status HandshakePolicy::judge_member(const net::Hello& hello) {
-  Status same_cluster = judge_cluster(hello);
-  if (!same_cluster) return same_cluster;
+  DQLITE_TRY(judge_cluster(hello));
   if (hello.node_id == identity_.node_id) {
     return {Code::kRefused,
             name_of(hello) + " has the same id as the node at " + address_ +

@@ -115,8 +115,7 @@ Result<std::optional<Frame>> FrameReader::next() {
     // answer.
     if (classify_first_word(ByteView(buffer_).subspan(consumed_)) == FirstWord::kUnknown) return not_a_node();
     if (buffer_.size() - consumed_ < kFrameHeaderSize) return std::optional<Frame>();
-    Status checked = check_header();
-    if (!checked) return checked;
+    DQLITE_TRY(check_header());
   }
   const size_t body_at = consumed_ + kFrameHeaderSize;
   if (buffer_.size() - body_at < length_) return std::optional<Frame>();

@@ -568,8 +568,7 @@ void RealNode::close_after_fork() {
 Result<std::unique_ptr<Node>> Node::open(const NodeOptions& options, std::unique_ptr<IdentityFile> identity,
                                          StateMachine& state_machine) {
   auto node = std::make_unique<RealNode>(options, std::move(identity), state_machine);
-  Status started = node->start();
-  if (!started) return started;
+  DQLITE_TRY(node->start());
   return std::unique_ptr<Node>(std::move(node));
 }
 

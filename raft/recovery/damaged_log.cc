@@ -55,8 +55,7 @@ Result<OpenedLog> move_aside(Disk& disk, const NodeOptions& options, const Ident
   if (before)
     marker.vote_suspended_below = std::max(marker.vote_suspended_below, before->vote_suspended_below);
   readable.reset();
-  Status marked = write_repair_marker(disk, options.directory, marker);
-  if (!marked) return marked;
+  DQLITE_TRY(write_repair_marker(disk, options.directory, marker));
   DQLITE_TRY_VALUE(std::unique_ptr<Log> log,
                    open_log(disk, options, identity, OnDamage::kMoveAside, marker.vote_suspended_below));
   OpenedLog opened;
@@ -157,8 +156,7 @@ Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, con
     opened.lost = marker->damage;
   } else if (marker) {
     // The process ended between steps 1 and 2, and all of the log is readable again: nothing was lost.
-    Status removed = remove_repair_marker(disk, options.directory);
-    if (!removed) return removed;
+    DQLITE_TRY(remove_repair_marker(disk, options.directory));
   }
   opened.log = std::move(*log);
   return opened;

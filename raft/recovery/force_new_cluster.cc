@@ -25,8 +25,7 @@ Result<std::unique_ptr<Log>> open_what_is_left(Disk& disk, const NodeOptions& op
   if (log.status().code() == Code::kCorrupt) {
     // The state file is damaged, so term and vote are gone. In the new cluster nobody was ever promised a
     // vote.
-    Status rebuilt = rebuild_state(disk, options.directory);
-    if (!rebuilt) return rebuilt;
+    DQLITE_TRY(rebuild_state(disk, options.directory));
     log = Log::open(disk, options.directory, with);
   }
   if (!log) return log;
@@ -50,8 +49,7 @@ Status append_configuration(Log& log, const IdentityFile& file, const NodeOption
   if (before != nullptr) self.address = before->address;
   const Term term = std::max({log.hard_state().term, log.highest_term(), held.term}) + 1;
   if (is_beyond(log, held)) {
-    Status reset = log.reset({{held.index, std::max<Term>(held.term, 1)}, {}, 0});
-    if (!reset) return reset;
+    DQLITE_TRY(log.reset({{held.index, std::max<Term>(held.term, 1)}, {}, 0}));
   }
   Persist persist;
   persist.token = 1;
@@ -176,8 +174,7 @@ Result<Identity> decide_new_cluster(IdentityFile& file, bool leaves_members) {
   identity.former_clusters.push_back(identity.cluster_id);
   identity.cluster_id = leaves_members ? successor_of(identity.cluster_id, cluster.high) : cluster;
   identity.forces_new_cluster = true;
-  Status saved = file.save(identity);
-  if (!saved) return saved;
+  DQLITE_TRY(file.save(identity));
   // Peers that are still remembered would make a later damage look as if they could repair it. A failure is
   // made good at the next start.
   (void)file.forget_peers();

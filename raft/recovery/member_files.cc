@@ -91,8 +91,7 @@ Status discard_unfinished_log(Disk& disk, const NodeOptions& options, const Iden
   for (const std::string& name : names) {
     const bool is_logs = name.starts_with("state-") || name.starts_with("log-") || name.starts_with("spare-");
     if (!is_logs) continue;
-    Status removed = disk.remove(options.directory + "/" + name);
-    if (!removed) return removed;
+    DQLITE_TRY(disk.remove(options.directory + "/" + name));
   }
   return disk.sync_directory(options.directory);
 }
@@ -101,11 +100,9 @@ Status discard_unfinished_log(Disk& disk, const NodeOptions& options, const Iden
 Result<std::unique_ptr<Log>> begin_log(Disk& disk, const NodeOptions& options, IdentityFile& file,
                                        const ClusterId& cluster) {
   Identity identity = file.identity();
-  Status discarded = discard_unfinished_log(disk, options, identity);
-  if (!discarded) return discarded;
+  DQLITE_TRY(discard_unfinished_log(disk, options, identity));
   identity.cluster_id = cluster;
-  Status saved = file.save(identity);
-  if (!saved) return saved;
+  DQLITE_TRY(file.save(identity));
   LogOptions for_a_moment = log_options(options, identity);
   for_a_moment.spare_segments = 0;  // the member's own open prepares them
   return Log::open(disk, options.directory, for_a_moment);
@@ -116,14 +113,12 @@ Status make_first_entry(Log& log, const std::string& address, uint64_t instance,
   if (start != 0) {
     recovered.start = LogStart{{start, 1}, {}, 0};
     recovered.last_index = recovered.commit = start;
-    Status reset = log.reset(recovered.start);
-    if (!reset) return reset;
+    DQLITE_TRY(log.reset(recovered.start));
   }
   CoreOptions core_options;
   core_options.self = 1;
   Core core(core_options, recovered);
-  Status bootstrapped = core.bootstrap(instance, address);
-  if (!bootstrapped) return bootstrapped;
+  DQLITE_TRY(core.bootstrap(instance, address));
   const Output output = core.take();
   return output.poisoned ? *output.poisoned : log.append(output.persist);
 }
@@ -210,8 +205,7 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
   const EntryId durable = state_machine.durable_point();
   const Index start_before = opened->log->start().last.index;
   if (files.failed) {
-    Status repaired = repair_interrupted_install(disk, options, *opened->log, durable);
-    if (!repaired) return repaired;
+    DQLITE_TRY(repair_interrupted_install(disk, options, *opened->log, durable));
   }
   if (opened->log->start().last.index != start_before) {
     opened->log.reset();
@@ -232,8 +226,7 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
     files.lost = opened->lost;
   }
   const bool is_damaged = opened->vote_suspended_below != 0;
-  Status agrees = check_agreement(*opened->log, durable, is_damaged);
-  if (!agrees) return agrees;
+  DQLITE_TRY(check_agreement(*opened->log, durable, is_damaged));
   files.log = std::move(opened->log);
   files.recovered = files.log->recovered();
   files.recovered.vote_suspended_below = opened->vote_suspended_below;
@@ -255,8 +248,7 @@ Result<MemberFiles> found_cluster(Disk& disk, const NodeOptions& options, Identi
   DQLITE_TRY_VALUE(ClusterId cluster, random_cluster_id());
   {
     DQLITE_TRY_VALUE(std::unique_ptr<Log> log, begin_log(disk, options, file, cluster));
-    Status made = make_first_entry(*log, address, file.identity().instance, adopted ? 1 : supplied);
-    if (!made) return made;
+    DQLITE_TRY(make_first_entry(*log, address, file.identity().instance, adopted ? 1 : supplied));
   }
   if (supplied == 0) return become_member(disk, options, file, 1, state_machine);
   DQLITE_TRY(options.first_state->prepare(cluster));

@@ -142,8 +142,7 @@ Status DatabaseFile::repair(const std::vector<PageImage>& pages) {
     if (page.number == lock_byte_page(record.page_size)) continue;
     DQLITE_TRY(page.read(bytes));
     if (page.number == 1) codec::stamp_page1(bytes, codec::stamp_of(record.index));
-    Status status = state.file->write(uint64_t{page.number - 1} * record.page_size, bytes);
-    if (!status) return status;
+    DQLITE_TRY(state.file->write(uint64_t{page.number - 1} * record.page_size, bytes));
   }
   Status status = state.file->sync();
   // After a failed sync nobody knows what the disk holds, whatever the kernel's cache returns [A12].
@@ -349,8 +348,7 @@ Status DatabaseFile::State::write_journal(const JournalMark& mark, const std::ve
                                   std::to_string(uint64_t{mark.base_page_count} * mark.page_size)};
     }
     for (size_t k = 0; k < count; k++) {
-      Status added = journal.add(page_numbers[i + k], old.subspan(k * mark.page_size, mark.page_size));
-      if (!added) return added;
+      DQLITE_TRY(journal.add(page_numbers[i + k], old.subspan(k * mark.page_size, mark.page_size)));
     }
     i += count;
   }

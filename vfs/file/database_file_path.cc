@@ -147,8 +147,7 @@ Status DatabaseFile::State::save_copy(bool restamps) {
     copy->begin_write_back();
   }
   if (restamps) {
-    Status stamped = write_page1(*copy, unfinished, codec::stamp_of(record.index), record.page_size);
-    if (!stamped) return stamped;
+    DQLITE_TRY(write_page1(*copy, unfinished, codec::stamp_of(record.index), record.page_size));
   }
   DQLITE_TRY(copy->sync());
   copy.reset();
