@@ -4,27 +4,28 @@
 # Larger units would save little more, and a change of one source would take over a minute to test. tests/lib/includes.py checks
 # that each source also compiles alone.
 option(CMAKE_UNITY_BUILD "Compile several sources as one translation unit" ON)
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 28 CACHE STRING "The number of sources in a translation unit; 0 means all of a target")
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 36 CACHE STRING "The number of sources in a translation unit; 0 means all of a target")
 
 # The sources that do not run for each row, page or log entry, or whose time goes into system calls. -Og compiles them in half
 # the time. tests/bench/counts.py notices if a commit becomes more expensive.
 set(DQLITE_COLD_SOURCES
   "/extension(/(admin|archive/store|client|http|process|sharing|sql))?/[^/]*$"
-  "/extension/archive/(archive|branch_writer|drill|restore_plan|utc_time)"
+  "/extension/archive/(archive|branch_writer|drill|fetcher|format|listing|restore_plan|utc_time)"
   "/extension/node/([^n]|node_[^r])"  # all but node_replicator.cc
   "/extension/gateway/(cluster_requests|client_rights|database_dump|failure|gateway|guest_session|service)"
   "/raft/(bootstrap|membership|recovery|tls)/"
   "/raft/core/(configuration|election|membership|peer_record|resume|role_policy|transfer)"
   "/raft/log/(checked_file|directory_lock|identity|recovery|replay|spare_segments|state_file)"
-  "/raft/net/(address|exchange|listener|lookup|own_address|resolver|unauthenticated_limits)"
+  "/raft/net/(address|exchange|listener|lookup|own_address|peer_link|resolver|unauthenticated_limits)"
   "/raft/node/(forced_recovery|member_runtime|member_status)"
   "/raft/pipeline/(compactor|disk_space_monitor|snapshot_|state_queries)"
   "/vfs/(link|options)/"
-  "/vfs/database/(backup|moved_file|pending_databases|state_reader)"
-  "/vfs/file/(backup_file|changed_file|checkpoint_rec|database_file_(adopt|open|path|unusable)|move_aside)"
+  "/vfs/os/(descriptor_cache|launcher|posix_files|sqlite_api)"
+  "/vfs/database/(backup|file_watcher|moved_file|pending_databases|state_reader)"
+  "/vfs/file/(backup_file|changed_file|checkpoint_rec|database_file_(adopt|open|path|unusable)|file_state|move_aside)"
   "/vfs/replica/(catalog|dropped_copies|incoming_stream|node_permissions|repairer|resync|snapshot|state_export|stray_files|verif)"
   "/vfs/sharing/(guest_node|lease_server|lease_table|shared_memory)"
-  "/vfs/sqlite/(adopter|default_vfs|joining_schema|open_mark|plain_files|stock_recovery)")
+  "/vfs/sqlite/(adopter|default_vfs|error_codes|joining_schema|open_mark|plain_files|stock_recovery)")
 set(DQLITE_COLD_OPTIONS $<$<CONFIG:Release,RelWithDebInfo>:-Og>
   $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)  # it is wrong about std::optional at this level
 
