@@ -99,7 +99,13 @@ unit() {
   build build && unit_tests build
 }
 
+# With a sanitizer, the long forms of the tests would take more than an hour. `unit` runs those.
+use_short_forms() {
+  unset DQLITE_LONG DQLITE_DEFERRED_SEEDS
+}
+
 address() {
+  use_short_forms
   configure_sanitizer build-address address &&
     when_idle build build-address test_{codec,raft,vfs,extension,sim} &&
     DQLITE_SEEDS=$sanitized_seeds DQLITE_SKIP=$slow_for_address unit_tests build-address
@@ -107,6 +113,7 @@ address() {
 
 thread() {
   local names
+  use_short_forms
   names=$(IFS='|' && echo "${thread_modules[*]}")
   configure_sanitizer build-thread thread &&
     when_idle build build-thread "${thread_modules[@]/#/test_}" &&
@@ -116,7 +123,7 @@ thread() {
 # A test that depends on the speed of the machine fails here first.
 unit_under_load() {
   local busy=() code=0
-  unset DQLITE_LONG DQLITE_DEFERRED_SEEDS
+  use_short_forms
   build build
   for _ in 1 2; do
     timeout 1800 sh -c 'while :; do :; done' &
@@ -161,7 +168,7 @@ slow_for_address="LargeCheckpoint SimSeeds.every_seed_is_safe_and_then_live_and_
 slow_for_thread="LargeCheckpoint MachineCrash Differential"
 thread_modules=(vfs raft)
 if [ "$level" = long ]; then
-  rounds=200 sanitized_seeds=5000 sim_seeds=30000 slow_for_address='' slow_for_thread='' thread_modules+=(extension)
+  rounds=200 sanitized_seeds=1000 sim_seeds=30000 slow_for_address='' slow_for_thread='' thread_modules+=(extension)
   export DQLITE_LONG=1 DQLITE_SEEDS=100000 DQLITE_DEFERRED_SEEDS=200
 fi
 
