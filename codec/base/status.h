@@ -125,8 +125,8 @@ class [[nodiscard]] Result {
   void destroy() { is_ok_ ? value_.~T() : status_.~Status(); }
 
   union {
-    T value_;
-    Status status_;
+    T value_;        // NOLINT(readability-identifier-naming): it is private
+    Status status_;  // NOLINT(readability-identifier-naming)
   };
   bool is_ok_ = false;
 };
