@@ -57,8 +57,7 @@ def is_explained(request, faults):
     if request.name == "deferred" and request.code in (BUSY, BUSY_SNAPSHOT):  # as on a plain file
         return True
     # A transaction loses its lease if its process, or the host of its node, stalls or comes back too late.
-    # The election timeout runs from the kill, so it can also end a lease that the next host has just granted.
-    is_late = any(fault.action == "kill" and request.end - (fault.begin if fault.target == "leader" else request.begin) >= ELECTION_S for fault in faults)
+    is_late = request.end - request.begin >= ELECTION_S and any(fault.action == "kill" for fault in faults)
     return request.code == NOT_COMMITTED and (is_late or any(fault.action == "stop" for fault in faults))
 
 
