@@ -129,7 +129,7 @@ unit_under_load() {
     timeout 1800 sh -c 'while :; do :; done' &
     busy+=($!)
   done
-  DQLITE_SEEDS=10 unit_tests build --repeat until-fail:2 || code=1
+  DQLITE_SEEDS=100 unit_tests build --repeat until-fail:2 || code=1
   kill "${busy[@]}"
   return $code
 }
