@@ -66,6 +66,19 @@ Status set_every(const std::string& value, Settings& settings) {
   return Status::ok();
 }
 
+Status set_exit_wait(const std::string& value, Settings& settings) {
+  const std::optional<int> ms = vfs::amount_of(value, 0, kMostEveryMs, std::span(vfs::kTimeUnits).subspan(1));
+  if (!ms) return bad_setting("exit_wait= must be from 0s to 1d, with its unit, such as 10s");
+  settings.exit_wait = std::chrono::milliseconds(*ms);
+  return Status::ok();
+}
+
+Status set_overlap(const std::string& value, Settings& settings) {
+  settings.prefers_successor = vfs::lower_case(value) == "successor";
+  if (settings.prefers_successor || vfs::lower_case(value) == "refuse") return Status::ok();
+  return bad_setting("overlap= must be refuse or successor");
+}
+
 Status set_keep(const std::string& value, Settings& settings) {
   settings.keep.reset();
   if (const std::optional<int> seconds = vfs::amount_of(value, 1, INT_MAX, kKeepUnits))
@@ -91,8 +104,11 @@ Status read_setting(std::string_view line, std::set<std::string>& given, Setting
   if (!given.insert(name).second) return bad_setting(name + "= is given twice; remove one");
   if (name == "every") return set_every(value, settings);
   if (name == "keep") return set_keep(value, settings);
+  if (name == "exit_wait") return set_exit_wait(value, settings);
+  if (name == "overlap") return set_overlap(value, settings);
   if (text == std::end(kTextSettings))
-    return bad_setting("unknown name; use store, region, id, secret, token, ca, key, every or keep");
+    return bad_setting(
+        "unknown name; use store, region, id, secret, token, ca, key, every, keep, exit_wait or overlap");
   settings.*text->field = value;
   return Status::ok();
 }

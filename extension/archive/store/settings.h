@@ -18,6 +18,10 @@ namespace dqlite::extension::archive {
 struct Settings {
   std::chrono::milliseconds every = std::chrono::seconds(10);
   std::optional<std::chrono::milliseconds> keep = std::chrono::days(7);  // unset: forever
+  // How long a process that exits waits for the store.
+  std::chrono::milliseconds exit_wait = std::chrono::seconds(10);
+  // True for `overlap=successor`: a cluster that has started from the archive wins over later transactions of its parent.
+  bool prefers_successor = false;
   // The first key encrypts, and all decrypt. An empty one stands for `key=none`.
   std::vector<Bytes> keys{Bytes()};
 
