@@ -58,12 +58,16 @@ Bytes hmac_sha256(ByteView key, ByteView bytes) {
   return hash;
 }
 
+std::string base64(ByteView bytes) {
+  Bytes text((bytes.size() + 2) / 3 * 4 + 1);
+  return {text.begin(), text.begin() + EVP_EncodeBlock(text.data(), bytes.data(), int_size(bytes))};
+}
+
 std::string md5_base64(ByteView bytes) {
   uint8_t hash[16];
-  uint8_t text[25];
   const OpenSslScope scope;
   if (EVP_Digest(bytes.data(), bytes.size(), hash, nullptr, EVP_md5(), nullptr) != 1) return {};
-  return {text, text + EVP_EncodeBlock(text, hash, sizeof(hash))};
+  return base64(hash);
 }
 
 Bytes hkdf_sha256(ByteView key, ByteView salt, std::string_view purpose, size_t size) {

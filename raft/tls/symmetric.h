@@ -12,6 +12,7 @@ namespace dqlite::raft::tls {
 
 Bytes sha256(ByteView bytes);
 Bytes hmac_sha256(ByteView key, ByteView bytes);
+std::string base64(ByteView bytes);
 // Returns the MD5 in base64, or an empty text if the system's OpenSSL forbids MD5.
 std::string md5_base64(ByteView bytes);
 // RFC 5869.
