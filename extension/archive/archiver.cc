@@ -88,7 +88,7 @@ void Archiver::write_until_stopped() {
     // The request is read first, so that it is answered with the settings that its caller has just written.
     const std::optional<ArchiveMonitor::Request> open = monitor_.open_request();
     if (objects == nullptr || objects->is_outdated()) {
-      Result<std::unique_ptr<ObjectStore>> opened = ObjectStore::open(location_);
+      Result<std::unique_ptr<ObjectStore>> opened = ObjectStore::open(location_, ObjectStore::kBriefRetries);
       monitor_.set_settings_problem(opened.status().in("nothing is archived").message());
       objects = opened ? std::move(*opened) : nullptr;
       if (opened) writer.use(objects);

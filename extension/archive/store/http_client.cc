@@ -24,6 +24,7 @@
 #include "extension/client/host_connector.h"
 #include "raft/tls/https_channel.h"
 #include "raft/tls/pem_file.h"
+#include "raft/tls/symmetric.h"
 #include "vfs/link/held_descriptor.h"
 #include "vfs/options/settings.h"
 
@@ -40,10 +41,10 @@ constexpr std::chrono::milliseconds kCancelCheckInterval{50};
 constexpr std::chrono::seconds kReusableFor{15};
 constexpr size_t kMostIdleConnections = 8;
 constexpr size_t kMostBundleBytes = 4 << 20;
-// Of Debian, Red Hat, SUSE and Alpine.
-constexpr const char* kSystemBundles[] = {"/etc/ssl/certs/ca-certificates.crt",
-                                          "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem",
-                                          "/etc/ssl/cert.pem"};
+// Of Debian, Fedora, Red Hat, SUSE and Alpine.
+constexpr const char* kSystemBundles[] = {
+    "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+    "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"};
 
 std::string system_bundle() {
   if (const char* named = ::secure_getenv("SSL_CERT_FILE"); named != nullptr && *named != 0) return named;
@@ -53,12 +54,32 @@ std::string system_bundle() {
   return kSystemBundles[0];
 }
 
-Result<raft::tls::HttpsTrust> load_https_trust(const std::string& path) {
+Status add_authorities(const std::string& path, std::vector<raft::tls::Certificate>& authorities) {
   DQLITE_TRY_VALUE(Bytes text, read_regular_file(path, kMostBundleBytes));
-  DQLITE_TRY_VALUE(const raft::tls::PemFile file, raft::tls::parse_pem(path, text));
-  if (file.certificates.empty())
-    return Status(Code::kInvalid, path + " contains no certificate in PEM format");
-  return raft::tls::make_https_trust(file.certificates);
+  DQLITE_TRY_VALUE(raft::tls::PemFile file, raft::tls::parse_pem(path, text));
+  if (file.certificates.empty()) return {Code::kInvalid, path + " contains no certificate in PEM format"};
+  for (raft::tls::Certificate& each : file.certificates) authorities.push_back(std::move(each));
+  return Status::ok();
+}
+
+// AWS_CA_BUNDLE adds to the system's authorities, because it may be set for other servers than the store. For the
+// same reason, one readable file of the two is enough.
+Result<raft::tls::HttpsTrust> load_https_trust(const Settings& settings) {
+  std::vector<raft::tls::Certificate> authorities;
+  const std::string usual = settings.ca.empty() ? system_bundle() : settings.ca;
+  Status loaded = add_authorities(usual, authorities);
+  if (settings.ca.empty() && !settings.added_ca.empty() && settings.added_ca != usual)
+    loaded = add_authorities(settings.added_ca, authorities);
+  if (authorities.empty()) return loaded;
+  return raft::tls::make_https_trust(authorities);
+}
+
+// Returns the advice after a refused certificate.
+std::string certificate_advice(const Settings& settings) {
+  if (!settings.ca.empty() || settings.added_ca.empty()) return "; check the host name and ca=";
+  std::vector<raft::tls::Certificate> unused;
+  const Status added = add_authorities(settings.added_ca, unused);
+  return "; check the host name, and ca= or AWS_CA_BUNDLE" + (added ? "" : " (" + added.message() + ")");
 }
 
 }  // namespace
@@ -130,6 +151,7 @@ bool ResponseParser::read_header(std::string_view line) {
   const std::string name = vfs::lower_case(std::string(line.substr(0, colon)));
   const std::string value = vfs::lower_case(std::string(vfs::trimmed(line.substr(colon + 1))));
   if (name == "connection" && value.find("close") != std::string::npos) keeps_connection_ = false;
+  if (name == "x-amz-bucket-region") response_.bucket_region = vfs::trimmed(line.substr(colon + 1));
   if (name == "transfer-encoding") {
     is_chunked_ = true;
     return value == "chunked";
@@ -143,7 +165,7 @@ bool ResponseParser::read_header(std::string_view line) {
 void ResponseParser::begin_body() {
   if (response_.status < 200) {
     state_ = State::kStatusLine;  // the final response follows
-  } else if (response_.status == 204 || response_.status == 304) {
+  } else if (answers_connect_ || response_.status == 204 || response_.status == 304) {
     state_ = State::kComplete;
   } else if (is_chunked_) {
     state_ = State::kChunkSize;
@@ -157,8 +179,10 @@ void ResponseParser::begin_body() {
 class HttpConnection {
  public:
   // Takes over a connected, non-blocking socket.
-  HttpConnection(int socket, std::optional<raft::tls::HttpsChannel> tls);
+  explicit HttpConnection(int socket);
 
+  // Encrypts all later exchanges.
+  void use_tls(raft::tls::HttpsChannel tls) { tls_ = std::move(tls); }
   // Sends a request, and receives until `parser` is complete. It receives while it sends, because a server may refuse a
   // request without reading its body.
   Status exchange(std::string_view head, ByteView body, ResponseParser& parser,
@@ -183,8 +207,7 @@ class HttpConnection {
   Deadline reusable_until_;
 };
 
-HttpConnection::HttpConnection(int socket, std::optional<raft::tls::HttpsChannel> tls)
-    : socket_(socket), tls_(std::move(tls)) {
+HttpConnection::HttpConnection(int socket) : socket_(socket) {
   const int yes = 1;
   ::setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
   // Otherwise the kernel takes megabytes at once, and a slow upload looks like a silent server.
@@ -255,11 +278,14 @@ Result<size_t> HttpConnection::receive_some(ResponseParser& parser) {
   bytes.resize(size);
   const Status decrypted = tls_ && size > 0 ? tls_->decrypt(std::exchange(bytes, {}), bytes) : Status::ok();
   DQLITE_TRY(parser.feed(bytes));
+  if (decrypted.code() == Code::kIo && tls_ && !tls_->is_established())
+    return Status(Code::kNoQuorum, decrypted.message());
   if (!decrypted && !parser.is_complete()) return decrypted;
   return bytes.size();
 }
 
-HttpClient::HttpClient(Options options) : options_(std::move(options)) {}
+HttpClient::HttpClient(Url url, const Settings& settings, std::chrono::milliseconds timeout)
+    : url_(std::move(url)), settings_(settings), timeout_(timeout) {}
 
 HttpClient::~HttpClient() = default;
 
@@ -269,13 +295,14 @@ Result<HttpResponse> HttpClient::request(std::string_view head, ByteView body, s
   if (*connection == nullptr) connection = connect(is_cancelled);
   DQLITE_TRY(connection);
   ResponseParser parser(most_response_bytes);
-  const Status status = (*connection)->exchange(head, body, parser, options_.timeout, is_cancelled);
+  const Status status = (*connection)->exchange(head, body, parser, timeout_, is_cancelled);
+  const std::string advice = status.code() == Code::kRefused ? certificate_advice(settings_) : "";
   std::vector<std::unique_ptr<HttpConnection>> suspect;  // these two are freed after the lock
   raft::tls::HttpsTrust refusing;
   const MutexLock lock(mutex_);
   if (status.code() == Code::kRefused) {
     refusing.swap(trust_);
-    return Status(Code::kRefused, status.message() + "; check the host name and ca=");
+    return Status(Code::kRefused, status.message() + advice);
   }
   if (!status) {
     suspect.swap(idle_);
@@ -297,19 +324,45 @@ std::unique_ptr<HttpConnection> HttpClient::take_idle() {
 }
 
 Result<std::unique_ptr<HttpConnection>> HttpClient::connect(const Cancel& is_cancelled) {
-  std::optional<raft::tls::HttpsChannel> tls;
-  if (options_.uses_tls) {
-    const Result<raft::tls::HttpsTrust> trusted = trust();
-    if (!trusted)
-      return Status(Code::kRefused,
-                    "no certificate authorities: " + trusted.status().message() + "; check ca=");
-    DQLITE_TRY_VALUE(tls, raft::tls::HttpsChannel::begin(*trusted, options_.server.host));
-  }
-  const Result<int> socket =
-      connect_to(options_.server.text(), Clock::now() + options_.timeout, is_cancelled);
-  if (socket) return std::make_unique<HttpConnection>(base::above_standard_streams(*socket), std::move(tls));
-  if (socket.status().code() == Code::kNoQuorum) return Status(Code::kIo, socket.status().message());
+  if (!url_.uses_tls) return dial(url_.server, is_cancelled);
+  const Result<raft::tls::HttpsTrust> trusted = trust();
+  if (!trusted)
+    return Status(Code::kRefused,
+                  "no certificate authorities: " + trusted.status().message() + "; check ca=");
+  DQLITE_TRY_VALUE(raft::tls::HttpsChannel tls, raft::tls::HttpsChannel::begin(*trusted, url_.server.host));
+  const bool is_direct = settings_.proxy.empty() || bypasses_proxy(url_.server, settings_.no_proxy);
+  Result<std::unique_ptr<HttpConnection>> connection =
+      is_direct ? dial(url_.server, is_cancelled) : open_tunnel(is_cancelled);
+  if (connection) (*connection)->use_tls(std::move(tls));
+  if (connection || is_direct || connection.status().code() == interrupted().code()) return connection;
+  return connection.status().in("cannot reach " + url_.server.text() + " through HTTPS_PROXY");
+}
+
+Result<std::unique_ptr<HttpConnection>> HttpClient::dial(const raft::net::Address& server,
+                                                         const Cancel& is_cancelled) const {
+  const Result<int> socket = connect_to(server.text(), Clock::now() + timeout_, is_cancelled);
+  if (socket) return std::make_unique<HttpConnection>(base::above_standard_streams(*socket));
+  // A name that has no address may have one again.
+  if (socket.status().code() == Code::kInvalid) return Status(Code::kNoQuorum, socket.status().message());
   return socket.status();
+}
+
+// RFC 9110, 9.3.6.
+Result<std::unique_ptr<HttpConnection>> HttpClient::open_tunnel(const Cancel& is_cancelled) const {
+  std::string credentials;
+  DQLITE_TRY_VALUE(const raft::net::Address proxy, parse_proxy(settings_.proxy, credentials));
+  DQLITE_TRY_VALUE(std::unique_ptr<HttpConnection> connection, dial(proxy, is_cancelled));
+  std::string head = "CONNECT " + url_.server.text() + " HTTP/1.1\r\nhost: " + url_.server.text() + "\r\n";
+  if (!credentials.empty())
+    head += "proxy-authorization: Basic " + raft::tls::base64(as_bytes(credentials)) + "\r\n";
+  ResponseParser parser(0, true);
+  DQLITE_TRY(connection->exchange(head + "\r\n", {}, parser, timeout_, is_cancelled));
+  const int status = parser.response().status;
+  if (status < 300) return connection;
+  return Status(
+      status >= 500 || status == 429 ? Code::kNoQuorum : Code::kRefused,
+      "the proxy answers HTTP " + std::to_string(status) +
+          (status == 407 ? "; check its user and password" : "; check it, or list the server in NO_PROXY"));
 }
 
 Result<raft::tls::HttpsTrust> HttpClient::trust() {
@@ -317,8 +370,7 @@ Result<raft::tls::HttpsTrust> HttpClient::trust() {
     const MutexLock lock(mutex_);
     if (trust_) return trust_;
   }
-  Result<raft::tls::HttpsTrust> loaded =
-      load_https_trust(options_.ca.empty() ? system_bundle() : options_.ca);
+  Result<raft::tls::HttpsTrust> loaded = load_https_trust(settings_);
   const MutexLock lock(mutex_);
   if (loaded && !trust_) trust_ = *loaded;
   return loaded;

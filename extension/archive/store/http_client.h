@@ -1,7 +1,7 @@
 // Sends HTTP requests to one server, and keeps a few connections open for later requests.
 //
 // A request times out if the server is silent for the timeout, or is slower than 16 KiB a second beyond it. There are no
-// redirects and no proxies. Any thread; calls block.
+// redirects. Connections with TLS go through the proxy of the settings. Any thread; calls block.
 #pragma once
 
 #include <chrono>
@@ -16,7 +16,9 @@
 #include "codec/base/status.h"
 #include "codec/base/worker.h"
 #include "codec/bytes.h"
+#include "extension/archive/store/settings.h"
 #include "extension/archive/store/store.h"
+#include "extension/archive/store/url.h"
 #include "raft/net/address.h"
 #include "raft/tls/https_channel.h"
 
@@ -28,11 +30,14 @@ namespace dqlite::extension::archive {
 struct HttpResponse {
   int status = 0;
   Bytes body{};
+  std::string bucket_region{};  // the header x-amz-bucket-region
 };
 
 class ResponseParser {
  public:
-  explicit ResponseParser(size_t most_body_bytes) : most_body_bytes_(most_body_bytes) {}
+  // The response to CONNECT ends with its headers, because a tunnel follows.
+  explicit ResponseParser(size_t most_body_bytes, bool answers_connect = false)
+      : most_body_bytes_(most_body_bytes), answers_connect_(answers_connect) {}
 
   Status feed(ByteView bytes);
   // Called when the server has closed the connection, which ends a body without a length.
@@ -52,6 +57,7 @@ class ResponseParser {
   void begin_body();
 
   const size_t most_body_bytes_;
+  const bool answers_connect_;
   State state_ = State::kStatusLine;
   std::string line_;
   size_t line_bytes_ = 0;              // of all lines so far
@@ -65,26 +71,26 @@ class HttpConnection;
 
 class HttpClient {
  public:
-  struct Options {
-    raft::net::Address server;
-    bool uses_tls = true;
-    std::string ca{};  // the path of the trusted certificates; empty for the system's
-    std::chrono::milliseconds timeout{};
-  };
-
-  explicit HttpClient(Options options);
+  // `settings` name the authorities and the proxy, and must outlive the client.
+  HttpClient(Url url, const Settings& settings, std::chrono::milliseconds timeout);
   ~HttpClient();
 
-  // `head` ends with its empty line. kIo: the connection has failed, and a new one may succeed.
+  // `head` ends with its empty line. kIo: the connection has failed, and a new one may succeed. kNoQuorum: no
+  // connection was established. kRefused: the certificate or the proxy is not usable.
   Result<HttpResponse> request(std::string_view head, ByteView body, size_t most_response_bytes,
                                const Cancel& is_cancelled);
 
  private:
   std::unique_ptr<HttpConnection> take_idle();
   Result<std::unique_ptr<HttpConnection>> connect(const Cancel& is_cancelled);
+  [[nodiscard]] Result<std::unique_ptr<HttpConnection>> dial(const raft::net::Address& server,
+                                                             const Cancel& is_cancelled) const;
+  [[nodiscard]] Result<std::unique_ptr<HttpConnection>> open_tunnel(const Cancel& is_cancelled) const;
   Result<raft::tls::HttpsTrust> trust();
 
-  const Options options_;
+  const Url url_;
+  const Settings& settings_;
+  const std::chrono::milliseconds timeout_;
   Mutex mutex_;
   std::vector<std::unique_ptr<HttpConnection>> idle_ DQLITE_GUARDED_BY(mutex_);  // the newest is last
   // Read again after a certificate was refused, because the file may have been renewed.

@@ -11,6 +11,7 @@
 
 #include "codec/archive_object.h"
 #include "codec/base/random.h"
+#include "extension/archive/store/aws_environment.h"
 #include "extension/archive/store/directory_store.h"
 #include "extension/archive/store/s3_store.h"
 #include "extension/archive/store/store.h"
@@ -63,7 +64,8 @@ Result<Bytes> unpack_object(const std::vector<Bytes>& keys, const std::string& n
 
 }  // namespace
 
-Result<std::unique_ptr<ObjectStore>> ObjectStore::open(const std::string& location) {
+Result<std::unique_ptr<ObjectStore>> ObjectStore::open(const std::string& location,
+                                                       std::chrono::milliseconds retry_time) {
   struct stat found {};
   if (!is_url(location) && ::stat(location.c_str(), &found) != 0) {
     const Status failure = file_failure("open the archive", location, errno);
@@ -80,8 +82,8 @@ Result<std::unique_ptr<ObjectStore>> ObjectStore::open(const std::string& locati
   Result<std::unique_ptr<Store>> store =
       std::unique_ptr<Store>(std::make_unique<DirectoryStore>(settings->store));
   if (is_url(settings->store)) {
-    complete_settings(*settings, ::secure_getenv);
-    store = S3Store::open(*settings);
+    DQLITE_TRY(complete_settings(*settings, ::secure_getenv).in(context));
+    store = S3Store::open(*settings, {.retry_time = retry_time});
   }
   if (!store) return store.status().in(context);
   auto opened = std::make_unique<ObjectStore>(std::move(*settings), std::move(*store));

@@ -3,6 +3,7 @@
 // Any thread. All calls block.
 #pragma once
 
+#include <chrono>
 #include <memory>
 #include <string>
 
@@ -14,8 +15,14 @@ namespace dqlite::extension::archive {
 
 class ObjectStore {
  public:
+  // How long a request to a bucket is retried after a temporary failure. A restore would otherwise have to begin again.
+  static constexpr std::chrono::milliseconds kLongRetries = std::chrono::minutes(1);
+  // Only three retries within a second, for a caller that has its own backoff and must report a failure promptly.
+  static constexpr std::chrono::milliseconds kBriefRetries{0};
+
   // `location` is a value of `archive=`: a directory, a file of settings, or s3://bucket/prefix. Sends no request.
-  static Result<std::unique_ptr<ObjectStore>> open(const std::string& location);
+  static Result<std::unique_ptr<ObjectStore>> open(const std::string& location,
+                                                   std::chrono::milliseconds retry_time = kLongRetries);
   ObjectStore(Settings settings, std::unique_ptr<Store> store);
 
   [[nodiscard]] const Settings& settings() const { return settings_; }

@@ -20,55 +20,41 @@ namespace {
 
 constexpr std::string_view kHostLabelLetters = "abcdefghijklmnopqrstuvwxyz0123456789-";
 
-std::string hex_of_bytes(ByteView bytes, const char* digits = "0123456789abcdef") {
+std::string hex_of_bytes(ByteView bytes) {
+  const char* digits = "0123456789abcdef";
   std::string text;
   for (const uint8_t byte : bytes) text += {digits[byte >> 4], digits[byte & 15]};
   return text;
 }
 
-std::string percent_encoded(std::string_view text, bool keeps_slashes) {
-  std::string encoded;
-  for (const char& c : text) {
-    const bool is_plain = (c >= 'A' && c <= 'Z') || kHostLabelLetters.find(c) != std::string_view::npos ||
-                          c == '_' || c == '.' || c == '~' || (c == '/' && keeps_slashes);
-    encoded += is_plain ? std::string(1, c) : "%" + hex_of_bytes(as_bytes({&c, 1}), "0123456789ABCDEF");
-  }
-  return encoded;
-}
-
-// Removes the first segment from `path`, and returns it. Empty segments are skipped.
-std::string take_segment(std::string_view& path) {
-  path.remove_prefix(std::min(path.find_first_not_of('/'), path.size()));
-  std::string segment(path.substr(0, path.find('/')));
-  path.remove_prefix(segment.size());
-  return segment;
-}
-
-// Removes the scheme and the authority from `url`. Returns false if they are not those of a web server.
-bool take_server(std::string_view& url, Bucket& bucket) {
-  const std::string scheme = vfs::lower_case(take_segment(url));
-  bucket.uses_tls = scheme != "http:";
-  bucket.authority = take_segment(url);
-  Result<raft::net::Address> server = raft::net::parse_address(bucket.authority);
-  if (!server) server = raft::net::parse_address(bucket.authority + (bucket.uses_tls ? ":443" : ":80"));
-  if (server) bucket.server = *server;
-  return server && (scheme == "https:" || scheme == "http:");
-}
-
-// Returns the URL of a bucket at AWS. Its certificates do not cover a bucket's name with dots as a part of the host.
-std::string aws_url(const std::string& name, const std::string& region) {
-  const std::string host =
-      "s3." + region + (region.starts_with("cn-") ? ".amazonaws.com.cn" : ".amazonaws.com");
-  const bool fits_host = name.find_first_not_of(kHostLabelLetters) == std::string::npos;
-  return "https://" + (fits_host ? name + "." + host : host + "/" + name);
-}
-
-bool is_header_word(const std::string& text) {
-  return std::all_of(text.begin(), text.end(), [](char c) { return c > ' ' && c <= '~'; });
+// Returns the URL of the bucket `name` of an s3:// store.
+Result<Url> bucket_url(const Settings& settings, const std::string& name, const std::string& region) {
+  const std::string aws = std::string(settings.uses_fips ? "https://s3-fips." : "https://s3.") +
+                          (settings.uses_dual_stack ? "dualstack." : "") + aws_domain(region);
+  Result<Url> url = parse_url(settings.endpoint.empty() ? aws : settings.endpoint);
+  if (!url || url->path.find_first_of("@?#") != std::string::npos)
+    return Status(
+        Code::kInvalid,
+        "endpoint=, AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL must be a URL such as https://host:9000");
+  // AWS and Fly's provider Tigris have deprecated the bucket in the path. Their certificates cover no name with dots.
+  const std::string& host = url->server.host;
+  const bool prefers_host =
+      (settings.endpoint.empty() || host == "fly.storage.tigris.dev" || host == "t3.storage.dev") &&
+      name.find_first_not_of(kHostLabelLetters) == std::string::npos;
+  sockaddr_storage numeric{};
+  const bool is_virtual =
+      (settings.addressing_style == "virtual" || (settings.addressing_style != "path" && prefers_host)) &&
+      !raft::net::numeric_socket_address(url->server, numeric);
+  std::string text =
+      (url->uses_tls ? "https://" : "http://") + (is_virtual ? name + "." : "") + url->authority;
+  std::string_view rest = url->path;
+  for (std::string segment; !(segment = take_segment(rest)).empty();) text += "/" + segment;
+  return parse_url(is_virtual ? text : text + "/" + name);
 }
 
 constexpr size_t kMostXmlPathBytes = 256;
-constexpr size_t kMostShownBytes = 300;
+constexpr size_t kMostShownBytes = 300;  // without ARNs
+constexpr size_t kMostShownArnBytes = 700;
 constexpr size_t kLongestShownWord = 39;  // a secret of AWS has 40 characters
 
 // Calls `visit` at the end of each element, with a path such as "/Error/Code".
@@ -125,12 +111,19 @@ class XmlWalk {
   std::string text_;
 };
 
+// True if `word` is the name of a role or a resource at AWS, possibly in quotes.
+bool is_arn(std::string_view word) {
+  return word.find("arn:") <= 1 && word.find_first_of("=&") == std::string_view::npos;
+}
+
 // Returns the words of `text` that may be shown.
 std::string shown_words(std::string_view text, const std::vector<std::string>& secrets, size_t longest_word) {
   std::string shown;
-  while (!text.empty() && shown.size() < kMostShownBytes) {
+  for (size_t arn_bytes = 0; !text.empty() && shown.size() < kMostShownBytes + arn_bytes;) {
     const std::string_view word = text.substr(0, text.find_first_of(" \t\r\n"));
-    size_t hidden = word.size() > longest_word ? word.size() : 0;
+    const bool is_shown_arn = is_arn(word) && arn_bytes + word.size() <= kMostShownArnBytes;
+    if (is_shown_arn) arn_bytes += word.size();
+    size_t hidden = word.size() > longest_word && !is_shown_arn ? word.size() : 0;
     for (const std::string& secret : secrets) {
       // A secret with spaces may reach beyond the word.
       const size_t at = text.substr(0, word.size() + secret.size()).find(secret);
@@ -152,37 +145,35 @@ Result<Bucket> bucket_of(const Settings& settings) {
   if (vfs::lower_case(bucket.region).find_first_not_of(std::string(kHostLabelLetters) + "_") !=
       std::string::npos)
     return Status(Code::kInvalid, "region= or AWS_REGION must be a name such as eu-central-1");
+  const bool names_server = !is_s3_url(settings.store);
+  if (settings.store.find_first_of("@?#") != std::string::npos) return bad_store;
   std::string_view rest = settings.store;
-  const bool names_server = !vfs::lower_case(settings.store).starts_with("s3://");
-  if (!names_server) take_segment(rest);
-  if (rest.find_first_of("@?#") != std::string_view::npos || (names_server && !take_server(rest, bucket)))
-    return bad_store;
-  const std::string name = take_segment(rest);
-  if (name.empty() || percent_encoded(name, false) != name) return bad_store;
-  bucket.path = "/" + name;
+  const std::string scheme = take_segment(rest);
+  const std::string authority = names_server ? take_segment(rest) : "";
+  const bool host_names_bucket = names_server && settings.addressing_style == "virtual";
+  const std::string name = host_names_bucket ? "" : take_segment(rest);
+  if ((name.empty() && !host_names_bucket) || percent_encoded(name) != name) return bad_store;
   for (std::string segment; !(segment = take_segment(rest)).empty(); bucket.prefix += segment + "/") {
     if (segment == "." || segment == "..") return bad_store;
   }
-  if (!names_server) {
-    const std::string url =
-        settings.endpoint.empty() ? aws_url(name, bucket.region) : settings.endpoint + bucket.path;
-    rest = url;
-    if (rest.find_first_of("@?#") != std::string_view::npos || !take_server(rest, bucket))
-      return Status(Code::kInvalid, "AWS_ENDPOINT_URL must be a URL such as https://host:9000");
-    bucket.path.clear();
-    for (std::string segment; !(segment = take_segment(rest)).empty();) bucket.path += "/" + segment;
-  }
+  const Result<Url> url = names_server
+                              ? parse_url(scheme + "//" + authority + (name.empty() ? "" : "/") + name)
+                              : bucket_url(settings, name, bucket.region);
+  if (!url) return names_server ? bad_store : url.status();
+  bucket.url = *url;
+  if (settings.credential_source.kind != CredentialSource::Kind::kAccessKey) return bucket;
   if (settings.id.empty() || settings.secret.empty()) {
     return Status(Code::kInvalid,
                   "credentials are missing; give id= and secret= in a file of settings, or set "
-                  "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
+                  "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; for the role of an EC2 "
+                  "instance, give instance_role=on");
   }
   if (!is_header_word(settings.id) || !is_header_word(settings.token))
     return Status(Code::kInvalid, "id= or token= contains a space or a character that is not ASCII");
   return bucket;
 }
 
-std::string signed_head(const Settings& settings, const Bucket& bucket, const S3Request& request,
+std::string signed_head(const Credentials& credentials, const Bucket& bucket, const S3Request& request,
                         time_t now) {
   tm parts{};
   char stamp[32] = "";
@@ -191,17 +182,17 @@ std::string signed_head(const Settings& settings, const Bucket& bucket, const S3
   const bool is_put = request.method == "PUT";
   std::map<std::string, std::string> headers{
       {"content-md5", is_put ? raft::tls::md5_base64(request.body) : ""},
-      {"host", bucket.authority},
+      {"host", bucket.url.authority},
       {"x-amz-content-sha256", body_hash},
       {"x-amz-date", stamp},
-      {"x-amz-security-token", settings.token}};
+      {"x-amz-security-token", credentials.token}};
   std::erase_if(headers, [](const auto& header) { return header.second.empty(); });
 
   const std::string path = percent_encoded(
-      bucket.path + (request.key.empty() && !bucket.path.empty() ? "" : "/") + request.key, true);
+      bucket.url.path + (request.key.empty() && !bucket.url.path.empty() ? "" : "/") + request.key, true);
   std::string query;
   for (const auto& [name, value] : request.query)
-    query.append(query.empty() ? "" : "&").append(name).append("=").append(percent_encoded(value, false));
+    query.append(query.empty() ? "" : "&").append(name).append("=").append(percent_encoded(value));
   std::string head = request.method + " " + path + (query.empty() ? "" : "?") + query + " HTTP/1.1\r\n";
   std::string canonical = request.method + "\n" + path + "\n" + query + "\n";
   std::string names;
@@ -213,16 +204,25 @@ std::string signed_head(const Settings& settings, const Bucket& bucket, const S3
   canonical += "\n" + names + "\n" + body_hash;
 
   const std::string scope = std::string(stamp, 8) + "/" + bucket.region + "/s3/aws4_request";
-  const std::string first_key = "AWS4" + settings.secret;
+  const std::string first_key = "AWS4" + credentials.secret;
   Bytes key(first_key.begin(), first_key.end());
   for (std::string_view rest = scope; !rest.empty();)
     key = raft::tls::hmac_sha256(key, as_bytes(take_segment(rest)));
   const std::string signed_text = "AWS4-HMAC-SHA256\n" + std::string(stamp) + "\n" + scope + "\n" +
                                   hex_of_bytes(raft::tls::sha256(as_bytes(canonical)));
   if (is_put) head += "content-length: " + std::to_string(request.body.size()) + "\r\n";
-  return head + "user-agent: dqlite\r\nauthorization: AWS4-HMAC-SHA256 Credential=" + settings.id + "/" +
+  return head + "user-agent: dqlite\r\nauthorization: AWS4-HMAC-SHA256 Credential=" + credentials.id + "/" +
          scope + ", SignedHeaders=" + names +
          ", Signature=" + hex_of_bytes(raft::tls::hmac_sha256(key, as_bytes(signed_text))) + "\r\n\r\n";
+}
+
+std::map<std::string, std::string> xml_children(std::string_view xml, std::string_view parent) {
+  std::map<std::string, std::string> children;
+  const bool is_xml = XmlWalk([&](const std::string& path, const std::string& text) {
+                        if (path.starts_with(parent)) children[path.substr(parent.size())] = text;
+                      }).run(xml);
+  if (!is_xml) children.clear();
+  return children;
 }
 
 Result<ListingPage> parse_listing_page(std::string_view xml) {
@@ -244,22 +244,35 @@ Result<ListingPage> parse_listing_page(std::string_view xml) {
   if (is_xml && are_entries_whole &&
       (is_truncated == "false" || (is_truncated == "true" && !page.next_token.empty())))
     return page;
-  return Status(
-      Code::kIo,
-      "the server's response is not a valid listing (ListObjectsV2); check that the URL has the form "
-      "https://host/bucket/prefix");
+  return Status(Code::kIo, std::string("the server's response is not a valid listing (ListObjectsV2)") +
+                               kAddressingAdvice);
 }
 
-S3Error parse_s3_error(std::string_view xml, const std::vector<std::string>& secrets) {
-  S3Error error;
-  const bool is_xml = XmlWalk([&](const std::string& path, const std::string& text) {
-                        if (path == "/Error/Code") error.code = text;
-                        if (path == "/Error/Message") error.message = text;
-                      }).run(xml);
-  if (!is_xml) return {};
+S3Error parse_s3_error(std::string_view xml, const std::vector<std::string>& secrets,
+                       std::string_view bucket_region) {
   constexpr size_t kLongestCode = 63;  // a signature has 64 digits
-  return {shown_words(error.code, secrets, kLongestCode),
-          shown_words(error.message, secrets, kLongestShownWord)};
+  constexpr size_t kLongestAwsHost = 128;
+  std::map<std::string, std::string> fields = xml_children(xml, "/Error/");
+  if (fields.empty()) fields = xml_children(xml, "/ErrorResponse/Error/");
+  S3Error error{
+      shown_words(fields["Code"], secrets, kLongestCode),
+      shown_words(fields["Message"], secrets, kLongestShownWord),
+      shown_words(bucket_region.empty() ? fields["Region"] : bucket_region, secrets, kLongestShownWord)};
+  if (error.region.empty() && fields["Endpoint"].find(".amazonaws.com") != std::string::npos)
+    error.region = shown_words(fields["Endpoint"], secrets, kLongestAwsHost);
+  return error;
+}
+
+std::string error_text(int status, const S3Error& error) {
+  return "HTTP " + std::to_string(status) + (error.code.empty() ? "" : " " + error.code) +
+         (error.message.empty() ? "" : " (" + error.message + ")");
+}
+
+// 501 means that the server lacks the operation, and 507 that it is full.
+bool is_temporary(int status, const S3Error& error) {
+  return (status >= 500 && status != 501 && status != 507) || status == 408 || status == 429 ||
+         error.code == "RequestTimeout" || error.code == "SlowDown" || error.code == "Throttling" ||
+         error.code == "IDPCommunicationError";
 }
 
 }  // namespace dqlite::extension::archive

@@ -11,21 +11,25 @@
 
 #include "codec/base/status.h"
 #include "extension/archive/store/settings.h"
-#include "raft/net/address.h"
+#include "extension/archive/store/url.h"
 
 namespace dqlite::extension::archive {
 
 struct Bucket {
-  bool uses_tls = true;
-  std::string authority{};  // the host, and the port if the URL has one
-  raft::net::Address server{};
-  std::string path{};    // such as "/bucket"; empty if the host names the bucket
+  Url url{};             // its path is such as "/bucket", or empty if the host names the bucket
   std::string prefix{};  // of all keys; empty, or ends with '/'
   std::string region{};
 };
 
 // Checks all settings that requests contain. An error repeats none of them.
 Result<Bucket> bucket_of(const Settings& settings);
+
+struct Credentials {
+  std::string id{};
+  std::string secret{};
+  std::string token{};
+  time_t expires = 0;  // 0 if that is not known
+};
 
 struct S3Request {
   std::string method;
@@ -35,9 +39,13 @@ struct S3Request {
 };
 
 // Returns the request line and the headers, with the empty line after them.
-std::string signed_head(const Settings& settings, const Bucket& bucket, const S3Request& request, time_t now);
+std::string signed_head(const Credentials& credentials, const Bucket& bucket, const S3Request& request,
+                        time_t now);
 
 // Reads the XML documents of an S3 server, with expat. A document with a DTD is refused, so no entity is expanded.
+
+// Returns the texts of the elements under `parent`, a path such as "/Error/", by their names. Empty if `xml` is malformed.
+std::map<std::string, std::string> xml_children(std::string_view xml, std::string_view parent);
 
 // A response to ListObjectsV2.
 struct ListingPage {
@@ -55,10 +63,22 @@ Result<ListingPage> parse_listing_page(std::string_view xml);
 struct S3Error {
   std::string code;
   std::string message;
+  std::string region;  // where the bucket is, if the request went elsewhere: a region, or else a host
 };
 
-// Both fields are empty if this is no error document. They are fit to be shown: short, printable, on one line, and
-// without `secrets`. The message also lacks all words that are as long as a signature, since it may quote the request.
-S3Error parse_s3_error(std::string_view xml, const std::vector<std::string>& secrets);
+// Parses an error of S3 or STS. The fields are empty if this is no error document. They are fit to be shown: short,
+// printable, on one line, and without `secrets`. The message may quote the request, so it also lacks all words that are
+// as long as a secret key, except for ARNs. `bucket_region` is the header of that name.
+S3Error parse_s3_error(std::string_view xml, const std::vector<std::string>& secrets,
+                       std::string_view bucket_region = {});
+// Returns a text such as "HTTP 403 AccessDenied (Access Denied)".
+std::string error_text(int status, const S3Error& error);
+// True if the same request may succeed later.
+bool is_temporary(int status, const S3Error& error);
+
+// Follows an error that a wrong addressing style may cause.
+constexpr const char* kAddressingAdvice =
+    "; check that the URL has the form https://host/bucket/prefix; if the provider needs the bucket in the "
+    "host name, set addressing_style=virtual, with https://bucket.host/prefix or s3://bucket/prefix";
 
 }  // namespace dqlite::extension::archive

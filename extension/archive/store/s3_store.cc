@@ -1,10 +1,13 @@
 #include "extension/archive/store/s3_store.h"
 
+#include <algorithm>
 #include <ctime>
 #include <set>
 #include <thread>
 #include <utility>
 
+#include "codec/base/clock.h"
+#include "codec/base/random.h"
 #include "codec/checksum.h"
 #include "extension/archive/store/s3_request.h"
 #include "extension/archive/store/store.h"
@@ -16,27 +19,41 @@ constexpr size_t kMostXmlBytes = 4 << 20;  // a page of 1,000 keys has about 400
 // An endless listing fails at either limit. The limits allow a piece every ten seconds for three years.
 constexpr size_t kMostListedObjects = 10'000'000;
 constexpr size_t kMostListingPages = 20'000;
-// The pauses before the retries, in steps. The first retry is at once: a server may have closed a kept connection.
-constexpr int kRetrySteps[] = {0, 2, 8};
-constexpr std::chrono::milliseconds kRetryStep{50};
+constexpr int kBriefRetryCount = 3;
+constexpr std::chrono::milliseconds kRetryCancelCheck{50};
 
-bool is_worth_retrying(const Result<HttpResponse>& response) {
-  if (!response) return response.status().code() == Code::kIo;
-  const int status = response->status;
-  return status == 408 || status == 429 || status == 500 || (status >= 502 && status <= 504);
+// Returns the pause before a retry, which is counted from 0. The first retry is at once, because a server may have
+// closed a kept connection. The pause then doubles up to 3.2 seconds, less a random part of up to a half.
+std::chrono::milliseconds retry_pause(int retry) {
+  const uint64_t longest_ms = retry == 0 ? 0 : 100U << std::min(retry, 5);
+  const Result<uint64_t> random = base::random_number();
+  return std::chrono::milliseconds(longest_ms - (random ? *random % (longest_ms / 2 + 1) : 0));
+}
+
+bool rejects_key(const S3Error& error) {
+  return error.code == "ExpiredToken" || error.code == "InvalidToken" ||
+         error.code == "TokenRefreshRequired" || error.code == "InvalidAccessKeyId";
+}
+
+const char* needed_permission(const S3Request& request) {
+  if (request.key.empty()) return "s3:ListBucket";
+  if (request.method == "GET") return "s3:GetObject";
+  return request.method == "PUT" ? "s3:PutObject" : "s3:DeleteObject";
 }
 
 }  // namespace
 
-Result<std::unique_ptr<Store>> S3Store::open(const Settings& settings, std::chrono::milliseconds timeout) {
+Result<std::unique_ptr<Store>> S3Store::open(const Settings& settings, const Times& times) {
   DQLITE_TRY_VALUE(Bucket bucket, bucket_of(settings));
-  return std::unique_ptr<Store>(std::make_unique<S3Store>(settings, std::move(bucket), timeout));
+  return std::unique_ptr<Store>(std::make_unique<S3Store>(settings, std::move(bucket), times));
 }
 
-S3Store::S3Store(Settings settings, Bucket bucket, std::chrono::milliseconds timeout)
+S3Store::S3Store(Settings settings, Bucket bucket, const Times& times)
     : settings_(std::move(settings)),
       bucket_(std::move(bucket)),
-      client_({bucket_.server, bucket_.uses_tls, settings_.ca, timeout}) {}
+      retry_time_(times.retry_time),
+      credentials_(settings_),
+      client_(bucket_.url, settings_, times.timeout) {}
 
 std::string S3Store::description() const {
   return settings_.store.substr(0, settings_.store.find_last_not_of('/') + 1);
@@ -88,44 +105,79 @@ Status S3Store::list(const std::string& prefix, const std::string& after, const 
 
 Result<Bytes> S3Store::send(const char* action, const std::string& name, const S3Request& request,
                             const Cancel& is_cancelled) {
-  Result<HttpResponse> response = send_with_retries(request, is_cancelled);
-  const int success = request.method == "GET" ? 200 : 204;
-  if (response && (response->status == 200 || response->status == success)) return std::move(response->body);
-  const Status failure = response ? refusal(request, *response) : response.status();
-  if (failure.code() == interrupted().code()) return failure;
-  // A host without an address, or a malformed response, is not the caller's mistake.
+  Result<Bytes> body = send_with_retries(request, is_cancelled);
+  const Code code = body.status().code();
+  if (body || code == interrupted().code()) return body;
+  // A malformed response is not the caller's mistake, and a failed connection says nothing about the cluster.
   return Status(
-      failure.code() == Code::kInvalid ? Code::kIo : failure.code(),
-      std::string("cannot ") + action + " " + description() + "/" + name + ": " + failure.message());
+      code == Code::kInvalid || code == Code::kNoQuorum ? Code::kIo : code,
+      std::string("cannot ") + action + " " + description() + "/" + name + ": " + body.status().message());
 }
 
-Result<HttpResponse> S3Store::send_with_retries(const S3Request& request, const Cancel& is_cancelled) {
+Result<Bytes> S3Store::send_with_retries(const S3Request& request, const Cancel& is_cancelled) {
+  Deadline retry_until;
+  bool has_renewed = false;
+  for (int retry = 0; !is_cancelled(); retry++) {
+    Cause cause = Cause::kPermanent;
+    Result<Bytes> body = send_once(request, cause, is_cancelled);
+    if (retry == 0) retry_until = Clock::now() + retry_time_;
+    const bool is_early = retry < kBriefRetryCount;
+    const bool has_time = Clock::now() < retry_until;
+    const bool retries = (cause == Cause::kTemporary && (is_early || has_time)) ||
+                         (cause == Cause::kTimeout && has_time) ||
+                         (cause == Cause::kUnreachable && (is_early || (has_time && has_answered_))) ||
+                         (cause == Cause::kRejectedKey && !std::exchange(has_renewed, true));
+    if (!retries) return body;
+    for (const Deadline end = Clock::now() + retry_pause(retry); Clock::now() < end && !is_cancelled();)
+      std::this_thread::sleep_for(std::min<Clock::duration>(end - Clock::now(), kRetryCancelCheck));
+  }
+  return interrupted();
+}
+
+// Each attempt is signed anew, because the key may have been renewed.
+Result<Bytes> S3Store::send_once(const S3Request& request, Cause& cause, const Cancel& is_cancelled) {
   const size_t most_bytes =
       request.method == "GET" && !request.key.empty() ? kMostObjectBytes : kMostXmlBytes;
-  const std::string head = signed_head(settings_, bucket_, request, std::time(nullptr));
-  for (size_t retry = 0;; retry++) {
-    if (is_cancelled()) return interrupted();
-    Result<HttpResponse> response = client_.request(head, request.body, most_bytes, is_cancelled);
-    if (retry == std::size(kRetrySteps) || !is_worth_retrying(response)) return response;
-    for (int step = 0; step < kRetrySteps[retry]; step++) {
-      if (is_cancelled()) return interrupted();
-      std::this_thread::sleep_for(kRetryStep);
-    }
-  }
+  const Result<Credentials> key = credentials_.get(std::time(nullptr), is_cancelled);
+  Result<HttpResponse> response = key.status();
+  if (key)
+    response = client_.request(signed_head(*key, bucket_, request, std::time(nullptr)), request.body,
+                               most_bytes, is_cancelled);
+  if (response.status().code() == Code::kIo) cause = Cause::kTemporary;
+  if (response.status().code() == Code::kTimeout) cause = Cause::kTimeout;
+  if (response.status().code() == Code::kNoQuorum) cause = Cause::kUnreachable;
+  if (!response) return response.status();
+  has_answered_ = true;
+  if (response->status == 200 || (response->status == 204 && request.method != "GET"))
+    return std::move(response->body);
+  const S3Error error = parse_s3_error(as_text(response->body).substr(0, kMostXmlBytes),
+                                       {key->id, key->secret, key->token}, response->bucket_region);
+  if (is_temporary(response->status, error)) cause = Cause::kTemporary;
+  if (rejects_key(error) && credentials_.discard(*key)) cause = Cause::kRejectedKey;
+  return refusal(request, response->status, error);
 }
 
-Status S3Store::refusal(const S3Request& request, const HttpResponse& response) const {
-  const S3Error error = parse_s3_error(as_text(response.body).substr(0, kMostXmlBytes),
-                                       {settings_.id, settings_.secret, settings_.token});
-  std::string message = "HTTP " + std::to_string(response.status);
-  if (!error.code.empty()) message += " " + error.code;
-  if (!error.message.empty()) message += " (" + error.message + ")";
+Status S3Store::refusal(const S3Request& request, int status, const S3Error& error) const {
+  const std::string message = error_text(status, error);
   // A 404 without this code may come from a missing bucket, or from a proxy.
-  if (response.status == 404 && error.code == "NoSuchKey" && !request.key.empty())
-    return {Code::kNotFound, message};
-  if (response.status == 401 || response.status == 403)
-    return {Code::kRefused, message + "; check id=, secret=, their permissions, and this machine's clock"};
-  if (response.status / 100 == 3)
+  const bool lacks_key = status == 404 && error.code == "NoSuchKey";
+  if (lacks_key && !request.key.empty()) return {Code::kNotFound, message};
+  // A server that expects the bucket in the host name takes a listing for the request of an object, or has a code
+  // such as PathStyleDomainForbidden.
+  if (lacks_key || error.code.find("Domain") != std::string::npos)
+    return {Code::kIo, message + kAddressingAdvice};
+  if (rejects_key(error)) return {Code::kRefused, message + "; check " + credentials_.description()};
+  if (status == 401 || status == 403) {
+    const bool is_signed = error.code != "SignatureDoesNotMatch" && error.code != "RequestTimeTooSkewed";
+    return {Code::kRefused,
+            message + "; check " + credentials_.description() +
+                (is_signed ? std::string(", which need the permission ") + needed_permission(request)
+                           : ", their secret, and this machine's clock")};
+  }
+  if (status <= 400 && !error.region.empty() && error.region != bucket_.region)
+    return {Code::kIo,
+            message + "; the bucket is in " + error.region + ", so check region= or AWS_REGION, and store="};
+  if (status / 100 == 3)
     return {Code::kIo, message + "; redirects are not followed, so check store= and region="};
   return {Code::kIo, message};
 }

@@ -26,12 +26,14 @@ struct TextSetting {
 };
 
 constexpr TextSetting kTextSettings[] = {{"store", "", &Settings::store},
-                                         {"ca", "", &Settings::ca},
+                                         {"ca", "AWS_CA_BUNDLE", &Settings::ca},
                                          {"region", "AWS_REGION", &Settings::region},
                                          {"region", "AWS_DEFAULT_REGION", &Settings::region},
                                          {"id", "AWS_ACCESS_KEY_ID", &Settings::id},
                                          {"secret", "AWS_SECRET_ACCESS_KEY", &Settings::secret},
                                          {"token", "AWS_SESSION_TOKEN", &Settings::token},
+                                         {"profile", "AWS_PROFILE", &Settings::profile},
+                                         {"endpoint", "AWS_ENDPOINT_URL_S3", &Settings::endpoint},
                                          {"aws_endpoint_url", "AWS_ENDPOINT_URL", &Settings::endpoint}};
 
 Status bad_setting(std::string message) {
@@ -79,6 +81,19 @@ Status set_overlap(const std::string& value, Settings& settings) {
   return bad_setting("overlap= must be refuse or successor");
 }
 
+Status set_addressing_style(const std::string& value, Settings& settings) {
+  settings.addressing_style = vfs::lower_case(value);
+  const std::string& style = settings.addressing_style;
+  if (style == "auto" || style == "path" || style == "virtual") return Status::ok();
+  return bad_setting("addressing_style= must be auto, path or virtual");
+}
+
+Status set_instance_role(const std::string& value, Settings& settings) {
+  settings.allows_instance_role = vfs::means_on(vfs::lower_case(value));
+  if (settings.allows_instance_role || vfs::means_off(vfs::lower_case(value))) return Status::ok();
+  return bad_setting("instance_role= must be on or off");
+}
+
 Status set_keep(const std::string& value, Settings& settings) {
   settings.keep.reset();
   if (const std::optional<int> seconds = vfs::amount_of(value, 1, INT_MAX, kKeepUnits))
@@ -106,9 +121,13 @@ Status read_setting(std::string_view line, std::set<std::string>& given, Setting
   if (name == "keep") return set_keep(value, settings);
   if (name == "exit_wait") return set_exit_wait(value, settings);
   if (name == "overlap") return set_overlap(value, settings);
+  if (name == "addressing_style") return set_addressing_style(value, settings);
+  if (name == "instance_role") return set_instance_role(value, settings);
   if (text == std::end(kTextSettings))
     return bad_setting(
-        "unknown name; use store, region, id, secret, token, ca, key, every, keep, exit_wait or overlap");
+        "unknown name; use store, endpoint, addressing_style, region, id, secret, token, profile, "
+        "instance_role, ca, key, every, keep, exit_wait or overlap");
+  if (name == "aws_endpoint_url" && given.contains("endpoint")) return Status::ok();  // that of S3 wins
   settings.*text->field = value;
   return Status::ok();
 }
@@ -135,18 +154,6 @@ Result<Settings> parse_settings(std::string_view text, const std::string& folder
     if (!path->empty() && !is_url(*path)) *path = std::filesystem::path(folder) / vfs::with_home(*path);
   }
   return settings;
-}
-
-void complete_settings(Settings& settings, const Environment& environment) {
-  const auto value_of = [&](const char* variable) {
-    const char* value = *variable == 0 ? nullptr : environment(variable);
-    return vfs::clean_value(value == nullptr ? "" : value);
-  };
-  for (const TextSetting& each : kTextSettings) {
-    // A token is valid only with the id that it was issued for.
-    if (each.field == &Settings::token && settings.id != value_of("AWS_ACCESS_KEY_ID")) continue;
-    if ((settings.*each.field).empty()) settings.*each.field = value_of(each.variable);
-  }
 }
 
 }  // namespace dqlite::extension::archive

@@ -1,10 +1,10 @@
-// The settings of an archive: where its store is, and how the nodes write to it. docs/archive.md describes their file.
+// The settings of an archive: where its store is, and how the nodes write to it. docs/archive-stores.md has their file.
 //
 // No error repeats a name, a value or a line, because any of them may be a misplaced secret. Pure functions.
 #pragma once
 
 #include <chrono>
-#include <functional>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -12,8 +12,29 @@
 
 #include "codec/base/status.h"
 #include "codec/bytes.h"
+#include "extension/archive/store/url.h"
 
 namespace dqlite::extension::archive {
+
+struct AwsProfileLocation {
+  std::string name{};
+  std::string config_file{};
+  std::string credentials_file{};
+};
+
+// Where the access key comes from.
+struct CredentialSource {
+  // kAccessKey: `id`, `secret` and `token` of the settings.
+  enum class Kind : uint8_t { kAccessKey, kProfile, kWebIdentity, kContainer, kInstanceRole };
+
+  Kind kind = Kind::kAccessKey;
+  AwsProfileLocation profile{};
+  Url url{};                 // of the server that issues temporary keys
+  std::string token_file{};  // contains the token for that server
+  std::string token{};       // used if there is no such file
+  std::string role{};        // of a web identity
+  std::string session{};
+};
 
 struct Settings {
   std::chrono::milliseconds every = std::chrono::seconds(10);
@@ -32,18 +53,33 @@ struct Settings {
   std::string secret{};
   std::string token{};
   std::string ca{};  // an absolute path; empty for the system's authorities
-};
+  std::string profile{};
+  std::string addressing_style{};  // "path", "virtual", "auto" or empty
+  bool allows_instance_role = false;
 
-// Behaves as getenv().
-using Environment = std::function<const char*(const char* name)>;
+  // The file has no names for the rest, which `complete_settings` finds.
+  CredentialSource credential_source{};
+  std::string added_ca{};  // trusted beside the system's authorities
+  std::string proxy{};
+  std::string no_proxy{};
+  bool uses_fips = false;
+  bool uses_dual_stack = false;
+};
 
 // Reads the text of a file of settings. Relative paths begin at `folder`.
 Result<Settings> parse_settings(std::string_view text, const std::string& folder);
-// Takes what the settings leave out from the variables AWS_*.
-void complete_settings(Settings& settings, const Environment& environment);
 
 inline bool is_url(std::string_view store) {
   return store.find("://") != std::string_view::npos;
+}
+
+inline bool is_s3_url(std::string_view store) {
+  return store.starts_with("s3://") || store.starts_with("S3://");
+}
+
+// Returns the end of the host names of AWS in a region.
+inline std::string aws_domain(const std::string& region) {
+  return region + (region.starts_with("cn-") ? ".amazonaws.com.cn" : ".amazonaws.com");
 }
 
 }  // namespace dqlite::extension::archive

@@ -1,23 +1,33 @@
 // The pure parts of the S3 client: URLs, signatures, HTTP responses and XML.
 #include <CppUTest/TestHarness.h>
 
+#include "extension/archive/store/credentials.h"
 #include "extension/archive/store/http_client.h"
 #include "extension/archive/store/s3_request.h"
 #include "extension/archive/store/store.h"
+#include "extension/archive/store/url.h"
 
 using namespace dqlite;
 using namespace dqlite::extension;
 
-TEST_GROUP(S3Request){
-    static std::string place_of(const char* store, const char* region = "", const char* endpoint = ""){
-        const Result<archive::Bucket> bucket = archive::bucket_of(
-            {.store = store, .endpoint = endpoint, .region = region, .id = "i", .secret = "s"});
-if (!bucket) return bucket.status().message();
-return (bucket->uses_tls ? "tls " : "plain ") + bucket->server.text() + " " + bucket->path + " " +
-       bucket->prefix;
+namespace {
+
+std::string place_in(archive::Settings settings) {
+  settings.id = settings.secret = "x";
+  const Result<archive::Bucket> bucket = archive::bucket_of(settings);
+  if (!bucket) return bucket.status().message();
+  const archive::Url& url = bucket->url;
+  return (url.uses_tls ? "tls " : "plain ") + url.server.text() + " " + url.path + " " + bucket->prefix;
 }
+
+std::string place_of(const char* store, const char* region = "", const char* endpoint = "",
+                     const char* style = "") {
+  return place_in({.store = store, .endpoint = endpoint, .region = region, .addressing_style = style});
 }
-;
+
+}  // namespace
+
+TEST_GROUP(S3Request){};
 
 TEST(S3Request, a_url_names_server_bucket_and_prefix) {
   STRCMP_EQUAL("tls s3.example.com:443 /b app/x/",
@@ -27,6 +37,18 @@ TEST(S3Request, a_url_names_server_bucket_and_prefix) {
   STRCMP_EQUAL("tls b.s3.us-east-1.amazonaws.com:443  app/", place_of("s3://b/app").c_str());
   STRCMP_EQUAL("tls s3.eu-central-1.amazonaws.com:443 /a.b ", place_of("s3://a.b", "eu-central-1").c_str());
   STRCMP_EQUAL("tls b.s3.cn-north-1.amazonaws.com.cn:443  ", place_of("s3://b/", "cn-north-1").c_str());
+}
+
+TEST(S3Request, the_addressing_style_puts_the_bucket_into_the_host_name_or_the_path) {
+  STRCMP_EQUAL("plain b.x:9 /v1 app/", place_of("s3://b/app", "", "http://x:9/v1/", "virtual").c_str());
+  STRCMP_EQUAL("tls b.x:443  app/x/", place_of("https://b.x/app/x", "", "", "virtual").c_str());
+  STRCMP_EQUAL("tls b.x:443  ", place_of("https://b.x", "", "", "virtual").c_str());
+  STRCMP_EQUAL("plain [::1]:9 /b ", place_of("s3://b", "", "http://[::1]:9", "virtual").c_str());
+  STRCMP_EQUAL("tls s3.us-east-1.amazonaws.com:443 /b ", place_of("s3://b", "", "", "path").c_str());
+  STRCMP_EQUAL("tls b.fly.storage.tigris.dev:443  ",
+               place_of("s3://b", "auto", "https://fly.storage.tigris.dev").c_str());
+  STRCMP_EQUAL("tls b.s3-fips.dualstack.us-east-1.amazonaws.com:443  ",
+               place_in({.store = "s3://b", .uses_fips = true, .uses_dual_stack = true}).c_str());
 }
 
 TEST(S3Request, a_malformed_setting_is_refused_and_not_repeated) {
@@ -44,15 +66,15 @@ TEST(S3Request, a_malformed_setting_is_refused_and_not_repeated) {
 
 // The example "GET Bucket (List Objects)" of AWS's manual of Signature Version 4.
 TEST(S3Request, the_signature_is_that_of_the_published_example) {
-  archive::Settings settings{.id = "AKIAIOSFODNN7EXAMPLE",
-                             .secret = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"};
-  const archive::Bucket bucket{.authority = "examplebucket.s3.amazonaws.com", .region = "us-east-1"};
+  archive::Credentials key{.id = "AKIAIOSFODNN7EXAMPLE",
+                           .secret = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"};
+  const archive::Bucket bucket{.url = {.authority = "examplebucket.s3.amazonaws.com"}, .region = "us-east-1"};
   std::string head =
-      archive::signed_head(settings, bucket, {"GET", "", {{"prefix", "J"}, {"max-keys", "2"}}}, 1369353600);
+      archive::signed_head(key, bucket, {"GET", "", {{"prefix", "J"}, {"max-keys", "2"}}}, 1369353600);
   CHECK(head.starts_with("GET /?max-keys=2&prefix=J HTTP/1.1\r\n"));
   CHECK(head.ends_with("Signature=34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7\r\n\r\n"));
-  settings.token = "t";
-  head = archive::signed_head(settings, bucket, {"PUT", "a b/$\xC3\xA4"}, 0);
+  key.token = "t";
+  head = archive::signed_head(key, bucket, {"PUT", "a b/$\xC3\xA4"}, 0);
   for (const char* part : {"PUT /a%20b/%24%C3%A4 ", "content-md5: 1B2M2Y8AsgTpgAmY7PhCfg==\r\n",
                            "content-length: 0\r\n", "x-amz-security-token: t\r\n", ";x-amz-security-token,"})
     STRCMP_CONTAINS(part, head.c_str());
@@ -151,4 +173,70 @@ TEST(S3Xml, an_error_shows_code_and_message_without_secrets) {
   while (words.size() < 10000) words += "word ";
   CHECK(archive::parse_s3_error("<Error><Message>" + words + "</Message></Error>", {}).message.size() < 400);
   CHECK(archive::parse_s3_error("<html>502</html>", {}).code.empty());
+}
+
+TEST(S3Xml, an_error_shows_arns_unless_they_contain_a_secret) {
+  const std::string role =
+      "arn:aws:sts::123456789012:assumed-role/" + std::string(64, 'r') + "/" + std::string(64, 's');
+  const std::string message =
+      "User: " + role +
+      " is not authorized to perform: s3:ListBucket on resource: \"arn:aws:s3:::" + std::string(63, 'b') +
+      "\" because no identity-based policy allows the s3:ListBucket action";
+  const auto shown = [](const std::string& text) {
+    return archive::parse_s3_error("<Error><Message>" + text + "</Message></Error>", {"hush"}).message;
+  };
+  STRCMP_EQUAL(message.c_str(), shown(message).c_str());
+  STRCMP_EQUAL("[hidden] [hidden]", shown(role + "hush " + role + ",Signature=0").c_str());
+}
+
+TEST(S3Xml, an_error_names_the_region_of_the_bucket) {
+  const char* moved =
+      "<Error><Endpoint>a-bucket-with-a-long-name.s3.eu-west-1.amazonaws.com</Endpoint></Error>";
+  STRCMP_EQUAL("eu-west-1", archive::parse_s3_error(moved, {}, "eu-west-1").region.c_str());
+  STRCMP_CONTAINS("s3.eu-west-1.", archive::parse_s3_error(moved, {}).region.c_str());
+  STRCMP_EQUAL("eu-west-1",
+               archive::parse_s3_error("<Error><Region>eu-west-1</Region></Error>", {}).region.c_str());
+  STRCMP_EQUAL("[hidden]", archive::parse_s3_error("", {"Hush"}, "Hush").region.c_str());
+}
+
+TEST_GROUP(S3Credentials){};
+
+TEST(S3Credentials, json_may_have_escapes_and_other_members) {
+  const Result<archive::Credentials> key = archive::parse_credentials_json(
+      R"({ "AccessKeyId" : "i", "Other": {"AccessKeyId": "no", "a": ["}\"", 1]}, "Version": 1, "Code": null,
+           "SecretAccessKey": "a\/b\u002Bc", "Token": "t", "Expiration": "1970-01-01T02:00:10.5+01:30" })");
+  STRCMP_EQUAL("i a/b+c t", (key->id + " " + key->secret + " " + key->token).c_str());
+  LONGS_EQUAL(1810, key->expires);
+}
+
+TEST(S3Credentials, an_incomplete_key_or_one_that_would_add_a_header_is_refused) {
+  for (const char* json :
+       {"", "<html>", R"({"AccessKeyId": "i"})", R"({"AccessKeyId": "i", "SecretAccessKey": "s")",
+        R"({"AccessKeyId": "i", "SecretAccessKey": "s", "Token": "t\u000aa:b"})", R"({"a": "\u)"})
+    CHECK(archive::parse_credentials_json(json).status().code() == Code::kRefused);
+  CHECK(!archive::parse_credentials_xml("<Credentials><AccessKeyId>i</AccessKeyId></Credentials>"));
+}
+
+TEST_GROUP(S3Proxy){};
+
+TEST(S3Proxy, a_proxy_may_lack_its_scheme_and_have_a_password) {
+  const auto parsed = [](const char* text) {
+    std::string credentials;
+    const Result<raft::net::Address> proxy = archive::parse_proxy(text, credentials);
+    return proxy ? proxy->text() + " " + credentials : proxy.status().message();
+  };
+  STRCMP_EQUAL("p:3128 ", parsed("p:3128").c_str());
+  STRCMP_EQUAL("p:80 u:a@/b@%", parsed("HTTP://u:a%40/b@%@p/").c_str());
+  for (const char* text : {"socks5://u:hush@p:1", "https://u:hush@p", "http://u:hush"})
+    CHECK(parsed(text).starts_with("HTTPS_PROXY must") && parsed(text).find("hush") == std::string::npos);
+}
+
+TEST(S3Proxy, no_proxy_lists_domains_addresses_and_networks) {
+  for (const char* list : {"*", "s3.example.com", "a, .EXAMPLE.com", "*.example.com,", "example.com:443"})
+    CHECK(archive::bypasses_proxy({"s3.Example.com", 443}, list));
+  for (const char* list : {"", ",.", "ample.com", "example.com:80", "s3.example", "0.0.0.0/0"})
+    CHECK(!archive::bypasses_proxy({"s3.example.com", 443}, list));
+  CHECK(archive::bypasses_proxy({"10.1.2.3", 1}, "10.0.0.0/15") &&
+        archive::bypasses_proxy({"::1", 1}, "::1"));
+  CHECK(!archive::bypasses_proxy({"10.1.2.3", 1}, "10.0.0.0/16,10.1.2.3/33,::/0,10.1.2.3/"));
 }

@@ -2,8 +2,6 @@
 
 #include <CppUTest/TestHarness.h>
 
-#include <map>
-
 using namespace dqlite;
 using namespace dqlite::extension;
 using namespace std::chrono_literals;
@@ -12,17 +10,6 @@ TEST_GROUP(ArchiveSettings){static archive::Settings parsed(const std::string& t
     const Result<archive::Settings> settings = archive::parse_settings(text, "/etc/app");
 STRCMP_EQUAL("", settings.status().message().c_str());
 return *settings;
-}
-static archive::Settings completed(const std::string& text) {
-  const std::map<std::string, const char*> variables{{"AWS_ACCESS_KEY_ID", "env-id"},
-                                                     {"AWS_SECRET_ACCESS_KEY", "env-secret\r"},
-                                                     {"AWS_SESSION_TOKEN", "env-token"},
-                                                     {"AWS_DEFAULT_REGION", "env-region"},
-                                                     {"AWS_ENDPOINT_URL", "http://127.0.0.1:1"}};
-  archive::Settings settings = parsed(text);
-  archive::complete_settings(
-      settings, [&](const char* name) { return variables.contains(name) ? variables.at(name) : nullptr; });
-  return settings;
 }
 }
 ;
@@ -79,6 +66,8 @@ TEST(ArchiveSettings, a_mistake_is_named_by_its_line_and_is_never_repeated) {
       {"keep=1.5d", "keep= must be"},
       {"keep=99999999999d", "keep= must be"},
       {"keep=", "keep= must be"},
+      {"addressing_style=hush", "addressing_style= must be"},
+      {"instance_role=hush", "instance_role= must be"},
       {std::string("i\0d\0=\0", 6), "UTF-16"}};
   for (const auto& [line, words] : mistakes) {
     const Status status = archive::parse_settings("store=x\n" + line, "/").status();
@@ -88,10 +77,9 @@ TEST(ArchiveSettings, a_mistake_is_named_by_its_line_and_is_never_repeated) {
   STRCMP_CONTAINS("store= is missing", archive::parse_settings("", "/").status().message().c_str());
 }
 
-TEST(ArchiveSettings, variables_fill_in_but_their_token_goes_only_with_their_id) {
-  archive::Settings all = completed("store=s3://b");
-  STRCMP_EQUAL("env-id env-secret env-token env-region http://127.0.0.1:1",
-               (all.id + " " + all.secret + " " + all.token + " " + all.region + " " + all.endpoint).c_str());
-  all = completed("store=s3://b\nid=i\nsecret=s\nregion=r");
-  STRCMP_EQUAL("i s  r", (all.id + " " + all.secret + " " + all.token + " " + all.region).c_str());
+TEST(ArchiveSettings, the_endpoint_of_s3_precedes_the_general_endpoint_in_any_order) {
+  for (const std::string lines :
+       {"endpoint=a", "AWS_ENDPOINT_URL=a", "AWS_ENDPOINT_URL_S3=a\nAWS_ENDPOINT_URL=b",
+        "AWS_ENDPOINT_URL=b\nendpoint=a"})
+    STRCMP_EQUAL("a", parsed("store=s3://b\n" + lines).endpoint.c_str());
 }
