@@ -1,13 +1,16 @@
-// Gives any bytes to the decoders of what an archive's store, its server and its file of settings contain.
+// Gives any bytes to the decoders of an archive: its objects, its servers' responses, and its settings.
 #include <cstdint>
 #include <cstdlib>
 
 #include "codec/archive_object.h"
 #include "extension/archive/format.h"
+#include "extension/archive/store/aws_environment.h"
+#include "extension/archive/store/credentials.h"
 #include "extension/archive/store/http_client.h"
 #include "extension/archive/store/s3_request.h"
 #include "extension/archive/store/settings.h"
 #include "extension/archive/store/store.h"
+#include "extension/archive/store/url.h"
 #include "extension/archive/utc_time.h"
 
 namespace {
@@ -52,7 +55,18 @@ void try_response(ByteView bytes) {
 void try_xml(std::string_view text) {
   (void)parse_listing_page(text);
   const S3Error error = parse_s3_error(text, {"hush"});
-  require((error.code + " " + error.message).find("hush") == std::string::npos);
+  require((error.code + " " + error.message + " " + error.region).find("hush") == std::string::npos);
+}
+
+void try_credentials(std::string_view text) {
+  for (const Result<Credentials>& key : {parse_credentials_json(text), parse_credentials_xml(text)})
+    require(!key || is_header_word(key->id + key->token));
+}
+
+void try_proxy(std::string_view text) {
+  std::string credentials;
+  require(parse_proxy(text, credentials).status().message().find("hush") == std::string::npos);
+  for (const char* host : {"a.b", "10.0.0.1", "::1"}) (void)bypasses_proxy({host, 443}, text);
 }
 
 void try_settings(std::string_view text) {
@@ -73,6 +87,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (*data == 'h') try_response(bytes);
   if (*data == 'x') try_xml(text);
   if (*data == 's') try_settings(text);
+  if (*data == 'c') try_credentials(text);
+  if (*data == 'u') try_proxy(text);
+  if (*data == 'a') (void)parse_aws_file(text);
   if (const auto name = *data == 'n' ? parse_name(text) : std::nullopt)
     require(name_of(name->cluster, name->object) == text);
   if (const auto time = *data == 't' ? parse_time(text) : std::nullopt) (void)time_text(*time);
