@@ -1,15 +1,20 @@
-"""S3 servers on loopback: MinIO and rclone with TLS, and a mock that can fail.
+"""S3 servers on loopback: MinIO and rclone with TLS, a mock that can fail, and a proxy.
 
 The real servers are looked for in $DQLITE_S3_SERVERS/bin, or in build/s3/bin, where .ci/run installs them. Each server has
 the bucket "bucket", and `settings()` returns the text of a file of settings for it.
+
+The import removes the cloud settings of this machine from the environment, so that no test reaches another host.
 """
 
+import collections
 import hashlib
 import hmac
 import http.client
 import http.server
 import os
 import pathlib
+import select
+import socket
 import ssl
 import subprocess
 import threading
@@ -25,6 +30,11 @@ PROGRAMS = pathlib.Path(os.environ.get("DQLITE_S3_SERVERS", REPOSITORY / "build"
 ID, SECRET = "IDOFTHETEST", "secret/of+the-test"
 needs_real_servers = unittest.skipUnless(all((PROGRAMS / each).exists() for each in ("minio", "rclone")),
                                          f"MinIO and rclone are not in {PROGRAMS}; .ci/run installs them")
+Request = collections.namedtuple("Request", "method path headers body")
+
+for variable in [name for name in os.environ if name.startswith("AWS_") or name.upper() in ("HTTPS_PROXY", "NO_PROXY")]:
+    del os.environ[variable]
+os.environ.update(AWS_CONFIG_FILE=os.devnull, AWS_SHARED_CREDENTIALS_FILE=os.devnull)
 
 
 def make_certificate(folder):
@@ -115,12 +125,29 @@ class MockHandler(http.server.BaseHTTPRequestHandler):
         echo = escape(f"{self.headers['authorization']} {self.headers['x-amz-security-token']} {SECRET}")
         self.answer(status, f"<Error><Code>{code}</Code><Message>Refused: {echo}</Message><Request>{echo}</Request></Error>".encode())
 
+    def tunnel(self):
+        self.close_connection = True
+        host, _, port = self.path.rpartition(":")
+        if host != "127.0.0.1":
+            return self.answer(403)
+        with socket.create_connection((host, int(port))) as server:
+            self.wfile.write(b"HTTP/1.1 200 Connection established\r\n\r\n")
+            other = {server: self.connection, self.connection: server}
+            while data := (ready := select.select(list(other), [], [])[0][0]).recv(65536):
+                other[ready].sendall(data)
+
     def serve(self):
         mock, url, fault = self.server, urllib.parse.urlsplit(self.path), self.server.fault
         key, query = url.path.removeprefix("/bucket/"), dict(urllib.parse.parse_qsl(url.query))
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
         mock.requests.append((self.command, fault))
-        if fault == "hang":
+        request = Request(self.command, self.path, self.headers, body)
+        mock.received.append(request)
+        if answer := mock.intercept(request):
+            self.answer(answer[0], answer[1].encode())
+        elif self.command == "CONNECT":
+            self.tunnel()
+        elif fault == "hang":
             self.rfile.read()
             self.close_connection = True
         elif fault == "refuse":
@@ -144,13 +171,14 @@ class MockHandler(http.server.BaseHTTPRequestHandler):
         else:
             self.refuse(404, "NoSuchKey")
 
-    do_GET = do_PUT = do_DELETE = serve
+    do_GET = do_PUT = do_DELETE = do_POST = do_CONNECT = serve
 
 
 class MockServer(Server, http.server.ThreadingHTTPServer):
     """Keeps `objects` in memory, and checks no signature. `requests` has the method and the fault of each request.
 
     `fault` is None, "hang", "refuse", "full", or "lose", which stores an object and does not answer.
+    `received` has each Request, and `intercept(request)` may answer it with a status and a text. The mock is also a proxy.
     """
 
     request_queue_size = 64
@@ -165,6 +193,7 @@ class MockServer(Server, http.server.ThreadingHTTPServer):
             context.load_cert_chain(certificate, certificate.with_name("private.key"))
             self.socket = context.wrap_socket(self.socket, server_side=True)
         self.objects, self.requests, self.fault = {}, [], None
+        self.received, self.intercept = [], lambda request: None
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
     def handle_error(self, *_):
