@@ -27,6 +27,7 @@
 #include "codec/base/status.h"
 #include "codec/base/thread.h"
 #include "codec/base/utf8.h"
+#include "codec/base/worker.h"
 
 namespace dqlite::base {
 namespace {
@@ -337,6 +338,19 @@ void flush_events(Deadline deadline, bool with_counts) noexcept {
     if (is_logging()) event_queue.get().flush(deadline, with_counts);
   } catch (const std::exception&) {
     // Without memory the counts are lost.
+  }
+}
+
+// Another thread writes, because a full pipe blocks and a closed pipe raises SIGPIPE.
+void print_error(const std::string& text, Deadline deadline) noexcept {
+  try {
+    if (const std::string* log = event_destination.load(); log != nullptr && *log == "stderr") return;
+    const std::array lines{EventLine{std::chrono::system_clock::now(), Level::kError, "dqlite: " + text}};
+    run_detached("dqlite-events", [lines] {
+      (void)write_to_stream(STDERR_FILENO, lines);
+    }).wait_until(deadline);
+  } catch (const std::exception&) {
+    // Without memory or a thread the line is lost.
   }
 }
 

@@ -42,6 +42,9 @@ void log_event(Level level, std::string_view words, std::initializer_list<Field>
 // Waits until the lines so far are written. `with_counts`: also the counts of repeated ones, as at the end of
 // the process.
 void flush_events(Deadline deadline, bool with_counts = false) noexcept;
+// Writes an error to standard error unless the event log goes there, even while that log is off. Waits until `deadline`
+// at most. Only for a loss that the application can no longer ask about.
+void print_error(const std::string& text, Deadline deadline) noexcept;
 // Returns why the last lines could not be written, or an empty text.
 std::string event_log_trouble();
 
