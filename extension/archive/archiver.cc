@@ -14,6 +14,9 @@ constexpr std::chrono::milliseconds kLongestStep{1000};
 constexpr std::chrono::milliseconds kRequestCheck{50};  // how soon a request notices that it is cancelled
 constexpr std::chrono::milliseconds kEndTime{300};
 constexpr std::chrono::seconds kCatchUpTime{5};
+// These two limit how long a store that fails delays an exit.
+constexpr int kFlushAttempts = 3;
+constexpr std::chrono::milliseconds kFlushPause{500};
 
 }  // namespace
 
@@ -63,9 +66,21 @@ Result<raft::Index> Archiver::ask_writer(bool checks_store, raft::Index wanted, 
   return Status(Code::kNoQuorum, "cannot archive now: this node is still applying transactions");
 }
 
-void Archiver::flush(Deadline deadline) {
-  if (source_.newest_change() > state().index)
-    (void)request(false, [deadline] { return Clock::now() >= deadline; });
+// While the index is 0, the node may not know its newest change yet.
+Status Archiver::flush(Deadline began) {
+  if (state().index != 0 && !is_behind()) return Status::ok();
+  const auto end = [&] { return began + exit_wait_.load(); };
+  for (int failures = 0; Clock::now() < end();) {
+    Status status = request(false, [&] { return Clock::now() >= end(); }).status();
+    if (!status && Clock::now() >= end()) break;
+    const bool is_catching_up = status.code() == Code::kNoQuorum;
+    if (status || is_stopping_ || (!is_catching_up && ++failures == kFlushAttempts)) return status;
+    std::this_thread::sleep_until(
+        std::min(end(), Clock::now() + (is_catching_up ? kRequestCheck : kFlushPause)));
+  }
+  const std::string problem = state().problem;
+  return {Code::kTimeout, "the time of exit_wait= in the archive's settings was too short" +
+                              (problem.empty() ? "" : " (" + problem + ")")};
 }
 
 void Archiver::run() {
@@ -92,6 +107,7 @@ void Archiver::write_until_stopped() {
       monitor_.set_settings_problem(opened.status().in("nothing is archived").message());
       objects = opened ? std::move(*opened) : nullptr;
       if (opened) writer.use(objects);
+      if (opened) exit_wait_ = objects->settings().exit_wait;
       if (!opened) writer.abandon_base();
       if (!opened && open) monitor_.answer(open->number, opened.status());
     }

@@ -12,6 +12,7 @@
 #include "codec/base/worker.h"
 #include "extension/archive/archive_monitor.h"
 #include "extension/archive/log_source.h"
+#include "extension/archive/store/settings.h"
 #include "extension/archive/store/store.h"
 #include "raft/loop/completion.h"
 
@@ -32,8 +33,11 @@ class Archiver {
   [[nodiscard]] raft::Index hold_after() const { return monitor_.hold_after(); }
   // Checks the store, and writes all that this node has applied and the store lacks. Returns the last archived entry.
   Result<raft::Index> archive_now(const Cancel& is_cancelled) { return request(true, is_cancelled); }
-  // Writes the transactions that are not archived yet, as far as `deadline` allows.
-  void flush(Deadline deadline);
+  // Waits for the node to catch up, and writes the transactions that are not archived yet. Gives up when
+  // Settings::exit_wait has passed since `began`, or after a few failures of the store.
+  Status flush(Deadline began);
+  // True if the node has applied a transaction that is not known to be archived. Never blocks.
+  bool is_behind() { return source_.newest_change() > state().index; }
   // Cancels what is under way. `join` waits until the thread has ended, which a hung disk may delay.
   void stop();
   void join();
@@ -51,6 +55,7 @@ class Archiver {
   LogSource& source_;
   ArchiveMonitor monitor_;
   std::atomic<bool> is_stopping_{false};
+  std::atomic<std::chrono::milliseconds> exit_wait_{Settings().exit_wait};
   base::Wakeup wakeup_;
   raft::Completion<bool> ended_;
   std::thread thread_;

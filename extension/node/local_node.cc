@@ -31,6 +31,7 @@ using std::chrono::milliseconds;
 constexpr std::chrono::seconds kUndoTime{5};
 // A replay that takes longer makes checkpoints, whatever guests still read.
 constexpr std::chrono::seconds kLongestReplay{10};
+constexpr milliseconds kPrintTime{250};
 
 Status shut_down_status() {
   return {Code::kUnknown, "the node was shut down by dqlite_stop() or by process exit"};
@@ -453,13 +454,41 @@ Result<std::string> LocalNode::recover(bool force, Deadline deadline) {
   return opened ? text : opened;
 }
 
-void LocalNode::flush_archive(Deadline deadline) {
-  if (archive_ && consensus_->node_state() != raft::NodeState::kFollower) archiver()->flush(deadline);
+// A host that resigns continues as a guest. A member of several cannot catch up without a leader.
+bool LocalNode::must_flush_archive() {
+  if (!archive_ || access_->successor() != nullptr) return false;
+  const raft::NodeState state = consensus_->node_state();
+  if (state == raft::NodeState::kLeader) return true;
+  const bool is_leaderless = state == raft::NodeState::kLeaderless;
+  if (members() == vfs::Members::kAlone) return is_leaderless || state == raft::NodeState::kPoisoned;
+  return is_leaderless && consensus_->is_caught_up() && !consensus_->is_spare() &&
+         databases_->applier().applied_point().index != 0;
+}
+
+void LocalNode::flush_archive(ArchiveFlush& flush) {
+  if (!must_flush_archive()) return flush.outcome.reset();
+  if (flush.outcome && !flush.outcome->is_ok()) return;
+  const Deadline began = Clock::now() - flush.waited;
+  const bool has_failed = consensus_->node_state() == raft::NodeState::kPoisoned;
+  flush.outcome = has_failed ? Status(Code::kPoisoned, consensus_->status().fault) : archiver()->flush(began);
+  flush.waited = Clock::now() - began;
+}
+
+void LocalNode::end_archive(const ArchiveFlush& flush, bool has_successor) {
+  if (archive_) archiver()->stop();
+  if (!flush.outcome || (flush.outcome->is_ok() && has_successor)) return;
+  if (consensus_->is_caught_up() && !archiver()->is_behind()) return;
+  const std::string message =
+      "the archive may lack the last transactions of " + directory() + ": " +
+      (flush.outcome->is_ok() ? "they were committed while the node was stopping"
+                              : flush.outcome->message()) +
+      "; keep that directory, and run its node until SELECT dqlite_archive_now() succeeds";
+  base::queue_log(message, base::Level::kError);
+  base::print_error(message, Clock::now() + kPrintTime);
 }
 
 bool LocalNode::begin_stop() {
   if (stopped_.exchange(true)) return false;
-  if (archive_) archiver()->stop();
   state_machine_->expect_stop();
   founding_restore_->cancel();
   return true;

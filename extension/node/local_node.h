@@ -128,8 +128,16 @@ class LocalNode {
   // leadership transfer if another member should lead.
   void check_health();
 
-  // Archives what no other member will. Called before a stop, while the node still serves.
-  void flush_archive(Deadline deadline);
+  // The calls of `flush_archive` in one stop share this object, and so the archive's exit_wait=.
+  struct ArchiveFlush {
+    Clock::duration waited{};
+    std::optional<Status> outcome{};  // unset if the node has no archive, or leaves it to another member
+  };
+  // Archives what no other member will, unless an earlier call has failed. Called while the consensus runs.
+  void flush_archive(ArchiveFlush& flush);
+  // Stops the archiver, and reports unarchived transactions on standard error. Called after `begin_stop`. If a guest
+  // takes over, the transactions after a successful flush are left to that guest.
+  void end_archive(const ArchiveFlush& flush, bool has_successor);
   // A node stops in three steps. First `begin_stop`, which returns false if it was called before.
   bool begin_stop();
   // Then one of these two stops the consensus, and fails all waiting calls. The last process also hands leadership
@@ -157,6 +165,7 @@ class LocalNode {
   Status prepare_file(const std::string& name);
   Status await_record(const std::string& name);
   vfs::Members members();
+  bool must_flush_archive();
   void drop_deleted_at_exit(Deadline deadline);
   Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
   // Joins the cluster of `join`, or tells a member where to find the others.

@@ -126,7 +126,7 @@ void stop_each(const std::vector<std::shared_ptr<NodeEntry>>& entries, Deadline 
   const std::vector<NodeServer*> servers = servers_in(entries);
   for (NodeServer* server : servers) server->gateway().freeze();
   int left = static_cast<int>(servers.size());
-  for (NodeServer* server : servers) server->stop(part_of_time(deadline, 1, left--));
+  for (NodeServer* server : servers) deadline += server->stop(part_of_time(deadline, 1, left--));
 }
 
 constexpr std::chrono::seconds kSweepInterval{1};

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <future>
+#include <list>
 #include <system_error>
 
 #include "codec/base/memory_retry.h"
@@ -130,22 +131,39 @@ void NodeServer::consider_resigning() noexcept {
   }
 }
 
-void NodeServer::stop(Deadline deadline) {
-  node_.flush_archive(part_of_time(deadline, 1, 4));
-  if (!node_.begin_stop()) return;
-  stop_sharing(deadline);
+// The node still serves during the first flush. That flush is needed even if a guest takes over, because the guest may be
+// killed next, as when a container ends.
+Clock::duration NodeServer::stop(Deadline deadline) {
+  LocalNode::ArchiveFlush flush;
+  if (!node_.is_stopped()) node_.flush_archive(flush);
+  if (!node_.begin_stop()) return flush.waited;
+  stop_sharing(deadline + flush.waited);
   // The list of guests is read after the listener is closed: see HostWatcher::is_left_to_this_process.
   // Without its directory the node makes no checkpoint, because the paths of its files may be another node's.
   if (!node_.has_original_directory() || has_guests(node_.node_directory(), Rank::kUnable)) {
-    node_.stop_for_successor(deadline);
+    node_.end_archive(flush, true);
+    node_.stop_for_successor(deadline + flush.waited);
   } else {
-    GuestListener::remove(node_.node_directory());
-    node_.stop_as_last(deadline);
+    stop_as_last(deadline, flush);
   }
+  deadline += flush.waited;
   http_.stop();  // its port is free before the directory is
   release_locks(deadline);
   // The gateway stops last, so that it can name another member to clients for as long as possible.
   gateway_.stop(deadline);
+  return flush.waited;
+}
+
+// The second flush archives what was committed since the first began. The write locks keep other threads of this process
+// from committing more.
+void NodeServer::stop_as_last(Deadline deadline, LocalNode::ArchiveFlush& flush) {
+  std::list<vfs::LeasedLock> locks;
+  if (flush.outcome && flush.outcome->is_ok() && node_.access().leads_here())
+    (void)node_.lease_server().hold_write_locks(locks, part_of_time(deadline + flush.waited, 1, 8));
+  node_.flush_archive(flush);
+  node_.end_archive(flush, false);
+  GuestListener::remove(node_.node_directory());
+  node_.stop_as_last(deadline + flush.waited);
 }
 
 // The links are closed before the consensus stops, so that no guest mistakes that for the answer to its request.

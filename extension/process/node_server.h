@@ -43,7 +43,8 @@ class NodeServer {
 
   // Stops the node in this process by `deadline`: lets transactions of other processes finish, stops the
   // consensus, unlocks the directory, and sends clients to other members. Does nothing when called again.
-  void stop(Deadline deadline);
+  // The wait for the archive postpones `deadline`. Returns the length of that wait.
+  Clock::duration stop(Deadline deadline);
   // True if `stop` has succeeded, and no thread that it or a resignation has started uses this object any more.
   [[nodiscard]] bool has_ended() const { return is_released_ && !is_resigning_; }
   // Closes the node's descriptors in a forked child. Takes no lock.
@@ -60,6 +61,7 @@ class NodeServer {
   void each_second();
   void consider_resigning() noexcept;
   void stop_sharing(Deadline deadline);
+  void stop_as_last(Deadline deadline, LocalNode::ArchiveFlush& flush);
   void release_locks(Deadline deadline);
 
   const Resigner resigner_;

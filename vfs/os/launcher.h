@@ -1,5 +1,5 @@
 // The extension's side of dqlite-preload.so (extension/launcher), which is in the process if dqlite-run started it.
-// Without that library, the reports do nothing: the extension itself never writes to standard error. Any thread.
+// Without that library, the reports do nothing. Any thread.
 #pragma once
 
 #include <string>

@@ -45,7 +45,7 @@ class WritingTest(ArchiveTest):
             return self.try_restore(state.position)[0]
 
         for stop in (lambda node: None, lambda node: node.sql("SELECT dqlite_stop()")):
-            self.wait(lambda: is_archived_by(stop), "the last piece")  # a node does not wait for a slow disk
+            self.assertTrue(is_archived_by(stop))
             self.check_whole()
 
     def test_a_request_waits_for_the_first_entry_after_a_restart(self):
@@ -71,7 +71,7 @@ class WritingTest(ArchiveTest):
                 self.write(node, 2_000_000)
                 node.sql("DELETE FROM t")
                 node.sql("SELECT dqlite_checkpoint()")
-            self.end("n1")
+            self.nodes.pop("n1").end_unarchived()
             node = self.open("n1")
         last = self.write(node)
         self.faults("n1").heal()

@@ -176,7 +176,7 @@ class MockTest(BucketTest):
             self.wait_for_problem(words)
             shown += map(str, self.node.sql("SELECT value FROM dqlite_status"))
             shown += (fetch(address, path)[1] for path in ("/", "/status", "/metrics"))
-        self.node.end()
+        shown.append(self.node.end_unarchived())
         self.assertIn("AccessDenied", (self.directory / "events.log").read_text())
         self.check_no_secret("\n".join([*shown, (self.directory / "events.log").read_text()]))
         self.assertEqual([], [path for path in self.node_directory.rglob("*") if path.is_file() and SECRET.encode() in path.read_bytes()])
@@ -193,19 +193,19 @@ class MockTest(BucketTest):
         self.assertEqual([str(row) for row in self.node.rows()], self.restored())
 
     def test_a_store_that_hangs_holds_up_no_commit_no_interrupt_and_no_stop(self):
-        self.begin("&log=events.log")
+        self.begin("&log=events.log", exit_wait="200ms")
         self.node.do("node.create_function('interrupt_soon', 0, lambda: threading.Timer(0.2, node.interrupt).start())")
         self.server.fault = "hang"
         self.wait_for_request(lambda: self.node.insert(2))
         self.node.insert(3)
         for statement in ("SELECT dqlite_archive_now()", "SELECT dqlite_restore('never.db', 'latest', 'settings')"):
             self.assertIn("interrupted", self.node.fails(f"sql({statement + ' WHERE interrupt_soon() IS NULL'!r})")[1])
-        self.node.sql("SELECT dqlite_stop()")
-        self.node.end()
+        self.node.tell("sql('SELECT dqlite_stop()')")
+        self.node.end_unarchived()
         self.wait_for_request(lambda: setattr(self, "node", self.enter(URI + "&log=events.log")))
         self.node.insert(4)
-        self.node.end()
-        self.assertNotIn("timed out", (self.directory / "events.log").read_text())  # nothing has waited for the store
+        self.node.end_unarchived()
+        self.assertNotIn("timed out", (self.directory / "events.log").read_text())  # no request was waited for
         self.server.fault = None
         self.node = self.enter()
         self.archive(5)

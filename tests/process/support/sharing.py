@@ -94,6 +94,13 @@ class Program:
         self.process.stdin.close()
         assert (self.process.stdout.read(), self.process.wait(TIMEOUT_S)) == ("", 0)
 
+    def end_unarchived(self):
+        """Like `end`, for a host whose store fails."""
+        self.process.stdin.close()
+        said = self.process.stdout.read()
+        assert self.process.wait(TIMEOUT_S) == 0 and "the archive may lack" in said, said
+        return said
+
     def kill(self):
         self.process.kill()
         self.process.wait()
