@@ -1,7 +1,8 @@
 // dqlite-run: starts a program, whose databases are then replicated without a change in it; or runs a node alone.
 //
 // It sets the variables of vfs/options/environment.h, lets the dynamic linker load dqlite-preload.so into the program
-// and its children, and becomes the program. With --serve it stays the program's parent instead (node_process.h).
+// and its children, and becomes the program. With --serve or an archive it stays the program's parent instead
+// (node_process.h).
 #include <unistd.h>
 
 #include <cerrno>
@@ -40,6 +41,7 @@ constexpr const char* kHelp =
     "\n"
     "Without a program, only the node runs, until SIGTERM. A new node without --join then creates a cluster.\n"
     "With --serve, the node runs for as long as the program does, whether or not the program opens the database.\n"
+    "With --archive, the node also runs in its own process, and archives the last transactions after the program ends.\n"
     "\n"
     "A program whose own SQLite cannot be reached is not started, unless --allow-unreplicated is given.\n"
     "--check reports whether the SQLite in a program or a library can be reached, and runs nothing.\n"
@@ -172,6 +174,20 @@ Status admit(const launcher::Reachability& found) {
   return Status::ok();
 }
 
+// With an archive the node must outlive the program, which a signal or _exit() may end at any time. That node opens no
+// database, because a program may take a missing file as the sign of its first start.
+Status maybe_run_node_beside(const Options& options, const std::string& extension, launcher::Reach reach) {
+  if (options.serves) return launcher::run_node_beside(options.database, extension, true);
+  if (!launcher::has_archive() || reach == launcher::Reach::kUnreachable) return Status::ok();
+  const Status found = launcher::open_system_sqlite().status();
+  if (found)
+    return launcher::run_node_beside(vfs::without_links(options.database).remove_filename(), extension,
+                                     false);
+  std::cerr << "dqlite-run: warning: the last transactions are archived only if the program calls exit(): "
+            << found.message() << "\n";
+  return Status::ok();
+}
+
 // Returns only if the program cannot be run.
 int become(const std::vector<std::string>& program) {
   std::vector<char*> arguments;
@@ -216,10 +232,8 @@ int run(const std::vector<std::string>& words) {
   const launcher::Reachability reach =
       launcher::reachability_of(launcher::executable_of(options->program[0]));
   if (const Status admitted = admit(reach); !admitted) return fail(1, admitted.message());
-  if (options->serves) {
-    if (const Status run = launcher::run_node_beside(options->database, extension); !run)
-      return fail(1, run.message());
-  }
+  if (const Status started = maybe_run_node_beside(*options, extension, reach.reach); !started)
+    return fail(1, started.message());
   if (!reach.accepts_preload) return become(options->program);
   if (const Status set = preload(*preloaded); !set) return fail(1, set.message());
   ::setenv("DQLITE_WATCHED", vfs::without_links(options->database).c_str(), 1);

@@ -35,10 +35,15 @@ Result<std::string> find_library(const std::string& name) {
                 "cannot find " + name + " in " + here.string() + "; install this program with its libraries");
 }
 
-Result<void*> load_system_sqlite(const std::string& extension) {
+Result<void*> open_system_sqlite() {
   void* library = ::dlopen("libsqlite3.so.0", RTLD_NOW);
   if (library == nullptr)
     return Status(Code::kNotFound, "cannot load libsqlite3.so.0; install SQLite (on Debian: libsqlite3-0)");
+  return library;
+}
+
+Result<void*> load_system_sqlite(const std::string& extension) {
+  DQLITE_TRY_VALUE(void* const library, open_system_sqlite());
   std::array<char, 1024> reason{};
   if (load_extension_with(routines_of_library(library), extension.c_str(), reason.data(), reason.size()) != 0)
     return library;

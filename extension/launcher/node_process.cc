@@ -60,7 +60,8 @@ void fill_standard_streams() {
 
 // --- the supervisor of --serve ---
 
-// A node needs a few seconds at most. This limit is for one that is stopped, or whose disk hangs.
+// A node needs a few seconds at most. This limit is for one that is stopped, or whose disk hangs. It does not apply with
+// an archive, whose exit_wait= may be longer.
 constexpr int kNodeExitMs = 30000;
 // Shells report a program that a signal has ended with this plus its number.
 constexpr int kSignalExitBase = 128;
@@ -114,7 +115,7 @@ int wait_for_program(pid_t program, const sigset_t& signals) {
 }
 
 Status cannot_supervise() {
-  return {Code::kFull, std::string("--serve: cannot start a second process: ") + std::strerror(errno)};
+  return {Code::kFull, std::string("cannot start a second process: ") + std::strerror(errno)};
 }
 
 // False if a service manager has started this process. It must be able to address the program itself, and it waits
@@ -151,7 +152,7 @@ Result<int> fork_under_supervisor() {
   give_up_descriptors({node_pipe[0]});
   const int status = wait_for_program(program, signals);
   pollfd node_exit{node_pipe[0], POLLIN, 0};
-  while (::poll(&node_exit, 1, kNodeExitMs) < 0 && errno == EINTR) {
+  while (::poll(&node_exit, 1, has_archive() ? -1 : kNodeExitMs) < 0 && errno == EINTR) {
   }
   exit_like(status);
 }
@@ -163,6 +164,7 @@ constexpr std::string_view kSqliteHeader = "SQLite format 3";
 // The outcome of the open is never destroyed, since its thread may outlive run_node().
 std::string& open_failure = *new std::string;
 std::atomic<bool> has_failed{false};
+std::atomic<bool> has_program_ended{false};
 
 // Blocks the signals that end the node, so that sigwait() gets them. One that is ignored, as under nohup,
 // stays so.
@@ -220,14 +222,14 @@ bool start_directory(void* library, void* handle, const std::string& directory, 
 }
 
 // Starts the node. A failure goes to `open_failure`, and ends the wait for a signal.
-void open_database(void* library, const std::string& database, bool founds, int opened) {
+void open_database(void* library, const std::string& database, bool founds, int opened, bool reports_start) {
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
   const bool is_file = vfs::without_links(database).has_filename();
   void* handle = nullptr;
   const bool is_open = open(is_file ? database.c_str() : ":memory:", &handle) == 0;
   if (is_open && (is_file ? !founds || found_if_new(library, handle)
                           : start_directory(library, handle, database, founds))) {
-    std::cerr << "dqlite-run: the node of " + database + " is running\n";
+    if (reports_start) std::cerr << "dqlite-run: the node of " + database + " is running\n";
     if (opened >= 0) (void)!::write(opened, "", 1);
     // If another process runs the node, this one is next. The signals stay with sigwait().
     if (is_file) run_sql(library, handle, "SELECT dqlite_serve()");
@@ -246,11 +248,13 @@ void end_with(pid_t program) {
   pollfd end{static_cast<int>(::syscall(SYS_pidfd_open, program, 0)), POLLIN, 0};
   while (::poll(&end, 1, kPollMs) <= 0 && (::kill(program, 0) == 0 || errno == EPERM)) {
   }
+  has_program_ended = true;
   ::kill(::getpid(), SIGTERM);
 }
 
 // Waits until the node's open has returned. Returns false if it has failed: the pipe `opened` then ends without a
-// byte. A new node may wait long for the other machines, so after a second it is enough that its files exist.
+// byte. A new node may wait long for the other machines, so after a second it is enough that its files exist. With
+// an archive that is not enough, because a restore may be under way, and may still be refused.
 bool wait_for_open(int opened, const std::filesystem::path& database) {
   constexpr int kStepMs = 20;
   constexpr int kLeastSteps = 50;
@@ -258,45 +262,53 @@ bool wait_for_open(int opened, const std::filesystem::path& database) {
   pollfd end{opened, POLLIN, 0};
   std::error_code ignored;
   for (int step = 0; ::poll(&end, 1, kStepMs) <= 0; step++) {
-    if (step >= kLeastSteps && std::filesystem::exists(needed, ignored)) return true;
+    if (step >= kLeastSteps && !has_archive() && std::filesystem::exists(needed, ignored)) return true;
   }
   return (end.revents & POLLIN) != 0;
 }
 
 // `program`: the process with which the node stops, or 0. `opened`: a descriptor that gets a byte when the node runs,
 // or -1.
-Status serve(const std::string& database, const std::string& extension, pid_t program, int opened) {
+Status serve(const std::string& database, const std::string& extension, pid_t program, int opened,
+             bool reports_start) {
   DQLITE_TRY_VALUE(void* const library, load_system_sqlite(extension));
 
   // The open has its own thread: it may wait long for the other machines, and a signal must end that, too.
   const sigset_t ends = block_ending_signals();
-  std::thread(open_database, library, database, program == 0, opened).detach();
+  std::thread(open_database, library, database, program == 0, opened, reports_start).detach();
   if (program != 0) std::thread(end_with, program).detach();
-  int signal = 0;
-  sigwait(&ends, &signal);
+  // A service manager signals all processes at once, and the program's last transactions must still be archived.
+  const bool outlives_program = program != 0 && has_archive();
+  siginfo_t signal{};
+  while (::sigwaitinfo(&ends, &signal) < 0 || (outlives_program && !has_failed && !has_program_ended)) {
+  }
   if (!has_failed) return Status::ok();
   return {Code::kRefused, open_failure.empty() ? "cannot open " + database : open_failure};
 }
 
 }  // namespace
 
-Status run_node(const std::string& database, const std::string& extension) {
-  return serve(database, extension, 0, -1);
+bool has_archive() {
+  const std::string location = vfs::settings_in(environ)["archive"];
+  return !location.empty() && !vfs::means_off(vfs::lower_case(location));
 }
 
-Status run_node_beside(const std::string& database, const std::string& extension) {
+Status run_node(const std::string& database, const std::string& extension) {
+  return serve(database, extension, 0, -1, true);
+}
+
+Status run_node_beside(const std::string& database, const std::string& extension, bool reports_start) {
   fill_standard_streams();
   DQLITE_TRY_VALUE(const int held, needs_supervisor() ? fork_under_supervisor() : Result<int>(-1));
   const pid_t program = ::getpid();
   int opened[2];
-  if (::pipe2(opened, O_CLOEXEC) != 0)
-    return {Code::kFull, "--serve: cannot create a pipe: too many open files"};
+  if (::pipe2(opened, O_CLOEXEC) != 0) return {Code::kFull, "cannot create a pipe: too many open files"};
   const pid_t between = ::fork();
   if (between == 0) {
     if (const pid_t node = ::fork(); node != 0) ::_exit(node < 0 ? 1 : 0);
     ::setsid();                                         // Ctrl-C is for the program, which may continue
     give_up_descriptors({held, opened[0], opened[1]});  // with a reader, a late write raises no SIGPIPE
-    if (const Status ended = serve(database, extension, program, opened[1]); !ended)
+    if (const Status ended = serve(database, extension, program, opened[1], reports_start); !ended)
       std::cerr << "dqlite-run: " + ended.message() + "\n";
     // Exits with 0 even after a failure, because process 1 reaps this one and may mistake it for its own worker.
     std::exit(0);
@@ -304,10 +316,9 @@ Status run_node_beside(const std::string& database, const std::string& extension
   ::close(opened[1]);
   int outcome = 0;
   if (between > 0) ::waitpid(between, &outcome, 0);
-  if (between < 0 || outcome != 0)
-    return {Code::kFull, "--serve: cannot start the node process: fork() failed"};
+  if (between < 0 || outcome != 0) return {Code::kFull, "cannot start the node process: fork() failed"};
   if (wait_for_open(opened[0], vfs::without_links(database))) return Status::ok();
-  return {Code::kRefused, "--serve: the program was not started because the node failed to start"};
+  return {Code::kRefused, "the program was not started because the node failed to start"};
 }
 
 }  // namespace dqlite::launcher

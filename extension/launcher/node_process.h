@@ -11,13 +11,15 @@ namespace dqlite::launcher {
 // SIGHUP. The node shuts down cleanly with exit().
 Status run_node(const std::string& database, const std::string& extension);
 // Starts a process that does the same until this one exits. Returns when it has opened the node, or after a
-// second if the database file exists by then. It founds no cluster, and is no child of this one: the program must
-// not meet a child that it has not made.
+// second if the database file exists by then and there is no archive. It founds no cluster, and is no child of this
+// one: the program must not meet a child that it has not made.
 //
 // Unless a service manager has started this process, the function returns in a child, which is to become the program.
 // dqlite-run stays its parent, and exits only after the node.
 // When the first process of a container exits, Linux kills all others. If that process were the program, or a small
 // init that waits for the program, the node would get no time to hand over and to write its checkpoint.
-Status run_node_beside(const std::string& database, const std::string& extension);
+Status run_node_beside(const std::string& database, const std::string& extension, bool reports_start);
+// True if the environment names an archive.
+bool has_archive();
 
 }  // namespace dqlite::launcher

@@ -112,10 +112,12 @@ class FunctionTest(ArchivingTest, WebTest):
 
     def test_dqlite_run_makes_the_location_absolute(self):
         def run(location):
-            return subprocess.run([EXTENSION.with_name("dqlite-run"), "--database", "n1/app.db", "--archive", location, "--restore", "latest",
-                                   "--", "printenv", "DQLITE_ARCHIVE", "DQLITE_RESTORE"], cwd=self.directory, capture_output=True, text=True)
+            # A new node with restore=none sends no request before its first write.
+            variables = {"AWS_ENDPOINT_URL": "http://127.0.0.1:1", "AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b", "PATH": "/usr/bin:/bin"}
+            return subprocess.run([EXTENSION.with_name("dqlite-run"), "--database", "n1/app.db", "--archive", location, "--restore", "none", "--",
+                                   "printenv", "DQLITE_ARCHIVE", "DQLITE_RESTORE"], cwd=self.directory, capture_output=True, text=True, env=variables)
         for typed, passed in (("./archive", self.directory / "archive"), ("s3://bucket/app", "s3://bucket/app"), ("off", "off")):
-            self.assertEqual(f"{passed}\nlatest\n", run(typed).stdout)
+            self.assertEqual(f"{passed}\nnone\n", run(typed).stdout)
         refused = run("https://id:hidden@127.0.0.1/bucket")
         self.assertEqual((2, False), (refused.returncode, "hidden" in refused.stderr))
 
