@@ -23,10 +23,9 @@ Status not_written(const std::string& path, const Status& reason) {
 BackupFile::BackupFile(Files& files, std::string path)
     : files_(files), path_(std::move(path)), part_(path_ + ".part") {}
 
+// The file is removed while it is locked, because afterwards the name may belong to another backup.
 BackupFile::~BackupFile() {
-  if (written_to_.empty()) return;
-  file_.reset();
-  (void)files_.remove(written_to_);
+  if (!written_to_.empty()) (void)files_.remove(written_to_);
 }
 
 Status BackupFile::begin(const std::string& original) {
@@ -35,6 +34,7 @@ Status BackupFile::begin(const std::string& original) {
   if (!created) return not_written(path_, created.status());
   file_ = std::move(*created);
   written_to_ = part_;
+  if (file_->lock(0, 1, LockKind::kWrite)) file_->mark_unfinished(true);
   return Status::ok();
 }
 
@@ -54,6 +54,7 @@ Status BackupFile::maybe_sync() {
 Status BackupFile::finish(uint64_t size) {
   Status status = file_->truncate(size);  // pages of zeros at the end were not written
   if (status) status = file_->sync();
+  file_->mark_unfinished(false);
   // Closed before others can find it: closing a file drops the locks that this process has on it [V-C6].
   file_.reset();
   if (status) status = files_.rename_new(part_, path_);
@@ -86,11 +87,26 @@ Status BackupFile::check_names() {
   }
   Result<bool> is_there = files_.exists(part_);
   if (!is_there) return not_written(path_, is_there.status());
-  if (!*is_there) return Status::ok();
-  return {Code::kRefused,
-          part_ +
-              " already exists: another backup with this name is in progress or was interrupted; if it was "
-              "interrupted, remove the file"};
+  return *is_there ? remove_stale_part() : Status::ok();
+}
+
+// A file without the mark is not opened, because closing it would drop this process's locks on it [V-C6].
+Status BackupFile::remove_stale_part() {
+  const auto refusal = [this](const char* reason) {
+    return Status(Code::kRefused, part_ + " already exists" + reason);
+  };
+  const Result<FileInfo> found = files_.path_info(part_);
+  if (!found || !found->is_unfinished)
+    return refusal(", and may be a file of yours; choose another name, or remove the file first");
+  const Result<std::shared_ptr<DataFile>> stale = files_.open(part_, false);
+  if (!stale) return not_written(path_, stale.status());
+  // Before the lock was free, the file may have been finished, or replaced by another backup.
+  const Status locked = (*stale)->lock(0, 1, LockKind::kWrite);
+  const Result<FileInfo> opened = locked ? (*stale)->info() : locked;
+  if (!opened || !opened->is_unfinished || opened->is_deleted)
+    return refusal(": another backup or restore is writing it; wait for that, or choose another name");
+  const Status removed = files_.remove(part_);
+  return removed ? removed : not_written(path_, removed);
 }
 
 }  // namespace dqlite::vfs

@@ -3,6 +3,9 @@
 //
 //   <path>.part     while it is written
 //
+// The .part is locked, and marked as unfinished (vfs/os/files.h). One that has the mark but no lock was left by a killed
+// process, and the next backup replaces it.
+//
 // One thread. If `finish` is not reached, nothing is left over. Every failure names the file; a fault of the
 // disk that it goes to does not count as a fault of the node.
 #pragma once
@@ -21,8 +24,8 @@ class BackupFile {
   BackupFile(const BackupFile&) = delete;
   BackupFile& operator=(const BackupFile&) = delete;
 
-  // Creates <path>.part. kRefused if <path>, a journal or WAL beside it, or the .part is there already. No
-  // more users may read it than the file `original`; without one, only its owner.
+  // Creates <path>.part. kRefused if <path>, a journal or WAL beside it, or a .part that is not stale is there
+  // already. No more users may read it than the file `original`; without one, only its owner.
   Status begin(const std::string& original = "");
   Status write(uint64_t offset, ByteView bytes);
   // Syncs now and then, so that a Raft log on the same disk never waits behind a lot of data.
@@ -34,6 +37,7 @@ class BackupFile {
  private:
   Status sync_directory();
   Status check_names();
+  Status remove_stale_part();
 
   Files& files_;
   const std::string path_;

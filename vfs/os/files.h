@@ -29,8 +29,9 @@ struct FileInfo {
   uint64_t device = 0;
   uint64_t inode = 0;
   uint64_t size_bytes = 0;
-  int64_t changed_ns = 0;   // ctime
-  bool is_deleted = false;  // true if an open file is known to have no name left
+  int64_t changed_ns = 0;      // ctime
+  bool is_deleted = false;     // true if an open file is known to have no name left
+  bool is_unfinished = false;  // see DataFile::mark_unfinished
   bool operator==(const FileInfo&) const = default;
 };
 
@@ -60,6 +61,9 @@ class DataFile : public base::File {
   virtual Status lock(uint64_t offset, uint64_t length, LockKind kind) = 0;
   // Gives the file at `path` the owner and the permissions of this one, which may have been unlinked.
   virtual Status copy_owner_to(const std::string& path) = 0;
+  // Sets or removes a mark that distinguishes an unfinished copy from a user's file. Best effort. On POSIX the mark is the
+  // sticky bit, which has no other meaning on a regular file.
+  virtual void mark_unfinished(bool /*is_unfinished*/) {}
 };
 
 class Files : public base::FileSystem {

@@ -49,6 +49,7 @@ FileInfo info_from(const struct stat& info) {
   result.device = info.st_dev;
   result.inode = info.st_ino;
   result.is_deleted = info.st_nlink == 0;
+  result.is_unfinished = S_ISREG(info.st_mode) && (info.st_mode & S_ISVTX) != 0;
   result.size_bytes = static_cast<uint64_t>(info.st_size);
   result.changed_ns = static_cast<int64_t>(info.st_ctim.tv_sec) * 1'000'000'000 + info.st_ctim.tv_nsec;
   return result;
@@ -153,6 +154,13 @@ Result<Ownership> PosixFile::ownership() {
 Status PosixFile::copy_owner_to(const std::string& path) {
   const Result<Ownership> own = ownership();
   return own ? give_owner(*own, path) : own.status();
+}
+
+void PosixFile::mark_unfinished(bool is_unfinished) {
+  struct stat info {};
+  if (::fstat(descriptor(), &info) == 0)
+    (void)::fchmod(descriptor(),
+                   (info.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)) | (is_unfinished ? S_ISVTX : 0));
 }
 
 // Asks for a write lease, which the kernel grants only if nobody else has the file open. If somebody opens

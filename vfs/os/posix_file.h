@@ -49,6 +49,7 @@ class PosixFile final : public DataFile {
   bool is_open_elsewhere() override;
   Status lock(uint64_t offset, uint64_t length, LockKind kind) override;
   Status copy_owner_to(const std::string& path) override;
+  void mark_unfinished(bool is_unfinished) override;
 
   Result<Ownership> ownership();
   // Called after a rename of a database file, before anybody reads it under its new name.
