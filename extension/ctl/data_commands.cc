@@ -50,6 +50,24 @@ Result<SqlConnection> open_backup(const std::string& typed) {
   return backup;
 }
 
+// The open of a database that the local node lacks fails with no more than the system's error.
+Status open_existing_database(Target& target) {
+  Status opened = target.open_database(Target::Database::kOnly);
+  const Location& where = target.location();
+  const std::string file = where.directory / where.database;
+  if (std::error_code failure; opened || !where.is_local() || std::filesystem::exists(file, failure))
+    return opened;
+  const Result<Table> found =
+      target.query("SELECT 1 FROM dqlite_health(?), json_each(databases) WHERE value = ?",
+                   {where.directory, where.database});
+  if (!found || !found->rows.empty()) return opened;
+  return {Code::kNotFound,
+          "the cluster has no database " + where.database +
+              ": it was dropped, or the name is mistyped; to create it from a backup, copy the "
+              "backup to " +
+              file + " as the application's user, and open it"};
+}
+
 Status check_page_sizes(SqlConnection& backup, SqlConnection& database) {
   const Result<Table> found = backup.query("PRAGMA page_size");
   const Result<Table> needed = database.query("SELECT * FROM pragma_page_size, pragma_page_count");
@@ -95,7 +113,7 @@ Status checkpoint(const Invocation& invocation) {
 Status back_up(const Invocation& invocation) {
   Target& target = invocation.target;
   const std::string path = vfs::with_home(invocation.arguments[0]);
-  DQLITE_TRY(target.open_database(Target::Database::kOnly));
+  DQLITE_TRY(open_existing_database(target));
   const Result<std::string> why_stale = target.why_not_ready();  // a node before 0.3.0 cannot tell
   DQLITE_TRY(check_not_stopped());
   {
@@ -117,7 +135,7 @@ Status restore(const Invocation& invocation) {
     return {Code::kInvalid, "wrong number of arguments; give either FILE, or --at MOMENT and --to FILE"};
   Target& target = invocation.target;
   const std::string path = vfs::with_home(invocation.arguments[0]);
-  DQLITE_TRY(target.open_database(Target::Database::kOnly));
+  DQLITE_TRY(open_existing_database(target));
   Result<SqlConnection> backup = open_backup(path);
   const Status usable = backup ? check_page_sizes(*backup, target.connection()) : backup.status();
   if (!usable) return usable.in("cannot restore " + path);
@@ -196,7 +214,7 @@ Status create_key(const Invocation& invocation) {
 Status run_sql(const Invocation& invocation) {
   Target& target = invocation.target;
   DQLITE_TRY_VALUE(const std::string sql, statements_of(invocation));
-  DQLITE_TRY(target.open_database(Target::Database::kOnly));
+  DQLITE_TRY(open_existing_database(target));
   std::string output;
   const auto take = [&](const Table& table) {
     if (!table.rows.empty())
