@@ -1,0 +1,274 @@
+"""The end of a node with an archive: its last transactions reach the store, or it says that they have not."""
+
+import os
+import signal
+import subprocess
+import threading
+import time
+
+from controlling import CTL
+from launching import RUN
+from processes import PYTHON, wait_until
+from s3_servers import MockHandler, MockServer
+from sharing import TIMEOUT_S, URI, SharingTest
+
+CONTAINER = ["unshare", *([] if os.getuid() == 0 else ["--user", "--map-root-user"]), "--pid", "--fork", "--kill-child"]
+ARCHIVED = URI + "&archive=settings"
+# An unmodified program that commits its first argument, and then evaluates the second.
+JOB = """import os, signal, sqlite3, sys
+def commit(row):
+    with sqlite3.connect(os.environ["DQLITE_DATABASE"], timeout=60) as db:
+        db.execute("CREATE TABLE IF NOT EXISTS t(x)")
+        db.execute("INSERT INTO t VALUES(?)", (row,))
+def pause():
+    print("ready", flush=True)
+    os.read(0, 1)
+commit(sys.argv[1])
+exec(sys.argv[2])"""
+
+
+class SlowHandler(MockHandler):
+    """Each request takes `delay_s`, and a write also waits until `accepts_writes` is set."""
+
+    def serve(self):
+        time.sleep(self.server.delay_s)
+        if self.command == "PUT":
+            self.server.write_began.set()
+            self.server.accepts_writes.wait()
+        elif "?" in self.path and self.server.is_write_only:
+            return self.refuse(403, "AccessDenied")
+        super().serve()
+
+    do_GET = do_PUT = do_DELETE = serve
+
+
+class SlowStoreTest(SharingTest):
+    def setUp(self):
+        super().setUp()
+        self.server = server = MockServer()
+        server.RequestHandlerClass, server.delay_s, server.is_write_only = SlowHandler, 0.15, False
+        server.write_began, server.accepts_writes = threading.Event(), threading.Event()
+        server.accepts_writes.set()
+        self.addCleanup(server.end)
+        self.addCleanup(server.accepts_writes.set)
+        self.configure()
+
+    def configure(self, exit_wait="100s"):
+        (self.directory / "settings").write_text(self.server.settings(every="1h", exit_wait=exit_wait))
+
+    def execute(self, *command):
+        return subprocess.run(command, cwd=self.directory, capture_output=True, text=True, stdin=subprocess.DEVNULL)
+
+    def archived(self):
+        (self.directory / "old.db").unlink(missing_ok=True)
+        done = self.execute(CTL, "restore", "--at", "latest", "--to", "old.db", "--archive", "settings")
+        self.assertEqual(0, done.returncode, done.stderr)
+        return self.stock("old.db", "SELECT x FROM t")
+
+    def host(self):
+        """Returns a host that has archived the row 1, and writes no further piece unasked."""
+        host = self.found(ARCHIVED)
+        host.insert(1)
+        host.sql("SELECT dqlite_archive_now()")
+        wait_until(lambda: any("/drill/" in name for name in self.server.objects.copy()), "the drill", TIMEOUT_S)
+        host.sql("CREATE TABLE other(x)")  # the first piece after a start is due at once
+        host.sql("SELECT dqlite_archive_now()")
+        return host
+
+    def hold_writes(self):
+        self.server.accepts_writes.clear()
+        self.server.write_began.clear()
+
+
+class ExitTest(SlowStoreTest):
+    def test_an_exit_waits_for_the_first_base_and_still_writes_its_checkpoint(self):
+        self.server.delay_s = 0.7  # in all, longer than the time for the rest of the stop
+        host = self.found(ARCHIVED + "&restore=none")
+        host.insert(1)
+        host.end()
+        self.server.delay_s = 0
+        self.assertEqual(["1"], self.archived())
+        self.assertEqual(["1"], self.stock("n1/app.db", "SELECT x FROM t"))
+
+    def test_dqlite_stop_waits_for_the_store(self):
+        host = self.host()
+        host.insert(2)
+        self.server.delay_s = 0.7
+        host.sql("SELECT dqlite_stop()")
+        host.kill()
+        self.server.delay_s = 0
+        self.assertEqual(["1", "2"], self.archived())
+
+    def test_a_process_that_only_opens_archives_the_log_of_a_killed_one(self):
+        host = self.host()
+        host.insert(2)
+        host.kill()
+        self.assertEqual(["1"], self.archived())
+        self.enter().end()
+        self.assertEqual(["1", "2"], self.archived())
+
+    def test_the_last_guest_archives_the_log_of_a_killed_host(self):
+        host = self.host()
+        guest = self.enter()
+        guest.insert(2)
+        host.kill()
+        guest.end()
+        self.assertEqual(["1", "2"], self.archived())
+
+    def test_a_guest_may_commit_and_exit_while_its_host_waits(self):
+        host = self.host()
+        guest = self.enter()
+        host.insert(2)
+        self.hold_writes()
+        host.process.stdin.close()
+        self.assertTrue(self.server.write_began.wait(TIMEOUT_S))
+        guest.insert(3)
+        guest.end()
+        self.server.accepts_writes.set()
+        host.end()
+        self.assertEqual(["1", "2", "3"], self.archived())
+
+    def test_the_commits_of_a_thread_that_keeps_writing_are_archived(self):
+        host = self.host()
+        host.do(f"begin_writing({URI!r})")
+        wait_until(lambda: host.do("len(acknowledged)"), "a commit", TIMEOUT_S)
+        host.sql("SELECT dqlite_stop()")
+        acknowledged, _ = host.do("end_writing()")
+        self.assertEqual(set(), set(acknowledged) - set(self.archived()))
+
+    def test_a_store_that_refuses_is_reported_with_its_error_and_the_next_start_catches_up(self):
+        self.configure("1d")
+        host = self.host()
+        self.server.fault = "refuse"
+        host.insert(2)
+        self.assertRegex(host.end_unarchived(), "transactions of .*/n1: .*403 AccessDenied.*keep that directory")
+        self.server.fault = None
+        self.enter().end()
+        self.assertEqual(["1", "2"], self.archived())
+
+    def test_a_store_that_hangs_is_reported_after_exit_wait(self):
+        self.configure("200ms")
+        host = self.host()
+        self.server.fault = "hang"
+        host.insert(2)
+        self.assertRegex(host.end_unarchived(), "exit_wait=")
+
+    def test_a_store_that_fails_is_not_reported_if_it_has_every_transaction(self):
+        host = self.host()
+        self.server.fault = "refuse"
+        host.end()
+
+
+class LauncherTest(SlowStoreTest):
+    def line(self, *program, disk="n1", options=("--restore", "latest")):
+        (self.directory / disk).mkdir(exist_ok=True)
+        return [RUN, "--database", f"{disk}/app.db", "--archive", "settings", "--timeout", "60s", *options, "--", *program]
+
+    def begin(self, *command):
+        process = subprocess.Popen(command, cwd=self.directory, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.enterContext(process)
+        self.addCleanup(process.kill)
+        self.assertEqual("ready\n", process.stdout.readline())
+        return process
+
+    def test_each_job_on_an_empty_disk_has_the_rows_of_the_earlier_ones_however_they_end(self):
+        ends = (("pass", 0), ("os._exit(3)", 3), ("os.abort()", -signal.SIGABRT))
+        for number, (end, status) in enumerate(ends):
+            done = self.execute("prlimit", "--core=0", *self.line(PYTHON, "-c", JOB, str(number), end, disk=f"disk-{number}"))
+            self.assertEqual((status, ""), (done.returncode, done.stderr))
+        self.assertEqual(["0", "1", "2"], self.archived())
+
+    def test_a_signal_loses_nothing_whether_or_not_the_program_handles_it(self):
+        handler = "signal.signal(signal.SIGTERM, lambda *_: (commit('late'), os._exit(7)))"
+        for row, setup, number, status in (("a", "pass", signal.SIGTERM, -signal.SIGTERM),
+                                           ("b", "signal.signal(signal.SIGINT, signal.SIG_DFL)", signal.SIGINT, -signal.SIGINT),
+                                           ("c", handler, signal.SIGTERM, 7)):
+            process = self.begin(*self.line(PYTHON, "-c", JOB, row, f"{setup}; commit('{row}2'); pause()"))
+            process.send_signal(number)
+            self.assertEqual(status, process.wait(TIMEOUT_S))
+            self.assertIn(f"{row}2", self.archived())
+        self.assertIn("late", self.archived())
+
+    def test_a_forking_server_in_a_container_loses_nothing(self):
+        if self.execute(*CONTAINER, "true").returncode != 0:
+            self.skipTest("process namespaces are not available")
+        # The worker is still a guest when the container ends.
+        then = "os.wait() if os.fork() else (commit('worker'), print('ready', flush=True), os.kill(1, signal.SIGTERM), pause())"
+        container = self.begin(*CONTAINER, *self.line(PYTHON, "-c", JOB, "master", then))
+        self.assertEqual(128 + signal.SIGTERM, container.wait(TIMEOUT_S))
+        self.assertEqual(["master", "worker"], self.archived())
+
+    def test_the_node_outlives_a_program_whose_service_manager_signals_all_processes(self):
+        host = "sqlite3.connect('n1/app.db').execute('SELECT value FROM dqlite_status WHERE name = ?', ('host_process',)).fetchone()[0]"
+        then = f"os.kill(node := {host}, signal.SIGTERM); [commit(row) for row in range(100)]; os._exit(node != {host})"
+        done = self.execute("env", "NOTIFY_SOCKET=", *self.line(PYTHON, "-c", JOB, "first", then))  # the node holds standard error
+        self.assertEqual((0, ""), (done.returncode, done.stderr))
+        self.assertEqual(101, len(self.archived()))
+
+    def test_a_node_without_a_program_waits_for_the_store(self):
+        node = subprocess.Popen(self.line(), cwd=self.directory, text=True, stderr=subprocess.PIPE)
+        self.enterContext(node)
+        self.addCleanup(node.kill)
+        self.assertIn("is running", node.stderr.readline())
+        guest = self.found()
+        guest.insert(1)
+        guest.end()
+        node.terminate()
+        self.assertEqual(("", 0), (node.stderr.read(), node.wait(TIMEOUT_S)))
+        self.assertEqual(["1"], self.archived())
+
+    def test_the_program_starts_after_the_restore_and_finds_no_file_if_the_archive_is_empty(self):
+        self.assertEqual(0, self.execute(*self.line("test", "!", "-e", "n2/app.db", disk="n2")).returncode)
+        self.assertEqual({}, self.server.objects)
+        self.host().end()
+        self.server.delay_s = 0.4
+        for disk, options in (("n3", ()), ("n4", ("--serve",))):
+            done = self.execute(*self.line("test", "-s", f"{disk}/app.db", disk=disk, options=("--restore", "latest", *options)))
+            self.assertEqual(0, done.returncode, done.stderr)
+
+    def test_a_refused_restore_is_printed_and_the_program_is_not_started(self):
+        self.server.fault, self.server.delay_s = "refuse", 1.5  # longer than --serve waits without an archive
+        done = self.execute(*self.line("echo", "started"))
+        self.assertEqual((1, ""), (done.returncode, done.stdout))
+        self.assertIn("403 AccessDenied", done.stderr)
+
+    def test_without_an_archive_the_command_becomes_the_program(self):
+        for variable, options, is_same in (("", (), True), ("settings", (), False), ("settings", ("--archive", "off"), True)):
+            process = self.begin("env", f"DQLITE_ARCHIVE={variable}", RUN, "--database", "n1/app.db", *options, "--", "sh", "-c", "echo ready; echo $$")
+            self.assertEqual(is_same, int(process.stdout.readline()) == process.pid)
+            self.assertEqual(0, process.wait(TIMEOUT_S))
+
+
+class RepairTest(SlowStoreTest):
+    def test_a_killed_restore_can_be_repeated_and_a_running_one_is_not_disturbed(self):
+        self.host().end()
+        restore = CTL, "restore", "--at", "latest", "--to", "old.db", "--archive", "settings"
+        self.server.fault = "hang"
+        with subprocess.Popen(restore, cwd=self.directory) as first:
+            try:
+                wait_until(lambda: self.server.requests[-1][1] == "hang", "the first request", TIMEOUT_S)
+                self.server.fault = None
+                self.assertIn("another backup or restore is writing it", self.execute(*restore).stderr)
+            finally:
+                first.kill()
+        self.assertTrue((self.directory / "old.db.part").exists())
+        self.assertEqual(["1"], self.archived())
+        self.assertEqual([("old.db", 0o100600)], [(path.name, path.stat().st_mode) for path in self.directory.glob("old.db*")])
+
+    def test_a_restore_leaves_a_part_file_of_the_user_alone(self):
+        (self.directory / "old.db.part").write_text("mine")
+        done = self.execute(CTL, "restore", "--at", "latest", "--to", "old.db", "--archive", "settings")
+        self.assertIn("old.db.part already exists", done.stderr)
+        self.assertEqual("mine", (self.directory / "old.db.part").read_text())
+
+    def test_a_restore_into_a_dropped_database_names_the_cause_and_a_remedy_that_works(self):
+        host, tenant = self.found(), self.found(URI.replace("app.db", "tenant.db"))
+        tenant.insert(1)
+        tenant.sql("SELECT dqlite_backup('backup.db')")
+        tenant.end()
+        host.sql("SELECT dqlite_drop('tenant.db')")
+        where = "--database", "n1/tenant.db"
+        for command in (("restore", "backup.db", "--yes"), ("backup", "other.db"), ("sql", "SELECT 1")):
+            self.assertRegex(self.execute(CTL, *command, *where).stderr, "no database tenant.db: it was dropped.*copy the backup to .*/n1/tenant.db")
+        (self.directory / "n1/tenant.db").write_bytes((self.directory / "backup.db").read_bytes())
+        self.assertEqual(["x", "1"], self.execute(CTL, "sql", "SELECT x FROM t", *where).stdout.split())
