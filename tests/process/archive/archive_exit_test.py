@@ -2,6 +2,7 @@
 
 import os
 import signal
+import sqlite3
 import subprocess
 import threading
 import time
@@ -272,3 +273,11 @@ class RepairTest(SlowStoreTest):
             self.assertRegex(self.execute(CTL, *command, *where).stderr, "no database tenant.db: it was dropped.*copy the backup to .*/n1/tenant.db")
         (self.directory / "n1/tenant.db").write_bytes((self.directory / "backup.db").read_bytes())
         self.assertEqual(["x", "1"], self.execute(CTL, "sql", "SELECT x FROM t", *where).stdout.split())
+
+    def test_a_write_only_key_fails_the_first_write_with_its_cause(self):
+        self.server.is_write_only = True
+        host = self.enter(ARCHIVED)
+        for program in (host, self.enter()):
+            code, message = program.fails("sql('CREATE TABLE t(x)')")
+            self.assertNotEqual(sqlite3.SQLITE_BUSY, code & 0xff)
+            self.assertIn("403 AccessDenied", message)
