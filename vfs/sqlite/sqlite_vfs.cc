@@ -348,13 +348,13 @@ int access_file(sqlite3_vfs*, const char* name, int flags, int* result) {
   });
 }
 
-int sleep_for(sqlite3_vfs*, int microseconds) {
+int sleep_for(sqlite3_vfs*, int duration_us) {
   try {
-    if (LockClient::sleep(microseconds)) return microseconds;
+    if (LockClient::sleep(duration_us)) return duration_us;
   } catch (const std::bad_alloc&) {
     // The writer sleeps outside the queue, and keeps its place.
   }
-  return app_vfs->xSleep(app_vfs, microseconds);
+  return app_vfs->xSleep(app_vfs, duration_us);
 }
 
 // --- everything else is the application's ---
