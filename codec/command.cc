@@ -391,6 +391,14 @@ std::optional<DropMark> drop_mark_of(const TransactionAbort& abort) {
   return DropMark{database, bits == DropMark::kInferredBit};
 }
 
+Bytes encode_choice_mark() {
+  return encode(TransactionAbort{kChoiceMarkSet});
+}
+
+bool is_choice_mark(ByteView payload) {
+  return has_kind(payload, Kind::kAbort) && Reader(payload.subspan(kHeadSize)).u64() == kChoiceMarkSet;
+}
+
 bool is_database_name(std::string_view name) {
   return !name.empty() && name.size() <= kMaxNameSize && name != "." && name != ".." &&
          name.find('/') == std::string_view::npos && name.find('\0') == std::string_view::npos;

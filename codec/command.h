@@ -107,6 +107,12 @@ struct DropMark {
 Bytes encode_drop_mark(const DropMark& mark);
 std::optional<DropMark> drop_mark_of(const TransactionAbort& abort);
 
+// Changes no database, but counts as a transaction when an archive's histories are compared (extension/archive/lineage.h).
+// Like a time mark it is an abort, which older versions pass over.
+constexpr uint64_t kChoiceMarkSet = uint64_t{1} << 57;
+Bytes encode_choice_mark();
+bool is_choice_mark(ByteView payload);
+
 // True for a name that `decode` accepts: 1 to 255 bytes, no slash, no NUL, neither "." nor "..". A name must
 // be checked before it is proposed.
 bool is_database_name(std::string_view name);
