@@ -8,6 +8,8 @@ export interface Parameters {
   archive?: string;
   /** The state of the archive from which a new cluster starts: 'latest', 'none', a position or a time. */
   restore?: string;
+  /** An archive from which a new cluster starts, and to which it never writes. */
+  restore_from?: string;
   read?: 'local' | 'linearizable';
   timeout?: string | number;
   [name: string]: string | number | readonly string[] | undefined;

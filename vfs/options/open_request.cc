@@ -54,14 +54,21 @@ Status read_on_delete(const UriParameters& uri, std::optional<std::string>& out)
   return uri.invalid("on_delete", *out, ": expected restore or drop");
 }
 
+Status read_location(const UriParameters& uri, const char* name, std::optional<std::string>& out) {
+  if (Status status = take(uri.text(name), out); !status || !out) return status;
+  Result<std::string> location = archive_location_of(*out);
+  if (!location) return location.status().in(name + ("=" + source_of(name, uri.variables().contains(name))));
+  out = std::move(*location);
+  return Status::ok();
+}
+
 Status read_archive(const UriParameters& uri, OpenParameters& out) {
   DQLITE_TRY(take(uri.text("restore"), out.restore));
-  if (Status status = take(uri.text("archive"), out.archive); !status || !out.archive) return status;
-  Result<std::string> location = archive_location_of(*out.archive);
-  if (!location)
-    return location.status().in("archive=" + source_of("archive", uri.variables().contains("archive")));
-  out.archive = std::move(*location);
-  return Status::ok();
+  if (const std::string word = lower_case(out.restore.value_or(""));
+      word == "latest" || word == "required" || word == "none")
+    out.restore = word;
+  DQLITE_TRY(read_location(uri, "restore_from", out.restore_from));
+  return read_location(uri, "archive", out.archive);
 }
 
 Status read_node(const UriParameters& uri, OpenParameters& out) {

@@ -35,7 +35,8 @@ struct OpenParameters {
   std::optional<bool> may_host;          // false: this process never runs the node. Not remembered
   std::optional<std::string> on_delete;  // `restore` or `drop`
   std::optional<std::string> archive;    // an absolute path or an s3:// URL; empty for `archive=off`
-  std::optional<std::string> restore;    // `latest`, `none`, a position or a time. Not remembered
+  std::optional<std::string> restore;    // `latest`, `required`, `none`, a position or a time. Not remembered
+  std::optional<std::string> restore_from;  // as `archive`. Not remembered
   // What looks like a mistake (UriParameters::find_mistake), or empty. The node opens with a warning, unless it is new
   // and the mistake is severe: that may change which cluster it belongs to, or who can reach it.
   std::string parameter_error;

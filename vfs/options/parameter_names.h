@@ -9,7 +9,7 @@
 
 namespace dqlite::vfs {
 
-constexpr std::array<std::string_view, 24> kParameterNames = {"listen",
+constexpr std::array<std::string_view, 25> kParameterNames = {"listen",
                                                               "join",
                                                               "timeout",
                                                               "commit_timeout",
@@ -32,7 +32,8 @@ constexpr std::array<std::string_view, 24> kParameterNames = {"listen",
                                                               "may_host",
                                                               "on_delete",
                                                               "archive",
-                                                              "restore"};
+                                                              "restore",
+                                                              "restore_from"};
 
 inline std::string lower_case(std::string text) {
   std::transform(text.begin(), text.end(), text.begin(),

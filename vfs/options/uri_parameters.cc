@@ -53,13 +53,20 @@ bool resembles_address(std::string_view word) {
 
 bool resembles_restore(std::string_view word) {
   const bool is_time = is_all_digits(word.substr(0, 1)) && word.find_first_of("-:") != word.npos;
-  return is_time || word.starts_with("p-") || resembles(word, {"latest", "none"});
+  return is_time || word.starts_with("p-") || word == "required" || resembles(word, {"latest", "none"});
 }
 
 // Takes the value as it was typed. A single word, such as `zip`, is a path only if it names a file.
 bool resembles_archive(const std::string& value) {
   if (means_on(lower_case(value))) return false;
   return value.find_first_of("/.:~") != value.npos || ::access(value.c_str(), F_OK) == 0;
+}
+
+// Stricter than `resembles_archive`, because an application may have had a date or a URL in `restore_from`.
+bool is_archive_location(const std::string& value) {
+  const bool is_path =
+      value.find('/') != value.npos && value.find("://") == value.npos && !is_all_digits(value.substr(0, 1));
+  return is_path || value.starts_with("s3://") || ::access(value.c_str(), F_OK) == 0;
 }
 
 // Tells a misspelled `listen`, `join` or `tls` from a parameter of the application, such as `json=1`,
@@ -150,7 +157,9 @@ bool UriParameters::is_foreign(const Parameter& parameter) const {
   if (name == "archive")
     return !means_off(word) && !resembles_archive(parameter.value) &&
            !resembles_restore(lower_case(find("restore").value_or("")));
-  return name == "restore" && !resembles_restore(word) && !resembles_archive(find("archive").value_or(""));
+  if (name == "restore_from") return !means_off(word) && !is_archive_location(parameter.value);
+  return name == "restore" && !resembles_restore(word) && !resembles_archive(find("archive").value_or("")) &&
+         !is_archive_location(find("restore_from").value_or(""));
 }
 
 // The warning has no values, because those of an application may be secret.
