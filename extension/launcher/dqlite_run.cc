@@ -105,9 +105,11 @@ Result<Options> read_options(const std::vector<std::string>& arguments, const st
     if (!path) return path.status().in("--tls");
     if (!path->empty()) tls->second = *path;
   }
-  if (const auto archive = options.variables.find("DQLITE_ARCHIVE"); archive != options.variables.end()) {
+  for (const std::string_view name : {"archive", "restore_from"}) {
+    const auto archive = options.variables.find(vfs::variable_of(name));
+    if (archive == options.variables.end()) continue;
     const Result<std::string> location = vfs::archive_location_of(archive->second);
-    if (!location) return location.status().in("--archive");
+    if (!location) return location.status().in(launcher::option_text(name));
     if (!location->empty()) archive->second = *location;
   }
   if (const auto log = options.variables.find("DQLITE_LOG"); log != options.variables.end())
@@ -178,7 +180,9 @@ Status admit(const launcher::Reachability& found) {
 // database, because a program may take a missing file as the sign of its first start.
 Status maybe_run_node_beside(const Options& options, const std::string& extension, launcher::Reach reach) {
   if (options.serves) return launcher::run_node_beside(options.database, extension, true);
-  if (!launcher::has_archive() || reach == launcher::Reach::kUnreachable) return Status::ok();
+  const bool may_host = !vfs::means_off(vfs::lower_case(vfs::settings_in(environ)["may_host"]));
+  if (!launcher::names_archive("archive") || !may_host || reach == launcher::Reach::kUnreachable)
+    return Status::ok();
   const Status found = launcher::open_system_sqlite().status();
   if (found)
     return launcher::run_node_beside(vfs::without_links(options.database).remove_filename(), extension,

@@ -60,8 +60,8 @@ void fill_standard_streams() {
 
 // --- the supervisor of --serve ---
 
-// A node needs a few seconds at most. This limit is for one that is stopped, or whose disk hangs. It does not apply with
-// an archive, whose exit_wait= may be longer.
+// A node needs a few seconds at most. This limit is for one that is stopped, or whose disk hangs. With an archive, whose
+// exit_wait= may be longer, it is repeated until a further signal asks this process to end.
 constexpr int kNodeExitMs = 30000;
 // Shells report a program that a signal has ended with this plus its number.
 constexpr int kSignalExitBase = 128;
@@ -114,6 +114,12 @@ int wait_for_program(pid_t program, const sigset_t& signals) {
   ::_exit(kSignalExitBase + signal);  // process 1 cannot kill itself
 }
 
+bool is_asked_to_end() {
+  sigset_t pending;
+  ::sigpending(&pending);
+  return sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1;
+}
+
 Status cannot_supervise() {
   return {Code::kFull, std::string("cannot start a second process: ") + std::strerror(errno)};
 }
@@ -152,7 +158,8 @@ Result<int> fork_under_supervisor() {
   give_up_descriptors({node_pipe[0]});
   const int status = wait_for_program(program, signals);
   pollfd node_exit{node_pipe[0], POLLIN, 0};
-  while (::poll(&node_exit, 1, has_archive() ? -1 : kNodeExitMs) < 0 && errno == EINTR) {
+  for (int ready = 0; (ready = ::poll(&node_exit, 1, kNodeExitMs)) <= 0;) {
+    if (ready < 0 ? errno != EINTR : !names_archive("archive") || is_asked_to_end()) break;
   }
   exit_like(status);
 }
@@ -259,10 +266,11 @@ bool wait_for_open(int opened, const std::filesystem::path& database) {
   constexpr int kStepMs = 20;
   constexpr int kLeastSteps = 50;
   const std::filesystem::path needed = database.has_filename() ? database : database / "dqlite-node";
+  const bool may_restore = names_archive("archive") || names_archive("restore_from");
   pollfd end{opened, POLLIN, 0};
   std::error_code ignored;
   for (int step = 0; ::poll(&end, 1, kStepMs) <= 0; step++) {
-    if (step >= kLeastSteps && !has_archive() && std::filesystem::exists(needed, ignored)) return true;
+    if (step >= kLeastSteps && !may_restore && std::filesystem::exists(needed, ignored)) return true;
   }
   return (end.revents & POLLIN) != 0;
 }
@@ -278,7 +286,7 @@ Status serve(const std::string& database, const std::string& extension, pid_t pr
   std::thread(open_database, library, database, program == 0, opened, reports_start).detach();
   if (program != 0) std::thread(end_with, program).detach();
   // A service manager signals all processes at once, and the program's last transactions must still be archived.
-  const bool outlives_program = program != 0 && has_archive();
+  const bool outlives_program = program != 0 && names_archive("archive");
   siginfo_t signal{};
   while (::sigwaitinfo(&ends, &signal) < 0 || (outlives_program && !has_failed && !has_program_ended)) {
   }
@@ -288,8 +296,8 @@ Status serve(const std::string& database, const std::string& extension, pid_t pr
 
 }  // namespace
 
-bool has_archive() {
-  const std::string location = vfs::settings_in(environ)["archive"];
+bool names_archive(const char* parameter) {
+  const std::string location = vfs::settings_in(environ)[parameter];
   return !location.empty() && !vfs::means_off(vfs::lower_case(location));
 }
 
@@ -322,3 +330,8 @@ Status run_node_beside(const std::string& database, const std::string& extension
 }
 
 }  // namespace dqlite::launcher
+
+// The extension looks this up by name (vfs/os/launcher.h). In a program, dqlite-preload.so defines it.
+extern "C" [[gnu::visibility("default")]] void dqlite_run_report(const char* message) {
+  std::cerr << "dqlite-run: warning: " + std::string(message) + "\n";
+}

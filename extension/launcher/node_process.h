@@ -19,7 +19,7 @@ Status run_node(const std::string& database, const std::string& extension);
 // When the first process of a container exits, Linux kills all others. If that process were the program, or a small
 // init that waits for the program, the node would get no time to hand over and to write its checkpoint.
 Status run_node_beside(const std::string& database, const std::string& extension, bool reports_start);
-// True if the environment names an archive.
-bool has_archive();
+// True if the variable of this parameter names an archive.
+bool names_archive(const char* parameter);
 
 }  // namespace dqlite::launcher
