@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(dqlite VERSION 0.8.0 LANGUAGES C CXX)
+project(dqlite VERSION 0.9.0 LANGUAGES C CXX)
 
 # DQLITE_SANITIZE is empty, "address" (which includes undefined behaviour) or "thread".
 set(DQLITE_SANITIZE "" CACHE STRING "Sanitizer build: address or thread")
@@ -152,6 +152,12 @@ endfunction()
 
 file(GLOB launcher_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/launcher/*.cc)
 dqlite_command(dqlite-run ${launcher_sources})
+# The extension finds this function of dqlite-run by its name. The linker for musl has no option that exports only one.
+file(CONFIGURE OUTPUT dqlite-run.exports CONTENT "{ dqlite_run_report; };\n")
+set(run_exports LINKER:--dynamic-list=${CMAKE_CURRENT_BINARY_DIR}/dqlite-run.exports)
+include(CheckLinkerFlag)
+check_linker_flag(C ${run_exports} DQLITE_HAS_DYNAMIC_LIST)
+target_link_options(dqlite-run PRIVATE $<IF:$<BOOL:${DQLITE_HAS_DYNAMIC_LIST}>,${run_exports},-rdynamic>)
 file(GLOB ctl_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/ctl/*.cc)
 dqlite_command(dqlite-ctl ${ctl_sources} extension/launcher/command_line.cc extension/launcher/installed_files.cc
   vfs/options/similar_names.cc)

@@ -10,7 +10,7 @@ set(CMAKE_UNITY_BUILD_BATCH_SIZE 36 CACHE STRING "The number of sources in a tra
 # the time. tests/bench/counts.py notices if a commit becomes more expensive.
 set(DQLITE_COLD_SOURCES
   "/extension(/(admin|archive/store|client|http|process|sharing|sql))?/[^/]*$"
-  "/extension/archive/(archive|branch_writer|drill|fetcher|format|listing|restore_plan|utc_time)"
+  "/extension/archive/(archive|base_writer|branch_writer|drill|expiry|fetcher|format|line|link_writer|listing|restore_plan|start|utc_time)"
   "/extension/node/([^n]|node_[^r])"  # all but node_replicator.cc
   "/extension/gateway/(cluster_requests|client_rights|database_dump|failure|gateway|guest_session|service)"
   "/raft/(bootstrap|membership|recovery|tls)/"

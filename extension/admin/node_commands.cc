@@ -151,9 +151,12 @@ Result<SqlRows> locate_archive(LocalNode& node, const CommandCall&) {
                         node.consensus().status().identity.cluster_id.text()}};
 }
 
+template <archive::Archiver::Order order>
 Result<SqlRows> archive_applied(LocalNode& node, const CommandCall& call) {
   if (node.archiver() == nullptr) return SqlRows{};
-  DQLITE_TRY_VALUE(const raft::Index index, node.archiver()->archive_now(call.is_cancelled));
+  DQLITE_TRY_VALUE(const raft::Index index, node.archiver()->archive_now(call.is_cancelled, order));
+  if (const std::optional<archive::Position> parent = node.archiver()->state().inherited)
+    return one_value(position_text(parent->cluster, parent->entry.index));
   return one_value(position_text(node.consensus().status().identity.cluster_id, index));
 }
 
@@ -180,6 +183,11 @@ const AdminCommand kSecurityCommand = {"security", describe_security};
 const AdminCommand kRoleCommand = {"dqlite_role", set_role, AdminCommand::Effect::kOnce};
 
 const AdminCommand kArchiveLocationCommand = {"archive", locate_archive};
-const AdminCommand kArchiveNowCommand = {"dqlite_archive_now", archive_applied};
+const AdminCommand kArchiveNowCommand = {"dqlite_archive_now",
+                                         archive_applied<archive::Archiver::Order::kCheck>};
+const AdminCommand kArchiveBaseCommand = {"dqlite_archive_base",
+                                          archive_applied<archive::Archiver::Order::kBase>};
+const AdminCommand kArchiveChooseCommand = {"dqlite_archive_choose",
+                                            archive_applied<archive::Archiver::Order::kChoose>};
 
 }  // namespace dqlite::extension

@@ -24,11 +24,15 @@ extern const AdminCommand kSecurityCommand;
 Result<raft::MemberAnswer> transfer_between_transactions(LocalNode& node, const raft::MemberChange& change,
                                                          int timeout_ms, Deadline deadline);
 
-// The next two commands need the node's archiver. Both return no row on a node without `archive=`.
+// The next commands need the node's archiver. They return no row on a node without `archive=`.
 
-// Returns the value of `archive=`, and the store that it stands for in the host; NULL if the settings are invalid.
+// Returns the value of `archive=`, and the store that it stands for in the host; NULL if the settings are invalid. The
+// third column is the ID of the cluster.
 extern const AdminCommand kArchiveLocationCommand;
 // Returns a position once all that the node has applied is in the store.
 extern const AdminCommand kArchiveNowCommand;
+// The same, after the node has also written a base, or has abandoned all other histories.
+extern const AdminCommand kArchiveBaseCommand;
+extern const AdminCommand kArchiveChooseCommand;
 
 }  // namespace dqlite::extension

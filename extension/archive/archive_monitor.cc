@@ -37,7 +37,8 @@ ArchiveState ArchiveMonitor::sample(raft::Index newest_change, UtcTime now) {
   while (!unarchived_.empty() &&
          (!status_.has_data || unarchived_.front().newest_change <= status_.restorable))
     unarchived_.pop_front();
-  ArchiveState state{.index = status_.restorable, .base_time = status_.base_time};
+  ArchiveState state{
+      .index = status_.restorable, .base_time = status_.base_time, .inherited = status_.inherited};
   if (!unarchived_.empty()) state.lag = time_between(now, unarchived_.front().time);
   state.warnings = warnings(state, now);
   state.problem = settings_problem_.empty() ? status_.failure : settings_problem_;
@@ -55,22 +56,27 @@ std::vector<std::string> ArchiveMonitor::warnings(const ArchiveState& state, Utc
                        cause);
   if (status_.base_due_since && time_between(now, *status_.base_due_since) > kToleratedBaseDelay)
     warnings.push_back("a base of the archive is more than a day overdue" + cause);
+  warnings.push_back(status_.rivalry);
   warnings.push_back(status_.drill_problem);
   if (time_between(now, status_.incident_time) < kIncidentShown) warnings.push_back(status_.incident);
   std::erase(warnings, "");
   return warnings;
 }
 
-uint64_t ArchiveMonitor::request(bool checks_store) {
+uint64_t ArchiveMonitor::request(Order order) {
   const MutexLock lock(mutex_);
-  if (checks_store) check_requested_ = requested_ + 1;
-  return ++requested_;
+  requested_++;
+  if (order != Order::kFlush) check_requested_ = requested_;
+  if (order == Order::kChoose) choice_requested_ = requested_;
+  if (order == Order::kBase) base_requested_ = requested_;
+  return requested_;
 }
 
 std::optional<ArchiveMonitor::Request> ArchiveMonitor::open_request() const {
   const MutexLock lock(mutex_);
   if (requested_ == answered_number_) return std::nullopt;
-  return Request{requested_, check_requested_ > answered_number_};
+  return Request{requested_, check_requested_ > answered_number_, choice_requested_ > answered_number_,
+                 base_requested_ > answered_number_ ? base_requested_ : 0};
 }
 
 void ArchiveMonitor::answer(uint64_t number, const Status& status) {

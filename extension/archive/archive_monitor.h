@@ -13,7 +13,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "codec/base/status.h"
-#include "extension/archive/utc_time.h"
+#include "extension/archive/format.h"
 #include "raft/core/types.h"
 
 namespace dqlite::extension::archive {
@@ -23,16 +23,13 @@ struct ArchiveState {
   raft::Index index = 0;               // the last entry that is known to be restorable; 0: none
   std::chrono::milliseconds lag{0};    // age of the oldest transaction that is not known to be
   std::optional<UtcTime> base_time{};  // of the newest base
+  // The position of the parent that has the state of `index`, while the cluster has written nothing to the store.
+  std::optional<Position> inherited{};
   // What has failed and has not succeeded since, with the store's own error; empty: nothing.
   std::string problem{};
   // The problems that need attention. A store that fails is among them only when the lag or a base is overdue.
   std::vector<std::string> warnings{};
 };
-
-// The wall clock may be set back, and no timer must stand still then.
-inline std::chrono::milliseconds time_between(UtcTime a, UtcTime b) {
-  return std::chrono::abs(a - b);
-}
 
 struct WriterStatus {
   bool has_data = true;
@@ -45,6 +42,8 @@ struct WriterStatus {
   std::string drill_problem{};  // of the last drill, or of the deletion after it
   std::string incident{};       // such as a gap; it is a warning for a day
   UtcTime incident_time{};
+  std::optional<Position> inherited{};  // see ArchiveState
+  std::string rivalry{};                // with another cluster that writes to the store
 };
 
 class ArchiveMonitor {
@@ -60,8 +59,16 @@ class ArchiveMonitor {
   struct Request {
     uint64_t number = 0;
     bool checks_store = false;
+    bool chooses = false;
+    uint64_t base_number = 0;  // that of the newest request for a base; 0 if that has its answer
   };
-  uint64_t request(bool checks_store);
+  enum class Order : uint8_t {
+    kFlush,   // write the pieces
+    kCheck,   // inspect the store first
+    kChoose,  // also abandon all other histories
+    kBase,    // also write a base
+  };
+  uint64_t request(Order order);
   [[nodiscard]] std::optional<Request> open_request() const;
   void answer(uint64_t number, const Status& status);
   // Returns the answer to a request, or nothing if there is none by `deadline`.
@@ -83,6 +90,8 @@ class ArchiveMonitor {
   std::deque<Sample> unarchived_ DQLITE_GUARDED_BY(mutex_);
   uint64_t requested_ DQLITE_GUARDED_BY(mutex_) = 0;
   uint64_t check_requested_ DQLITE_GUARDED_BY(mutex_) = 0;
+  uint64_t choice_requested_ DQLITE_GUARDED_BY(mutex_) = 0;
+  uint64_t base_requested_ DQLITE_GUARDED_BY(mutex_) = 0;
   uint64_t answered_number_ DQLITE_GUARDED_BY(mutex_) = 0;
   Status answer_ DQLITE_GUARDED_BY(mutex_);
 };

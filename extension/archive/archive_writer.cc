@@ -10,7 +10,8 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr auto kInspectionInterval = 1h;
-constexpr auto kFollowerDelay = 50s;  // beyond `every`
+constexpr auto kIdleInspectionInterval = 24h;  // a rule of the store may have emptied it
+constexpr auto kFollowerDelay = 50s;           // beyond `every`
 constexpr auto kDelayPerRank = 10s;
 constexpr size_t kHighestRank = 9;
 constexpr auto kFollowerBaseDelay = 1h;
@@ -73,18 +74,23 @@ Result<bool> BaseSchedule::has_turn() {
 Status BaseSchedule::begin_task(bool is_base_requested) {
   // A drill needs a base, and another member may have written the base that was due.
   const auto is_obsolete = [this](Task task) {
-    return task == Task::kDrill ? !branch_.base() : task == Task::kBase && !branch_.is_base_due();
+    return task == Task::kDrill || task == Task::kDeletion ? !branch_.base()
+                                                           : task == Task::kBase && !branch_.is_base_due();
   };
+  if (!std::exchange(has_followed_start_, true) && branch_.facts().descent.has_expired_objects)
+    tasks_ = {Task::kDeletion};
+  if (is_base_ordered_) tasks_ = {Task::kRepair, Task::kDrill};
   while (!tasks_.empty() && is_obsolete(tasks_.front())) tasks_.pop_front();
   if (tasks_.empty()) {
     DQLITE_TRY_VALUE(const bool may_begin, is_base_requested ? true : has_turn());
     retry_.reset();
     if (!may_begin) return Status::ok();
-    tasks_ = branch_.base() && branch_.base()->missing.empty() ? std::deque{Task::kDrill, Task::kBase}
-                                                               : std::deque{Task::kBase, Task::kDrill};
+    tasks_ = !branch_.lacks_base() && branch_.base()->missing.empty() ? std::deque{Task::kDrill, Task::kBase}
+                                                                      : std::deque{Task::kBase, Task::kDrill};
   }
-  if (tasks_.front() == Task::kDrill) {
-    drill_ = branch_.prepare_drill(interrupted_drills_ >= kMostInterruptedDrills).start();
+  if (tasks_.front() == Task::kDrill || tasks_.front() == Task::kDeletion) {
+    const bool is_last_attempt = interrupted_drills_ >= kMostInterruptedDrills;
+    drill_ = branch_.prepare_drill(is_last_attempt, tasks_.front() == Task::kDeletion).start();
     return Status::ok();
   }
   DQLITE_TRY(branch_.begin_base(tasks_.front() == Task::kRepair));
@@ -96,7 +102,9 @@ Status BaseSchedule::continue_base() {
   DQLITE_TRY_VALUE(const bool is_complete, branch_.continue_base());
   retry_.reset();
   base_advanced_at_ = clock_.now();
-  if (is_complete) tasks_.pop_front();
+  if (!is_complete) return Status::ok();
+  if (tasks_.front() == Task::kRepair) is_base_ordered_ = false;
+  tasks_.pop_front();
   return Status::ok();
 }
 
@@ -140,36 +148,54 @@ bool ArchiveWriter::step(const std::optional<ArchiveMonitor::Request>& request) 
   if (request && request->checks_store &&
       std::exchange(inspected_request_, request->number) != request->number)
     branch_.require_inspection();
-  if (!piece_retry_.attempt([&] { return copy_log(request.has_value()); })) {
+  if (!piece_retry_.attempt([&] { return copy_log(request); })) {
     branch_.require_inspection();
     answer(piece_retry_.failure());
     return false;
   }
   piece_retry_.reset();
-  if (branch_.base()) answer(Status::ok());
+  if (request && request->base_number != 0 &&
+      std::exchange(base_request_, request->base_number) != request->base_number)
+    bases_.order_base();
+  const bool is_base_requested = request && (branch_.lacks_base() || bases_.is_base_ordered());
+  if (!is_base_requested) answer(Status::ok());
 
-  const bool is_base_requested = request && !branch_.base();
   const bool has_advanced = bases_.advance(is_base_requested);
   branch_.publish(failure());
-  if (is_base_requested && (branch_.base() || !has_advanced))
-    answer(branch_.base() ? Status::ok() : bases_.failure());
-  return has_advanced && bases_.has_tasks() && !is_drilling();
+  if (is_base_requested && !has_advanced) {
+    bases_.cancel_order();
+    answer(bases_.failure());
+  }
+  // The next step answers a request whose base is complete, after it has written the links.
+  return has_advanced && (is_base_requested || bases_.has_tasks()) && !is_drilling();
 }
 
 bool ArchiveWriter::is_inspection_due() const {
   const BranchWriter::Inspection& last = branch_.inspection();
-  if (last.is_outdated || !branch_.is_leader()) return last.is_outdated;
-  return last.led_term != branch_.facts().term ||
-         (branch_.facts().applied > last.applied && branch_.age_of(last.time) >= kInspectionInterval);
+  if (last.is_outdated || branch_.links().is_inspection_due()) return true;
+  const bool has_written = branch_.facts().applied > last.applied;
+  return branch_.is_leader() &&
+         (last.led_term != branch_.facts().term ||
+          branch_.age_of(last.time) >= (has_written ? kInspectionInterval : kIdleInspectionInterval));
 }
 
-Status ArchiveWriter::copy_log(bool is_requested) {
+// The links come before the pieces, because a transaction must not reach the store before the choice of its cluster.
+Status ArchiveWriter::write_links(bool chooses) {
+  if (!branch_.base()) return Status::ok();
+  if (branch_.facts().descent.duty != Descent::Duty::kNone) DQLITE_TRY(branch_.do_duty());
+  return chooses || branch_.links().must_make_fork() ? branch_.choose(chooses, source_.now()) : Status::ok();
+}
+
+Status ArchiveWriter::copy_log(const std::optional<ArchiveMonitor::Request>& request) {
   if (is_inspection_due()) DQLITE_TRY(branch_.inspect());
+  DQLITE_TRY(write_links(request && request->chooses));
+  if (branch_.links().is_dormant()) return Status::ok();
   const auto is_overdue = [this] {
     return branch_.is_behind() &&
            monitor_.sample(source_.newest_change(), source_.now()).lag >= follower_delay(branch_);
   };
-  bool is_due = is_requested || (branch_.is_leader() && branch_.is_piece_due());
+  // Only the founder knows the origin, so it writes that even if it does not lead.
+  bool is_due = request || branch_.links().lacks_origin() || (branch_.is_leader() && branch_.is_piece_due());
   if (!is_due && !branch_.is_leader() && is_overdue()) {
     DQLITE_TRY(branch_.follow());
     is_due = is_overdue();

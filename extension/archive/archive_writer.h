@@ -1,7 +1,7 @@
 // Decides when a member writes pieces and bases. Members exchange no message about this, and keep no file.
 //
 // Every member inspects the store (branch_writer.h) at its start and after a failure; a leader also when its term
-// begins, and after each hour with writes.
+// begins, after each hour with writes, and daily.
 //
 // The leader writes a piece each `every`, or when one is full, and each base that is due. A follower replaces a leader
 // that does not: it writes what is still missing after a delay that depends on its rank. Two writers do no harm.
@@ -48,6 +48,10 @@ class BaseSchedule {
   // Takes one step of the first task, and returns true if that has succeeded. If `is_base_requested`, it waits neither
   // for the backoff nor for this member's turn.
   bool advance(bool is_base_requested);
+  // Makes a repair the next task, whether or not a base is due.
+  void order_base() { is_base_ordered_ = true; }
+  void cancel_order() { is_base_ordered_ = false; }
+  [[nodiscard]] bool is_base_ordered() const { return is_base_ordered_; }
   void abandon_stalled_base();
   void forget_failure() { retry_.reset(); }
   [[nodiscard]] const Status& failure() const { return retry_.failure(); }
@@ -55,8 +59,8 @@ class BaseSchedule {
   [[nodiscard]] bool is_drilling() const { return drill_.valid(); }
 
  private:
-  // A repair is a base whose pieces are written again, too.
-  enum class Task : uint8_t { kDrill, kBase, kRepair };
+  // A repair is a base whose pieces are written again, too. A deletion continues that of the cluster's start.
+  enum class Task : uint8_t { kDrill, kBase, kRepair, kDeletion };
 
   Result<bool> has_turn();
   Status begin_task(bool is_base_requested);
@@ -68,6 +72,8 @@ class BaseSchedule {
   Retry retry_;
   std::deque<Task> tasks_;
   UtcTime base_advanced_at_;
+  bool is_base_ordered_ = false;
+  bool has_followed_start_ = false;
   int interrupted_drills_ = 0;
   std::future<Result<Drill::Outcome>> drill_;  // its destructor waits
 };
@@ -92,12 +98,14 @@ class ArchiveWriter {
     return piece_retry_.failure().is_ok() ? bases_.failure() : piece_retry_.failure();
   }
   [[nodiscard]] bool is_inspection_due() const;
-  Status copy_log(bool is_requested);
+  Status copy_log(const std::optional<ArchiveMonitor::Request>& request);
+  Status write_links(bool chooses);
 
   LogSource& source_;
   ArchiveMonitor& monitor_;
   BranchWriter branch_;
   uint64_t inspected_request_ = 0;
+  uint64_t base_request_ = 0;
   Retry piece_retry_{source_};
   BaseSchedule bases_{source_, branch_};
 };

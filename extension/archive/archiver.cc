@@ -41,19 +41,19 @@ void Archiver::join_unless_hung() {
 
 // The node may be catching up, and a COMMIT returns a moment before its entry counts as applied. In both cases the
 // request is repeated when the node has applied the entry.
-Result<raft::Index> Archiver::request(bool checks_store, const Cancel& is_cancelled) {
+Result<raft::Index> Archiver::archive_now(const Cancel& is_cancelled, Order order) {
   const raft::Index wanted = source_.newest_change();
   const Deadline caught_up = Clock::now() + kCatchUpTime;
-  Result<raft::Index> archived = ask_writer(checks_store, wanted, is_cancelled);
+  Result<raft::Index> archived = ask_writer(order, wanted, is_cancelled);
   if (archived.status().code() != Code::kNoQuorum) return archived;
   while (Clock::now() < caught_up && !is_stopping_ && !is_cancelled() &&
          source_.wait_applied(wanted, Clock::now() + kRequestCheck).code() == Code::kTimeout) {
   }
-  return ask_writer(checks_store, wanted, is_cancelled);
+  return ask_writer(order, wanted, is_cancelled);
 }
 
-Result<raft::Index> Archiver::ask_writer(bool checks_store, raft::Index wanted, const Cancel& is_cancelled) {
-  const uint64_t number = monitor_.request(checks_store);
+Result<raft::Index> Archiver::ask_writer(Order order, raft::Index wanted, const Cancel& is_cancelled) {
+  const uint64_t number = monitor_.request(order);
   wakeup_.wake();
   std::optional<Status> answer;
   while (!answer) {
@@ -71,7 +71,7 @@ Status Archiver::flush(Deadline began) {
   if (state().index != 0 && !is_behind()) return Status::ok();
   const auto end = [&] { return began + exit_wait_.load(); };
   for (int failures = 0; Clock::now() < end();) {
-    Status status = request(false, [&] { return Clock::now() >= end(); }).status();
+    Status status = archive_now([&] { return Clock::now() >= end(); }, Order::kFlush).status();
     if (!status && Clock::now() >= end()) break;
     const bool is_catching_up = status.code() == Code::kNoQuorum;
     if (status || is_stopping_ || (!is_catching_up && ++failures == kFlushAttempts)) return status;
@@ -79,7 +79,7 @@ Status Archiver::flush(Deadline began) {
         std::min(end(), Clock::now() + (is_catching_up ? kRequestCheck : kFlushPause)));
   }
   const std::string problem = state().problem;
-  return {Code::kTimeout, "the time of exit_wait= in the archive's settings was too short" +
+  return {Code::kTimeout, "timed out waiting for the store (exit_wait= in the archive's settings)" +
                               (problem.empty() ? "" : " (" + problem + ")")};
 }
 

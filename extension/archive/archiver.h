@@ -31,8 +31,9 @@ class Archiver {
   // These two never block.
   ArchiveState state() { return monitor_.sample(source_.newest_change(), source_.now()); }
   [[nodiscard]] raft::Index hold_after() const { return monitor_.hold_after(); }
-  // Checks the store, and writes all that this node has applied and the store lacks. Returns the last archived entry.
-  Result<raft::Index> archive_now(const Cancel& is_cancelled) { return request(true, is_cancelled); }
+  using Order = ArchiveMonitor::Order;
+  // Writes all that this node has applied and the store lacks, and carries out `order`. Returns the last archived entry.
+  Result<raft::Index> archive_now(const Cancel& is_cancelled, Order order = Order::kCheck);
   // Waits for the node to catch up, and writes the transactions that are not archived yet. Gives up when
   // Settings::exit_wait has passed since `began`, or after a few failures of the store.
   Status flush(Deadline began);
@@ -45,8 +46,7 @@ class Archiver {
   void join_unless_hung();
 
  private:
-  Result<raft::Index> request(bool checks_store, const Cancel& is_cancelled);
-  Result<raft::Index> ask_writer(bool checks_store, raft::Index wanted, const Cancel& is_cancelled);
+  Result<raft::Index> ask_writer(Order order, raft::Index wanted, const Cancel& is_cancelled);
   void run();
   void write_until_stopped();
   void wait(std::chrono::milliseconds longest);

@@ -19,18 +19,16 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr size_t kPieceBytes = 8 << 20;
-constexpr int kMostComparisons = 4;  // a replaced key makes every piece unreadable
-constexpr std::chrono::days kBusyBaseInterval{1};
-constexpr std::chrono::days kIdleBaseInterval{7};
-// These two bound the time of a restore, in which each piece costs a request.
-constexpr uint64_t kLeastBytesBetweenBases = 64 << 20;
-constexpr uint64_t kLeastPieceWeight = 16 << 10;
+constexpr int kMostComparisons = 4;                     // a replaced key makes every piece unreadable
+constexpr uint64_t kLeastBytesBetweenBases = 64 << 20;  // bounds the time of a restore
 
-// True if `branch` can restore every state that could be restored from `base`. The order by time and the order by
+// True if `line` can restore every state that could be restored from `base`. The order by time and the order by
 // index must agree, because the clock of another member may be wrong, and an idle cluster repeats an index.
-bool reaches_back_to(const Branch& branch, const Object& base) {
-  return std::ranges::any_of(
-      branch.heads(), [&](const Object& head) { return head.last <= base.last && head.time <= base.time; });
+bool reaches_back_to(const Line& line, const BranchWriter::Base& base) {
+  const std::optional<size_t> branch = line.branch_of(base.cluster);
+  return branch && std::ranges::any_of(line.heads(), [&](const Line::Item& head) {
+           return head.last <= Place{*branch, base.head.last.index} && head.object.time <= base.head.time;
+         });
 }
 
 std::string gap_before(raft::Index index) {
@@ -136,48 +134,6 @@ Result<Object> LogCopier::write_piece(raft::EntryId previous, raft::Index end) c
 
 }  // namespace
 
-Status BaseWriter::begin(LogSource& source) {
-  Result<std::unique_ptr<raft::SnapshotSource>> stream = source.open_base();
-  Result<Bytes> bytes = stream ? (*stream)->read(0, vfs::kSnapshotPrefixBytes) : stream.status();
-  if (bytes) bytes = (*stream)->read(0, vfs::snapshot_header_size(*bytes));
-  const Result<vfs::SnapshotHeader> header = bytes ? vfs::decode_snapshot_header(*bytes) : bytes.status();
-  if (!header) return header.status().in("cannot read the databases for a base");
-  header_ = std::move(*bytes);
-  missing_ = header->missing;
-  head_ = {ObjectKind::kHead, last_entry_of(*header), (*stream)->last(), source.now()};
-  if ((*stream)->size_bytes() > header_.size()) stream_ = std::move(*stream);
-  return Status::ok();
-}
-
-std::string BaseWriter::part_name(uint64_t number) const {
-  return name_of(cluster_, {ObjectKind::kPart, head_.last, head_.previous, head_.time, number});
-}
-
-Status BaseWriter::write_part(ObjectStore& objects) {
-  const uint64_t offset = header_.size() + written_parts_ * kPartBytes;
-  const Result<Bytes> pages = stream_->read(offset, kPartBytes);
-  if (!pages) return pages.status().in("cannot read the databases for a base");
-  DQLITE_TRY_VALUE(const uint64_t size, objects.write(part_name(written_parts_), *pages, is_cancelled_));
-  written_parts_++;
-  head_.size_bytes += size;
-  if (offset + pages->size() == stream_->size_bytes()) stream_.reset();
-  return Status::ok();
-}
-
-Status BaseWriter::write_head(ObjectStore& objects) {
-  may_have_head_ = true;
-  const Result<uint64_t> size = objects.write(name_of(cluster_, head_), header_, is_cancelled_);
-  if (size) head_.size_bytes += *size;
-  return size.status();
-}
-
-void BaseWriter::remove_parts(ObjectStore& objects) {
-  stream_.reset();
-  while (!may_have_head_ && written_parts_ > 0 && !is_cancelled_() &&
-         objects.store().remove(part_name(--written_parts_), is_cancelled_)) {
-  }
-}
-
 void BranchWriter::use(std::shared_ptr<ObjectStore> objects) {
   if (objects_ && objects_->store().description() != objects->store().description()) forget_store();
   if (objects_ && objects_->settings().keys.front() != objects->settings().keys.front()) abandon_base();
@@ -199,6 +155,7 @@ void BranchWriter::forget_store() {
   restorable_.reset();
   base_writer_.reset();
   had_base_ = false;
+  links_.forget();
   require_inspection();
 }
 
@@ -208,7 +165,11 @@ void BranchWriter::publish(const Status& failure) {
 }
 
 void BranchWriter::publish() {
-  if (base_ && progress_) restorable_ = {base_->head, progress_->tip.index};
+  if (base_ && progress_ && facts_.descent.duty == Descent::Duty::kNone)
+    restorable_ = {*base_, progress_->tip.index};
+  status_.rivalry = links_.warning();
+  const std::optional<Object>& origin = facts_.descent.origin;
+  status_.inherited = origin && links_.lacks_origin() ? std::optional(origin->target()) : std::nullopt;
   status_.has_data = facts_.role >= LogFacts::Role::kFollower;
   status_.hold_after = progress_ ? progress_->tip.index : 0;
   status_.restorable = restorable_ ? restorable_->tip : 0;
@@ -241,26 +202,30 @@ Result<std::optional<raft::EntryId>> BranchWriter::find_own_end(const Listing& l
 }
 
 Status BranchWriter::inspect() {
-  DQLITE_TRY_VALUE(const Listing listing, list_cluster(objects_->store(), facts_.cluster, is_cancelled_));
+  DQLITE_TRY_VALUE(const Lineage lineage, Lineage::read(*objects_, links_.own(), is_cancelled_));
+  const Listing& listing = lineage.find(facts_.cluster)->listing;
   const raft::ClusterId cluster = facts_.cluster;
   refresh();  // the node may have applied what was written during the listing
   if (facts_.cluster != cluster) return {Code::kBusy, "the cluster's ID has changed"};
   std::string objection;
-  DQLITE_TRY_VALUE(const std::optional<raft::EntryId> end, find_own_end(listing, &objection));
+  DQLITE_TRY_VALUE(std::optional<raft::EntryId> end, find_own_end(listing, &objection));
   if (!objection.empty())
     note_incident("the archive has a piece that this node cannot continue: " + objection);
-  const std::optional<Branch> branch = end ? std::optional(Branch(listing, *end)) : std::nullopt;
+  if (const Object* origin = listing.parent(); !end && origin != nullptr && origin->last == facts_.start)
+    end = origin->last;
+  const std::optional<Line> line = end ? std::optional(lineage.line_to({cluster, *end})) : std::nullopt;
+  const raft::Index start = line ? line->branches().back().start().index : 0;
   // A member that began with a snapshot may have left a gap, which this node can close.
-  if (branch && base_ && progress_ && progress_->tip.index < branch->origin().index &&
-      progress_->tip.index >= facts_.start.index) {
-    const Status written = write_pieces(branch->origin().index);
+  if (base_ && progress_ && progress_->tip.index < start && progress_->tip.index >= facts_.start.index) {
+    const Status written = write_pieces(start);
     return written ? inspect() : written;
   }
+  DQLITE_TRY(links_.inspect(*objects_, lineage, line));
   base_.reset();
   progress_.reset();
-  if (branch) adopt(listing, *branch);
-  if (base_ && restorable_ && !reaches_back_to(*branch, restorable_->base))
-    note_incident(gap_before(branch->origin().index + 1));
+  if (line) adopt(lineage, *line);
+  if (line && base_ && restorable_ && !reaches_back_to(*line, restorable_->base))
+    note_incident(gap_before(start + 1));
   DQLITE_TRY(read_newest_head());
   had_base_ |= !listing.heads.empty();
   const auto orphan_parts = std::ranges::count_if(listing.parts, [&](const Object& part) {
@@ -273,19 +238,21 @@ Status BranchWriter::inspect() {
   return status;
 }
 
-// The newest base is the one nearest to the present, because a wrong clock may have dated one years ahead.
-void BranchWriter::adopt(const Listing& listing, const Branch& branch) {
-  progress_ = Progress{branch.origin(), branch.tip()};
-  if (branch.heads().empty()) return;
+void BranchWriter::adopt(const Lineage& lineage, const Line& line) {
+  const Branch& branch = line.branches().back();
+  progress_ = Progress{branch.start(), branch.tip()};
+  if (line.heads().empty()) return;
   const UtcTime now = source_.now();
-  const Object& head = *std::ranges::min_element(
-      branch.heads(), {}, [now](const Object& each) { return time_between(now, each.time); });
-  base_ = Base{head, listing.base_bytes(head)};
+  const Line::Item& newest = newest_base(line, now);
+  const auto [cluster, head] = line.listed(newest);
+  base_ = Base{cluster, head, cluster == facts_.cluster ? head.last.index : branch.start().index,
+               lineage.find(cluster)->listing.base_bytes(head)};
   std::optional<UtcTime> written_at;
-  for (const Object& piece : branch.pieces()) {
-    if (piece.time <= head.time || piece.last <= head.last) continue;
-    add_piece(piece);
-    if (!written_at) written_at = piece.time;
+  for (const Line::Item& piece : line.pieces()) {
+    if (piece.object.time <= head.time || piece.last <= newest.last) continue;
+    add_piece(piece.object);
+    if (piece.last.branch != line.end().branch) base_->idle_up_to = 0;
+    if (!written_at) written_at = piece.object.time;
   }
   // A restart must not restart the wait for a base that is overdue.
   if (!restorable_ && head.time + base_interval() <= now)
@@ -295,7 +262,7 @@ void BranchWriter::adopt(const Listing& listing, const Branch& branch) {
 // A branch is not continued if its base needs a key that has been removed from the settings.
 Status BranchWriter::read_newest_head() {
   if (!base_) return Status::ok();
-  const Result<Bytes> head = objects_->read(name_of(facts_.cluster, base_->head), is_cancelled_);
+  const Result<Bytes> head = objects_->read(name_of(base_->cluster, base_->head), is_cancelled_);
   const Status read = head.status();
   if (const auto header = head ? vfs::decode_snapshot_header(*head) : read) base_->missing = header->missing;
   if (read.code() != Code::kRefused) return is_damage(read) ? Status::ok() : read;
@@ -317,9 +284,7 @@ Status BranchWriter::read_drill_report(const Listing& listing) {
 Status BranchWriter::follow() {
   if (!progress_) return Status::ok();
   const raft::EntryId tip = progress_->tip;
-  const Result<Listing> listing = list_cluster(objects_->store(), facts_.cluster, is_cancelled_,
-                                               folder_of(facts_.cluster, ObjectKind::kPiece),
-                                               name_of(facts_.cluster, {.last = {tip.index + 1, 0}}));
+  const Result<Listing> listing = list_pieces(objects_->store(), facts_.cluster, tip.index, is_cancelled_);
   DQLITE_TRY_VALUE(const std::optional<raft::EntryId> end,
                    listing ? find_own_end(*listing, nullptr) : listing.status());
   if (!end) return Status::ok();
@@ -341,6 +306,7 @@ bool BranchWriter::is_piece_due() const {
 }
 
 Status BranchWriter::write_pieces(raft::Index end) {
+  if (progress_) DQLITE_TRY(links_.write_origin(*objects_, progress_->tip));
   while (progress_ && progress_->tip.index < end) {
     const Result<Object> piece =
         LogCopier{source_, facts_, *objects_, is_cancelled_}.write_piece(progress_->tip, end);
@@ -362,27 +328,56 @@ Status BranchWriter::write_pieces(raft::Index end) {
 }
 
 void BranchWriter::add_piece(const Object& piece) {
-  if (base_) base_->later_bytes += std::max(piece.size_bytes, kLeastPieceWeight);
+  if (base_) base_->later_bytes += weight_of(piece);
+}
+
+// --- choices ---
+
+Status BranchWriter::choose(bool abandons, UtcTime time) {
+  DQLITE_TRY_VALUE(const raft::Index mark, links_.begin_choice(*objects_, abandons, time));
+  refresh();
+  require_inspection();
+  DQLITE_TRY(write_pieces(mark));
+  if (!progress_) return {Code::kBusy, "the Raft log was compacted while a choice was written"};
+  return inspect();
+}
+
+Status BranchWriter::do_duty() {
+  DQLITE_TRY(inspect());
+  if (!progress_ || !base_) return Status::ok();
+  const Descent descent = facts_.descent;
+  DQLITE_TRY(descent.duty == Descent::Duty::kAbandon ? choose(true, descent.time)
+                                                     : links_.close_others(*objects_, progress_->tip));
+  DQLITE_TRY(source_.end_duty());
+  return inspect();
 }
 
 // --- bases and drills ---
 
+bool BranchWriter::lacks_base() const {
+  const std::optional<Object>& origin = facts_.descent.origin;
+  return !base_ || (origin && origin->kind == ObjectKind::kChosenOrigin && base_->cluster != facts_.cluster);
+}
+
 std::chrono::milliseconds BranchWriter::base_interval() const {
-  return base_ && source_.newest_change() <= base_->head.last.index ? kIdleBaseInterval : kBusyBaseInterval;
+  return base_ && source_.newest_change() <= base_->idle_up_to ? kIdleBaseInterval : kBusyBaseInterval;
 }
 
 bool BranchWriter::is_base_due() const {
   const auto is_back = [this](const vfs::CheckpointRecord& record) {
     return !source_.lacks_database(record.database);
   };
-  return !base_ || std::ranges::any_of(base_->missing, is_back) ||
+  if (links_.postpones_base(base_.has_value())) return false;
+  return lacks_base() || std::ranges::any_of(base_->missing, is_back) ||
          base_->later_bytes > std::max(base_->size_bytes, kLeastBytesBetweenBases) ||
          age_of(base_->head.time) >= base_interval();
 }
 
 Status BranchWriter::begin_base(bool is_repair) {
   BaseWriter writer(facts_.cluster, is_cancelled_);
-  DQLITE_TRY(writer.begin(source_));
+  Result<std::unique_ptr<raft::SnapshotSource>> stream = source_.open_base();
+  if (!stream) return stream.status().in("cannot read the databases for a base");
+  DQLITE_TRY(writer.begin(std::move(*stream), source_.now()));
   const Object head = base_writer_.emplace(std::move(writer)).head();
   // Without a base, no branch reaches back to an earlier one. After a restart only the listing tells that there was one.
   if (!base_ && (restorable_ || (had_base_ && is_leader()))) note_incident(gap_before(head.last.index + 1));
@@ -394,9 +389,10 @@ Result<bool> BranchWriter::continue_base() {
   refresh();
   if (!base_writer_) return false;
   const Object head = base_writer_->head();
-  if (!progress_ || progress_->origin.index > head.previous.index)
+  if (!progress_ || progress_->start.index > head.previous.index)
     progress_ = Progress{head.previous, head.previous};
   publish();
+  DQLITE_TRY(links_.write_origin(*objects_, progress_->tip));
   const bool is_last = !base_writer_->has_parts_left();
   const Status written =
       is_last ? write_pieces(std::max(facts_.applied, head.last.index)) : base_writer_->write_part(*objects_);
@@ -405,7 +401,8 @@ Result<bool> BranchWriter::continue_base() {
   if (!is_last) return false;
   DQLITE_TRY(base_writer_->write_head(*objects_));
 
-  base_ = Base{head, base_writer_->head().size_bytes, 0, base_writer_->missing()};
+  base_ = Base{facts_.cluster,         head, head.last.index, base_writer_->head().size_bytes, 0,
+               base_writer_->missing()};
   had_base_ = true;
   base_writer_.reset();
   base::log_event(base::Level::kInfo, "base archived",
@@ -418,20 +415,19 @@ void BranchWriter::abandon_base() {
   base_writer_.reset();
 }
 
-Drill BranchWriter::prepare_drill(bool is_last_attempt) {
-  drill_at_ = source_.now();
+Drill BranchWriter::prepare_drill(bool is_last_attempt, bool follows_start) {
+  if (!follows_start) drill_at_ = source_.now();
   return {.objects = objects_,
-          .cluster = facts_.cluster,
+          .own = links_.own(),
           .tip = progress_ ? progress_->tip : raft::EntryId{},
-          .now = drill_at_,
-          .scratch_directory = source_.scratch_directory(),
-          .database_bytes = source_.database_bytes(),
+          .now = source_.now(),
           .is_last_attempt = is_last_attempt,
+          .follows_start = follows_start,
           .is_cancelled = is_cancelled_};
 }
 
 void BranchWriter::note_drill(const Drill::Outcome& outcome) {
-  require_inspection();  // the deletion has moved the branch's origin
+  require_inspection();  // the deletion has moved the branch's start
   status_.drill_problem = outcome.problem;
   if (outcome.problem.empty()) base::log_event(base::Level::kInfo, "drill passed");
 }

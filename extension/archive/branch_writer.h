@@ -2,7 +2,7 @@
 // when they are called.
 //
 // A member *inspects* the store: it lists it, and continues after the newest object that ends in its own log. If there is
-// none, or its branch has no base, a base is due. The archive has a *gap* if the branch no longer reaches back to the
+// none, it continues after its origin. If that line has no base, a base is due. The archive has a *gap* if the line no longer reaches back to the
 // last base that the member has known.
 //
 // One thread. The operations block on the store, and publish their progress to the monitor.
@@ -13,51 +13,21 @@
 
 #include "codec/base/worker.h"
 #include "extension/archive/archive_monitor.h"
+#include "extension/archive/base_writer.h"
 #include "extension/archive/drill.h"
-#include "extension/archive/format.h"
+#include "extension/archive/link_writer.h"
 #include "extension/archive/log_source.h"
 #include "extension/archive/store/object_store.h"
 #include "vfs/replica/snapshot_header.h"
 
 namespace dqlite::extension::archive {
 
-// Writes one base: its parts one by one, and then its head. It pins a version of every database file until the last part
-// is written, while checkpoints continue. The writer's thread.
-class BaseWriter {
- public:
-  BaseWriter(const raft::ClusterId& cluster, Cancel is_cancelled)
-      : cluster_(cluster), is_cancelled_(std::move(is_cancelled)) {}
-
-  // Opens the databases, and writes nothing yet.
-  Status begin(LogSource& source);
-  // `size_bytes` is that of all objects that were written so far.
-  [[nodiscard]] const Object& head() const { return head_; }
-  [[nodiscard]] const std::vector<vfs::CheckpointRecord>& missing() const { return missing_; }
-  [[nodiscard]] bool has_parts_left() const { return stream_ != nullptr; }
-  // These two may be called again after a failure. The caller has written the pieces up to the base's last entry before
-  // the head.
-  Status write_part(ObjectStore& objects);
-  Status write_head(ObjectStore& objects);
-  // Removes the parts, if the store allows it: they may be what fills the store, and the next base has another name.
-  void remove_parts(ObjectStore& objects);
-
- private:
-  [[nodiscard]] std::string part_name(uint64_t number) const;
-
-  raft::ClusterId cluster_;
-  Cancel is_cancelled_;
-  std::unique_ptr<raft::SnapshotSource> stream_;
-  Bytes header_;
-  std::vector<vfs::CheckpointRecord> missing_;
-  Object head_;
-  uint64_t written_parts_ = 0;
-  bool may_have_head_ = false;
-};
-
 class BranchWriter {
  public:
   struct Base {
+    raft::ClusterId cluster;  // the node's, or an ancestor
     Object head;
+    raft::Index idle_up_to = 0;  // a change after this entry of the node's log is not in the base
     uint64_t size_bytes = 0;
     uint64_t later_bytes = 0;  // the weight of the pieces since
     std::vector<vfs::CheckpointRecord> missing{};
@@ -86,8 +56,11 @@ class BranchWriter {
     return time_between(source_.now(), time);
   }
   [[nodiscard]] const WriterStatus& status() const { return status_; }
-  // The newest base of the branch.
+  // The newest base of the line.
   [[nodiscard]] const std::optional<Base>& base() const { return base_; }
+  // A cluster that began with a chosen state needs its own base, because a running parent may be deleting that state.
+  [[nodiscard]] bool lacks_base() const;
+  [[nodiscard]] const LinkWriter& links() const { return links_; }
   [[nodiscard]] const Inspection& inspection() const { return inspection_; }
   // True if the store is known to lack applied entries that can continue a base.
   [[nodiscard]] bool is_behind() const {
@@ -102,8 +75,12 @@ class BranchWriter {
   Status inspect();
   // Lists only the pieces after the tip, and moves the tip to the last piece that ends in the Raft log.
   Status follow();
-  // If the Raft log no longer has the entries, the branch is abandoned, and a base is due.
+  // The origin comes first. If the Raft log no longer has the entries, the branch is abandoned, and a base is due.
   Status write_pieces(raft::Index end);
+
+  // These two need a base. A choice makes the branch an end, and with `abandons` the only one.
+  Status choose(bool abandons, UtcTime time);
+  Status do_duty();
 
   // Writes nothing yet. A repair also writes again the pieces that the base needs.
   Status begin_base(bool is_repair);
@@ -112,17 +89,17 @@ class BranchWriter {
   // Releases the database files that a base pins, and removes its parts.
   void abandon_base();
 
-  // Returns a drill of the present tip, which counts as the newest drill from now on.
-  Drill prepare_drill(bool is_last_attempt);
+  // Returns a drill of the present tip, which counts as the newest drill from now on unless it `follows_start`.
+  Drill prepare_drill(bool is_last_attempt, bool follows_start);
   void note_drill(const Drill::Outcome& outcome);
 
  private:
   struct Progress {
-    raft::EntryId origin;
+    raft::EntryId start;
     raft::EntryId tip;
   };
   struct Restorable {
-    Object base;
+    Base base;
     raft::Index tip = 0;
   };
 
@@ -130,7 +107,7 @@ class BranchWriter {
   void publish();
   void note_incident(const std::string& incident);
   Result<std::optional<raft::EntryId>> find_own_end(const Listing& listing, std::string* objection);
-  void adopt(const Listing& listing, const Branch& branch);
+  void adopt(const Lineage& lineage, const Line& line);
   Status read_newest_head();
   Status read_drill_report(const Listing& listing);
   void add_piece(const Object& piece);
@@ -142,6 +119,7 @@ class BranchWriter {
   std::shared_ptr<ObjectStore> objects_;
   LogFacts facts_;
   WriterStatus status_;
+  LinkWriter links_{source_, facts_, is_cancelled_};
 
   Inspection inspection_;
   std::optional<Progress> progress_;

@@ -91,23 +91,38 @@ Status DatabaseImage::clear() {
   while (!cached_.empty()) forget(cached_.begin()->second);
   page_count_ = 0;
   checksum_ = 0;
+  if (!cache_.open_) return Status::ok();
   const Result<vfs::DataFile*> file = cache_.file_of(name_);
   return file ? (*file)->truncate(0) : file.status();
 }
 
 Status DatabaseImage::append(ByteView pages) {
-  DQLITE_TRY_VALUE(vfs::DataFile* const file, cache_.file_of(name_));
-  DQLITE_TRY(file->write(size_bytes(), pages));
-  file->begin_write_back();
+  if (cache_.open_) {
+    DQLITE_TRY_VALUE(vfs::DataFile* const file, cache_.file_of(name_));
+    DQLITE_TRY(file->write(size_bytes(), pages));
+    file->begin_write_back();
+  }
   checksum_ ^= checksum_of_pages(page_count_ + 1, pages, page_size_);
   page_count_ += static_cast<uint32_t>(pages.size() / page_size_);
   return Status::ok();
 }
 
+Status DatabaseImage::check_continues(const codec::DatabaseChange& change) const {
+  if (change.checksum_before == checksum_) return Status::ok();
+  return {Code::kCorrupt,
+          "it does not continue the state of " + name_ + " after entry " + std::to_string(index_)};
+}
+
+Status DatabaseImage::follow(const codec::DatabaseChange& change, uint64_t index) {
+  DQLITE_TRY(check_continues(change));
+  page_count_ = change.page_count;
+  index_ = index;
+  checksum_ = change.checksum_after;
+  return Status::ok();
+}
+
 Status DatabaseImage::apply_pages(const codec::DatabaseChange& change, const PageObserver& observer) {
-  if (change.checksum_before != checksum_)
-    return {Code::kCorrupt,
-            "it does not continue the state of " + name_ + " after entry " + std::to_string(index_)};
+  DQLITE_TRY(check_continues(change));
   for (const codec::PageChange& changed : change.pages) {
     DQLITE_TRY_VALUE(const CachedPage loaded, load(changed.page_number));
     ImageCache::Page& page = *loaded;
@@ -144,6 +159,7 @@ Status DatabaseImage::cut(uint32_t page_count, const PageObserver& observer) {
 }
 
 Status DatabaseImage::finish(const Cancel& is_cancelled) {
+  if (!cache_.open_) return Status::ok();
   for (const auto& [number, page] : cached_) DQLITE_TRY(cache_.write(*page));
   DQLITE_TRY_VALUE(const SharedBytes first, page(1));
   DQLITE_TRY_VALUE(vfs::DataFile* const file, cache_.file_of(name_));

@@ -23,6 +23,7 @@ class DatabaseImage;
 // Holds the pages that were used last, and writes a changed one when it is evicted.
 class ImageCache {
  public:
+  // Without `open` there are no files. The images then keep only their checksums.
   ImageCache(OpenImage open, size_t limit_bytes) : open_(std::move(open)), limit_bytes_(limit_bytes) {}
 
  private:
@@ -78,6 +79,10 @@ class DatabaseImage {
   Status apply_pages(const codec::DatabaseChange& change, const PageObserver& observer);
   // Ends the transaction of entry `index`. kCorrupt: the result is not the one that the entry names.
   Status commit(const codec::DatabaseChange& change, uint64_t index, const PageObserver& observer);
+  // Like `apply_pages` and `commit`, but only takes over the checksum. For an image without a file.
+  Status follow(const codec::DatabaseChange& change, uint64_t index);
+  // Gives the state the index that it has in a cluster that starts from it.
+  void set_index(uint64_t index) { index_ = index; }
   // Completes the file, reads it back, and compares it with the checksum. Then stamps page 1 as dqlite_backup() does. Does not sync.
   Status finish(const Cancel& is_cancelled);
 
@@ -85,6 +90,7 @@ class DatabaseImage {
   friend class ImageCache;
   using CachedPage = std::list<ImageCache::Page>::iterator;
 
+  [[nodiscard]] Status check_continues(const codec::DatabaseChange& change) const;
   Result<CachedPage> load(uint32_t number);
   void forget(CachedPage page);
   Status cut(uint32_t page_count, const PageObserver& observer);

@@ -1,13 +1,16 @@
-// The drill: a real restore of the newest state of a node's branch, and the deletion that may follow it.
+// The drill reads all that a restore of the newest state of a node's line needs, and then deletes what has expired.
+//
+// It writes nothing to the disk. The pages of the base must add up to its checksums, and each transaction must continue
+// the checksum of the one before.
 #pragma once
 
 #include <future>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "codec/base/worker.h"
-#include "extension/archive/listing.h"
-#include "extension/archive/store/object_store.h"
+#include "extension/archive/lineage.h"
 
 namespace dqlite::extension::archive {
 
@@ -18,24 +21,25 @@ struct Drill {
   };
 
   // Restores, deletes what has expired if that succeeded, and writes the report, on a thread of the lowest priority. An
-  // error says that the drill was interrupted, by the store or the disk, and is to be repeated.
+  // error says that the drill was interrupted by the store, and is to be repeated.
   [[nodiscard]] std::future<Result<Outcome>> start() const;
 
   std::shared_ptr<ObjectStore> objects;
-  raft::ClusterId cluster;
+  OwnCluster own;
   raft::EntryId tip;
   UtcTime now;
-  std::string scratch_directory;
-  uint64_t database_bytes = 0;
   bool is_last_attempt = false;  // an interruption is then reported as the outcome
+  bool follows_start = false;    // it only deletes what the cluster's start from the archive has left
   Cancel is_cancelled;
 
  private:
   [[nodiscard]] Result<Outcome> run() const;
-  [[nodiscard]] Result<Outcome> restore_and_delete(const Listing& listing) const;
-  // Returns the databases that the base lacks.
-  Result<std::vector<std::string>> restore(const Listing& listing) const;
-  Status delete_expired(const Listing& listing) const;
+  [[nodiscard]] Result<Outcome> restore_and_delete(const Lineage& lineage) const;
+  [[nodiscard]] Outcome delete_expired(const Lineage& lineage, size_t most_bases) const;
 };
+
+// Reads the newest base of `line` and the pieces after it, as the drill does. kRefused: a database is missing.
+Status verify_line(ObjectStore& objects, Line line, const Cancel& is_cancelled,
+                   std::function<void(uint64_t done, uint64_t total)> progress = {});
 
 }  // namespace dqlite::extension::archive

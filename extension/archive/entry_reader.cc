@@ -25,10 +25,10 @@ bool is_drop_command(ByteView command) {
   return decoded && std::holds_alternative<codec::DropDatabase>(*decoded);
 }
 
-std::vector<Object> pieces_between(const Branch& branch, raft::Index after, raft::Index end) {
-  std::vector<Object> pieces;
-  for (const Object& piece : branch.pieces()) {
-    if (after < end && piece.previous.index < end && branch.last_in(piece) > after) pieces.push_back(piece);
+std::vector<ListedObject> pieces_after(const Line& line, Place after) {
+  std::vector<ListedObject> pieces;
+  for (const Line::Item& piece : line.pieces()) {
+    if (piece.last > after) pieces.push_back(line.listed(piece));
   }
   return pieces;
 }
@@ -44,32 +44,44 @@ std::optional<UtcTime> latest_time_of(std::span<const raft::Entry> entries) {
   return std::nullopt;
 }
 
-EntryReader::EntryReader(ObjectStore& store, const Branch& branch, raft::Index after, raft::Index end)
-    : branch_(branch),
-      after_(after),
-      end_(end),
-      fetcher_(store, branch.cluster(), pieces_between(branch, after, end)),
-      index_(after) {}
+EntryReader::EntryReader(ObjectStore& store, const Line& line, Place after)
+    : line_(line), after_(after), fetcher_(store, pieces_after(line, after)), place_(after) {}
+
+const Object* EntryReader::upcoming() const {
+  const ListedObject* piece = fetcher_.upcoming();
+  return piece != nullptr && piece->cluster == branch().cluster() ? &piece->object : nullptr;
+}
 
 Result<TimedEntry> EntryReader::next(const Cancel& is_cancelled) {
-  while (entries_.empty() || entries_.back().id.index <= index_) {
-    if (fetcher_.upcoming() == nullptr || fetcher_.upcoming()->previous.index > index_) {
+  if (place_.index == branch().tip().index) return enter_next_branch(is_cancelled);
+  while (entries_.empty() || entries_.back().id.index <= place_.index) {
+    if (upcoming() == nullptr || upcoming()->previous.index > place_.index) {
       return Status(Code::kCorrupt, damage_.message() + "; the last position that can be restored is " +
-                                        position_text(branch_.cluster(), index_));
+                                        line_.text_at(place_));
     }
     DQLITE_TRY(load_piece(is_cancelled));
   }
-  return entries_[++index_ - entries_.front().id.index];
+  return entries_[++place_.index - entries_.front().id.index];
+}
+
+Result<TimedEntry> EntryReader::enter_next_branch(const Cancel& is_cancelled) {
+  DQLITE_TRY(check_rest(is_cancelled));
+  entries_.clear();
+  checksums_.clear();
+  mark_.reset();
+  place_.branch++;
+  place_.index = branch().start().index;
+  return TimedEntry{branch().start(), {}, {}, {}};
 }
 
 Status EntryReader::check_rest(const Cancel& is_cancelled) {
-  while (fetcher_.upcoming() != nullptr) DQLITE_TRY(load_piece(is_cancelled));
+  while (upcoming() != nullptr) DQLITE_TRY(load_piece(is_cancelled));
   return Status::ok();
 }
 
 // A corrupt piece yields no entries. That is not an error yet, because another piece may overlap it.
 Status EntryReader::load_piece(const Cancel& is_cancelled) {
-  const Object piece = *fetcher_.upcoming();
+  const Object piece = *upcoming();
   entries_.clear();
   content_ = Bytes();
   Result<Bytes> content = fetcher_.next(is_cancelled);
@@ -81,7 +93,7 @@ Status EntryReader::load_piece(const Cancel& is_cancelled) {
   content_ = std::move(*content);
   const Result<std::vector<PieceEntry>> entries = decode_piece(piece, content_);
   if (!entries) {
-    damage_ = entries.status().in(name_of(branch_.cluster(), piece) + " is corrupt");
+    damage_ = entries.status().in(name_of(branch().cluster(), piece) + " is corrupt");
     return Status::ok();
   }
   take_entries(piece, *entries);
@@ -91,7 +103,7 @@ Status EntryReader::load_piece(const Cancel& is_cancelled) {
 void EntryReader::take_entries(const Object& piece, const std::vector<PieceEntry>& entries) {
   if (std::exchange(mark_term_, piece.last.term) != piece.last.term) mark_.reset();
   std::vector<size_t> unmarked;  // since the last mark
-  const size_t count = branch_.last_in(piece) - piece.previous.index;
+  const size_t count = branch().last_in(piece) - piece.previous.index;
   for (size_t i = 0; i < count; i++) {
     const ByteView command = entries[i].kind == raft::EntryKind::kCommand ? entries[i].payload : ByteView();
     entries_.push_back({{piece.previous.index + 1 + i, piece.last.term}, command, piece.time, piece.time});
@@ -107,19 +119,19 @@ void EntryReader::take_entries(const Object& piece, const std::vector<PieceEntry
 }
 
 Status EntryReader::compare_overlap(const Object& piece) {
-  const raft::Index shared_after =
-      fetcher_.upcoming() != nullptr ? fetcher_.upcoming()->previous.index : end_;
+  const raft::Index shared_after = upcoming() != nullptr ? upcoming()->previous.index : branch().tip().index;
   for (const TimedEntry& entry : entries_) {
     const raft::Index index = entry.id.index;
-    if (index <= after_ || index > end_ || (index <= shared_after && !checksums_.contains(index))) continue;
+    if (Place{place_.branch, index} <= after_ || (index <= shared_after && !checksums_.contains(index)))
+      continue;
     const uint64_t checksum = codec::checksum(entry.command);
     if (checksums_.try_emplace(index, checksum).first->second == checksum) continue;
     return {
         Code::kRefused,
         "the archive has two histories with the same positions: entry " + std::to_string(index) + " in " +
-            name_of(branch_.cluster(), piece) +
+            name_of(branch().cluster(), piece) +
             " differs from that in another piece, so a copy of the cluster has written to this store; restore " +
-            position_text(branch_.cluster(), index - 1) + ", or move the pieces of one history away"};
+            position_text(branch().cluster(), index - 1) + ", or move the pieces of one history away"};
   }
   checksums_.erase(checksums_.begin(), checksums_.upper_bound(shared_after));
   return Status::ok();

@@ -1,4 +1,4 @@
-// Reads the entries of a branch in their order, each with its time.
+// Reads the entries of a line in their order, each with its time.
 //
 // A transaction has the time of the mark before it in its term (codec/command.h). One without a mark has that of the
 // next mark in its piece or else that of the piece, both of which are later. So has a DROP, which any member may propose.
@@ -14,7 +14,7 @@
 
 #include "codec/base/worker.h"
 #include "extension/archive/fetcher.h"
-#include "extension/archive/listing.h"
+#include "extension/archive/line.h"
 
 namespace dqlite::extension::archive {
 
@@ -30,28 +30,32 @@ std::optional<UtcTime> latest_time_of(std::span<const raft::Entry> entries);
 
 class EntryReader {
  public:
-  // Reads the entries after `after` up to `end`, which must be on the branch. The store and the branch must outlive it.
-  EntryReader(ObjectStore& store, const Branch& branch, raft::Index after, raft::Index end);
+  // Reads the entries after `after`. The store and the line must outlive it.
+  EntryReader(ObjectStore& store, const Line& line, Place after);
 
   // The last entry that was returned.
-  [[nodiscard]] raft::Index index() const { return index_; }
-  [[nodiscard]] bool is_at_end() const { return index_ == end_; }
-  // The error for a missing or damaged piece names it, and the last position that can be read.
+  [[nodiscard]] Place place() const { return place_; }
+  [[nodiscard]] bool is_at_end() const { return place_ == line_.end(); }
+  // After the tip of a branch it returns the start of the next one, without a command. The error for a missing or
+  // damaged piece names it, and the last position that can be read.
   Result<TimedEntry> next(const Cancel& is_cancelled);
   // Compares the overlapping pieces that were not needed. Called at the end.
   Status check_rest(const Cancel& is_cancelled);
   [[nodiscard]] const Fetcher& fetcher() const { return fetcher_; }
 
  private:
+  [[nodiscard]] const Branch& branch() const { return line_.branches()[place_.branch]; }
+  // Returns null after the last piece of the present branch.
+  [[nodiscard]] const Object* upcoming() const;
+  Result<TimedEntry> enter_next_branch(const Cancel& is_cancelled);
   Status load_piece(const Cancel& is_cancelled);
   void take_entries(const Object& piece, const std::vector<PieceEntry>& entries);
   Status compare_overlap(const Object& piece);
 
-  const Branch& branch_;
-  const raft::Index after_;
-  const raft::Index end_;
+  const Line& line_;
+  const Place after_;
   Fetcher fetcher_;
-  raft::Index index_;
+  Place place_;
   Bytes content_;
   std::vector<TimedEntry> entries_;  // those of the current piece that are on the branch
   Status damage_;                    // of the last piece that could not be read

@@ -27,7 +27,7 @@ Fetcher::~Fetcher() {
 
 uint64_t Fetcher::total_bytes() const {
   uint64_t bytes = 0;
-  for (const Object& object : objects_) bytes += object.size_bytes;
+  for (const ListedObject& each : objects_) bytes += each.object.size_bytes;
   return bytes;
 }
 
@@ -35,7 +35,7 @@ Result<Bytes> Fetcher::next(const Cancel& is_cancelled) {
   threads_.reserve(kFetchThreads);
   while (threads_.size() < std::min(kFetchThreads, objects_.size()))
     threads_.push_back(base::start_thread("dqlite-fetch", [this] { run(); }));
-  const Object& object = objects_[taken_];
+  const auto& [cluster, object] = objects_[taken_];
   std::optional<Result<Bytes>> stored;
   while (!stored) {
     if (is_cancelled()) return interrupted();
@@ -50,7 +50,7 @@ Result<Bytes> Fetcher::next(const Cancel& is_cancelled) {
   }
   taken_++;
   done_bytes_ += object.size_bytes;
-  return *stored ? store_.unpack(name_of(cluster_, object), **stored) : stored->status();
+  return *stored ? store_.unpack(name_of(cluster, object), **stored) : stored->status();
 }
 
 void Fetcher::run() {
@@ -63,7 +63,7 @@ void Fetcher::run() {
     }
     const size_t number = begun_++;
     ahead_++;
-    ahead_bytes_ += objects_[number].size_bytes;
+    ahead_bytes_ += objects_[number].object.size_bytes;
     Result<Bytes> stored = Bytes();
     {
       const MutexUnlock unlock(mutex_);
@@ -76,7 +76,8 @@ void Fetcher::run() {
 
 Result<Bytes> Fetcher::fetch(size_t number) {
   try {
-    return store_.fetch(name_of(cluster_, objects_[number]), [this] { return is_ending_.load(); });
+    return store_.fetch(name_of(objects_[number].cluster, objects_[number].object),
+                        [this] { return is_ending_.load(); });
   } catch (const std::exception&) {
     return Status(Code::kFull, "out of memory");
   }

@@ -19,14 +19,14 @@ namespace dqlite::extension::archive {
 class Fetcher {
  public:
   // `store` must outlive the fetcher.
-  Fetcher(ObjectStore& store, const raft::ClusterId& cluster, std::vector<Object> objects)
-      : store_(store), cluster_(cluster), objects_(std::move(objects)) {}
+  Fetcher(ObjectStore& store, std::vector<ListedObject> objects)
+      : store_(store), objects_(std::move(objects)) {}
   ~Fetcher();
   Fetcher(const Fetcher&) = delete;
   Fetcher& operator=(const Fetcher&) = delete;
 
   // The object that `next` returns; null at the end.
-  [[nodiscard]] const Object* upcoming() const {
+  [[nodiscard]] const ListedObject* upcoming() const {
     return taken_ < objects_.size() ? &objects_[taken_] : nullptr;
   }
   // Returns the content of the upcoming object. After an error that `is_damage` the following ones can still be read.
@@ -42,8 +42,7 @@ class Fetcher {
   Result<Bytes> fetch(size_t number);
 
   ObjectStore& store_;
-  const raft::ClusterId cluster_;
-  const std::vector<Object> objects_;
+  const std::vector<ListedObject> objects_;
   size_t taken_ = 0;
   uint64_t done_bytes_ = 0;
   std::vector<std::thread> threads_;

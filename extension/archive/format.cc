@@ -7,11 +7,14 @@
 #include <cstdio>
 
 #include "codec/base/utf8.h"
+#include "extension/client/log_position.h"
 
 namespace dqlite::extension::archive {
 namespace {
 
-constexpr std::array<std::string_view, 4> kFolders = {"log", "base", "pages", "drill"};  // by ObjectKind
+// By ObjectKind.
+constexpr std::array<std::string_view, 8> kFolders = {"log",    "base",   "pages",    "drill",
+                                                      "origin", "chosen", "abandons", "closes"};
 constexpr size_t kDigits = 16;
 // No writer approaches these limits, and arithmetic below them cannot overflow.
 constexpr uint64_t kIndexLimit = uint64_t{1} << 62;
@@ -32,6 +35,10 @@ uint64_t number_at(std::string_view name, size_t offset) {
 
 }  // namespace
 
+std::string Position::text() const {
+  return position_text(cluster, entry.index) + "/" + std::to_string(entry.term);
+}
+
 std::string folder_of(const raft::ClusterId& cluster, ObjectKind kind) {
   return cluster.text() + "/" + std::string(kFolders[static_cast<size_t>(kind)]) + "/";
 }
@@ -42,24 +49,27 @@ std::string name_of(const raft::ClusterId& cluster, const Object& object) {
        {object.last.index, object.last.term, object.previous.index, object.previous.term})
     name.append(hexadecimal(number)).append("-");
   name += hexadecimal(static_cast<uint64_t>(object.time.time_since_epoch().count()));
+  if (object.is_link()) return name + "-" + object.other.text();
   return object.kind == ObjectKind::kPart ? name + "-" + hexadecimal(object.part) : name;
 }
 
-std::optional<ParsedName> parse_name(std::string_view name) {
+std::optional<ListedObject> parse_name(std::string_view name) {
   const size_t slash = name.rfind('/');
   if (slash == name.npos || slash <= 2 * kDigits) return std::nullopt;
   const auto* folder = std::ranges::find(kFolders, name.substr(2 * kDigits + 1, slash - 2 * kDigits - 1));
   const auto field = [&](size_t i) { return number_at(name, slash + 1 + i * (kDigits + 1)); };
   if (folder == kFolders.end() || field(0) >= kIndexLimit || field(4) >= kTimeLimitMs) return std::nullopt;
   const raft::ClusterId cluster{number_at(name, 0), number_at(name, kDigits)};
-  const Object object{static_cast<ObjectKind>(folder - kFolders.begin()),
-                      {field(0), field(1)},
-                      {field(2), field(3)},
-                      UtcTime(std::chrono::milliseconds(field(4))),
-                      field(5)};
-  const bool is_ordered = object.kind == ObjectKind::kPiece ? object.previous.index < object.last.index
-                                                            : object.previous.index <= object.last.index;
-  return is_ordered && name_of(cluster, object) == name ? std::optional(ParsedName{cluster, object})
+  Object object{static_cast<ObjectKind>(folder - kFolders.begin()),
+                {field(0), field(1)},
+                {field(2), field(3)},
+                UtcTime(std::chrono::milliseconds(field(4)))};
+  if (object.kind == ObjectKind::kPart) object.part = field(5);
+  if (object.is_link()) object.other = {field(5), number_at(name, name.size() - kDigits)};
+  const bool is_ordered = object.is_link()                    ? object.previous.index < kIndexLimit
+                          : object.kind == ObjectKind::kPiece ? object.previous.index < object.last.index
+                                                              : object.previous.index <= object.last.index;
+  return is_ordered && name_of(cluster, object) == name ? std::optional(ListedObject{cluster, object})
                                                         : std::nullopt;
 }
 

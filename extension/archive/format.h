@@ -1,10 +1,17 @@
-// The objects of an archive: their names and their content, format 1. codec/archive_object.h describes the envelope
+// The objects of an archive: their names and their content, format 2. codec/archive_object.h describes the envelope
 // that all of them have. Objects are never changed.
 //
 //   <cluster>/log/<numbers>               a piece: consecutive Raft log entries of one term
 //   <cluster>/base/<numbers>              the head of a base: all databases, as of their newest checkpoints
 //   <cluster>/pages/<numbers>-<part>      the pages of that base, in parts that are numbered from 0
 //   <cluster>/drill/<numbers>             the report of a drill
+//
+// Format 2 adds *links*, which versions before 0.9.0 ignore. They have no content (lineage.h has their meaning):
+//
+//   <cluster>/origin/<numbers>-<other>    the cluster has started from a state of the cluster <other>; zeros if of none
+//   <cluster>/chosen/<numbers>-<other>    the same, if a person has named that state
+//   <cluster>/abandons/<numbers>-<other>  a history of <other> is abandoned, and expires
+//   <cluster>/closes/<numbers>-<other>    a history of <other> is replaced, and stays
 //
 // <cluster> is the cluster's id. <numbers> is <last index>-<last term>-<previous index>-<previous term>-<time>, where
 // the time is in milliseconds since 1970. Each number has 16 hexadecimal digits, so names sort by index.
@@ -13,6 +20,7 @@
 //   piece    its last entry                            the entry before its first
 //   base     the newest entry in any of its databases  the entry after which a replay begins
 //   drill    the entry that was restored               zeros
+//   link     an entry of <cluster>                     the entry of <other>
 //
 // The content, with integers in little-endian:
 //
@@ -43,7 +51,17 @@ namespace dqlite::extension::archive {
 constexpr size_t kPartBytes = 8 << 20;
 constexpr size_t kMostPieceEntries = 1 << 18;
 
-enum class ObjectKind : uint8_t { kPiece, kHead, kPart, kDrill };
+enum class ObjectKind : uint8_t { kPiece, kHead, kPart, kDrill, kOrigin, kChosenOrigin, kAbandon, kClose };
+
+// An entry of a cluster's Raft log.
+struct Position {
+  raft::ClusterId cluster{};
+  raft::EntryId entry{};
+
+  // Returns a text such as "p-50b7b80a-28c/951".
+  [[nodiscard]] std::string text() const;
+  bool operator==(const Position&) const = default;
+};
 
 // An object of a cluster, as far as a listing tells.
 struct Object {
@@ -53,6 +71,13 @@ struct Object {
   UtcTime time{};  // at which it was begun; no transaction in it is later
   uint64_t part = 0;
   uint64_t size_bytes = 0;  // in the store; not a part of the name
+  raft::ClusterId other{};  // of a link
+
+  [[nodiscard]] bool is_link() const { return kind >= ObjectKind::kOrigin; }
+  [[nodiscard]] bool is_origin() const {
+    return kind == ObjectKind::kOrigin || kind == ObjectKind::kChosenOrigin;
+  }
+  [[nodiscard]] Position target() const { return {other, previous}; }
 };
 
 // True if both are the head or a part of the same base.
@@ -64,12 +89,12 @@ inline bool is_same_base(const Object& a, const Object& b) {
 std::string folder_of(const raft::ClusterId& cluster, ObjectKind kind);
 std::string name_of(const raft::ClusterId& cluster, const Object& object);
 
-struct ParsedName {
+struct ListedObject {
   raft::ClusterId cluster;
   Object object;
 };
 // Returns nothing for a name that no writer gives to an object.
-std::optional<ParsedName> parse_name(std::string_view name);
+std::optional<ListedObject> parse_name(std::string_view name);
 
 // Returns the newest entry whose effect is in any database of a base.
 raft::EntryId last_entry_of(const vfs::SnapshotHeader& header);

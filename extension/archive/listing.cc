@@ -14,7 +14,7 @@ constexpr size_t kMostObjects = 32'000'000;
 constexpr size_t kMostBranches = 1000;
 constexpr size_t kMostSearchedPieces = 200'000'000;
 constexpr size_t kMostSharedPieces = 1'000'000;
-constexpr size_t kMostClusters = 10'000;
+constexpr size_t kMostClusters = 1'000'000;  // a job that starts each minute adds half as many in a year
 
 Result<std::vector<Listing>> list_objects(Store& store, const std::string& prefix, const std::string& after,
                                           const Cancel& is_cancelled) {
@@ -24,7 +24,7 @@ Result<std::vector<Listing>> list_objects(Store& store, const std::string& prefi
     if (++count > kMostObjects || clusters.size() > kMostClusters)
       return {Code::kRefused,
               "cannot list " + store.description() + ": it has too many objects; delete old ones"};
-    if (std::optional<ParsedName> parsed = parse_name(name)) {
+    if (std::optional<ListedObject> parsed = parse_name(name)) {
       const raft::ClusterId id = parsed->cluster;
       parsed->object.size_bytes = std::min<uint64_t>(size_bytes, kMostObjectBytes);
       clusters.try_emplace({id.high, id.low}, Listing{id}).first->second.add(parsed->object);
@@ -42,7 +42,7 @@ Result<std::vector<Listing>> list_objects(Store& store, const std::string& prefi
 
 void Listing::add(const Object& object) {
   const std::array lists = {&pieces, &heads, &parts, &drills};  // by ObjectKind
-  lists[static_cast<size_t>(object.kind)]->push_back(object);
+  (object.is_link() ? links : *lists[static_cast<size_t>(object.kind)]).push_back(object);
 }
 
 uint64_t Listing::base_bytes(const Object& head) const {
@@ -56,6 +56,12 @@ const Object* Listing::newest_drill() const {
   return drills.empty() ? nullptr : &*std::ranges::max_element(drills, {}, order);
 }
 
+const Object* Listing::parent() const {
+  const auto found =
+      std::ranges::find_if(links, [](const Object& link) { return link.is_origin() && link.other.is_set(); });
+  return found != links.end() ? &*found : nullptr;
+}
+
 Result<std::vector<Listing>> list_clusters(Store& store, const Cancel& is_cancelled) {
   return list_objects(store, "", "", is_cancelled);
 }
@@ -63,18 +69,19 @@ Result<std::vector<Listing>> list_clusters(Store& store, const Cancel& is_cancel
 Result<bool> has_any_base(Store& store, const Cancel& is_cancelled) {
   bool has_base = false;
   const auto visit = [&](const std::string& name, uint64_t) {
-    const std::optional<ParsedName> parsed = parse_name(name);
-    has_base = parsed && parsed->object.kind == ObjectKind::kHead;
+    const std::optional<ListedObject> parsed = parse_name(name);
+    has_base = parsed && (parsed->object.kind == ObjectKind::kHead || parsed->object.other.is_set());
     return has_base ? interrupted() : Status::ok();
   };
   const Status listed = store.list("", "", visit, is_cancelled);
   return has_base || listed ? Result<bool>(has_base) : listed;
 }
 
-Result<Listing> list_cluster(Store& store, const raft::ClusterId& cluster, const Cancel& is_cancelled,
-                             const std::string& prefix, const std::string& after) {
+Result<Listing> list_pieces(Store& store, const raft::ClusterId& cluster, raft::Index after,
+                            const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(std::vector<Listing> listings,
-                   list_objects(store, prefix.empty() ? cluster.text() + "/" : prefix, after, is_cancelled));
+                   list_objects(store, folder_of(cluster, ObjectKind::kPiece),
+                                name_of(cluster, {.last = {after + 1, 0}}), is_cancelled));
   const auto own = std::ranges::find(listings, cluster, &Listing::cluster);
   return own != listings.end() ? std::move(*own) : Listing{cluster};
 }
@@ -82,7 +89,7 @@ Result<Listing> list_cluster(Store& store, const raft::ClusterId& cluster, const
 Branch::Branch(const Listing& listing, raft::EntryId tip) : cluster_(listing.cluster) {
   walk_back(listing, tip);
   for (const Object& piece : listing.pieces) {
-    if (contains({piece.previous.index + 1, piece.last.term}) && piece.previous.index >= origin().index)
+    if (contains({piece.previous.index + 1, piece.last.term}) && piece.previous.index >= start().index)
       pieces_.push_back(piece);
   }
   for (const Object& head : listing.heads) {
@@ -119,8 +126,19 @@ void Branch::walk_back(const Listing& listing, raft::EntryId tip) {
 }
 
 std::optional<raft::EntryId> Branch::entry_at(raft::Index index) const {
-  if (index < origin().index || index > tip().index) return std::nullopt;
+  if (index < start().index || index > tip().index) return std::nullopt;
   return raft::EntryId{index, std::ranges::lower_bound(steps_, index, {}, &raft::EntryId::index)->term};
+}
+
+// The entries of a term are shared up to the earlier of its two ends.
+std::optional<raft::Index> Branch::last_shared(const Branch& other) const {
+  std::optional<raft::Index> last;
+  for (const std::vector<raft::EntryId>* steps : {&steps_, &other.steps_}) {
+    for (const raft::EntryId step : *steps) {
+      if (contains(step) && other.contains(step)) last = std::max(last.value_or(0), step.index);
+    }
+  }
+  return last;
 }
 
 raft::Index Branch::last_in(const Object& piece) const {

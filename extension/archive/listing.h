@@ -22,21 +22,24 @@ struct Listing {
   std::vector<Object> heads{};
   std::vector<Object> parts{};
   std::vector<Object> drills{};
+  std::vector<Object> links{};
 
   void add(const Object& object);
   // Returns the size of a base in the store, with all its parts.
   [[nodiscard]] uint64_t base_bytes(const Object& head) const;
   // Returns null if there is no report.
   [[nodiscard]] const Object* newest_drill() const;
+  // Returns the link to the state from which the cluster has started; null if it has not started from the archive.
+  [[nodiscard]] const Object* parent() const;
 };
 
-// Objects with foreign names are ignored.
+// Returns the clusters in the order of their IDs. Objects with foreign names are ignored.
 Result<std::vector<Listing>> list_clusters(Store& store, const Cancel& is_cancelled);
-// Ends the listing at the first head, so that it is quick however many pieces there are.
+// True if the store has a head, or a cluster that has started from one. Ends the listing at the first of these.
 Result<bool> has_any_base(Store& store, const Cancel& is_cancelled);
-// Lists only the names that begin with `prefix` and sort after `after`, if these are not empty.
-Result<Listing> list_cluster(Store& store, const raft::ClusterId& cluster, const Cancel& is_cancelled,
-                             const std::string& prefix = "", const std::string& after = "");
+// Lists only the pieces that end after the entry `after`.
+Result<Listing> list_pieces(Store& store, const raft::ClusterId& cluster, raft::Index after,
+                            const Cancel& is_cancelled);
 
 // The consecutive entries that lead to one entry, as far back as the pieces reach.
 class Branch {
@@ -46,10 +49,12 @@ class Branch {
   [[nodiscard]] const raft::ClusterId& cluster() const { return cluster_; }
   [[nodiscard]] raft::EntryId tip() const { return steps_.back(); }
   // The entry before the first one that the pieces hold.
-  [[nodiscard]] raft::EntryId origin() const { return steps_.front(); }
-  // Returns the entry of this index, from the origin to the tip.
+  [[nodiscard]] raft::EntryId start() const { return steps_.front(); }
+  // Returns the entry of this index, from the start to the tip.
   [[nodiscard]] std::optional<raft::EntryId> entry_at(raft::Index index) const;
   [[nodiscard]] bool contains(raft::EntryId entry) const { return entry_at(entry.index) == entry; }
+  // Returns the last entry that both branches have, if there is one.
+  [[nodiscard]] std::optional<raft::Index> last_shared(const Branch& other) const;
   // Returns the last entry of `piece` that is on this branch. A piece may continue beyond a fork.
   [[nodiscard]] raft::Index last_in(const Object& piece) const;
 
@@ -66,7 +71,7 @@ class Branch {
   void walk_back(const Listing& listing, raft::EntryId tip);
 
   raft::ClusterId cluster_;
-  std::vector<raft::EntryId> steps_;  // the origin, and then the last entry of each term
+  std::vector<raft::EntryId> steps_;  // the start, and then the last entry of each term
   std::vector<Object> pieces_;
   std::vector<Object> heads_;
   UtcTime first_time_ = UtcTime::max();

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "extension/archive/utc_time.h"
+#include "extension/archive/descent.h"
 #include "raft/state_machine.h"
 
 namespace dqlite::extension::archive {
@@ -27,13 +27,16 @@ struct LogFacts {
   raft::Index applied = 0;
   uint64_t appended_bytes = 0;  // only grows
   UtcTime time{};               // read after `applied`
+  bool is_alone = false;        // the cluster has no other member
+  Descent descent{};
 };
 
 class LogSource {
  public:
   virtual ~LogSource() = default;
-  // These two never block. Any thread.
+  // These three never block. Any thread.
   [[nodiscard]] virtual UtcTime now() const { return utc_now(); }
+  [[nodiscard]] virtual Deadline steady_now() const { return Clock::now(); }
   // Returns the newest applied entry that has changed a database.
   virtual raft::Index newest_change() = 0;
   // Waits until the node has caught up since its start, and has applied the entry `index`. Any thread.
@@ -48,9 +51,10 @@ class LogSource {
   virtual Result<std::unique_ptr<raft::SnapshotSource>> open_base() = 0;
   // True if the database exists, and this node cannot read it.
   virtual bool lacks_database(uint64_t /*id*/) { return false; }
-  virtual uint64_t database_bytes() = 0;
-  // Where a drill keeps its files.
-  [[nodiscard]] virtual std::string scratch_directory() const = 0;
+  // Commits a choice mark (codec/command.h), and returns it when this node has applied it.
+  virtual Result<raft::EntryId> append_choice_mark() = 0;
+  // Stores that the duty of LogFacts::descent is done.
+  virtual Status end_duty() = 0;
 };
 
 }  // namespace dqlite::extension::archive

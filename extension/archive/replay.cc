@@ -50,9 +50,10 @@ class BaseReader {
 };
 
 // Returns the parts that have pages of the wanted databases.
-std::vector<Object> parts_for(Object part, const vfs::SnapshotHeader& header,
-                              const std::vector<DatabaseImage*>& images) {
-  std::vector<Object> parts;
+std::vector<ListedObject> parts_for(const raft::ClusterId& cluster, Object part,
+                                    const vfs::SnapshotHeader& header,
+                                    const std::vector<DatabaseImage*>& images) {
+  std::vector<ListedObject> parts;
   part.kind = ObjectKind::kPart;
   part.size_bytes = kPartBytes;
   uint64_t end = 0;
@@ -60,11 +61,12 @@ std::vector<Object> parts_for(Object part, const vfs::SnapshotHeader& header,
     const uint64_t begin = std::exchange(end, end + vfs::pages_bytes(header.databases[i]));
     if (images[i] == nullptr || begin == end) continue;
     for (part.part = begin / kPartBytes; part.part * kPartBytes < end; part.part++) {
-      if (parts.empty() || parts.back().part != part.part) parts.push_back(part);
+      if (parts.empty() || parts.back().object.part != part.part) parts.push_back({cluster, part});
     }
   }
   if (!parts.empty())
-    parts.back().size_bytes = std::min<uint64_t>(kPartBytes, end - parts.back().part * kPartBytes);
+    parts.back().object.size_bytes =
+        std::min<uint64_t>(kPartBytes, end - parts.back().object.part * kPartBytes);
   return parts;
 }
 
@@ -89,7 +91,7 @@ BaseReader::BaseReader(ObjectStore& store, const raft::ClusterId& cluster, const
     : name_(name_of(cluster, head)),
       header_(header),
       images_(images),
-      fetcher_(store, cluster, parts_for(head, header, images)) {}
+      fetcher_(store, parts_for(cluster, head, header, images)) {}
 
 Status BaseReader::read(const Cancel& is_cancelled) {
   uint64_t end = 0;
@@ -159,6 +161,7 @@ class FragmentSpool {
                 const std::function<Status(const codec::DatabaseChange&)>& visit);
   void end(uint64_t set) { sets_.erase(set); }
   void end_all() { sets_.clear(); }
+  [[nodiscard]] bool is_empty() const { return sets_.empty(); }
 
  private:
   struct Kept {
@@ -222,13 +225,14 @@ struct Replay::State {
       : objects(objects_in), plan(std::move(plan_in)), options(std::move(options_in)) {}
 
   // Returns false, and loads nothing, if the base must be `whole` and lacks a wanted database.
-  Result<bool> load_base(const Object& head, bool whole);
+  Result<bool> load_base(const Line::Item& base, bool whole);
   [[nodiscard]] bool is_wanted(const std::string& name) const {
     return !options.database || options.database == name;
   }
   Result<DatabaseImage*> create(codec::DatabaseId id, const std::string& name, uint32_t page_size,
                                 raft::Index index);
   Status remove(codec::DatabaseId id);
+  Status enter_cluster(raft::EntryId start);
   [[nodiscard]] DatabaseImage* image_of(codec::DatabaseId id) const;
   [[nodiscard]] bool report_and_check(const Fetcher* parts = nullptr) const;
 
@@ -237,7 +241,8 @@ struct Replay::State {
   Status apply(const TimedEntry& entry, const codec::DropDatabase& command);
   Status apply(const TimedEntry& entry, const codec::Transaction& command);
   Status apply(const TimedEntry& entry, const codec::TransactionFragment& command) {
-    return spool.add(command, image_of(command.change.database) != nullptr ? entry.command : ByteView());
+    const bool is_needed = options.open_image && image_of(command.change.database) != nullptr;
+    return spool.add(command, is_needed ? entry.command : ByteView());
   }
   Status apply(const TimedEntry&, const codec::TransactionAbort& command) {
     spool.end(command.set);
@@ -258,6 +263,7 @@ struct Replay::State {
   std::unique_ptr<EntryReader> reader;
   raft::Term term = 0;
   std::optional<UtcTime> time;
+  bool has_used_older_base = false;
   uint64_t base_bytes = 0;
   uint64_t total_bytes = 0;
   ReplayObserver* observer = nullptr;
@@ -272,10 +278,11 @@ bool Replay::State::report_and_check(const Fetcher* parts) const {
   return options.is_cancelled();
 }
 
-Result<bool> Replay::State::load_base(const Object& head, bool whole) {
+Result<bool> Replay::State::load_base(const Line::Item& base, bool whole) {
   while (!databases.empty()) DQLITE_TRY(remove(databases.begin()->first));
+  const ListedObject head = plan.line.listed(base);
   DQLITE_TRY_VALUE(const vfs::SnapshotHeader header,
-                   read_head(objects, plan.branch.cluster(), head, options.is_cancelled));
+                   read_head(objects, head.cluster, head.object, options.is_cancelled));
   for (const vfs::CheckpointRecord& record : header.missing) {
     if (whole && is_wanted(record.name)) return false;
     if (ids.emplace(record.name, record.database).second)
@@ -288,11 +295,11 @@ Result<bool> Replay::State::load_base(const Object& head, bool whole) {
     images.push_back(image);
   }
   last_drop = header.last_drop.index;
-  reader = std::make_unique<EntryReader>(objects, plan.branch, head.previous.index, plan.end);
-  BaseReader base(objects, plan.branch.cluster(), head, header, images);
-  base_bytes = base.fetcher().total_bytes();
+  reader = std::make_unique<EntryReader>(objects, plan.line, base.previous());
+  BaseReader pages(objects, head.cluster, head.object, header, images);
+  base_bytes = pages.fetcher().total_bytes();
   total_bytes = base_bytes + reader->fetcher().total_bytes();
-  DQLITE_TRY(base.read([&] { return report_and_check(&base.fetcher()); }));
+  DQLITE_TRY(pages.read([&] { return report_and_check(&pages.fetcher()); }));
   return true;
 }
 
@@ -312,6 +319,23 @@ Status Replay::State::remove(codec::DatabaseId id) {
   if (!removed) return Status::ok();
   ids.erase(removed.mapped().name);
   return removed.mapped().image ? removed.mapped().image->clear() : Status::ok();
+}
+
+Status Replay::State::enter_cluster(raft::EntryId start) {
+  if (start != start_entry(ids.size()))
+    return {Code::kCorrupt, "its cluster has started with other databases than those of its parent"};
+  std::map<codec::DatabaseId, Database> renumbered;
+  for (auto& [name, id] : ids) {
+    Database database = std::move(databases[id]);
+    if (database.image) database.image->set_index(start.index);
+    id = renumbered.size() + 1;
+    renumbered[id] = std::move(database);
+  }
+  databases = std::move(renumbered);
+  void_ids.clear();
+  last_drop = 0;
+  spool.end_all();
+  return Status::ok();
 }
 
 DatabaseImage* Replay::State::image_of(codec::DatabaseId id) const {
@@ -336,8 +360,7 @@ Status Replay::State::apply(const TimedEntry& entry, const codec::CreateDatabase
 
 Status Replay::State::apply(const TimedEntry& entry, const codec::DropDatabase& command) {
   DatabaseImage* image = image_of(command.database);
-  if (image != nullptr && observer != nullptr)
-    DQLITE_TRY(observer->dropping(*image, entry.id.index, entry.time));
+  if (image != nullptr && observer != nullptr) DQLITE_TRY(observer->dropping(*image, entry.time));
   return remove(command.database);
 }
 
@@ -352,14 +375,18 @@ Status Replay::State::apply(const TimedEntry& entry, const codec::Transaction& c
     const auto apply_pages = [&](const codec::DatabaseChange& pages) {
       return options.is_cancelled() ? interrupted() : image->apply_pages(pages, page_observer);
     };
-    DQLITE_TRY(command.set == 0 ? image->apply_pages(change, page_observer)
-                                : spool.replay(command, change.database, apply_pages));
+    if (command.set != 0) DQLITE_TRY(spool.replay(command, change.database, apply_pages));
+    if (!options.open_image) {
+      DQLITE_TRY(image->follow(change, index));
+      continue;
+    }
+    if (command.set == 0) DQLITE_TRY(image->apply_pages(change, page_observer));
     const auto cutting = [this](uint32_t number, ByteView page) {
       if (number % kPagesBetweenChecks == 0 && options.is_cancelled()) return interrupted();
       return page_observer ? page_observer(number, page) : Status::ok();
     };
     DQLITE_TRY(image->commit(change, index, cutting));
-    if (observer != nullptr) DQLITE_TRY(observer->committed(*image, index, entry.time));
+    if (observer != nullptr) DQLITE_TRY(observer->committed(*image, entry.time));
   }
   spool.end(command.set);
   return Status::ok();
@@ -370,16 +397,16 @@ Replay::~Replay() = default;
 
 Result<std::unique_ptr<Replay>> Replay::begin(ObjectStore& objects, RestorePlan plan, ReplayOptions options) {
   auto state = std::make_unique<State>(objects, std::move(plan), std::move(options));
-  const std::vector<Object>& heads = state->plan.branch.heads();
   Status first_failure;
-  std::deque<const Object*> bases;  // in the order of the attempts
-  for (const Object& head : heads) {
-    if (head.last.index <= state->plan.from) bases.push_front(&head);
+  std::deque<const Line::Item*> bases;  // in the order of the attempts
+  for (const Line::Item& head : state->plan.line.heads()) {
+    if (head.last <= state->plan.from) bases.push_front(&head);
   }
   // A base that lacks a wanted database is tried again after all older ones.
   const size_t whole_attempts = state->options.may_use_older_base ? bases.size() : 0;
   for (size_t i = 0; i < bases.size(); i++) {
     const Result<bool> loaded = state->load_base(*bases[i], i < whole_attempts);
+    state->has_used_older_base = i > 0;
     if (loaded && *loaded) return std::unique_ptr<Replay>(new Replay(std::move(state)));
     if (loaded) {
       bases.push_back(bases[i]);
@@ -392,31 +419,36 @@ Result<std::unique_ptr<Replay>> Replay::begin(ObjectStore& objects, RestorePlan 
                        : first_failure;
 }
 
-raft::Index Replay::index() const {
-  return state_->reader->index();
+Place Replay::place() const {
+  return state_->reader->place();
+}
+
+const Line& Replay::line() const {
+  return state_->plan.line;
 }
 
 bool Replay::is_at_end() const {
   return state_->reader->is_at_end();
 }
 
-Status Replay::advance_to(raft::Index index) {
+Status Replay::advance_to(Place place) {
   EntryReader& reader = *state_->reader;
-  while (reader.index() < index && !reader.is_at_end()) {
-    if (reader.index() % kEntriesBetweenChecks == 0 && state_->is_cancelled()) return interrupted();
+  while (reader.place() < place && !reader.is_at_end()) {
+    const Place before = reader.place();
+    if (before.index % kEntriesBetweenChecks == 0 && state_->is_cancelled()) return interrupted();
     DQLITE_TRY_VALUE(const TimedEntry entry, reader.next(state_->is_cancelled));
-    Status applied = state_->apply(entry);
+    Status applied =
+        reader.place().branch == before.branch ? state_->apply(entry) : state_->enter_cluster(entry.id);
     if (applied) continue;
     if (applied.code() != Code::kCorrupt) return applied;
-    return {Code::kCorrupt, "cannot replay entry " + raft::text(entry.id) + " of the archive: " +
-                                applied.message() + "; the last position that can be restored is " +
-                                position_text(state_->plan.branch.cluster(), entry.id.index - 1)};
+    return {Code::kCorrupt, "cannot replay entry " + raft::text(entry.id) +
+                                " of the archive: " + applied.message() +
+                                "; the last position that can be restored is " + line().text_at(before)};
   }
   const auto wanted = state_->ids.find(state_->options.database.value_or(""));
   if (wanted != state_->ids.end() && state_->databases[wanted->second].is_missing) {
     return {Code::kNotFound,
-            wanted->first + " is missing from the archive at " +
-                position_text(state_->plan.branch.cluster(), reader.index()) +
+            wanted->first + " is missing from the archive at " + line().text_at(reader.place()) +
                 ": it was unavailable on the node that wrote the base; choose another moment"};
   }
   return reader.is_at_end() ? reader.check_rest(state_->is_cancelled) : Status::ok();
@@ -428,7 +460,7 @@ void Replay::observe(ReplayObserver& observer) {
 }
 
 Status Replay::finish() {
-  DQLITE_TRY(advance_to(state_->plan.end));
+  DQLITE_TRY(advance_to(line().end()));
   for (DatabaseImage* image : images()) DQLITE_TRY(image->finish(state_->is_cancelled));
   return Status::ok();
 }
@@ -458,6 +490,24 @@ std::vector<std::string> Replay::missing() const {
 
 std::optional<UtcTime> Replay::time() const {
   return state_->time;
+}
+
+bool Replay::has_used_older_base() const {
+  return state_->has_used_older_base;
+}
+
+std::optional<vfs::SnapshotHeader> Replay::base_header() const {
+  if (!state_->spool.is_empty()) return std::nullopt;
+  const raft::EntryId last = line().position_at(place()).entry;
+  vfs::SnapshotHeader header{{last.index, last.term}, {}};
+  for (const auto& [id, database] : state_->databases) {
+    const DatabaseImage* image = database.image.get();
+    if (image == nullptr) return std::nullopt;
+    // Only the newest term is known. A reader of a base uses no other.
+    header.databases.push_back({id, database.name, image->page_size(), image->page_count(), image->index(),
+                                last.term, image->checksum()});
+  }
+  return header;
 }
 
 }  // namespace dqlite::extension::archive

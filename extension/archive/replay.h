@@ -1,9 +1,13 @@
 // Builds databases from a base and the entries after it. The result is right or refused: the base must add up to its
 // checksums, each transaction must match those before and after it, and the finished files are added up again.
 //
+// A cluster that starts from the archive gives its databases the IDs from 1 in the order of their names, and its Raft log
+// begins after `start_entry`. The replay does the same where its line passes from one cluster to the next.
+//
 // It runs on the calling thread, in bounded memory, and needs no node. After an error only the destructor may be called.
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -16,6 +20,10 @@
 
 namespace dqlite::extension::archive {
 
+inline raft::EntryId start_entry(size_t databases) {
+  return {std::max<size_t>(databases, 1), 1};
+}
+
 // Creates a file without a name in `directory`.
 Result<std::shared_ptr<vfs::DataFile>> create_scratch_file(const std::string& directory);
 
@@ -25,13 +33,14 @@ class ReplayObserver {
   virtual ~ReplayObserver() = default;
   // Called once for each page that a transaction replaces, adds or cuts off, before it does.
   virtual Status page_changing(uint32_t number, ByteView previous) = 0;
-  // Called after the transaction of entry `index`, and before the database is dropped by that entry.
-  virtual Status committed(DatabaseImage& image, raft::Index index, UtcTime time) = 0;
-  virtual Status dropping(DatabaseImage& image, raft::Index index, UtcTime time) = 0;
+  // Called after a transaction, and before the database is dropped.
+  virtual Status committed(DatabaseImage& image, UtcTime time) = 0;
+  virtual Status dropping(DatabaseImage& image, UtcTime time) = 0;
 };
 
 struct ReplayOptions {
   std::optional<std::string> database{};  // the name of the only one that is wanted; unset: all
+  // Unset: nothing is written to the disk. Every object is still read, and the checksums must form a chain.
   OpenImage open_image{};
   std::string
       scratch_directory{};  // for a file without a name, which holds the fragments of large transactions
@@ -48,10 +57,11 @@ class Replay {
   ~Replay();
 
   // The last entry that was replayed.
-  [[nodiscard]] raft::Index index() const;
+  [[nodiscard]] Place place() const;
+  [[nodiscard]] const Line& line() const;
   [[nodiscard]] bool is_at_end() const;
-  // Replays the entries up to `index`, which must not be beyond the end of the plan.
-  Status advance_to(raft::Index index);
+  // Replays entries until `place` or the end of the line is reached.
+  Status advance_to(Place place);
   void observe(ReplayObserver& observer);
   // Replays the rest of the plan, and completes the files of `images()`. Files of other names are left empty.
   Status finish();
@@ -64,6 +74,11 @@ class Replay {
   [[nodiscard]] std::vector<std::string> missing() const;
   // The time of the last transaction that was replayed, in any database.
   [[nodiscard]] std::optional<UtcTime> time() const;
+  // True if the newest base that the plan allows was of no use.
+  [[nodiscard]] bool has_used_older_base() const;
+  // Returns the header of a base of the present state, whose pages are those of `images()`. Returns nothing if that base
+  // could not be continued, because a database is missing or a large transaction has begun.
+  [[nodiscard]] std::optional<vfs::SnapshotHeader> base_header() const;
 
  private:
   struct State;

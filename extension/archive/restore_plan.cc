@@ -10,287 +10,332 @@
 namespace dqlite::extension::archive {
 namespace {
 
-constexpr size_t kMostListed = 8;  // choices or spans in a message
+using Fate = Tip::Fate;
+
+constexpr size_t kMostListed = 8;                  // choices or spans in a message
+constexpr std::chrono::seconds kToleratedSkew{1};  // of the clock from which a program takes "now"
+
+std::string period_of(const Line& line) {
+  return time_text(line.first_time()) + " to " + time_text(line.last_time());
+}
+
+// Returns the time from which the branch, and not its parent, has the state of the databases.
+UtcTime begin_of(const Lineage& lineage, const Branch& branch) {
+  const Object* origin = lineage.find(branch.cluster())->listing.parent();
+  return origin != nullptr && origin->last == branch.start() ? origin->time : branch.first_time();
+}
+
+// Returns the time up to which it has. A cluster that has stopped keeps its state until its successor starts. That
+// does not hold if later entries of the cluster are known, and missing.
+UtcTime end_of(const Lineage& lineage, const Tip& tip) {
+  const Branch& branch = tip.branch;
+  if (tip.fate == Fate::kEnd) return tip.is_format_1 ? branch.last_time() : UtcTime::max();
+  const auto is_after_gap = [&](const Tip& other) { return other.branch.start().index > branch.tip().index; };
+  if (!tip.link || !branch.contains(tip.link->previous) ||
+      std::ranges::any_of(lineage.find(branch.cluster())->tips, is_after_gap))
+    return branch.last_time();
+  return tip.fate == Fate::kContinued ? tip.link->time : std::max(tip.link->time, branch.last_time());
+}
+
+}  // namespace
 
 // What the user has typed. With neither a time nor a position it is 'latest'.
-struct Moment {
+struct Planner::Moment {
   std::optional<UtcTime> time{};
-  std::string position{};  // without the term
-  raft::Index index = 0;
+  std::optional<LogPosition> position{};
   raft::Term term = 0;  // 0: any
 
   [[nodiscard]] std::optional<raft::EntryId> entry_on(const Branch& branch) const {
-    const std::optional<raft::EntryId> entry = branch.entry_at(index);
-    const bool is_it =
-        entry && position == position_text(branch.cluster(), index) && (term == 0 || term == entry->term);
-    return is_it ? entry : std::nullopt;
+    if (!position || position->cluster != LogPosition::prefix_of(branch.cluster())) return std::nullopt;
+    const std::optional<raft::EntryId> entry = branch.entry_at(position->index);
+    return entry && (term == 0 || term == entry->term) ? entry : std::nullopt;
   }
 };
 
-Result<Moment> parse_moment(std::string text) {
+// A listing is not atomic, so one that is taken while a cluster starts may show a fork that never was.
+Result<Planner> Planner::open(ObjectStore& objects, const Asker& asker, const Cancel& is_cancelled) {
+  Result<Lineage> lineage = Lineage::read(objects, {asker.cluster}, is_cancelled);
+  if (lineage && lineage->ends().size() > 1) lineage = Lineage::read(objects, {asker.cluster}, is_cancelled);
+  DQLITE_TRY(lineage);
+  return Planner(objects, asker, is_cancelled, std::move(*lineage));
+}
+
+Result<Planner::Moment> Planner::parse_moment(std::string text) const {
   text.erase(text.find_last_not_of(" \t\r\n") + 1);
   text.erase(0, text.find_first_not_of(" \t"));
   if (const std::optional<UtcTime> time = parse_time(text)) return Moment{time};
   text = vfs::lower_case(text);
   if (text == "latest") return Moment{};
+  if (const std::optional<std::chrono::seconds> age = parse_age(text)) return Moment{asker_.now - *age};
   const size_t slash = text.find('/');
-  Moment moment{.position = text.substr(0, slash)};
-  if (const std::optional<LogPosition> position = LogPosition::parse(moment.position);
-      position && position->name == 0) {
-    moment.index = position->index;
+  Moment moment{.position = LogPosition::parse(text.substr(0, slash))};
+  if (moment.position && moment.position->name == 0) {
     if (slash != text.npos) moment.term = std::strtoull(text.c_str() + slash + 1, nullptr, 10);
     const std::string term = moment.term != 0 ? "/" + std::to_string(moment.term) : "";
-    if (text == moment.position + term) return moment;
+    if (text == moment.position->text() + term) return moment;
   }
-  return Status(Code::kInvalid,
-                "invalid moment: expected 'latest', a position such as 'p-50b7b80a-28c', or a time such as "
-                "'2026-12-26 14:02:11', which is UTC unless it has an offset such as +01:00");
+  return Status(
+      Code::kInvalid,
+      "invalid moment: expected 'latest', a position such as 'p-50b7b80a-28c', an age such as '1h30m', or a time such as "
+      "'2026-12-26 14:02:11', which is UTC unless it has an offset such as +01:00");
 }
 
-// An entry of a branch.
-struct Choice {
-  const Branch* branch = nullptr;
-  raft::EntryId entry;
-
-  [[nodiscard]] std::string text() const {
-    return position_text(branch->cluster(), entry.index) + "/" + std::to_string(entry.term);
+UtcTime Planner::last_time() const {
+  UtcTime time;
+  for (const Tip* tip : lineage_.tips()) {
+    if (tip->fate != Fate::kVoid) time = std::max(time, tip->branch.last_time());
   }
-  bool operator==(const Choice& other) const {
-    return branch->cluster() == other.branch->cluster() && entry == other.entry;
-  }
-};
-
-std::string period_of(const Branch& branch) {
-  return time_text(branch.first_time()) + " to " + time_text(branch.last_time());
+  return time;
 }
 
-// Returns the time of the first object of `branch` that does not also end on `other`, or that of its first base if
-// that is later: after a forced recovery the first pieces have the transactions, and so the times, of the old cluster.
-UtcTime time_of_fork(const Branch& branch, const Branch& other) {
-  UtcTime time = UtcTime::max();
-  for (const std::vector<Object>* objects : {&branch.pieces(), &branch.heads()}) {
-    for (const Object& object : *objects) {
-      const bool is_shared = other.cluster() == branch.cluster() && other.contains(object.last);
-      if (!is_shared) time = std::min(time, object.time);
-    }
-  }
-  return std::max(time, branch.first_time());
-}
-
-// All branches of all clusters in a store.
-class Planner {
- public:
-  Planner(ObjectStore& objects, const Cancel& is_cancelled)
-      : objects_(objects), is_cancelled_(is_cancelled) {}
-
-  Status list();
-  Result<RestorePlan> plan(const Moment& moment, const std::string& own_cluster);
-  Result<raft::Index> begin_of_history(const Branch& branch, const Moment& from,
-                                       const std::string& own_cluster);
-  Result<std::vector<Span>> spans();
-
- private:
-  Result<Choice> choose_latest() const;
-  Result<Choice> choose_position(const Moment& moment) const;
-  Result<Choice> choose_time(UtcTime time);
-  Result<Choice> locate(const Branch& branch, UtcTime time);
-  static Result<Choice> only_one(const std::vector<Choice>& choices);
-  [[nodiscard]] Status refuse(const std::string& cause) const;
-  [[nodiscard]] const Listing& listing_of(const Branch& branch) const {
-    return *std::ranges::find(listings_, branch.cluster(), &Listing::cluster);
-  }
-
-  ObjectStore& objects_;
-  const Cancel& is_cancelled_;
-  std::vector<Listing> listings_;
-  std::vector<Branch> branches_;  // the one that was written last comes last
-};
-
-Status Planner::list() {
-  DQLITE_TRY_VALUE(listings_, list_clusters(objects_.store(), is_cancelled_));
-  for (const Listing& listing : listings_) {
-    DQLITE_TRY_VALUE(std::vector<Branch> branches, find_branches(listing));
-    for (Branch& branch : branches) branches_.push_back(std::move(branch));
-  }
-  std::ranges::sort(branches_, {},
-                    [](const Branch& branch) { return std::pair(branch.last_time(), branch.tip()); });
-  return Status::ok();
+// A time in the future is usually a local time. The clock of the machine that asks may be behind the cluster's.
+Status Planner::check_past(const Moment& moment) const {
+  if (!moment.time || *moment.time <= std::max(asker_.now, last_time()) + kToleratedSkew) return Status::ok();
+  const std::string typed = time_text(*moment.time);
+  return {Code::kRefused, typed + " UTC is in the future: it is now " + time_text(asker_.now) +
+                              " UTC; give a local time with its offset, as in '" +
+                              typed.substr(0, typed.find('.')) + "+01:00', or an age such as '10m'"};
 }
 
 // Adds what can be restored to `cause`.
 Status Planner::refuse(const std::string& cause) const {
+  const std::vector<const Tip*> tips = lineage_.tips();
   std::string spans;
   size_t count = 0;
-  for (auto branch = branches_.rbegin(); branch != branches_.rend(); ++branch) {
-    if (branch->heads().empty() || ++count > kMostListed) continue;
-    spans += (count == 1 ? "" : ", and ") + period_of(*branch) + " (" +
-             position_text(branch->cluster(), branch->heads().front().last.index) + " to " +
-             position_text(branch->cluster(), branch->tip().index) + ")";
+  for (auto tip = tips.rbegin(); tip != tips.rend() && count < kMostListed; ++tip) {
+    if (!(*tip)->is_leaf()) continue;
+    const Line line = lineage_.line_to((*tip)->position());
+    if (line.heads().empty()) continue;
+    spans += (++count == 1 ? "" : ", and ") + period_of(line) + " (" +
+             line.text_at(line.heads().front().last) + " to " + line.text_at(line.end()) + ")";
   }
   return {Code::kRefused,
           cause + (count == 0 ? "; nothing can be restored" : "; what can be restored is " + spans)};
 }
 
-Result<Choice> Planner::only_one(const std::vector<Choice>& choices) {
-  if (std::ranges::count(choices, choices.front()) == std::ssize(choices)) return choices.front();
+Result<Planner::Choice> Planner::only_one(const std::vector<Choice>& choices) const {
+  if (std::ranges::count(choices, choices.front().position, &Choice::position) == std::ssize(choices))
+    return choices.front();
   std::string list;
-  for (size_t i = 0; i < std::min(choices.size(), kMostListed); i++)
-    list += (i == 0 ? "" : " or ") + choices[i].text() + " (archived " + period_of(*choices[i].branch) + ")";
+  for (size_t i = 0; i < std::min(choices.size(), kMostListed); i++) {
+    list += (i == 0 ? "" : " or ") + choices[i].position.text() + " (archived " +
+            period_of(lineage_.line_to(choices[i].tip->position())) + ")";
+  }
   return Status(Code::kRefused,
                 "the archive has several histories of that moment; choose the position " + list);
 }
 
-Result<Choice> Planner::choose_latest() const {
-  const Branch& newest = branches_.back();
-  std::vector<Choice> choices{{&newest, newest.tip()}};
-  for (const Branch& other : branches_) {
-    if (&other != &newest && other.last_time() > time_of_fork(newest, other))
-      choices.push_back({&other, other.tip()});
-  }
+Result<Planner::Choice> Planner::choose_latest() const {
+  std::vector<Choice> choices;
+  for (const Tip* end : lineage_.ends()) choices.insert(choices.begin(), {end, end->position()});
+  if (choices.empty())
+    return refuse("no history of the archive is the newest, because each one was abandoned or has no base");
   for (const Choice& choice : choices) {
-    if (choice.branch->heads().empty()) return choice;  // the caller says what is missing
+    // The caller says what is missing.
+    if (choices.size() > 1 && lineage_.line_to(choice.position).heads().empty()) return choice;
   }
-  return only_one(choices);
+  Result<Choice> choice = only_one(choices);
+  if (choice) return choice;
+  return Status(Code::kRefused,
+                choice.status().message() +
+                    ". To end this fork, start a new node with that position, as in restore=" +
+                    choices.front().position.text() +
+                    ", or run 'dqlite-ctl archive choose' on a node of the cluster that is to be kept");
 }
 
-Result<Choice> Planner::choose_position(const Moment& moment) const {
+Result<Planner::Choice> Planner::choose_position(const Moment& moment) const {
   std::vector<Choice> choices;
-  for (const Branch& branch : branches_) {
-    if (const std::optional<raft::EntryId> entry = moment.entry_on(branch))
-      choices.push_back({&branch, *entry});
+  for (const Tip* tip : lineage_.tips()) {
+    if (const std::optional<raft::EntryId> entry = moment.entry_on(tip->branch))
+      choices.push_back({tip, {tip->branch.cluster(), *entry}});
   }
-  return choices.empty() ? refuse("the archive does not have the position " + moment.position)
+  return choices.empty() ? refuse("the archive does not have the position " +
+                                  moment.position.value_or(LogPosition()).text())
                          : only_one(choices);
 }
 
-Result<Choice> Planner::choose_time(UtcTime time) {
-  if (time > branches_.back().last_time()) return choose_latest();
+// Returns the state at `time` of each branch that may have been running then, the last written first.
+Result<std::vector<Planner::Choice>> Planner::states_at(UtcTime time) const {
+  const std::vector<const Tip*> tips = lineage_.tips();
   std::vector<Choice> choices;
-  // A branch that ends before `time` is still a choice if it contains the entry that was chosen on another branch.
-  for (auto branch = branches_.rbegin(); branch != branches_.rend(); ++branch) {
+  for (auto each = tips.rbegin(); each != tips.rend(); ++each) {
+    const Tip& tip = **each;
+    // In format 1, a branch that ends earlier is still a choice if it has the entry that was found on another branch.
     const auto is_on_it = [&](const Choice& choice) {
-      return choice.branch->cluster() == branch->cluster() && branch->contains(choice.entry);
+      return tip.is_format_1 && choice.position.cluster == tip.branch.cluster() &&
+             tip.branch.contains(choice.position.entry);
     };
-    if (branch->heads().empty() || time < branch->first_time() ||
-        (time > branch->last_time() && std::ranges::none_of(choices, is_on_it)))
+    if (tip.fate == Fate::kVoid || time < begin_of(lineage_, tip.branch) ||
+        (time > end_of(lineage_, tip) && std::ranges::none_of(choices, is_on_it)))
       continue;
-    Result<Choice> choice = locate(*branch, time);
-    if (!choice) return choice;
-    choices.push_back(*choice);
+    const Line line = lineage_.line_to(tip.position());
+    // An end that has lost its base must not leave the answer to another one.
+    if (line.heads().empty() && tip.fate == Fate::kEnd && !tip.is_format_1)
+      choices.push_back({&tip, tip.position()});
+    if (line.heads().empty() || time < line.first_time()) continue;
+    DQLITE_TRY_VALUE(const Place place, locate(line, time));
+    choices.push_back({&tip, line.position_at(place)});
+  }
+  return choices;
+}
+
+Result<Planner::Choice> Planner::choose_time(UtcTime time) const {
+  if (time > last_time()) return choose_latest();
+  DQLITE_TRY_VALUE(const std::vector<Choice> states, states_at(time));
+  std::vector<Choice> choices;
+  for (const Choice& state : states) {
+    // With a wrong clock, a cluster seems to have run beside its own descendant.
+    const auto descends = [&](const Choice& other) {
+      return other.tip->branch.cluster() != state.tip->branch.cluster() &&
+             lineage_.line_to(other.tip->position()).branch_of(state.tip->branch.cluster());
+    };
+    if (state.tip->fate != Fate::kContinued || std::ranges::none_of(states, descends))
+      choices.push_back(state);
   }
   return choices.empty() ? refuse("the archive does not have the state of " + time_text(time) + " UTC")
                          : only_one(choices);
 }
 
 // Returns the entry with the last change that is certainly not later than `time`, which is not before the first base.
-Result<Choice> Planner::locate(const Branch& branch, UtcTime time) {
-  raft::Index index = 0;
-  for (const Object& head : branch.heads()) index = head.time <= time ? head.last.index : index;
+Result<Place> Planner::locate(const Line& line, UtcTime time) const {
+  Place place;
+  for (const Line::Item& head : line.heads()) place = head.object.time <= time ? head.last : place;
   // The last piece that is early enough as a whole is read, too, because its last mark counts for the next one.
-  for (const Object& piece : branch.pieces()) {
-    if (piece.time + std::chrono::milliseconds(codec::kTimeMarkMs) > time) break;
-    index = std::max(index, piece.previous.index);
+  for (const Line::Item& piece : line.pieces()) {
+    if (piece.object.time + std::chrono::milliseconds(codec::kTimeMarkMs) > time) break;
+    place = std::max(place, piece.previous());
   }
-  for (EntryReader reader(objects_, branch, index, branch.tip().index); !reader.is_at_end();) {
+  for (EntryReader reader(objects_, line, place); !reader.is_at_end();) {
     DQLITE_TRY_VALUE(const TimedEntry entry, reader.next(is_cancelled_));
     if (!codec::changes_databases(entry.command)) continue;
     if (entry.latest > time) break;
-    index = entry.id.index;
+    place = reader.place();
   }
-  return Choice{&branch, branch.entry_at(index).value_or(branch.tip())};
+  return place;
 }
 
-Result<RestorePlan> Planner::plan(const Moment& moment, const std::string& own_cluster) {
-  if (branches_.empty()) {
+// A running cluster is not given the state of another one for a moment at which it was running itself.
+Status Planner::check_own(const Moment& moment, const Choice& choice) const {
+  if (moment.position || choice.position.cluster == asker_.cluster ||
+      choice.tip->branch.cluster() == asker_.cluster)
+    return Status::ok();
+  const std::vector<const Tip*> tips = lineage_.tips();
+  const auto own = std::find_if(tips.rbegin(), tips.rend(), [&](const Tip* tip) {
+    return tip->branch.cluster() == asker_.cluster &&
+           begin_of(lineage_, tip->branch) <= moment.time.value_or(UtcTime::max());
+  });
+  return own == tips.rend() ? Status::ok() : only_one({{*own, (*own)->position()}, choice}).status();
+}
+
+Result<RestorePlan> Planner::plan(const Moment& moment) const {
+  if (lineage_.tips().empty()) {
     return Status(Code::kNotFound, "there is no archive in " + objects_.store().description() +
                                        "; pass the value of archive= that the nodes have");
   }
-  DQLITE_TRY_VALUE(const Choice choice, moment.time                ? choose_time(*moment.time)
-                                        : !moment.position.empty() ? choose_position(moment)
-                                                                   : choose_latest());
-  const auto is_own = [&](const Branch& each) {
-    return each.cluster().text() == own_cluster && each.first_time() <= moment.time.value_or(UtcTime::max());
-  };
-  const auto own = std::find_if(branches_.rbegin(), branches_.rend(), is_own);
-  if (moment.position.empty() && own != branches_.rend() && own->cluster() != choice.branch->cluster())
-    return only_one({{&*own, own->tip()}, choice}).status();
-  Branch branch(listing_of(*choice.branch), choice.entry);
-  if (!branch.heads().empty()) return RestorePlan{std::move(branch), choice.entry.index, choice.entry.index};
-  if (!choice.branch->heads().empty()) return refuse("the archive has no base as old as " + choice.text());
-  const std::string piece = name_of(branch.cluster(), {.last = branch.origin()});
+  DQLITE_TRY_VALUE(const Choice choice, moment.time       ? choose_time(*moment.time)
+                                        : moment.position ? choose_position(moment)
+                                                          : choose_latest());
+  DQLITE_TRY(check_own(moment, choice));
+  Line line = lineage_.line_to(choice.position);
+  if (!line.heads().empty()) return RestorePlan(std::move(line));
+  if (!lineage_.line_to(choice.tip->position()).heads().empty())
+    return refuse("the archive has no base as old as " + choice.position.text());
+  const Branch& oldest = line.branches().front();
+  const std::string piece = name_of(oldest.cluster(), {.last = oldest.start()});
   constexpr size_t kEntryDigits = 2 * 17;  // an index and a term, each with its dash
-  return refuse("no base leads to " + choice.text() + ": its base, or the piece " +
+  return refuse("no base leads to " + choice.position.text() + ": its base, its origin, or the piece " +
                 piece.substr(0, piece.rfind('/') + 1 + kEntryDigits) + "*, is missing");
 }
 
-Result<raft::Index> Planner::begin_of_history(const Branch& branch, const Moment& from,
-                                              const std::string& own_cluster) {
-  const raft::Index first = branch.heads().front().last.index;
-  if (!from.time && from.position.empty()) return branch.tip().index;
+Result<RestorePlan> Planner::plan_restore(const std::string& at) const {
+  DQLITE_TRY_VALUE(const Moment moment, parse_moment(at));
+  DQLITE_TRY(check_past(moment));
+  return plan(moment);
+}
+
+// An end in the future is no mistake, because nothing is left out.
+Result<RestorePlan> Planner::plan_history(const std::string& from, const std::string& to) const {
+  DQLITE_TRY_VALUE(const Moment begin, parse_moment(from));
+  DQLITE_TRY_VALUE(const Moment end, parse_moment(to));
+  DQLITE_TRY(check_past(begin));
+  DQLITE_TRY_VALUE(RestorePlan planned, plan(end));
+  DQLITE_TRY_VALUE(planned.from, begin_of_history(planned.line, begin));
+  return planned;
+}
+
+Result<Place> Planner::begin_of_history(const Line& line, const Moment& from) const {
+  const Place first = line.heads().front().last;
+  if (!from.time && !from.position) return line.end();
   if (!from.time) {
-    if (from.index >= first && from.entry_on(branch)) return from.index;
-    return refuse("the history that ends at " + Choice{&branch, branch.tip()}.text() +
-                  " does not have the position " + from.position);
+    for (size_t i = 0; i < line.branches().size(); i++) {
+      const std::optional<raft::EntryId> entry = from.entry_on(line.branches()[i]);
+      if (entry && Place{i, entry->index} >= first) return Place{i, entry->index};
+    }
+    return refuse("the history that ends at " + line.tip().text() + " does not have the position " +
+                  from.position->text());
   }
-  if (*from.time >= branch.first_time()) {
-    const Result<Choice> choice = locate(branch, *from.time);
-    return choice ? Result<raft::Index>(choice->entry.index) : choice.status();
-  }
-  for (const Branch& other : branches_) {
-    // The history of a running cluster begins with that cluster.
-    if (branch.cluster().text() == own_cluster && other.cluster() != branch.cluster()) continue;
-    if (other.first_time() < branch.first_time() && other.last_time() >= *from.time)
+  if (*from.time >= line.first_time()) return locate(line, *from.time);
+  for (const Tip* tip : lineage_.tips()) {
+    const Branch& other = tip->branch;
+    if (!tip->is_leaf() || other.first_time() >= line.first_time() || other.last_time() < *from.time)
+      continue;
+    // The history of a running cluster begins with its oldest ancestor.
+    const std::optional<size_t> shared = line.branch_of(other.cluster());
+    if (shared ? !other.contains(line.branches()[*shared].tip()) : line.tip().cluster != asker_.cluster)
       return refuse("that period has more than one history, or a gap; ask for one span at a time");
   }
   return first;
 }
 
-Result<std::vector<Span>> Planner::spans() {
-  std::vector<Span> spans;
-  for (const Branch& branch : branches_) {
-    if (branch.heads().empty()) continue;
-    const Moment tip{.position = position_text(branch.cluster(), branch.tip().index),
-                     .index = branch.tip().index};
-    Span& span =
-        spans.emplace_back(Span{branch.cluster(), branch.first_time(), branch.last_time(),
-                                choose_position(tip) ? tip.position : Choice{&branch, branch.tip()}.text()});
-    const Listing& listing = listing_of(branch);
-    for (const Object& piece : branch.pieces()) span.size_bytes += piece.size_bytes;
-    for (const Object& head : branch.heads()) span.size_bytes += listing.base_bytes(head);
-    const Object* drill = listing.newest_drill();
+Result<Planner::Span> Planner::span_of(const Line& line) const {
+  const Position tip = line.tip();
+  const Moment without_term{.position = LogPosition{LogPosition::prefix_of(tip.cluster), tip.entry.index}};
+  Span span{tip.cluster, line.first_time(), line.last_time(),
+            choose_position(without_term) ? line.text_at(line.end()) : tip.text()};
+  for (const Line::Item& piece : line.pieces()) span.size_bytes += piece.object.size_bytes;
+  for (const Line::Item& head : line.heads())
+    span.size_bytes += lineage_.find(line.listed(head).cluster)->listing.base_bytes(head.object);
+  // A base that a later cluster has written is the result of a restore that passed, or the repair after one that failed.
+  for (size_t i = line.branches().size(); i-- > line.heads().back().last.branch && !span.drill_time;) {
+    const raft::ClusterId cluster = line.branches()[i].cluster();
+    const Object* drill = lineage_.find(cluster)->listing.newest_drill();
     if (drill == nullptr) continue;
-    const Result<Bytes> report = objects_.read(name_of(branch.cluster(), *drill), is_cancelled_);
+    const Result<Bytes> report = objects_.read(name_of(cluster, *drill), is_cancelled_);
     if (!report && !is_damage(report.status())) return report.status();
     span.drill_time = drill->time;
     span.drill_problem = report ? drill_problem_in(*report) : report.status().message();
   }
+  return span;
+}
+
+Result<std::vector<Planner::Span>> Planner::spans() const {
+  std::vector<const Tip*> tips = lineage_.tips();
+  std::stable_partition(tips.begin(), tips.end(), [](const Tip* tip) { return tip->fate != Fate::kEnd; });
+  std::vector<Span> spans;
+  for (const Tip* tip : tips) {
+    if (!tip->is_leaf()) continue;
+    const Line line = lineage_.line_to(tip->position());
+    if (line.heads().empty()) continue;
+    DQLITE_TRY_VALUE(Span span, span_of(line));
+    spans.push_back(std::move(span));
+  }
   return spans;
 }
 
-}  // namespace
-
 Result<RestorePlan> plan_restore(ObjectStore& objects, const std::string& at, const Cancel& is_cancelled,
-                                 const std::string& own_cluster) {
-  DQLITE_TRY_VALUE(const Moment moment, parse_moment(at));
-  Planner planner(objects, is_cancelled);
-  DQLITE_TRY(planner.list());
-  return planner.plan(moment, own_cluster);
+                                 const Asker& asker) {
+  DQLITE_TRY_VALUE(const Planner planner, Planner::open(objects, asker, is_cancelled));
+  return planner.plan_restore(at);
 }
 
 Result<RestorePlan> plan_history(ObjectStore& objects, const std::string& from, const std::string& to,
-                                 const Cancel& is_cancelled, const std::string& own_cluster) {
-  DQLITE_TRY_VALUE(const Moment begin, parse_moment(from));
-  DQLITE_TRY_VALUE(const Moment end, parse_moment(to));
-  Planner planner(objects, is_cancelled);
-  DQLITE_TRY(planner.list());
-  DQLITE_TRY_VALUE(RestorePlan plan, planner.plan(end, own_cluster));
-  DQLITE_TRY_VALUE(plan.from, planner.begin_of_history(plan.branch, begin, own_cluster));
-  return plan;
+                                 const Cancel& is_cancelled, const Asker& asker) {
+  DQLITE_TRY_VALUE(const Planner planner, Planner::open(objects, asker, is_cancelled));
+  return planner.plan_history(from, to);
 }
 
-Result<std::vector<Span>> list_spans(ObjectStore& objects, const Cancel& is_cancelled) {
-  Planner planner(objects, is_cancelled);
-  DQLITE_TRY(planner.list());
+Result<std::vector<Planner::Span>> list_spans(ObjectStore& objects, const Cancel& is_cancelled) {
+  DQLITE_TRY_VALUE(const Planner planner, Planner::open(objects, {}, is_cancelled));
   return planner.spans();
 }
 

@@ -2,9 +2,18 @@
 
 #include <array>
 #include <cstdio>
+#include <limits>
+
+#include "vfs/options/amounts.h"
 
 namespace dqlite::extension::archive {
 namespace {
+
+constexpr vfs::Unit kAgeUnits[] = {{"s", 1},        {"sec", 1},       {"secs", 1},      {"second", 1},
+                                   {"seconds", 1},  {"m", 60},        {"min", 60},      {"mins", 60},
+                                   {"minute", 60},  {"minutes", 60},  {"h", 3600},      {"hour", 3600},
+                                   {"hours", 3600}, {"d", 86400},     {"day", 86400},   {"days", 86400},
+                                   {"w", 604800},   {"week", 604800}, {"weeks", 604800}};
 
 // Consumes a text from the front. After a mismatch `failed` stays set.
 struct TimeScanner {
@@ -81,6 +90,24 @@ std::optional<UtcTime> parse_time(std::string_view text) {
     time -= scanner.offset();
   }
   return scanner.failed || !scanner.rest.empty() ? std::nullopt : std::optional(time);
+}
+
+std::optional<std::chrono::seconds> parse_age(std::string_view text) {
+  constexpr std::string_view kDecimalDigits = "0123456789";
+  constexpr std::string_view kAgo = " ago";
+  constexpr int kOldestSeconds = std::numeric_limits<int>::max();
+  if (text.ends_with(kAgo)) text.remove_suffix(kAgo.size());
+  int age = 0;
+  do {
+    const std::string_view amount =
+        text.substr(0, text.find_first_of(kDecimalDigits, text.find_first_not_of(kDecimalDigits)));
+    const std::optional<int> seconds =
+        vfs::amount_of(std::string(amount), 0, kOldestSeconds - age, kAgeUnits);
+    if (!seconds) return std::nullopt;
+    age += *seconds;
+    text.remove_prefix(amount.size());
+  } while (!text.empty());
+  return std::chrono::seconds(age);
 }
 
 }  // namespace dqlite::extension::archive

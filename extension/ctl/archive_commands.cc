@@ -1,4 +1,4 @@
-// The subcommands that read the archive.
+// The subcommands of the archive.
 #include <atomic>
 #include <iostream>
 #include <limits>
@@ -11,8 +11,6 @@ namespace dqlite::ctl {
 namespace {
 
 constexpr int kLargestAmount = std::numeric_limits<int>::max();
-constexpr vfs::Unit kAgeUnits[] = {{"s", 1},    {"m", 60},    {"min", 60},
-                                   {"h", 3600}, {"d", 86400}, {"w", 604800}};
 constexpr vfs::Unit kRowUnits[] = {{"", 1}};
 
 // Runs a statement whose parameters ?1 and ?2 are the archive and the database, followed by `parameters`. These two are
@@ -46,19 +44,8 @@ Result<Table> query_archive(Target& target, Target::Database which, const std::s
   return result;
 }
 
-// Returns the time for an age such as 1h, and any other text as it is.
-Result<std::string> moment_of(Target& target, const std::string& typed) {
-  const std::optional<int> seconds = vfs::amount_of(typed, 0, kLargestAmount, kAgeUnits);
-  if (!seconds) return typed;
-  DQLITE_TRY_VALUE(const Table time,
-                   target.connection().query("SELECT strftime('%Y-%m-%d %H:%M:%f', 'now', ?) AS time",
-                                             {"-" + std::to_string(*seconds) + " seconds"}));
-  return time.at(0, "time").text;
-}
-
-}  // namespace
-
-Status show_archive(const Invocation& invocation) {
+// Fails if nothing can be restored, or if the last drill had a problem.
+Status list_archive(const Invocation& invocation) {
   DQLITE_TRY_VALUE(const Table spans,
                    query_archive(invocation.target, Target::Database::kAny, "listing the archive",
                                  "SELECT * FROM dqlite_archive(nullif(?1, '')) WHERE ?2 IS NOT NULL"));
@@ -85,6 +72,73 @@ Status show_archive(const Invocation& invocation) {
   return has_problem ? Status::unexplained(Code::kRefused) : Status::ok();  // the reason was printed above
 }
 
+Status check_archive(const Invocation& invocation) {
+  Status listed = list_archive(invocation);
+  if (!listed && listed.reason() != Reason::kUnexplained && listed.code() != Code::kNotFound) return listed;
+  std::cout.flush();
+  const Status checked = query_archive(invocation.target, Target::Database::kAny, "checking the archive",
+                                       "SELECT dqlite_archive_check(nullif(?1, '')) WHERE ?2 IS NOT NULL")
+                             .status();
+  if (checked || (listed.code() == Code::kNotFound && !invocation.target.location().is_local()))
+    return listed;
+  return {Code::kRefused, "the newest transactions cannot be restored: " + checked.message()};
+}
+
+// Calls a function of the node that returns a position.
+Status order_archive(const Invocation& invocation, const std::string& function, const std::string& activity,
+                     const std::string& outcome) {
+  if (!invocation.target.location().is_local())
+    return {Code::kInvalid, "'archive " + invocation.arguments[0] +
+                                "' needs a running node; give --database, and not --archive"};
+  DQLITE_TRY(invocation.target.open_any_database());
+  const Progress progress(activity, [&invocation] { invocation.target.interrupt(); });
+  DQLITE_TRY_VALUE(const Table result,
+                   invocation.target.connection().query("SELECT " + function + "() AS position"));
+  invocation.report(result, outcome + result.at(0, "position").text);
+  return Status::ok();
+}
+
+Status prune_archive(const Invocation& invocation) {
+  const std::string cluster = invocation.arguments.size() > 1 ? invocation.arguments[1] : "";
+  if (invocation.arguments.size() > 1)
+    DQLITE_TRY(invocation.confirm("Delete the history of cluster " + one_line(cluster) +
+                                  " from the archive permanently?"));
+  DQLITE_TRY_VALUE(
+      const Table json,
+      query_archive(
+          invocation.target, Target::Database::kAny, "pruning the archive",
+          "SELECT dqlite_archive_prune(nullif(?1, ''), iif(?4 = '', NULL, ?3)) AS json WHERE ?2 IS NOT NULL",
+          {cluster, invocation.arguments.size() > 1 ? "named" : ""}));
+  DQLITE_TRY_VALUE(
+      const Table result,
+      invocation.target.connection().query(
+          "SELECT json_extract(?1, '$.objects') AS objects, json_extract(?1, '$.bytes') AS bytes",
+          {json.at(0, "json").text}));
+  invocation.report(result, "deleted " + result.at(0, "objects").text + " objects, " +
+                                size_text(std::stoull(result.at(0, "bytes").text)));
+  return Status::ok();
+}
+
+}  // namespace
+
+Status run_archive(const Invocation& invocation) {
+  const std::vector<std::string>& words = invocation.arguments;
+  const std::string action = words.empty() ? "check" : words[0];
+  if (action == "prune") return prune_archive(invocation);
+  if (words.size() > 1)
+    return {Code::kInvalid, "wrong number of arguments: only 'archive prune' takes a cluster"};
+  if (action == "check") return check_archive(invocation);
+  if (action == "list") return list_archive(invocation);
+  if (action == "base")
+    return order_archive(invocation, "dqlite_archive_base", "writing a base",
+                         "wrote a base; the archive is at ");
+  if (action == "choose")
+    return order_archive(invocation, "dqlite_archive_choose", "choosing this cluster",
+                         "this cluster is now the latest in the archive, at ");
+  return {Code::kInvalid,
+          "unknown action '" + one_line(action) + "': expected check, list, base, prune or choose"};
+}
+
 Status show_history(const Invocation& invocation) {
   const std::string most = vfs::lower_case(invocation.option("most"));
   if (!most.empty() && most != "deleted" && most != "updated" && most != "inserted")
@@ -93,9 +147,7 @@ Status show_history(const Invocation& invocation) {
       invocation.option("limit", most.empty() ? std::to_string(kLargestAmount) : "10");
   const std::optional<int> limit = vfs::amount_of(typed_limit, 1, kLargestAmount, kRowUnits);
   if (!limit) return {Code::kInvalid, "invalid --limit '" + typed_limit + "': expected a number of rows"};
-  const Result<std::string> since = moment_of(invocation.target, invocation.option("since", "1h"));
-  const Result<std::string> until = moment_of(invocation.target, invocation.option("until", "latest"));
-  if (!since || !until) return since ? until.status() : since.status();
+  const std::string since = invocation.option("since", "1h");
   DQLITE_TRY_VALUE(
       const Table changes,
       query_archive(
@@ -103,7 +155,7 @@ Status show_history(const Invocation& invocation) {
           "SELECT * FROM dqlite_history(?3, ?4, nullif(?1, ''), nullif(?2, '')) WHERE (?5 = '' OR name = ?5 COLLATE NOCASE)" +
               (most.empty() ? "" : " AND " + most + " > 0 ORDER BY " + most + " DESC") + " LIMIT " +
               std::to_string(*limit),
-          {*since, *until, invocation.option("table")}));
+          {since, invocation.option("until", "latest"), invocation.option("table")}));
   Table shown{{"TIME", "TABLE", "INSERTED", "UPDATED", "DELETED", "BEFORE"}};
   for (size_t row = 0; row < changes.rows.size(); row++) {
     const auto value = [&](const char* column) { return changes.at(row, column); };
@@ -111,7 +163,7 @@ Status show_history(const Invocation& invocation) {
                           value("before")});
   }
   if (shown.rows.empty() && !invocation.wants_json())
-    std::cerr << "no such changes since " << one_line(*since) << "\n";
+    std::cerr << "no such changes since " << one_line(since) << "\n";
   std::cout << (invocation.wants_json() ? json_array(changes) + "\n" : aligned_text(shown));
   return Status::ok();
 }

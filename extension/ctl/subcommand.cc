@@ -96,7 +96,7 @@ constexpr Subcommand kSubcommands[] = {
          "Checks FILE, asks for confirmation, and copies it in one transaction while the cluster runs.\n"
          "After Ctrl-C the database is unchanged, unless the commit had begun.\n\n"
          "With --at it changes no database, but writes the state at MOMENT to the new file of --to. MOMENT is latest,\n"
-         "a position, or a time such as '2026-12-26 14:02', which is UTC unless it has an offset.",
+         "a position, an age such as 10m, or a time such as '2026-12-26 14:02', which is UTC unless it has an offset.",
      .example = "/backup/app.db --database /var/lib/app/app.db",
      .run = restore},
     {.name = "history",
@@ -115,14 +115,21 @@ constexpr Subcommand kSubcommands[] = {
      .example = "--since 1h --most deleted --database /var/lib/app/app.db",
      .run = show_history},
     {.name = "archive",
-     .arguments = "",
+     .arguments = "[ACTION]",
+     .most_arguments = 2,
      .node = Node::kArchive,
      .options = {"archive"},
-     .summary = "show what can be restored from the archive, and the last drill",
+     .summary = "show and check what can be restored from the archive, or maintain it",
      .details =
-         "Times are UTC. The exit status is 1 if nothing can be restored or the last drill had a problem.",
+         "  check (the default)       list, and read all that a restore needs; the exit status is 0 only if the newest\n"
+         "                            transactions can be restored and the last drill had no problem\n"
+         "  list                      only show what can be restored; times are UTC\n"
+         "  base                      write a base now; needs the node\n"
+         "  prune                     delete now what has expired by keep=\n"
+         "  prune CLUSTER             delete a history that never expires; asks for confirmation\n"
+         "  choose                    end a fork: make the node's cluster the latest, and abandon the others",
      .example = "--archive /etc/app/archive.conf",
-     .run = show_archive},
+     .run = run_archive},
     {.name = "drop",
      .arguments = "NAME",
      .least_arguments = 1,

@@ -63,7 +63,7 @@ Status found_cluster(const Invocation& invocation);
 Status recover_cluster(const Invocation& invocation);
 
 // archive_commands.cc
-Status show_archive(const Invocation& invocation);
+Status run_archive(const Invocation& invocation);
 Status show_history(const Invocation& invocation);
 Status restore_moment(const Invocation& invocation);
 

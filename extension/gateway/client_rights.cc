@@ -22,17 +22,29 @@ struct LimitedFunction {
 };
 
 // Nobody may call those that write files, reach other machines, stop the node, or never return.
-constexpr LimitedFunction kLimitedFunctions[] = {
-    {"dqlite_checkpoint", Caller::kWriter}, {"dqlite_drop", Caller::kWriter},
-    {"dqlite_join", Caller::kNode},         {"dqlite_found", Caller::kNode},
-    {"dqlite_remove", Caller::kNode},       {"dqlite_role", Caller::kNode},
-    {"dqlite_transfer", Caller::kNode},     {"dqlite_backup", Caller::kNobody},
-    {"dqlite_recover", Caller::kNobody},    {"dqlite_stop", Caller::kNobody},
-    {"dqlite_serve", Caller::kNobody},      {"dqlite_exec", Caller::kNobody},
-    {"dqlite_key", Caller::kNobody},        {"dqlite_client_key", Caller::kNobody},
-    {"load_extension", Caller::kNobody},    {"dqlite_start", Caller::kNobody},
-    {"dqlite_restore", Caller::kNobody},    {"dqlite_archive_now", Caller::kNobody},
-    {"dqlite_progress", Caller::kNobody}};
+constexpr LimitedFunction kLimitedFunctions[] = {{"dqlite_checkpoint", Caller::kWriter},
+                                                 {"dqlite_drop", Caller::kWriter},
+                                                 {"dqlite_join", Caller::kNode},
+                                                 {"dqlite_found", Caller::kNode},
+                                                 {"dqlite_remove", Caller::kNode},
+                                                 {"dqlite_role", Caller::kNode},
+                                                 {"dqlite_transfer", Caller::kNode},
+                                                 {"dqlite_backup", Caller::kNobody},
+                                                 {"dqlite_recover", Caller::kNobody},
+                                                 {"dqlite_stop", Caller::kNobody},
+                                                 {"dqlite_serve", Caller::kNobody},
+                                                 {"dqlite_exec", Caller::kNobody},
+                                                 {"dqlite_key", Caller::kNobody},
+                                                 {"dqlite_client_key", Caller::kNobody},
+                                                 {"load_extension", Caller::kNobody},
+                                                 {"dqlite_start", Caller::kNobody},
+                                                 {"dqlite_restore", Caller::kNobody},
+                                                 {"dqlite_archive_now", Caller::kNobody},
+                                                 {"dqlite_progress", Caller::kNobody},
+                                                 {"dqlite_archive_base", Caller::kNobody},
+                                                 {"dqlite_archive_choose", Caller::kNobody},
+                                                 {"dqlite_archive_check", Caller::kNobody},
+                                                 {"dqlite_archive_prune", Caller::kNobody}};
 constexpr int kMostLimitedArguments = 4;
 constexpr const char* kDeniedTables[] = {"dqlite_query", "dqlite_archive", "dqlite_history"};
 

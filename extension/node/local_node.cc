@@ -17,6 +17,7 @@
 #include "extension/node/backoff.h"
 #include "extension/node/changed_files.h"
 #include "extension/node/node_condition.h"
+#include "raft/recovery/member_files.h"
 #include "vfs/os/descriptor_cache.h"
 #include "vfs/sqlite/open_mark.h"
 #include "vfs/sqlite/plain_files.h"
@@ -134,14 +135,17 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   client_limits_.idle_ms = parameters.idle_ms.value_or(client_limits_.idle_ms);
   is_meant_to_join_ = parameters.join.has_value();
 
+  DQLITE_TRY(descent_.load());
+  if (is_copy) DQLITE_TRY(settle_archive_of_copy(*file, parameters, remembered));
+  const raft::ClusterId former = file->identity().cluster_id;
   DQLITE_TRY_VALUE(OpenedDatabases opened, open_databases(paths_, *file, how != Start::kTakeOver));
   if (!opened.notice.empty()) add_notice(opened.notice);
   databases_ = std::move(opened.databases);
   databases_->attach(replicator_);  // before anything can fail, because the destructor stops the checkpointer
   adoption_refusal_ = std::move(opened.refusal);
   founding_restore_ = std::make_unique<FoundingRestore>(
-      *databases_, parameters.archive.value_or(remembered.value(kArchiveParameter)));
-  DQLITE_TRY(founding_restore_->begin(file->identity(), parameters.restore));
+      *databases_, descent_, parameters.archive.value_or(remembered.value(kArchiveParameter)));
+  DQLITE_TRY(founding_restore_->begin(file->identity(), parameters));
   if (parameters.on_delete) remembered.set("on_delete", parameters.on_delete == "drop" ? "drop" : "");
   const bool drops_deleted = remembered.value("on_delete") == "drop";
   DQLITE_TRY(vfs::OpenMark::enable(directory(), drops_deleted));
@@ -152,6 +156,7 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
       std::make_unique<FoundingGate>(*databases_, remembered, file->identity().voters, parameters.join);
   state_machine_ = std::make_unique<ReplicatedDatabases>(*databases_, *founding_gate_);
   DQLITE_TRY(configure_archive(parameters, remembered, file->identity().belongs_to_nothing()));
+  if (archive_ && file->identity().cluster_id != former) DQLITE_TRY(expect_new_cluster(former));
 
   DQLITE_TRY(start_consensus(std::move(file)));
   DQLITE_TRY(remembered.save());
@@ -176,9 +181,38 @@ Status LocalNode::configure_archive(const vfs::OpenParameters& parameters, Remem
   if (location.empty()) return Status::ok();
   if (const Status usable = is_new ? archive::ObjectStore::open(location).status() : Status::ok(); !usable)
     return {Code::kInvalid, "cannot create a node with this archive=: " + usable.message()};
-  archive_ = std::make_unique<NodeArchive>(location, *databases_, *state_machine_);
+  archive_ = std::make_unique<NodeArchive>(location, *databases_, *state_machine_, descent_);
   replicator_.mark_time();
   return Status::ok();
+}
+
+// The copy of a sole member becomes a cluster of its own (raft/recovery/member_files.h). It may be an old copy that is only
+// inspected, so it writes to the archive of the original only if its URI says so.
+Status LocalNode::settle_archive_of_copy(const raft::IdentityFile& file,
+                                         const vfs::OpenParameters& parameters,
+                                         RememberedParameters& remembered) {
+  const std::string location = parameters.archive.value_or(remembered.value(kArchiveParameter));
+  if (location.empty() || !file.was_copied_here()) return Status::ok();
+  raft::NodeOptions options;
+  options.directory = node_directory();
+  const Result<raft::OfflineLog> log = raft::read_offline_log(
+      raft::posix_disk(), options, file.identity(), [](const raft::Entry&) { return Status::ok(); });
+  if (log && !log->is_alone) return Status::ok();
+  // The copy has the same Raft log, and so the same origin.
+  DQLITE_TRY(descent_.store({.origin = descent_.of(file.identity()).origin,
+                             .duty = archive::Descent::Duty::kCloseFormer,
+                             .time = archive::utc_now(),
+                             .former = {file.identity().cluster_id, log ? log->last : raft::EntryId()}}));
+  if (parameters.archive) return Status::ok();
+  remembered.set(kArchiveParameter, "");
+  add_notice("this node no longer writes to the archive " + location + ", because " + node_directory() +
+             " was copied or moved; if it replaces the original, start it with archive=");
+  return remembered.save();
+}
+
+Status LocalNode::expect_new_cluster(const raft::ClusterId& former) {
+  return descent_.store(
+      {.duty = archive::Descent::Duty::kClose, .time = archive::utc_now(), .former = {former}});
 }
 
 void LocalNode::start_lease_server() {
@@ -326,6 +360,7 @@ HealthFacts LocalNode::health_facts() {
   facts.warnings.push_back(vfs::plain_write_warning(*databases_));
   facts.warnings.push_back(base::event_log_trouble());
   for (std::string& stray : databases_->strays().warnings()) facts.warnings.push_back(std::move(stray));
+  if (facts.status.identity.node_id == 1) facts.warnings.push_back(founding_restore_->warning());
   if (archive_) std::ranges::move(archiver()->state().warnings, std::back_inserter(facts.warnings));
   monitor_.add_facts(*databases_, facts);
   facts.warnings.push_back(databases_->dropped_copies().warning());
@@ -365,8 +400,13 @@ Status LocalNode::open_database(const vfs::OpenRequest& request, bool create) {
 
 Status LocalNode::maybe_restore(const vfs::OpenParameters& parameters) {
   if (consensus_->node_state() > raft::NodeState::kJoining) return Status::ok();
-  DQLITE_TRY(founding_restore_->request(parameters.restore));
-  return parameters.join || is_meant_to_join_ ? Status::ok() : cluster_bootstrap_->maybe_restore(deadline());
+  DQLITE_TRY(founding_restore_->request(parameters));
+  if (parameters.join || is_meant_to_join_) return Status::ok();
+  DQLITE_TRY(cluster_bootstrap_->maybe_restore(deadline()));
+  // A process that exits without a transaction must have made its choice, too. After a failure the archiver retries.
+  if (archive_ && descent_.of(consensus_->status().identity).duty == archive::Descent::Duty::kAbandon)
+    (void)archiver()->archive_now([this] { return is_stopped(); }, archive::Archiver::Order::kFlush);
+  return Status::ok();
 }
 
 vfs::Members LocalNode::members() {
@@ -449,8 +489,10 @@ Result<std::string> LocalNode::recover(bool force, Deadline deadline) {
     if (!saved)
       return saved.in("cannot checkpoint the readable part of the Raft log before the forced recovery");
   }
+  const raft::ClusterId former = consensus_->status().identity.cluster_id;
   Result<std::string> text = consensus_->recover(force, deadline);
-  const Status opened = force && text ? founding_gate_->open() : Status::ok();
+  Status opened = force && text ? founding_gate_->open() : Status::ok();
+  if (force && text && opened && archive_) opened = expect_new_cluster(former);
   return opened ? text : opened;
 }
 

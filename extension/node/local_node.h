@@ -157,6 +157,10 @@ class LocalNode {
   Status remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters);
   Status configure_archive(const vfs::OpenParameters& parameters, RememberedParameters& remembered,
                            bool is_new);
+  Status settle_archive_of_copy(const raft::IdentityFile& file, const vfs::OpenParameters& parameters,
+                                RememberedParameters& remembered);
+  // Notes that the node's next cluster replaces those in the archive.
+  Status expect_new_cluster(const raft::ClusterId& former);
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file);
   void start_lease_server();
   void log_start();
@@ -196,6 +200,7 @@ class LocalNode {
   ClientCounts clients_;
   NodeMonitor monitor_;
   NodeReplicator replicator_;
+  DescentFile descent_{paths_.node_directory};
   std::unique_ptr<vfs::DatabaseSet> databases_;
   std::unique_ptr<FoundingRestore> founding_restore_;
   std::unique_ptr<FoundingGate> founding_gate_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "codec/command.h"
 #include "extension/node/backoff.h"
 #include "extension/node/node_condition.h"
 
@@ -11,6 +12,7 @@ namespace {
 
 constexpr uint64_t kLeastHoldBytes = 1 << 30;
 constexpr std::chrono::seconds kLogReadTime{10};
+constexpr std::chrono::seconds kChoiceTime{10};
 
 }  // namespace
 
@@ -56,7 +58,9 @@ archive::LogFacts NodeArchive::facts() {
                           .start = {status.log_start, status.log_start_term},
                           .applied = databases_.applier().applied_point().index,
                           .appended_bytes = status.log_bytes + status.log_bytes_dropped,
-                          .time = now()};
+                          .time = now(),
+                          .is_alone = status.members.size() == 1,
+                          .descent = descent_.of(status.identity)};
   if (!is_caught_up || facts.applied == 0) facts.role = Role::kStarting;
   if (!is_member || is_spare(status)) facts.role = Role::kNone;
   return facts;
@@ -81,6 +85,18 @@ Result<std::unique_ptr<raft::SnapshotSource>> NodeArchive::open_base() {
 bool NodeArchive::lacks_database(uint64_t id) {
   const vfs::SharedDatabase database = databases_.find_id(id);
   return database != nullptr ? database->is_quarantined() : !databases_.catalog().was_dropped(id);
+}
+
+Result<raft::EntryId> NodeArchive::append_choice_mark() {
+  const Deadline deadline = Clock::now() + kChoiceTime;
+  DQLITE_TRY_VALUE(
+      const raft::Index index,
+      node_->propose_anywhere(std::make_shared<const Bytes>(codec::encode_choice_mark()), deadline));
+  node_->expect_entry(index);
+  DQLITE_TRY(node_->wait_applied(index, deadline));
+  DQLITE_TRY_VALUE(const std::vector<raft::Entry> entries, read(index, 1));
+  if (entries.empty()) return Status(Code::kBusy, "the Raft log is still being written");
+  return entries.front().id();
 }
 
 uint64_t NodeArchive::database_bytes() {

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "extension/archive/archiver.h"
+#include "extension/node/descent_file.h"
 #include "extension/node/replicated_databases.h"
 #include "raft/node.h"
 
@@ -19,9 +20,13 @@ std::string archive_mismatch(const std::optional<std::string>& given, const std:
 
 class NodeArchive final : private archive::LogSource {
  public:
-  // `databases`, `state_machine` and the node of `begin` must outlive this object.
-  NodeArchive(std::string location, vfs::DatabaseSet& databases, ReplicatedDatabases& state_machine)
-      : databases_(databases), state_machine_(state_machine), archiver_(std::move(location), *this) {}
+  // The references, and the node of `begin`, must outlive this object.
+  NodeArchive(std::string location, vfs::DatabaseSet& databases, ReplicatedDatabases& state_machine,
+              DescentFile& descent)
+      : databases_(databases),
+        state_machine_(state_machine),
+        descent_(descent),
+        archiver_(std::move(location), *this) {}
 
   void begin(raft::Node& node);
   [[nodiscard]] archive::Archiver& archiver() { return archiver_; }
@@ -38,11 +43,13 @@ class NodeArchive final : private archive::LogSource {
   void hold_moved() override { node_->durable_point_moved(); }
   Result<std::unique_ptr<raft::SnapshotSource>> open_base() override;
   bool lacks_database(uint64_t id) override;
-  uint64_t database_bytes() override;
-  [[nodiscard]] std::string scratch_directory() const override { return databases_.paths().node_directory; }
+  Result<raft::EntryId> append_choice_mark() override;
+  Status end_duty() override { return descent_.end_duty(); }
+  uint64_t database_bytes();
 
   vfs::DatabaseSet& databases_;
   ReplicatedDatabases& state_machine_;
+  DescentFile& descent_;
   raft::Node* node_ = nullptr;
   // The newest change in the files, which the node may not have applied: it was there at the start, or in a snapshot.
   std::atomic<raft::Index> stored_change_{0};

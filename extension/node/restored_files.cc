@@ -66,50 +66,59 @@ Result<std::string> RestoredFiles::recover(const raft::ClusterId& cluster) {
   return std::string();
 }
 
-Status RestoredFiles::remember(const std::string& at) {
+Status RestoredFiles::remember(const std::string& request) {
   return base::replace_file(raft::posix_disk(), node_directory(), kRestoringFile,
-                            Bytes(at.begin(), at.end()));
+                            Bytes(request.begin(), request.end()));
 }
 
-Result<raft::Index> RestoredFiles::download(archive::ObjectStore& objects, archive::RestorePlan plan,
+Result<raft::Index> RestoredFiles::download(archive::ObjectStore& objects,
+                                            const archive::StartRequest& request,
                                             archive::ReplayOptions options) {
-  const Status replayed = replay_all(objects, std::move(plan), std::move(options));
+  const Status replayed = replay_all(objects, request, std::move(options));
   if (replayed) return header_.last.index;
   (void)discard();  // the next start repeats this
   return replayed;
 }
 
-// The ID of a database must be below the index of every entry of the log, like that of a CREATE entry.
-Status RestoredFiles::replay_all(archive::ObjectStore& objects, archive::RestorePlan plan,
+// The databases get their IDs as archive/replay.h says.
+Status RestoredFiles::replay_all(archive::ObjectStore& objects, const archive::StartRequest& request,
                                  archive::ReplayOptions options) {
   vfs::Files& files = databases_.files();
-  std::map<std::string, uint64_t> ids;
+  std::map<std::string, std::string> paths;
   const archive::OpenImage open = [&](const std::string& name) -> Result<std::shared_ptr<vfs::DataFile>> {
-    const auto [known, is_new] = ids.try_emplace(name, ids.size() + 1);
+    const auto [known, is_new] = paths.try_emplace(
+        name, node_directory() + "/" + kRestoredPrefix + "new-" + std::to_string(paths.size()));
     const std::string path = databases_.paths().directory + "/" + name;
     if (vfs::is_occupied(files, path)) {
       return Status(Code::kRefused, path +
                                         " exists, and the archive has a database of that name; move the file "
                                         "away, or use restore=none to adopt it instead");
     }
-    return files.open(path_of(known->second), is_new);
+    return files.open(known->second, is_new);
   };
   options.open_image = open;
   options.scratch_directory = node_directory();
-  DQLITE_TRY_VALUE(const auto replay, archive::Replay::begin(objects, std::move(plan), std::move(options)));
-  DQLITE_TRY(replay->finish());
-  header_ = {};
-  for (const archive::DatabaseImage* image : replay->images()) {
+  DQLITE_TRY_VALUE(const archive::Start start,
+                   archive::start_from_archive(objects, request, std::move(options)));
+  descent_ = start.descent;
+  const std::vector<std::string> names = start.replay->names();
+  const auto id_of = [&](const std::string& name) {
+    return static_cast<uint64_t>(std::ranges::lower_bound(names, name) - names.begin() + 1);
+  };
+  const raft::EntryId first = archive::start_entry(names.size());
+  header_ = {{first.index, first.term}, {}};
+  for (const archive::DatabaseImage* image : start.replay->images()) {
+    const uint64_t id = id_of(image->name());
     const Result<std::shared_ptr<vfs::DataFile>> file = open(image->name());
     DQLITE_TRY(file ? (*file)->sync() : file.status());
-    header_.databases.push_back({ids[image->name()], image->name(), image->page_size(), image->page_count(),
-                                 0, 1, image->checksum()});
+    DQLITE_TRY(files.rename_new(paths[image->name()], path_of(id)));
+    header_.databases.push_back({id, image->name(), image->page_size(), image->page_count(), first.index,
+                                 first.term, image->checksum()});
   }
-  for (const std::string& name : replay->missing())
-    header_.missing.push_back(
-        vfs::stub_record(ids.try_emplace(name, ids.size() + 1).first->second, name, vfs::kAnyPageSize));
-  header_.last = {std::max<uint64_t>(ids.size(), 1), 1};
-  for (vfs::CheckpointRecord& record : header_.databases) record.index = header_.last.index;
+  for (const std::string& name : start.replay->missing())
+    header_.missing.push_back(vfs::stub_record(id_of(name), name, vfs::kAnyPageSize));
+  std::ranges::sort(header_.databases, {}, &vfs::CheckpointRecord::database);
+  std::ranges::sort(header_.missing, {}, &vfs::CheckpointRecord::database);
   return files.sync_directory(node_directory());
 }
 

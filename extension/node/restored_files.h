@@ -1,7 +1,8 @@
 // The databases that a new node has restored from an archive, from their download until they are its own. These files
 // are in the node's directory meanwhile:
 //
-//   restoring             the value of `restore=`; written first, and removed last
+//   restoring             the value of `restore=`, and in a second line that of `restore_from=`; written first, and removed last
+//   restored-new-<n>      a database while it is downloaded
 //   restored-<id>         the database that gets this ID, as a plain file
 //   restored-<cluster>    the header of a snapshot (vfs/replica/snapshot_header.h) that lists the databases
 //
@@ -13,7 +14,7 @@
 
 #include <string>
 
-#include "extension/archive/replay.h"
+#include "extension/archive/start.h"
 #include "vfs/replica/snapshot_header.h"
 
 namespace dqlite::vfs {
@@ -26,20 +27,23 @@ class RestoredFiles {
  public:
   explicit RestoredFiles(vfs::DatabaseSet& databases) : databases_(databases) {}
 
-  // Called when the node starts; `cluster` is unset unless it is a member. Returns the value of `restore=` of an
-  // earlier start that has not made the node a member, or an empty text.
+  // Called when the node starts; `cluster` is unset unless it is a member. Returns what an earlier
+  // start has remembered if that has not made the node a member, or an empty text.
   Result<std::string> recover(const raft::ClusterId& cluster);
-  Status remember(const std::string& at);
+  Status remember(const std::string& request);
   // Restores all databases, durably, and returns the index of the entry that stands for them. `options` needs only
   // `is_cancelled` and `progress`. kRefused: another file has the name of a database. A failure leaves no database.
-  Result<raft::Index> download(archive::ObjectStore& objects, archive::RestorePlan plan,
+  Result<raft::Index> download(archive::ObjectStore& objects, const archive::StartRequest& request,
                                archive::ReplayOptions options);
+  // That of the last download.
+  [[nodiscard]] const archive::Descent& descent() const { return descent_; }
   // See raft::FirstState.
   Status prepare(const raft::ClusterId& cluster);
   Status install();
 
  private:
-  Status replay_all(archive::ObjectStore& objects, archive::RestorePlan plan, archive::ReplayOptions options);
+  Status replay_all(archive::ObjectStore& objects, const archive::StartRequest& request,
+                    archive::ReplayOptions options);
   Status install(const vfs::CheckpointRecord& record);
   Status discard();
   [[nodiscard]] const std::string& node_directory() const;
@@ -47,6 +51,7 @@ class RestoredFiles {
 
   vfs::DatabaseSet& databases_;
   vfs::SnapshotHeader header_;
+  archive::Descent descent_;
 };
 
 }  // namespace dqlite::extension

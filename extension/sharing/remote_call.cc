@@ -46,7 +46,9 @@ const AdminCommand* find_command(const std::string& name) {
                                       &kHealthCommand,
                                       &kDatabasesCommand,
                                       &kArchiveLocationCommand,
-                                      &kArchiveNowCommand}) {
+                                      &kArchiveNowCommand,
+                                      &kArchiveBaseCommand,
+                                      &kArchiveChooseCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

@@ -16,6 +16,8 @@
 #include <vector>
 
 #include "extension/admin/node_commands.h"
+#include "extension/archive/drill.h"
+#include "extension/archive/expiry.h"
 #include "extension/archive/history/history_reader.h"
 #include "extension/archive/replay.h"
 #include "extension/gateway/client_rights.h"
@@ -38,12 +40,18 @@ enum class ArchiveFirst : bool { kNo, kYes };
 
 struct OpenedArchive {
   std::unique_ptr<archive::ObjectStore> objects;
-  std::string own_cluster{};  // the id of the connection's cluster, if this is its archive
+  raft::ClusterId own_cluster{};  // of the connection, if this is its archive
+
+  [[nodiscard]] archive::Asker asker() const { return {.cluster = own_cluster}; }
 };
 
-Result<OpenedArchive> open_location(const std::string& location, const std::string& own_cluster = "") {
+// `own_cluster` is the text of an ID.
+Result<OpenedArchive> open_location(const std::string& location, std::string_view own_cluster = "") {
   DQLITE_TRY_VALUE(std::unique_ptr<archive::ObjectStore> objects, archive::ObjectStore::open(location));
-  return OpenedArchive{std::move(objects), own_cluster};
+  const size_t half = own_cluster.size() / 2;
+  return OpenedArchive{std::move(objects),
+                       {archive::whole_number(own_cluster.substr(0, half), 16).value_or(0),
+                        archive::whole_number(own_cluster.substr(half), 16).value_or(0)}};
 }
 
 Result<OpenedArchive> open_given_archive(const std::string& typed) {
@@ -126,12 +134,12 @@ Result<std::string> database_to_restore(sqlite3* handle, const std::optional<std
   // selects no database, so no file is written.
   const Result<std::unique_ptr<archive::Replay>> replay =
       archive::Replay::begin(objects, plan, {.database = "", .is_cancelled = is_cancelled});
-  DQLITE_TRY(replay ? (*replay)->advance_to(plan.end) : replay.status());
+  DQLITE_TRY(replay ? (*replay)->advance_to(plan.line.end()) : replay.status());
   const std::vector<std::string> names = (*replay)->names();
   if (names.size() == 1) return names.front();
   return Status(Code::kRefused,
                 "no database was named, and the archive has " + std::to_string(names.size()) +
-                    " databases at " + position_text(plan.branch.cluster(), plan.end) +
+                    " databases at " + plan.line.text_at(plan.line.end()) +
                     (names.empty() ? "; choose another moment" : "; name one of " + databases_text(names)));
 }
 
@@ -175,7 +183,7 @@ Result<RestoredFile> replay_into_file(archive::ObjectStore& objects, const archi
                    archive::Replay::begin(objects, plan, std::move(options)));
   archive::Replay& replay = *begun;
   DQLITE_TRY(replay.finish());
-  const std::string position = position_text(plan.branch.cluster(), plan.end);
+  const std::string position = plan.line.text_at(plan.line.end());
   if (replay.images().empty()) return no_such_database(name, position, replay.names());
   const archive::DatabaseImage& image = *replay.images().front();
   if (image.page_count() == 0)
@@ -193,10 +201,10 @@ Result<SqlRows> rows_of_spans(sqlite3* handle, const std::optional<std::string>&
                               const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const OpenedArchive opened,
                    open_archive(handle, location, is_cancelled, ArchiveFirst::kNo));
-  DQLITE_TRY_VALUE(const std::vector<archive::Span> spans,
+  DQLITE_TRY_VALUE(const std::vector<archive::Planner::Span> spans,
                    archive::list_spans(*opened.objects, is_cancelled));
   SqlRows rows;
-  for (const archive::Span& span : spans) {
+  for (const archive::Planner::Span& span : spans) {
     rows.push_back({span.cluster.text(), archive::time_text(span.first_time),
                     archive::time_text(span.last_time), span.position, static_cast<int64_t>(span.size_bytes),
                     span.drill_time ? archive::time_text(*span.drill_time) : SqlValue(),
@@ -316,7 +324,7 @@ class HistoryCursor : public sqlite3_vtab_cursor {
     row_id_++;
     if (reader_->has_found_database()) return SQLITE_OK;
     const archive::Replay& replay = reader_->replay();
-    return fail(no_such_database(database_, position_text(cluster_, replay.index()), replay.names()));
+    return fail(no_such_database(database_, replay.line().text_at(replay.place()), replay.names()));
   }
 
   [[nodiscard]] bool is_at_end() const { return !row_; }
@@ -330,9 +338,10 @@ class HistoryCursor : public sqlite3_vtab_cursor {
       sqlite3_result_int64(context, static_cast<sqlite3_int64>(values[number - kHistoryTexts]));
       return SQLITE_OK;
     }
+    const auto& [cluster, entry] = row_->position;
     const std::string text = number == 0   ? archive::time_text(row_->time)
-                             : number == 1 ? position_text(cluster_, row_->index)
-                             : number == 2 ? position_text(cluster_, row_->index - 1)
+                             : number == 1 ? position_text(cluster, entry.index)
+                             : number == 2 ? position_text(cluster, entry.index - 1)
                                            : row_->change.name;
     sqlite3_result_text64(context, text.data(), text.size(), SQLITE_TRANSIENT, SQLITE_UTF8);
     return SQLITE_OK;
@@ -355,9 +364,8 @@ class HistoryCursor : public sqlite3_vtab_cursor {
     objects_ = std::move(opened.objects);
     DQLITE_TRY_VALUE(
         const archive::RestorePlan plan,
-        archive::plan_history(*objects_, *from, to.value_or("latest"), is_cancelled, opened.own_cluster));
+        archive::plan_history(*objects_, *from, to.value_or("latest"), is_cancelled, opened.asker()));
     DQLITE_TRY_VALUE(database_, database_to_restore(handle, database, *objects_, plan, is_cancelled));
-    cluster_ = plan.branch.cluster();
     reader_ = std::make_unique<archive::HistoryReader>(
         archive::ReplayOptions{.database = database_,
                                .scratch_directory = temporary_directory(),
@@ -369,7 +377,6 @@ class HistoryCursor : public sqlite3_vtab_cursor {
   std::unique_ptr<InterruptProbe> probe_;
   std::unique_ptr<archive::ObjectStore> objects_;
   std::unique_ptr<archive::HistoryReader> reader_;  // uses the two above
-  raft::ClusterId cluster_{};
   std::string database_;
   std::optional<archive::HistoryRow> row_;
   sqlite3_int64 row_id_ = 0;
@@ -395,7 +402,7 @@ Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_valu
   DQLITE_TRY_VALUE(const OpenedArchive opened,
                    open_archive(handle, archive_argument(arguments, 2), is_cancelled));
   DQLITE_TRY_VALUE(const archive::RestorePlan plan,
-                   archive::plan_restore(*opened.objects, at, is_cancelled, opened.own_cluster));
+                   archive::plan_restore(*opened.objects, at, is_cancelled, opened.asker()));
   DQLITE_TRY_VALUE(const std::string name,
                    database_to_restore(handle, database, *opened.objects, plan, is_cancelled));
   const auto progress = [&file, report = progress_reporter(handle)](uint64_t done, uint64_t total) {
@@ -414,13 +421,50 @@ Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_valu
   return restored->json;
 }
 
-Result<std::string> archive_on_node(sqlite3* handle, std::span<sqlite3_value*>, const Cancel& is_cancelled) {
+Result<std::string> archive_on_node(sqlite3* handle, const AdminCommand& command,
+                                    const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const ConnectionNode node, node_of_connection(handle));
-  const Result<SqlRows> rows = node.run(kArchiveNowCommand, {.is_cancelled = is_cancelled});
+  const Result<SqlRows> rows = node.run(command, {.is_cancelled = is_cancelled});
   // SQLITE_FULL would tell the application that its own disk is full.
   if (!rows) return Status(Code::kRefused, rows.status().message());
   if (rows->empty()) return Status(Code::kRefused, "this node has no archive; start it with archive=");
   return text_at(rows->front(), 0);
+}
+
+Result<std::string> check_archive(sqlite3* handle, std::span<sqlite3_value*> arguments,
+                                  const Cancel& is_cancelled) {
+  const std::optional<std::string> location = archive_argument(arguments, 0);
+  DQLITE_TRY_VALUE(const OpenedArchive opened,
+                   open_archive(handle, location, is_cancelled, ArchiveFirst::kNo));
+  if (!location) DQLITE_TRY(archive_on_node(handle, kArchiveNowCommand, is_cancelled));
+  DQLITE_TRY_VALUE(const archive::RestorePlan plan,
+                   archive::plan_restore(*opened.objects, "latest", is_cancelled, opened.asker()));
+  DQLITE_TRY(archive::verify_line(*opened.objects, plan.line, is_cancelled, progress_reporter(handle)));
+  return plan.line.text_at(plan.line.end());
+}
+
+Result<std::string> prune_archive(sqlite3* handle, std::span<sqlite3_value*> arguments,
+                                  const Cancel& is_cancelled) {
+  const std::optional<std::string> cluster = archive_argument(arguments, 1);
+  DQLITE_TRY_VALUE(const OpenedArchive opened,
+                   open_archive(handle, archive_argument(arguments, 0), is_cancelled));
+  archive::ObjectStore& objects = *opened.objects;
+  const archive::Asker asker = opened.asker();
+  DQLITE_TRY_VALUE(const archive::Planner planner, archive::Planner::open(objects, asker, is_cancelled));
+  DQLITE_TRY_VALUE(const archive::RestorePlan plan, planner.plan_restore("latest"));
+  std::vector<archive::ListedObject> expired;
+  if (cluster) {
+    DQLITE_TRY_VALUE(
+        expired, archive::objects_of_closed(planner.lineage(), plan.line.tip(), vfs::lower_case(*cluster)));
+  } else if (const std::optional<std::chrono::milliseconds> keep = objects.settings().keep) {
+    expired = archive::expired_objects(planner.lineage(), {plan.line.tip(), asker.now - *keep, SIZE_MAX});
+  }
+  DQLITE_TRY(archive::verify_line(objects, plan.line, is_cancelled, progress_reporter(handle))
+                 .in("nothing was deleted"));
+  DQLITE_TRY(archive::remove_objects(objects.store(), expired, is_cancelled));
+  uint64_t bytes = 0;
+  for (const archive::ListedObject& each : expired) bytes += each.object.size_bytes;
+  return R"({"objects":)" + std::to_string(expired.size()) + R"(,"bytes":)" + std::to_string(bytes) + "}";
 }
 
 int register_archive_table(sqlite3* handle) {

@@ -1,4 +1,4 @@
-// The work of the SQL functions dqlite_restore() and dqlite_archive_now(), the table dqlite_archive, and the table
+// The work of the SQL functions dqlite_restore() and dqlite_archive_*(), the table dqlite_archive, and the table
 // dqlite_history(from [, to, archive, database]): the rows that each archived transaction has inserted, updated and
 // deleted in each table (extension/archive/history/).
 //
@@ -9,6 +9,7 @@
 #include <string>
 
 #include "codec/base/worker.h"
+#include "extension/admin/admin_command.h"
 #include "extension/archive/store/store.h"
 #include "vfs/os/sqlite_api.h"
 
@@ -17,9 +18,14 @@ namespace dqlite::extension {
 // Returns a JSON object that describes the file. After a failure no file is left.
 Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_value*> arguments,
                                          const Cancel& is_cancelled);
-// Returns a position.
-Result<std::string> archive_on_node(sqlite3* handle, std::span<sqlite3_value*> arguments,
-                                    const Cancel& is_cancelled);
+// Runs a command of the node's archiver, and returns a position.
+Result<std::string> archive_on_node(sqlite3* handle, const AdminCommand& command, const Cancel& is_cancelled);
+// Returns the position of `latest`, after it has read all that a restore of it needs.
+Result<std::string> check_archive(sqlite3* handle, std::span<sqlite3_value*> arguments,
+                                  const Cancel& is_cancelled);
+// Returns a JSON object that counts what was deleted.
+Result<std::string> prune_archive(sqlite3* handle, std::span<sqlite3_value*> arguments,
+                                  const Cancel& is_cancelled);
 
 // Returns the SQLite result code for a failure. A damaged archive is no failure of the node or of the database.
 inline int archive_error_code(const Status& status) {

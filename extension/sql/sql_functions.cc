@@ -337,6 +337,11 @@ Status on_archive(sqlite3_context* context, Arguments arguments) {
   return Status::ok();
 }
 
+template <const AdminCommand& command>
+Result<std::string> order_archive(sqlite3* handle, Arguments, const Cancel& is_cancelled) {
+  return archive_on_node(handle, command, is_cancelled);
+}
+
 // Needs no node, because the key is made before the first node.
 Status cluster_key(sqlite3_context* context, Arguments arguments) {
   const Result<std::string> fingerprint = make_cluster_key(row_of_arguments(arguments));
@@ -473,7 +478,15 @@ constexpr Function kFunctions[] = {
     {"dqlite_restore", 2, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
     {"dqlite_restore", 3, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
     {"dqlite_restore", 4, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
-    {"dqlite_archive_now", 0, SQLITE_DIRECTONLY, guarded<on_archive<archive_on_node>>},
+    {"dqlite_archive_now", 0, SQLITE_DIRECTONLY, guarded<on_archive<order_archive<kArchiveNowCommand>>>},
+    {"dqlite_archive_base", 0, SQLITE_DIRECTONLY, guarded<on_archive<order_archive<kArchiveBaseCommand>>>},
+    {"dqlite_archive_choose", 0, SQLITE_DIRECTONLY,
+     guarded<on_archive<order_archive<kArchiveChooseCommand>>>},
+    {"dqlite_archive_check", 0, SQLITE_DIRECTONLY, guarded<on_archive<check_archive>>},
+    {"dqlite_archive_check", 1, SQLITE_DIRECTONLY, guarded<on_archive<check_archive>>},
+    {"dqlite_archive_prune", 0, SQLITE_DIRECTONLY, guarded<on_archive<prune_archive>>},
+    {"dqlite_archive_prune", 1, SQLITE_DIRECTONLY, guarded<on_archive<prune_archive>>},
+    {"dqlite_archive_prune", 2, SQLITE_DIRECTONLY, guarded<on_archive<prune_archive>>},
     {"dqlite_progress", 2, SQLITE_DIRECTONLY, [](sqlite3_context*, int, sqlite3_value**) {}},
     {"dqlite_transfer", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kTransferCommand>>},
     {"dqlite_transfer", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kTransferCommand>>},

@@ -93,5 +93,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (const auto name = *data == 'n' ? parse_name(text) : std::nullopt)
     require(name_of(name->cluster, name->object) == text);
   if (const auto time = *data == 't' ? parse_time(text) : std::nullopt) (void)time_text(*time);
+  if (const auto age = *data == 'a' ? parse_age(text) : std::nullopt) require(age->count() >= 0);
   return 0;
 }

@@ -16,7 +16,7 @@ namespace dqlite::extension::archive {
 
 struct HistoryRow {
   UtcTime time;
-  raft::Index index = 0;
+  Position position;
   TableChange change;
 };
 
@@ -35,13 +35,12 @@ class HistoryReader : private ReplayObserver {
 
  private:
   Status page_changing(uint32_t number, ByteView previous) override;
-  Status committed(DatabaseImage& image, raft::Index index, UtcTime time) override;
-  Status dropping(DatabaseImage& image, raft::Index index, UtcTime time) override;
-  Status add_rows(DatabaseImage& image, uint32_t page_count, raft::Index index, UtcTime time);
+  Status committed(DatabaseImage& image, UtcTime time) override;
+  Status dropping(DatabaseImage& image, UtcTime time) override;
+  Status add_rows(DatabaseImage& image, uint32_t page_count, UtcTime time);
   bool is_cancelled();
 
   ReplayOptions options_;
-  raft::ClusterId cluster_{};
   RowCounter counter_;
   std::unique_ptr<Replay> replay_;
   std::deque<HistoryRow> rows_;

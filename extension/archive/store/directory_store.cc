@@ -128,7 +128,12 @@ Status DirectoryStore::remove(const std::string& name, const Cancel&) {
     return errno == ENOENT ? check_root() : file_failure("delete", path, errno);
   const int folder = open_below(AT_FDCWD, path.substr(0, path.rfind('/') + 1), O_RDONLY | O_DIRECTORY);
   const int error = folder < 0 ? errno : sync_folder(vfs::HeldDescriptor(folder).number());
-  return error == 0 ? Status::ok() : file_failure("delete", path, error);
+  if (error != 0) return file_failure("delete", path, error);
+  // Each start from the archive adds folders. A put that loses its empty folder here fails, and is repeated.
+  for (size_t end = name.rfind('/'); end != std::string::npos && end != 0; end = name.rfind('/', end - 1)) {
+    if (::rmdir(path_of(name.substr(0, end)).c_str()) != 0) break;
+  }
+  return Status::ok();
 }
 
 Status DirectoryStore::list(const std::string& prefix, const std::string& after, const Visit& visit,

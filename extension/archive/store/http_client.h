@@ -24,15 +24,15 @@
 
 namespace dqlite::extension::archive {
 
-// Parses one HTTP/1.1 response (RFC 9112) as its bytes arrive, in bounded memory.
-//
-// A failure is kInvalid and final, and repeats nothing that the server sent. One thread at a time.
 struct HttpResponse {
   int status = 0;
   Bytes body{};
   std::string bucket_region{};  // the header x-amz-bucket-region
 };
 
+// Parses one HTTP/1.1 response (RFC 9112) as its bytes arrive, in bounded memory.
+//
+// A failure is kInvalid and final, and repeats nothing that the server sent. One thread at a time.
 class ResponseParser {
  public:
   // The response to CONNECT ends with its headers, because a tunnel follows.

@@ -46,6 +46,7 @@ TEST(ArchiveWriter, a_new_cluster_writes_one_base_drills_it_and_then_sends_nothi
     CHECK_EQUAL(cluster.last(), member.state().index);
     CHECK_EQUAL(0, member.state().lag.count());
   }
+  cluster.run(10min, 1min);
   store.requests = 0;
   cluster.run(23h, 1min);
   CHECK_EQUAL(0, store.requests);
@@ -159,9 +160,10 @@ TEST(ArchiveWriter, a_base_is_begun_anew_when_the_key_changes) {
   store.objects.clear();
   int puts = 0;
   store.fault = [&](const std::string& verb) {
-    return verb == "put" && ++puts == 2 ? Fault::kRefused : Fault::kNone;
+    return verb == "put" && ++puts == 3 ? Fault::kRefused : Fault::kNone;
   };
-  CHECK_HAS("does not put", cluster.leader().archive_now().message());  // the head, after the only part
+  CHECK_HAS("does not put",
+            cluster.leader().archive_now().message());  // the head, after the origin and the only part
   auto same = std::make_unique<MemoryStore>();
   same->objects = store.objects;
   const auto encrypted = std::make_shared<ObjectStore>(Settings{.keys = {Bytes(32, 7)}}, std::move(same));
@@ -288,11 +290,20 @@ TEST(ArchiveWriter, a_failed_drill_deletes_nothing_causes_a_base_and_makes_all_m
   }
 }
 
-TEST(ArchiveWriter, a_drill_without_room_is_left_out_with_a_warning_and_deletes_nothing) {
-  cluster.leader().claimed_bytes = uint64_t{1} << 60;
-  cluster.work_for(5 * 24h + 2h);
-  check_all_warn("drill was skipped");
-  CHECK_EQUAL(6, count("base"));
+TEST(ArchiveWriter, an_idle_leader_notices_within_a_day_that_the_store_was_emptied) {
+  store.objects.clear();
+  cluster.run(25h, 10min);
+  CHECK_HAS("the archive has a gap", cluster.leader().warnings());
+  CHECK_IS("right", cluster.restores("latest", cluster.last()));
+}
+
+TEST(ArchiveWriter, an_ordered_base_repairs_the_archive_and_reports_a_failure) {
+  store.objects[store.names("/pages/").back()].pop_back();
+  refuse("put");
+  CHECK_HAS("does not put", cluster.leader().archive_now(ArchiveMonitor::Order::kBase).message());
+  store.fault = nullptr;
+  CHECK_SUCCEEDS(cluster.member(1).archive_now(ArchiveMonitor::Order::kBase));
+  CHECK_IS("right", cluster.restores("latest", cluster.last()));
 }
 
 TEST(ArchiveWriter, a_deletion_that_ends_at_any_step_leaves_only_bases_that_can_be_restored) {
@@ -307,7 +318,7 @@ TEST(ArchiveWriter, a_deletion_that_ends_at_any_step_leaves_only_bases_that_can_
     cluster.work_for(24h);
     CHECK_EQUAL(1, spans());
     for (const std::string& head : store.names("/base/")) {
-      const raft::Index index = parse_name(head).value_or(ParsedName{}).object.last.index;
+      const raft::Index index = parse_name(head).value_or(ListedObject{}).object.last.index;
       CHECK_IS("right", cluster.restores(cluster.position(index), index));
     }
   }
@@ -330,7 +341,7 @@ TEST(ArchiveWriter, a_clock_that_jumps_by_years_deletes_two_bases_and_stops_noth
   CHECK_EQUAL(after, count("base"));
 }
 
-TEST(ArchiveWriter, the_folders_of_other_clusters_are_never_deleted) {
+TEST(ArchiveWriter, the_folders_of_unrelated_clusters_are_never_deleted) {
   const std::vector<std::string> foreign = store.names();
   ModelCluster next(world, 2);
   next.work_for(5 * 24h);

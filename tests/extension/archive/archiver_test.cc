@@ -27,8 +27,8 @@ class StartingMember final : public LogSource {
   }
   void hold_moved() override {}
   Result<std::unique_ptr<raft::SnapshotSource>> open_base() override { return member_.open_base(); }
-  uint64_t database_bytes() override { return 0; }
-  [[nodiscard]] std::string scratch_directory() const override { return member_.scratch_directory(); }
+  Result<raft::EntryId> append_choice_mark() override { return member_.append_choice_mark(); }
+  Status end_duty() override { return member_.end_duty(); }
 
   std::atomic<int> waits_left;
 

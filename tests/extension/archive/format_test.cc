@@ -29,10 +29,42 @@ TEST(ArchiveFormat, each_kind_of_name_is_read_back) {
     Object object = piece;
     object.kind = kind;
     object.part = kind == ObjectKind::kPart ? 17 : 0;
-    const ParsedName parsed = parse_name(name_of(cluster, object)).value_or(ParsedName{});
+    const ListedObject parsed = parse_name(name_of(cluster, object)).value_or(ListedObject{});
     CHECK(parsed.cluster == cluster && parsed.object.kind == kind && parsed.object.part == object.part);
     CHECK(is_same_base(parsed.object, object));
   }
+}
+
+TEST(ArchiveFormat, a_link_names_the_other_cluster_and_may_point_to_a_higher_index) {
+  Object link{.kind = ObjectKind::kOrigin,
+              .last = {1, 1},
+              .previous = {9, 2},
+              .time = piece.time,
+              .other = {0xa, 0xb}};
+  CHECK_IS(
+      "50b7b80a000000010000000000000002/origin/"
+      "0000000000000001-0000000000000001-0000000000000009-0000000000000002-000001a2b2a8b82a-000000000000000a000000000000000b",
+      name_of(cluster, link));
+  for (const ObjectKind kind :
+       {ObjectKind::kOrigin, ObjectKind::kChosenOrigin, ObjectKind::kAbandon, ObjectKind::kClose}) {
+    link.kind = kind;
+    const std::string name = name_of(cluster, link);
+    const Object parsed = parse_name(name).value_or(ListedObject{}).object;
+    CHECK(parsed.kind == kind && parsed.last == link.last && parsed.target() == link.target());
+    for (size_t size = 0; size < name.size(); size++) CHECK(!parse_name(name.substr(0, size)));
+  }
+}
+
+TEST(ArchiveFormat, ages_are_read_as_people_write_them) {
+  const auto seconds = [](const char* text) {
+    return parse_age(text).value_or(std::chrono::seconds(-1)).count();
+  };
+  for (const char* text : {"90m", "1h30m", "1h 30min", "1 hour 30 minutes ago", "5400 s"})
+    CHECK_EQUAL(5400, seconds(text));
+  CHECK_EQUAL(9 * 86400, seconds("1w2d"));
+  for (const char* text :
+       {"", " ago", "10", "h", "1h30", "-1h", "1.5h", "2 months", "99999999999s", "3000w3000w"})
+    CHECK_EQUAL(-1, seconds(text));
 }
 
 TEST(ArchiveFormat, foreign_names_are_ignored) {

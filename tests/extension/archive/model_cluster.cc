@@ -58,7 +58,10 @@ Status MemoryStore::serve(const std::string& verb, const std::function<void()>& 
 }
 
 Status MemoryStore::put(const std::string& name, ByteView bytes, const Cancel&) {
-  return serve("put", [&] { objects[name].assign(bytes.begin(), bytes.end()); });
+  return serve("put", [&] {
+    objects[name].assign(bytes.begin(), bytes.end());
+    if (stored) stored(parse_name(name).value_or(ListedObject{}));
+  });
 }
 
 Result<Bytes> MemoryStore::get(const std::string& name, const Cancel&) {
@@ -92,21 +95,25 @@ std::vector<std::string> MemoryStore::names(const std::string& containing) const
 
 World::World(const Settings& settings) : objects(settings, std::unique_ptr<Store>(store)) {}
 
-Result<std::map<std::string, Bytes>> World::restore(const std::string& at) {
-  Result<RestorePlan> plan = plan_restore(objects, at, {});
-  if (!plan) return plan.status();
-  std::map<std::string, std::shared_ptr<vfs::DataFile>> files;
-  const auto open = [&](const std::string& name) {
-    if (!files.contains(name)) files[name] = *create_scratch_file(directory.path());
-    return files[name];
+ReplayOptions World::replay_options() {
+  const auto files = std::make_shared<std::map<std::string, std::shared_ptr<vfs::DataFile>>>();
+  const auto open = [files, this](const std::string& name) {
+    if (!files->contains(name)) (*files)[name] = *create_scratch_file(directory.path());
+    return (*files)[name];
   };
-  const Result<std::unique_ptr<Replay>> replay =
-      Replay::begin(objects, std::move(*plan), {.open_image = open, .scratch_directory = directory.path()});
-  if (Status finished = replay ? (*replay)->finish() : replay.status(); !finished) return finished;
+  return {.open_image = open, .scratch_directory = directory.path()};
+}
+
+Result<std::map<std::string, Bytes>> World::restore(const std::string& at) {
+  DQLITE_TRY_VALUE(RestorePlan plan, plan_restore(objects, at, {}, {now}));
+  const ReplayOptions options = replay_options();
+  DQLITE_TRY_VALUE(const std::unique_ptr<Replay> replay, Replay::begin(objects, std::move(plan), options));
+  DQLITE_TRY(replay->finish());
   std::map<std::string, Bytes> restored;
-  for (const std::string& name : (*replay)->names()) {
-    Bytes& bytes = restored[name] = Bytes(files[name]->info()->size_bytes);
-    (void)files[name]->read(0, bytes);
+  for (const std::string& name : replay->names()) {
+    const std::shared_ptr<vfs::DataFile> file = *options.open_image(name);
+    Bytes& bytes = restored[name] = Bytes(file->info()->size_bytes);
+    (void)file->read(0, bytes);
   }
   return restored;
 }
@@ -142,18 +149,27 @@ std::string Member::warnings() {
   return text;
 }
 
-Status Member::archive_now() {
-  const uint64_t request = monitor->request(true);
+Status Member::archive_now(ArchiveMonitor::Order order) {
+  const uint64_t request = monitor->request(order);
   step();
   return monitor->await(request, Clock::now()).value_or(Status(Code::kTimeout, "no answer"));
 }
 
 UtcTime Member::now() const {
-  return cluster_.world.now;
+  return cluster_.world.now + cluster_.skew;
 }
 
-std::string Member::scratch_directory() const {
-  return cluster_.world.directory.path();
+Deadline Member::steady_now() const {
+  return Deadline(cluster_.world.now.time_since_epoch() - cluster_.world.jumped);
+}
+
+Result<raft::EntryId> Member::append_choice_mark() {
+  return cluster_.mark_choice();
+}
+
+Status Member::end_duty() {
+  cluster_.log.descent.duty = Descent::Duty::kNone;
+  return Status::ok();
 }
 
 raft::Index Member::newest_change() {
@@ -168,7 +184,9 @@ LogFacts Member::facts() {
           .rank = rank_,
           .start = log.slots[start].entry.id(),
           .applied = cluster_.last(),
-          .time = now()};
+          .time = now(),
+          .is_alone = cluster_.members.size() == 1,
+          .descent = log.descent};
 }
 
 // At most 40 at a time, so that a backlog takes several pieces.
@@ -208,8 +226,38 @@ ModelCluster::ModelCluster(World& world_in, uint64_t id) : ModelCluster(world_in
   elect(0);
 }
 
-ModelCluster::ModelCluster(World& world_in, ModelLog log_in) : world(world_in), log(std::move(log_in)) {
-  for (size_t rank = 0; rank < 3; rank++) members.emplace_back(*this, rank);
+ModelCluster::ModelCluster(World& world_in, ModelLog log_in, size_t count)
+    : world(world_in), log(std::move(log_in)) {
+  for (size_t rank = 0; rank < count; rank++) members.emplace_back(*this, rank);
+}
+
+Result<std::unique_ptr<ModelCluster>> ModelCluster::start(World& world, uint64_t id, const std::string& at,
+                                                          std::chrono::milliseconds skew) {
+  DQLITE_TRY_VALUE(const Start start, start_from_archive(world.objects, {.at = at, .now = world.now + skew},
+                                                         world.replay_options()));
+  const std::vector<std::string> names = start.replay->names();
+  const raft::EntryId first = start_entry(names.size());
+  ModelLog log{.cluster = {id << 32, id},
+               .checkpoint = first.index,
+               .newest_change = first.index,
+               .descent = start.descent};
+  for (raft::Index index = 1; index <= first.index; index++)
+    log.slots.push_back({{index, first.term, raft::EntryKind::kNoop, nullptr}, {}, world.now});
+  for (DatabaseImage* image : start.replay->images()) {
+    ModelDatabase& database = log.slots.back().after[image->name()];
+    database = {
+        static_cast<uint64_t>(std::ranges::find(names, image->name()) - names.begin() + 1), first, {}};
+    for (uint32_t number = 1; number <= image->page_count(); number++)
+      codec::Writer(database.pages).raw(**image->page(number));
+    codec::make_canonical_page1(
+        std::span(database.pages).first(std::min<size_t>(database.pages.size(), kModelPageSize)));
+  }
+  auto cluster = std::make_unique<ModelCluster>(world, std::move(log), 1);
+  cluster->skew = skew;
+  cluster->leader().start = first.index;
+  cluster->append(raft::EntryKind::kConfiguration, {});
+  cluster->elect(0);
+  return cluster;
 }
 
 Databases& ModelCluster::append(raft::EntryKind kind, Bytes payload, raft::Term term) {
@@ -227,8 +275,8 @@ void ModelCluster::elect(size_t rank, raft::Term terms) {
 }
 
 void ModelCluster::mark() {
-  const auto ms = static_cast<uint64_t>(world.now.time_since_epoch().count());
-  const UtcTime hundredth = world.now - std::chrono::milliseconds(ms % codec::kTimeMarkMs);
+  const auto ms = static_cast<uint64_t>((world.now + skew).time_since_epoch().count());
+  const UtcTime hundredth = world.now + skew - std::chrono::milliseconds(ms % codec::kTimeMarkMs);
   if (leader().has_archive && std::exchange(log.last_mark, hundredth) != hundredth)
     append(raft::EntryKind::kCommand, codec::encode_time_mark(ms));
 }
@@ -259,6 +307,7 @@ void ModelCluster::change(const std::string& name, uint32_t fragments, bool clos
     if (fragments == 0 && number > 1 && world.random() % 2 == 0) continue;
     const uint64_t checksum = checksum_of(pages);
     pages[(number - 1) * kModelPageSize + 100 + world.random() % 400] += 1 + world.random() % 255;
+    codec::make_canonical_page1(std::span(pages).first(kModelPageSize));
     const ByteView previous = page_in(before.pages, number);
     const codec::PageForm form = codec::encode_page(page_in(pages, number), previous, encoded.emplace_back());
     const codec::PageChange page{number, form, previous.empty() ? 0 : codec::page_hash(number, previous),
@@ -279,6 +328,11 @@ void ModelCluster::change(const std::string& name, uint32_t fragments, bool clos
 void ModelCluster::drop(const std::string& name) {
   if (log.slots.back().after.contains(name))
     append(codec::DropDatabase{log.slots.back().after.at(name).id}).erase(name);
+}
+
+raft::EntryId ModelCluster::mark_choice() {
+  append(raft::EntryKind::kCommand, codec::encode_choice_mark());
+  return log.slots.back().entry.id();
 }
 
 void ModelCluster::checkpoint() {

@@ -10,7 +10,7 @@
 
 #include "codec/command.h"
 #include "extension/archive/archive_writer.h"
-#include "extension/archive/restore_plan.h"
+#include "extension/archive/start.h"
 #include "tests/extension/fixture.h"
 
 namespace dqlite::extension::archive::model {
@@ -33,6 +33,7 @@ class MemoryStore final : public Store {
   // A test uses these only between steps.
   std::map<std::string, Bytes> objects;
   std::function<Fault(const std::string& verb)> fault;  // "put", "get", "remove" or "list"
+  std::function<void(const ListedObject&)> stored;      // called with each object that is put
   int requests = 0;
 
  private:
@@ -46,11 +47,14 @@ struct World {
 
   // Returns the files that the archive has for `at`, by name.
   Result<std::map<std::string, Bytes>> restore(const std::string& at);
+  // Returns options whose images are files without names.
+  ReplayOptions replay_options();
 
   TemporaryDirectory directory{TemporaryDirectory::Place::kMemory};
   MemoryStore* store = new MemoryStore;
   ObjectStore objects;  // owns `store`
   UtcTime now = std::chrono::sys_days(std::chrono::year(2026) / 12 / 26);
+  std::chrono::milliseconds jumped{0};  // the part of `now` that no monotonic clock has seen
   std::mt19937 random{1};
 };
 
@@ -74,6 +78,7 @@ struct ModelLog {
   raft::Index checkpoint = 0;
   raft::Index newest_change = 0;
   UtcTime last_mark{};
+  Descent descent{};
 };
 
 class ModelCluster;
@@ -90,22 +95,22 @@ class Member final : public LogSource {
   ArchiveState state() { return monitor->sample(newest_change(), now()); }
   // Returns the warnings as one text.
   std::string warnings();
-  Status archive_now();
+  Status archive_now(ArchiveMonitor::Order order = ArchiveMonitor::Order::kCheck);
 
   [[nodiscard]] UtcTime now() const override;
+  [[nodiscard]] Deadline steady_now() const override;
   raft::Index newest_change() override;
   Status wait_applied(raft::Index, Deadline) override { return Status::ok(); }
   LogFacts facts() override;
   Result<std::vector<raft::Entry>> read(raft::Index from, size_t max_bytes) override;
   void hold_moved() override {}
   Result<std::unique_ptr<raft::SnapshotSource>> open_base() override;
-  uint64_t database_bytes() override { return claimed_bytes; }
-  [[nodiscard]] std::string scratch_directory() const override;
+  Result<raft::EntryId> append_choice_mark() override;
+  Status end_duty() override;
 
   bool has_archive = true;
   bool holds_log = true;
   raft::Index start = 0;
-  uint64_t claimed_bytes = 0;
   std::unique_ptr<ArchiveMonitor> monitor;
 
  private:
@@ -119,7 +124,11 @@ class ModelCluster {
   // Founds a cluster of three, whose first member leads.
   ModelCluster(World& world, uint64_t id);
   // Starts copies of the directories that had this log.
-  ModelCluster(World& world, ModelLog log);
+  ModelCluster(World& world, ModelLog log, size_t count = 3);
+  // Starts a cluster from the archive, on a machine whose clock is ahead by `skew`.
+  static Result<std::unique_ptr<ModelCluster>> start(World& world, uint64_t id,
+                                                     const std::string& at = "latest",
+                                                     std::chrono::milliseconds skew = 0ms);
 
   // The term rises by `terms`.
   void elect(size_t rank, raft::Term terms = 1);
@@ -128,6 +137,7 @@ class ModelCluster {
   // Leaves fragments without their closing entry.
   void abandon_fragments(const std::string& name);
   void drop(const std::string& name);
+  raft::EntryId mark_choice();
   // Every member drops as much of its log as it may.
   void checkpoint();
   // Lets the time pass, and the members take a step after each `interval`.
@@ -146,6 +156,7 @@ class ModelCluster {
   ModelLog log;
   std::list<Member> members;
   size_t leader_rank = 0;
+  std::chrono::milliseconds skew{0};
 
  private:
   Databases& append(raft::EntryKind kind, Bytes payload, raft::Term term = 0);

@@ -10,6 +10,10 @@ TEST_GROUP(ArchiveRestore) {
   void setup() override {
     cluster.run(1s);
   }
+  // Leaves an archive of format 1.
+  void remove_links() {
+    for (const std::string& name : world.store->names("/origin/")) world.store->objects.erase(name);
+  }
   // Returns the index of the last one.
   raft::Index write_pieces(ModelCluster & writing, int count) {
     for (int i = 0; i < count; i++) {
@@ -34,11 +38,11 @@ TEST(ArchiveRestore, every_position_of_a_random_history_is_restored_byte_for_byt
   }
   CHECK_SUCCEEDS(cluster.leader().archive_now());
   CHECK(world.store->names("/base/").size() > 3);
-  const Result<std::vector<Span>> spans = list_spans(world.objects, {});
+  const Result<std::vector<Planner::Span>> spans = list_spans(world.objects, {});
   CHECK_EQUAL(1, spans->size());
   CHECK_IS(cluster.position(cluster.last()), spans->front().position);
   const raft::Index first =
-      parse_name(world.store->names("/base/").front()).value_or(ParsedName{}).object.last.index;
+      parse_name(world.store->names("/base/").front()).value_or(ListedObject{}).object.last.index;
   CHECK(first < cluster.last() / 2);
   for (raft::Index index = first; index <= cluster.last(); index++)
     CHECK_IS("right", cluster.restores(cluster.position(index), index));
@@ -58,7 +62,14 @@ TEST(ArchiveRestore, a_time_stops_before_the_first_transaction_that_may_be_later
     CHECK_IS("right", cluster.restores(time_text(before[i].first), before[i].second));
     CHECK_IS("right", cluster.restores(time_text(before[i - 1].first + 10ms), before[i].second));
   }
-  CHECK_IS("right", cluster.restores("2999-01-01", cluster.last()));
+  CHECK_IS("right", cluster.restores(time_text(world.now), cluster.last()));
+  CHECK_IS("right", cluster.restores("18 seconds ago", before[10].second));
+  CHECK_HAS("in the future: it is now " + time_text(world.now),
+            cluster.restores(time_text(world.now + 1h), 0));
+  CHECK_HAS(
+      "in the future",
+      plan_history(world.objects, time_text(world.now + 1h), "latest", {}, {world.now}).status().message());
+  CHECK_SUCCEEDS(plan_history(world.objects, "1h", "2999-01-01", {}, {world.now}));
   CHECK_HAS("what can be restored is 2026-12-26 00:00:01.00 to", cluster.restores("2026-12-25", 0));
 }
 
@@ -140,7 +151,7 @@ TEST(ArchiveRestore, the_error_for_a_missing_or_damaged_piece_names_it_and_the_l
   CHECK_HAS(" to " + cluster.position(last_good) + ")", cluster.restores("latest", 0));
 }
 
-TEST(ArchiveRestore, directories_that_were_set_back_make_a_branch_that_is_never_guessed) {
+TEST(ArchiveRestore, in_format_1_directories_that_were_set_back_make_the_newer_branch) {
   const raft::Index shared = write_pieces(cluster, 2);
   const UtcTime shared_time = world.now - 5s;
   const ModelLog copy = cluster.log;
@@ -152,6 +163,7 @@ TEST(ArchiveRestore, directories_that_were_set_back_make_a_branch_that_is_never_
   ModelCluster set_back(world, copy);
   set_back.elect(0, 800);
   write_pieces(set_back, 3);
+  remove_links();
   CHECK_IS("right", set_back.restores("latest", set_back.last()));
   CHECK_IS("right", set_back.restores(time_text(shared_time), shared));
   CHECK_HAS(cluster.position(old_tip) + "/901", set_back.restores(time_text(idle_time), 0));
@@ -159,17 +171,20 @@ TEST(ArchiveRestore, directories_that_were_set_back_make_a_branch_that_is_never_
   CHECK_IS("right", cluster.restores(cluster.position(old_tip) + "/901", old_tip));
   CHECK_IS("right", set_back.restores(cluster.position(old_tip) + "/801", old_tip));
   write_pieces(cluster, 1);
+  remove_links();
   CHECK_HAS("several histories", cluster.restores("latest", 0));
 }
 
-TEST(ArchiveRestore, latest_is_the_newer_cluster_unless_the_older_one_is_still_written) {
+TEST(ArchiveRestore, in_format_1_latest_is_the_newer_cluster_unless_the_older_one_is_still_written) {
   const raft::Index old_tip = write_pieces(cluster, 2);
   const UtcTime old_time = world.now - 9s;
   ModelCluster next(world, 2);
   write_pieces(next, 2);
+  remove_links();
   CHECK_IS("right", next.restores("latest", next.last()));
   CHECK_IS("right", cluster.restores(time_text(old_time), old_tip));
   write_pieces(cluster, 1);
+  remove_links();
   CHECK_HAS(next.position(next.last()) + "/1", cluster.restores("latest", 0));
 }
 
@@ -177,10 +192,11 @@ TEST(ArchiveRestore, a_running_cluster_that_is_idle_is_not_given_the_state_of_it
   write_pieces(cluster, 1);
   ModelCluster copy(world, 2);
   write_pieces(copy, 2);
+  remove_links();
   for (const std::string& at : {std::string("latest"), time_text(world.now - 5s)}) {
-    const Result<RestorePlan> plan = plan_restore(world.objects, at, {}, cluster.log.cluster.text());
+    const Result<RestorePlan> plan = plan_restore(world.objects, at, {}, {world.now, cluster.log.cluster});
     CHECK_HAS("choose the position " + cluster.position(cluster.last()), plan.status().message());
-    CHECK_SUCCEEDS(plan_restore(world.objects, at, {}, copy.log.cluster.text()));
+    CHECK_SUCCEEDS(plan_restore(world.objects, at, {}, {world.now, copy.log.cluster}));
   }
 }
 
@@ -199,8 +215,8 @@ TEST(ArchiveRestore, a_clone_in_the_same_term_is_noticed_by_the_restore_and_by_t
 
 TEST(ArchiveRestore, a_history_begins_with_the_archive_and_does_not_pass_over_a_gap) {
   const auto from = [this](const std::string& text) {
-    const Result<RestorePlan> plan = plan_history(world.objects, text, "latest", {});
-    return plan ? std::to_string(plan->from) : plan.status().message();
+    const Result<RestorePlan> plan = plan_history(world.objects, text, "latest", {}, {world.now});
+    return plan ? std::to_string(plan->from.index) : plan.status().message();
   };
   const raft::Index first = write_pieces(cluster, 1);
   const UtcTime between = world.now - 1s;

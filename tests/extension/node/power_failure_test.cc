@@ -43,7 +43,7 @@ class PoweredNode : public vfs::NodeProvider {
     databases_->attach(replicator_);
     databases_->limits() = {8 << 10, 4 << 10, 2};  // so that some transactions are sent in fragments
     RememberedParameters remembered;
-    restore_.emplace(*databases_, "");
+    restore_.emplace(*databases_, descent_, "");
     gate_.emplace(*databases_, remembered, 1, std::nullopt);
     state_machine_.emplace(*databases_, *gate_);
     raft::NodeOptions options;
@@ -96,6 +96,7 @@ class PoweredNode : public vfs::NodeProvider {
   const vfs::NodePaths paths_;
   NodeReplicator replicator_;
   std::unique_ptr<vfs::DatabaseSet> databases_;
+  DescentFile descent_{""};  // is not used without an archive
   std::optional<FoundingRestore> restore_;
   std::optional<FoundingGate> gate_;
   std::optional<ReplicatedDatabases> state_machine_;

@@ -65,6 +65,7 @@ TEST(ArchiveObjectStore, objects_are_put_listed_and_removed) {
   STRCMP_EQUAL("a/log/2:17 ", listed("a/", "a/log/1").c_str());
   STRCMP_EQUAL("", listed("c/log/").c_str());
   CHECK(store.remove("a/log/1", {}) && store.remove("a/log/1", {}));
+  CHECK(store.put("z/log/1", {}, {}) && store.remove("z/log/1", {}) && !std::filesystem::exists(root / "z"));
   CHECK(store.get("a/log/1", {}).status().code() == Code::kNotFound);
   CHECK(store.list("", "", {}, [] { return true; }).code() == interrupted().code());
 }
