@@ -44,10 +44,14 @@ class BranchTest(ArchiveTest):
         self.advance(HOUR)
         self.open(second)
         newer = self.write_piece(second)
+        self.check_choices("latest", undone[-1], newer)
+        self.check_choices(undone[1].time, self.common, undone[1])
+        self.assertIn("another copy of this cluster", self.nodes[second].warning())
+        self.nodes[second].sql("SELECT dqlite_archive_choose()")
+        newer = self.write_piece(second)
         self.check_restore(newer, "latest")
         for state in (self.common, newer):
             self.check_restore(state, state.time)
-        self.check_choices(undone[1].time, self.common, undone[1])
         for state, position in zip(undone, positions):
             self.check_restore(state, position)
         self.check_restore(self.common)

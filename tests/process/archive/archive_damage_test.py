@@ -166,7 +166,7 @@ class DeletionTest(DaysTest):
 
     def test_a_deletion_that_is_killed_is_completed_later(self):
         self.prepare_deletion()
-        first = [path for path in self.objects() if path.parent.name != "drill" and last_index(path) <= self.states[0].index]
+        first = [path for path in self.objects() if path.parent.name not in ("drill", "origin") and last_index(path) <= self.states[0].index]
         for spared in range(6) if IS_LONG else (1,):
             self.faults("n1").fail(REMOVE, HANG, spared=spared)
             self.advance(DAY + MINUTE)

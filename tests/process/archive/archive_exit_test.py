@@ -15,6 +15,7 @@ from sharing import TIMEOUT_S, URI, SharingTest
 
 CONTAINER = ["unshare", *([] if os.getuid() == 0 else ["--user", "--map-root-user"]), "--pid", "--fork", "--kill-child"]
 ARCHIVED = URI + "&archive=settings"
+EMPTY_ARCHIVE = "^dqlite-run: warning: restore=latest restores nothing.*$"  # and no other line
 # An unmodified program that commits its first argument, and then evaluates the second.
 JOB = """import os, signal, sqlite3, sys
 def commit(row):
@@ -176,7 +177,8 @@ class LauncherTest(SlowStoreTest):
         ends = (("pass", 0), ("os._exit(3)", 3), ("os.abort()", -signal.SIGABRT))
         for number, (end, status) in enumerate(ends):
             done = self.execute("prlimit", "--core=0", *self.line(PYTHON, "-c", JOB, str(number), end, disk=f"disk-{number}"))
-            self.assertEqual((status, ""), (done.returncode, done.stderr))
+            self.assertEqual(status, done.returncode)
+            self.assertRegex(done.stderr, "^$" if number else EMPTY_ARCHIVE)
         self.assertEqual(["0", "1", "2"], self.archived())
 
     def test_a_signal_loses_nothing_whether_or_not_the_program_handles_it(self):
@@ -203,13 +205,15 @@ class LauncherTest(SlowStoreTest):
         host = "sqlite3.connect('n1/app.db').execute('SELECT value FROM dqlite_status WHERE name = ?', ('host_process',)).fetchone()[0]"
         then = f"os.kill(node := {host}, signal.SIGTERM); [commit(row) for row in range(100)]; os._exit(node != {host})"
         done = self.execute("env", "NOTIFY_SOCKET=", *self.line(PYTHON, "-c", JOB, "first", then))  # the node holds standard error
-        self.assertEqual((0, ""), (done.returncode, done.stderr))
+        self.assertEqual(0, done.returncode)
+        self.assertRegex(done.stderr, EMPTY_ARCHIVE)
         self.assertEqual(101, len(self.archived()))
 
     def test_a_node_without_a_program_waits_for_the_store(self):
         node = subprocess.Popen(self.line(), cwd=self.directory, text=True, stderr=subprocess.PIPE)
         self.enterContext(node)
         self.addCleanup(node.kill)
+        self.assertRegex(node.stderr.readline(), EMPTY_ARCHIVE)
         self.assertIn("is running", node.stderr.readline())
         guest = self.found()
         guest.insert(1)

@@ -141,7 +141,7 @@ class WritingTest(ArchiveTest):
             node.archive_now()
         self.check_whole()
 
-    def test_idle_nodes_send_no_request_until_the_weekly_base(self):
+    def test_idle_nodes_write_nothing_until_the_weekly_base(self):
         self.form()
         term = self.nodes["n1"].status("term")
         state = self.write()
@@ -153,8 +153,10 @@ class WritingTest(ArchiveTest):
             self.advance(HOUR)
             self.settle()
 
+        leader = self.leader()  # which lists the store daily
+
         def traffic():
-            return [self.faults(name).requests for name in NODES]
+            return [self.faults(name).requests for name in NODES if name != leader]
 
         before = traffic(), self.objects()
         for seconds in (MINUTE, HOUR, DAY, 3 * DAY):
@@ -178,10 +180,12 @@ class TimeTest(ArchiveTest):
         node.archive_now()
         for state in self.states:
             self.check_restore(state, state.time)
-        self.check_restore(self.states[-1], time_text(self.now() + DAY))
+        self.assertIn("is in the future", self.refusal(time_text(self.now() + DAY)))
         self.check_restore(self.states[3], self.states[3].time + "Z")
         self.check_restore(self.states[4], time_text(self.now() - 30 * MINUTE + 2 * HOUR) + "+02:00")
         self.refusal(time_text(self.now() - DAY))
+        self.advance(DAY)
+        self.check_restore(self.states[-1], time_text(self.now()))
 
     def test_no_time_gives_a_transaction_that_began_later(self):
         node = self.alone()
@@ -207,7 +211,8 @@ class TimeTest(ArchiveTest):
         last = self.write(node)
         self.wait_archived(last)
         self.check_restore(first, last.time)
-        self.check_restore(last, time_text(self.now() + HOUR))
+        self.advance(HOUR)
+        self.check_restore(last, time_text(self.now()))
         self.check_whole()
 
 

@@ -177,7 +177,7 @@ class FoundingFromArchiveTest(DiskTest):
             self.assert_restored(node)
         self.assertEqual(1, len({node.status("cluster_id") for node in nodes}))
 
-        # The new cluster's archive has everything by itself.
+        # The new cluster continues the archive of the old one, and is not mistaken for an empty archive without it.
         for node, name in zip(nodes, NAMES):
             node.value("INSERT INTO t VALUES('new')", name)
         leader, = [node for node in nodes if node.status("state") == "leader"]
@@ -185,8 +185,9 @@ class FoundingFromArchiveTest(DiskTest):
         self.before = self.backups(leader)
         for node in nodes:
             node.kill()
-        shutil.rmtree(self.store / self.cluster)
         self.assert_restored(Node(self, "third", f"{self.archive}&restore=latest"))
+        shutil.rmtree(self.store / self.cluster)
+        self.assertIn("no base leads to", Node(self, "fourth", f"{self.archive}&restore=latest").error("SELECT 1"))
 
     def test_a_founder_that_is_killed_at_any_step_restores_at_its_next_start(self):
         self.lose_cluster()

@@ -10,6 +10,7 @@ from controlling import ControllingTest, Terminal
 from disks import DiskTest
 from manual import blocks
 from processes import EXTENSION, wait_until
+import s3_servers  # noqa: F401  (the import removes the cloud settings of this machine)
 from sharing import URI, SharingTest
 from web import WebTest, samples
 
@@ -139,7 +140,7 @@ class CommandTest(ArchivingTest, ControllingTest):
     def test_the_commands_of_the_manual(self):
         host = self.found_with_archive()
         host.sql("CREATE TABLE note(id INTEGER PRIMARY KEY)")
-        for heading in ("Starting", "Restoring"):
+        for heading in ("A cluster", "Restoring"):
             for commands in blocks("archive.md", heading):
                 done = self.shell(commands.replace("/mnt/backup/app", "archive"))
                 self.assertEqual(0, done.returncode, commands + done.stderr)

@@ -1,0 +1,135 @@
+"""A container whose disk goes with it, run with the commands of the manual, on a store that takes 150 ms for each request."""
+
+import json
+import os
+import pathlib
+import re
+import select
+import shlex
+import socket
+import socketserver
+import subprocess
+import threading
+import time
+
+from controlling import CTL
+from launching import RUN
+from processes import IS_LONG, PYTHON, REPOSITORY, ScratchTest, wait_until
+from s3_servers import ID, PROGRAMS, SECRET, MockServer, RealServer
+from sharing import TIMEOUT_S
+
+DELAY_S = 0.15
+# An unmodified program. Each line of input is a statement, and each line of output its rows.
+APPLICATION = """import json, sqlite3, sys
+db = sqlite3.connect("app.db", isolation_level=None, timeout=60)
+for line in sys.stdin:
+    print(json.dumps(db.execute(line).fetchall()), flush=True)"""
+
+
+def command_of_manual(program):
+    """Returns the arguments of the first command of that program in the section on a single server."""
+    section = (REPOSITORY / "docs" / "archive.md").read_text().partition("## A single server")[2]
+    return shlex.split(re.search(rf"^{program} .*", section, re.MULTILINE)[0])[1:]
+
+
+class Delay(socketserver.BaseRequestHandler):
+    """Passes bytes on, and holds back the first ones of each answer."""
+
+    def handle(self):
+        with socket.create_connection(self.server.target) as store:
+            is_asked = False
+            while data := (ready := select.select([store, self.request], [], [])[0][0]).recv(65536):
+                if ready is store and is_asked:
+                    time.sleep(DELAY_S)
+                is_asked = ready is not store
+                (store if is_asked else self.request).sendall(data)
+
+
+class DisposableContainerTest(ScratchTest):
+    LONGEST_S = 1500
+
+    def setUp(self):
+        super().setUp()
+        (self.directory / "store").mkdir()
+        server = RealServer("minio", self.directory / "store") if (PROGRAMS / "minio").exists() else MockServer()
+        self.addCleanup(server.end)
+        if isinstance(server, RealServer):
+            server.wait_until_ready()
+        relay = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Delay)
+        relay.daemon_threads, relay.handle_error, relay.target = True, lambda *_: None, ("127.0.0.1", int(server.url.rpartition(":")[2]))
+        threading.Thread(target=relay.serve_forever, daemon=True).start()
+        self.addCleanup(relay.server_close)
+        self.addCleanup(relay.shutdown)
+        self.environment = {**os.environ, "AWS_ACCESS_KEY_ID": ID, "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_CA_BUNDLE": str(server.ca or ""),
+                            "AWS_ENDPOINT_URL_S3": f"{server.url.rpartition(':')[0]}:{relay.server_address[1]}"}
+        self.count = 0
+
+    def container(self):
+        self.count += 1
+        disk = self.directory / f"disk-{self.count}"
+        disk.mkdir()
+        process = subprocess.Popen([RUN, *command_of_manual("dqlite-run")[:-1], PYTHON, "-c", APPLICATION], cwd=disk, env=self.environment,
+                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.addCleanup(self.end, process)
+        return process
+
+    def ask(self, container, statement):
+        container.stdin.write(statement + "\n")
+        container.stdin.flush()
+        return [row[0] for row in json.loads(container.stdout.readline())]
+
+    def end(self, container):
+        container.stdin.close()
+        container.stdout.close()
+        return container.wait(TIMEOUT_S)
+
+    def kill(self, container):
+        """Kills the node first, as the end of a container does at once."""
+        node, = self.ask(container, "SELECT value FROM dqlite_status WHERE name = 'host_process'")
+        container.kill()
+        os.kill(node, 9)
+        wait_until(lambda: not pathlib.Path(f"/proc/{node}/fd/2").exists(), "the end of the node")
+
+    def ctl(self, *arguments):
+        done = subprocess.run([CTL, *arguments, "--json"], cwd=self.directory, env=self.environment, capture_output=True, text=True)
+        self.assertEqual(0, done.returncode, done.stdout + done.stderr)
+        return json.loads(done.stdout)
+
+    def test_every_start_has_what_was_archived_and_an_accident_can_be_undone(self):
+        rows, archive = [], command_of_manual("dqlite-ctl")[1:]
+        old = self.container()
+        self.ask(old, "CREATE TABLE note(id INTEGER PRIMARY KEY, text)")
+        self.assertEqual(0, self.end(old))
+        for number, end in enumerate(("exit", "terminate", "kill", "overlap") * (25 if IS_LONG else 1)):
+            container = self.container()
+            self.assertEqual(rows, self.ask(container, "SELECT text FROM note WHERE text != 'may be lost'"))
+            rows.append(f"{end} {number}")
+            self.ask(container, f"INSERT INTO note(text) VALUES('{rows[-1]}')")
+            if end in ("kill", "overlap"):
+                self.ask(container, "SELECT dqlite_archive_now()")
+            if end == "terminate":
+                container.terminate()
+            elif end == "kill":
+                self.ask(container, "INSERT INTO note(text) VALUES('may be lost')")
+                self.kill(container)
+            elif end == "overlap":
+                successor = self.container()
+                rows.append(f"successor {number}")
+                self.ask(successor, f"INSERT INTO note(text) VALUES('{rows[-1]}')")
+                self.ask(container, "SELECT dqlite_checkpoint()")
+                self.ask(container, "SELECT dqlite_archive_now()")
+                self.assertEqual(0, self.end(successor))
+            self.end(container)
+
+        container = self.container()
+        self.ask(container, "DELETE FROM note")
+        self.ask(container, "INSERT INTO note(text) VALUES('has the id of a deleted row')")
+        self.end(container)
+        self.assertEqual(1, len(self.ctl("archive", *archive)))
+        container = self.container()
+        accident, = self.ctl("history", "--since", "1h", "--most", "deleted", *archive)
+        self.ctl("restore", "--at", accident["before"], "--to", "before.db", *archive)
+        self.ask(container, f"ATTACH 'file:{self.directory}/before.db?vfs=unix' AS old")
+        self.ask(container, "INSERT OR IGNORE INTO note SELECT * FROM old.note")
+        self.assertEqual([1], self.ask(container, "SELECT * FROM old.note EXCEPT SELECT * FROM main.note"))
+        self.assertEqual(rows[1:], self.ask(container, "SELECT text FROM note WHERE id > 1 AND text != 'may be lost'"))
