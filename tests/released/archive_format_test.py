@@ -13,6 +13,7 @@ class ArchiveFormatTest(archiving.ArchiveTest):
         settings, states = expected.pop("settings"), expected.pop("states")
         unpack(path.with_suffix(".tar.xz"), self.directory)
         self.configure(**settings)
+        self.advance(2 * archiving.DAY)  # the archive was written with a clock that was a day ahead
         for state in states:
             for at in (state["position"], state["time"]):
                 content, error = self.try_restore(at, state["database"])

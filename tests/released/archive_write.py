@@ -73,6 +73,15 @@ def write_transactions(test: ArchiveTest) -> None:
     test.keep(node)
     test.end("n1")
     test.check_whole()
+    if not test.objects("origin"):  # a version that writes format 1
+        return
+    # The second start goes back behind the first one's last transaction.
+    for name, at in (("n2", "latest"), ("n3", -2), ("n4", "latest")):
+        node = test.open(name, parameters=f"&restore={at if at == 'latest' else test.states[at].position}")
+        test.write(node, 20)
+        test.write(node, 20)
+        test.end(name)
+    test.check_restores()
 
 
 def main() -> None:
