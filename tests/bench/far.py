@@ -1,6 +1,7 @@
 """A network namespace for a node that is far away, behind a link that delays every packet.
 
 The link is a tunnel with this process in the middle. It needs nothing of the kernel but /dev/net/tun.
+The other nodes form a majority without any delay, so a commit takes one round trip less than in cluster.sh, which delays all links.
 """
 
 import collections

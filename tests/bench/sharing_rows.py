@@ -123,7 +123,7 @@ def host_changes(bench, table):
 
 
 def follower_writes(bench, table):
-    """One writer on a follower: p50 in us"""
+    """One writer on a distant follower, with no delay between the other two nodes: p50 in us"""
     for round_trip_ms in (0, 1, 10):
         far = FarNetwork(round_trip_ms) if round_trip_ms else None
         cluster = Extension(bench.root / f"away{round_trip_ms}", fill=None, far=far)
