@@ -1,4 +1,4 @@
-"""The systems that cluster.sh measures, their transactions, and the network between their three machines."""
+"""The systems that cluster.sh measures."""
 
 import abc
 import os
@@ -6,130 +6,121 @@ import pathlib
 import secrets
 import shutil
 import signal
-import socket
-import statistics
 import subprocess
-import time
-import typing
 
-from process import REPOSITORY, Process, free_port, start_cluster, wait_until
+from cluster_cases import MACHINES, TENANT_ROWS, WORKS, Case, schema
+from cluster_machines import Disk, Network
+from process import REPOSITORY, Process, free_port, start_cluster, start_measure, wait_until
 from subjects import metric, start_etcd
 
-DRIVER = REPOSITORY / "build" / "tests" / "cluster_driver"
 UNPACKED = REPOSITORY / "build" / "cluster" / "usr"
-MACHINES = range(3)
-ROWS = 20_000
-
-
-class Work(typing.NamedTuple):
-    """A transaction, as cluster_driver/workers.h describes it. Each commit adds 1 to the result of each of `counters`."""
-    transaction: str
-    largest_key: int
-    counters: tuple[str, ...]
-
-
-ORDER = ("SELECT n, body FROM customers WHERE id = $1; SELECT n, body FROM products WHERE id = $2; WORK;"
-         " INSERT INTO orders(customer, product) VALUES($1, $2); UPDATE products SET n = n + 1 WHERE id = $2;"
-         " UPDATE customers SET n = n + 1 WHERE id = $1; COMMIT")
-ORDER_COUNTERS = ("SELECT count(*) FROM orders", "SELECT sum(n) FROM customers", "SELECT sum(n) FROM products")
-WORKS = {
-    "insert": Work(f"INSERT INTO events(k, body) VALUES($1, '{'x' * 90}')", 1 << 31, ("SELECT count(*) FROM events",)),
-    "update": Work("BEGIN; SELECT n FROM accounts WHERE id = $1; UPDATE accounts SET n = n + 1 WHERE id = $1; COMMIT",
-                   ROWS, ("SELECT sum(n) FROM accounts",)),
-    "web": Work(f"BEGIN IMMEDIATE; {ORDER}", ROWS, ORDER_COUNTERS),
-    "orm": Work(f"BEGIN; {ORDER}", ROWS, ORDER_COUNTERS),
-}
-
-
-def schema(key_type: str) -> str:
-    statements = [f"CREATE TABLE events(id {key_type} PRIMARY KEY, k BIGINT, body TEXT)",
-                  "CREATE INDEX events_k ON events(k)",
-                  f"CREATE TABLE orders(id {key_type} PRIMARY KEY, customer BIGINT, product BIGINT)",
-                  "CREATE INDEX orders_customer ON orders(customer)"]
-    for table in ("accounts", "customers", "products"):
-        statements += [f"CREATE TABLE {table}(id {key_type} PRIMARY KEY, n BIGINT, body TEXT)",
-                       f"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {ROWS})"
-                       f" INSERT INTO {table} SELECT i, 0, '{'x' * 90}' FROM n"]
-    return f"BEGIN; {'; '.join(statements)}; COMMIT"
-
-
-class Network:
-    """The proxy (cluster_driver/proxy.h) through which every connection between two machines passes."""
-
-    def __init__(self) -> None:
-        self._proxy = Process(DRIVER, "proxy")
-
-    def forward(self, port: int) -> int:
-        """Returns the port at which other machines reach `port`."""
-        return int(self._proxy.ask(f"forward {port}"))
-
-    def set_round_trip(self, round_trip_ms: float) -> None:
-        self._proxy.ask(f"delay {round_trip_ms * 1000 / 2:.0f}")
-
-    def measure_round_trip_ms(self) -> float:
-        """Returns what a round trip takes, including the time of the proxy."""
-        with socket.create_server(("127.0.0.1", 0)) as listener, \
-                socket.create_connection(("127.0.0.1", self.forward(listener.getsockname()[1]))) as client, \
-                listener.accept()[0] as server:
-            def once() -> float:
-                begin = time.monotonic()
-                client.send(b"x")
-                server.send(server.recv(1))
-                client.recv(1)
-                return 1000 * (time.monotonic() - begin)
-            return statistics.median(once() for _ in range(15))
 
 
 class System(abc.ABC):
-    """A system on three machines. `driver_name` is the first argument of the driver."""
-    name: str
-    driver_name: str
-    works: tuple[str, ...] = tuple(WORKS)
+    """A system on three machines. `client` is the argument of the driver."""
+    client: str
+
+    @staticmethod
+    def supports(case: Case) -> bool:
+        return True
 
     @abc.abstractmethod
-    def targets(self) -> list[str]:
+    def targets(self, case: Case) -> list[str]:
         """Returns what the workers of each machine connect to. The leader's machine is the first."""
 
+    def read_targets(self, targets: list[str]) -> list[str]:
+        return targets
+
     @abc.abstractmethod
-    def counts(self, counter: str) -> list[int]:
-        """Returns the result of a counter of a Work on each machine."""
+    def counts(self, case: Case, machine: int) -> list[int]:
+        """Returns the result of each counter of the case's Work, summed over its databases."""
 
-    def transaction(self, work: Work) -> str:
-        return work.transaction
+    def server_pids(self) -> list[int] | None:
+        """Returns the processes that serve the workers, or None if they are not known."""
+        return None
 
-    def stop(self) -> None:
-        """Stops the processes that must not simply be killed."""
+    def translate(self, sql: str) -> str:
+        return sql
+
+    def prepare(self, case: Case) -> None:
+        """Called before each measurement."""
 
 
-class Build(System):
-    """A build of this project. Each machine has an idle host, and the workers are its guests."""
+def counters_query(case: Case) -> str:
+    """Returns a query whose one value has all counters, with spaces between them."""
+    return "SELECT " + " || ' ' || ".join(f"({counter})" for counter in WORKS[case.work].counters)
 
-    def __init__(self, root: pathlib.Path, network: Network, name: str, library: pathlib.Path) -> None:
-        self.name, self.driver_name = name, str(library)
+
+class SqliteSystem(System):
+    """A main database and the tenants' databases. Each machine has a directory, and an idle `measure` process as its host."""
+
+    def __init__(self, hosts: list[Process], directories: list[pathlib.Path], vfs: str, tenants: int) -> None:
+        self._hosts, self._directories, self._vfs = hosts, directories, vfs
+        hosts[0].ask(f"sql PRAGMA journal_mode = WAL; {schema('INTEGER')}")
+        for tenant in range(tenants):
+            hosts[0].ask(f"sql_at {self._uri(0, tenants).format(tenant)} PRAGMA journal_mode = WAL; {schema('INTEGER', TENANT_ROWS)}")
+
+    def counts(self, case: Case, machine: int) -> list[int]:
+        rows = [self._hosts[machine].ask(f"sql_at {self._uri(machine, case.tenants).format(tenant)} {counters_query(case)}").split()
+                for tenant in range(case.tenants or 1)]
+        return [sum(map(int, column)) for column in zip(*rows)]
+
+    def server_pids(self) -> list[int]:
+        return list({host.pid() for host in self._hosts})
+
+    def _uri(self, machine: int, tenants: int) -> str:
+        """Returns the URI of the main database, or that of the tenants with `{}` in place of the number."""
+        return f"{self._directories[machine].as_uri()}/{'tenant{}' if tenants else 'app'}.db?vfs={self._vfs}"
+
+
+class Build(SqliteSystem):
+    """A build of this project. The workers are guests of the hosts."""
+
+    def __init__(self, root: pathlib.Path, network: Network, disk: Disk, library: pathlib.Path, tenants: int) -> None:
+        self.client = str(library)
         root.mkdir()
         names = [f"n{machine}" for machine in MACHINES]
-        self._uris = [f"file:{root}/{node}/app.db?vfs=dqlite" for node in names]
-        self._hosts = start_cluster(root, names, library=library, forward=network.forward)
-        self._hosts[0].ask("sql " + schema("INTEGER"))
+        hosts = start_cluster(root, names, library=library, forward=network.forward, before=disk.before)
+        super().__init__(hosts, [root / name for name in names], "dqlite", tenants)
+        # As in a server that has run for a while, a guest is always present, and all of the shared memory has been used.
+        for machine in MACHINES:
+            start_measure(self._uri(machine, 0), library=library)
+        hosts[0].ask("sql " + "INSERT INTO t(body) VALUES(zeroblob(2000000));" * 17)
+        wait_until(lambda: all(host.ask("sql SELECT count(*) FROM t") == "17" for host in hosts), "the followers to catch up")
 
-    def targets(self) -> list[str]:
+    def targets(self, case: Case) -> list[str]:
         leads = "sql SELECT count(*) FROM dqlite_cluster WHERE is_self AND is_leader"
-        leader = wait_until(lambda: [i for i in MACHINES if self._hosts[i].ask(leads) == "1"], f"a leader of {self.name}")[0]
-        return self._uris[leader:] + self._uris[:leader]
-
-    def counts(self, counter: str) -> list[int]:
-        return [int(host.ask("sql " + counter)) for host in self._hosts]
+        leader = wait_until(lambda: [i for i in MACHINES if self._hosts[i].ask(leads) == "1"], f"a leader of {self.client}")[0]
+        return [self._uri((leader + i) % len(MACHINES), case.tenants) for i in MACHINES]
 
 
-class Postgres(System):
-    """A primary and two standbys, of which one must have synced each commit. All workers connect to the primary."""
-    name = driver_name = "postgres"
-    works = ("insert", "update", "web")  # orm would be the same as web
+class PlainFile(SqliteSystem):
+    """Stock SQLite in WAL mode with synchronous=FULL. All workers open the same file, which is not replicated."""
+    client = "sqlite"
 
-    def __init__(self, root: pathlib.Path, network: Network) -> None:
+    def __init__(self, root: pathlib.Path, tenants: int) -> None:
+        root.mkdir()
+        host = start_measure((root / "app.db").as_uri(), stock=True)
+        super().__init__([host for _ in MACHINES], [root for _ in MACHINES], "unix", tenants)
+        if host.ask(f"sql_at {self._uri(0, 0)} SELECT count(*) FROM events; PRAGMA synchronous") != "2":
+            raise SystemExit("cannot measure a plain file: the default of this SQLite is not synchronous=FULL; omit sqlite from --peers")
+
+    @staticmethod
+    def supports(case: Case) -> bool:
+        return case.work == "mix"
+
+    def targets(self, case: Case) -> list[str]:
+        return [self._uri(machine, case.tenants) for machine in MACHINES]
+
+
+class PostgresServers:
+    """A primary and two standbys, of which one must have synced each commit."""
+
+    def __init__(self, root: pathlib.Path, network: Network, disk: Disk) -> None:
         self._programs = max(UNPACKED.glob("lib/postgresql/*/bin"))
-        self._ports = [free_port() for _ in MACHINES]
-        self._remote_primary = self._connection_string(network.forward(self._ports[0]))
+        ports = [free_port() for _ in MACHINES]
+        self.local = [self._connection_string(port) for port in ports]
+        self.remote_primary = self._connection_string(network.forward(ports[0]))
         os.environ["PGPASSWORD"] = secrets.token_hex()
         root.mkdir(mode=0o700)
         (root / "password").write_text(os.environ["PGPASSWORD"])
@@ -148,26 +139,25 @@ class Postgres(System):
             run("cp", "-a", "0", standby)
             run("touch", f"{standby}/standby.signal")
         self._servers = []
-        for machine, port in enumerate(self._ports):
-            role = (f"--primary_conninfo={self._remote_primary} application_name=s{machine}" if machine
+        for machine, port in enumerate(ports):
+            role = (f"--primary_conninfo={self.remote_primary} application_name=s{machine}" if machine
                     else "--synchronous_standby_names=ANY 1 (s1, s2)")
             with open(root / f"{machine}.log", "w") as log:
                 self._servers.append(Process(
-                    *as_owner, self._programs / "postgres", "-D", root / str(machine), f"--port={port}", role,
+                    *as_owner, *disk.before, self._programs / "postgres", "-D", root / str(machine), f"--port={port}", role,
                     "--listen_addresses=127.0.0.1", "--unix_socket_directories=", "--wal_retrieve_retry_interval=100",
-                    "--wal_keep_size=256", "--jit=off", log=log))
+                    "--wal_keep_size=256", "--jit=off", "--max_connections=300", log=log))
         standbys = "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'"
-        wait_until(lambda: self._psql(self._ports[0], standbys).stdout == "2\n", "both standbys of PostgreSQL")
-        self._psql(self._ports[0], schema("BIGSERIAL") + "; ANALYZE").check_returncode()
+        psql = [str(self._programs / "psql"), "-XAtq", "--set=ON_ERROR_STOP=1", f"--command={standbys}"]
+        wait_until(lambda: [subprocess.run([*psql, server], capture_output=True, text=True).stdout for server in self.local] == ["2\n", "0\n", "0\n"],
+                   "both standbys of PostgreSQL")
+        self._sessions = [Process(*psql, "--file=-", server) for server in self.local]
+        self.ask(0, schema("BIGSERIAL") + "; ANALYZE; SELECT 1")
+        wait_until(lambda: all(self.ask(machine, "SELECT to_regclass('events')") for machine in MACHINES), "the standbys to catch up")
 
-    def targets(self) -> list[str]:
-        return [self._connection_string(self._ports[0]), self._remote_primary, self._remote_primary]
-
-    def counts(self, counter: str) -> list[int]:
-        return [int(self._psql(port, counter).stdout) for port in self._ports]
-
-    def transaction(self, work: Work) -> str:
-        return work.transaction.replace("BEGIN IMMEDIATE", "BEGIN")
+    def ask(self, machine: int, sql: str) -> str:
+        """Returns the result of statements that yield exactly one row."""
+        return str(self._sessions[machine].ask(sql + ";"))
 
     def stop(self) -> None:
         # After SIGKILL a server would leave its shared memory behind.
@@ -179,22 +169,63 @@ class Postgres(System):
     def _connection_string(port: int) -> str:
         return f"host=127.0.0.1 port={port} user=bench dbname=postgres sslmode=disable gssencmode=disable"
 
-    def _psql(self, port: int, sql: str) -> subprocess.CompletedProcess[str]:
-        return subprocess.run([self._programs / "psql", "-XAtc", sql, self._connection_string(port)], capture_output=True, text=True)
+
+class Postgres(System):
+    """All requests go to the primary."""
+    client = "postgres"
+
+    def __init__(self, servers: PostgresServers) -> None:
+        self._servers = servers
+
+    @staticmethod
+    def supports(case: Case) -> bool:
+        # orm would be the same as web. Tenants and a connection per request would need a pooler to be fair.
+        return case.work != "orm" and not case.tenants and not case.reconnect
+
+    def targets(self, case: Case) -> list[str]:
+        return [self._servers.local[0], self._servers.remote_primary, self._servers.remote_primary]
+
+    def counts(self, case: Case, machine: int) -> list[int]:
+        return [int(word) for word in self._servers.ask(machine, counters_query(case)).split()]
+
+    def translate(self, sql: str) -> str:
+        return sql.replace("BEGIN IMMEDIATE", "BEGIN")
+
+    def prepare(self, case: Case) -> None:
+        if WORKS[case.work].read:  # The table grows faster than autovacuum updates the planner's statistics.
+            self._servers.ask(0, "ANALYZE orders; SELECT 1")
+
+
+class PostgresStandbys(Postgres):
+    """Requests that only read go to the server on the worker's machine."""
+
+    @staticmethod
+    def supports(case: Case) -> bool:
+        return Postgres.supports(case) and bool(WORKS[case.work].read)
+
+    def read_targets(self, targets: list[str]) -> list[str]:
+        return self._servers.local
 
 
 class Etcd(System):
     """Three members. Each worker sends Puts to the member on its machine."""
-    name = driver_name = "etcd"
-    works = ("insert",)
+    client = "etcd"
 
     def __init__(self, root: pathlib.Path, network: Network) -> None:
         root.mkdir()
-        _, self._urls = start_etcd(root, UNPACKED / "bin" / "etcd", network.forward)
+        self._members, self._urls = start_etcd(root, UNPACKED / "bin" / "etcd", network.forward)
 
-    def targets(self) -> list[str]:
+    @staticmethod
+    def supports(case: Case) -> bool:
+        # Go makes system calls without the C library, so Disk cannot delay them.
+        return case.work == "insert" and not case.sync_ms and not case.tenants and not case.reconnect
+
+    def targets(self, case: Case) -> list[str]:
         leader = wait_until(lambda: [i for i in MACHINES if metric(self._urls[i], "etcd_server_is_leader")], "a leader of etcd")[0]
         return [url.rpartition(":")[2] for url in self._urls[leader:] + self._urls[:leader]]
 
-    def counts(self, counter: str) -> list[int]:
-        return [int(metric(url, "etcd_mvcc_put_total")) for url in self._urls]
+    def counts(self, case: Case, machine: int) -> list[int]:
+        return [int(metric(self._urls[machine], "etcd_mvcc_put_total"))]
+
+    def server_pids(self) -> list[int]:
+        return [member.pid() for member in self._members]

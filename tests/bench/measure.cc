@@ -5,6 +5,7 @@
 // The first line of output is the time that opening and a first read took, in milliseconds. Commands arrive
 // on standard input, and each has one line as its answer:
 //   sql TEXT                 the first column of the first row
+//   sql_at URI TEXT          like `sql`, on a temporary connection to another database
 //   load ...                 see load.h
 //   insert COUNT             inserts rows of 100 bytes, one transaction each
 //   floor DIRECTORY BYTES    see floor.h
@@ -84,6 +85,11 @@ int main(int argc, char** argv) {
     std::getline(input >> std::ws, rest);
     if (command == "sql") {
       std::cout << first_value(db, rest);
+    } else if (command == "sql_at") {
+      size_t space = rest.find(' ');
+      sqlite3* other = dqlite::bench::open(rest.substr(0, space));
+      std::cout << first_value(other, rest.substr(space));
+      sqlite3_close(other);
     } else if (command == "load") {
       std::cout << run_load(argv[2], rest);
     } else if (command == "insert") {

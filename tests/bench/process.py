@@ -102,9 +102,10 @@ def start_node(root, name, parameters="", before=(), library=EXTENSION):
     return start_measure(f"file:{root}/{name}/app.db?vfs=dqlite{parameters}", before=before, library=library)
 
 
-def start_cluster(root, names, far=None, parameters="", library=EXTENSION, forward=None):
+def start_cluster(root, names, far=None, parameters="", library=EXTENSION, forward=None, before=()):
     """Starts a cluster with a table `t`; the first node is the leader. `far` is the network (far.py) in which
-    the last node runs. `forward` returns the port of a proxy for a port; the nodes advertise that one."""
+    the last node runs. `forward` returns the port of a proxy for a port; the nodes advertise that one.
+    `before` is a command prefix for the nodes that are not far away."""
     nodes = []
     first = None
     for name in names:
@@ -113,7 +114,7 @@ def start_cluster(root, names, far=None, parameters="", library=EXTENSION, forwa
         address = f"{host}:{forward(port) if forward else port}"
         advertise = f"&advertise={address}" if forward else ""
         join = f"&join={first}" if nodes else ""
-        nodes.append(start_node(root, name, f"&listen={host}:{port}{advertise}{join}{parameters}", far.enter if is_far else (), library))
+        nodes.append(start_node(root, name, f"&listen={host}:{port}{advertise}{join}{parameters}", far.enter if is_far else before, library))
         if len(nodes) == 1:
             first = address
             if nodes[0].ask("sql SELECT count(*) FROM sqlite_schema WHERE name = 't'") == "0":

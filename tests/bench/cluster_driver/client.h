@@ -25,8 +25,7 @@ class Client {
   virtual Failure execute(size_t statement, const Keys& keys) = 0;
 };
 
-std::unique_ptr<Client> connect_to_sqlite(const std::string& library, const std::string& uri,
-                                          const std::vector<std::string>& statements);
+std::unique_ptr<Client> connect_to_sqlite(const std::string& uri, const std::vector<std::string>& statements);
 std::unique_ptr<Client> connect_to_postgres(const std::string& connection_string,
                                             const std::vector<std::string>& statements);
 // Each statement of this client is a Put of 100 bytes under the first key.

@@ -55,9 +55,8 @@ class SqliteClient final : public Client {
 
 }  // namespace
 
-std::unique_ptr<Client> connect_to_sqlite(const std::string& library, const std::string& uri,
+std::unique_ptr<Client> connect_to_sqlite(const std::string& uri,
                                           const std::vector<std::string>& statements) {
-  load_extension(library);
   return std::make_unique<SqliteClient>(uri, statements);
 }
 

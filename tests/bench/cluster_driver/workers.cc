@@ -10,12 +10,12 @@
 #include <atomic>
 #include <csignal>
 #include <cstdlib>
+#include <ctime>
 #include <iostream>
 #include <new>
-#include <optional>
-#include <random>
-#include <sstream>
+#include <string>
 #include <thread>
+#include <tuple>
 
 #include "codec/base/clock.h"
 #include "tests/bench/cluster_driver/posix.h"
@@ -24,10 +24,10 @@ namespace dqlite::bench {
 namespace {
 
 constexpr std::chrono::milliseconds kMinWarmUp(150);
-constexpr std::chrono::seconds kMaxWarmUp(2);
+constexpr std::chrono::seconds kMaxWarmUp(5);
 constexpr std::chrono::milliseconds kPollInterval(2);
-constexpr std::chrono::milliseconds kApplicationTime(1);
-constexpr size_t kMaxSamples = 1 << 20;  // for each machine; later durations are dropped
+constexpr std::chrono::seconds kHangTimeout(120);
+constexpr size_t kMaxSamples = 1 << 20;  // later durations are dropped
 
 // The requests that wait for a worker on one machine: a pipe with the times at which they were sent.
 class RequestQueue {
@@ -49,11 +49,27 @@ class RequestQueue {
   std::array<int, 2> ends_{};
 };
 
+class Durations {
+ public:
+  void add(Clock::duration duration) {
+    const size_t sample = count_++;
+    if (sample < kMaxSamples) samples_us_[sample] = duration / std::chrono::microseconds(1);
+  }
+
+  void print() const {
+    for (size_t i = 0; i < std::min(count_.load(), kMaxSamples); i++) std::cout << samples_us_[i] << ' ';
+    std::cout << '\n';
+  }
+
+ private:
+  std::atomic<size_t> count_;
+  std::array<uint32_t, kMaxSamples> samples_us_;
+};
+
 struct Machine {
   RequestQueue requests;
   std::atomic<int64_t> done;
-  std::atomic<size_t> samples;
-  std::array<uint32_t, kMaxSamples> durations_us;
+  Durations writes;
 };
 
 // The memory that all processes share. `begin` and `end` are set when the warm-up is over.
@@ -67,6 +83,8 @@ struct SharedState {
   std::atomic<int64_t> unknown;
   std::array<char, 200> first_failure;
   std::array<Machine, kMachines> machines;
+  Durations reads;
+  RequestQueue exits;  // workers wait here, so that the processor time does not include their exits
 
   void send_request() { machines[requests++ % kMachines].requests.push(); }
 };
@@ -74,38 +92,31 @@ struct SharedState {
 class WorkerProcess {
  public:
   WorkerProcess(const Workload& workload, SharedState& shared, int machine)
-      : workload_(workload), shared_(shared), machine_(shared.machines[machine]) {
-    std::vector<std::string> statements;
-    std::istringstream input(workload.transaction);
-    for (std::string text; std::getline(input >> std::ws, text, ';');) {
-      if (text == "WORK") {
-        steps_.emplace_back();
-      } else {
-        steps_.emplace_back(statements.size());
-        statements.push_back(text);
-      }
-    }
-    client_ = workload.connect(machine, statements);
+      : workload_(workload),
+        shared_(shared),
+        machine_(shared.machines[machine]),
+        application_(workload.start_application(machine)) {
     shared_.connected++;
   }
 
   void run() {
     const bool is_balanced = workload_.clients > 0;
     Clock::time_point sent = machine_.requests.pop();
-    while (Clock::now() < shared_.end.load() && commit_transaction()) {
-      record(sent, Clock::now());
+    while (Clock::now() < shared_.end.load()) {
+      const Request request = application_.next_request();
+      if (!serve(request)) break;
+      record(request, sent, Clock::now());
       if (is_balanced) shared_.send_request();
       sent = is_balanced ? machine_.requests.pop() : Clock::now();
     }
+    std::ignore = shared_.exits.pop();
   }
 
  private:
   // Returns false if the time ran out before an attempt succeeded.
-  bool commit_transaction() {
-    std::uniform_int_distribution<int64_t> key(1, workload_.largest_key);
-    const Keys keys{key(random_), key(random_)};
+  bool serve(const Request& request) {
     do {
-      const Failure failure = attempt(keys);
+      const Failure failure = application_.attempt(request);
       if (failure.message.empty()) return true;
       if (shared_.failed++ == 0)
         failure.message.copy(shared_.first_failure.data(), shared_.first_failure.size() - 1);
@@ -114,37 +125,25 @@ class WorkerProcess {
     return false;
   }
 
-  Failure attempt(const Keys& keys) {
-    for (const std::optional<size_t>& statement : steps_) {
-      if (!statement) {
-        std::this_thread::sleep_for(kApplicationTime);
-      } else if (Failure failure = client_->execute(*statement, keys); !failure.message.empty()) {
-        return failure;
-      }
-    }
-    return {};
-  }
-
-  void record(Clock::time_point sent, Clock::time_point now) {
-    shared_.acknowledged++;
+  void record(const Request& request, Clock::time_point sent, Clock::time_point now) {
+    if (request.writes) shared_.acknowledged++;
     if (now < shared_.begin.load()) return;
     if (now < shared_.end.load()) machine_.done++;
-    // A transaction that ends late has a duration, too. Otherwise a starved worker would not show in p99.
-    const size_t sample = machine_.samples++;
-    if (sample < kMaxSamples) machine_.durations_us[sample] = (now - sent) / std::chrono::microseconds(1);
+    // A request that ends late has a duration, too. Otherwise a starved worker would not show in p99.
+    (request.writes ? machine_.writes : shared_.reads).add(now - sent);
   }
 
   const Workload& workload_;
   SharedState& shared_;
   Machine& machine_;
-  std::vector<std::optional<size_t>> steps_;  // the number of a statement, or nothing for WORK
-  std::unique_ptr<Client> client_;
-  std::mt19937_64 random_{std::random_device()()};
+  Application application_;
 };
 
-void start_workers(const Workload& workload, SharedState& shared) {
+std::vector<pid_t> start_workers(const Workload& workload, SharedState& shared) {
+  std::vector<pid_t> pids;
   for (int i = 0; i < workload.workers; i++) {
-    if (checked(fork(), "fork") != 0) continue;
+    pids.push_back(checked(fork(), "fork"));
+    if (pids.back() != 0) continue;
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     WorkerProcess(workload, shared, i % kMachines).run();
     std::_Exit(0);
@@ -153,26 +152,46 @@ void start_workers(const Workload& workload, SharedState& shared) {
     if (waitpid(-1, nullptr, WNOHANG) > 0) fail("starting the workers", "a worker has exited");
     std::this_thread::sleep_for(kPollInterval);
   }
+  return pids;
 }
 
 // At first the requests are spread evenly, and the fastest machine inflates the rate. They have gathered at the
-// slowest machines after about two transactions for each client.
+// slowest machines after about two transactions for each worker. A guest's first write also costs more than later ones.
 void warm_up(const Workload& workload, const SharedState& shared) {
   const Deadline latest = Clock::now() + kMaxWarmUp;
   std::this_thread::sleep_for(kMinWarmUp);
-  while (shared.acknowledged < 2 * workload.clients && Clock::now() < latest)
+  while (shared.acknowledged < 2 * workload.workers && Clock::now() < latest)
     std::this_thread::sleep_for(kPollInterval);
+}
+
+std::chrono::nanoseconds processor_time(const std::vector<pid_t>& pids) {
+  std::chrono::nanoseconds total{};
+  for (const pid_t pid : pids) {
+    clockid_t clock{};
+    timespec spent{};
+    if (clock_getcpuclockid(pid, &clock) != 0 || clock_gettime(clock, &spent) != 0)
+      fail("reading the processor time", "a process has exited");
+    total += std::chrono::seconds(spent.tv_sec) + std::chrono::nanoseconds(spent.tv_nsec);
+  }
+  return total;
+}
+
+// Returns the processor time that was spent in the given time.
+std::chrono::nanoseconds measure(const Workload& workload, SharedState& shared,
+                                 const std::vector<pid_t>& workers) {
+  const auto before = processor_time(workers) + processor_time(workload.servers);
+  shared.begin = Clock::now();
+  shared.end = shared.begin.load() + workload.duration;
+  std::this_thread::sleep_until(shared.end.load());
+  return processor_time(workers) + processor_time(workload.servers) - before;
 }
 
 void print_results(const SharedState& shared) {
   std::cout << shared.acknowledged << ' ' << shared.failed << ' ' << shared.unknown;
   for (const Machine& machine : shared.machines) std::cout << ' ' << machine.done;
   std::cout << '\n';
-  for (const Machine& machine : shared.machines) {
-    const size_t samples = std::min(machine.samples.load(), kMaxSamples);
-    for (size_t i = 0; i < samples; i++) std::cout << machine.durations_us[i] << ' ';
-    std::cout << '\n';
-  }
+  for (const Machine& machine : shared.machines) machine.writes.print();
+  shared.reads.print();
   std::cout << shared.first_failure.data() << std::endl;
 }
 
@@ -183,17 +202,24 @@ void run_workers(const Workload& workload) {
       mmap(nullptr, sizeof(SharedState), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
   if (memory == MAP_FAILED) checked(-1, "mmap");
   SharedState& shared = *new (memory) SharedState();
-  start_workers(workload, shared);
+  alarm((workload.duration + kHangTimeout) / std::chrono::seconds(1));
+  const std::vector<pid_t> workers = start_workers(workload, shared);
 
   // A worker that never pauses needs one request to start.
   for (int i = 0; i < (workload.clients > 0 ? workload.clients : workload.workers); i++)
     shared.send_request();
   warm_up(workload, shared);
-  shared.begin = Clock::now();
-  shared.end = shared.begin.load() + workload.duration;
-  std::this_thread::sleep_until(shared.end.load());
-  // A worker exits when it receives a request after the end.
-  for (int i = 0; i < workload.workers; i++) shared.machines[i % kMachines].requests.push();
+  for (const pid_t pid : workers) std::cout << pid << ' ';
+  std::cout << std::endl;
+  std::string line;
+  std::getline(std::cin, line);
+  std::cout << measure(workload, shared, workers) / std::chrono::microseconds(1) << std::endl;
+  std::getline(std::cin, line);
+  // A worker stops when it receives a request after the end.
+  for (int i = 0; i < workload.workers; i++) {
+    shared.machines[i % kMachines].requests.push();
+    shared.exits.push();
+  }
   for (int status = 0; wait(&status) > 0;) {
     if (status != 0) fail("running the workers", "a worker has failed");
   }

@@ -1,0 +1,119 @@
+"""What cluster.sh measures: the requests, the workers that serve them, and the cases of a whole run."""
+
+import argparse
+import re
+import typing
+
+MACHINES = range(3)
+ROWS, TENANT_ROWS = 20_000, 200
+
+
+class Work(typing.NamedTuple):
+    """The requests of cluster_driver/application.h. Each commit adds 1 to the result of each of `counters`."""
+    write: str
+    counters: tuple[str, ...]
+    read: str = ""
+    largest_key: int | None = None  # by default, the number of rows
+
+
+ORDER = ("SELECT n, body FROM customers WHERE id = $1; SELECT n, body FROM products WHERE id = $2; WORK;"
+         " INSERT INTO orders(customer, product) VALUES($1, $2); UPDATE products SET n = n + 1 WHERE id = $2;"
+         " UPDATE customers SET n = n + 1 WHERE id = $1; COMMIT")
+ORDER_COUNTERS = ("SELECT count(*) FROM orders", "SELECT sum(n) FROM customers", "SELECT sum(n) FROM products")
+WORKS = {
+    "insert": Work(f"INSERT INTO events(k, body) VALUES($1, '{'x' * 90}')", ("SELECT count(*) FROM events",), largest_key=1 << 31),
+    "update": Work("BEGIN; SELECT n FROM accounts WHERE id = $1; UPDATE accounts SET n = n + 1 WHERE id = $1; COMMIT",
+                   ("SELECT sum(n) FROM accounts",)),
+    "web": Work(f"BEGIN IMMEDIATE; {ORDER}", ORDER_COUNTERS),
+    "orm": Work(f"BEGIN; {ORDER}", ORDER_COUNTERS),
+    "mix": Work("SELECT n, body FROM accounts WHERE id = $1; SELECT n, body FROM products WHERE id = $2; BEGIN IMMEDIATE;"
+                " INSERT INTO orders(customer, product) VALUES($1, $2); UPDATE customers SET n = n + 1 WHERE id = $1; COMMIT",
+                ("SELECT count(*) FROM orders", "SELECT sum(n) FROM customers"),
+                read="SELECT n, body FROM accounts WHERE id = $1; SELECT n, body FROM customers WHERE id = $1;"
+                " SELECT n, body FROM products WHERE id = $2; SELECT id, n, body FROM products WHERE id >= $1 ORDER BY id LIMIT 20;"
+                " SELECT o.id, p.body FROM orders o JOIN products p ON p.id = o.product WHERE o.customer = $1 ORDER BY o.id DESC LIMIT 10"),
+}
+
+
+def schema(key_type: str, rows: int = ROWS) -> str:
+    statements = [f"CREATE TABLE events(id {key_type} PRIMARY KEY, k BIGINT, body TEXT)",
+                  "CREATE INDEX events_k ON events(k)",
+                  f"CREATE TABLE orders(id {key_type} PRIMARY KEY, customer BIGINT, product BIGINT)",
+                  "CREATE INDEX orders_customer ON orders(customer)"]
+    for table in ("accounts", "customers", "products"):
+        statements += [f"CREATE TABLE {table}(id {key_type} PRIMARY KEY, n BIGINT, body TEXT)",
+                       f"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {rows})"
+                       f" INSERT INTO {table} SELECT i, 0, '{'x' * 90}' FROM n"]
+    return f"BEGIN; {'; '.join(statements)}; COMMIT"
+
+
+class Shape(typing.NamedTuple):
+    """See cluster_driver/workers.h. Without clients the workers never pause. `only_machine` has all workers, if it is given."""
+    workers: int
+    clients_per_worker: float = 0
+    only_machine: int | None = None
+
+
+SHAPES = {
+    "balanced": Shape(24, clients_per_worker=1),
+    "free": Shape(24),
+    "single": Shape(3, clients_per_worker=1 / 3),
+    "leader": Shape(24, only_machine=0),
+    "alone": Shape(1, only_machine=1),
+}
+
+
+class Case(typing.NamedTuple):
+    """The names of the fields are those of the command line. README.md explains them."""
+    work: str
+    shape: str = "balanced"
+    rtt_ms: float = 1
+    sync_ms: float = 0
+    workers: int = 0  # 0 for the shape's own number
+    tenants: int = 0  # 0 for the main database
+    reconnect: bool = False
+
+    def __str__(self) -> str:
+        options = [name if value is True else f"{name}={value:g}" for name, value in list(self._asdict().items())[2:]
+                   if value != self._field_defaults[name]]
+        return "/".join([self.work, self.shape, *options])
+
+
+def parse_case(text: str) -> Case:
+    work, *words = text.split("/")
+    if work not in WORKS:
+        raise argparse.ArgumentTypeError(f"unknown work '{work}'; choose from {', '.join(WORKS)}")
+    fields: dict[str, typing.Any] = {}
+    for word in words:
+        if word in SHAPES:
+            fields["shape"] = word
+        elif word == "reconnect":
+            fields[word] = True
+        elif found := re.fullmatch(r"(rtt_ms|sync_ms)=([\d.]+)", word):
+            fields[found[1]] = float(found[2])
+        elif found := re.fullmatch(r"(workers|tenants)=(\d+)", word):
+            fields[found[1]] = int(found[2])
+        else:
+            raise argparse.ArgumentTypeError(
+                f"unknown option '{word}'; choose from {', '.join(SHAPES)}, rtt_ms=N, sync_ms=N, workers=N, tenants=N, reconnect")
+    case = Case(work, **fields)
+    if SHAPES[case.shape].only_machine is None and 0 < case.workers < len(MACHINES):
+        raise argparse.ArgumentTypeError(f"too few workers in '{text}': this shape needs one on each machine")
+    return case
+
+
+INSERT, MIX = Case("insert"), Case("mix")
+SLOW_DISK = Case("insert", sync_ms=1.5)
+FEW_TENANTS, MANY_TENANTS = (Case("mix", tenants=count, reconnect=True) for count in (6, 100))
+SMALL_POOL, LARGE_POOL = (Case("insert", "leader", rtt_ms=0, workers=count) for count in (25, 250))
+LONE_WRITER = Case("insert", "alone")
+MAIN_CASES = [INSERT, SLOW_DISK, MIX, FEW_TENANTS, MANY_TENANTS, SMALL_POOL, LARGE_POOL, LONE_WRITER]
+
+WRITE_WORKS = [name for name, work in WORKS.items() if not work.read]
+ALL_CASES = list(dict.fromkeys([
+    *MAIN_CASES, Case("mix", "single"), Case("mix", reconnect=True), Case("insert", tenants=12),
+    *(Case(work, shape) for work in WRITE_WORKS for shape in SHAPES),
+    *(Case(work, rtt_ms=rtt_ms) for work in WRITE_WORKS for rtt_ms in (0, 4))]))
+# To save time, a whole run measures the other cases only on builds of this project.
+PEER_CASES = {MIX, Case("mix", "single"), Case("mix", reconnect=True),
+              *(case for work in WRITE_WORKS for case in (Case(work), Case(work, "leader"), Case(work, rtt_ms=4)))}
