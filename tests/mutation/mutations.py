@@ -467,6 +467,26 @@ mutation("a retried COMMIT is not looked up", LEASE, "  if (earlier) return earl
 mutation("a retry forgets the oldest attempt", LEASE, "if (!may_be_committed()) sent_.after", "sent_.after")
 mutation("a busy reply cancels all attempts", LEASE, "      sent_ = earlier_;", "      sent_ = {};")
 mutation("an outdated leader decides about a retry", LEASE, " || write_term < request.sent_term", "")
+mutation("proposals are retried in any order", LEASE, "is_oldest || now", "true || now")
+mutation("a lost proposal waits for the log", LEASE, "if (may_be_lost)", "if (false)")
+
+# --- the transitions of a lease ---
+LEASE_STATE = "vfs/access/lease_state.cc"
+mutation("a grant outlives its link", LEASE_STATE, "  if (!has_link()) request_ = {};\n", "")
+mutation("a grant is taken without a request", LEASE_STATE, "return from == LeasePhase::kRequested;", "return true;")
+mutation("each wait begins a new request", LEASE_STATE, "phase_ == LeasePhase::kIdle && change", "change")
+mutation("a lost link revives an idle lease", LEASE_STATE, "if (has_link()) change(", "change(")
+mutation("a round begins on the tip of an earlier grant", LEASE_STATE, "&adopted != request_.unadopted_tip.get()", "!request_.unadopted_tip")
+mutation("a proposal is sent to a leader that does not know the message", LEASE_STATE, "head.takes_proposals != 0 ?", "true ?")
+mutation("a round serves writers that came later", LEASE_STATE, "< request_.round_size", "!= 0")
+mutation("a round continues without a writer", LEASE_STATE, " && has_next_writer", "")
+mutation("a round has no time limit", LEASE_STATE, "now < granted_at_ + timings_.round_limit.load()", "true")
+mutation("another writer keeps a claimed lease", LEASE_STATE, "has_writer && !use_.is_claimed", "has_writer")
+mutation("a grant that nobody wants is kept", LEASE_STATE, "keeps_place = !is_granted() &&", "keeps_place =")
+mutation("a request loses its place between two attempts", LEASE_STATE, " && !keeps_place", "")
+mutation("an inactive transaction keeps its lease", LEASE_STATE, "is_granted() && is_inactive(now)", "false")
+mutation("activity does not renew a lease", LEASE_STATE, "  if (was_active) used_at_ = now;\n", "")
+mutation("the link of an open request is used again", LEASE_STATE, ": LinkAction::kClose", ": LinkAction::kRelease")
 
 # --- the tip of a follower; each comment names a test that notices the fault below it ---
 FOLLOWER_TIP = "vfs/access/follower_tip.cc"
@@ -494,15 +514,14 @@ mutation("a proposal is taken under the lease of an earlier term", SESSION,
 mutation("the link stays open after the cluster refuses a proposal", SESSION, "open->shut_down();", "(void)open;")
 # FollowerTip.commits_whose_proposals_a_snapshot_discards_learn_their_outcomes_W13
 mutation("a discarded proposal is reported as not committed without asking the leader", FOLLOWER_TIP,
-         "    sent.retry.timeout_ms = milliseconds_until(deadline);\n",
+         "    sent.retry.timeout_ms = milliseconds_until(sent.step.until);\n",
          '    if (sent.is_decided) return {Code::kNotCommitted, "discarded"};\n')
 # FollowerWrite.G45_a_follower_whose_copy_has_another_checksum_does_not_write
 mutation("a follower writes on a tip that is not the leader's", FOLLOWER_TIP,
          "has_proposed())\n    return is_same_content(", "has_proposed())\n    return true || is_same_content(",
          "  }\n  return is_same_content(", "  }\n  return true || is_same_content(")
-# FollowerRound.a_leader_that_takes_no_proposals_is_sent_pages
-mutation("a proposal is sent to a leader that does not know the message", "vfs/access/lease.cc",
-         "if (head.takes_proposals != 0) unadopted_", "unadopted_")
+# FollowerRound.B15_a_rollback_waits_for_what_it_read_W14
+mutation("a rollback keeps its lease while it waits for a majority", "vfs/sqlite/pending_write.cc", "view_.wait_until_committed(0) ||", "true ||")
 # FollowerRound.pages_do_not_overtake_a_proposal_on_another_link_W14
 mutation("pages are sent before the proposals that they depend on are committed", "vfs/access/host_access.cc", "if (needs_drain && ",
          "if (false && needs_drain && ")

@@ -57,6 +57,8 @@ const char* Counters::name(Count count) {
       "entries returned",
       "leased writes acked",
       "leased writes refused",
+      "leases released for inactivity",
+      "leases released without a writer",
       "commits after their lease",
       "names found",
       "names certainly absent",

@@ -61,6 +61,8 @@ enum class Count : uint8_t {
   kEntriesReturned,
   kLeasedAcked,
   kLeasedRefused,
+  kLeasesInactive,
+  kLeasesUnwanted,
   kLateCommits,
   kNamesFound,
   kNamesAbsent,

@@ -73,6 +73,31 @@ TEST_GROUP_BASE(SimProposals, SimScenario) {
   }
 };
 
+TEST(SimProposals, heartbeats_keep_the_lease_of_an_active_transaction_and_the_place_of_the_next) {
+  const Writer first = SimLeaseClient::begin(*follower, {.think_time = 2 * kSecond, .is_active = true});
+  cluster.run_for(50 * kMillisecond);
+  const Writer second = SimLeaseClient::begin(*other, {});
+  cluster.run_for(50 * kMillisecond);
+  check_committed_in_order({first, second, SimLeaseClient::begin(*leader, {})});
+  LONGS_EQUAL(0, counters[Count::kProposalsRetried]);
+}
+
+TEST(SimProposals, an_inactive_transaction_loses_its_lease_to_the_next_writer) {
+  const Writer inactive = SimLeaseClient::begin(*follower, {.think_time = 2 * kSecond});
+  cluster.run_for(50 * kMillisecond);
+  check_outcome(Code::kOk, SimLeaseClient::begin(*other, {}));
+  CHECK_FALSE(inactive->outcome().has_value());
+  check_outcome(Code::kNotCommitted, inactive);
+  LONGS_EQUAL(1, counters[Count::kLeasesInactive]);
+}
+
+TEST(SimProposals, G23_a_lease_that_is_granted_after_its_writer_has_given_up_is_released) {
+  const Writer holder = SimLeaseClient::begin(*leader, {.think_time = 200 * kMillisecond});
+  check_outcome(Code::kNotCommitted, SimLeaseClient::begin(*follower, {.timeout = 50 * kMillisecond}));
+  check_committed_in_order({holder, SimLeaseClient::begin(*other, {})});
+  LONGS_EQUAL(1, counters[Count::kLeasesUnwanted]);
+}
+
 TEST(SimProposals, of_two_equal_updates_of_one_base_only_one_succeeds_W2) {
   const Writer late = SimLeaseClient::begin(*follower, {});
   late->before_commit = [this] { network.clog(follower->number(), leader->number(), kSecond); };

@@ -7,7 +7,9 @@
 namespace dqlite::raft::sim {
 
 const vfs::LockTimings& sim_timings() {
-  static const vfs::LockTimings kTimings{.lease_timeout{std::chrono::milliseconds(200)}};
+  using namespace std::chrono_literals;
+  static const vfs::LockTimings kTimings{
+      .heartbeat = 60ms, .lease_timeout{200ms}, .server_silence = 300ms, .retry_pause = 20ms};
   return kTimings;
 }
 

@@ -26,6 +26,10 @@ inline Deadline now_in(const World& world) {
   return Deadline(std::chrono::microseconds(world.timeline.now()));
 }
 
+inline Micros micros_of(Clock::duration duration) {
+  return static_cast<Micros>(duration / std::chrono::microseconds(1));
+}
+
 inline vfs::ProposalKey key_of(uint64_t name, const Update& update) {
   return {name, update.before, update.after};
 }

@@ -18,12 +18,6 @@ constexpr Micros kCatchUpTime = 150 * kMillisecond;
 constexpr Micros kShortestPoll = 200;
 constexpr Micros kLongestPoll = 20 * kMillisecond;
 
-void send_acquire(SimLink& link, const sharing::Acquire& request) {
-  link.grant.reset();
-  link.send(
-      [request](SimLeaseServer& server, const SimLink::Handle& from) { server.acquire(from, request); });
-}
-
 }  // namespace
 
 SimLeaseClient::SimLeaseClient(SimHost& host, const SimTransaction& transaction)
@@ -71,12 +65,11 @@ bool SimLeaseClient::has_lock() {
   return false;
 }
 
-// A lease that no writer waits for is released.
 void SimLeaseClient::unlock() {
   if (process() == nullptr) return;
   vfs::WriteLock& lock = process()->database().write_lock();
   lock.release(this, now_in(world_));
-  if (lock.holder() == nullptr) cancel_lease();
+  if (const std::shared_ptr<SimLease> pending = process()->follower().pending) pending->maintain();
   if (process()->database().write_term() != 0) process()->request_iteration();  // for a queued session
 }
 
@@ -97,71 +90,57 @@ void SimLeaseClient::request_grant() {
 }
 
 void SimLeaseClient::request_lease() {
-  SimFollower& follower = process()->follower();
-  if (follower.pending != nullptr && !follower.pending->link->is_open()) cancel_lease();
-  if (follower.pending == nullptr) {
-    SimLink::Handle link = std::move(follower.idle_link);
-    if (link == nullptr || !link->is_open()) link = SimLink::dial(host_);
-    if (link == nullptr) return pause(kAcquirePause, &SimLeaseClient::request_grant);
-    send_acquire(*link, {.takes_tip = host_.plan.is_older_version ? 0U : 1U});
-    follower.pending = std::make_shared<SimLease>(SimLease{link});
-  }
-  lease_ = follower.pending;
-  wait(
-      [this] {
-        return lease_->link->grant || !lease_->link->is_open() || process()->database().write_term() != 0;
-      },
-      now() + kReplyTimeout, &SimLeaseClient::handle_grant);
-}
-
-void SimLeaseClient::handle_grant() {
-  const std::optional<Result<sharing::Grant>>& reply = lease_->link->grant;
-  if (!reply || !*reply || process() == nullptr) return begin_round();
-  if (lease_->grant.lease == 0) {
-    lease_->grant = **reply;
-    lease_->granted_at = now();
-    process()->expect_entry(lease_->grant.applied + 2 * lease_->grant.proposals.size() + 64);
-  }
-  catch_up();
+  std::shared_ptr<SimLease>& pending = process()->follower().pending;
+  if (pending == nullptr)
+    pending = std::make_shared<SimLease>(
+        host_, sharing::Acquire{.takes_tip = host_.plan.is_older_version ? 0U : 1U});
+  const auto is_answered = [this] {
+    if (process() == nullptr || process()->database().write_term() != 0) return true;
+    return process()->follower().pending == nullptr || process()->follower().pending->poll();
+  };
+  wait(is_answered, deadline_, &SimLeaseClient::catch_up);
 }
 
 // After a failure the adoption is tried again with each commit.
 void SimLeaseClient::catch_up() {
-  const auto has_begun = [this, tried_at = std::optional<Index>()]() mutable {
-    if (process() == nullptr || lease_->has_begun) return true;
-    SimDatabase& database = process()->database();
-    const Index index = database.committed().index;
-    if (index < lease_->grant.newest || std::exchange(tried_at, index) == index) return false;
-    if (lease_->grant.takes_proposals != 0) {
-      if (!database.try_adopt(lease_->grant)) return false;
-      lease_->round_size = 1 + database.write_lock().queue_size().waiting;
-    }
-    lease_->has_begun = true;
-    return true;
+  const std::shared_ptr<SimLease> lease = process() != nullptr ? process()->follower().pending : nullptr;
+  if (lease == nullptr || !lease->is_granted()) return pause(0, &SimLeaseClient::request_grant);
+  if (const auto tip = lease->state().unadopted_tip())
+    process()->expect_entry(tip->applied + 2 * tip->proposals.size() + 64);
+  const auto has_ended = [this, lease, tried_at = std::optional<Index>()]() mutable {
+    if (process() == nullptr || process()->follower().pending != lease || !lease->is_granted() || !has_lock())
+      return true;
+    const Index index = process()->database().committed().index;
+    if (index < lease->state().grant().newest || std::exchange(tried_at, index) == index) return false;
+    if (adopt_tip()) lease_ = std::move(process()->follower().pending);
+    return lease_ != nullptr;
   };
-  wait(has_begun, lease_->granted_at + kCatchUpTime, &SimLeaseClient::begin_round);
+  wait(has_ended, micros_of(lease->state().granted_at().time_since_epoch()) + kCatchUpTime,
+       &SimLeaseClient::claim);
 }
 
-// Claims the lease, or asks again if it is of no use.
-void SimLeaseClient::begin_round() {
-  if (process() != nullptr && lease_->has_begun && process()->follower().pending == lease_ && has_lock()) {
-    process()->follower().pending.reset();
-    return run();
+bool SimLeaseClient::adopt_tip() {
+  vfs::LeaseState& lease = process()->follower().pending->state();
+  const std::shared_ptr<const sharing::Grant> tip = lease.unadopted_tip();
+  if (tip == nullptr) return true;
+  if (!process()->database().try_adopt(*tip)) return false;
+  lease.begin_round(*tip, 1 + process()->database().write_lock().queue_size().waiting);
+  return true;
+}
+
+// Asks again if the lease was of no use.
+void SimLeaseClient::claim() {
+  if (lease_ == nullptr) {
+    if (process() != nullptr) cancel_lease();
+    return pause(kAcquirePause, &SimLeaseClient::request_grant);
   }
-  if (process() != nullptr && process()->follower().pending == lease_) cancel_lease();
-  lease_.reset();
-  pause(kAcquirePause, &SimLeaseClient::request_grant);
+  lease_->state().claim();
+  lease_->is_active = transaction_.is_active;
+  run();
 }
 
 void SimLeaseClient::cancel_lease() {
-  if (const std::shared_ptr<SimLease> lease = std::move(process()->follower().pending)) end_lease(*lease);
-}
-
-// The link of a granted lease is used again, so the loss of a proposal may end a later lease.
-void SimLeaseClient::end_lease(const SimLease& lease) {
-  if (lease.grant.lease == 0 || !lease.link->is_open()) return lease.link->close();
-  lease.link->send([](SimLeaseServer& server, const SimLink::Handle& link) { server.release(link); });
-  process()->follower().idle_link = lease.link;
+  if (const std::shared_ptr<SimLease> lease = std::move(process()->follower().pending)) lease->end();
 }
 
 void SimLeaseClient::run() {
@@ -179,15 +158,11 @@ void SimLeaseClient::run() {
 void SimLeaseClient::commit() {
   if (before_commit) before_commit();
   deadline_ = now() + transaction_.timeout;
-  if (transaction_.kind == SimTransaction::Kind::kRollback) {
-    if (lease_ != nullptr) end_lease(*lease_);
-    return finish(Status(Code::kNotCommitted, ""));
-  }
+  if (transaction_.kind == SimTransaction::Kind::kRollback) return finish(Status(Code::kNotCommitted, ""));
   if (lease_ == nullptr) return commit_here();
+  lease_->is_active = false;
   if (!send_proposal()) return commit_pages();
-  // Half of the time is for the log.
-  wait([this] { return !link_->is_open() || waiter_->decided.wait_until({}); },
-       deadline_ - transaction_.timeout / 2, &SimLeaseClient::wait_for_older);
+  wait([this] { return is_committed() || is_retry_due(); }, deadline_, &SimLeaseClient::retry_proposal);
 }
 
 void SimLeaseClient::commit_here() {
@@ -206,8 +181,9 @@ void SimLeaseClient::handle_own_outcome() {
 
 // Returns false, and keeps the lock, if the transaction has to be sent as pages.
 bool SimLeaseClient::send_proposal() {
-  const sharing::Grant& grant = lease_->grant;
-  if (change_.is_large || grant.takes_proposals == 0 || !lease_->link->is_open()) return false;
+  vfs::LeaseState& lease = lease_->state();
+  if (change_.is_large || !lease_->is_granted() || lease.phase() != vfs::LeasePhase::kInRound) return false;
+  const sharing::Grant grant = lease.grant();
   SimDatabase& database = process()->database();
   const ProposalId id = world_.checker.new_write();
   const auto waiter = std::make_shared<vfs::ProposalWaiter>();
@@ -215,32 +191,30 @@ bool SimLeaseClient::send_proposal() {
   if (!database.put_on_followers_tip(base_, grant.term, {id, key, nullptr, waiter})) return false;
   proposal_ = id;
   waiter_ = waiter;
-  process()->follower().open.insert(id);
+  process()->follower().open.add(id, std::chrono::microseconds(transaction_.timeout), now_in(world_));
   retry_ = vfs::CommitRetry(grant.term, grant.applied);
   world_.trace.note(host_.number(), "proposal", change_.transaction, grant.term);
-  link_ = lease_->link;
+  link_ = lease_->link();
   link_->send([change = change_](SimLeaseServer& server, const SimLink::Handle& link) {
     server.propose_remote(link, change);
   });
-  const bool continues =
-      ++lease_->proposal_count < lease_->round_size && database.write_lock().queue_size().waiting != 0 &&
-      std::chrono::microseconds(now() - lease_->granted_at) < sim_timings().round_limit.load();
-  if (continues && process()->follower().pending == nullptr) {
+  lease_->send(lease.propose(database.write_lock().queue_size().waiting != 0, now_in(world_)));
+  if (lease.phase() != vfs::LeasePhase::kIdle && process()->follower().pending == nullptr) {
+    lease.unclaim(now_in(world_));
     process()->follower().pending = lease_;
   } else {
-    end_lease(*lease_);
+    lease_->end();
   }
   lease_.reset();
   unlock();
   return true;
 }
 
-void SimLeaseClient::wait_for_older() {
-  wait(
-      [this] {
-        return is_committed() || process() == nullptr || *process()->follower().open.begin() == proposal_;
-      },
-      deadline_, &SimLeaseClient::retry_proposal);
+bool SimLeaseClient::is_retry_due() {
+  if (process() == nullptr) return true;
+  const bool may_be_lost = !link_->is_open() || waiter_->decided.wait_until({});
+  return process()->follower().open.next(proposal_, may_be_lost, now_in(world_)).action ==
+         vfs::OpenProposals::Action::kRetry;
 }
 
 void SimLeaseClient::retry_proposal() {
@@ -253,24 +227,24 @@ void SimLeaseClient::retry_proposal() {
 void SimLeaseClient::commit_pages() {
   wait(
       [this] {
-        return process() == nullptr || lease_->proposal_count == 0 || process()->database().is_drained();
+        return process() == nullptr || !lease_->state().has_proposed() || process()->database().is_drained();
       },
       deadline_ - transaction_.timeout / 2, &SimLeaseClient::send_pages);
 }
 
 void SimLeaseClient::send_pages() {
-  link_ = std::exchange(lease_, nullptr)->link;
   unlock();
   attempt();
 }
 
-// Sends the COMMIT under the lease of `link_`.
 void SimLeaseClient::attempt() {
-  if (!link_->is_open() || !link_->grant) {
-    link_->close();
+  if (!lease_->is_granted()) {
+    lease_->end();
     return finish_attempt({Delivery::kNoLink});
   }
-  const sharing::Grant& grant = **link_->grant;
+  const sharing::Grant grant = lease_->state().grant();
+  applied_at_grant_ = grant.applied;
+  link_ = lease_->take_link();
   sharing::Commit request{.name = vfs::Outcomes::name_of(change_.transaction)};
   retry_.describe(request);
   retry_.sent(grant);
@@ -285,7 +259,7 @@ void SimLeaseClient::attempt() {
 void SimLeaseClient::handle_outcome() {
   reply_ = link_->outcome;
   if (!reply_) link_->close();
-  if (reply_ && *reply_ && proposal_ != 0 && **reply_ <= (*link_->grant)->applied)
+  if (reply_ && *reply_ && proposal_ != 0 && **reply_ <= applied_at_grant_)
     world_.counters[Count::kProposalsFound]++;
   finish_attempt({reply_ ? Delivery::kReplied : Delivery::kNoReply, reply_ ? reply_->status() : Status()});
 }
@@ -298,26 +272,19 @@ void SimLeaseClient::finish_attempt(const vfs::CommitAttempt& attempt) {
 
 void SimLeaseClient::lease_again() {
   if (now() >= deadline_) return finish(retry_.give_up("timed out"));
-  link_ = SimLink::dial(host_);
-  if (link_ == nullptr) return pause(kAcquirePause, &SimLeaseClient::lease_again);
-  send_acquire(*link_, {.is_again = 1});
-  wait([this] { return link_->grant || !link_->is_open(); }, now() + kReplyTimeout,
-       &SimLeaseClient::handle_lease_again);
-}
-
-void SimLeaseClient::handle_lease_again() {
-  if (link_->grant && *link_->grant) return attempt();
-  link_->close();
-  pause(kAcquirePause, &SimLeaseClient::lease_again);
+  lease_ = std::make_shared<SimLease>(host_, sharing::Acquire{.is_again = 1});
+  lease_->state().claim();
+  wait([this] { return lease_->poll(); }, deadline_, &SimLeaseClient::attempt);
 }
 
 // The log overrules the leader's answer.
 void SimLeaseClient::finish(Result<Index> outcome) {
   if (is_committed()) outcome = waiter_->mark.index;
+  if (lease_ != nullptr) lease_->end();
   unlock();
   if (proposal_ != 0 && process() != nullptr) {
     if (!outcome) process()->database().discard(proposal_);
-    process()->follower().open.erase(proposal_);
+    process()->follower().open.remove(proposal_);
   }
   outcome_ = outcome.status().code();
   const uint64_t write = change_.transaction;

@@ -1,34 +1,24 @@
 // Runs one transaction on the leased database, on any node. The invariant checker gets its outcome.
 //
-// This class replaces the threads of HostWriter, Lease, FollowerTip and remote_commit.cc, and its functions have the
-// names of theirs. The production WriteLock orders the writers of a node, and CommitRetry decides about retries. A
-// transaction on a follower outlives the node's process, as a guest's does. One on the leader is the host's own, and has
-// no name.
+// This class replaces the thread of a connection, which blocks in HostWriter, FollowerTip and remote_commit.cc. The
+// decisions are those of the production WriteLock, LeaseState, OpenProposals and CommitRetry. A transaction on a follower
+// outlives the node's process, as a guest's does. One on the leader is the host's own, and has no name.
 #pragma once
 
 #include <functional>
 #include <memory>
 #include <optional>
-#include <set>
 
+#include "tests/sim/sim_lease.h"
 #include "tests/sim/sim_lease_server.h"
 
 namespace dqlite::raft::sim {
-
-struct SimLease {
-  SimLink::Handle link;
-  sharing::Grant grant{};  // without a lease while it is queued
-  Micros granted_at = 0;
-  bool has_begun = false;  // true if the leader's tip was adopted
-  size_t round_size = 0;
-  size_t proposal_count = 0;
-};
 
 // What the writers of one process share while it follows.
 struct SimFollower {
   std::shared_ptr<SimLease> pending;  // for the next holder of the local lock
   SimLink::Handle idle_link;
-  std::set<ProposalId> open;  // the proposals whose COMMIT has not returned
+  vfs::OpenProposals open;
 };
 
 struct SimTransaction {
@@ -37,6 +27,7 @@ struct SimTransaction {
   Kind kind = Kind::kSmall;
   uint64_t step = 1;              // is added to the content; kContents - 1 undoes 1
   Micros think_time = 0;          // for which it is open
+  bool is_active = false;         // true if it runs statements during that time
   Micros timeout = 10 * kSecond;  // of the wait for the lock, and again of the COMMIT
 };
 
@@ -69,11 +60,10 @@ class SimLeaseClient : public vfs::LockOwner, public std::enable_shared_from_thi
   void unlock();
   void request_grant();
   void request_lease();
-  void handle_grant();
   void catch_up();
-  void begin_round();
+  bool adopt_tip();
+  void claim();
   void cancel_lease();
-  void end_lease(const SimLease& lease);
   void run();
 
   // --- the COMMIT ---
@@ -82,7 +72,7 @@ class SimLeaseClient : public vfs::LockOwner, public std::enable_shared_from_thi
   void handle_own_outcome();
   bool send_proposal();
   [[nodiscard]] bool is_committed() const { return waiter_ != nullptr && waiter_->mark.index != 0; }
-  void wait_for_older();
+  bool is_retry_due();
   void retry_proposal();
   void commit_pages();
   void send_pages();
@@ -90,7 +80,6 @@ class SimLeaseClient : public vfs::LockOwner, public std::enable_shared_from_thi
   void handle_outcome();
   void finish_attempt(const vfs::CommitAttempt& attempt);
   void lease_again();
-  void handle_lease_again();
   void finish(Result<Index> outcome);
 
   SimHost& host_;
@@ -104,6 +93,7 @@ class SimLeaseClient : public vfs::LockOwner, public std::enable_shared_from_thi
   SimLeaseServer::Change change_;  // without a transaction before it has run
   std::shared_ptr<SimLease> lease_;
   SimLink::Handle link_;  // of the proposal, or of an attempt
+  Index applied_at_grant_ = 0;
   ProposalId proposal_ = 0;
   std::shared_ptr<vfs::ProposalWaiter> waiter_;
   vfs::CommitRetry retry_;

@@ -44,6 +44,12 @@ void SimLeaseServer::end_sessions(const std::function<bool(const Session&)>& end
   });
 }
 
+void SimLeaseServer::heartbeat(const SimLink::Handle& link) {
+  Session* session = find(link);
+  if (session != nullptr && !session->is_shut_down)
+    session->ends_at = now() + sim_timings().lease_timeout.load();
+}
+
 void SimLeaseServer::release(const SimLink::Handle& link) {
   end_sessions([&link](const Session& session) { return session.link == link; });
 }
@@ -58,8 +64,11 @@ void SimLeaseServer::shut_down(const SimLink::Handle& link) {
 void SimLeaseServer::acquire(const SimLink::Handle& link, const sharing::Acquire& request) {
   if (database_.write_term() == 0 || (request.is_again == 0 && is_in_grace()))
     return link->reply(Result<sharing::Grant>(vfs::leader_changed()));
+  if (find(link) != nullptr) return world_.checker.fail("a link asks for a second lease");
   Session& session = sessions_.emplace_back();
   session.link = link;
+  session.reported_at = now();
+  heartbeat(link);
   session.takes_tip = request.takes_tip != 0 && !is_older_version_;
   vfs::WriteLock& lock = database_.write_lock();
   if (lock.acquire(&session, now(), true)) lock.reserve(&session, Deadline::max());
@@ -73,6 +82,10 @@ void SimLeaseServer::serve_queue() {
   });
   vfs::WriteLock& lock = database_.write_lock();
   for (Session& session : sessions_) {
+    if (session.grant.lease == 0 && now() >= session.reported_at + sim_timings().queue_report) {
+      session.reported_at = now();
+      session.link->report_waiting();
+    }
     if (lock.state(&session) != vfs::LockState::kReserved) continue;
     lock.end_wait(&session);
     const bool sends_tip = session.takes_tip && database_.proposals().fits_grant() && !has_overdue();
@@ -91,7 +104,6 @@ void SimLeaseServer::grant(Session& session) {
     for (const vfs::TipProposal& each : database_.proposals().all())
       grant.proposals.push_back({each.key.name, *each.entry});
   }
-  if (!session.is_shut_down) session.ends_at = now() + sim_timings().lease_timeout.load();
   process_.tell_commit();
   session.link->reply(Result<sharing::Grant>(grant));
 }
@@ -128,7 +140,7 @@ void SimLeaseServer::propose_remote(const SimLink::Handle& link, const Change& c
     return release(link);
   }
   if (++session->proposal_count == 2) world_.counters[Count::kRoundsOfSeveral]++;
-  if (!session->is_shut_down) session->ends_at = now() + sim_timings().lease_timeout.load();
+  heartbeat(link);
 }
 
 void SimLeaseServer::commit(const SimLink::Handle& link, const sharing::Commit& request,

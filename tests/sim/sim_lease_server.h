@@ -30,6 +30,7 @@ class SimLeaseServer {
 
   // --- the messages of a link ---
   void acquire(const SimLink::Handle& link, const sharing::Acquire& request);
+  void heartbeat(const SimLink::Handle& link);
   void release(const SimLink::Handle& link);
   void propose_remote(const SimLink::Handle& link, const Change& change);
   void commit(const SimLink::Handle& link, const sharing::Commit& request, const Change& change);
@@ -52,7 +53,8 @@ class SimLeaseServer {
     SimLink::Handle link;
     bool takes_tip = false;
     sharing::Grant grant;  // without a lease while it is queued
-    Deadline ends_at = Deadline::max();
+    Deadline ends_at;      // unless the client is heard before
+    Deadline reported_at;  // that it is queued
     bool is_shut_down = false;
     size_t proposal_count = 0;
   };

@@ -28,9 +28,13 @@ SimProcess* SimLink::server() const {
   return process != nullptr && process->generation() == server_generation_ ? process : nullptr;
 }
 
+bool SimLink::has_client() const {
+  return client_.is_up() && client_.process()->generation() == client_generation_;
+}
+
 bool SimLink::is_open() const {
-  return !is_closed_ && client_.is_up() && client_.process()->generation() == client_generation_ &&
-         client_.process()->leader_address() == address_ && !(notices_exit_ && server() == nullptr);
+  return !is_closed_ && has_client() && client_.process()->leader_address() == address_ &&
+         !(notices_exit_ && server() == nullptr);
 }
 
 std::optional<Micros> SimLink::delay_in(Direction& direction) {
@@ -45,7 +49,7 @@ std::optional<Micros> SimLink::delay_in(Direction& direction) {
 
 void SimLink::send(std::function<void(SimLeaseServer&, const Handle&)> message) {
   SimProcess* process = server();
-  if (process == nullptr || is_closed_) return;
+  if (process == nullptr || is_closed_ || !has_client()) return;
   if (const std::optional<Micros> delay = delay_in(up_)) {
     process->arrive(*delay, [process, self = shared_from_this(), sent = std::move(message)] {
       sent(process->lease_server(), self);
@@ -54,7 +58,7 @@ void SimLink::send(std::function<void(SimLeaseServer&, const Handle&)> message) 
 }
 
 void SimLink::close() {
-  send([](SimLeaseServer& server, const Handle& link) { server.release(link); });
+  send(&SimLeaseServer::release);
   is_closed_ = true;
 }
 
@@ -70,6 +74,10 @@ void SimLink::reply(const Result<sharing::Grant>& reply) {
 
 void SimLink::reply(const Result<Index>& reply) {
   send_to_client([reply](SimLink& link) { link.outcome = reply; });
+}
+
+void SimLink::report_waiting() {
+  send_to_client([](SimLink& link) { link.has_waiting = true; });
 }
 
 void SimLink::shut_down() {

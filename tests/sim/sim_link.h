@@ -30,9 +30,11 @@ class SimLink : public std::enable_shared_from_this<SimLink> {
   // --- the server ---
   void reply(const Result<sharing::Grant>& reply);
   void reply(const Result<Index>& reply);
+  void report_waiting();
   void shut_down();
 
   // The replies that have arrived at the client.
+  bool has_waiting = false;
   std::optional<Result<sharing::Grant>> grant;
   std::optional<Result<Index>> outcome;
 
@@ -45,6 +47,7 @@ class SimLink : public std::enable_shared_from_this<SimLink> {
   };
 
   [[nodiscard]] SimProcess* server() const;
+  [[nodiscard]] bool has_client() const;
   std::optional<Micros> delay_in(Direction& direction);
   void send_to_client(std::function<void(SimLink&)> message);
 

@@ -299,6 +299,7 @@ void Simulation::begin_transactions(SimHost& first, Random& random) {
     transaction.kind = kind == 0 ? Kind::kRollback : kind <= 2 ? Kind::kLarge : Kind::kSmall;
     transaction.step = 1 + random.below(kContents - 1);
     transaction.think_time = random.below(random.below(10) == 0 ? 300 * kMillisecond : kMillisecond);
+    transaction.is_active = random.below(2) == 0;
     transaction.timeout = random.below(kStillUnderWay);
     transactions_.push_back(SimLeaseClient::begin(*host, transaction));
     if (random.below(3) == 0) host = &any_host(random);

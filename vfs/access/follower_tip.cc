@@ -63,7 +63,7 @@ bool FollowerTip::try_adopt(const sharing::Grant& grant, Deadline deadline) {
 
 bool FollowerTip::can_propose(const CommitPart& part, const sharing::Grant& grant) const {
   const DatabaseCommit& change = part.change;
-  if (grant.lease == 0 || !part.grant.lease->is_in_round() || change.frames.empty() ||
+  if (grant.lease == 0 || part.grant.lease->phase() != LeasePhase::kInRound || change.frames.empty() ||
       change.base.database == 0)
     return false;
   const size_t page_size = change.frames.front().size();
@@ -117,7 +117,7 @@ bool FollowerTip::send(LeaseClient& client, CommitPart& part, const sharing::Gra
                         .is_remote = change.is_remote};
   {
     MutexLock lock(mutex_);
-    open_.insert(sent.id);
+    sent.step = open_.add(sent.id, std::chrono::milliseconds(sent.retry.timeout_ms), Clock::now());
   }
   if (!database_.put_on_tip(change.base.mark, change.frames, mark, databases_.leadership().follow_term(),
                             {sent.id, key, nullptr, sent.waiter})) {
@@ -135,20 +135,9 @@ bool FollowerTip::is_committed(Sent& sent, Deadline deadline) {
   return sent.is_decided && sent.waiter->mark.index != 0;
 }
 
-// Half of the time is for the log. The other half is for the leader's answer, which is the only one if this node
-// cannot apply the entry [G47].
 Status FollowerTip::await_outcome(LeaseClient& client, CommitPart& part, Sent& sent, bool& is_applied) {
-  const std::chrono::milliseconds timeout(sent.retry.timeout_ms);
-  const Deadline deadline = Clock::now() + timeout;
-  const Deadline half = deadline - timeout / 2;
-  while (!is_committed(sent, std::min(half, Clock::now() + client.timings().leader_check)) &&
-         !sent.is_decided && Clock::now() < half && is_open(client.links(), sent.link)) {
-  }
-  while (!is_committed(sent, {}) && Clock::now() < deadline &&
-         !wait_for_older(sent.id, std::min(deadline, Clock::now() + client.timings().leader_check))) {
-  }
-  if (!is_committed(sent, {})) {
-    sent.retry.timeout_ms = milliseconds_until(deadline);
+  if (wait_until_retry(client, sent)) {
+    sent.retry.timeout_ms = milliseconds_until(sent.step.until);
     Status answer = commit_remotely(client, {&part, 1}, sent.retry);
     if (!is_committed(sent, {})) return answer;
   }
@@ -157,17 +146,25 @@ Status FollowerTip::await_outcome(LeaseClient& client, CommitPart& part, Sent& s
   return Status::ok();
 }
 
-// A proposal fits the leader's tip only after those that it depends on, so they are retried in their order.
-bool FollowerTip::wait_for_older(uint64_t id, Deadline deadline) {
-  MutexLock lock(mutex_);
-  while (*open_.begin() != id && forgotten_.wait_until(mutex_, deadline)) {
+// Returns false if the log has committed the proposal meanwhile. The waits are short, because the end of a link wakes nobody.
+bool FollowerTip::wait_until_retry(LeaseClient& client, Sent& sent) {
+  using Action = OpenProposals::Action;
+  const auto next_check = [&] {
+    return std::min(sent.step.until, Clock::now() + client.timings().leader_check);
+  };
+  while (!is_committed(sent, sent.step.action == Action::kAwaitLog ? next_check() : Deadline())) {
+    if (sent.step.action == Action::kRetry) return true;
+    const bool may_be_lost = sent.is_decided || !is_open(client.links(), sent.link);
+    MutexLock lock(mutex_);
+    sent.step = open_.next(sent.id, may_be_lost, Clock::now());
+    if (sent.step.action == Action::kAwaitOlder) forgotten_.wait_until(mutex_, next_check());
   }
-  return *open_.begin() == id;
+  return false;
 }
 
 void FollowerTip::forget(uint64_t id) {
   MutexLock lock(mutex_);
-  open_.erase(id);
+  open_.remove(id);
   forgotten_.notify_all();
 }
 

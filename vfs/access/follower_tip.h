@@ -12,9 +12,9 @@
 #pragma once
 
 #include <optional>
-#include <set>
 
 #include "vfs/access/lease_client.h"
+#include "vfs/access/lease_protocol.h"
 #include "vfs/replica/database_set.h"
 
 namespace dqlite::vfs {
@@ -39,6 +39,7 @@ class FollowerTip {
     std::shared_ptr<ProposalWaiter> waiter{};
     std::weak_ptr<Link> link{};  // which the leader closes if it refuses or loses a proposal
     CommitTerms retry{};
+    OpenProposals::Step step{};
     bool is_decided = false;
   };
 
@@ -47,14 +48,14 @@ class FollowerTip {
   bool send(LeaseClient& client, CommitPart& part, const sharing::Grant& grant, Sent& sent);
   Status await_outcome(LeaseClient& client, CommitPart& part, Sent& sent, bool& is_applied);
   static bool is_committed(Sent& sent, Deadline deadline);
-  bool wait_for_older(uint64_t id, Deadline deadline);
+  bool wait_until_retry(LeaseClient& client, Sent& sent);
   void forget(uint64_t id);
 
   DatabaseSet& databases_;
   Database& database_;
   Mutex mutex_;
   Condition forgotten_;
-  std::set<uint64_t> open_ DQLITE_GUARDED_BY(mutex_);  // ids of the proposals whose COMMIT has not returned
+  OpenProposals open_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::vfs

@@ -23,6 +23,10 @@ Database& database_of(const CommitPart& part) {
   return writer_of(part).database();
 }
 
+bool has_changes(const CommitPart& part) {
+  return !part.change.frames.empty();
+}
+
 void note_unapplied(const std::string& database) {
   try {
     base::queue_log(
@@ -91,7 +95,7 @@ bool HostWriter::catch_up(Lease& lease, uint64_t newest, Deadline deadline) {
   // Writers wait for the entries of this round, two for each proposal, among which may be some of other databases.
   expect_entry(grant->applied + 2 * (grant->proposals.size() + writers) + kOtherEntries);
   if (!follower_tip_.adopt(*grant, deadline)) return false;
-  lease.begin_round(writers);
+  lease.begin_round(*grant, writers);
   return true;
 }
 
@@ -142,7 +146,7 @@ Result<uint64_t> HostWriter::outcome_after_drop(uint64_t name, uint64_t sent_aft
 }
 
 void HostAccess::lease_from(Dialer& leader, Clock::duration idle) {
-  lease_client_ = std::make_unique<LeaseClient>(leader, timings(), timings().leader_check, idle);
+  lease_client_ = std::make_unique<LeaseClient>(leader, timings(), checks(), timings().leader_check, idle);
 }
 
 std::shared_ptr<HostWriter> HostAccess::writer(Database& database) {
@@ -238,6 +242,8 @@ Status HostAccess::commit(std::span<CommitPart> parts, const CommitTerms& terms)
     for (CommitPart& part : parts) part.access->release(part.change.holder);
     return checks().failure();
   }
+  // This may be a ROLLBACK (PendingWrite::finish_lease), and so is not counted.
+  if (std::ranges::none_of(parts, has_changes)) return commit_anywhere(parts, terms);
   const Deadline began = Clock::now();
   Status status = commit_anywhere(parts, terms);
   statistics_.count(status, Clock::now() - began);
@@ -292,7 +298,6 @@ bool HostAccess::find_in_own_log(CommitPart& part, const CommitTerms& terms) {
 // all databases use one link, and could overtake them. If that takes too long, the leader decides.
 Status HostAccess::commit_pages(std::span<CommitPart> parts, const CommitTerms& terms) {
   const Deadline begin = Clock::now();
-  const auto has_changes = [](const CommitPart& part) { return !part.change.frames.empty(); };
   const bool needs_drain = parts.size() > 1 || has_changes(parts[0]);
   CommitTerms rest = terms;
   for (CommitPart& part : parts) {

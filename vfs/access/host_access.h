@@ -18,7 +18,7 @@
 
 namespace dqlite::vfs {
 
-// Counts the COMMITs that go through a node, by their duration and by their failures. Any thread; no lock.
+// Counts the COMMITs with changes that go through a node, by their duration and by their failures. Any thread; no lock.
 class CommitStatistics {
  public:
   // The longest duration in each bucket but the last.
@@ -106,7 +106,7 @@ class HostAccess final : public NodeAccess {
   explicit HostAccess(DatabaseSet& databases) : databases_(databases) {}
 
   // Lets this node write as a follower. `leader` reaches whoever leads, which may be this node by the time
-  // of a COMMIT. `idle`: see Lease::maintain. Called before the first connection.
+  // of a COMMIT. `idle`: see LeaseState. Called before the first connection.
   void lease_from(Dialer& leader, Clock::duration idle);
   // Called by a host that takes over guests. On a follower, their interrupted transactions go first.
   void expect_guests();

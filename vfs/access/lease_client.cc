@@ -9,9 +9,9 @@
 
 namespace dqlite::vfs {
 
-std::shared_ptr<Lease> LeaseClient::make_lease(WriteAccess& access, sharing::Acquire request,
-                                               BlockingWriteLock* local) {
-  auto lease = std::make_shared<Lease>(links_, timings_, access, std::move(request), local);
+std::shared_ptr<Lease> LeaseClient::make_lease(WriteAccess& access, sharing::Acquire request) {
+  auto lease = std::make_shared<Lease>(links_, timings_, access, std::move(request),
+                                       LeaseState(timings_, checks_, idle_));
   leases_.push_back(lease);
   if (const Deadline due = Clock::now() + timings_.lease_check; due < next_check_) {
     next_check_ = due;
@@ -25,14 +25,16 @@ std::shared_ptr<Lease> LeaseClient::pending_lease(WriteAccess& access, int timeo
   MutexLock lock(mutex_);
   std::shared_ptr<Lease>& lease = pending_[&access];
   if (lease == nullptr)
-    lease = make_lease(access, {.timeout_ms = static_cast<uint32_t>(timeout_ms), .takes_tip = 1},
-                       &access.write_lock());
+    lease = make_lease(access, {.timeout_ms = static_cast<uint32_t>(timeout_ms), .takes_tip = 1});
   return lease;
 }
 
 std::shared_ptr<Lease> LeaseClient::lease_for_retry(WriteAccess& access, int timeout_ms) {
   MutexLock lock(mutex_);
-  return make_lease(access, {.timeout_ms = static_cast<uint32_t>(timeout_ms), .is_again = 1}, nullptr);
+  std::shared_ptr<Lease> lease =
+      make_lease(access, {.timeout_ms = static_cast<uint32_t>(timeout_ms), .is_again = 1});
+  lease->claim();
+  return lease;
 }
 
 Result<uint64_t> LeaseClient::next_name() {
@@ -54,8 +56,8 @@ void LeaseClient::claim(const std::shared_ptr<Lease>& lease) {
 // As a parameter, a lease that ends here does so after the mutex is released.
 void LeaseClient::hand_back(WriteAccess& access, std::shared_ptr<Lease> lease,
                             Clock::duration linger) noexcept {
-  if (lease->is_idle()) return;
-  lease->unclaim(access.write_lock(), Clock::now() + linger);
+  if (lease->phase() == LeasePhase::kIdle) return;
+  lease->unclaim(Clock::now() + linger);
   try {
     MutexLock lock(mutex_);
     std::shared_ptr<Lease>& pending = pending_[&access];
@@ -83,7 +85,7 @@ void LeaseClient::maintain(const WriteAccess& access) {
 // Called without the mutex, because the lease may send a message, or end here.
 void LeaseClient::maintain(std::shared_ptr<Lease> lease) noexcept {
   try {
-    if (lease != nullptr) lease->maintain(idle_);
+    if (lease != nullptr) lease->maintain();
   } catch (const std::bad_alloc&) {
     // The next check retries.
   }
@@ -101,7 +103,8 @@ Deadline LeaseClient::step() {
 Deadline LeaseClient::maintain_all() {
   if (leases_.empty()) return Deadline::max();
   std::erase_if(pending_, [](const auto& entry) {
-    return entry.second == nullptr || (entry.second.use_count() == 1 && entry.second->is_idle());
+    return entry.second == nullptr ||
+           (entry.second.use_count() == 1 && entry.second->phase() == LeasePhase::kIdle);
   });
   std::erase_if(leases_, [](const std::weak_ptr<Lease>& lease) { return lease.expired(); });
   const Deadline now = Clock::now();

@@ -20,10 +20,10 @@ namespace dqlite::vfs {
 
 class LeaseClient {
  public:
-  // `peer_check`: see LinkPool. `idle`: see Lease::maintain.
-  LeaseClient(Dialer& dialer, const LockTimings& timings, Clock::duration peer_check,
+  // `peer_check`: see LinkPool. `idle`: see LeaseState.
+  LeaseClient(Dialer& dialer, const LockTimings& timings, Checks& checks, Clock::duration peer_check,
               std::optional<Clock::duration> idle = std::nullopt)
-      : timings_(timings), links_(dialer, timings, peer_check), idle_(idle) {}
+      : timings_(timings), checks_(checks), links_(dialer, timings, peer_check), idle_(idle) {}
 
   [[nodiscard]] const LockTimings& timings() const { return timings_; }
   [[nodiscard]] LinkPool& links() { return links_; }
@@ -45,13 +45,13 @@ class LeaseClient {
   Result<uint64_t> next_name();
 
  private:
-  std::shared_ptr<Lease> make_lease(WriteAccess& access, sharing::Acquire request, BlockingWriteLock* local)
-      DQLITE_REQUIRES(mutex_);
-  void maintain(std::shared_ptr<Lease> lease) noexcept;
+  std::shared_ptr<Lease> make_lease(WriteAccess& access, sharing::Acquire request) DQLITE_REQUIRES(mutex_);
+  static void maintain(std::shared_ptr<Lease> lease) noexcept;
   Deadline step();
   Deadline maintain_all() DQLITE_REQUIRES(mutex_);
 
   const LockTimings& timings_;
+  Checks& checks_;
   LinkPool links_;
   const std::optional<Clock::duration> idle_;
   Mutex mutex_;

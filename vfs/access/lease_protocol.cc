@@ -53,6 +53,22 @@ Status CommitRetry::give_up(const std::string& reason) const {
               "); before you retry, check inside BEGIN IMMEDIATE whether it was committed"};
 }
 
+// Half of the time is for the log. The other half is for the leader's answer, which is the only one if this node
+// cannot apply the entry [G47].
+OpenProposals::Step OpenProposals::add(uint64_t id, Clock::duration timeout, Deadline now) {
+  const Open& open = open_[id] = {now + timeout / 2, now + timeout};
+  return {Action::kAwaitLog, open.awaits_log_until};
+}
+
+// A proposal fits the leader's tip only after those that it depends on, so they are retried in their order.
+OpenProposals::Step OpenProposals::next(uint64_t id, bool may_be_lost, Deadline now) {
+  Open& open = open_.at(id);
+  if (may_be_lost) open.awaits_log_until = Deadline::min();
+  if (now < open.awaits_log_until) return {Action::kAwaitLog, open.awaits_log_until};
+  const bool is_oldest = open_.begin()->first == id;
+  return {is_oldest || now >= open.deadline ? Action::kRetry : Action::kAwaitOlder, open.deadline};
+}
+
 Result<uint64_t> admit_commit(const codec::sharing::Commit& request,
                               std::span<const LeasedDatabase> databases, Outcomes& outcomes,
                               uint64_t write_term, bool is_in_failover_grace) {

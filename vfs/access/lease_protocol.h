@@ -4,15 +4,17 @@
 // exclusive, so the old lease has ended by then, and the leader can look the name up (vfs/commit/outcomes.h).
 // Leases give liveness only. Safety comes from the name, the term and the checksum of the base [G12, G46, G48].
 //
-// Both sides are pure: they do no I/O and read no clock. remote_commit.cc and vfs/sharing/lease_session.cc run them
-// over links, and the simulator runs them over its network.
+// Both sides are pure: they do no I/O and read no clock. remote_commit.cc, follower_tip.cc and
+// vfs/sharing/lease_session.cc run them over links, and the simulator runs them over its network.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 
+#include "codec/base/clock.h"
 #include "codec/sharing.h"
 #include "vfs/commit/outcomes.h"
 
@@ -62,6 +64,35 @@ class CommitRetry {
 
   Sent earlier_;  // without the present attempt
   Sent sent_;
+};
+
+// The proposals of one database that a follower has sent, and whose COMMITs have not returned. It decides what each
+// COMMIT does while the Raft log has not committed its proposal.
+class OpenProposals {
+ public:
+  enum class Action : uint8_t {
+    kAwaitLog,
+    kAwaitOlder,  // wait until another proposal is removed
+    kRetry,       // ask the leader, with a CommitRetry
+  };
+  struct Step {
+    Action action = Action::kAwaitLog;
+    Deadline until{};  // the end of the wait, or of the retries
+  };
+
+  // Returns the first step. The IDs rise in the order of the tip.
+  Step add(uint64_t id, Clock::duration timeout, Deadline now);
+  // `may_be_lost`: true if the proposal was discarded here, or if its link has ended.
+  Step next(uint64_t id, bool may_be_lost, Deadline now);
+  void remove(uint64_t id) { open_.erase(id); }
+
+ private:
+  struct Open {
+    Deadline awaits_log_until;
+    Deadline deadline;
+  };
+
+  std::map<uint64_t, Open> open_;
 };
 
 // --- the leader ---

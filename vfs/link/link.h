@@ -27,6 +27,7 @@ class Link : public std::enable_shared_from_this<Link> {
 
   // Keeps a message for the next `flush`.
   void queue(const auto& message) { sharing::append_frame(output_, message); }
+  [[nodiscard]] bool has_output() const { return !output_.empty(); }
   // Sends what is queued. After a failure the last message has not arrived, and never will.
   Status flush(Deadline deadline, std::span<const int> descriptors = {});
   Status send(const auto& message, Deadline deadline) {

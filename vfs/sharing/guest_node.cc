@@ -40,7 +40,7 @@ GuestNode::GuestNode(Files& files, NodePaths paths, Dialer& host, const LockTimi
       paths_(std::move(paths)),
       host_(host),
       timings_(timings),
-      lease_client_(host, timings, timings.heartbeat) {}
+      lease_client_(host, timings, checks_, timings.heartbeat) {}
 
 GuestNode::~GuestNode() = default;
 

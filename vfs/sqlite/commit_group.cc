@@ -106,6 +106,8 @@ int CommitGroup::commit() {
   for (PendingWrite* write : all_) {
     if (is_member(write)) (write->is_sealed() ? changed : unchanged).push_back(write);
   }
+  // Otherwise the next writer of that database would wait for this commit.
+  if (own_.is_idle()) own_.drop_lease();
   std::vector<CommitPart> parts;
   Status status = prepare(changed);
   if (status) {
@@ -166,7 +168,7 @@ Status CommitGroup::propose(std::span<CommitPart> parts, const TransactionName& 
 
 int CommitGroup::confirm_leadership() {
   CommitPart part = own_.part_with({});
-  Status status = node().commit({&part, 1}, {timeout_ms_});
+  Status status = own_.is_confirmed() ? Status::ok() : node().commit({&part, 1}, {timeout_ms_});
   if (status && !own_.view().wait_until_committed()) {
     status = {Code::kNotCommitted, "an earlier transaction that it depends on was not committed"};
   }

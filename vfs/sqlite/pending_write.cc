@@ -1,6 +1,7 @@
 #include "vfs/sqlite/pending_write.h"
 
 #include <memory>
+#include <new>
 #include <utility>
 
 #include "codec/base/mutex.h"
@@ -203,14 +204,31 @@ void PendingWrite::abandon() {
   transaction_.early_mark.reset();
   change_phase(Phase::kNone);
   if (transaction_.has_conflict) {
+    drop_lease();
     lock_.queue_next_transaction();
   } else {
     lock_.release();
   }
-  // A lease is kept for a moment, because a COMMIT without changes is confirmed under it.
-  if (transaction_.grant.lease != nullptr) transaction_.grant.lease->finish();
+  if (transaction_.grant.lease != nullptr) finish_lease();
   // The application acts on what the transaction has read, or on an error that it caused [B15, V-A4].
   view_.wait_until_committed();
+}
+
+// SQLite has not said yet whether this is a ROLLBACK, or a COMMIT without changes, which is confirmed under the lease. So the
+// lease is kept for a moment. But other writers must not wait while this one waits for a proposal that it has read. The
+// confirmation, which releases the lease, then comes first. If it fails, a COMMIT retries it.
+void PendingWrite::finish_lease() {
+  const std::shared_ptr<Lease> lease = transaction_.grant.lease;
+  lease->finish();
+  try {
+    if (view_.wait_until_committed(0) || lease->grant().lease == 0) return;
+    CommitPart part = part_with({});
+    const auto timeout_ms = access_.node->timings().lease_linger / std::chrono::milliseconds(1);
+    transaction_.is_confirmed = access_.node->commit({&part, 1}, {static_cast<int>(timeout_ms)}).is_ok();
+  } catch (const std::bad_alloc&) {
+    // A ROLLBACK must not fail.
+  }
+  transaction_.grant.lease = lease;
 }
 
 // --- for CommitGroup ---

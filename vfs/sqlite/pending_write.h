@@ -80,6 +80,8 @@ class PendingWrite {
   // True if SQLite has had WRITE since its last COMMIT_PHASETWO, in this snapshot.
   [[nodiscard]] bool was_locked() const { return transaction_.was_locked; }
   [[nodiscard]] bool is_committed_early() const { return transaction_.early_mark.has_value(); }
+  // True if the transaction has no changes, and the leader has confirmed its leadership under its lease.
+  [[nodiscard]] bool is_confirmed() const { return transaction_.is_confirmed; }
   [[nodiscard]] const DatabaseAccess& database() const { return access_; }
   [[nodiscard]] const WalView& view() const { return view_; }
   [[nodiscard]] const std::vector<PageImage>& frames() const { return frames_.frames(); }
@@ -141,6 +143,7 @@ class PendingWrite {
     std::optional<DatabaseView> tip{};
     bool was_locked = false;
     bool has_conflict = false;
+    bool is_confirmed = false;
     FrameHeader open_header{};
     uint32_t page_count = 0;     // size of the database in the commit frame; 0 if there was no such frame
     size_t proposed_frames = 0;  // that were moved to the CommitPart
@@ -154,6 +157,7 @@ class PendingWrite {
   void unwatch();
   void committed(const CommitMark& mark);
   void abandon();
+  void finish_lease();
   [[nodiscard]] Status check_plain(ByteView page1) const;
   int result_of_write(const Status& status);
 

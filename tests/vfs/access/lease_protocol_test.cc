@@ -125,3 +125,32 @@ TEST(CommitAdmission, only_a_refusal_by_a_deposed_leader_is_retried) {
   CHECK_TRUE(reply_to_commit(unknown, false, true).code() == Code::kBusy);
   CHECK_TRUE(reply_to_commit(Status::ok(), false, true).is_ok());
 }
+
+TEST_GROUP(OpenProposals) {
+  using Action = OpenProposals::Action;
+  OpenProposals open;
+
+  void setup() override {
+    for (const uint64_t id : {1U, 2U}) open.add(id, std::chrono::seconds(10), Deadline());
+  }
+  Action at(int second, uint64_t id, bool may_be_lost = false) {
+    return open.next(id, may_be_lost, Deadline() + std::chrono::seconds(second)).action;
+  }
+};
+
+TEST(OpenProposals, G47_the_log_has_half_of_the_timeout) {
+  CHECK_TRUE(at(4, 1) == Action::kAwaitLog);
+  CHECK_TRUE(at(5, 1) == Action::kRetry);
+}
+
+TEST(OpenProposals, lost_proposals_are_retried_at_once_and_in_order) {
+  CHECK_TRUE(at(0, 2, true) == Action::kAwaitOlder);
+  CHECK_TRUE(at(0, 1, true) == Action::kRetry);
+  open.remove(1);
+  CHECK_TRUE(at(0, 2) == Action::kRetry);
+}
+
+TEST(OpenProposals, the_wait_for_an_older_proposal_ends_with_the_timeout) {
+  CHECK_TRUE(at(9, 2) == Action::kAwaitOlder);
+  CHECK_TRUE(at(10, 2) == Action::kRetry);
+}

@@ -17,13 +17,15 @@ LONGS_EQUAL(commits, follower.route.count(Kind::kCommit));
 writer(2).sql.check_integrity();
 }
 
-// The second of three writers reads the proposal of the first, and ends without a change.
+// The second of three writers reads the proposal of the first, and ends without a change. The third does not wait with it.
 void check_waits_for_what_it_read(const std::string& ending, int code) {
+  cluster.timings->lease_linger = kLongTime;
   host.replicator().pause();
   begin_round({"INSERT INTO t VALUES(21, 1, 0);", "BEGIN IMMEDIATE", append_digit(3)});
   LONGS_EQUAL(SQLITE_OK, writer(1).code.get());
   LONGS_EQUAL(21, writer(1).sql.number(kSumOfAll));
   writer(1).start(ending);
+  eventually([&] { return proposals_on(host) == 2; });
   const bool has_waited = writer(1).keeps_waiting();
   host.replicator().resume();
   CHECK_TRUE(has_waited);
@@ -91,6 +93,19 @@ TEST(FollowerRound, pages_do_not_overtake_a_proposal_on_another_link_W14) {
   CHECK_TRUE(has_waited);
   check_codes({SQLITE_OK});
   LONGS_EQUAL(112, counter_on(host));
+}
+
+TEST(FollowerRound, a_database_that_was_only_locked_is_released_before_the_commit_of_another) {
+  cluster.timings->lease_linger = kLongTime;
+  writer(0).sql.attach("second");
+  writer(0).sql.fill("second.s", 1);
+  writer(0).sql.run("BEGIN IMMEDIATE; UPDATE s SET v = 2");
+  host.replicator().pause();
+  writer(0).start("COMMIT");
+  rival.start(append_digit(9));
+  eventually([&] { return proposals_on(host) == 1; });
+  host.replicator().resume();
+  LONGS_EQUAL(SQLITE_OK, writer(0).code.get() | rival.code.get());
 }
 
 TEST(FollowerRound, A7_a_commit_without_changes_waits_for_what_it_read_and_for_the_leader_W14) {
