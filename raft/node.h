@@ -301,7 +301,11 @@ class Node {
   [[nodiscard]] virtual NodeState node_state() const = 0;  // cheap: one atomic load
   [[nodiscard]] virtual Term leader_term() const = 0;      // cheap; 0: no leader is known
   [[nodiscard]] virtual Index durable_index() const = 0;   // cheap; min(durable, committed)
+  // Waits for the loop, which may be syncing the Raft log. A writer must not call this while it holds a write lock, unless it
+  // is about to fail.
   [[nodiscard]] virtual NodeStatus status() const = 0;
+  // Never waits. The loop refreshes this status with each tick, and when the leader or the node's state has changed.
+  [[nodiscard]] virtual NodeStatus recent_status() const = 0;
 
   // Closes every descriptor in a forked child, where nothing else works afterwards.
   virtual void close_after_fork() = 0;

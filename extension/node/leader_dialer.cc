@@ -29,6 +29,15 @@ Result<LeaseSocket> connect_for_leases(const std::string& address,
   }
 }
 
+Status check_grants_leases(const raft::NodeStatus& status) {
+  for (const raft::MemberStatus& member : status.members) {
+    if (!member.is_leader || member.grants_leases.value_or(true)) continue;
+    return {Code::kNotLeader, "this node is not the leader; write on the leader, " + status.leader_address +
+                                  " (its version does not accept writes from other nodes)"};
+  }
+  return Status::ok();
+}
+
 }  // namespace
 
 bool is_lease_client(ByteView first_bytes) {
@@ -49,22 +58,18 @@ void tune_for_leases(int socket) {
 LeaderDialer::LeaderDialer(raft::Node& node, raft::tls::Security security)
     : node_(node), security_(std::move(security)) {}
 
+// A refusal is confirmed by the loop, because the leader may just have been upgraded.
 Status LeaderDialer::obstacle() {
-  const raft::NodeStatus status = node_.status();
-  for (const raft::MemberStatus& member : status.members) {
-    if (!member.is_leader || member.grants_leases.value_or(true)) continue;
-    return {Code::kNotLeader, "this node is not the leader; write on the leader, " + status.leader_address +
-                                  " (its version does not accept writes from other nodes)"};
-  }
-  return Status::ok();
+  return check_grants_leases(node_.recent_status()) ? Status::ok() : check_grants_leases(node_.status());
 }
 
 Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
   const uint64_t term = peer();
-  const raft::NodeStatus status = node_.status();
+  const raft::NodeStatus status = node_.recent_status();
   if (status.node_state == raft::NodeState::kStopped || status.node_state == raft::NodeState::kPoisoned)
     return Status(Code::kPoisoned, "this node has stopped");
-  if (term == 0 || status.leader_address.empty()) return Status(Code::kNoQuorum, silence());
+  if (term == 0 || status.term != term || status.leader_address.empty())
+    return Status(Code::kNoQuorum, silence());
   const Deadline until = std::min(deadline, Clock::now() + kLeaderCheckInterval);
   if (!mutex_.try_lock_until(until)) return Status(Code::kTimeout, silence());
   const MutexLock lock(mutex_, std::adopt_lock);
@@ -84,7 +89,7 @@ Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
 }
 
 std::string LeaderDialer::silence() {
-  const std::string leader = node_.status().leader_address;
+  const std::string leader = node_.recent_status().leader_address;
   return leader.empty() ? vfs::kNoLeader : "the leader, " + leader + ", is not responding";
 }
 

@@ -1,7 +1,8 @@
 // Connects a follower to the leader, from which it leases the write lock.
 //
 // The caller may be inside a lock call of SQLite, and a name server or a lost packet may take seconds. So a
-// thread, `dqlite-dial`, connects, and the next call finds what it got. Any thread.
+// thread, `dqlite-dial`, connects, and the next call finds what it got. The caller also holds the write lock, so only a
+// refusal waits for the Raft loop. Any thread.
 #pragma once
 
 #include <future>

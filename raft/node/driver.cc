@@ -174,15 +174,16 @@ void Driver::on_soon() {
 void Driver::on_iteration_end() {
   if (is_ended()) return;
   const NodeId leader_before = parts_.shared.leader.load();
+  const Term term_before = parts_.shared.leader_term.load();
   const NodeState before = parts_.shared.node_state.load();
   if (member_) member_->iterate();
   if (is_ended()) return;
   if (recovery_) recovery_->maybe_finish();
   // Whoever sees a change of the voters applied must find it in the status, too.
   const size_t voters = member_ ? member_->core().configuration().voter_count() : 0;
-  const bool changed = std::exchange(voters_in_details_, voters) != voters ||
-                       parts_.shared.leader.load() != leader_before ||
-                       parts_.shared.node_state.load() != before;
+  const bool changed =
+      std::exchange(voters_in_details_, voters) != voters || parts_.shared.leader.load() != leader_before ||
+      parts_.shared.leader_term.load() != term_before || parts_.shared.node_state.load() != before;
   if (changed || details_are_stale_) refresh_details();
 }
 

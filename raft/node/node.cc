@@ -171,6 +171,7 @@ class RealNode final : public Node {
   [[nodiscard]] Term leader_term() const override { return shared_.leader_term.load(); }
   [[nodiscard]] Index durable_index() const override { return shared_.durable.load(); }
   [[nodiscard]] NodeStatus status() const override;
+  [[nodiscard]] NodeStatus recent_status() const override;
   void close_after_fork() override;
 
  private:
@@ -540,6 +541,10 @@ NodeStatus RealNode::status() const {
     refreshed->complete(true);
   });
   if (posted) (void)refreshed->wait(Clock::now() + kStatusTimeout);
+  return recent_status();
+}
+
+NodeStatus RealNode::recent_status() const {
   NodeStatus status = shared_.details();
   status.listening_on = listening_on_;
   status.is_on_network = is_on_network_;
