@@ -35,7 +35,7 @@ bool coin(uint64_t& random) {
 void overwrite(Bytes& content, uint64_t offset, ByteView bytes) {
   if (bytes.empty()) return;
   if (content.size() < offset + bytes.size()) content.resize(offset + bytes.size());
-  std::ranges::copy(bytes, content.begin() + static_cast<ptrdiff_t>(offset));
+  std::copy(bytes.begin(), bytes.end(), content.begin() + static_cast<ptrdiff_t>(offset));
 }
 
 Status missing(const std::string& path) {
