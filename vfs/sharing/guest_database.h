@@ -50,6 +50,7 @@ class GuestDatabase final : public WriteAccess {
   Status wait(sharing::Wait::What what, Deadline deadline);
   // True if the host frees its side of a mapping that has ended.
   [[nodiscard]] bool can_release() { return newest()->published().takes_release; }
+  [[nodiscard]] bool is_cheap() { return newest()->published().is_cheap; }
   void teach(WritePredictor& other);
   void stop_guarding();
   // Frees all memory. Called when no connection is left, and none can come.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/address_space.h"
 #include "vfs/access/remote_commit.h"
 #include "vfs/sharing/guest_database.h"
 #include "vfs/sharing/shared_state.h"
@@ -18,17 +19,20 @@ Status guest_is_stopped() {
 }  // namespace
 
 void RecentDatabases::add(const std::shared_ptr<GuestDatabase>& database, Deadline now) {
-  std::erase_if(entries_, [&](const Entry& entry) { return entry.database == database; });
+  const bool is_new =
+      std::erase_if(entries_, [&](const Entry& entry) { return entry.database == database; }) == 0;
   entries_.push_back({database, now});
-  if (entries_.size() > kMostDatabases) trim(now);
+  if (is_new && entries_.size() > kAlwaysKept) trim(now);
 }
 
 // A host of an older version keeps each mapping as long as the guest lives, so another one of the same database would
 // only add to its memory.
 void RecentDatabases::trim(Deadline now) {
   size_t left = entries_.size();
+  const bool has_room = !base::address_space_limit();
   for (auto entry = entries_.begin(); entry != entries_.end(); left--) {
-    const bool is_due = left > kMostDatabases || now >= entry->opened_at + kExpiry;
+    const bool may_stay = left <= kAlwaysKept || (has_room && entry->database->is_cheap());
+    const bool is_due = !may_stay || now >= entry->opened_at + kExpiry;
     const bool goes = entry->database->is_dropped() || (is_due && entry->database->can_release());
     entry = goes ? entries_.erase(entry) : entry + 1;
   }

@@ -26,7 +26,8 @@ class ReadLink;
 // mapping costs more than the rest of such a request. The caller serializes all calls.
 class RecentDatabases {
  public:
-  static constexpr size_t kMostDatabases = 8;
+  // Further databases are kept only while the host calls them cheap, and the address space is not limited.
+  static constexpr size_t kAlwaysKept = 8;
   static constexpr std::chrono::seconds kExpiry{5};
 
   void add(const std::shared_ptr<GuestDatabase>& database, Deadline now);

@@ -1,5 +1,8 @@
 #include "vfs/sharing/publisher.h"
 
+#include <fcntl.h>
+#include <sys/resource.h>
+
 #include <algorithm>
 #include <cstring>
 #include <new>
@@ -12,6 +15,24 @@ namespace {
 // Room for pages that the file may gain. Those beyond it are read by message.
 constexpr size_t kFileGrowth = 1 << 20;
 constexpr size_t kFileGrowthUnderLimit = 1 << 16;
+
+// Limits of what this process spends on databases that guests keep mapped for later (RecentDatabases). Each guest of each
+// database takes one of the 65,530 mappings that Linux allows by default.
+constexpr size_t kMostCheapPublishers = 1024;
+constexpr size_t kMostCheapGuests = 16384;
+constexpr size_t kMostCheapRingBytes = 512 << 20;
+std::atomic<size_t> publishers_of_process{0};
+std::atomic<size_t> guests_of_process{0};
+
+// Each publisher takes a descriptor and address space. Memory that is not sealed is a file, and takes disk space, too.
+size_t most_cheap_publishers(const HeldDescriptor& memory) {
+  const int seals = ::fcntl(memory.number(), F_GET_SEALS);
+  rlimit descriptors{};
+  if (seals < 0 || (seals & F_SEAL_SHRINK) == 0 || base::address_space_limit() ||
+      ::getrlimit(RLIMIT_NOFILE, &descriptors) != 0)
+    return 0;
+  return std::min<size_t>(descriptors.rlim_cur / 8, kMostCheapPublishers);
+}
 
 // Returns nothing if the frames are gone; for kFrame, an image of page 0.
 std::optional<PageImage> find_frame(Database& database, const sharing::Read& request) {
@@ -61,7 +82,21 @@ Publisher::Publisher(Database& database, HeldDescriptor descriptor, SharedMemory
     : database_(database),
       descriptor_(std::move(descriptor)),
       memory_(std::move(memory)),
-      published_(memory_.as<Published>()) {}
+      published_(memory_.as<Published>()),
+      most_cheap_(most_cheap_publishers(descriptor_)) {
+  publishers_of_process++;
+}
+
+Publisher::~Publisher() {
+  publishers_of_process--;
+  guests_of_process -= guests_.size();
+}
+
+void Publisher::publish_cost() {
+  const size_t count = publishers_of_process;
+  published_.is_cheap = count <= most_cheap_ && guests_of_process <= kMostCheapGuests &&
+                        count * ring_bytes_ <= kMostCheapRingBytes;
+}
 
 // A checkpoint that runs meanwhile does no harm. Every snapshot of a guest is at or above its target, and so
 // has a frame for each page that it writes.
@@ -128,7 +163,9 @@ void Publisher::add_frames(const MemoryWal& wal) {
     published_.page_numbers[sequence % Published::kFrames].store(frame.number, std::memory_order_relaxed);
     published_.has_content[sequence % Published::kFrames].store(fits, std::memory_order_relaxed);
     if (fits) std::memcpy(published_.ring_page(sequence, state_.page_size), page->data(), page->size());
+    if (fits && ring_bytes_ < Published::kFrameBytes) ring_bytes_ += page->size();
   }
+  publish_cost();
 }
 
 bool Publisher::changed(const MemoryWal& wal, const PinnedVersion& file, bool is_served) noexcept {
@@ -167,12 +204,14 @@ void Publisher::retire() noexcept {
 void Publisher::add_guest(const void* key, std::string who, SharedMemory slots) {
   MutexLock lock(mutex_);
   guests_.push_back({key, std::move(who), std::move(slots)});
+  guests_of_process++;
+  publish_cost();
 }
 
 void Publisher::remove_guest(const void* key) {
   {
     MutexLock lock(mutex_);
-    guests_.remove_if([key](const Guest& guest) { return guest.key == key; });
+    guests_of_process -= guests_.remove_if([key](const Guest& guest) { return guest.key == key; });
   }
   database_.release_unread();
 }

@@ -23,6 +23,7 @@ class Publisher final : public DatabaseObserver {
  public:
   static Result<std::shared_ptr<Publisher>> start(Database& database, const std::string& node_directory);
   Publisher(Database& database, HeldDescriptor descriptor, SharedMemory memory);
+  ~Publisher() override;
 
   [[nodiscard]] Database& database() { return database_; }
   [[nodiscard]] int descriptor() const { return descriptor_.number(); }
@@ -54,6 +55,7 @@ class Publisher final : public DatabaseObserver {
   };
 
   void add_version(const PinnedVersion& file);
+  void publish_cost();
   void add_frames(const MemoryWal& wal);
   void note_file_page(uint32_t page_number, uint64_t written_at) DQLITE_REQUIRES(file_mutex_);
   template <typename Visit>
@@ -67,7 +69,9 @@ class Publisher final : public DatabaseObserver {
   // The next two are guarded by the database's mutex.
   PublishedState state_;
   const FileVersion* file_ = nullptr;
-  Mutex file_mutex_;  // also guards changes of the PublishedFilePages
+  const size_t most_cheap_;            // with more publishers in the process, this one is not cheap
+  std::atomic<size_t> ring_bytes_{0};  // of the memory that the ring has taken
+  Mutex file_mutex_;                   // also guards changes of the PublishedFilePages
   uint32_t file_page_count_ DQLITE_GUARDED_BY(file_mutex_) = 0;
   Mutex mutex_;
   std::list<Guest> guests_ DQLITE_GUARDED_BY(mutex_);

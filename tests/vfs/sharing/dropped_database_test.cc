@@ -1,6 +1,9 @@
 // What guests and followers see of a drop. The new database has the same content as the old one, and so its checksum.
+#include <sys/resource.h>
+
 #include "codec/command.h"
 #include "tests/vfs/sharing/machines.h"
+#include "vfs/sharing/guest_database.h"
 
 namespace dqlite::vfs::test {
 
@@ -203,6 +206,31 @@ TEST(GuestLifetime, a_mapping_is_kept_for_a_moment_after_its_last_connection) {
   CHECK_TRUE(guest.node.knows("app.db"));
   Session(host).run(kRaise);
   LONGS_EQUAL(2, Session(guest).number(kCounter));
+}
+
+TEST(GuestLifetime, many_mappings_are_kept_unless_the_host_is_short_of_descriptors) {
+  // Returns how many of 40 databases stay mapped. The time does not pass, so none expires.
+  const auto count_kept = [&](const std::string& prefix) {
+    RecentDatabases recent;
+    std::vector<std::weak_ptr<GuestDatabase>> databases;
+    for (int i = 0; i < 40; i++) {
+      const std::string name = prefix + std::to_string(i);
+      Session(host, "", name).fill("t", 1);
+      const auto database =
+          std::make_shared<GuestDatabase>(guest.node, name, *guest.node.map(name, 0, far_deadline()));
+      recent.add(database, Deadline());
+      databases.push_back(database);
+    }
+    return std::ranges::count_if(databases, [](const auto& each) { return !each.expired(); });
+  };
+  rlimit usual{};
+  ::getrlimit(RLIMIT_NOFILE, &usual);
+  const rlimit few{200, usual.rlim_max};
+  ::setrlimit(RLIMIT_NOFILE, &few);
+  const auto kept = static_cast<size_t>(count_kept("few"));
+  ::setrlimit(RLIMIT_NOFILE, &usual);
+  CHECK_TRUE(kept >= RecentDatabases::kAlwaysKept && kept <= 200 / 8 + RecentDatabases::kAlwaysKept);
+  LONGS_EQUAL(40, count_kept("usual"));
 }
 
 TEST(GuestLifetime, the_memory_stays_while_another_guest_maps_it) {
