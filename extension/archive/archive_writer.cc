@@ -200,7 +200,10 @@ Status ArchiveWriter::copy_log(const std::optional<ArchiveMonitor::Request>& req
     DQLITE_TRY(branch_.follow());
     is_due = is_overdue();
   }
-  return is_due ? branch_.write_pieces(branch_.facts().applied) : Status::ok();
+  if (is_due) DQLITE_TRY(branch_.write_pieces(branch_.facts().applied));
+  // The answer to a check must not precede the warning of a fork that these pieces have made.
+  return request && request->checks_store && branch_.inspection().is_outdated ? branch_.inspect()
+                                                                              : Status::ok();
 }
 
 }  // namespace dqlite::extension::archive

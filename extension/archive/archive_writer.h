@@ -1,7 +1,7 @@
 // Decides when a member writes pieces and bases. Members exchange no message about this, and keep no file.
 //
-// Every member inspects the store (branch_writer.h) at its start and after a failure; a leader also when its term
-// begins, after each hour with writes, and daily.
+// Every member inspects the store (branch_writer.h) at its start, after a failure, and after a piece that may have made
+// a fork; a leader also when its term begins, after each hour with writes, and daily.
 //
 // The leader writes a piece each `every`, or when one is full, and each base that is due. A follower replaces a leader
 // that does not: it writes what is still missing after a delay that depends on its rank. Two writers do no harm.

@@ -321,6 +321,7 @@ Status BranchWriter::write_pieces(raft::Index end) {
       add_piece(*piece);
       piece_at_ = facts_.time;
       appended_at_piece_ = facts_.appended_bytes;
+      if (links_.may_diverge()) require_inspection();
     }
     publish();
   }

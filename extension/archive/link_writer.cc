@@ -22,7 +22,7 @@ std::string short_id(const raft::ClusterId& cluster) {
 }  // namespace
 
 void LinkWriter::forget() {
-  has_origin_ = expects_rivals_ = has_rivals_ = false;
+  has_origin_ = expects_rivals_ = may_diverge_ = has_rivals_ = false;
   baseless_origin_.reset();
   others_.clear();
   displaced_since_.reset();
@@ -51,10 +51,9 @@ Status LinkWriter::inspect(ObjectStore& objects, const Lineage& lineage, const s
                        tip->fate == Tip::Fate::kEnd ? std::nullopt : std::optional(tip->branch.last_time())});
   }
   has_rivals_ = !rivals.empty();
-  // If the store's branch goes on differently, the next piece makes that branch a rival.
-  expects_rivals_ =
-      facts_.descent.origin || !line || has_rivals_ ||
+  may_diverge_ =
       std::ranges::any_of(tips, [&](const Tip* tip) { return is_own(tip) && tip->position() != own; });
+  expects_rivals_ = facts_.descent.origin || !line || has_rivals_ || may_diverge_;
 
   const Result<bool> displaced = line && has_rivals_ ? is_displaced(objects, lineage, *line, rivals) : false;
   DQLITE_TRY(displaced);

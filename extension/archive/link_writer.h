@@ -29,6 +29,8 @@ class LinkWriter {
   Status inspect(ObjectStore& objects, const Lineage& lineage, const std::optional<Line>& line);
   // True if a successor or a predecessor may have appeared or gone since the last inspection.
   [[nodiscard]] bool is_inspection_due() const;
+  // True if the branch in the store went on after the node's tip. If it differs, the next piece makes it a rival.
+  [[nodiscard]] bool may_diverge() const { return may_diverge_; }
   [[nodiscard]] const std::string& warning() const { return warning_; }
 
   // True if the cluster has started from the archive, and the store does not know that yet.
@@ -68,6 +70,7 @@ class LinkWriter {
   std::optional<Object> baseless_origin_;  // the link to the parent, while the cluster has no base of its own
   bool has_origin_ = false;
   bool expects_rivals_ = false;
+  bool may_diverge_ = false;
   bool has_rivals_ = false;
   std::vector<Other> others_;
   std::optional<Deadline> displaced_since_;

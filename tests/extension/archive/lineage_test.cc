@@ -223,6 +223,23 @@ TEST(ArchiveLineage, a_directory_that_was_set_back_is_a_fork_only_if_it_writes) 
   CHECK_IS("right", latest(set_back));
 }
 
+TEST(ArchiveLineage, a_check_warns_of_the_fork_that_its_own_piece_has_made) {
+  ModelCluster set_back(world(), first->log, 1);
+  commit(*first);
+  set_back.elect(0, 7);
+  set_back.write();
+  CHECK_SUCCEEDS(set_back.leader().archive_now());
+  CHECK_HAS("another copy of this cluster", set_back.leader().warnings());
+}
+
+TEST(ArchiveLineage, a_directory_that_was_set_back_warns_in_the_step_after_its_first_piece) {
+  ModelCluster set_back(world(), first->log, 1);
+  commit(*first);
+  set_back.elect(0, 7);
+  set_back.run(2s);
+  CHECK_HAS("another copy of this cluster", set_back.leader().warnings());
+}
+
 TEST(ArchiveLineage, a_cluster_that_replaces_another_closes_it_until_an_operator_names_it) {
   ModelCluster fresh(
       world(),
