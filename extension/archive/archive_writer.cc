@@ -113,9 +113,13 @@ Status BaseSchedule::finish_drill() {
   DQLITE_TRY_VALUE(const Drill::Outcome outcome, drill_.get());
   interrupted_drills_ = 0;
   retry_.reset();
+  if (tasks_.front() == Task::kDeletion) {
+    branch_.note_deletion(outcome);
+  } else {
+    branch_.note_drill(outcome);
+  }
   tasks_.pop_front();
   if (outcome.has_failed) tasks_ = {Task::kRepair};
-  branch_.note_drill(outcome);
   return Status::ok();
 }
 

@@ -433,4 +433,9 @@ void BranchWriter::note_drill(const Drill::Outcome& outcome) {
   if (outcome.problem.empty()) base::log_event(base::Level::kInfo, "drill passed");
 }
 
+void BranchWriter::note_deletion(const Drill::Outcome& outcome) {
+  require_inspection();
+  if (status_.drill_problem.empty()) status_.drill_problem = outcome.problem;
+}
+
 }  // namespace dqlite::extension::archive

@@ -92,6 +92,8 @@ class BranchWriter {
   // Returns a drill of the present tip, which counts as the newest drill from now on unless it `follows_start`.
   Drill prepare_drill(bool is_last_attempt, bool follows_start);
   void note_drill(const Drill::Outcome& outcome);
+  // A deletion verifies nothing, so the problem of the last drill stays.
+  void note_deletion(const Drill::Outcome& outcome);
 
  private:
   struct Progress {

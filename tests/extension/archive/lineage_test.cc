@@ -240,6 +240,19 @@ TEST(ArchiveLineage, a_directory_that_was_set_back_warns_in_the_step_after_its_f
   CHECK_HAS("another copy of this cluster", set_back.leader().warnings());
 }
 
+TEST(ArchiveLineage, the_deletion_after_a_start_does_not_count_as_a_drill_that_passed) {
+  const auto second = start();
+  const raft::EntryId last = second->log.slots[commit(*second)].entry.id();
+  const std::string problem = "the archive's drill has failed";
+  const Object report{.kind = ObjectKind::kDrill, .last = last, .time = world().now};
+  CHECK_SUCCEEDS(
+      world().objects.write(name_of(second->log.cluster, report), Bytes(problem.begin(), problem.end()), {}));
+  second->log.descent.has_expired_objects = true;
+  second->leader().restart();
+  second->run(3s);
+  CHECK_HAS(problem, second->leader().warnings());
+}
+
 TEST(ArchiveLineage, a_cluster_that_replaces_another_closes_it_until_an_operator_names_it) {
   ModelCluster fresh(
       world(),
