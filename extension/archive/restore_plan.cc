@@ -60,13 +60,13 @@ Result<Planner> Planner::open(ObjectStore& objects, const Asker& asker, const Ca
   return Planner(objects, asker, is_cancelled, std::move(*lineage));
 }
 
-Result<Planner::Moment> Planner::parse_moment(std::string text) const {
+Result<Planner::Moment> Planner::parse_moment(std::string text, UtcTime now) {
   text.erase(text.find_last_not_of(" \t\r\n") + 1);
   text.erase(0, text.find_first_not_of(" \t"));
   if (const std::optional<UtcTime> time = parse_time(text)) return Moment{time};
   text = vfs::lower_case(text);
   if (text == "latest") return Moment{};
-  if (const std::optional<std::chrono::seconds> age = parse_age(text)) return Moment{asker_.now - *age};
+  if (const std::optional<std::chrono::seconds> age = parse_age(text)) return Moment{now - *age};
   const size_t slash = text.find('/');
   Moment moment{.position = LogPosition::parse(text.substr(0, slash))};
   if (moment.position && moment.position->name == 0) {
@@ -78,6 +78,10 @@ Result<Planner::Moment> Planner::parse_moment(std::string text) const {
       Code::kInvalid,
       "invalid moment: expected 'latest', a position such as 'p-50b7b80a-28c', an age such as '1h30m', or a time such as "
       "'2026-12-26 14:02:11', which is UTC unless it has an offset such as +01:00");
+}
+
+Status Planner::check_moment(const std::string& at) {
+  return parse_moment(at, {}).status();
 }
 
 UtcTime Planner::last_time() const {
@@ -248,15 +252,15 @@ Result<RestorePlan> Planner::plan(const Moment& moment) const {
 }
 
 Result<RestorePlan> Planner::plan_restore(const std::string& at) const {
-  DQLITE_TRY_VALUE(const Moment moment, parse_moment(at));
+  DQLITE_TRY_VALUE(const Moment moment, parse_moment(at, asker_.now));
   DQLITE_TRY(check_past(moment));
   return plan(moment);
 }
 
 // An end in the future is no mistake, because nothing is left out.
 Result<RestorePlan> Planner::plan_history(const std::string& from, const std::string& to) const {
-  DQLITE_TRY_VALUE(const Moment begin, parse_moment(from));
-  DQLITE_TRY_VALUE(const Moment end, parse_moment(to));
+  DQLITE_TRY_VALUE(const Moment begin, parse_moment(from, asker_.now));
+  DQLITE_TRY_VALUE(const Moment end, parse_moment(to, asker_.now));
   DQLITE_TRY(check_past(begin));
   DQLITE_TRY_VALUE(RestorePlan planned, plan(end));
   DQLITE_TRY_VALUE(planned.from, begin_of_history(planned.line, begin));

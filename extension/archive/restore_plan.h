@@ -30,6 +30,8 @@ class Planner {
  public:
   // Lists the store. The references must outlive the planner.
   static Result<Planner> open(ObjectStore& objects, const Asker& asker, const Cancel& is_cancelled);
+  // Returns kInvalid if `plan_restore` would, so that a caller can reject a mistake before it waits for the store.
+  static Status check_moment(const std::string& at);
 
   [[nodiscard]] const Lineage& lineage() const { return lineage_; }
   // `at` is 'latest', a position with or without "/term", a time or an age (utc_time.h).
@@ -65,7 +67,7 @@ class Planner {
   Planner(ObjectStore& objects, const Asker& asker, const Cancel& is_cancelled, Lineage lineage)
       : objects_(objects), asker_(asker), is_cancelled_(is_cancelled), lineage_(std::move(lineage)) {}
 
-  Result<Moment> parse_moment(std::string text) const;
+  static Result<Moment> parse_moment(std::string text, UtcTime now);
   Status check_past(const Moment& moment) const;
   Result<RestorePlan> plan(const Moment& moment) const;
   Result<Choice> choose_latest() const;

@@ -6,6 +6,7 @@
 
 #include "codec/base/log_queue.h"
 #include "codec/base/thread.h"
+#include "extension/archive/restore_plan.h"
 #include "vfs/os/launcher.h"
 
 namespace dqlite::extension {
@@ -137,6 +138,10 @@ void FoundingRestore::run(const Wanted& wanted, bool may_be_empty) {
 
 // Errors that a write must not wait for in its busy handler are kNotLeader.
 Result<raft::Index> FoundingRestore::attempt(const Wanted& wanted, bool may_be_empty) {
+  if (!wanted.at.empty() && wanted.at != "required") {
+    if (const Status valid = archive::Planner::check_moment(wanted.at); !valid)
+      return Status(Code::kRefused, "cannot apply restore=" + wanted.at + ": " + valid.message());
+  }
   const Result<bool> has_own = archive_.empty() ? false : has_base(archive_);
   if (has_own.status().code() == Code::kRefused)
     return Status(Code::kNotLeader, unanswered(has_own.status().message()).message());

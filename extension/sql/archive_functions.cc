@@ -358,6 +358,8 @@ class HistoryCursor : public sqlite3_vtab_cursor {
   Status begin(const HistoryArguments& arguments) {
     const auto& [from, to, location, database] = arguments;
     if (!from) return {Code::kInvalid, kHistoryUsage};
+    DQLITE_TRY(archive::Planner::check_moment(*from));
+    if (to) DQLITE_TRY(archive::Planner::check_moment(*to));
     sqlite3* handle = table().handle;
     const Cancel is_cancelled = [this] { return probe_->is_interrupted(); };
     DQLITE_TRY_VALUE(OpenedArchive opened, open_archive(handle, location, is_cancelled));
@@ -395,6 +397,7 @@ Result<std::string> restore_from_archive(sqlite3* handle, std::span<sqlite3_valu
         "invalid arguments to dqlite_restore(): expected the path of a new file, a time or position, and "
         "optionally an archive and a database name, all as text, as in dqlite_restore('/tmp/old.db', 'latest')");
   }
+  DQLITE_TRY(archive::Planner::check_moment(at));
   DQLITE_TRY_VALUE(const std::string target, check_backup_target(path));
   vfs::BackupFile file(vfs::posix_files(), target);
   DQLITE_TRY(file.begin());

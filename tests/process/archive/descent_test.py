@@ -4,7 +4,7 @@ import json
 import shutil
 import subprocess
 
-from archiving import CREATE, DAY, HOUR, MINUTE, ArchiveTest, Faults, time_text
+from archiving import ANY_CALL, CREATE, DAY, HOUR, MINUTE, ArchiveTest, Faults, time_text
 from controlling import CTL
 from launching import RUN
 
@@ -190,3 +190,11 @@ class DescentTest(ArchiveTest):
         later = time_text(self.now() + HOUR)
         self.check_ctl(1, "+01:00", "restore", "--at", later, "--to", "old.db")
         self.check_ctl(1, "is in the future", "history", "--since", later)
+
+    def test_a_malformed_moment_is_rejected_without_the_store(self):
+        for machine in ("operator", "new"):
+            self.faults(machine).fail(ANY_CALL, 13)
+        self.check_ctl(1, "invalid moment", "restore", "--at", "yesterday", "--to", "old.db")
+        self.check_ctl(1, "invalid moment", "history", "--since", "yesterday")
+        self.check_ctl(1, "invalid moment", "history", "--until", "soon")
+        self.assertIn("invalid moment", self.refused_start("new", "&restore=yesterday"))
