@@ -160,7 +160,7 @@ check_linker_flag(C ${run_exports} DQLITE_HAS_DYNAMIC_LIST)
 target_link_options(dqlite-run PRIVATE $<IF:$<BOOL:${DQLITE_HAS_DYNAMIC_LIST}>,${run_exports},-rdynamic>)
 file(GLOB ctl_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/ctl/*.cc)
 dqlite_command(dqlite-ctl ${ctl_sources} extension/launcher/command_line.cc extension/launcher/installed_files.cc
-  vfs/options/similar_names.cc)
+  extension/archive/utc_time.cc vfs/options/similar_names.cc)
 
 include(packaging/hardening.cmake)
 dqlite_harden_targets()

@@ -3,6 +3,7 @@
 #include <iostream>
 #include <limits>
 
+#include "extension/archive/utc_time.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
 #include "vfs/options/amounts.h"
@@ -42,6 +43,13 @@ Result<Table> query_archive(Target& target, Target::Database which, const std::s
       target.connection().query("SELECT dqlite_last_error() AS text WHERE text LIKE 'the archive may lack%'");
   if (note && !note->rows.empty()) std::cerr << "warning: " << one_line(note->at(0, "text").text) << "\n";
   return result;
+}
+
+// Returns the time for an age such as 1h, and any other moment as it is.
+std::string resolved(const std::string& moment) {
+  namespace archive = extension::archive;
+  const std::optional<std::chrono::seconds> age = archive::parse_age(vfs::lower_case(moment));
+  return age ? archive::time_text(archive::utc_now() - *age) + " UTC" : moment;
 }
 
 // Fails if nothing can be restored, or if the last drill had a problem.
@@ -147,7 +155,7 @@ Status show_history(const Invocation& invocation) {
       invocation.option("limit", most.empty() ? std::to_string(kLargestAmount) : "10");
   const std::optional<int> limit = vfs::amount_of(typed_limit, 1, kLargestAmount, kRowUnits);
   if (!limit) return {Code::kInvalid, "invalid --limit '" + typed_limit + "': expected a number of rows"};
-  const std::string since = invocation.option("since", "1h");
+  const std::string since = resolved(invocation.option("since", "1h"));
   DQLITE_TRY_VALUE(
       const Table changes,
       query_archive(

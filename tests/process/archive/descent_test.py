@@ -198,3 +198,9 @@ class DescentTest(ArchiveTest):
         self.check_ctl(1, "invalid moment", "history", "--since", "yesterday")
         self.check_ctl(1, "invalid moment", "history", "--until", "soon")
         self.assertIn("invalid moment", self.refused_start("new", "&restore=yesterday"))
+
+    def test_an_empty_history_names_the_time_that_an_age_stands_for(self):
+        self.advance(DAY)
+        earliest = time_text(self.now() - HOUR - 1)
+        since = self.check_ctl(0, " UTC", "history", "--since", "1h").partition("no such changes since ")[2]
+        self.assertTrue(earliest <= since <= time_text(self.now() - HOUR + 1), since)
