@@ -77,7 +77,10 @@ Status BaseSchedule::begin_task(bool is_base_requested) {
     return task == Task::kDrill || task == Task::kDeletion ? !branch_.base()
                                                            : task == Task::kBase && !branch_.is_base_due();
   };
-  if (!std::exchange(has_followed_start_, true) && branch_.facts().descent.has_expired_objects)
+  // Once the cluster has a base of its own, its drills delete what has expired.
+  const std::optional<BranchWriter::Base>& newest = branch_.base();
+  if (!std::exchange(has_followed_start_, true) && branch_.facts().descent.has_expired_objects && newest &&
+      newest->cluster != branch_.facts().cluster)
     tasks_ = {Task::kDeletion};
   if (is_base_ordered_) tasks_ = {Task::kRepair, Task::kDrill};
   while (!tasks_.empty() && is_obsolete(tasks_.front())) tasks_.pop_front();

@@ -20,7 +20,7 @@ struct Descent {
   Duty duty = Duty::kNone;
   UtcTime time{};                    // at which it got the duty
   Position former{};                 // the node's cluster before that, and for kCloseFormer its last entry
-  bool has_expired_objects = false;  // true if its start has not deleted all of them; not stored
+  bool has_expired_objects = false;  // true if its start has not deleted all of them
 };
 
 }  // namespace dqlite::extension::archive

@@ -18,8 +18,9 @@ struct DescentFile::Record {
   archive::Descent::Duty duty = archive::Descent::Duty::kNone;
   int64_t time_ms = 0;
   archive::Position former{};
+  uint32_t has_expired_objects = 0;
   static void fields(auto& m, auto& each) {
-    each(m.cluster, m.origin, m.duty, m.time_ms, m.former.cluster, m.former.entry);
+    each(m.cluster, m.origin, m.duty, m.time_ms, m.former.cluster, m.former.entry, m.has_expired_objects);
     each.require(m.duty <= archive::Descent::Duty::kCloseFormer);
   }
 };
@@ -41,14 +42,16 @@ Status DescentFile::load() {
   const MutexLock lock(mutex_);
   cluster_ = record.cluster;
   descent_ = {origin ? std::optional(origin->object) : std::nullopt, record.duty,
-              archive::UtcTime(std::chrono::milliseconds(record.time_ms)), record.former};
+              archive::UtcTime(std::chrono::milliseconds(record.time_ms)), record.former,
+              record.has_expired_objects != 0};
   return Status::ok();
 }
 
 Status DescentFile::store(const archive::Descent& descent, const raft::ClusterId& cluster) {
   const MutexLock storing(storing_);
-  const Record record{cluster, descent.origin ? archive::name_of(cluster, *descent.origin) : "", descent.duty,
-                      descent.time.time_since_epoch().count(), descent.former};
+  const Record record{cluster,        descent.origin ? archive::name_of(cluster, *descent.origin) : "",
+                      descent.duty,   descent.time.time_since_epoch().count(),
+                      descent.former, descent.has_expired_objects ? 1U : 0U};
   DQLITE_TRY(!descent.origin && descent.duty == archive::Descent::Duty::kNone
                  ? raft::remove_file(raft::posix_disk(), node_directory_, kDescentFile)
                  : base::replace_file(raft::posix_disk(), node_directory_, kDescentFile,
