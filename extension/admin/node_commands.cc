@@ -151,6 +151,13 @@ Result<SqlRows> locate_archive(LocalNode& node, const CommandCall&) {
                         node.consensus().status().identity.cluster_id.text()}};
 }
 
+Result<SqlRows> flush_applied(LocalNode& node, const CommandCall&) {
+  const bool has_data =
+      node.consensus().node_state() > raft::NodeState::kJoining && !node.consensus().is_spare();
+  if (node.archiver() != nullptr && has_data) DQLITE_TRY(node.archiver()->flush(Clock::now()));
+  return SqlRows{};
+}
+
 template <archive::Archiver::Order order>
 Result<SqlRows> archive_applied(LocalNode& node, const CommandCall& call) {
   if (node.archiver() == nullptr) return SqlRows{};
@@ -189,5 +196,6 @@ const AdminCommand kArchiveBaseCommand = {"dqlite_archive_base",
                                           archive_applied<archive::Archiver::Order::kBase>};
 const AdminCommand kArchiveChooseCommand = {"dqlite_archive_choose",
                                             archive_applied<archive::Archiver::Order::kChoose>};
+const AdminCommand kArchiveFlushCommand = {"archive_flush", flush_applied};
 
 }  // namespace dqlite::extension

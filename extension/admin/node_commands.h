@@ -34,5 +34,7 @@ extern const AdminCommand kArchiveNowCommand;
 // The same, after the node has also written a base, or has abandoned all other histories.
 extern const AdminCommand kArchiveBaseCommand;
 extern const AdminCommand kArchiveChooseCommand;
+// Archives what the node has applied, within the exit_wait= of its archive. Returns no rows.
+extern const AdminCommand kArchiveFlushCommand;
 
 }  // namespace dqlite::extension

@@ -92,6 +92,11 @@ Result<bool> LocalNode::start(const vfs::OpenParameters& parameters, Start how) 
       raft::IdentityFile::open(raft::posix_disk(), node_directory());
   if (file.status().code() == Code::kBusy) return false;
   DQLITE_TRY(file);
+  DQLITE_TRY_VALUE(const bool is_new_again, provisional_restore_.settle((*file)->identity(), parameters));
+  if (is_new_again) {
+    file->reset();
+    return start(parameters, how);
+  }
   DQLITE_TRY(start_locked(std::move(*file), parameters, how));
   return true;
 }
@@ -146,6 +151,8 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   founding_restore_ = std::make_unique<FoundingRestore>(
       *databases_, descent_, parameters.archive.value_or(remembered.value(kArchiveParameter)));
   DQLITE_TRY(founding_restore_->begin(file->identity(), parameters));
+  if (file->identity().belongs_to_nothing() && !databases_->has_data() && listen_.empty())
+    provisional_restore_.allow();
   if (parameters.on_delete) remembered.set("on_delete", parameters.on_delete == "drop" ? "drop" : "");
   const bool drops_deleted = remembered.value("on_delete") == "drop";
   DQLITE_TRY(vfs::OpenMark::enable(directory(), drops_deleted));
@@ -390,6 +397,7 @@ Status LocalNode::open_database(const vfs::OpenRequest& request, bool create) {
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
   DQLITE_TRY(maybe_restore(request.parameters));
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
+  DQLITE_TRY(provisional_restore_.make_final());
   DQLITE_TRY(prepare_file(request.path.name));
   if (adopter_->is_needed(request.path.name)) {
     DQLITE_TRY(find_cluster(request.parameters));

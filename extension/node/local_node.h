@@ -21,6 +21,7 @@
 #include "extension/node/node_archive.h"
 #include "extension/node/node_monitor.h"
 #include "extension/node/node_replicator.h"
+#include "extension/node/provisional_restore.h"
 #include "extension/node/remembered_parameters.h"
 #include "extension/node/replicated_databases.h"
 #include "raft/node.h"
@@ -117,6 +118,10 @@ class LocalNode {
   // that the URI names. A join that outlasts the node's time-out continues in the background. A restore
   // from the archive is waited for.
   Status open_database(const vfs::OpenRequest& request, bool create);
+  // Lets the next start undo the restore of this one: see provisional_restore.h.
+  Status mark_restore_provisional() {
+    return provisional_restore_.mark(consensus_->status().identity, *databases_);
+  }
   // Makes this node a cluster of one: see raft::Node::recover.
   Result<std::string> recover(bool force, Deadline deadline);
 
@@ -200,6 +205,7 @@ class LocalNode {
   ClientCounts clients_;
   NodeMonitor monitor_;
   NodeReplicator replicator_;
+  ProvisionalRestore provisional_restore_{paths_};
   DescentFile descent_{paths_.node_directory};
   std::unique_ptr<vfs::DatabaseSet> databases_;
   std::unique_ptr<FoundingRestore> founding_restore_;

@@ -48,7 +48,8 @@ const AdminCommand* find_command(const std::string& name) {
                                       &kArchiveLocationCommand,
                                       &kArchiveNowCommand,
                                       &kArchiveBaseCommand,
-                                      &kArchiveChooseCommand}) {
+                                      &kArchiveChooseCommand,
+                                      &kArchiveFlushCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

@@ -359,18 +359,22 @@ Status client_key(sqlite3_context* context, ConnectionNode& node, Arguments argu
 // ones. If another process runs the node, this one becomes its guest and is the first to take over.
 Status start(sqlite3_context*, Arguments arguments) {
   const SqlRow row = row_of_arguments(arguments);
-  const bool founds = text_at(row, 1) == "found";
-  if (text_at(row, 0).empty() || (row.size() > 1 && !founds)) {
+  const std::string action = text_at(row, 1);
+  if (text_at(row, 0).empty() ||
+      (row.size() > 1 && action != "found" && action != "restore" && action != "flush")) {
     return {Code::kInvalid,
             "invalid arguments to dqlite_start(): expected the directory of a node and optionally 'found', "
-            "as in dqlite_start('/var/lib/app')"};
+            "'restore' or 'flush', as in dqlite_start('/var/lib/app')"};
   }
   DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(text_at(row, 0)));
   node_registry().entry_of(*opened.node).set_serving(true);
   if (HostWatcher* watcher = node_registry().watcher_of(*opened.node)) watcher->set_serving(true);
+  if (action == "flush")
+    return run_command_on(*opened.node, kArchiveFlushCommand, {.timeout_ms = opened.timeout_ms}).status();
   NodeServer* server = node_registry().server_of(*opened.node);
-  if (!founds || server == nullptr) return Status::ok();
+  if (action.empty() || server == nullptr) return Status::ok();
   LocalNode& node = server->node();
+  if (action == "restore") return node.mark_restore_provisional();
   if (node.is_meant_to_join() || node.consensus().node_state() != raft::NodeState::kNew) return Status::ok();
   return node.cluster_bootstrap().found(Clock::now() + std::chrono::milliseconds(opened.timeout_ms));
 }
