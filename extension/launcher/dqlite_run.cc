@@ -41,7 +41,7 @@ constexpr const char* kHelp =
     "\n"
     "Without a program, only the node runs, until SIGTERM. A new node without --join then creates a cluster.\n"
     "With --serve, the node runs for as long as the program does, whether or not the program opens the database.\n"
-    "With --archive, the node also runs in its own process, and archives the last transactions after the program ends.\n"
+    "With --archive, a restore precedes the program, and the last transactions are archived however the program ends.\n"
     "\n"
     "A program whose own SQLite cannot be reached is not started, unless --allow-unreplicated is given.\n"
     "--check reports whether the SQLite in a program or a library can be reached, and runs nothing.\n"
@@ -176,17 +176,14 @@ Status admit(const launcher::Reachability& found) {
   return Status::ok();
 }
 
-// With an archive the node must outlive the program, which a signal or _exit() may end at any time. That node opens no
-// database, because a program may take a missing file as the sign of its first start.
-Status maybe_run_node_beside(const Options& options, const std::string& extension, launcher::Reach reach) {
-  if (options.serves) return launcher::run_node_beside(options.database, extension, true);
+// An archive needs a process that outlives the program, which a signal or _exit() may end at any time.
+Status start_node_processes(const Options& options, const std::string& extension, launcher::Reach reach) {
+  if (options.serves) return launcher::run_node_beside(options.database, extension);
   const bool may_host = !vfs::means_off(vfs::lower_case(vfs::settings_in(environ)["may_host"]));
   if (!launcher::names_archive("archive") || !may_host || reach == launcher::Reach::kUnreachable)
     return Status::ok();
   const Status found = launcher::open_system_sqlite().status();
-  if (found)
-    return launcher::run_node_beside(vfs::without_links(options.database).remove_filename(), extension,
-                                     false);
+  if (found) return launcher::run_node_around(vfs::without_links(options.database).parent_path(), extension);
   std::cerr << "dqlite-run: warning: the last transactions are archived only if the program calls exit(): "
             << found.message() << "\n";
   return Status::ok();
@@ -236,7 +233,7 @@ int run(const std::vector<std::string>& words) {
   const launcher::Reachability reach =
       launcher::reachability_of(launcher::executable_of(options->program[0]));
   if (const Status admitted = admit(reach); !admitted) return fail(1, admitted.message());
-  if (const Status started = maybe_run_node_beside(*options, extension, reach.reach); !started)
+  if (const Status started = start_node_processes(*options, extension, reach.reach); !started)
     return fail(1, started.message());
   if (!reach.accepts_preload) return become(options->program);
   if (const Status set = preload(*preloaded); !set) return fail(1, set.message());

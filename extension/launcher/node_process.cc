@@ -16,6 +16,7 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <iostream>
 #include <numeric>
 #include <optional>
@@ -58,7 +59,7 @@ void fill_standard_streams() {
   }
 }
 
-// --- the supervisor of --serve ---
+// --- the supervisor of --serve and --archive ---
 
 // A node needs a few seconds at most. This limit is for one that is stopped, or whose disk hangs. With an archive, whose
 // exit_wait= may be longer, it is repeated until a further signal asks this process to end.
@@ -172,6 +173,7 @@ constexpr std::string_view kSqliteHeader = "SQLite format 3";
 std::string& open_failure = *new std::string;
 std::atomic<bool> has_failed{false};
 std::atomic<bool> has_program_ended{false};
+bool prints_warnings = true;
 
 // Blocks the signals that end the node, so that sigwait() gets them. One that is ignored, as under nohup,
 // stays so.
@@ -221,22 +223,23 @@ bool has_plain_database(const std::filesystem::path& directory) {
       });
 }
 
-bool start_directory(void* library, void* handle, const std::string& directory, bool founds) {
+bool start_directory(void* library, void* handle, const std::string& directory, const std::string& action) {
   std::string sql = "SELECT dqlite_start('";
   for (const char c : directory) sql.append(c == '\'' ? 2 : 1, c);
-  sql += founds && !has_plain_database(directory) ? "', 'found')" : "')";
+  sql += action.empty() ? "')" : "', '" + action + "')";
   return run_sql(library, handle, sql).has_value();
 }
 
 // Starts the node. A failure goes to `open_failure`, and ends the wait for a signal.
-void open_database(void* library, const std::string& database, bool founds, int opened, bool reports_start) {
+void open_database(void* library, const std::string& database, bool founds, int opened) {
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
   const bool is_file = vfs::without_links(database).has_filename();
   void* handle = nullptr;
   const bool is_open = open(is_file ? database.c_str() : ":memory:", &handle) == 0;
   if (is_open && (is_file ? !founds || found_if_new(library, handle)
-                          : start_directory(library, handle, database, founds))) {
-    if (reports_start) std::cerr << "dqlite-run: the node of " + database + " is running\n";
+                          : start_directory(library, handle, database,
+                                            founds && !has_plain_database(database) ? "found" : ""))) {
+    std::cerr << "dqlite-run: the node of " + database + " is running\n";
     if (opened >= 0) (void)!::write(opened, "", 1);
     // If another process runs the node, this one is next. The signals stay with sigwait().
     if (is_file) run_sql(library, handle, "SELECT dqlite_serve()");
@@ -249,12 +252,17 @@ void open_database(void* library, const std::string& database, bool founds, int 
   ::kill(::getpid(), SIGTERM);
 }
 
-// Stops this process when `program` has exited. Without pidfd_open(), before Linux 5.3, it polls.
-void end_with(pid_t program) {
+// Waits for a process that is not a child. Without pidfd_open(), before Linux 5.3, it polls.
+void wait_for_exit(pid_t program) {
   constexpr int kPollMs = 200;
   pollfd end{static_cast<int>(::syscall(SYS_pidfd_open, program, 0)), POLLIN, 0};
   while (::poll(&end, 1, kPollMs) <= 0 && (::kill(program, 0) == 0 || errno == EPERM)) {
   }
+}
+
+// Stops this process when `program` has exited.
+void end_with(pid_t program) {
+  wait_for_exit(program);
   has_program_ended = true;
   ::kill(::getpid(), SIGTERM);
 }
@@ -277,13 +285,12 @@ bool wait_for_open(int opened, const std::filesystem::path& database) {
 
 // `program`: the process with which the node stops, or 0. `opened`: a descriptor that gets a byte when the node runs,
 // or -1.
-Status serve(const std::string& database, const std::string& extension, pid_t program, int opened,
-             bool reports_start) {
+Status serve(const std::string& database, const std::string& extension, pid_t program, int opened) {
   DQLITE_TRY_VALUE(void* const library, load_system_sqlite(extension));
 
   // The open has its own thread: it may wait long for the other machines, and a signal must end that, too.
   const sigset_t ends = block_ending_signals();
-  std::thread(open_database, library, database, program == 0, opened, reports_start).detach();
+  std::thread(open_database, library, database, program == 0, opened).detach();
   if (program != 0) std::thread(end_with, program).detach();
   // A service manager signals all processes at once, and the program's last transactions must still be archived.
   const bool outlives_program = program != 0 && names_archive("archive");
@@ -294,6 +301,97 @@ Status serve(const std::string& database, const std::string& extension, pid_t pr
   return {Code::kRefused, open_failure.empty() ? "cannot open " + database : open_failure};
 }
 
+// Runs `work` in a process that is no child of this one, and has only the descriptors `kept` and standard error.
+Status detach(std::initializer_list<int> kept, const std::function<Status()>& work) {
+  const pid_t between = ::fork();
+  if (between == 0) {
+    block_ending_signals();
+    ::setsid();  // Ctrl-C is for the program, which may continue
+    if (const pid_t node = ::fork(); node != 0) ::_exit(node < 0 ? 1 : 0);
+    give_up_descriptors(kept);
+    if (const Status ended = work(); !ended) std::cerr << "dqlite-run: " + ended.message() + "\n";
+    // Exits with 0 even after a failure, because process 1 reaps this one and may mistake it for its own worker.
+    std::exit(0);
+  }
+  int outcome = 0;
+  if (between > 0) ::waitpid(between, &outcome, 0);
+  if (between < 0 || outcome != 0) return {Code::kFull, "cannot start the node process: fork() failed"};
+  return Status::ok();
+}
+
+Status program_not_started() {
+  return {Code::kRefused, "the program was not started because the node failed to start"};
+}
+
+// --- before and after a program that runs the node itself ---
+
+// True if the name of a file of the node begins with `prefix`. docs/architecture.md lists the files.
+bool has_node_file(const std::filesystem::path& directory, std::string_view prefix) {
+  std::error_code ignored;
+  return std::ranges::any_of(
+      std::filesystem::directory_iterator(directory / "dqlite-node", ignored),
+      [prefix](const auto& entry) { return entry.path().filename().string().starts_with(prefix); });
+}
+
+// Calls dqlite_start() with only the parameters `kept`, because the program's URI may override the others, and the node
+// remembers those. It does not remember clients=0.
+Status start_briefly(const std::string& directory, const std::string& extension, const std::string& action,
+                     std::initializer_list<std::string_view> kept) {
+  for (const std::string_view name : vfs::kParameterNames) {
+    if (std::ranges::count(kept, name) == 0) ::setenv(vfs::variable_of(name).c_str(), "", 1);
+  }
+  ::setenv("DQLITE_CLIENTS", "0", 1);
+  prints_warnings = false;  // the program prints them
+  DQLITE_TRY_VALUE(void* const library, load_system_sqlite(extension));
+  const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
+  void* handle = nullptr;
+  if (open(":memory:", &handle) == 0 && start_directory(library, handle, directory, action))
+    return Status::ok();
+  return {Code::kRefused, run_sql(library, handle, "SELECT dqlite_last_error()").value_or("out of memory")};
+}
+
+// A node with join= gets its databases from the other members, or restores them only if it is to create their cluster.
+bool needs_restore(const std::string& directory) {
+  vfs::Settings settings = vfs::settings_in(environ);
+  const std::string at = vfs::lower_case(settings["restore"]);
+  if (settings.contains("join") || at == "none" || (at.empty() && !names_archive("restore_from")))
+    return false;
+  return !has_node_file(directory, "db-") || has_node_file(directory, "restoring");
+}
+
+// No database is opened, because a program may take a missing file as the sign of its first start.
+Status restore_first(const std::string& directory, const std::string& extension) {
+  const auto first_action = std::signal(SIGCHLD, SIG_DFL);  // while it is ignored, no exit status is kept
+  const pid_t parent = ::getpid();
+  const pid_t child = ::fork();
+  if (child < 0) return cannot_supervise();
+  if (child == 0) {
+    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (::getppid() != parent) ::_exit(1);
+    const Status restored =
+        start_briefly(directory, extension, "restore",
+                      {"archive", "restore", "restore_from", "timeout", "commit_timeout", "log"});
+    if (!restored) std::cerr << "dqlite-run: " + restored.message() + "\n";
+    std::exit(restored ? 0 : 1);
+  }
+  int outcome = 1;
+  ::waitpid(child, &outcome, 0);
+  std::signal(SIGCHLD, first_action);
+  return outcome == 0 ? Status::ok() : program_not_started();
+}
+
+// The last process of a node removes the guest socket after it has waited for the archive.
+Status flush_after(pid_t program, const std::string& directory, const std::string& extension) {
+  wait_for_exit(program);
+  if (!has_node_file(directory, "door") || has_node_file(directory, "restoring")) return Status::ok();
+  Status flushed = start_briefly(directory, extension, "flush", {"plaintext", "log"});
+  if (flushed) return flushed;
+  std::cerr << "dqlite-run: the archive may lack the last transactions of " + directory + ": " +
+                   flushed.message() +
+                   "; keep that directory, and run its node until SELECT dqlite_archive_now() succeeds\n";
+  ::_exit(0);  // exit() would wait for the store again
+}
+
 }  // namespace
 
 bool names_archive(const char* parameter) {
@@ -302,36 +400,32 @@ bool names_archive(const char* parameter) {
 }
 
 Status run_node(const std::string& database, const std::string& extension) {
-  return serve(database, extension, 0, -1, true);
+  return serve(database, extension, 0, -1);
 }
 
-Status run_node_beside(const std::string& database, const std::string& extension, bool reports_start) {
+Status run_node_beside(const std::string& database, const std::string& extension) {
   fill_standard_streams();
   DQLITE_TRY_VALUE(const int held, needs_supervisor() ? fork_under_supervisor() : Result<int>(-1));
   const pid_t program = ::getpid();
   int opened[2];
   if (::pipe2(opened, O_CLOEXEC) != 0) return {Code::kFull, "cannot create a pipe: too many open files"};
-  const pid_t between = ::fork();
-  if (between == 0) {
-    if (const pid_t node = ::fork(); node != 0) ::_exit(node < 0 ? 1 : 0);
-    ::setsid();                                         // Ctrl-C is for the program, which may continue
-    give_up_descriptors({held, opened[0], opened[1]});  // with a reader, a late write raises no SIGPIPE
-    if (const Status ended = serve(database, extension, program, opened[1], reports_start); !ended)
-      std::cerr << "dqlite-run: " + ended.message() + "\n";
-    // Exits with 0 even after a failure, because process 1 reaps this one and may mistake it for its own worker.
-    std::exit(0);
-  }
+  // The node keeps the reading end, so that a late write raises no SIGPIPE.
+  DQLITE_TRY(
+      detach({held, opened[0], opened[1]}, [&] { return serve(database, extension, program, opened[1]); }));
   ::close(opened[1]);
-  int outcome = 0;
-  if (between > 0) ::waitpid(between, &outcome, 0);
-  if (between < 0 || outcome != 0) return {Code::kFull, "cannot start the node process: fork() failed"};
-  if (wait_for_open(opened[0], vfs::without_links(database))) return Status::ok();
-  return {Code::kRefused, "the program was not started because the node failed to start"};
+  return wait_for_open(opened[0], vfs::without_links(database)) ? Status::ok() : program_not_started();
+}
+
+Status run_node_around(const std::string& directory, const std::string& extension) {
+  fill_standard_streams();
+  DQLITE_TRY_VALUE(const int held, needs_supervisor() ? fork_under_supervisor() : Result<int>(-1));
+  if (needs_restore(directory)) DQLITE_TRY(restore_first(directory, extension));
+  return detach({held}, [&, program = ::getpid()] { return flush_after(program, directory, extension); });
 }
 
 }  // namespace dqlite::launcher
 
 // The extension looks this up by name (vfs/os/launcher.h). In a program, dqlite-preload.so defines it.
 extern "C" [[gnu::visibility("default")]] void dqlite_run_report(const char* message) {
-  std::cerr << "dqlite-run: warning: " + std::string(message) + "\n";
+  if (dqlite::launcher::prints_warnings) std::cerr << "dqlite-run: warning: " + std::string(message) + "\n";
 }

@@ -18,7 +18,11 @@ Status run_node(const std::string& database, const std::string& extension);
 // dqlite-run stays its parent, and exits only after the node.
 // When the first process of a container exits, Linux kills all others. If that process were the program, or a small
 // init that waits for the program, the node would get no time to hand over and to write its checkpoint.
-Status run_node_beside(const std::string& database, const std::string& extension, bool reports_start);
+Status run_node_beside(const std::string& database, const std::string& extension);
+// Leaves the node of `directory` to the program, but restores its databases first, and archives its last transactions if
+// the program ends without stopping it. Each is done by a process that runs the node for a moment. Returns like
+// `run_node_beside`.
+Status run_node_around(const std::string& directory, const std::string& extension);
 // True if the variable of this parameter names an archive.
 bool names_archive(const char* parameter);
 

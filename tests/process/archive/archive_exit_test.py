@@ -9,13 +9,13 @@ import time
 
 from controlling import CTL
 from launching import RUN
-from processes import PYTHON, wait_until
+from processes import PYTHON, free_port, wait_until
 from s3_servers import MockHandler, MockServer
 from sharing import TIMEOUT_S, URI, SharingTest
 
 CONTAINER = ["unshare", *([] if os.getuid() == 0 else ["--user", "--map-root-user"]), "--pid", "--fork", "--kill-child"]
 ARCHIVED = URI + "&archive=settings"
-EMPTY_ARCHIVE = "^dqlite-run: warning: restore=latest restores nothing.*$"  # and no other line
+EMPTY_ARCHIVE = "^dqlite-run: warning( in process [0-9]+)?: restore=latest restores nothing.*$"  # and no other line
 # An unmodified program that commits its first argument, and then evaluates the second.
 JOB = """import os, signal, sqlite3, sys
 def commit(row):
@@ -27,6 +27,14 @@ def pause():
     os.read(0, 1)
 commit(sys.argv[1])
 exec(sys.argv[2])"""
+# A program with parameters in its own URI. It must be the host, commits a row, prints all rows, and runs no exit handler.
+JOB_WITH_URI = """import os, sqlite3, sys
+db = sqlite3.connect(f"file:{os.environ['DQLITE_DATABASE']}?vfs=dqlite&{sys.argv[1]}", uri=True, timeout=60, isolation_level=None)
+assert db.execute("SELECT value FROM dqlite_status WHERE name = 'host_process'").fetchone() == (os.getpid(),)
+db.execute("CREATE TABLE IF NOT EXISTS t(x)")
+db.execute("INSERT INTO t SELECT count(*) + 1 FROM t")
+print(*(x for x, in db.execute("SELECT x FROM t")), flush=True)
+os._exit(0)"""
 
 
 class SlowHandler(MockHandler):
@@ -204,10 +212,118 @@ class LauncherTest(SlowStoreTest):
     def test_the_node_outlives_a_program_whose_service_manager_signals_all_processes(self):
         host = "sqlite3.connect('n1/app.db').execute('SELECT value FROM dqlite_status WHERE name = ?', ('host_process',)).fetchone()[0]"
         then = f"os.kill(node := {host}, signal.SIGTERM); [commit(row) for row in range(100)]; os._exit(node != {host})"
-        done = self.execute("env", "NOTIFY_SOCKET=", *self.line(PYTHON, "-c", JOB, "first", then))  # the node holds standard error
+        # This waits for the node, too, which holds standard error.
+        done = self.execute("env", "NOTIFY_SOCKET=", *self.line(PYTHON, "-c", JOB, "first", then, options=("--restore", "latest", "--serve")))
         self.assertEqual(0, done.returncode)
-        self.assertRegex(done.stderr, EMPTY_ARCHIVE)
+        self.assertRegex(done.stderr, EMPTY_ARCHIVE[:-1] + "\n.* is running$")
         self.assertEqual(101, len(self.archived()))
+
+    def test_nothing_is_lost_if_a_service_manager_signals_all_processes_of_a_program_that_hosts(self):
+        # The manager adopts the orphan of dqlite-run, signals its two children, and waits for them.
+        manager = """import ctypes, os, signal, subprocess, sys
+ctypes.CDLL(None).prctl(36, 1, 0, 0, 0)  # PR_SET_CHILD_SUBREAPER
+program = subprocess.Popen(sys.argv[1:], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+program.stdout.readline()
+def is_child(pid):
+    try: return os.waitpid(pid, os.WNOHANG) == (0, 0)
+    except ChildProcessError: return False
+children = [int(name) for name in os.listdir("/proc") if name.isdigit() and is_child(int(name))]
+for child in children: os.kill(child, signal.SIGTERM)
+print(*sorted(os.waitpid(child, 0)[1] for child in children))"""
+        done = self.execute(PYTHON, "-c", manager, "env", "NOTIFY_SOCKET=", *self.line(PYTHON, "-c", JOB, "first", "commit('last'); pause()"))
+        self.assertEqual("0 15\n", done.stdout, done.stderr)
+        self.assertEqual(["first", "last"], self.archived())
+
+    def test_a_host_that_outlives_the_program_archives_its_transactions(self):
+        self.host()
+        done = self.execute(*self.line(PYTHON, "-c", JOB, "guest", "os._exit(0)"))
+        self.assertEqual((0, ""), (done.returncode, done.stderr))
+        self.assertEqual(["1", "guest"], self.archived())
+
+    def test_a_store_that_refuses_after_the_program_is_reported_once(self):
+        self.host().end()
+        self.server.fault = "refuse"
+        for end in ("os._exit(3)", "sys.exit(3)"):
+            done = self.execute(*self.line(PYTHON, "-c", JOB, "2", end))
+            self.assertEqual(3, done.returncode)
+            self.assertRegex(done.stderr, "^.*may lack the last transactions.*403 AccessDenied.*$")
+
+    def run_with_uri(self, parameters, disk):
+        self.server.delay_s = 0
+        done = self.execute(*self.line(PYTHON, "-c", JOB_WITH_URI, parameters, disk=disk))
+        self.assertEqual(0, done.returncode, done.stderr)
+        self.assertNotIn("may lack", done.stderr)
+        return done.stdout.split()
+
+    def restore_only(self, disk):
+        self.server.delay_s = 0
+        self.host().end()
+        self.assertEqual(0, self.execute(*self.line("test", "-s", f"{disk}/app.db", disk=disk)).returncode)
+
+    def test_the_program_hosts_the_node_with_the_address_and_the_key_of_its_own_uri(self):
+        self.enter(":memory:").sql("SELECT dqlite_key('key')")
+        secure, rows = f"listen=127.0.0.1:{free_port()}&tls={self.directory}/key", []
+        for parameters, disk in ((secure, "n1"), (secure, "n1"), (secure, "n2"), ("", "n3")):
+            rows.append(str(len(rows) + 1))
+            self.assertEqual(rows, self.run_with_uri(parameters, disk))
+        self.assertEqual(rows, self.archived())
+
+    def test_a_program_with_join_in_its_own_uri_joins_although_the_archive_was_restored(self):
+        address = f"127.0.0.1:{free_port()}"
+        leader = self.found(f"{ARCHIVED}&listen={address}")
+        leader.insert(1)
+        leader.sql("SELECT dqlite_archive_now()")
+        self.assertEqual(["1", "2"], self.run_with_uri(f"listen=127.0.0.1:{free_port()}&join={address}", "n2"))
+        self.assertEqual([1, 2], leader.sql("SELECT x FROM t"))
+        self.assertEqual(["1", "2"], self.archived())
+
+    def test_a_job_that_only_reads_writes_no_object_and_one_that_commits_writes_no_base(self):
+        self.restore_only("n2")
+        objects = set(self.server.objects)
+        reader = "import os, sqlite3; os._exit(*sqlite3.connect('n3/app.db', timeout=60).execute('SELECT x + 1 FROM t').fetchone())"
+        done = self.execute(*self.line(PYTHON, "-c", reader, disk="n3"))
+        self.assertEqual((2, "", objects), (done.returncode, done.stderr, set(self.server.objects)))
+        self.assertEqual(["1", "2"], self.run_with_uri("", "n3"))
+        self.assertEqual(["1", "2"], self.archived())
+        self.assertEqual(1, sum("/base/" in name for name in self.server.objects))
+
+    def test_a_position_can_be_restored_again_by_a_node_with_an_address(self):
+        self.server.delay_s = 0
+        host = self.host()
+        position, = host.sql("SELECT dqlite_archive_now()")
+        host.insert(2)
+        host.end()
+        options = "--restore", position, "--listen", f"127.0.0.1:{free_port()}"
+        done = self.execute(*self.line(PYTHON, "-c", JOB, "3", "os._exit(0)", disk="n2", options=options))
+        self.assertEqual((0, ""), (done.returncode, done.stderr))
+        self.assertEqual(["1", "3"], self.archived())
+
+    def test_a_restore_is_not_undone_after_another_start_even_if_that_left_its_marker(self):
+        self.restore_only("n2")
+        marker = self.directory / "n2/dqlite-node/provisional"
+        content = marker.read_bytes()
+        host = self.enter(URI.replace("n1", "n2") + "&archive=off")
+        host.insert(7)
+        host.kill()
+        marker.write_bytes(content)
+        self.assertEqual(["1", "7", "3"], self.run_with_uri(f"listen=127.0.0.1:{free_port()}", "n2"))
+
+    def test_a_restored_file_that_was_changed_is_not_removed(self):
+        self.restore_only("n2")
+        self.stock("n2/app.db", "INSERT INTO t VALUES('plain')")
+        later = time.time() + 10  # the times of a file system may be coarse
+        os.utime(self.directory / "n2/app.db", (later, later))
+        done = self.execute(*self.line(PYTHON, "-c", JOB_WITH_URI, f"listen=127.0.0.1:{free_port()}", disk="n2"))
+        self.assertIn("move the file away", done.stderr)
+        self.assertEqual(["1", "plain"], self.stock("n2/app.db", "SELECT x FROM t"))
+
+    def test_the_interrupted_removal_of_a_restore_is_completed(self):
+        self.restore_only("n2")
+        node = self.directory / "n2/dqlite-node"
+        (node / "provisional").rename(node / "discarding")
+        for path in (node.parent / "app.db", *node.glob("state-*")):
+            path.unlink()
+        self.assertEqual(["1", "2"], self.run_with_uri("", "n2"))
 
     def test_a_node_without_a_program_waits_for_the_store(self):
         node = subprocess.Popen(self.line(), cwd=self.directory, text=True, stderr=subprocess.PIPE)

@@ -121,9 +121,9 @@ class DescentTest(ArchiveTest):
         self.assertIn("restores nothing", node.warning())
         for name in ("job", "empty"):
             (self.directory / name).mkdir()
-        done = subprocess.run([RUN, "--database", "job/app.db", "--archive", "empty", "--restore", "latest", "--", "true"], cwd=self.directory,
-                              capture_output=True, text=True)
-        self.assertIn("warning: restore=latest restores nothing", done.stderr)
+        done = subprocess.run([RUN, "--database", "job/app.db", "--archive", "empty", "--restore", "latest", "--", "sqlite3", "job/app.db", "SELECT 1"],
+                              cwd=self.directory, capture_output=True, text=True)
+        self.assertRegex(done.stderr, "warning in process [0-9]+: restore=latest restores nothing")
         self.assertEqual([1], self.container("c4", "REQUIRED").sql("SELECT count(*) FROM t"))
 
     def test_a_copy_forgets_the_archive_and_a_moved_directory_that_names_it_continues(self):

@@ -1,11 +1,12 @@
 """A container whose disk goes with it, run with the commands of the manual, on a store that takes 150 ms for each request."""
 
+import contextlib
 import json
 import os
-import pathlib
 import re
 import select
 import shlex
+import signal
 import socket
 import socketserver
 import subprocess
@@ -30,6 +31,11 @@ def command_of_manual(program):
     """Returns the arguments of the first command of that program in the section on a single server."""
     section = (REPOSITORY / "docs" / "archive.md").read_text().partition("## A single server")[2]
     return shlex.split(re.search(rf"^{program} .*", section, re.MULTILINE)[0])[1:]
+
+
+def directory_of(process):
+    with contextlib.suppress(OSError):
+        return os.readlink(f"/proc/{process}/cwd")
 
 
 class Delay(socketserver.BaseRequestHandler):
@@ -84,11 +90,15 @@ class DisposableContainerTest(ScratchTest):
         return container.wait(TIMEOUT_S)
 
     def kill(self, container):
-        """Kills the node first, as the end of a container does at once."""
-        node, = self.ask(container, "SELECT value FROM dqlite_status WHERE name = 'host_process'")
-        container.kill()
-        os.kill(node, 9)
-        wait_until(lambda: not pathlib.Path(f"/proc/{node}/fd/2").exists(), "the end of the node")
+        """Kills all processes on the container's disk. They are stopped first, so that none reacts to the end of another."""
+        disk = os.readlink(f"/proc/{container.pid}/cwd")
+        processes = [int(name) for name in os.listdir("/proc") if name.isdigit() and directory_of(name) == disk]
+        self.assertEqual(3, len(processes))
+        for number in (signal.SIGSTOP, signal.SIGKILL):
+            for process in processes:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(process, number)
+        wait_until(lambda: disk not in map(directory_of, processes), "the end of the container")
 
     def ctl(self, *arguments):
         done = subprocess.run([CTL, *arguments, "--json"], cwd=self.directory, env=self.environment, capture_output=True, text=True)
