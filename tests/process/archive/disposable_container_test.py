@@ -67,7 +67,7 @@ class DisposableContainerTest(ScratchTest):
         self.addCleanup(relay.server_close)
         self.addCleanup(relay.shutdown)
         self.environment = {**os.environ, "AWS_ACCESS_KEY_ID": ID, "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_CA_BUNDLE": str(server.ca or ""),
-                            "AWS_ENDPOINT_URL_S3": f"{server.url.rpartition(':')[0]}:{relay.server_address[1]}"}
+                            "AWS_ENDPOINT_URL_S3": f"{server.url.rpartition(':')[0]}:{relay.server_address[1]}", "DQLITE_TIMEOUT": "60s"}
         self.count = 0
 
     def container(self):
