@@ -185,7 +185,9 @@ class FoundingFromArchiveTest(DiskTest):
         self.before = self.backups(leader)
         for node in nodes:
             node.kill()
-        self.assert_restored(Node(self, "third", f"{self.archive}&restore=latest"))
+        third = Node(self, "third", f"{self.archive}&restore=latest")
+        self.assert_restored(third)
+        third.kill()  # it would replace the lost base if its first inspection came late
         shutil.rmtree(self.store / self.cluster)
         self.assertIn("no base leads to", Node(self, "fourth", f"{self.archive}&restore=latest").error("SELECT 1"))
 
