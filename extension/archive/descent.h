@@ -1,4 +1,5 @@
-// What a node knows of its cluster's relation to the other clusters in the archive. The node stores it until the archive has it.
+// What a node knows of its cluster's relation to the other clusters in the archive. The node stores the origin
+// permanently, and a duty until it is done.
 #pragma once
 
 #include <optional>
