@@ -4,7 +4,7 @@ import json
 import shutil
 import subprocess
 
-from archiving import ANY_CALL, CREATE, DAY, HOUR, MINUTE, ArchiveTest, Faults, time_text
+from archiving import ANY_CALL, CREATE, DAY, HOUR, MINUTE, REMOVE, ArchiveTest, Faults, time_text
 from controlling import CTL
 from launching import RUN
 
@@ -185,6 +185,26 @@ class DescentTest(ArchiveTest):
         self.advance(MINUTE)
         self.check_ctl(0, "deleted", "archive", "prune", node="n1")
         self.assertEqual(2, len(self.objects("base")))
+
+    def test_the_next_process_deletes_the_expired_objects_that_a_start_has_left(self):
+        node = self.nodes["n1"]
+        for _ in range(40):
+            node.insert(1)
+            node.archive_now()
+        expired = self.objects("log")[:-1]
+        node.sql("SELECT dqlite_checkpoint()")
+        node.sql("SELECT dqlite_archive_base()")
+        self.end("n1")
+        self.objects("base")[0].unlink()  # as by a deletion that was interrupted
+        self.configure(keep="1h")
+        self.advance(2 * HOUR)
+        self.faults("c1").fail(REMOVE, 13, spared=32)  # a start deletes so many
+        self.container("c1")
+        self.end("c1")
+        self.assertTrue(any(path.exists() for path in expired))
+        self.faults("c1").heal()
+        self.container("c1")
+        self.wait(lambda: not any(path.exists() for path in expired), "the deletion")
 
     def test_a_local_time_that_has_not_come_yet_is_refused(self):
         later = time_text(self.now() + HOUR)
