@@ -183,18 +183,29 @@ Result<std::vector<Planner::Choice>> Planner::states_at(UtcTime time) const {
   return choices;
 }
 
+// With a wrong clock, a cluster seems to have run beside its own successor. A descendant that lacks some of its
+// transactions is no successor, but another history.
+Result<bool> Planner::has_successor(const Tip& tip, const std::vector<Choice>& states) const {
+  if (tip.fate != Fate::kContinued) return false;
+  for (const Choice& other : states) {
+    const Line line = lineage_.line_to(other.tip->position());
+    const std::optional<size_t> shared = line.branch_of(tip.branch.cluster());
+    if (!shared || *shared == line.end().branch) continue;
+    DQLITE_TRY_VALUE(
+        const bool lacks_some,
+        has_transaction(objects_, tip.branch, line.branches()[*shared].tip().index, false, is_cancelled_));
+    if (!lacks_some) return true;
+  }
+  return false;
+}
+
 Result<Planner::Choice> Planner::choose_time(UtcTime time) const {
   if (time > last_time()) return choose_latest();
   DQLITE_TRY_VALUE(const std::vector<Choice> states, states_at(time));
   std::vector<Choice> choices;
   for (const Choice& state : states) {
-    // With a wrong clock, a cluster seems to have run beside its own descendant.
-    const auto descends = [&](const Choice& other) {
-      return other.tip->branch.cluster() != state.tip->branch.cluster() &&
-             lineage_.line_to(other.tip->position()).branch_of(state.tip->branch.cluster());
-    };
-    if (state.tip->fate != Fate::kContinued || std::ranges::none_of(states, descends))
-      choices.push_back(state);
+    DQLITE_TRY_VALUE(const bool is_outdated, has_successor(*state.tip, states));
+    if (!is_outdated) choices.push_back(state);
   }
   return choices.empty() ? refuse("the archive does not have the state of " + time_text(time) + " UTC")
                          : only_one(choices);

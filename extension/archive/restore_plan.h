@@ -74,6 +74,7 @@ class Planner {
   Result<Choice> choose_position(const Moment& moment) const;
   Result<Choice> choose_time(UtcTime time) const;
   Result<std::vector<Choice>> states_at(UtcTime time) const;
+  Result<bool> has_successor(const Tip& tip, const std::vector<Choice>& states) const;
   Result<Place> locate(const Line& line, UtcTime time) const;
   Status check_own(const Moment& moment, const Choice& choice) const;
   Result<Place> begin_of_history(const Line& line, const Moment& from) const;

@@ -97,6 +97,17 @@ TEST(ArchiveLineage, times_and_the_history_follow_the_ancestors) {
   CHECK(history->line.branches().size() == 3 && history->from.branch == 0);
 }
 
+TEST(ArchiveLineage, a_time_is_not_answered_by_a_child_that_lacks_a_transaction_of_its_parent) {
+  const auto early = start();
+  commit(*first);
+  const UtcTime then = world().now;
+  world().now += 1min;
+  const auto late = start();
+  commit(*early);
+  commit(*late);
+  CHECK_HAS("several histories", first->restores(time_text(then), first->last()));
+}
+
 TEST(ArchiveLineage, an_idle_parent_is_no_fork_until_it_has_lived_on_for_an_hour) {
   const auto second = start();
   commit(*second);
