@@ -12,6 +12,7 @@
 #include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/plain_files.h"
+#include "vfs/sqlite/private_cache.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::vfs {
@@ -82,7 +83,9 @@ int open_plain(const char* name, sqlite3_file* file, int flags, int* out_flags) 
 int open_by_name(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, int* out_flags) {
   file->pMethods = nullptr;
   try {
-    if (name != nullptr && (flags & SQLITE_OPEN_MAIN_DB) != 0 && !is_for_replicating_vfs(name)) {
+    if (name != nullptr && (flags & SQLITE_OPEN_MAIN_DB) != 0 &&
+        !is_for_replicating_vfs(without_mark(name))) {
+      remove_mark(name);
       Status allowed = check_plain_uri(name);
       if (allowed) allowed = check_plain_open(name, (flags & SQLITE_OPEN_READWRITE) != 0);
       return allowed ? open_plain(name, file, flags, out_flags) : refuse_open(allowed.message());
@@ -99,7 +102,9 @@ int open_by_name(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, 
 int resolve_by_name(sqlite3_vfs*, const char* name, int size, char* out) {
   try {
     const int code = plain_vfs()->xFullPathname(plain_vfs(), name, size, out);
-    if ((code & 0xff) != SQLITE_OK || !(environment_names(out) || environment_names(name))) return code;
+    if ((code & 0xff) != SQLITE_OK ||
+        !(environment_names(out) || environment_names(name) || is_replicated_here(out)))
+      return code;
     return replicating_vfs->xFullPathname(replicating_vfs, name, size, out);
   } catch (const std::bad_alloc&) {
     return SQLITE_IOERR_NOMEM;

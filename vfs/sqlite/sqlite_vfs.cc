@@ -19,14 +19,16 @@
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/plain_files.h"
+#include "vfs/sqlite/private_cache.h"
 
 namespace dqlite::vfs {
 namespace {
 
 struct ConnectionFile {
   sqlite3_file base;
-  Connection* connection;  // a WAL file has that of its main file, and does not own it
-  const char* wal_name;    // of a main file; SQLite opens the WAL with this very pointer
+  Connection* connection;           // a WAL file has that of its main file, and does not own it
+  const char* wal_name;             // of a main file; SQLite opens the WAL with this very pointer
+  bool wants_shared_cache = false;  // true if the application has asked for one
 };
 
 // The `wal_name` of the main file that this thread has locked last; it is compared, never read. SQLite opens a WAL
@@ -124,9 +126,29 @@ int main_check_reserved_lock(sqlite3_file*, int* result) {
   return SQLITE_OK;
 }
 
+// Warns if the application expects to read the uncommitted rows of other connections. `pragma` is the argument of
+// SQLITE_FCNTL_PRAGMA. The warning reaches the node like one about a URI, also from a guest.
+void warn_of_read_uncommitted(const ConnectionFile& file, char** pragma) {
+  const char* value = pragma[2];
+  if (!file.wants_shared_cache || value == nullptr || sqlite3_stricmp(pragma[1], "read_uncommitted") != 0)
+    return;
+  for (const char* off : {"0", "no", "off", "false"}) {
+    if (sqlite3_stricmp(value, off) == 0) return;
+  }
+  OpenRequest request = file.connection->request();
+  request.parameters.parameter_error =
+      "PRAGMA read_uncommitted has no effect on " + request.path.name +
+      ", because a replicated database has no shared cache; read uncommitted rows on the connection that wrote them";
+  (void)node_provider->open(request, false);
+}
+
 int main_file_control(sqlite3_file* file, int operation, void* argument) {
   if (operation == SQLITE_FCNTL_COMMIT_PHASETWO && !reach_node(file)) return SQLITE_IOERR_WRITE;
-  return guarded([&] { return connection(file).file_control(operation, argument); });
+  return guarded([&] {
+    if (operation == SQLITE_FCNTL_PRAGMA)
+      warn_of_read_uncommitted(*reinterpret_cast<ConnectionFile*>(file), static_cast<char**>(argument));
+    return connection(file).file_control(operation, argument);
+  });
 }
 
 int sector_size(sqlite3_file*) {
@@ -239,7 +261,7 @@ constexpr sqlite3_io_methods kWalMethods = {1,
 
 // True if `path` is a replicated database of this process with `suffix` after its name.
 bool belongs_to_database(const char* path, std::string_view suffix) {
-  std::string_view text = path;
+  std::string_view text = without_mark(path);
   if (!text.ends_with(suffix)) return false;
   const Path database = split_path(std::string(text.substr(0, text.size() - suffix.size())));
   const std::shared_ptr<NodeAccess> node = node_provider->find(database.directory);
@@ -296,7 +318,7 @@ int open_wal(const char* name, sqlite3_file* file) {
   const bool is_expected = std::exchange(expected_wal_name, nullptr) == name;
   Connection* owner = is_expected ? connection_of(sqlite3_database_file_object(name)) : nullptr;
   if (owner == nullptr) {
-    return refuse_open(std::string(name) +
+    return refuse_open(std::string(without_mark(name)) +
                        " belongs to a replicated database, which cannot be used through another VFS; open it "
                        "with vfs=dqlite");
   }
@@ -312,10 +334,14 @@ int open_file(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, int
     if ((flags & SQLITE_OPEN_SUPER_JOURNAL) != 0) open_super_journal(name);
     if (name == nullptr || (flags & SQLITE_OPEN_MAIN_DB) == 0)
       return app_vfs->xOpen(app_vfs, name, file, flags, out_flags);
-    const bool is_plain = is_passed_on(name);
+    const bool is_plain = is_passed_on(without_mark(name));
+    const bool wants_shared_cache = take_shared_cache_request();
+    // xFullPathname cannot tell that a file is plain. Its next open finds the cache only under the marked name.
+    if (!is_plain || !wants_shared_cache) remove_mark(name);
     const Status status = is_plain ? check_plain_uri(name) : open_main(name, file, flags);
     if (!status) return refuse_open(status.message());
     if (is_plain) return app_vfs->xOpen(app_vfs, name, file, flags, out_flags);
+    reinterpret_cast<ConnectionFile*>(file)->wants_shared_cache = wants_shared_cache;
     if (out_flags != nullptr) *out_flags = flags;
     return SQLITE_OK;
   });
@@ -369,7 +395,10 @@ int full_pathname(sqlite3_vfs*, const char* name, int size, char* out) {
     std::error_code ignored;
     const bool is_left_behind = std::filesystem::exists(node_beside(name), ignored) &&
                                 !std::filesystem::exists(node_beside(out), ignored);
-    if (!is_left_behind) return code;
+    if (!is_left_behind) {
+      mark_path(out, size);
+      return code;
+    }
     return refuse_open(std::string(name) + " is a symbolic link to " + out + ", but " + node_beside(name) +
                        " is still next to the link; move that directory next to the link's target");
   });

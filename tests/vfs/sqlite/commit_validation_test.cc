@@ -3,6 +3,7 @@
 
 #include "tests/vfs/database_copy.h"
 #include "tests/vfs/sqlite/deferred_fixture.h"
+#include "tests/vfs/sqlite/sharing_vfs.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -216,9 +217,19 @@ TEST(CommitValidation, P15_a_statement_that_outlives_the_commit_keeps_one_real_s
   }
 }
 
+TEST(CommitValidation, a_conflict_names_a_select_that_is_still_open) {
+  mine = std::make_unique<Sql>(*node);
+  sqlite3_stmt* cursor = open_cursor("SELECT id FROM n");
+  other->run("UPDATE n SET x = 'changed'");
+  CHECK_EQUAL(SQLITE_BUSY_SNAPSHOT, mine->attempt("UPDATE t SET x = 'new'"));
+  STRCMP_CONTAINS("a SELECT on this connection is still open", mine->message().c_str());
+  sqlite3_finalize(cursor);
+  mine->run("UPDATE t SET x = 'new'");
+}
+
 TEST(CommitValidation, P15_a_statement_of_another_handle_with_the_same_cache_ends_with_an_error) {
-  mine = std::make_unique<Sql>(*node, "app.db", "&cache=shared");
-  Sql writer(*node, "app.db", "&cache=shared");
+  mine = std::make_unique<Sql>(uri_with_shared_cache(*node));
+  Sql writer(uri_with_shared_cache(*node));
   writer.run("BEGIN; SELECT min(x) FROM u");
   sqlite3_stmt* cursor = open_cursor("SELECT id FROM n");
   grow();

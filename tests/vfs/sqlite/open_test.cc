@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "tests/vfs/fixture.h"
+#include "tests/vfs/sqlite/sharing_vfs.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -99,11 +100,11 @@ TEST(Open, V_C3_immutable_and_nolock_are_refused_with_a_message) {
   refused("&nolock=1", "nolock=1 is not supported: SQLite would read the file directly");
 }
 
-TEST(Open, V_C4_a_shared_cache_that_the_uri_asks_for_is_one_connection_to_the_node) {
+TEST(Open, V_C4_a_cache_that_another_vfs_shares_is_one_connection_to_the_node) {
   Sql alone(*node);
   alone.run("CREATE TABLE t(x); INSERT INTO t VALUES(1)");
-  Sql one(*node, "app.db", "&cache=shared");
-  Sql two(*node, "app.db", "&cache=shared");
+  Sql one(uri_with_shared_cache(*node));
+  Sql two(uri_with_shared_cache(*node));
   CHECK(connection_of(one.handle(), "main") == connection_of(two.handle(), "main"));
   CHECK(connection_of(one.handle(), "main") != connection_of(alone.handle(), "main"));
   one.run("BEGIN IMMEDIATE; INSERT INTO t VALUES(2)");
@@ -119,8 +120,8 @@ TEST(Open, V_C4_a_shared_cache_that_the_uri_asks_for_is_one_connection_to_the_no
 TEST(Open, V_C4_a_commit_leaves_the_open_write_of_another_handle_with_the_same_cache_alone) {
   Sql observer(*node);
   observer.run("CREATE TABLE t(x)");
-  Sql one(*node, "app.db", "&cache=shared");
-  Sql two(*node, "app.db", "&cache=shared");
+  Sql one(uri_with_shared_cache(*node));
+  Sql two(uri_with_shared_cache(*node));
   two.run("ATTACH 'file:" + node->directory() + "/other.db?vfs=dqlite' AS other; CREATE TABLE other.u(x)");
   for (const std::string end : {"ROLLBACK", "COMMIT"}) {
     one.run("BEGIN IMMEDIATE; INSERT INTO t VALUES('" + end + "')");
@@ -133,8 +134,8 @@ TEST(Open, V_C4_a_commit_leaves_the_open_write_of_another_handle_with_the_same_c
 }
 
 TEST(Open, V_C4_an_open_runs_nothing_on_the_handle_that_used_a_shared_cache_last) {
-  Sql one(*node, "app.db", "&cache=shared");
-  Sql two(*node, "app.db", "&cache=shared");
+  Sql one(uri_with_shared_cache(*node));
+  Sql two(uri_with_shared_cache(*node));
   Connection* connection = connection_of(two.handle(), "main");
   one.run("CREATE TABLE t(x)");
   int calls = 0;
