@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <string>
 #include <utility>
 
 #include "codec/bytes.h"
@@ -33,6 +34,18 @@ bool is_independent_of_allocation(std::span<const PageImage> frames, uint32_t pa
   return std::ranges::none_of(frames, [page_count](const PageImage& frame) {
     return frame.number == 1 || frame.number > page_count;
   });
+}
+
+// True if the handle runs another statement than the one that has called the VFS.
+bool has_open_statement(sqlite3* handle) {
+  return handle != nullptr && next_running(handle, next_running(handle)) != nullptr;
+}
+
+// A retry would fail in the same way, because such a statement keeps its snapshot beyond a ROLLBACK.
+std::string open_statement_advice(sqlite3* handle) {
+  if (!has_open_statement(handle)) return "";
+  return "; a SELECT on this connection is still open and keeps an old snapshot, so first fetch all its rows or "
+         "close its cursor";
 }
 
 }  // namespace
@@ -66,14 +79,15 @@ int SnapshotUpgrade::refuse_write() {
   return handle_.fail(
       SQLITE_BUSY_SNAPSHOT,
       "write conflict: another transaction has changed data that this transaction read from " +
-          access_.write->name() + "; nothing was committed, so run ROLLBACK and retry the transaction");
+          access_.write->name() + "; nothing was committed, so run ROLLBACK and retry the transaction" +
+          open_statement_advice(handle_.get()));
 }
 
 bool SnapshotUpgrade::has_write_conflict() const {
   if (!write_.tip()) return false;
   // Another running statement would keep the snapshot after the COMMIT. That snapshot with the changes of
   // this transaction is no state that the database ever had [P15].
-  const bool keeps_snapshot = next_running(handle_.get(), next_running(handle_.get())) != nullptr;
+  const bool keeps_snapshot = has_open_statement(handle_.get());
   const uint32_t page_count = std::min(view_.snapshot().mark.page_count, write_.tip()->mark.page_count);
   return keeps_snapshot || !is_independent_of_allocation(write_.frames(), page_count);
 }
@@ -84,7 +98,8 @@ int SnapshotUpgrade::refuse_commit() {
   lock_.record_conflict_at_commit();
   return handle_.fail(SQLITE_BUSY_SNAPSHOT,
                       "transaction not committed: another transaction has changed the size of " +
-                          access_.write->name() + " or pages that this one used; retry it from BEGIN");
+                          access_.write->name() + " or pages that this one used; retry it from BEGIN" +
+                          open_statement_advice(handle_.get()));
 }
 
 }  // namespace dqlite::vfs
