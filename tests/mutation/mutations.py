@@ -454,6 +454,12 @@ mutation("a connection keeps the index of what was not committed", WRITE,
 mutation("whoever has the turn sees what is not committed, also in a SELECT", "vfs/sqlite/lock_client.cc",
          "return handle_.writing_statement() == refused_statement_;", "return true;")
 mutation("a ROLLBACK tells of rows that may never be", WRITE, "  view_.wait_until_committed();\n", "")
+mutation("a replicated database has a shared cache", "vfs/sqlite/sqlite_vfs.cc", "mark_path(out, size);", "")
+mutation("an attached plain file loses its shared cache", "vfs/sqlite/sqlite_vfs.cc", "if (!is_plain || !wants_shared_cache) ", "")
+LIMIT = "vfs/lock/wait_limit.cc"
+mutation("a write gives up on a slow process", LIMIT, "return is_write || holder.held_for", "return holder.held_for")
+mutation("every deadlock stalls the application", LIMIT, "  timed_out(now);\n", "")
+mutation("a long queue counts as a deadlock", LIMIT, "< newest_commit) progress_at_", "< newest_commit && false) progress_at_")
 mutation("a COMMIT takes the write of another handle along", "vfs/sqlite/commit_group.cc", "write->is_write_of(writer_) &&", "")
 
 # --- the write lock and leases ---

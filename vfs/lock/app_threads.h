@@ -4,16 +4,19 @@
 // Two kinds of applications prevent that [V-B1]:
 //
 // - Interpreters such as Ruby's hold a global lock during a SQLite call. That lock cannot be seen, but a call that
-//   arrives while another thread waits proves that there is none. Until then a deferred transaction waits only for
-//   `concurrency_trial`, and after kTrials timeouts not at all.
+//   arrives while another thread waits proves that there is none.
 // - Servers such as Node.js run all connections on a few threads. If all of these waited, none would be left to run
-//   the holder's COMMIT. So the last thread waits only if it must.
+//   the holder's COMMIT.
+//
+// Neither is certain: the holder may only be asleep, and Go starts more threads when it needs them. So a suspicion ends
+// a wait before a snapshot, which fails nothing, but ends the wait of a write only after a deadlock (DeadlockHistory).
 //
 // Called on the application's threads; takes no locks.
 #pragma once
 
 #include <atomic>
-#include <chrono>
+
+#include "vfs/lock/deadlock_history.h"
 
 namespace dqlite::vfs {
 
@@ -46,6 +49,17 @@ class AppThreads {
     if (!are_concurrent_.load(std::memory_order_relaxed) && waiting_.load() != 0) are_concurrent_ = true;
   }
   [[nodiscard]] bool are_concurrent() const { return are_concurrent_.load(std::memory_order_relaxed); }
+
+  // Called when a connection is used by another thread than before.
+  void connection_moved() {
+    if (!share_connections()) share_connections_ = true;
+  }
+  // True if a transaction may end on another thread than the one that began it.
+  [[nodiscard]] bool share_connections() const { return share_connections_.load(std::memory_order_relaxed); }
+
+  // Deadlocks in which the holder needed the waiting thread, and those in which it needed another write lock.
+  [[nodiscard]] DeadlockHistory& thread_deadlocks() { return thread_deadlocks_; }
+  [[nodiscard]] DeadlockHistory& lock_deadlocks() { return lock_deadlocks_; }
 
   // True if all other threads that have called, and still exist, wait for a write lock.
   [[nodiscard]] static bool is_last() { return threads_queued.load() + 1 >= threads_known.load(); }
@@ -81,8 +95,11 @@ class AppThreads {
   static inline thread_local bool is_known = false;
 
   std::atomic<bool> are_concurrent_{false};
+  std::atomic<bool> share_connections_{false};
   alignas(64) std::atomic<int> waiting_{0};  // on another cache line than what every call reads
   std::atomic<int> trials_{kTrials};
+  DeadlockHistory thread_deadlocks_;
+  DeadlockHistory lock_deadlocks_;
 };
 
 }  // namespace dqlite::vfs

@@ -142,7 +142,7 @@ BlockingWriteLock::Holder BlockingWriteLock::holder() {
   after_event(delivery);
   if (lock_.holder() == nullptr) return {};
   return {true, lock_.holder()->is_remote(), holder_thread_ == std::this_thread::get_id(),
-          lock_.held_for(now)};
+          lock_.held_for(now), lock_.state(lock_.holder()) == LockState::kHolding};
 }
 
 WriteLock::QueueSize BlockingWriteLock::queue_size() {

@@ -26,6 +26,7 @@ class BlockingWriteLock {
     bool is_remote = false;
     bool is_this_thread = false;  // true if this thread acquired the lock, or woke up with its reservation
     Clock::duration held_for{};
+    bool is_writing = false;  // false if the lock is only reserved
   };
 
   BlockingWriteLock(const LockTimings& timings, Checks& checks) : timings_(timings), lock_(timings, checks) {}

@@ -29,17 +29,23 @@ struct LockTimings {
   // --- a connection that waits ---
   // Longest wait inside a call of SQLite, during which the other threads of an interpreter cannot run.
   Duration brief_wait = Millis(5);
-  // A deferred transaction does not wait for a holder that has had the lock for this long, because that
-  // application may be idle between two statements. Error messages name such a holder.
+  // A deferred transaction does not wait for a connection of its process that has had the lock for this long, because
+  // the application may be deadlocked. Error messages name such a holder.
   Duration long_hold = Millis(1000);
-  // The same if the holder is another process. It exceeds lease_timeout, so that the lease of a stopped process
-  // expires first.
+  // A deferred transaction reads without the lock if another process has had it for this long. It exceeds
+  // lease_timeout, so that the lease of a stopped process expires first.
   Duration long_remote_hold = Millis(3000);
   // Longest wait before the snapshot of a transaction that may only read, or that has another write lock.
   Duration optional_wait = Millis(50);
-  // Longest wait for a lock that is taken out of order. A deadlock between two databases lasts this long [G21].
+  // Replaces optional_wait if the locks are taken out of order [G21].
   Duration out_of_order_wait = Millis(2);
-  // How long a wait tests whether other threads of the application can run (app_threads.h).
+  // A write that takes its second lock out of order gives up if that database has no commit for this long, and any other
+  // after twice as long. It is shorter than long_hold, so that only one side of a deadlock gives up.
+  Duration deadlock_timeout = Millis(500);
+  // How long a deadlock shortens similar waits (deadlock_history.h). If shorter, an application with deadlocks stalls
+  // more often. If longer, one slow transaction makes more writes fail.
+  Duration deadlock_memory = Millis(60000);
+  // How long a wait before a snapshot tests whether other threads of the application can run (app_threads.h).
   Duration concurrency_trial = Millis(10);
   // How long a deferred transaction keeps its reservation while it waits for a proposal that it has to read. It
   // must cover some round trips between distant sites.

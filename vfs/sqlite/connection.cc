@@ -237,7 +237,10 @@ int Connection::shm_unmap() {
 // Does what each of SQLite's locks stands for: a snapshot, the write lock, a checkpoint. The memory itself
 // needs no lock, since nobody shares it.
 int Connection::shm_lock(int offset, int count, int flags) {
-  last_thread_.store(std::this_thread::get_id(), std::memory_order_release);
+  if (const std::thread::id thread = std::this_thread::get_id(); last_thread() != thread) {
+    last_thread_ = thread;
+    access_.node->app_threads().connection_moved();
+  }
   bool lock = (flags & SQLITE_SHM_LOCK) != 0;
   bool exclusive = (flags & SQLITE_SHM_EXCLUSIVE) != 0;
   if (offset >= kFirstReadLock) {

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <exception>
+#include <optional>
 
+#include "vfs/lock/wait_limit.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::vfs {
@@ -16,12 +18,9 @@ struct Awaited {
   WriteLock::Owner owner = nullptr;  // only compared
   int timeout_ms = 0;
   bool may_lease = false;
-  bool has_lock = false;      // true if only the grant is missing
-  bool lacked_grant = false;  // true if the last attempt had the lock and got no grant
-  // Set for a deferred transaction, which can do without the lock. The wait ends at this time, unless other threads
-  // of the application are known to run meanwhile (AppThreads).
-  std::optional<Deadline> trial_end = std::nullopt;
-  bool is_futile = false;  // true if the last wait should not be repeated
+  bool has_lock = false;                             // true if only the grant is missing
+  bool lacked_grant = false;                         // true if the last attempt had the lock and got no grant
+  std::optional<Deadline> sleep_end = std::nullopt;  // set for a deferred transaction; see WaitLimit
   bool has_slept = false;
   Clock::duration credit{};  // see `await_lease`
   // Another thread may close the connection, and `node` may then end with its directory.
@@ -80,17 +79,23 @@ bool LockClient::lock_before_snapshot() {
   const bool is_deferred = handle_.writing_statement() == nullptr;
   if (is_deferred && !is_explicit) return false;
   const bool drops_cache = is_deferred && predict_write();
-  if (write_lock().state(this) == LockState::kSkipped) {
-    bool has_lock = is_deferred ? wait_for_lock(prediction_.writes_later) : try_reserve_lock();
-    if (has_lock && access_.node->is_writable(may_lease_)) {
-      const Deadline end = Clock::now() + (is_deferred ? timings().long_hold : Clock::duration::zero());
-      has_lock = wait_for_grant(end, prediction_.writes_later).is_ok();
-      if (!has_lock && is_deferred) release();
-    }
-    state_ = has_lock && is_explicit ? State::kReserved : State::kReading;
-  }
+  if (write_lock().state(this) == LockState::kSkipped)
+    state_ = lock_early(is_deferred) && is_explicit ? State::kReserved : State::kReading;
   prediction_.reads_since = Clock::now();
   return drops_cache;
+}
+
+// Returns true if the lock is reserved for the snapshot that follows.
+bool LockClient::lock_early(bool is_deferred) {
+  WaitLimit limit(
+      prediction_.writes_later ? WaitLimit::Purpose::kLikelyWrite : WaitLimit::Purpose::kRead,
+      [this] { return other_locks(true); }, access_.node->app_threads(), timings(), Clock::now());
+  if (!(is_deferred ? wait_for_lock(limit) : try_reserve_lock())) return false;
+  if (!access_.node->is_writable(may_lease_)) return true;
+  const Deadline end = Clock::now() + (is_deferred ? timings().long_hold : Clock::duration::zero());
+  if (wait_for_grant(limit, end)) return true;
+  if (is_deferred) release();
+  return false;
 }
 
 // Queues a deferred transaction if it should get the lock before it reads. Returns true if SQLite should drop its cache.
@@ -173,11 +178,22 @@ LockClient::Attempt LockClient::try_acquire() {
 LockClient::Attempt LockClient::acquire_after_reading() {
   const Clock::duration think_time = Clock::now() - prediction_.reads_since;
   prediction_.writes_later = false;
-  const bool is_holder = write_lock().acquire(this) || wait_for_lock(true);
-  Result<WriteGrant> grant =
-      is_holder ? wait_for_grant(Deadline::max(), true) : Status::unexplained(Code::kTimeout);
-  const bool has_lock = grant && write_lock().acquire(this);
-  return {has_lock, std::move(grant), think_time};
+  WaitLimit limit(
+      WaitLimit::Purpose::kWrite, [this] { return other_locks(false); }, access_.node->app_threads(),
+      timings(), Clock::now());
+  while (write_lock().acquire(this) || wait_for_lock(limit)) {
+    Result<WriteGrant> grant = wait_for_grant(limit, Deadline::max());
+    if (grant.status().code() == Code::kTimeout && limit.deadlock() != nullptr) break;
+    if (!grant || write_lock().acquire(this)) return {grant.is_ok(), std::move(grant), think_time};
+    // The reservation has ended with the term, or while this thread got no processor.
+    if (!handle_.call_busy_handler()) break;
+  }
+  if (limit.deadlock() == nullptr) return {false, Status::unexplained(Code::kTimeout), think_time};
+  std::string message = access_.write->why_busy();
+  if (message.empty()) message = "another transaction is writing to " + access_.write->name();
+  message +=
+      std::string("; possible deadlock: ") + limit.deadlock() + "; run ROLLBACK and retry the transaction";
+  return {false, Status(Code::kTimeout, message), think_time};
 }
 
 void LockClient::record_first_write(const Attempt& attempt, bool may_write) {
@@ -254,7 +270,7 @@ void LockClient::expect_nothing() {
 }
 
 bool LockClient::sleep(int microseconds) {
-  Deadline end = Clock::now() + std::chrono::microseconds(microseconds);
+  const Deadline end = Clock::now() + std::chrono::microseconds(microseconds);
   if (awaited.node == nullptr || awaited.destroyed_nodes != NodeAccess::destroyed_count()) return false;
   if (awaited.writer == nullptr) {
     awaited.node->await_leader(end);
@@ -262,6 +278,7 @@ bool LockClient::sleep(int microseconds) {
   }
   const std::shared_ptr<WriteAccess> writer = awaited.node->find_writer(awaited.writer);
   if (writer == nullptr) return false;
+  const AppThreads::Waiting waiting(awaited.node->app_threads());
   if (awaited.has_lock) {
     await_grant(end);
     return true;
@@ -271,24 +288,17 @@ bool LockClient::sleep(int microseconds) {
   if (state == LockState::kIdle || state == LockState::kHolding) return false;
   const LockTimings& timings = awaited.node->timings();
   awaited.has_slept = true;
-  AppThreads& threads = awaited.node->app_threads();
-  const bool may_block_holder = awaited.trial_end.has_value() && !write_lock.holder().is_remote;
-  const bool is_trial = may_block_holder && !threads.are_concurrent();
-  if (is_trial) end = std::min(end, *awaited.trial_end);
-  // If all other threads wait in the queue as well, the holder may need this thread [P17].
-  const bool is_last = may_block_holder && AppThreads::is_last();
-  if (is_last) end = std::min(end, Clock::now() + timings.brief_wait);
-  const AppThreads::Waiting waiting(threads);
-  const AppThreads::Queued queued;
-  const bool has_lock = write_lock.wait(awaited.owner, end, timings.retry_reservation);
-  if (has_lock && !awaited.trial_end && (awaited.lacked_grant || !awaited.node->leads_here())) {
+  bool has_lock = false;
+  {
+    const AppThreads::Queued queued;
+    has_lock = write_lock.wait(awaited.owner, std::min(end, awaited.sleep_end.value_or(end)),
+                               timings.retry_reservation);
+  }
+  if (has_lock && !awaited.sleep_end && (awaited.lacked_grant || !awaited.node->leads_here())) {
     write_lock.reserve(awaited.owner, BlockingWriteLock::kUnlimited);
     awaited.node->leads_here() ? await_grant(end) : await_lease(end);
     write_lock.reserve(awaited.owner, timings.retry_reservation);
   }
-  const bool was_trial = is_trial && !threads.are_concurrent() && Clock::now() >= *awaited.trial_end;
-  awaited.is_futile = !has_lock && (was_trial || is_last) && !write_lock.holder().is_remote;
-  if (awaited.is_futile) threads.trial_timed_out();
   return true;
 }
 
@@ -308,7 +318,7 @@ Status LockClient::become_writable() {
 // Reserves the lock for a connection that was skipped, if the lock is free or becomes free in a moment.
 bool LockClient::try_reserve_lock() {
   if (write_lock().acquire(this)) return write_lock().reserve(this, deferred_reservation());
-  if (write_lock().holder().is_this_thread) return false;  // a wait would be a deadlock
+  if (write_lock().holder().is_this_thread) return false;  // a wait could be a deadlock
   // While others sleep in the queue, the lock passes from one to the next and is never free, so this connection
   // waits with them. They sleep inside calls of SQLite, which shows that the application lets several threads in.
   const Deadline end = Clock::now() + (write_lock().queue_size().waiting != 0 ? timings().brief_wait
@@ -316,35 +326,33 @@ bool LockClient::try_reserve_lock() {
   return write_lock().wait(this, end, deferred_reservation());
 }
 
-// Waits for the lock in the busy handler, before the first read or the first write of a deferred transaction. With
-// stock SQLite this call would return at once, and other threads of the application could run. So the wait ends early
-// if it would keep them from that (AppThreads).
-bool LockClient::wait_for_lock(bool will_write) {
-  const std::optional<Deadline> end = short_deadline(will_write);
-  const auto is_worth_waiting = [&] {
-    const BlockingWriteLock::Holder holder = write_lock().holder();
-    if (awaited.is_futile || holder.is_this_thread) return false;
-    return end ? Clock::now() < *end
-               : holder.held_for < (holder.is_remote ? timings().long_remote_hold : timings().long_hold);
-  };
-  expect_lock();
-  awaited.trial_end = access_.node->app_threads().has_trials_left()
-                          ? Clock::now() + timings().concurrency_trial
-                          : Clock::now();
-  bool has_lock = try_reserve_lock();
-  while (!has_lock && is_worth_waiting() && handle_.call_busy_handler()) has_lock = try_reserve_lock();
-  expect_nothing();
-  return has_lock;
+// Waits for the lock in the busy handler, before the first read or the first write of a deferred transaction.
+bool LockClient::wait_for_lock(WaitLimit& limit) {
+  bool has_slept = false;
+  while (!try_reserve_lock()) {
+    if (!limit.allows_wait(access_.state->committed().mark.index, Clock::now()) ||
+        !limit.allows_wait_for(write_lock().holder(), AppThreads::is_last(), has_slept, Clock::now()))
+      return false;
+    expect_lock();
+    awaited.sleep_end = limit.sleep_end();
+    const bool retries = handle_.call_busy_handler();
+    has_slept |= awaited.has_slept;
+    expect_nothing();
+    if (!retries) {
+      limit.timed_out(Clock::now());
+      return false;
+    }
+  }
+  return true;
 }
 
-// Waits for a grant in the same way, as the holder, and leaves the lock reserved. Returns kTimeout at `end`, or when
-// the busy handler gives up.
-Result<WriteGrant> LockClient::wait_for_grant(Deadline end, bool will_write) {
+// Waits for a grant in the same way, as the holder, and leaves the lock reserved. Returns kTimeout at `end`, at the
+// limit, or when the busy handler gives up.
+Result<WriteGrant> LockClient::wait_for_grant(WaitLimit& limit, Deadline end) {
   if (access_.node->leads_here()) {
     Result<WriteGrant> at_once = access_.write->request_grant({}, timeout_ms_);
     if (at_once.status().code() != Code::kTimeout) return at_once;
   }
-  end = std::min(end, short_deadline(will_write).value_or(end));
   write_lock().reserve(this, BlockingWriteLock::kUnlimited);
   Result<WriteGrant> grant = Status::unexplained(Code::kTimeout);
   try {
@@ -354,7 +362,9 @@ Result<WriteGrant> LockClient::wait_for_grant(Deadline end, bool will_write) {
       expect_lock();
       awaited.has_lock = true;
       if (!access_.node->is_writable(may_lease_)) awaited = {access_.node};
-      retries = grant.status().code() == Code::kTimeout && Clock::now() < end && handle_.call_busy_handler();
+      retries = grant.status().code() == Code::kTimeout && Clock::now() < end &&
+                limit.allows_wait(access_.state->committed().mark.index, Clock::now()) &&
+                handle_.call_busy_handler();
     }
   } catch (const std::exception&) {
     grant = Status(Code::kFull, "no resources");  // memory or a thread; needs no allocation itself
@@ -370,18 +380,15 @@ Clock::duration LockClient::deferred_reservation() const {
                   predictor().time_to_write(prediction_.fingerprint, timings()));
 }
 
-// Returns when a wait gives up, or nothing if it lasts while the busy handler waits and the lock changes hands.
-std::optional<Deadline> LockClient::short_deadline(bool will_write) const {
-  const Deadline now = Clock::now();
-  const std::vector<LockClient*> others = other_holders();
-  // Lock order: a transaction that takes the locks out of the order of their names waits only briefly, so
-  // that two transactions cannot block each other [G21].
-  const auto comes_later = [this](const LockClient* other) {
-    return access_.write->name() < other->access_.write->name();
-  };
-  if (std::any_of(others.begin(), others.end(), comes_later)) return now + timings().out_of_order_wait;
-  if (!will_write || !others.empty()) return now + timings().optional_wait;
-  return std::nullopt;
+// Returns how this lock is ordered, by name, against the other write locks of the transaction [G21].
+OtherLocks LockClient::other_locks(bool counts_reserved) const {
+  OtherLocks found = OtherLocks::kNone;
+  for (const LockClient* other : other_holders()) {
+    if (!counts_reserved && other->write_lock().state(other) != LockState::kHolding) continue;
+    if (access_.write->name() < other->access_.write->name()) return OtherLocks::kOutOfOrder;
+    found = OtherLocks::kInOrder;
+  }
+  return found;
 }
 
 // Returns the other connections of this handle that are the holders of their write locks.

@@ -7,16 +7,15 @@
 //   at once                                    after SQLITE_BUSY
 //   deferred transaction    at READ            busy handler, called     until one holder has had the lock for
 //   that locks first                           from here                long_hold or long_remote_hold
-//   deferred transaction    at WRITE           the same                 the same; for the grant, the busy timeout
-//   that read without it
+//   deferred transaction    at WRITE           busy handler, called     the busy timeout, or until a deadlock
+//   that read without it                       from here
 //   retry of a statement    at READ            inside the call          brief_wait
 //   that was skipped
 //   retry of a deferred     at READ            busy handler, called     optional_wait, unless it is predicted to
 //   transaction                                from here                write
 //
-// A wait from here is cut to optional_wait if the transaction has another write lock, to out_of_order_wait if it takes
-// the two out of order [G21], and to concurrency_trial while other threads may be unable to run (AppThreads). A woken
-// statement has the lock reserved for retry_reservation, and a transaction for deferred_reservation or longer.
+// wait_limit.h says when a wait from here ends early. A woken statement has the lock reserved for retry_reservation, and
+// a transaction for deferred_reservation or longer.
 //
 // Waits are in the busy handler because many applications have one thread only, or hold a lock of their own during a
 // call of SQLite, as Ruby does. The holder may need that thread or lock to end its transaction. An application's own
@@ -25,13 +24,15 @@
 // Called on the connection's thread.
 #pragma once
 
-#include <optional>
 #include <vector>
 
 #include "vfs/access/node_access.h"
 #include "vfs/sqlite/sqlite_handle.h"
 
 namespace dqlite::vfs {
+
+class WaitLimit;
+enum class OtherLocks : uint8_t;
 
 class LockClient : public LockOwner {
  public:
@@ -129,13 +130,14 @@ class LockClient : public LockOwner {
   [[nodiscard]] const LockTimings& timings() const { return access_.node->timings(); }
   [[nodiscard]] Clock::duration deferred_reservation() const;
   [[nodiscard]] std::vector<LockClient*> other_holders() const;
-  [[nodiscard]] std::optional<Deadline> short_deadline(bool will_write) const;
+  [[nodiscard]] OtherLocks other_locks(bool counts_reserved) const;
   bool predict_write();
   void expect_lock();
   Status become_writable();
   bool try_reserve_lock();
-  bool wait_for_lock(bool will_write);
-  Result<WriteGrant> wait_for_grant(Deadline end, bool will_write);
+  bool lock_early(bool is_deferred);
+  bool wait_for_lock(WaitLimit& limit);
+  Result<WriteGrant> wait_for_grant(WaitLimit& limit, Deadline end);
 
   const DatabaseAccess& access_;
   SqliteHandle& handle_;

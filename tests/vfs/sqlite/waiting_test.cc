@@ -222,15 +222,27 @@ TEST(Waiting, B1_a_deferred_transaction_waits_where_others_were_seen_to_run) {
   CHECK_EQUAL(SQLITE_OK, deferred_result.get());
 }
 
-TEST(Waiting, P17_the_last_thread_that_could_end_the_transaction_does_not_wait) {
+TEST(Waiting, P17_the_last_thread_that_could_end_the_transaction_gives_up) {
   show_that_threads_run();
   Sql holder(*node), sql(*node);
   // The thread of the open transaction has exited, so any other thread may have to run its COMMIT.
   run_elsewhere(holder, "BEGIN IMMEDIATE; INSERT INTO t(x) VALUES(1)");
   sql.run("BEGIN; SELECT x FROM t");
   CHECK_EQUAL(SQLITE_BUSY, sql.attempt("UPDATE t SET x = 2"));
+  STRCMP_CONTAINS("possible deadlock", sql.message().c_str());
   holder.run("COMMIT");
   sql.run("ROLLBACK; BEGIN; SELECT x FROM t; UPDATE t SET x = 2; COMMIT");
+}
+
+TEST(Waiting, a_write_waits_for_a_transaction_that_began_on_its_thread_and_ends_on_another) {
+  node->timings().long_hold = std::chrono::minutes(2);
+  Sql holder(*node), sql(*node);
+  run_elsewhere(holder, "SELECT x FROM t");  // as a goroutine moves between threads
+  holder.run("BEGIN IMMEDIATE");
+  Application application;
+  application.others = [&] { run_elsewhere(holder, "COMMIT"); };
+  application.serve(sql);
+  sql.run("BEGIN; SELECT x FROM t; INSERT INTO t(x) VALUES(1); COMMIT");
 }
 
 TEST(Waiting, V_B1_a_write_waits_for_a_leader_in_its_busy_handler) {
