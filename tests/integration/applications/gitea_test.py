@@ -1,7 +1,9 @@
 """Gitea, a stripped Go program with SQLite linked in: issues are opened on all machines, and commits are pushed with git."""
 
+import concurrent.futures
 import http.cookies
 import json
+import re
 import unittest
 import urllib.parse
 
@@ -33,6 +35,8 @@ ENABLE_FEDERATED_AVATAR = false
 LEVEL = Warn
 """
 REPOSITORY = "/repos/admin/notes"
+CLIENTS = 2  # on each machine
+ROUNDS = 25
 
 
 @unittest.skipUnless((CONDA / "complete").exists(), "Gitea is not installed, because micromamba is missing")
@@ -67,8 +71,9 @@ class Gitea(FailoverTest):
         check, = code_blocks(PAGE, "Programs that cannot be reached")
         self.assertIn("can be reached", self.machines[0].run(check))
 
-    def test_failover(self):
-        first, second, third = self.machines
+    def install(self):
+        """Starts Gitea on all machines, with one user and one repository."""
+        first = self.machines[0]
         for machine in self.machines:
             machine.write_file("app.ini", TEST_SETTINGS.format(host=machine.host) + SETTINGS)
         first.run(f"PASSWORD={PASSWORD}\n{INSTALL}")
@@ -82,6 +87,29 @@ class Gitea(FailoverTest):
         self.call(first, "POST", "/user/repos", {"name": "notes", "private": True, "auto_init": True})
         for machine in self.machines:
             self.wait_for(lambda: self.call(machine, "GET", REPOSITORY), "the repository")
+
+    def use_issues(self, machine):
+        for _ in range(ROUNDS):
+            number = self.call(machine, "POST", f"{REPOSITORY}/issues", {"title": "Item"})["number"]
+            self.call(machine, "POST", f"{REPOSITORY}/issues/{number}/comments", {"body": "A comment"})
+            self.call(machine, "GET", f"{REPOSITORY}/issues?limit=5")
+
+    def test_no_request_fails_while_all_machines_write(self):
+        """Gitea opens its database as it always does, with cache=shared."""
+        self.install()
+        clients = self.machines * CLIENTS
+        with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
+            results = [pool.submit(self.use_issues, machine) for machine in clients]
+        lines = [line for machine in self.machines for line in (machine.directory / "log").read_text().splitlines()]
+        self.assertEqual([], [line for line in lines if re.search(r"\blocked", line)])
+        for result in results:
+            result.result()
+        for machine in self.machines:
+            self.wait_for(lambda: len(self.read(machine)) == len(clients) * ROUNDS, "all issues")
+
+    def test_failover(self):
+        first, second, third = self.machines
+        self.install()
         session = self.log_in(first)
         self.check_failover("gitea.db")
 
