@@ -1,5 +1,5 @@
 // The write lock of one database, leased from another process. It runs a LeaseState for threads: it adds the clock, a
-// link and mutexes, and no rule of its own. Methods without a comment are those of lease_state.h.
+// link and mutexes, and reports failures as events. Methods without a comment are those of lease_state.h.
 //
 // The holder of the local write lock calls `await`. The LeaseClient's thread calls `maintain`.
 #pragma once

@@ -52,7 +52,9 @@ void LeaseState::begin_round(const Grant& adopted, size_t transactions) {
 // --- the link ---
 
 void LeaseState::handle_request(Deadline now) {
-  if (change(LeasePhase::kRequested)) request_.heard_at = request_.heartbeat_at = now;
+  if (!change(LeasePhase::kRequested)) return;
+  request_.heard_at = request_.heartbeat_at = now;
+  proposal_count_ = 0;
 }
 
 void LeaseState::handle_waiting(Deadline now) {
@@ -96,7 +98,7 @@ LeaseState::Output LeaseState::pass_to_guest() {
 LeaseState::Output LeaseState::propose(bool has_next_writer, Deadline now) {
   if (!DQLITE_CHECK(checks_, phase_ == LeasePhase::kInRound)) return end();
   request_.heartbeat_at = used_at_ = now;
-  const bool continues = ++request_.proposal_count < request_.round_size && has_next_writer &&
+  const bool continues = ++proposal_count_ < request_.round_size && has_next_writer &&
                          now < granted_at_ + timings_.round_limit.load();
   return continues ? Output() : end();
 }

@@ -26,7 +26,8 @@
 //   tick, inactive      idle        connecting  requested   idle        idle
 //   end                 idle        idle        idle        idle        idle
 //
-// "-" fails a check. tests/vfs/access/lease_state_test.cc walks every cell.
+// "-" fails a check. Before its grant, a lease counts as wanted for `lease_linger` after the last wait.
+// tests/vfs/access/lease_state_test.cc walks every cell.
 //
 // In each phase the lease is *pending*, and serves whoever has the local write lock, or *claimed* by one transaction.
 // Losing it affects liveness only: the transaction acquires a new lease at COMMIT, and succeeds if nobody has written in
@@ -107,7 +108,8 @@ class LeaseState {
   [[nodiscard]] Grant grant() const { return request_.grant; }
   // Returns the whole grant if a round can begin with it, and otherwise null.
   [[nodiscard]] std::shared_ptr<const Grant> unadopted_tip() const { return request_.unadopted_tip; }
-  [[nodiscard]] bool has_proposed() const { return request_.proposal_count != 0; }
+  // True if a proposal was sent since the last request, and the lease has not ended. It may have lost its link.
+  [[nodiscard]] bool has_proposed() const { return phase_ != LeasePhase::kIdle && proposal_count_ != 0; }
   [[nodiscard]] bool is_wanted(bool has_writer, Deadline now) const;
   [[nodiscard]] bool is_server_silent(Deadline now) const;
   [[nodiscard]] Deadline asked_at() const { return asked_at_; }
@@ -123,7 +125,6 @@ class LeaseState {
     Grant grant{};
     std::shared_ptr<const Grant> unadopted_tip{};
     size_t round_size = 0;
-    size_t proposal_count = 0;
     bool is_for_guest = false;  // true if the server was told so
   };
   // What belongs to the present transaction.
@@ -145,6 +146,7 @@ class LeaseState {
   LeasePhase phase_ = LeasePhase::kIdle;
   Request request_;
   Use use_;
+  size_t proposal_count_ = 0;
   Deadline asked_at_;
   Deadline granted_at_;
   Deadline used_at_;  // when a writer last waited for the lease, or was seen to be active under it

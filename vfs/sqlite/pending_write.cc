@@ -1,7 +1,7 @@
 #include "vfs/sqlite/pending_write.h"
 
+#include <exception>
 #include <memory>
-#include <new>
 #include <utility>
 
 #include "codec/base/mutex.h"
@@ -225,8 +225,8 @@ void PendingWrite::finish_lease() {
     CommitPart part = part_with({});
     const auto timeout_ms = access_.node->timings().lease_linger / std::chrono::milliseconds(1);
     transaction_.is_confirmed = access_.node->commit({&part, 1}, {static_cast<int>(timeout_ms)}).is_ok();
-  } catch (const std::bad_alloc&) {
-    // A ROLLBACK must not fail.
+  } catch (const std::exception&) {
+    // There was no memory, or no thread. A ROLLBACK must not fail.
   }
   transaction_.grant.lease = lease;
 }

@@ -147,6 +147,15 @@ TEST(LeaseState, a_round_serves_only_the_writers_that_waited_at_its_start) {
     CHECK_TRUE(lease.propose(true, now).link == action);
 }
 
+TEST(LeaseState, proposals_are_remembered_beyond_a_lost_link_until_the_next_request) {
+  put_into(LeasePhase::kInRound);
+  (void)lease.propose(true, now);
+  lease.handle_link_lost();
+  CHECK_TRUE(lease.has_proposed());
+  lease.handle_request(now);
+  CHECK_FALSE(lease.has_proposed());
+}
+
 TEST(LeaseState, a_round_ends_at_its_time_limit) {
   put_into(LeasePhase::kInRound);
   CHECK_TRUE(lease.propose(true, now + kLockTimings.round_limit.load()).link == Link::kRelease);
