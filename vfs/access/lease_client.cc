@@ -13,11 +13,11 @@ std::shared_ptr<Lease> LeaseClient::make_lease(WriteAccess& access, sharing::Acq
   auto lease = std::make_shared<Lease>(links_, timings_, access, std::move(request),
                                        LeaseState(timings_, checks_, idle_));
   leases_.push_back(lease);
-  if (const Deadline due = Clock::now() + timings_.lease_check; due < next_check_) {
+  if (next_check_ == Deadline::max()) {
+    const Deadline due = Clock::now() + timings_.lease_check;
+    worker_.is_running() ? worker_.wake() : worker_.start(due);
     next_check_ = due;
-    worker_.wake();
   }
-  worker_.start();
   return lease;
 }
 

@@ -37,6 +37,8 @@ class WriteAccess : public std::enable_shared_from_this<WriteAccess> {
   [[nodiscard]] virtual uint64_t id() = 0;
   [[nodiscard]] virtual bool is_dropped() = 0;
   [[nodiscard]] virtual BlockingWriteLock& write_lock() = 0;
+  // True in a guest if many writers wait in its host.
+  [[nodiscard]] virtual bool has_long_queue() { return false; }
   // Returns a message that names a long holder of `write_lock`, or nothing.
   [[nodiscard]] std::string why_busy(bool for_member = false) {
     const std::string holder = write_lock().long_holder(for_member);
@@ -44,7 +46,7 @@ class WriteAccess : public std::enable_shared_from_this<WriteAccess> {
   }
 
   // Returns a grant for the holder of `write_lock`, who can then read the tip. Waits until `deadline`, and for a new
-  // lease at least `first_reply`. kTimeout: not yet, and the request keeps its place in the queue; the message may be
+  // lease at least `first_reply` or `long_queue_wait`. kTimeout: not yet, and the request keeps its place in the queue; the message may be
   // empty. `timeout_ms` is the connection's.
   virtual Result<WriteGrant> request_grant(Deadline deadline, int timeout_ms) = 0;
   // Called when a transaction begins to write under that grant. The next transaction needs a new lease.

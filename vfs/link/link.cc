@@ -11,7 +11,9 @@
 namespace dqlite::vfs {
 namespace {
 
-constexpr size_t kInputStep = 32 << 10;
+// A guest receives only short replies, and each page of a new buffer costs it a page fault.
+constexpr size_t kSmallInput = 1 << 10;
+constexpr size_t kInputStep = 16 << 10;
 constexpr size_t kMostDescriptors = 2;
 constexpr const char* kSendTimedOut = "timed out sending data";
 
@@ -117,7 +119,8 @@ Status Link::fill(size_t size, Deadline deadline) {
       std::memmove(input_.data(), input_.data() + begin_, end_ - begin_);
       end_ -= std::exchange(begin_, 0);
     }
-    if (input_.size() < std::max(end_ + 1, kInputStep)) input_.resize(std::max(2 * end_, kInputStep));
+    const size_t least = size <= kSmallInput ? kSmallInput : kInputStep;
+    if (input_.size() < std::max(end_ + 1, least)) input_.resize(std::max(2 * end_, least));
     if (!stream_.wait_for_input(socket_.number(), deadline))
       return {Code::kTimeout, "timed out waiting for a response"};
     DQLITE_TRY(read_some());

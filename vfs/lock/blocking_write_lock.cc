@@ -17,8 +17,8 @@ Deadline end_of_reservation(Clock::duration reservation) {
 }  // namespace
 
 BlockingWriteLock::Sleeper* BlockingWriteLock::sleeper_of(Owner owner) {
-  const auto found = std::ranges::find(sleepers_, owner, &Sleeper::owner);
-  return found == sleepers_.end() ? nullptr : *found;
+  const auto found = std::ranges::find(sleepers_, owner, &Sleeping::owner);
+  return found == sleepers_.end() ? nullptr : found->sleeper;
 }
 
 // Wakes a new holder, and makes sure that some sleeper is awake when a reservation expires. The newest sleeper is
@@ -29,10 +29,10 @@ void BlockingWriteLock::after_event(Delivery& delivery) {
     if (Sleeper* chosen = sleeper_of(lock_.holder())) chosen->signal.wake(delivery);
   }
   const Deadline expiry = lock_.expires_at();
-  const auto is_in_time = [expiry](const Sleeper* sleeper) { return sleeper->wakes_at <= expiry; };
+  const auto is_in_time = [expiry](const Sleeping& each) { return each.sleeper->wakes_at <= expiry; };
   if (sleepers_.empty() || std::any_of(sleepers_.rbegin(), sleepers_.rend(), is_in_time)) return;
-  sleepers_.back()->wakes_at = expiry;
-  sleepers_.back()->signal.wake(delivery);
+  sleepers_.back().sleeper->wakes_at = expiry;
+  sleepers_.back().sleeper->signal.wake(delivery);
 }
 
 bool BlockingWriteLock::acquire(Owner owner, bool may_overtake) {
@@ -58,8 +58,8 @@ bool BlockingWriteLock::wait(Owner owner, Deadline deadline, Clock::duration res
     std::this_thread::sleep_until(deadline);
     return false;
   }
-  Sleeper self{owner, deadline};
-  sleepers_.push_back(&self);
+  Sleeper self{deadline};
+  sleepers_.push_back({owner, &self});
   lock_.begin_wait(owner, Clock::now());
   while (lock_.holder() != owner && !self.is_term_over && Clock::now() < deadline) {
     {
@@ -75,7 +75,7 @@ bool BlockingWriteLock::wait(Owner owner, Deadline deadline, Clock::duration res
     if (now >= self.wakes_at) self.wakes_at = deadline;
     lock_.expire(now);
   }
-  std::erase(sleepers_, &self);
+  sleepers_.erase(std::ranges::find(sleepers_, owner, &Sleeping::owner));
   lock_.end_wait(owner);
   const bool is_holder = lock_.renew(owner, end_of_reservation(reservation));
   after_event(delivery);
@@ -118,7 +118,7 @@ void BlockingWriteLock::end_term() {
   lock_.end_term();
   known_holder_ = nullptr;
   holder_thread_ = {};
-  for (Sleeper* sleeper : sleepers_) {
+  for (const auto& [owner, sleeper] : sleepers_) {
     sleeper->is_term_over = true;
     sleeper->signal.wake();
   }

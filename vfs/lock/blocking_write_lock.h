@@ -52,10 +52,13 @@ class BlockingWriteLock {
 
  private:
   struct Sleeper {
-    Owner owner = nullptr;
     Deadline wakes_at;  // its deadline, or the end of a reservation
     bool is_term_over = false;
     base::Wakeup signal{};
+  };
+  struct Sleeping {
+    Owner owner = nullptr;
+    Sleeper* sleeper = nullptr;
   };
   using Delivery = base::Wakeup::Delivery;
 
@@ -65,8 +68,9 @@ class BlockingWriteLock {
   const LockTimings& timings_;
   Mutex mutex_;
   WriteLock lock_ DQLITE_GUARDED_BY(mutex_);
-  std::vector<Sleeper*> sleepers_ DQLITE_GUARDED_BY(mutex_);  // each lives on the stack of its thread
-  Owner known_holder_ DQLITE_GUARDED_BY(mutex_) = nullptr;    // after the previous event
+  // Each sleeper lives on the stack of its thread. The owners are here, so that a search does not touch those stacks.
+  std::vector<Sleeping> sleepers_ DQLITE_GUARDED_BY(mutex_);
+  Owner known_holder_ DQLITE_GUARDED_BY(mutex_) = nullptr;  // after the previous event
   std::thread::id holder_thread_ DQLITE_GUARDED_BY(mutex_);
 };
 

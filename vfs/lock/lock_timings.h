@@ -77,6 +77,9 @@ struct LockTimings {
   // How long a new lease is awaited inside SQLite's lock call, and the shortest wait for it afterwards. A connection
   // without a busy handler cannot write if a round trip takes longer. A busy timeout may be exceeded by this much.
   Duration first_reply = Millis(50);
+  // Replaces first_reply in a guest, and queue_report in the server, while the server's queue is long. If shorter, the wake-ups
+  // of hundreds of clients slow down the writers, for which they then wait even longer. It is shorter than server_silence.
+  Duration long_queue_wait = Millis(250);
   // Interval of a client's heartbeats. Several of them must fit into lease_timeout.
   Duration heartbeat = Millis(200);
   // A client that is silent for this long loses its lease, or its place in the queue. It is shorter than the usual
@@ -89,7 +92,8 @@ struct LockTimings {
   // How long a client keeps its place in the queue for a statement that has not retried [G57], and its lease for
   // the COMMIT of a transaction without changes. Both cost other writers time if nothing follows.
   Duration lease_linger = Millis(500);
-  // Interval at which a client releases leases that no transaction wants. It bounds how long they block others.
+  // Interval at which a client releases leases that no transaction wants. It bounds how long they block others,
+  // except that after a long wait for a lease, the next check may come one heartbeat later.
   Duration lease_check = Millis(25);
   // Interval at which a waiting follower checks whether the leader has changed, which closes no socket.
   Duration leader_check = Millis(10);

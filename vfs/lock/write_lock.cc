@@ -136,7 +136,7 @@ Clock::duration WriteLock::held_for(Deadline now) const {
 WriteLock::QueueSize WriteLock::queue_size() const {
   QueueSize size;
   for (const Entry& entry : entries_) {
-    size.has_remote |= entry.owner->is_remote();
+    size.has_remote = size.has_remote || entry.owner->is_remote();
     if (entry.owner == holder_) continue;
     size.owners++;
     size.waiting += entry.is_waiting ? 1 : 0;

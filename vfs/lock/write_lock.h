@@ -54,10 +54,14 @@ class WriteLock {
  public:
   using Owner = const LockOwner*;
 
+  static constexpr size_t kLongQueue = 32;  // see LockTimings::long_queue_wait
+
   struct QueueSize {
     size_t owners = 0;        // queued or skipped
     size_t waiting = 0;       // of these
     bool has_remote = false;  // true if any owner, or the holder, acts for another process
+
+    [[nodiscard]] bool is_long() const { return waiting >= kLongQueue; }
   };
 
   WriteLock(const LockTimings& timings, Checks& checks) : timings_(timings), checks_(checks) {}

@@ -1,5 +1,7 @@
 #include "vfs/sharing/guest_database.h"
 
+#include <algorithm>
+
 #include "codec/base/node_files.h"
 #include "vfs/access/database_identity.h"
 #include "vfs/database/dropped_error.h"
@@ -16,6 +18,10 @@ constexpr std::chrono::milliseconds kFollowTime{100};
 // Before it returns, proposals of the host's own threads get the time to be committed (failover_grace.h).
 Result<WriteGrant> GuestDatabase::request_grant(Deadline deadline, int timeout_ms) {
   std::shared_ptr<Lease> lease = node_.lease_client().pending_lease(*this, timeout_ms);
+  if (has_long_queue()) {
+    const Deadline asked_at = lease->phase() == LeasePhase::kIdle ? Clock::now() : lease->asked_at();
+    deadline = std::max(deadline, asked_at + node_.timings().long_queue_wait);
+  }
   DQLITE_TRY_VALUE(const sharing::Grant granted, lease->await(deadline));
   node_.note_answer();
   if (is_dropped()) return dropped_error(name_);  // a request without an ID may have met the next database

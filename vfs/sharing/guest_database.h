@@ -29,6 +29,7 @@ class GuestDatabase final : public WriteAccess {
   [[nodiscard]] uint64_t id() override;
   [[nodiscard]] bool is_dropped() override;
   [[nodiscard]] BlockingWriteLock& write_lock() override { return write_lock_; }
+  [[nodiscard]] bool has_long_queue() override { return newest()->published().has_long_queue; }
   Result<WriteGrant> request_grant(Deadline deadline, int timeout_ms) override;
   void claim(const WriteGrant& grant) override { node_.lease_client().claim(grant.lease); }
   void release(WriteLock::Owner owner) override;

@@ -97,13 +97,17 @@ sharing::Grant LeaseSession::describe_lease(const LeasedLock& leased, bool with_
 
 Status LeaseSession::wait_in_queue(LeasedLock& leased, const sharing::Acquire& request) {
   BlockingWriteLock& write_lock = leased.writer.write_lock();
+  const LockTimings& timings = databases_.timings();
+  const auto next_report = [&] {
+    return Clock::now() +
+           (write_lock.queue_size().is_long() ? timings.long_queue_wait : timings.queue_report);
+  };
   while (!server_.is_leaving()) {
     if (leased.writer.is_dropped()) return dropped_error(leased.writer.name());
     DQLITE_TRY(become_writable(leased, request));
-    const Deadline step = Clock::now() + databases_.timings().queue_report;
     const bool has_lock =
-        write_lock.acquire(&leased) || write_lock.wait(&leased, step, BlockingWriteLock::kUnlimited);
-    Result<WriteGrant> grant = has_lock ? request_grant(leased, request, step)
+        write_lock.acquire(&leased) || write_lock.wait(&leased, next_report(), BlockingWriteLock::kUnlimited);
+    Result<WriteGrant> grant = has_lock ? request_grant(leased, request, Clock::now() + timings.queue_report)
                                         : Status(Code::kTimeout, leased.writer.why_busy(is_member()));
     if (grant && write_lock.acquire(&leased)) {
       leased.grant = std::move(*grant);

@@ -178,6 +178,7 @@ bool Publisher::changed(const MemoryWal& wal, const PinnedVersion& file, bool is
       wal.newest().index != state_.newest.index || wal.tip().sequence < state_.tip.sequence;
   add_frames(wal);
   if (wal.tip().is_proposed() && !wal.tip().is_remote) published_.own_until = wal.tip().sequence;
+  published_.has_long_queue = database_.write_lock().queue_size().is_long();
   const bool is_dropped = database_.is_dropped();
   if (is_dropped) published_.is_dropped = true;
   state_.number++;

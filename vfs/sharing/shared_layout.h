@@ -71,6 +71,7 @@ struct Published {
   std::atomic<bool> takes_release;   // the host frees a mapping at sharing::Release
   std::atomic<bool> is_dropped;      // set before the state that is not served
   std::atomic<bool> is_cheap;  // the host can afford that guests keep their mappings without a connection
+  std::atomic<bool> has_long_queue;  // of writers, at the time of the newest state
   // Rings, by the number of a state, of a discard, and by sequence.
   alignas(64) std::array<PublishedState, kStates> states;
   std::array<std::atomic<uint64_t>, kStates> last_kept;  // the last frame that a discard left

@@ -37,14 +37,16 @@ void await_grant(Deadline end) {
   }
 }
 
-// Waits for a lease in steps of `first_reply`, although the first sleeps of a busy handler are much shorter. Each
+// Waits for a lease in steps of `first_reply` or `long_queue_wait`, although a busy handler's sleeps are shorter. Each
 // wake-up of a process is expensive, and the grant ends the wait anyway. The time that a step exceeds the handler's
 // sleep is credited to its next sleeps, so the busy timeout is exceeded by one step at most.
 void await_lease(Deadline end) {
   const Deadline begin = Clock::now();
   awaited.credit -= end - begin;
   if (awaited.credit >= Clock::duration::zero()) return;
-  await_grant(std::max(end, begin + awaited.node->timings().first_reply));
+  const LockTimings& timings = awaited.node->timings();
+  await_grant(std::max(
+      end, begin + (awaited.writer->has_long_queue() ? timings.long_queue_wait : timings.first_reply)));
   awaited.credit += Clock::now() - begin;
 }
 
@@ -280,7 +282,7 @@ bool LockClient::sleep(int microseconds) {
   if (writer == nullptr) return false;
   const AppThreads::Waiting waiting(awaited.node->app_threads());
   if (awaited.has_lock) {
-    await_grant(end);
+    awaited.node->leads_here() ? await_grant(end) : await_lease(end);
     return true;
   }
   BlockingWriteLock& write_lock = awaited.writer->write_lock();
@@ -355,16 +357,19 @@ Result<WriteGrant> LockClient::wait_for_grant(WaitLimit& limit, Deadline end) {
   }
   write_lock().reserve(this, BlockingWriteLock::kUnlimited);
   Result<WriteGrant> grant = Status::unexplained(Code::kTimeout);
+  Clock::duration credit{};
   try {
     for (bool retries = true; retries;) {
       const Status writable = end == Deadline::max() ? become_writable() : Status::ok();
       grant = writable ? access_.write->request_grant({}, timeout_ms_) : writable;
       expect_lock();
       awaited.has_lock = true;
+      awaited.credit = credit;
       if (!access_.node->is_writable(may_lease_)) awaited = {access_.node};
       retries = grant.status().code() == Code::kTimeout && Clock::now() < end &&
                 limit.allows_wait(access_.state->committed().mark.index, Clock::now()) &&
                 handle_.call_busy_handler();
+      credit = awaited.credit;
     }
   } catch (const std::exception&) {
     grant = Status(Code::kFull, "no resources");  // memory or a thread; needs no allocation itself

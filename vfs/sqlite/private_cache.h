@@ -17,7 +17,7 @@ namespace dqlite::vfs {
 void mark_path(char* path, int size);
 // Returns the part of `path` after the mark, if it has one. SQLite's functions for URI parameters accept the result.
 const char* without_mark(const char* path);
-// Removes the mark from the name that xOpen has got for a main database.
+// Removes the mark from the name that xOpen has received for a main database.
 void remove_mark(const char* name);
 // True if SQLite has searched for a cache to share, which the flags of xOpen do not say. Call it once in each xOpen.
 bool take_shared_cache_request();

@@ -226,9 +226,10 @@ TEST(GuestLifetime, many_mappings_are_kept_unless_the_host_is_short_of_descripto
   rlimit usual{};
   ::getrlimit(RLIMIT_NOFILE, &usual);
   const rlimit few{200, usual.rlim_max};
+  std::shared_ptr<rlimit> restorer(&usual, [](const rlimit* limit) { ::setrlimit(RLIMIT_NOFILE, limit); });
   ::setrlimit(RLIMIT_NOFILE, &few);
   const auto kept = static_cast<size_t>(count_kept("few"));
-  ::setrlimit(RLIMIT_NOFILE, &usual);
+  restorer.reset();
   CHECK_TRUE(kept >= RecentDatabases::kAlwaysKept && kept <= 200 / 8 + RecentDatabases::kAlwaysKept);
   LONGS_EQUAL(40, count_kept("usual"));
 }

@@ -1,4 +1,4 @@
-// A program's own copy of the VFS that resolves paths by itself. Only so can handles share the cache of a replicated database.
+// A program's own copy of the VFS that resolves paths by itself. This is the only way for handles to share the cache of a replicated database.
 #pragma once
 
 #include "tests/vfs/fixture.h"
