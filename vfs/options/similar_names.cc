@@ -40,6 +40,7 @@ std::string_view nearest_parameter(std::string_view name) {
   name = without_entity(name);
   // Names that begin with an underscore, such as `_timeout`, belong to drivers for Go.
   if (name.starts_with('_') || name.size() < 3) return {};
+  if (name == "vfs") return {};  // every open has it, and should not pay for the search
   if (std::ranges::count(kMistakenForTls, name) != 0) return "tls";
   const auto remoteness = [name](std::string_view known) {
     const size_t distance = edit_distance(name, known);
