@@ -393,6 +393,13 @@ void MemberRuntime::watch_progress() {
                  .hears_leader = hears_leader()});
 }
 
+// A leader may ask this member to take over before the next tick.
+void MemberRuntime::set_corruption(const std::string& reason) {
+  if (corruption_.empty() && !reason.empty() && core_.configuration().voter_count() > 1)
+    core_.set_may_campaign(false);
+  corruption_ = reason;
+}
+
 void MemberRuntime::give_way() {
   core_.set_may_campaign(!removed_ && departures_.may_campaign() && fitness_.may_campaign());
   if (departures_.is_fenced()) core_.resign();

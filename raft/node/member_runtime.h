@@ -93,7 +93,7 @@ class MemberRuntime {
   void durable_point_moved() { compactor_.ask(); }
   void drop_prefix(BytesCompletion completion) { compactor_.ask(std::move(completion)); }
   void read_committed(Index from, size_t max_bytes, const EntriesCompletion& completion);
-  void set_corruption(const std::string& reason) { corruption_ = reason; }
+  void set_corruption(const std::string& reason);
 
   // --- leaving a cluster that has lost its majority (raft/recovery/force_new_cluster.h) ---
   // Finds out whether a majority answers. Ok: none does.

@@ -44,6 +44,15 @@ TEST(NodeCorruption, B9_a_corrupt_leader_hands_over_to_the_member_that_is_health
   CHECK_FALSE(b.leads());
 }
 
+TEST(NodeCorruption, B9_a_follower_refuses_leadership_as_soon_as_it_is_corrupt) {
+  found_three(a, b, c);
+  b.node->set_corruption("rot");
+  CHECK(eventually([this] { return warns(b, "rot"); }));
+  CHECK_FALSE(
+      a.node->change_members({MemberAction::kTransfer, b.node->status().identity.node_id, ""}, timeout())
+          .is_ok());
+}
+
 TEST(NodeCorruption, B9_a_leader_that_is_corrupt_like_all_others_hands_over_when_one_of_them_is_well) {
   for (TestNode* each : {&a, &b, &c}) each->options.tick_ms = 10;  // this takes hundreds of ticks
   found_three(a, b, c);
