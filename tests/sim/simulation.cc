@@ -362,6 +362,9 @@ bool Simulation::may_be_damaged() {
   if (cluster_.world.counters[Count::kMoves] > 0 && !everybody_knows_the_addresses()) return false;
   for (const auto& [number, each] : cluster_.hosts()) {
     if (each->is_damaged()) return false;
+    // A restored host may catch up first, and have its vote suspended afterward.
+    if (each->is_up() && each->process()->member() != nullptr && each->process()->core().is_vote_suspended())
+      return false;
     // A host that is down may come back with any configuration.
     if (!each->is_up() && each->is_member()) return false;
   }
