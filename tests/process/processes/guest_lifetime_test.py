@@ -93,10 +93,12 @@ class GuestLifetime(SharingTest):
     def test_a_guest_uses_more_databases_than_it_has_descriptors(self):
         host, guest = self.found(), self.enter()
         guest.do("resource.setrlimit(resource.RLIMIT_NOFILE, (64, 64))")
+        host.do("resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))")
         for number in range(DATABASES):
             self.assertEqual([(number,)], guest.do(f"use('{number}.db', 'CREATE TABLE t AS SELECT {number}', 'SELECT * FROM t')"))
-        self.assertLess(shared_mappings(guest), 50)
-        self.assertLess(shared_mappings(host), 50)
+        # The host spends an eighth of its descriptors on recent databases, each of which takes three mappings.
+        self.assertLess(max(shared_mappings(guest), shared_mappings(host)), 50 + 3 * 256 // 8)
+        wait_until(lambda: max(shared_mappings(guest), shared_mappings(host)) < 50, "the recent databases to expire")
         guest.kill()
         wait_until(lambda: shared_mappings(host) + descriptors_of(host, "memfd") == 0, "the host to free the memory")
 
