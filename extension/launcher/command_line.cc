@@ -22,7 +22,10 @@ bool contains(const std::vector<std::string_view>& names, std::string_view name)
 Status unknown_option(const std::string& option, const CommandSyntax& syntax) {
   std::string list;
   for (const auto& names : {syntax.options, syntax.flags}) {
-    for (const std::string_view name : names) list += (list.empty() ? "" : ", ") + option_text(name);
+    for (const std::string_view name : names) {
+      if (list.find(option_text(name) + ",") == std::string::npos)
+        list += (list.empty() ? "" : ", ") + option_text(name);
+    }
   }
   return {Code::kInvalid, "unknown option " + option + "; the options are " + list};
 }
@@ -67,7 +70,10 @@ Result<CommandLine> read_command_line(const std::vector<std::string>& arguments,
     const size_t equals = argument.find('=');
     const bool has_value = equals != std::string::npos;
     const std::string option = argument.substr(0, equals);
-    if (contains(syntax.flags, name_of(option))) {
+    const bool is_switched =
+        has_value || (next != arguments.end() && contains({"0", "1", "on", "off"}, *next));
+    if (contains(syntax.flags, name_of(option)) &&
+        !(is_switched && contains(syntax.options, name_of(option)))) {
       if (has_value) return Status(Code::kInvalid, option + " takes no value");
       line.flags.insert(name_of(option));
       continue;

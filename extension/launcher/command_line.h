@@ -14,7 +14,7 @@
 
 namespace dqlite::launcher {
 
-// Names are written with underscores, and without the leading hyphens.
+// Names are written with underscores, and without the leading hyphens. A name in both lists is a flag that may have a value.
 struct CommandSyntax {
   std::vector<std::string_view> flags;    // options without a value
   std::vector<std::string_view> options;  // options with a value

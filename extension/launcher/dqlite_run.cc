@@ -37,7 +37,7 @@ constexpr const char* kHelp =
     "       dqlite-run --check -- PROGRAM\n"
     "\n"
     "Runs PROGRAM, and replicates the database FILE when the program opens it by its plain path. If FILE is a\n"
-    "directory (DIR/), every database in it is replicated.\n"
+    "directory (DIR/), every database in it is replicated; with --subdirectories, every database below it.\n"
     "\n"
     "Without a program, only the node runs, until SIGTERM. A new node without --join then creates a cluster.\n"
     "With --serve, the node runs for as long as the program does, whether or not the program opens the database.\n"
@@ -79,7 +79,7 @@ Status set_database(const std::string& typed, const char* origin, Options& optio
 // Reads `--name value` and `--name=value` up to `--` or the first word that is no option: the program. `database`: what
 // DQLITE_DATABASE says already; empty if it is not set.
 Result<Options> read_options(const std::vector<std::string>& arguments, const std::string& database) {
-  launcher::CommandSyntax syntax{.flags = {"serve", "check", "allow_unreplicated"},
+  launcher::CommandSyntax syntax{.flags = {"serve", "check", "allow_unreplicated", "subdirectories"},
                                  .options = {"database"},
                                  .stops_at_first_word = true};
   syntax.options.insert(syntax.options.end(), vfs::kParameterNames.begin(), vfs::kParameterNames.end());
@@ -97,6 +97,11 @@ Result<Options> read_options(const std::vector<std::string>& arguments, const st
                   "--check requires a program or a library, as in: dqlite-run --check -- PROGRAM");
   if (options.checks) return options;
   for (const auto& [name, value] : line.values) options.variables.emplace(vfs::variable_of(name), value);
+  if (line.flags.contains("subdirectories")) options.variables.emplace("DQLITE_SUBDIRECTORIES", "1");
+  if (const auto role = line.values.find("role");
+      role != line.values.end() && !role->second.empty() && vfs::lower_case(role->second) != "standby")
+    return Status(Code::kInvalid, "invalid --role '" + role->second +
+                                      "': expected standby; omit the option for a member that may vote");
   // An option comes before the environment, also where that has the parameter's other name.
   if (options.variables.contains("DQLITE_TIMEOUT")) options.variables.emplace("DQLITE_COMMIT_TIMEOUT", "");
   // The program may change its directory before it opens the database.

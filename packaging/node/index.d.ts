@@ -10,6 +10,12 @@ export interface Parameters {
   restore?: string;
   /** An archive from which a new cluster starts, and to which it never writes. */
   restore_from?: string;
+  /** 1: the databases in subdirectories belong to this node, too. */
+  subdirectories?: string | number;
+  /** 'standby': this member never votes or leads. */
+  role?: string;
+  /** The silence after which such a standby is removed from the cluster, such as '1h'. */
+  remove_after?: string | number;
   read?: 'local' | 'linearizable';
   timeout?: string | number;
   [name: string]: string | number | readonly string[] | undefined;

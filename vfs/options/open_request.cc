@@ -71,6 +71,14 @@ Status read_archive(const UriParameters& uri, OpenParameters& out) {
   return read_location(uri, "archive", out.archive);
 }
 
+Status read_replica(const UriParameters& uri, OpenParameters& out) {
+  out.is_standby = lower_case(uri.find("role").value_or("")) == "standby";
+  if (!means_off(lower_case(uri.find("remove_after").value_or(""))))
+    return take(uri.duration_ms("remove_after", 1000, kLongestRemoveAfterMs), out.remove_after_ms);
+  out.remove_after_ms = 0;
+  return Status::ok();
+}
+
 Status read_node(const UriParameters& uri, OpenParameters& out) {
   out.failure_domain = uri.find("failure_domain");  // an empty value removes the one that the node remembers
   Status status = take(uri.text("listen"), out.listen);
@@ -84,6 +92,8 @@ Status read_node(const UriParameters& uri, OpenParameters& out) {
   if (status) status = take(uri.number("weight", 0, 1000000), out.weight);
   if (status) status = take(uri.number("clients", 0, 10000), out.clients);
   if (status) status = take(uri.duration_ms("idle", 1, kDayMs), out.idle_ms);
+  if (status) status = take(uri.boolean("subdirectories"), out.subdirectories);
+  if (status) status = read_replica(uri, out);
   if (status) status = read_on_delete(uri, out.on_delete);
   if (status) status = read_archive(uri, out);
   if (status) status = read_tls(uri, out);

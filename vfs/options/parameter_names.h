@@ -9,7 +9,7 @@
 
 namespace dqlite::vfs {
 
-constexpr std::array<std::string_view, 25> kParameterNames = {"listen",
+constexpr std::array<std::string_view, 28> kParameterNames = {"listen",
                                                               "join",
                                                               "timeout",
                                                               "commit_timeout",
@@ -33,7 +33,10 @@ constexpr std::array<std::string_view, 25> kParameterNames = {"listen",
                                                               "on_delete",
                                                               "archive",
                                                               "restore",
-                                                              "restore_from"};
+                                                              "restore_from",
+                                                              "subdirectories",
+                                                              "role",
+                                                              "remove_after"};
 
 inline std::string lower_case(std::string text) {
   std::transform(text.begin(), text.end(), text.begin(),

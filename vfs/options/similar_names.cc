@@ -11,9 +11,9 @@ namespace dqlite::vfs {
 namespace {
 
 // Too many words of SQLite and of drivers are two letters away from these names, such as `vfs` and `uri`.
-constexpr std::string_view kShortNames[] = {"tls", "url", "http", "log"};
+constexpr std::string_view kShortNames[] = {"tls", "url", "http", "log", "role"};
 // Ordinary words are two letters away from these names, such as `active`, `keystore` and `restart`.
-constexpr std::string_view kCommonNames[] = {"archive", "restore", "restore_from"};
+constexpr std::string_view kCommonNames[] = {"archive", "restore", "restore_from", "remove_after"};
 constexpr std::string_view kMistakenForTls[] = {"tsl", "lts", "ssl", "tlss", "ttls", "mtls"};
 
 }  // namespace

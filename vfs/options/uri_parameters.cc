@@ -27,6 +27,11 @@ bool is_known(std::string_view name) {
   return std::ranges::count(kParameterNames, name) != 0;
 }
 
+// Many applications have a `role` of their own, which deserves no warning.
+bool is_role_of_application(std::string_view name, const std::string& value) {
+  return name == "role" && lower_case(value) != "standby";
+}
+
 // The next functions take a value in lower case.
 bool is_all_digits(std::string_view word) {
   return !word.empty() && word.find_first_not_of("0123456789") == word.npos;
@@ -110,14 +115,16 @@ UriParameters::UriParameters(const char* file_name) {
     const char* value = is_repeated ? key + std::strlen(key) + 1 : sqlite3_uri_parameter(file_name, key);
     seen.emplace_back(key);
     const std::string name = lower_case(std::string(trimmed(key)));
-    parameters_.push_back({name, clean_value(value == nullptr ? "" : value), name == key});
+    std::string cleaned = clean_value(value == nullptr ? "" : value);
+    if (!is_role_of_application(name, cleaned) || !swallowed_parameter(cleaned).empty())
+      parameters_.push_back({name, std::move(cleaned), name == key});
   }
 }
 
 void UriParameters::add(const Settings& variables) {
   for (const auto& [name, value] : variables) {
     // Only a similar name is noticed, below: many programs have variables that begin with DQLITE_.
-    if (find(name)) continue;
+    if (find(name) || is_role_of_application(name, value)) continue;
     parameters_.push_back({name, value, true});
     variables_.insert(name);
   }
@@ -146,6 +153,10 @@ bool UriParameters::is_foreign(const Parameter& parameter) const {
   const std::string& name = parameter.name;
   const std::string word = lower_case(parameter.value);
   if (name == "url") return word.size() > kLongestUrl || word.find('\n') != word.npos;
+  if (name == "subdirectories")
+    return !means_on(word) && !means_off(word) && swallowed_parameter(word).empty();
+  if (name == "remove_after")
+    return !find("role") && !means_off(word) && !amount_of(word, 1000, kLongestRemoveAfterMs, kTimeUnits);
   if (word.find('=') != word.npos) return false;  // a wrong separator, which hides another parameter
   if (name == "commit_timeout") return !is_all_digits(word.substr(0, 1));
   if (name == "plaintext") return !resembles_boolean(word) && !find("tls");

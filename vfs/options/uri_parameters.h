@@ -29,6 +29,7 @@ struct ParameterMistake {
 };
 
 constexpr size_t kLongestUrl = 1000;
+constexpr int kLongestRemoveAfterMs = 21 * 86400000;
 
 // True for `listen`, `join` and `tls`.
 bool is_essential_parameter(std::string_view name);
