@@ -208,8 +208,8 @@ class Decoder {
                      ", expected a power of two from 512 to 65536");
     }
     if (!is_database_name(create.name)) {
-      return corrupt("invalid database name of " + std::to_string(create.name.size()) +
-                     " bytes, expected a file name of 1 to 255 bytes without a slash");
+      return corrupt("invalid database name of " + std::to_string(create.name.size()) + " bytes, " +
+                     kDatabaseNameRule);
     }
     return Status::ok();
   }
@@ -400,8 +400,15 @@ bool is_choice_mark(ByteView payload) {
 }
 
 bool is_database_name(std::string_view name) {
-  return !name.empty() && name.size() <= kMaxNameSize && name != "." && name != ".." &&
-         name.find('/') == std::string_view::npos && name.find('\0') == std::string_view::npos;
+  constexpr int kMostSubdirectories = 8;
+  if (name.size() > kMaxNameSize || name.find('\0') != std::string_view::npos) return false;
+  for (int depth = 0; depth <= kMostSubdirectories; depth++) {
+    const std::string_view part = name.substr(0, name.find('/'));
+    if (part.empty() || part == "." || part == ".." || part == "dqlite-node") return false;
+    if (part.size() == name.size()) return true;
+    name.remove_prefix(part.size() + 1);
+  }
+  return false;
 }
 
 Bytes encode(const Command& command) {

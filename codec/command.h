@@ -23,7 +23,7 @@ namespace dqlite::codec {
 using DatabaseId = uint64_t;
 
 struct CreateDatabase {
-  std::string name;  // the file's name within the node's directory; see is_database_name
+  std::string name;  // the file's path within the node's directory; see is_database_name
   uint32_t page_size = 0;
 };
 
@@ -113,9 +113,15 @@ constexpr uint64_t kChoiceMarkSet = uint64_t{1} << 57;
 Bytes encode_choice_mark();
 bool is_choice_mark(ByteView payload);
 
-// True for a name that `decode` accepts: 1 to 255 bytes, no slash, no NUL, neither "." nor "..". A name must
-// be checked before it is proposed.
+// True for a name that `decode` accepts: a relative path that stays within the node's directory. A name must be checked
+// before it is proposed.
 bool is_database_name(std::string_view name);
+constexpr const char* kDatabaseNameRule =
+    "expected a path of at most 255 bytes and 8 subdirectories, relative to the node's directory, in which no part is empty, '.', '..' or 'dqlite-node'";
+// True for a name that needs feature level 3 (raft/core/configuration.h).
+inline bool is_in_subdirectory(std::string_view name) {
+  return name.find('/') != std::string_view::npos;
+}
 
 // `encode` trusts its caller; `decode` trusts nobody, and its views point into `payload`.
 Bytes encode(const Command& command);

@@ -193,14 +193,17 @@ ino_t inode_at(const std::string& path) {
   return ::stat(path.c_str(), &found) == 0 ? found.st_ino : 0;
 }
 
-int make_directory(const std::string& path, mode_t mode) {
+int make_directory(const std::string& path, mode_t mode, bool is_exact) {
   const Parent parent(path);
   if (parent.descriptor() < 0 || ::mkdirat(parent.descriptor(), parent.name(), mode) != 0) return -1;
   const int descriptor =
       open_retrying(parent.descriptor(), parent.name(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW, 0);
   if (descriptor < 0) return 0;
   // The owner of the parent may have replaced it with another directory, which must keep its owner.
-  if (is_empty_directory(descriptor)) settle(descriptor, parent.status(), mode);
+  if (is_empty_directory(descriptor)) {
+    settle(descriptor, parent.status(), mode);
+    if (is_exact) (void)::fchmod(descriptor, mode);
+  }
   close_file(descriptor);
   return 0;
 }

@@ -43,8 +43,8 @@ auto close_unless_owned(int descriptor, const Make& make) {
 }
 // Returns 0 if nothing has that name.
 ino_t inode_at(const std::string& path);
-// Returns 0 or -1.
-int make_directory(const std::string& path, mode_t mode);
+// Returns 0 or -1. `is_exact`: the umask does not apply.
+int make_directory(const std::string& path, mode_t mode, bool is_exact = false);
 // Gives a directory and the files in it to `writers` (see `grant`). Follows no link. Best effort.
 void grant_directory(const std::string& path, const Writers& writers);
 // Lets those who may write the directory, and nobody else, connect to a socket that was just bound. Best effort.

@@ -68,9 +68,10 @@ Result<SqlRows> checkpoint_cluster(LocalNode& node, const CommandCall& call) {
 Result<SqlRows> drop_named_database(LocalNode& node, const CommandCall& call) {
   const std::filesystem::path given = text_at(call.arguments, 0);
   std::error_code ignored;
-  const bool is_path =
-      given.is_absolute() && std::filesystem::equivalent(given.parent_path(), node.directory(), ignored);
-  const std::string name = is_path ? given.filename() : given;
+  const vfs::Path path = vfs::split_at_nearest(given, [&](const std::string& directory) {
+    return given.is_absolute() && std::filesystem::equivalent(directory, node.directory(), ignored);
+  });
+  const std::string name = path.directory.empty() ? given.string() : path.name;
   if (!codec::is_database_name(name)) {
     return Status(Code::kInvalid,
                   "invalid argument to dqlite_drop(): expected the name of a database file in " +

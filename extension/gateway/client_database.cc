@@ -10,6 +10,8 @@
 
 #include "codec/base/clock.h"
 #include "codec/command.h"
+#include "vfs/options/database_path.h"
+#include "vfs/options/path_values.h"
 #include "vfs/sqlite/sqlite_handle.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -49,6 +51,16 @@ std::string uri_of(const std::string& directory, std::string_view name) {
     }
   }
   return uri + "?vfs=dqlite";
+}
+
+// Returns an empty text if an open of the name would reach a database of this node.
+std::string mistake_in_name(const std::string& directory, const std::string& name) {
+  if (codec::is_in_subdirectory(name) && !vfs::includes_subdirectories(directory))
+    return "expected a file name without a path, because the node does not have subdirectories=1";
+  if (!codec::is_database_name(name)) return codec::kDatabaseNameRule;
+  const vfs::Path path = vfs::locate_database(vfs::without_links(directory + "/" + name));
+  if (path.directory == directory && codec::is_database_name(path.name)) return "";
+  return "it is a directory, or leads to another node, or through a symbolic link out of the node's directory";
 }
 
 // Blocks this thread until the process exits, because it blocks all signals.
@@ -102,10 +114,9 @@ ClientDatabase::~ClientDatabase() {
 
 Failure ClientDatabase::open(const ClientRequest& request) {
   if (handle_ != nullptr) return ClientFailure{SQLITE_BUSY, "a database for this connection is already open"};
-  if (!codec::is_database_name(request.text)) {
-    return ClientFailure{SQLITE_CANTOPEN, "invalid database name '" + std::string(request.text) +
-                                              "': expected a file name without a path"};
-  }
+  if (const std::string mistake = mistake_in_name(directory_, std::string(request.text)); !mistake.empty())
+    return ClientFailure{SQLITE_CANTOPEN,
+                         "invalid database name '" + std::string(request.text) + "': " + mistake};
   if (Failure failure = check_leader()) return failure;
   // The path may lead to another node by now.
   if (node_ != nullptr && !node_->has_original_directory())

@@ -19,6 +19,7 @@
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/node_process.h"
 #include "extension/launcher/reachability.h"
+#include "vfs/options/database_path.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
@@ -188,7 +189,9 @@ Status start_node_processes(const Options& options, const std::string& extension
   if (!launcher::names_archive("archive") || !may_host || reach == launcher::Reach::kUnreachable)
     return Status::ok();
   const Status found = launcher::open_system_sqlite().status();
-  if (found) return launcher::run_node_around(vfs::without_links(options.database).parent_path(), extension);
+  if (found)
+    return launcher::run_node_around(vfs::locate_database(vfs::without_links(options.database)).directory,
+                                     extension);
   std::cerr << "dqlite-run: warning: the last transactions are archived only if the program calls exit(): "
             << found.message() << "\n";
   return Status::ok();

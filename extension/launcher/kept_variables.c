@@ -3,6 +3,7 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -118,7 +119,39 @@ static int matches_name(const char* database, const char* path) {
   return wanted_length == 0 || (length == wanted_length && memcmp(name, wanted, length) == 0);
 }
 
+static int wants_subdirectories(void) {
+  static const char* const words[] = {"1", "on", "true", "yes", NULL};
+  const char* value = getenv("DQLITE_SUBDIRECTORIES");
+  if (!value) value = kept_value("DQLITE_SUBDIRECTORIES");
+  if (!value) return 0;
+  size_t length = 0;
+  value = trimmed(value, &length);
+  for (const char* const* word = words; *word; word++) {
+    if (strlen(*word) == length && strncasecmp(value, *word, length) == 0) return 1;
+  }
+  return 0;
+}
+
+/* Returns 1 if `path` is named because of subdirectories=1. See vfs/options/database_path.h. */
+static int is_named_below(const char* database, const char* path) {
+  struct stat node, found;
+  const int is_wanted = wants_subdirectories();
+  if (is_wanted ? !find_directory_of_node(database, &node) : !is_directory(database, &node)) return 0;
+  char rest[PATH_MAX];
+  if (strlen(path) + sizeof "./" > sizeof rest) return 0;
+  stpcpy(stpcpy(rest, *path == '/' ? "" : "./"), path);
+  for (char* slash; (slash = strrchr(rest, '/')) && strcmp(slash, "/..") != 0; *slash = 0) {
+    if (find_beside(rest, ".", &found) && found.st_dev == node.st_dev && found.st_ino == node.st_ino) {
+      return is_wanted || find_beside(rest, "dqlite-node/subdirectories", &found) ||
+             find_beside(rest, "dqlite-node/subdirectories.copy", &found);
+    }
+    if (find_beside(rest, "dqlite-node", &found)) return 0;
+  }
+  return 0;
+}
+
 static int is_named_by(const char* database, const char* path) {
+  if (is_named_below(database, path)) return 1;
   struct stat found;
   const int has_name = is_directory(database, &found) || matches_name(database, path);
   if (find_directory_of_node(database, &found)) return has_name && is_same_node(database, path);

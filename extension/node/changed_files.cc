@@ -89,7 +89,7 @@ Result<std::string> take_changed_files(vfs::DatabaseSet& databases, const Files&
   DQLITE_TRY(raft::decide_new_cluster(identity));
   std::string names;
   for (const vfs::KnownFile& file : changed) {
-    Status taken = vfs::take_changed_file(vfs::posix_files(), paths.directory, paths.node_directory, file,
+    Status taken = vfs::take_changed_file(databases.files(), paths.directory, paths.node_directory, file,
                                           log->last.index + 1, std::max<raft::Term>(log->last.term, 1));
     if (!taken) return taken;
     names += (names.empty() ? "" : ", ") + file.path;

@@ -29,7 +29,12 @@ DeletedFiles::DeletedFiles(vfs::DatabaseSet& databases, std::function<bool()> ha
 
 Deadline DeletedFiles::check() {
   try {
-    if (watch_.has_changed(databases_.paths().directory)) {
+    // A deletion in a subdirectory is noticed by the file's watcher, which NodeMonitor asks in rotation.
+    const auto was_noticed = [](const vfs::SharedDatabase& database) {
+      return database->file_watcher().has_error() && database->file_watcher().is_due_for_drop();
+    };
+    if (watch_.has_changed(databases_.paths().directory) ||
+        std::ranges::any_of(databases_.catalog().recent(), was_noticed)) {
       for (const vfs::SharedDatabase& database : await_last_deletion(kBackgroundPause, Deadline::max()))
         decide(*database, drop_);
     }

@@ -48,6 +48,7 @@ class FoundingRestore : public raft::FirstState {
   Result<raft::Index> wait(Deadline deadline);
 
   Result<raft::Index> poll() override;
+  uint32_t feature_level() override { return files_.feature_level(); }
   Status prepare(const raft::ClusterId& cluster) override;
   Status install() override;
 

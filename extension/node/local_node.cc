@@ -16,6 +16,7 @@
 #include "extension/archive/store/object_store.h"
 #include "extension/node/backoff.h"
 #include "extension/node/changed_files.h"
+#include "extension/node/nested_nodes.h"
 #include "extension/node/node_condition.h"
 #include "raft/recovery/member_files.h"
 #include "vfs/os/descriptor_cache.h"
@@ -88,6 +89,7 @@ Result<bool> LocalNode::start(const vfs::OpenParameters& parameters, Start how) 
     return refuse_parameter_error(parameters);
   DQLITE_TRY(security_.take_from_uri(parameters));
   vfs::restore_access(node_directory());
+  const bool is_new = !is_directory(node_directory());
   Result<std::unique_ptr<raft::IdentityFile>> file =
       raft::IdentityFile::open(raft::posix_disk(), node_directory());
   if (file.status().code() == Code::kBusy) return false;
@@ -97,6 +99,9 @@ Result<bool> LocalNode::start(const vfs::OpenParameters& parameters, Start how) 
     file->reset();
     return start(parameters, how);
   }
+  if (parameters.subdirectories == true)
+    DQLITE_TRY(vfs::mark_subdirectories(vfs::posix_files(), directory(), true));
+  note_nested_node(directory(), is_new, !listen_address(parameters, (*file)->identity().listen).empty());
   DQLITE_TRY(start_locked(std::move(*file), parameters, how));
   return true;
 }
@@ -148,6 +153,8 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   databases_ = std::move(opened.databases);
   databases_->attach(replicator_);  // before anything can fail, because the destructor stops the checkpointer
   adoption_refusal_ = std::move(opened.refusal);
+  if (parameters.subdirectories == false && !databases_->has_subdirectories())
+    DQLITE_TRY(vfs::mark_subdirectories(databases_->files(), directory(), false));
   founding_restore_ = std::make_unique<FoundingRestore>(
       *databases_, descent_, parameters.archive.value_or(remembered.value(kArchiveParameter)));
   DQLITE_TRY(founding_restore_->begin(file->identity(), parameters));
@@ -365,6 +372,7 @@ HealthFacts LocalNode::health_facts() {
     facts.warnings.push_back(notice_);
   }
   facts.warnings.push_back(vfs::plain_write_warning(*databases_));
+  std::ranges::move(nested_node_warnings(directory()), std::back_inserter(facts.warnings));
   facts.warnings.push_back(base::event_log_trouble());
   for (std::string& stray : databases_->strays().warnings()) facts.warnings.push_back(std::move(stray));
   if (facts.status.identity.node_id == 1) facts.warnings.push_back(founding_restore_->warning());
@@ -471,6 +479,7 @@ Status LocalNode::database_opened(vfs::Database& database, const vfs::OpenParame
   for (Backoff backoff; database.is_quarantined() && databases_->repairer().fetches_first_copy(database) &&
                         backoff.pause(end);) {
   }
+  adopter_->await_first_commit(database, parameters.timeout_ms.value_or(timeout_ms_));
   return found;
 }
 

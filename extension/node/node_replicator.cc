@@ -57,6 +57,12 @@ Status NodeReplicator::bootstrap(bool, Deadline deadline) {
   return node() == nullptr ? not_open_yet() : cluster_bootstrap_->found(deadline);
 }
 
+Status NodeReplicator::allow_subdirectories(Deadline deadline) {
+  raft::Node* opened = node();
+  return opened == nullptr ? not_open_yet()
+                           : opened->raise_feature_level(raft::kFeatureLevelSubdirectories, deadline);
+}
+
 // Connections and the leader's checkpoint thread propose, and the applier thread aborts what a connection has
 // begun. All of this needs an open node, so no proposal is lost if there is none.
 void NodeReplicator::propose(vfs::ReplicatedProposal proposal) {

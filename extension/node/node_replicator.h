@@ -25,6 +25,7 @@ class NodeReplicator : public vfs::Replicator {
 
   vfs::NodeState node_state() override;
   Status bootstrap(bool adopted, Deadline deadline) override;
+  Status allow_subdirectories(Deadline deadline) override;
   void propose(vfs::ReplicatedProposal proposal) override;
   void tell_commit() override;
   void expect_entry(uint64_t index) override;

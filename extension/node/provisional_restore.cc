@@ -62,7 +62,8 @@ Result<bool> ProvisionalRestore::discard() {
   for (const std::string& name : record->names) {
     // A file that another program has changed stays, and the new node treats it like any existing file.
     if (std::filesystem::last_write_time(paths_.directory + "/" + name, ignored) > restored_at) continue;
-    DQLITE_TRY(raft::remove_file(disk, paths_.directory, name));
+    const vfs::Path file = vfs::split_path(paths_.directory + "/" + name);
+    DQLITE_TRY(raft::remove_file(disk, file.directory, file.name));
   }
   DQLITE_TRY_VALUE(const std::vector<std::string> names, disk.list(paths_.node_directory));
   for (const std::string& name : names) {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "codec/checksum.h"
+#include "codec/command.h"
 #include "codec/page.h"
 #include "raft/log/checked_file.h"
 #include "vfs/replica/database_set.h"
@@ -89,6 +90,7 @@ Status RestoredFiles::replay_all(archive::ObjectStore& objects, const archive::S
     const auto [known, is_new] = paths.try_emplace(
         name, node_directory() + "/" + kRestoredPrefix + "new-" + std::to_string(paths.size()));
     const std::string path = databases_.paths().directory + "/" + name;
+    DQLITE_TRY(databases_.check_name(name));
     if (vfs::is_occupied(files, path)) {
       return Status(Code::kRefused, path +
                                         " exists, and the archive has a database of that name; move the file "
@@ -120,6 +122,15 @@ Status RestoredFiles::replay_all(archive::ObjectStore& objects, const archive::S
   std::ranges::sort(header_.databases, {}, &vfs::CheckpointRecord::database);
   std::ranges::sort(header_.missing, {}, &vfs::CheckpointRecord::database);
   return files.sync_directory(node_directory());
+}
+
+uint32_t RestoredFiles::feature_level() const {
+  const auto has_subdirectory = [](const std::vector<vfs::CheckpointRecord>& records) {
+    return std::ranges::any_of(records, codec::is_in_subdirectory, &vfs::CheckpointRecord::name);
+  };
+  return has_subdirectory(header_.databases) || has_subdirectory(header_.missing)
+             ? raft::kFeatureLevelSubdirectories
+             : raft::kFirstFeatureLevel;
 }
 
 Status RestoredFiles::prepare(const raft::ClusterId& cluster) {

@@ -38,6 +38,7 @@ class RestoredFiles {
   // That of the last download.
   [[nodiscard]] const archive::Descent& descent() const { return descent_; }
   // See raft::FirstState.
+  [[nodiscard]] uint32_t feature_level() const;
   Status prepare(const raft::ClusterId& cluster);
   Status install();
 

@@ -140,7 +140,8 @@ Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadl
   DQLITE_TRY(host);
   if (is_deleted && !vfs::OpenMark::is_enabled(directory())) {
     const Result<vfs::FileInfo> file = vfs::posix_files().path_info(path);
-    if (file && file->size_bytes != 0) vfs::report_warning_to_launcher(vfs::restored_warning(path));
+    if (file && file->size_bytes != 0)
+      vfs::report_warning_to_launcher(vfs::restored_warning(path, request.path.name));
   }
   const vfs::OpenParameters& parameters = request.parameters;
   const MutexLock lock(mutex_);

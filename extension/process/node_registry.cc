@@ -25,6 +25,7 @@
 #include "extension/process/process_handlers.h"
 #include "raft/log/directory_lock.h"
 #include "raft/log/identity.h"
+#include "vfs/file/directory_tree.h"
 #include "vfs/replica/node_permissions.h"
 
 namespace dqlite::extension {
@@ -239,6 +240,8 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
     return Status(Code::kRefused, "the node of " + path +
                                       " was shut down by dqlite_stop(); start a new process to restart it");
   }
+  if (request.parameters.subdirectories == true)
+    DQLITE_TRY(vfs::mark_subdirectories(vfs::posix_files(), path, true));
   if (is_guest) {
     Result<vfs::OpenedNode> opened = watcher->open(request, create);
     if (opened) opened->owner = entry;
@@ -409,6 +412,14 @@ std::shared_ptr<vfs::NodeAccess> NodeRegistry::find(const std::string& directory
   const std::shared_ptr<NodeEntry> entry = find_entry(directory);
   if (entry == nullptr) return nullptr;
   return {entry, entry->access()};
+}
+
+vfs::Path NodeRegistry::split_at_node(const std::string& path) {
+  const vfs::Path found = vfs::split_at_nearest(path, [this](const std::string& directory) {
+    const MutexLock lock(mutex_);
+    return current(directory) != nullptr;
+  });
+  return found.directory.empty() ? vfs::split_path(path) : found;
 }
 
 bool NodeRegistry::runs(const std::string& directory) {

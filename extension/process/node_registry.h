@@ -97,6 +97,7 @@ class NodeRegistry : public vfs::NodeProvider {
   // do not wait for each other.
   Result<vfs::OpenedNode> open(const vfs::OpenRequest& request, bool create) override;
   std::shared_ptr<vfs::NodeAccess> find(const std::string& directory) override;
+  vfs::Path split_at_node(const std::string& path) override;
   bool runs(const std::string& directory) override;
 
   // --- for a caller that keeps `access` alive, as a connection does ---

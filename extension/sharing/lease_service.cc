@@ -65,7 +65,7 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
 
 Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   const Result<OpenCall> decoded = codec::sharing::decode_fields<OpenCall>(rest);
-  if (!decoded || !codec::is_database_name(decoded->name))
+  if (!decoded || (decoded->name != vfs::kNodeOnly && !codec::is_database_name(decoded->name)))
     return Status(Code::kInvalid, "the request to open a database is malformed");
   const OpenCall& call = *decoded;
   vfs::OpenRequest request;

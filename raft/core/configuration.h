@@ -11,6 +11,7 @@
 //   level  since  adds
 //       1  0.1.0
 //       2  0.6.0  entries that end a stream (Proposal::ended_stream), with which databases are dropped
+//       3  0.11.0 databases in subdirectories
 //
 // Above level 1, older versions are kept away in three places. A member stores the level as the format version of
 // its identity file before it stores anything else of that level, so an older library refuses the directory before

@@ -262,8 +262,8 @@ void Core::set_weight(NodeId peer, uint64_t weight) {
     found->second.weight = weight;
 }
 
-Status Core::bootstrap(uint64_t instance, const std::string& address) {
-  return state_->bootstrap(instance, address);
+Status Core::bootstrap(uint64_t instance, const std::string& address, uint32_t feature_level) {
+  return state_->bootstrap(instance, address, feature_level);
 }
 Result<Index> Core::add_member(uint64_t instance, const std::string& address) {
   return state_->add_member(instance, address);

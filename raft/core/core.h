@@ -253,7 +253,8 @@ class Core {
   void set_weight(NodeId peer, uint64_t weight);
   // Appends the first entry of a cluster: a configuration of this node alone, committed like any entry.
   // Refused unless the log is empty, and begins at 0 or after an adopted state without configuration.
-  Status bootstrap(uint64_t instance, const std::string& address);
+  Status bootstrap(uint64_t instance, const std::string& address,
+                   uint32_t feature_level = kFirstFeatureLevel);
   // Membership changes: leader only, one at a time. Each returns the index of its configuration entry, or why
   // it was refused. A new member begins as a standby and is promoted when it has caught up.
   Result<Index> add_member(uint64_t instance, const std::string& address);

@@ -146,7 +146,7 @@ struct Core::State {
   // --- proposals.cc ---
   void propose(Proposal proposal);
   [[nodiscard]] Status admit(const Proposal& proposal) const;
-  Status bootstrap(uint64_t instance, const std::string& address);
+  Status bootstrap(uint64_t instance, const std::string& address, uint32_t feature_level);
 
   // --- membership.cc ---
   Result<Index> add_member(uint64_t instance, const std::string& address);

@@ -60,7 +60,7 @@ Status Core::State::admit(const Proposal& proposal) const {
   return append_precondition.check(proposal.bases, log);
 }
 
-Status Core::State::bootstrap(uint64_t instance, const std::string& address) {
+Status Core::State::bootstrap(uint64_t instance, const std::string& address, uint32_t feature_level) {
   if (fault) return {Code::kPoisoned, fault->message()};
   if (instance == 0) return {Code::kInvalid, "bootstrap: the instance number must not be 0"};
   if (options.self > 1) {
@@ -77,6 +77,7 @@ Status Core::State::bootstrap(uint64_t instance, const std::string& address) {
   // Term 1 needs no election and no leader can dispute it: the first election is for the next term.
   if (term == 0) become_follower(1, 0);
   Configuration alone;
+  alone.feature_level = feature_level;
   alone.members.push_back({1, instance, address, MemberRole::kVoter, false});
   Entry entry{log.last_index() + 1, term, EntryKind::kConfiguration,
               std::make_shared<const Bytes>(encode(alone))};

@@ -16,10 +16,12 @@ class FirstState {
   // Returns the index of the entry of term 1 after which the log begins; 0 for an empty cluster. kBusy: the answer is
   // not known yet, and the node asks again. Any other error refuses the founding. Loop thread: must not wait.
   virtual Result<Index> poll() = 0;
-  // The next two are called on the reader thread if that index is not 0. `prepare` comes before the node is a member of
+  // The others are called on the reader thread if that index is not 0. `prepare` comes before the node is a member of
   // `cluster`, and must make sure that the next start completes the installation if it finds such a member.
   virtual Status prepare(const ClusterId& cluster) = 0;
   virtual Status install() = 0;
+  // Returns the feature level that the state needs.
+  virtual uint32_t feature_level() { return kFirstFeatureLevel; }
 };
 
 }  // namespace dqlite::raft

@@ -108,7 +108,8 @@ Result<std::unique_ptr<Log>> begin_log(Disk& disk, const NodeOptions& options, I
   return Log::open(disk, options.directory, for_a_moment);
 }
 
-Status make_first_entry(Log& log, const std::string& address, uint64_t instance, Index start) {
+Status make_first_entry(Log& log, const std::string& address, uint64_t instance, Index start,
+                        uint32_t feature_level) {
   Recovered recovered = log.recovered();
   if (start != 0) {
     recovered.start = LogStart{{start, 1}, {}, 0};
@@ -118,7 +119,7 @@ Status make_first_entry(Log& log, const std::string& address, uint64_t instance,
   CoreOptions core_options;
   core_options.self = 1;
   Core core(core_options, recovered);
-  DQLITE_TRY(core.bootstrap(instance, address));
+  DQLITE_TRY(core.bootstrap(instance, address, feature_level));
   const Output output = core.take();
   return output.poisoned ? *output.poisoned : log.append(output.persist);
 }
@@ -246,9 +247,11 @@ Result<MemberFiles> found_cluster(Disk& disk, const NodeOptions& options, Identi
                                   const std::string& address, bool adopted, StateMachine& state_machine,
                                   Index supplied) {
   DQLITE_TRY_VALUE(ClusterId cluster, random_cluster_id());
+  const uint32_t level = supplied == 0 ? kFirstFeatureLevel : options.first_state->feature_level();
+  DQLITE_TRY(file.raise_feature_level(level));
   {
     DQLITE_TRY_VALUE(std::unique_ptr<Log> log, begin_log(disk, options, file, cluster));
-    DQLITE_TRY(make_first_entry(*log, address, file.identity().instance, adopted ? 1 : supplied));
+    DQLITE_TRY(make_first_entry(*log, address, file.identity().instance, adopted ? 1 : supplied, level));
   }
   if (supplied == 0) return become_member(disk, options, file, 1, state_machine);
   DQLITE_TRY(options.first_state->prepare(cluster));

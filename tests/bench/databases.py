@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Compares a cluster that has 10 databases with one that has 10,000, under a limit of 1024 descriptors.
+"""Compares a cluster that has 10 databases with one that has 10,000, in one directory and in a subdirectory each, under a limit of 1024 descriptors.
 
 It measures processor time, so the files are in memory by default: syncs would only hide the difference.
 The exit status is 1 if a figure misses its target.
@@ -20,6 +20,7 @@ FEW = 10
 IDLE_S = 5
 SETTLE_S = 6  # for the idle checkpoint, and for descriptors to be closed
 ROUND_S = 1.0
+REQUESTS = 300
 
 
 def serve(uri: str) -> None:
@@ -35,9 +36,13 @@ def serve(uri: str) -> None:
         row = node.execute(text).fetchone()
         return row and row[0]
 
-    def create(first: int, end: int) -> None:
-        for number in range(first, end):
-            connect(f"{number}.db").execute("CREATE TABLE t(x)")
+    def create(pattern: str, end: int) -> None:
+        for number in range(1, end):
+            connect(pattern.format(number)).execute("CREATE TABLE t(x)")
+
+    def request_all(pattern: str, end: int) -> None:
+        for number in range(REQUESTS):
+            connect(pattern.format(1 + number * 7919 % (end - 1))).execute("INSERT INTO t VALUES(1)")
 
     def commit_for(seconds: float) -> int:
         count, end = 0, time.monotonic() + seconds
@@ -50,14 +55,14 @@ def serve(uri: str) -> None:
     sql("SELECT count(*) FROM sqlite_schema")
     print("ready", flush=True)
     for line in sys.stdin:
-        print(eval(line, {"sql": sql, "create": create, "commit_for": commit_for}), flush=True)
+        print(eval(line, {"sql": sql, "create": create, "request_all": request_all, "commit_for": commit_for}), flush=True)
 
 
 class Node:
     def __init__(self, directory: pathlib.Path, join: str = "") -> None:
         directory.mkdir()
         self.address = f"127.0.0.1:{free_port()}"
-        self.uri = f"file:{directory}/app.db?vfs=dqlite&timeout=120000&listen={self.address}" + (join and f"&join={join}")
+        self.uri = f"file:{directory}/app.db?vfs=dqlite&timeout=120000&subdirectories=1&listen={self.address}" + (join and f"&join={join}")
         self.start()
 
     def start(self) -> None:
@@ -78,14 +83,16 @@ class Node:
 class Cluster:
     """Two members. The follower joins when the leader has all databases."""
 
-    def __init__(self, root: pathlib.Path, count: int) -> None:
-        self.leader = Node(root / f"leader-{count}")
+    def __init__(self, root: pathlib.Path, count: int, has_subdirectories: bool = False) -> None:
+        self.tenants = ("{}/main.db" if has_subdirectories else "{}.db", count)
+        self.title = f"{count:,}" + " in subdirectories" * has_subdirectories
+        self.leader = Node(root / f"leader-{count}-{has_subdirectories}")
         self.leader.sql("CREATE TABLE t(x)")
         begin = time.monotonic()
-        self.leader.process.ask(f"create(1, {count})")
+        self.leader.process.ask(f"create{self.tenants}")
         self.leader.sql("SELECT dqlite_checkpoint()")
         created = time.monotonic()
-        self.follower = Node(root / f"follower-{count}", self.leader.address)
+        self.follower = Node(root / f"follower-{count}-{has_subdirectories}", self.leader.address)
         self.checkpoint()
         self.figures = {"Creating them, s": created - begin, "Adding a member, s": time.monotonic() - created}
 
@@ -102,6 +109,13 @@ class Cluster:
         self.leader.sql("SELECT dqlite_checkpoint()")
         return (self.leader.seconds() + self.follower.seconds() - before) / count * 1e6
 
+    def request_us(self) -> float:
+        """Returns the same for a request that opens some tenant, commits, and closes it."""
+        before = self.leader.seconds() + self.follower.seconds()
+        self.leader.process.ask(f"request_all{self.tenants}")
+        self.checkpoint()
+        return (self.leader.seconds() + self.follower.seconds() - before) / REQUESTS * 1e6
+
     def restart_ms(self) -> float:
         self.checkpoint()
         self.follower.process.end()
@@ -110,8 +124,7 @@ class Cluster:
 
 
 def measure(root: pathlib.Path, count: int, rounds: int) -> bool:
-    sizes = (FEW, count // 10, count)
-    few, _, many = clusters = [Cluster(root, size) for size in sizes]
+    few, _, many, nested = clusters = [Cluster(root, FEW), Cluster(root, count // 10), Cluster(root, count), Cluster(root, count, True)]
     # The last two scans of the file names are a millisecond per file apart.
     time.sleep(SETTLE_S + 2 * count / 1000)
     before = [cluster.leader.seconds() for cluster in clusters]
@@ -122,21 +135,26 @@ def measure(root: pathlib.Path, count: int, rounds: int) -> bool:
         cluster.figures["Idle leader: shared memory, MiB"] = cluster.leader.mebibytes("RssShmem")
         cluster.figures["Idle leader: private memory, MiB"] = cluster.leader.mebibytes("RssAnon")
     commits = [[cluster.commit_us() for cluster in clusters] for _ in range(rounds)]
-    for cluster, costs in zip(clusters, zip(*commits)):
+    requests = [[cluster.request_us() for cluster in clusters] for _ in range(rounds)]
+    for cluster, costs, request_costs in zip(clusters, zip(*commits), zip(*requests)):
+        cluster.figures["Request to a tenant: processor time, µs"] = statistics.median(request_costs)
         cluster.figures["Commit: processor time, µs"] = statistics.median(costs)
         cluster.figures["Restart: processor time, ms"] = min(cluster.restart_ms() for _ in range(3))
         cluster.figures["Restarted: private memory, MiB"] = cluster.follower.mebibytes("RssAnon")
 
-    print("| Databases | " + " | ".join(f"{size:,}" for size in sizes) + " |\n" + "|---" * 4 + "|")
+    print("| Databases | " + " | ".join(cluster.title for cluster in clusters) + " |\n" + "|---" * 5 + "|")
     for name in few.figures:
         print(f"| {name} | " + " | ".join(f"{cluster.figures[name]:.1f}" for cluster in clusters) + " |")
 
     def growth(name: str) -> float:
-        return many.figures[name] - few.figures[name]
+        return max(many.figures[name], nested.figures[name]) - few.figures[name]
 
     restarts = [cluster.figures["Restart: processor time, ms"] for cluster in clusters]
     targets = (("commit, many to few", statistics.median(costs[2] / costs[0] for costs in commits), 1.3),
                ("restart with ten times the databases", restarts[2] / restarts[1], 10),
+               ("commit, subdirectories to one directory", statistics.median(costs[3] / costs[2] for costs in commits), 1.3),
+               ("request, subdirectories to one directory", statistics.median(costs[3] / costs[2] for costs in requests), 1.3),
+               ("restart, subdirectories to one directory", restarts[3] / restarts[2], 1.3),
                ("additional descriptors", growth("Idle leader: descriptors"), 2),
                ("additional shared memory, MiB", growth("Idle leader: shared memory, MiB"), 1),
                ("additional idle processor time, ms/s", growth("Idle leader: processor time, ms/s"), 2))

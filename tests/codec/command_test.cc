@@ -232,13 +232,17 @@ TEST(Command, B16_a_version_kind_or_form_this_build_does_not_know_is_unsupported
 
 TEST(Command, a_name_that_could_leave_the_directory_is_refused) {
   for (const std::string& name :
-       {std::string(), std::string("."), std::string(".."), std::string("a/b"), std::string("/"),
-        std::string("../x"), std::string("a\0b", 3), std::string("\0", 1), std::string(256, 'a')}) {
+       {std::string(), std::string("."), std::string(".."), std::string("a//b"), std::string("/"),
+        std::string("/a"), std::string("a/"), std::string("a/../b"), std::string("./a"),
+        std::string("dqlite-node"), std::string("dqlite-node/identity"), std::string("a/dqlite-node/b"),
+        std::string("1/2/3/4/5/6/7/8/9/a"), "a/" + std::string(254, 'a'), std::string("../x"),
+        std::string("a\0b", 3), std::string("\0", 1), std::string(256, 'a')}) {
     CHECK_FALSE(is_database_name(name));
     CHECK(decode(encode(CreateDatabase{name, 4096})).status().code() == Code::kCorrupt);
   }
-  for (const std::string& name : {std::string("a"), std::string("app.db"), std::string("..."),
-                                  std::string("caf\xc3\xa9 1"), std::string(255, 'a')}) {
+  for (const std::string& name :
+       {std::string("a"), std::string("app.db"), std::string("..."), std::string("a/b"),
+        std::string("1/2/3/4/5/6/7/8/a"), std::string("caf\xc3\xa9 1"), std::string(255, 'a')}) {
     CHECK(is_database_name(name));
     CHECK(decode(encode(CreateDatabase{name, 4096})).is_ok());
   }

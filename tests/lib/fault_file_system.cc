@@ -1,5 +1,7 @@
 #include "tests/lib/fault_file_system.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <set>
 #include <stdexcept>
@@ -468,6 +470,24 @@ Status FaultFiles::remove(const std::string& path) {
   const std::lock_guard guard(disk_.mutex_);
   const Status removed = disk_.remove(caller_, path);
   return removed.code() == Code::kNotFound ? Status::ok() : removed;
+}
+
+Result<uint32_t> FaultFiles::mode_at(const std::string& path) {
+  const std::lock_guard guard(disk_.mutex_);
+  DQLITE_TRY(disk_.look(caller_, "lstat of", path));
+  if (!disk_.state_.names.contains(path)) return missing(path);
+  return static_cast<uint32_t>(disk_.find(path).is_directory ? S_IFDIR : S_IFREG);
+}
+
+Status FaultFiles::make_subdirectory(const std::string& path, uint32_t /*mode*/) {
+  const std::lock_guard guard(disk_.mutex_);
+  return disk_.state_.names.contains(path) ? Status::ok() : disk_.create(caller_, path, true).status();
+}
+
+Status FaultFiles::remove_directory(const std::string& path) {
+  const std::lock_guard guard(disk_.mutex_);
+  DQLITE_TRY_VALUE(const std::vector<std::string> names, disk_.list(caller_, path));
+  return names.empty() ? disk_.remove(caller_, path) : taken(path + "/" + names.front());
 }
 
 Status FaultFiles::sync_directory(const std::string& path) {

@@ -173,6 +173,9 @@ class FaultFiles : public vfs::Files {
   }
   Status remove(const std::string& path) override;
   Status sync_directory(const std::string& path) override;
+  Result<uint32_t> mode_at(const std::string& path) override;
+  Status make_subdirectory(const std::string& path, uint32_t mode) override;  // is not durable at once
+  Status remove_directory(const std::string& path) override;
   Status copy_owner(const std::string&, const std::string&) override { return Status::ok(); }
   void close_after_fork() override {}
 

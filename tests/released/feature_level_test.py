@@ -1,11 +1,11 @@
-"""The first drop raises the cluster's feature level. Older versions prevent that, and are refused afterwards."""
+"""The first drop and the first name in a subdirectory raise the feature level. Older versions prevent that, and are refused afterwards."""
 
 import hashlib
 import unittest
 
 from cluster import Cluster
 from processes import EXTENSION, ScratchTest, wait_until
-from upgrade_test import FIRST, SECOND, released
+from upgrade_test import FIRST, NEWEST, SECOND, released
 
 AT_LEVEL_1 = (FIRST, SECOND)
 DROP = "SELECT dqlite_drop('tenant.db') > 0;"
@@ -53,11 +53,11 @@ class FeatureLevelTest(ScratchTest):
         return {path: hashlib.sha256(path.read_bytes()).digest() for path in (self.directory / name).rglob("*")
                 if path.is_file() and path.name != "lock"}
 
-    def check_directory_is_refused(self, name):
+    def check_directory_is_refused(self, name, commits=AT_LEVEL_1, level=2):
         before = self.hashes(name)
-        for commit in AT_LEVEL_1:
+        for commit in commits:
             said = self.open(name, released(commit)) + self.cluster.run(name, "SELECT dqlite_last_error();")
-            self.assertRegex(str(said), "identity has .*format version 2.*use the newer build", commit)
+            self.assertRegex(str(said), f"identity has .*format version {level}.*use the newer build", commit)
             self.cluster.quit(name)
             self.assertEqual(before, self.hashes(name), commit)
 
@@ -82,6 +82,30 @@ class FeatureLevelTest(ScratchTest):
         self.check_directory_is_refused("n3")
         self.assertEqual([], self.open("n3", EXTENSION))
         self.assertEqual([], cluster.run("n3", "INSERT INTO t VALUES(8);"))
+
+    def test_a_subdirectory_waits_for_the_last_upgrade_and_ends_downgrades(self):
+        cluster, old = self.cluster, released(NEWEST)
+        self.form(old, EXTENSION, old)
+
+        def create(name):
+            return " ".join(cluster.run(name, f".open file:{name}/app.db?vfs=dqlite&subdirectories=1\n.open file:{name}/acme/main.db?vfs=dqlite\n"
+                                              "CREATE TABLE u AS SELECT 8 AS x;\nSELECT dqlite_last_error();"))
+
+        self.assertIn(f"({cluster.address('n1')}) runs an older version; upgrade", create("n2"))
+        self.restart("n1", EXTENSION)
+        cluster.wait_answer("n2", f"SELECT dqlite_transfer('{cluster.address('n2')}');", [cluster.address("n2")])
+        for name in ("n1", "n2"):
+            self.assertIn(f"({cluster.address('n3')}) runs an older version; upgrade", create(name))
+        self.restart("n2", old)  # the attempts have changed nothing
+        for name in ("n2", "n3"):
+            self.restart(name, EXTENSION)
+        wait_until(lambda: "already exists" in create("n1"), "the creation")
+        cluster.wait_answer("n3", "SELECT size > 0 FROM dqlite_databases WHERE name = 'acme/main.db';", ["1"])
+        self.assertEqual("3", self.status("n3", "feature_level"))
+        cluster.kill("n3")
+        self.check_directory_is_refused("n3", [NEWEST], 3)
+        self.assertEqual([], self.open("n4", old))
+        self.assertIn("feature level 3; upgrade", str(cluster.run("n4", f"SELECT dqlite_join('{cluster.address('n1')}');")))
 
     def test_an_older_node_cannot_join_and_joins_after_its_upgrade(self):
         cluster = self.cluster

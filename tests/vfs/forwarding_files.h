@@ -58,6 +58,11 @@ class ForwardingFiles : public Files {
   }
   Status link(const std::string& from, const std::string& to) override { return below_.link(from, to); }
   Status make_directory(const std::string& path) override { return below_.make_directory(path); }
+  Result<uint32_t> mode_at(const std::string& path) override { return below_.mode_at(path); }
+  Status make_subdirectory(const std::string& path, uint32_t mode) override {
+    return below_.make_subdirectory(path, mode);
+  }
+  Status remove_directory(const std::string& path) override { return below_.remove_directory(path); }
   Status remove(const std::string& path) override { return below_.remove(path); }
   Status sync_directory(const std::string& path) override { return below_.sync_directory(path); }
   Result<uint64_t> free_bytes(const std::string& path) override { return below_.free_bytes(path); }

@@ -4,6 +4,7 @@
 #include <new>
 
 #include "codec/base/log_queue.h"
+#include "codec/command.h"
 #include "vfs/access/database_identity.h"
 #include "vfs/access/local_snapshot.h"
 #include "vfs/access/remote_commit.h"
@@ -104,6 +105,12 @@ Result<sharing::Grant> HostWriter::await_as_follower(Lease& lease, Deadline dead
   for (;;) {
     Result<sharing::Grant> granted =
         lease.await(std::min(deadline, Clock::now() + databases_.timings().leader_check));
+    // Only a version that does not know subdirectories finds such a name invalid.
+    if (granted.status().code() == Code::kInvalid && id() == 0 && codec::is_in_subdirectory(name())) {
+      return Status(Code::kNotLeader, "cannot create " + name() + ": the leader (" +
+                                          databases_.replicator().leader_address() +
+                                          ") runs an older version; upgrade all members first");
+    }
     if (granted.status().code() != Code::kTimeout || Clock::now() >= deadline ||
         databases_.leadership().write_term() != 0)
       return granted;
@@ -332,6 +339,14 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
   if (is_stale || changes.empty()) {
     for (CommitPart& part : parts) part.access->write_lock().release(part.change.holder);
     return changes.empty() ? databases_.replicator().confirm_leadership(term, deadline) : base_is_lost();
+  }
+  for (const DatabaseCommit& change : changes) {
+    if (change.base.database != 0 || change.database->is_dropped()) continue;
+    const Status prepared = databases_.prepare_creation(change.database->name(), deadline);
+    if (prepared) continue;
+    for (CommitPart& part : parts) part.access->write_lock().release(part.change.holder);
+    return {prepared.code() == Code::kFull ? Code::kFull : Code::kNotCommitted,
+            "cannot create " + change.database->name() + ": " + prepared.message()};
   }
   std::function<Status()> admit;
   if (terms.named_after != 0)

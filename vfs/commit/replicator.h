@@ -62,6 +62,9 @@ class Replicator {
   [[nodiscard]] virtual NodeState node_state() = 0;  // cheap
   // Makes a new node a cluster of one. `adopted`: an existing database file becomes its first state [B8].
   virtual Status bootstrap(bool adopted, Deadline deadline) = 0;
+  // Raises the cluster's feature level, so that a database may be created in a subdirectory. kRefused names the members
+  // that run an older version.
+  virtual Status allow_subdirectories(Deadline /*deadline*/) { return Status::ok(); }
   // Proposes an entry and does not wait; the outcome arrives at the DatabaseSet. If it throws, nothing was
   // proposed.
   virtual void propose(ReplicatedProposal proposal) = 0;

@@ -207,6 +207,8 @@ class Database : public std::enable_shared_from_this<Database> {
   // after a failure. `before_removal` is called when nothing writes to the files any more.
   Status drop(const std::function<Status()>& before_removal = Status::ok);
   [[nodiscard]] bool is_dropped() const { return is_dropped_; }  // any thread
+  // True if the node has created the file for a COMMIT that may still be under way (Adopter::await_first_commit).
+  [[nodiscard]] std::atomic<bool>& expects_first_commit() { return expects_first_commit_; }
   // Lets go of the file, unless the database has a record: another program may have replaced or filled it. Any thread.
   // Then calls `and_then`, during which the database gets no record.
   void close_unrecorded(const std::function<void()>& and_then = [] {});
@@ -267,6 +269,7 @@ class Database : public std::enable_shared_from_this<Database> {
   uint64_t epoch_ DQLITE_GUARDED_BY(mutex_) = 1;
   std::atomic<bool> is_quarantined_{false};  // read without the mutex for speed, changed under it
   std::atomic<bool> is_dropped_{false};      // likewise, and also under FileWatcher::file_mutex
+  std::atomic<bool> expects_first_commit_{false};
   std::string quarantine_reason_ DQLITE_GUARDED_BY(mutex_);
   uint64_t skipped_entry_ DQLITE_GUARDED_BY(mutex_) = 0;
   std::unique_ptr<WritePredictor> write_predictor_ DQLITE_GUARDED_BY(mutex_);

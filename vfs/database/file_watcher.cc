@@ -17,11 +17,10 @@ std::string stale_move_warning(const std::string& path, const Status& cause) {
 
 }  // namespace
 
-std::string restored_warning(const std::string& path, const std::string& why_kept) {
+std::string restored_warning(const std::string& path, const std::string& name, const std::string& why_kept) {
   return path + " was deleted while the node was running, and has been recreated with all its data" +
          (why_kept.empty() ? "" : " because " + why_kept) + "; to delete a database, call dqlite_drop('" +
-         path.substr(path.rfind('/') + 1) + "')" +
-         (why_kept.empty() ? ", or start the node with on_delete=drop" : "");
+         name + "')" + (why_kept.empty() ? ", or start the node with on_delete=drop" : "");
 }
 
 Status FileWatcher::check(Deadline deadline) {
@@ -84,8 +83,8 @@ Status FileWatcher::check_now() {
   if (restored && *restored) {
     on_restored_();
     const std::string& path = versions_.file().path();
-    warning =
-        completion_ ? restored_warning(path, why_kept_) : stale_move_warning(path, completion_.status());
+    warning = completion_ ? restored_warning(path, versions_.file().record().name, why_kept_)
+                          : stale_move_warning(path, completion_.status());
     base::queue_log(warning);
     report_warning_to_launcher(warning);
   }

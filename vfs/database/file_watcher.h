@@ -13,7 +13,8 @@
 namespace dqlite::vfs {
 
 // Returns the warning that a deleted file is back. `why_kept`: why `on_delete=drop` has not dropped it, or empty.
-std::string restored_warning(const std::string& path, const std::string& why_kept = "");
+std::string restored_warning(const std::string& path, const std::string& name,
+                             const std::string& why_kept = "");
 
 class FileWatcher {
  public:

@@ -1,8 +1,13 @@
 #include "vfs/database/moved_file.h"
 
+#include <sys/stat.h>
+
+#include <deque>
 #include <vector>
 
+#include "codec/command.h"
 #include "vfs/database/backup.h"
+#include "vfs/options/database_path.h"
 #include "vfs/pages/spill_file.h"
 
 namespace dqlite::vfs {
@@ -14,10 +19,16 @@ bool is_path_of(Files& files, const std::string& path, const FileInfo& file) {
 }
 
 Result<std::string> find_moved_file(Files& files, const std::string& directory, const FileInfo& file) {
-  DQLITE_TRY_VALUE(const std::vector<std::string> names, files.list(directory));
-  const std::string prefix = directory + "/";
-  for (const std::string& name : names) {
-    if (is_path_of(files, prefix + name, file)) return prefix + name;
+  const bool descends = includes_subdirectories(directory);
+  for (std::deque<std::string> left{directory}; !left.empty(); left.pop_front()) {
+    const Result<std::vector<std::string>> names = files.list(left.front());
+    if (!names) continue;
+    for (const std::string& name : *names) {
+      const std::string path = left.front() + "/" + name;
+      if (is_path_of(files, path, file)) return path;
+      if (!descends || !codec::is_database_name(path.substr(directory.size() + 1))) continue;
+      if (const Result<uint32_t> mode = files.mode_at(path); mode && S_ISDIR(*mode)) left.push_back(path);
+    }
   }
   return Status(Code::kNotFound, "it is not in " + directory);
 }
@@ -39,7 +50,7 @@ Result<bool> complete_moved_file(Files& files, Database& database, const std::st
   if (replaced) replaced = files.rename(backup, path);
   if (!replaced) (void)files.remove(backup);
   DQLITE_TRY(replaced);
-  DQLITE_TRY(files.sync_directory(directory));
+  DQLITE_TRY(files.sync_directory(split_path(path).directory));
   return true;
 }
 

@@ -12,7 +12,7 @@
 namespace dqlite::vfs {
 
 // Returns true if it has replaced the file, and false if the file has all commits or was deleted. After an error, a file
-// that lacks commits may exist under another name. Only `directory` is searched for that name.
+// that lacks commits may exist under another name. Only the directories of the node are searched.
 Result<bool> complete_moved_file(Files& files, Database& database, const std::string& directory,
                                  const std::string& node_directory);
 

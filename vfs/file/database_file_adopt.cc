@@ -237,7 +237,7 @@ Status DatabaseFile::State::exchange_paths(const CheckpointRecord& next, const s
     if (undone) undone = lock->back_to_reserved();
     return undone ? done : failure = undone;
   }
-  return failure = files.sync_directory(directory);
+  return failure = sync_name();
 }
 
 }  // namespace dqlite::vfs

@@ -3,6 +3,7 @@
 #include <cstring>
 #include <mutex>
 #include <new>
+#include <utility>
 
 #include "codec/base/clock.h"
 #include "codec/checksum.h"
@@ -331,6 +332,7 @@ void DatabaseFile::State::moved_to(const CheckpointRecord& next, PageSums sums_a
 Status DatabaseFile::State::write_journal(const JournalMark& mark, const std::vector<uint32_t>& page_numbers,
                                           uint64_t& bytes) {
   DQLITE_TRY_VALUE(auto journal, JournalWriter::create(files, journal_path, mark));
+  if (path.rfind('/') > directory.size()) open_journal = journal.file();
   const size_t pages_in_run = std::max<size_t>(1, kRunBytes / mark.page_size);
   Bytes run(std::min(pages_in_run, std::max<size_t>(1, page_numbers.size())) * mark.page_size);
   for (size_t i = 0; i < page_numbers.size();) {
@@ -355,7 +357,7 @@ Status DatabaseFile::State::write_journal(const JournalMark& mark, const std::ve
   DQLITE_TRY(journal.finish());
   bytes += journal.size_bytes();
   // The journal must be found after a power loss before the first page is overwritten [B12].
-  return files.sync_directory(directory);
+  return sync_name();
 }
 
 // Returns zeros for a page that cannot be read. Where they are put back, the page is as corrupt as before;
@@ -438,9 +440,16 @@ Status DatabaseFile::State::set_size(uint64_t size) {
   return info.size_bytes == size ? Status::ok() : file->truncate(size);
 }
 
+// A journal whose subdirectory was renamed meanwhile is emptied, or it would undo the checkpoint under the new name.
 Status DatabaseFile::State::remove_journal() {
-  DQLITE_TRY(files.remove(journal_path));
-  return files.sync_directory(directory);
+  const std::shared_ptr<DataFile> journal = std::exchange(open_journal, nullptr);
+  const Status removed = files.remove(journal_path);
+  if (journal != nullptr && (removed.code() == Code::kRefused || !is_at_path(*file))) {
+    DQLITE_TRY(journal->truncate(0));
+    return journal->sync();
+  }
+  DQLITE_TRY(removed);
+  return sync_name();
 }
 
 // Restores the last checkpoint. The journal goes last: until then it leads there, too.

@@ -86,6 +86,7 @@ void DatabaseFile::State::set_paths(const std::string& name) {
 Status DatabaseFile::State::open_file(const std::string& name, bool create) {
   if (path.empty()) set_paths(name);
   DQLITE_TRY_VALUE(auto opened, files.open_database(path, create));
+  are_parents_durable = false;
   {
     const ExclusiveLock guard(reads);
     file = std::move(opened);
@@ -234,7 +235,7 @@ Status DatabaseFile::State::verify(const StoredRecord& kept, Recovery recovery) 
 Status DatabaseFile::State::clean_up(const StoredRecord& kept, const FoundRecords& records_found,
                                      bool journal_there) {
   if (journal_there) DQLITE_TRY(files.remove(journal_path));
-  if (journal_there || records_found.whole.size() == 2) DQLITE_TRY(files.sync_directory(directory));
+  if (journal_there || records_found.whole.size() == 2) DQLITE_TRY(sync_name());
   if (records_found.whole.size() == 1 && records_found.damage.empty()) return Status::ok();
   return records->remove(other(kept.slot));
 }
@@ -330,7 +331,7 @@ Status DatabaseFile::State::remove_empty_wal() {
   if (!exists) return Status::ok();
   DQLITE_TRY(files.remove(wal_path));
   DQLITE_TRY(files.remove(path + "-shm"));
-  return files.sync_directory(directory);
+  return sync_name();
 }
 
 Result<PageSums> DatabaseFile::State::sum_pages(uint32_t size, uint32_t count) {

@@ -82,6 +82,17 @@ Result<bool> DatabaseFile::ensure_path() {
   return state_->is_released ? false : state_->ensure_path();
 }
 
+// Whoever has created a subdirectory may not have synced its parent, or was killed before that.
+Status DatabaseFile::State::sync_name() {
+  size_t end = path.size();
+  do {
+    end = path.rfind('/', end - 1);
+    DQLITE_TRY(files.sync_directory(path.substr(0, end)));
+  } while (!are_parents_durable && end > directory.size());
+  are_parents_durable = true;
+  return Status::ok();
+}
+
 // True also where the system cannot tell.
 bool DatabaseFile::State::is_at_path(DataFile& opened) const {
   const Result<FileInfo> there = files.path_info(path);
@@ -164,6 +175,7 @@ Status DatabaseFile::State::restore_copy() {
     return files.path_info(path) ? taken_by_another() : status;
   }
   change_state(FileState::kNameless, FileState::kInPlace);
+  are_parents_durable = false;
   has_copy = false;
   former_files.push_back(file);
   {
@@ -174,7 +186,7 @@ Status DatabaseFile::State::restore_copy() {
   lock = std::move(restored_lock);
   auto info = file->info();
   if (info) (void)records->write_end(slot, record, *info);
-  failure = files.sync_directory(directory);
+  failure = sync_name();
   if (failure) failure = files.sync_directory(node_directory);
   return failure;
 }
@@ -201,7 +213,7 @@ Status DatabaseFile::State::taken_by_another() const {
 // Finishes, at a start, the way back of a copy that the end of the process cut off.
 Status DatabaseFile::State::finish_restore() {
   DQLITE_TRY(files.rename_new(records->copy_path(), path));
-  DQLITE_TRY(files.sync_directory(directory));
+  DQLITE_TRY(sync_name());
   return files.sync_directory(node_directory);
 }
 
@@ -227,7 +239,7 @@ Status DatabaseFile::remove() {
   DQLITE_TRY(state.mark_dropped(has_name));
   // A failed checkpoint leaves its journal, which would be taken for that of the next file with this name.
   DQLITE_TRY(has_name ? state.files.remove(state.journal_path) : Status::ok());
-  DQLITE_TRY(state.files.sync_directory(state.directory));
+  DQLITE_TRY(state.sync_name());
   return state.records->remove_all();
 }
 
@@ -242,7 +254,7 @@ Status DatabaseFile::State::mark_dropped(bool has_name) {
   // The rename fails if the node's directory is a file system of its own.
   if (!has_name || !files.rename(path, marker)) {
     DQLITE_TRY(has_name ? files.remove(path) : Status::ok());
-    DQLITE_TRY(files.sync_directory(directory));
+    DQLITE_TRY(sync_name());
     Status created = files.create_new(marker).status();
     if (!created && created.code() != Code::kRefused) return created;  // kRefused: an earlier attempt made it
   }

@@ -91,6 +91,7 @@ struct DatabaseFile::State {
   Status begin_repair();
 
   // Restoring the name of a file that others deleted or replaced (database_file_path.cc).
+  Status sync_name();  // makes the names of the file and of its side files durable
   bool is_at_path(DataFile& opened) const;
   FileState locate_name() const;
   Result<bool> ensure_path();
@@ -137,6 +138,8 @@ struct DatabaseFile::State {
 
   std::shared_ptr<DataFile> file;  // null if it is unusable
   std::unique_ptr<FileLock> lock;
+  std::shared_ptr<DataFile> open_journal;  // during a checkpoint of a file in a subdirectory
+  bool are_parents_durable = false;        // true if the subdirectories that lead to `file` are
   std::atomic<bool> is_released{false};
   std::atomic<FileState> file_state{FileState::kNoFile};
   std::optional<RecordStore> records;

@@ -130,7 +130,7 @@ Result<std::string> DatabaseFile::State::move_aside() {
   found = {record.page_count == 0, record.page_size, record.page_count};
   file_state = record.page_count != 0 ? FileState::kAwaitingCopy : FileState::kInPlace;
   end_copy(record.page_size, 0, PageSums());
-  DQLITE_TRY(files.sync_directory(directory));
+  DQLITE_TRY(sync_name());
   return aside;
 }
 

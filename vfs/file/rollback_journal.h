@@ -60,6 +60,7 @@ class JournalWriter {
   // Syncs the records first, and then the header that makes them valid.
   Status finish();
   [[nodiscard]] uint64_t size_bytes() const;
+  [[nodiscard]] const std::shared_ptr<DataFile>& file() const { return file_; }
 
  private:
   JournalWriter(std::shared_ptr<DataFile> file, const JournalMark& mark);

@@ -57,11 +57,28 @@ Status check_same_database(const Environment& known, const Environment& present)
 }
 
 // Directories are compared by device and inode, since a bind mount gives one of them several paths.
-bool is_in_directory_of(const std::filesystem::path& wanted, const std::string& path) {
-  const std::filesystem::path directory = split_path(path).directory + "/";
+bool is_same_directory(const std::filesystem::path& wanted, const std::string& directory) {
+  if (directory == wanted.native()) return true;
   std::error_code missing;
-  return std::filesystem::equivalent(directory, wanted.parent_path(), missing) ||
-         without_links(directory).parent_path() == wanted.parent_path();
+  return std::filesystem::equivalent(directory, wanted, missing) ||
+         (missing && without_links(directory + "/").parent_path() == wanted);
+}
+
+bool wants_subdirectories() {
+  if (!environment_names_databases()) return false;
+  const Settings& variables = known_environment.load()->variables;
+  const auto found = variables.find("subdirectories");
+  return found != variables.end() && means_on(lower_case(found->second));
+}
+
+// Splits `path` at the directory `wanted`. The directory is empty if `path` is elsewhere, or has a nearer node.
+Path split_below(const std::filesystem::path& wanted, const std::string& path) {
+  bool is_wanted = false;
+  Path found = split_at_nearest(path, [&](const std::string& directory) {
+    is_wanted = is_same_directory(wanted, directory);
+    return is_wanted || has_node(directory);
+  });
+  return is_wanted ? found : Path();
 }
 
 }  // namespace
@@ -102,24 +119,37 @@ bool environment_names_databases() {
 }
 
 std::filesystem::path named_database() {
-  return environment_names_databases() ? without_links(known_environment.load()->database)
-                                       : std::filesystem::path();
+  if (!environment_names_databases()) return {};
+  std::filesystem::path named = without_links(known_environment.load()->database);
+  return wants_subdirectories() ? named.remove_filename() : named;
 }
 
 bool environment_names(const std::string& path) {
   if (!environment_names_databases()) return false;
   const std::filesystem::path wanted = named_database();
+  const Path file = split_path(path);
   // The program may take its path from the same env file, with the same carriage return at its end.
-  if (wanted.has_filename() && clean_value(wanted.filename().native()) != clean_value(split_path(path).name))
+  if (wanted.has_filename() && clean_value(wanted.filename().native()) != clean_value(file.name))
     return false;
-  return is_in_directory_of(wanted, path);
+  if (is_same_directory(wanted.parent_path(), file.directory)) return true;
+  return !wanted.has_filename() && (wants_subdirectories() || includes_subdirectories(wanted)) &&
+         !split_below(wanted.parent_path(), normal_path(path)).directory.empty();
 }
 
-Settings environment_of(const std::string& path) {
+Path locate_with_environment(const std::string& path) {
+  Path located = locate_database(path);
+  if (!wants_subdirectories() || has_node(located.directory)) return located;
+  Path below = split_below(named_database().parent_path(), path);
+  return below.directory.empty() ? located : below;
+}
+
+Settings environment_of(const std::string& directory) {
   const Environment* known = known_environment.load();
   if (known == nullptr) return {};
-  if (!known->database.empty() && !is_in_directory_of(without_links(known->database), path)) return {};
-  return known->variables;
+  const bool is_meant =
+      known->database.empty() ||
+      is_same_directory(locate_database(named_database().replace_filename(kNodeOnly)).directory, directory);
+  return is_meant ? known->variables : Settings();
 }
 
 }  // namespace dqlite::vfs

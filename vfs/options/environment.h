@@ -3,7 +3,8 @@
 // DQLITE_DATABASE names a database file, or a directory whose databases are all meant. Such a file is
 // replicated when a program opens it by its plain path (vfs/sqlite/default_vfs.h). DQLITE_LISTEN, DQLITE_JOIN
 // and others, one for each URI parameter, count where the URI does not have the parameter. They are for the
-// node of that directory, or for all nodes if DQLITE_DATABASE is not set.
+// node of that directory, or for all nodes if DQLITE_DATABASE is not set. With DQLITE_SUBDIRECTORIES, all databases
+// of that node are meant, even if a file is named.
 //
 // The variables are read when the library is loaded, and not at an open: getenv() is not safe while other
 // threads change the environment. Any thread.
@@ -13,6 +14,7 @@
 #include <string>
 
 #include "codec/base/status.h"
+#include "vfs/options/database_path.h"
 #include "vfs/options/settings.h"
 
 namespace dqlite::vfs {
@@ -27,7 +29,9 @@ bool environment_names_databases();
 std::filesystem::path named_database();
 // True if DQLITE_DATABASE names the file `path`. If that file is a link, it is not followed.
 bool environment_names(const std::string& path);
-// Returns the variables that count for the database file `path`.
-Settings environment_of(const std::string& path);
+// Like locate_database, but DQLITE_SUBDIRECTORIES counts even before the node exists.
+Path locate_with_environment(const std::string& path);
+// Returns the variables that count for the node of `directory`.
+Settings environment_of(const std::string& directory);
 
 }  // namespace dqlite::vfs

@@ -158,13 +158,15 @@ Status check_modes(const char* file_name) {
 }
 
 Status check_name(const std::string& name) {
-  if (codec::is_database_name(name) && !name.ends_with("-journal") && !name.ends_with("-wal"))
-    return Status::ok();
-  return {Code::kInvalid, "invalid name for a replicated database: '" + name + "'"};
+  const bool is_side_file = name.ends_with("-journal") || name.ends_with("-wal");
+  if (name == kNodeOnly || (codec::is_database_name(name) && !is_side_file)) return Status::ok();
+  return {Code::kInvalid,
+          "invalid name for a replicated database: '" + name + "'; " +
+              (is_side_file ? "SQLite reserves the endings -journal and -wal" : codec::kDatabaseNameRule)};
 }
 
-void add_environment(const char* file_name, bool node_runs, UriParameters& uri) {
-  Settings variables = environment_of(file_name);
+void add_environment(const Path& path, bool node_runs, UriParameters& uri) {
+  Settings variables = environment_of(path.directory);
   std::erase_if(variables, [&](const auto& variable) {
     // A node that runs may have these from the URI of an earlier open, which comes first.
     const std::string& name = variable.first;
@@ -175,12 +177,6 @@ void add_environment(const char* file_name, bool node_runs, UriParameters& uri) 
 }
 
 }  // namespace
-
-Path split_path(const std::string& path) {
-  const size_t slash = path.rfind('/');
-  if (slash == std::string::npos) return {".", path};
-  return {slash == 0 ? "/" : path.substr(0, slash), path.substr(slash + 1)};
-}
 
 bool is_mistaken_uri(const char* file_name) {
   struct stat found {};
@@ -217,16 +213,16 @@ Status naming_variable(const Status& status, const OpenRequest& request) {
   return status;
 }
 
-Result<OpenRequest> read_open_request(const char* file_name, bool node_runs) {
+Result<OpenRequest> read_open_request(const char* file_name, const Path& path, bool node_runs) {
   if (is_mistaken_uri(file_name)) return mistaken_uri(file_name);
   OpenRequest request;
-  request.path = split_path(file_name);
+  request.path = path;
   UriParameters uri(file_name);
   // The log comes first, so that it gets the refusal of this very open.
   if (const auto log = uri.find("log")) base::set_event_destination(log_destination_of(*log));
   const std::string foreign = uri.drop_foreign();
   ParameterMistake mistake = drop_values_of_drivers(uri);
-  add_environment(file_name, node_runs, uri);
+  add_environment(path, node_runs, uri);
   request.variables = uri.variables();
   if (ParameterMistake other = uri.find_mistake(); other.is_severe || mistake.message.empty())
     mistake = std::move(other);

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "codec/base/status.h"
+#include "vfs/options/database_path.h"
 
 namespace dqlite::vfs {
 
@@ -46,14 +47,6 @@ struct OpenParameters {
   bool is_parameter_error_severe = false;
 };
 
-struct Path {
-  std::string directory;
-  std::string name;
-};
-
-// Splits a path at its last slash. Without one, the directory is ".".
-Path split_path(const std::string& path);
-
 // The name in a request that opens the node and no database. It is the node's own folder, so no database has it.
 constexpr std::string_view kNodeOnly = "dqlite-node";
 
@@ -81,8 +74,8 @@ Status check_plain_uri(const char* file_name);
 // run in another process, and the request to it does not say where a value comes from. Keeps the code.
 Status naming_variable(const Status& status, const OpenRequest& request);
 
-// Reads the name that xOpen gets from SQLite, and the environment. `node_runs`: that of the file's directory,
-// in this process. kInvalid: the message says what is wrong.
-Result<OpenRequest> read_open_request(const char* file_name, bool node_runs);
+// Reads the name that xOpen gets from SQLite, and the environment. `node_runs`: that of `path`, which is where
+// the file belongs, in this process. kInvalid: the message says what is wrong.
+Result<OpenRequest> read_open_request(const char* file_name, const Path& path, bool node_runs);
 
 }  // namespace dqlite::vfs

@@ -68,6 +68,12 @@ inline Result<std::string> absolute_database_path(const std::string& typed) {
   return path.string();
 }
 
+// Returns an absolute path without `.` and `..`, in which links stay.
+inline std::string normal_path(const std::string& path) {
+  std::error_code ignored;
+  return std::filesystem::absolute(path, ignored).lexically_normal();
+}
+
 // Follows links as SQLite does, also to a file that is yet to be made. A directory ends with a slash.
 inline std::filesystem::path without_links(std::filesystem::path path) {
   constexpr int kMostLinks = 40;  // as in Linux

@@ -87,6 +87,12 @@ class Files : public base::FileSystem {
   virtual bool is_forbidden(const std::string& /*path*/) { return false; }
   // Describes a file without opening it; kNotFound if there is none.
   virtual Result<FileInfo> path_info(const std::string& path) = 0;
+  // Returns the type and the permissions, as lstat() does: a symbolic link is not followed.
+  virtual Result<uint32_t> mode_at(const std::string& path) = 0;
+  // Creates a directory for databases with this mode, whatever the umask is. Ok if the name exists.
+  virtual Status make_subdirectory(const std::string& path, uint32_t mode) = 0;
+  // Fails unless the directory is empty.
+  virtual Status remove_directory(const std::string& path) = 0;
   // Gives `to` the owner and the permissions of `from`.
   virtual Status copy_owner(const std::string& from, const std::string& to) = 0;
   // Renames like `rename`, but returns kRefused if `to` exists, and leaves that file alone.

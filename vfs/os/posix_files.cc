@@ -130,6 +130,21 @@ class PosixFiles : public Files {
     return Status::ok();
   }
 
+  Result<uint32_t> mode_at(const std::string& path) override {
+    struct stat info {};
+    if (::lstat(path.c_str(), &info) != 0) return failed_call("lstat", path, errno);
+    return uint32_t{info.st_mode};
+  }
+
+  Status make_subdirectory(const std::string& path, uint32_t mode) override {
+    if (base::make_directory(path, mode, true) == 0 || errno == EEXIST) return Status::ok();
+    return failed_call("mkdir", path, errno);
+  }
+
+  Status remove_directory(const std::string& path) override {
+    return ::rmdir(path.c_str()) == 0 ? Status::ok() : failed_call("rmdir", path, errno);
+  }
+
   Status remove(const std::string& path) override {
     if (::unlink(path.c_str()) == 0 || errno == ENOENT) return Status::ok();
     return failed_call("unlink", path, errno);

@@ -218,6 +218,22 @@ size_t Catalog::size() {
   return by_name_.size();
 }
 
+std::vector<SharedDatabase> Catalog::colliding_with(const std::string& name) {
+  std::vector<SharedDatabase> found;
+  MutexLock lock(mutex_);
+  for (const std::string suffix : {"", "-journal", "-wal", "-shm", ".dqlite-adopting"}) {
+    const std::string end = suffix + "/";
+    for (auto next = by_name_.lower_bound(name + end);
+         next != by_name_.end() && next->first.starts_with(name + end); ++next)
+      found.push_back(next->second);
+    for (size_t at = name.find(end); at != name.npos; at = name.find(end, at + 1)) {
+      if (const auto above = by_name_.find(name.substr(0, at)); above != by_name_.end())
+        found.push_back(above->second);
+    }
+  }
+  return found;
+}
+
 std::vector<SharedDatabase> Catalog::list_after(const std::string& name, size_t count) {
   std::vector<SharedDatabase> databases;
   MutexLock lock(mutex_);

@@ -110,6 +110,8 @@ class Catalog {
   [[nodiscard]] Listing list();
   [[nodiscard]] Listing list_with_drops();
   [[nodiscard]] size_t size();
+  // Returns the databases whose files, side files included, need a name that `name` needs for a directory, or the reverse.
+  [[nodiscard]] std::vector<SharedDatabase> colliding_with(const std::string& name);
   // Returns up to `count` databases whose names follow `name`. After the last name it continues with the first.
   [[nodiscard]] std::vector<SharedDatabase> list_after(const std::string& name, size_t count);
 

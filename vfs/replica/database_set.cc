@@ -72,6 +72,8 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
   if (const auto unusable = unusable_of(*set); recover && !unusable.empty())
     DQLITE_TRY(recover(*set, unusable));
   (void)set->catalog_.save();
+  if (set->has_subdirectories())
+    (void)mark_subdirectories(files, set->paths_.directory, true);  // replaces a lost marker
   if (!expected.empty()) set->permissions_.refresh();
   DQLITE_TRY(finish_installation(*set));
   set->strays_.dispose_of_candidates();
@@ -191,6 +193,7 @@ Result<SharedDatabase> DatabaseSet::open_database(const std::string& name, bool 
   // Opened one at a time: two objects of one file would share its locks, and the first to be destroyed would
   // drop them.
   MutexLock opening(opening_);
+  DQLITE_TRY(check_name(name));
   const bool is_new = base::inode_at(paths_.directory + "/" + name) == 0;
   if (SharedDatabase known = find_name(name)) {
     DatabaseFile& file = known->versions().file();
@@ -221,6 +224,7 @@ Result<std::string> DatabaseSet::reopen(Database& unusable, Members members) {
   std::string warning;
   Status served = skipped != 0 ? Status(Code::kCorrupt, "its file was unusable for a while") : Status::ok();
   if (action == FileAction::kMoveAside) {
+    DQLITE_TRY(check_name(name));
     const bool is_changed = file->state() == FileState::kChanged;
     DQLITE_TRY_VALUE(const std::string aside, file->move_aside());
     if (aside.empty() || !is_changed) permissions_.restore(name);
@@ -301,8 +305,42 @@ void DatabaseSet::copy_arrived(Database& database) {
   (void)catalog_.save();
 }
 
+Status DatabaseSet::check_name(const std::string& name) {
+  for (const SharedDatabase& other : catalog_.colliding_with(name)) {
+    if (other->id() == 0 || is_unusable(other->versions().file().state())) continue;
+    return {Code::kRefused, "the name " + name + " collides with the database " + other->name() +
+                                ": a file of one would be a directory of the other; choose another name"};
+  }
+  return files_.check_name(name);
+}
+
+Status DatabaseSet::prepare_creation(const std::string& name, Deadline deadline) {
+  DQLITE_TRY(check_directory());
+  DQLITE_TRY(check_name(name));
+  if (codec::is_in_subdirectory(name)) DQLITE_TRY(replicator_->allow_subdirectories(deadline));
+  if (const SharedDatabase known = find_name(name);
+      known != nullptr && known->versions().file().state() == FileState::kNoFile)
+    DQLITE_TRY(claim_for_commit(name));
+  copy_modes_.apply_announced(name);
+  return Status::ok();
+}
+
+// The flag is set before the file appears, because a program may take that for the sign that the database is ready.
+Result<SharedDatabase> DatabaseSet::claim_for_commit(const std::string& name) {
+  allow_without_file(name);
+  if (const SharedDatabase known = find_name(name);
+      known != nullptr && known->versions().file().state() == FileState::kNoFile)
+    known->expects_first_commit() = true;
+  return claim_name(name);
+}
+
 Result<SharedDatabase> DatabaseSet::claim_name(const std::string& name) {
-  if (is_occupied(files_, paths_.directory + "/" + name)) return move_file_away(name);
+  // Without the marker, an open of the file would create a node of its own there.
+  if (codec::is_in_subdirectory(name)) DQLITE_TRY(mark_subdirectories(files_, paths_.directory, true));
+  DQLITE_TRY(check_name(name));
+  strays_.find_in_subdirectory(name);
+  const std::string path = paths_.directory + "/" + name;
+  if (is_occupied(files_, path) || is_link(files_, path)) return move_file_away(name);
   Result<SharedDatabase> database = open_database(name, true);
   // An empty file may be locked, belong to another user, or have a -wal beside it.
   const Code code = database.status().code();
@@ -370,7 +408,9 @@ Status DatabaseSet::remove(Database& database, Removal removal) {
   const bool needs_copy = is_dropped && removal != Removal::kErase;
   const bool lacks_copy = needs_copy && !dropped_copies_.keep(database, removal == Removal::kKeepCopy);
   MutexLock opening(opening_);
-  strays_.give_up(database.name());
+  if (check_name(database.name())) strays_.give_up(database.name());
+  const bool has_file = codec::is_in_subdirectory(database.name()) &&
+                        files_.path_info(paths_.directory + "/" + database.name());
   const Status removed = database
                              .drop([&] {
                                if (lacks_copy && database.versions().file().locate() == FileState::kInPlace)
@@ -383,10 +423,15 @@ Status DatabaseSet::remove(Database& database, Removal removal) {
   if (!removed) base::queue_log(removed.message());
   catalog_.remove(database, is_dropped);
   (void)catalog_.save();
+  files_.forget(database.name(), has_file);
   permissions_.forget(database.name());
   copy_modes_.forget(database.name());
   dropped_copies_.forget(database.id());
   return Status::ok();
+}
+
+bool DatabaseSet::has_subdirectories() {
+  return std::ranges::any_of(databases(), codec::is_in_subdirectory, &Database::name);
 }
 
 bool DatabaseSet::has_data() {
@@ -399,9 +444,12 @@ bool DatabaseSet::has_data() {
 
 Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, LogPoint content) {
   DQLITE_TRY(check_directory());
-  Result<SharedDatabase> database = claim_name(command.name);
+  const bool is_own_proposal = content.term != 0 && content.term == leadership_.write_term();
+  if (!is_own_proposal) copy_modes_.expect_subdirectories(command.name, replicator_);
+  Result<SharedDatabase> database =
+      content.term != 0 ? claim_for_commit(command.name) : claim_name(command.name);
   // A file that cannot be moved keeps only this database from being written here.
-  const bool is_blocked = !database && database.status().code() != Code::kFull &&
+  const bool is_blocked = !database && database.status().code() != Code::kFull && check_name(command.name) &&
                           is_occupied(files_, paths_.directory + "/" + command.name);
   if (is_blocked) {
     base::queue_log(database.status().message());
@@ -414,7 +462,6 @@ Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Lo
     return {Code::kCorrupt, "Raft log entry " + std::to_string(id) + " creates " + command.name +
                                 ", which entry " + std::to_string((*database)->id()) + " already created"};
   }
-  const bool is_own_proposal = content.term != 0 && content.term == leadership_.write_term();
   if (!is_own_proposal && !is_blocked) copy_modes_.restrict_copy(command.name, replicator_);
   if (!is_blocked) permissions_.follow(command.name, false);
   Status created = (*database)->create(id, command.page_size, content.index, content.term);

@@ -20,6 +20,7 @@
 #include "vfs/commit/replicator.h"
 #include "vfs/database/database.h"
 #include "vfs/database/transaction_limits.h"
+#include "vfs/file/directory_tree.h"
 #include "vfs/lock/app_threads.h"
 #include "vfs/replica/catalog.h"
 #include "vfs/replica/checkpointer.h"
@@ -112,6 +113,10 @@ class DatabaseSet {
   }
   [[nodiscard]] OnDelete on_delete() const { return on_delete_; }
   void set_on_delete(OnDelete on_delete) { on_delete_ = on_delete; }
+  // Returns kRefused if the name leads out of the directory, or collides with the files of another database.
+  Status check_name(const std::string& name);
+  // Called on the leader before it proposes to create a database.
+  Status prepare_creation(const std::string& name, Deadline deadline);
   // Returns the database of that name with a file of the node's own. Any other file is moved away (StrayFiles).
   Result<SharedDatabase> claim_name(const std::string& name);
   // Returns the database of that name. Unless it has a record, it has no file, and leaves the one at its path alone.
@@ -128,6 +133,8 @@ class DatabaseSet {
   Status adopt(const std::string& name);
   // True if any database here has a record, or a database was dropped: such a node cannot join another cluster.
   [[nodiscard]] bool has_data();
+  // True if any database is in a subdirectory.
+  [[nodiscard]] bool has_subdirectories();
 
   // --- the applier thread, in log order ---
   void leadership_gained(uint64_t term);
@@ -198,8 +205,9 @@ class DatabaseSet {
 
  private:
   DatabaseSet(Files& files, NodePaths paths, const LockTimings& timings)
-      : files_(files), paths_(std::move(paths)), timings_(timings) {}
+      : files_(files, paths.directory), paths_(std::move(paths)), timings_(timings) {}
 
+  Result<SharedDatabase> claim_for_commit(const std::string& name);
   Result<SharedDatabase> move_file_away(const std::string& name);
   Result<SharedDatabase> find_or_create(const CheckpointRecord& record);
   Result<std::unique_ptr<DatabaseFile>> inspect(const CheckpointRecord& listed);
@@ -210,13 +218,13 @@ class DatabaseSet {
   SharedDatabase add(const std::string& name, std::unique_ptr<DatabaseFile> file,
                      const std::string& quarantine_reason = "");
 
-  Files& files_;
+  DirectoryTree files_;
   const NodePaths paths_;
   const LockTimings& timings_;
   const uint64_t directory_inode_ = base::inode_at(paths_.node_directory);
   Checks checks_;
   NodePermissions permissions_{paths_.directory, paths_.node_directory};
-  CopyModes copy_modes_{paths_.directory};
+  CopyModes copy_modes_{files_, paths_.directory};
   TransactionLimits limits_;
   const std::shared_ptr<PendingDatabases> pending_ = std::make_shared<PendingDatabases>();
   Catalog catalog_{files_, paths_.node_directory};

@@ -19,6 +19,12 @@ constexpr std::string_view kIncompleteSuffix = ".incomplete";
 // With more of the database's name, the name of a copy's journal could exceed 255 bytes.
 constexpr size_t kLongestCopyStem = 215;
 
+std::string with_replaced(std::string text, std::string_view from, std::string_view to) {
+  for (size_t at = 0; (at = text.find(from, at)) != text.npos; at += to.size())
+    text.replace(at, from.size(), to);
+  return text;
+}
+
 // Returns 0 unless `text` is a number.
 uint64_t parse_dropped_id(std::string_view text) {
   uint64_t id = 0;
@@ -107,8 +113,8 @@ bool DroppedCopies::keep(Database& database, bool is_current) {
 
 // Creates a hard link if the file is current and intact, and otherwise copies the pages.
 Status DroppedCopies::write_copy(Database& database, bool is_current) {
-  const std::string complete =
-      database.name().substr(0, kLongestCopyStem) + "." + std::to_string(database.id());
+  const std::string complete = with_replaced(database.name(), "/", "%2F").substr(0, kLongestCopyStem) + "." +
+                               std::to_string(database.id());
   const std::string incomplete = complete + std::string(kIncompleteSuffix);
   std::string file_name = is_current ? complete : incomplete;
   if (files_.path_info(path_of(file_name))) return files_.sync_directory(directory());
@@ -147,7 +153,7 @@ void DroppedCopies::note(const std::string& file_name) {
       std::chrono::system_clock::now().time_since_epoch() - std::chrono::nanoseconds(info->changed_ns);
   const MutexLock lock(mutex_);
   copies_.emplace(Clock::now() + kRetention - std::max(age, Clock::duration::zero()),
-                  Copy{file_name, file_name.substr(0, dot), id, info->size_bytes});
+                  Copy{file_name, with_replaced(file_name.substr(0, dot), "%2F", "/"), id, info->size_bytes});
 }
 
 void DroppedCopies::expire(Deadline now) {

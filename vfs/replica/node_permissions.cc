@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <chrono>
 #include <cstring>
@@ -50,6 +51,10 @@ std::optional<mode_t> mode_at(const std::string& path) {
                                           : std::nullopt;
 }
 
+mode_t readable_by_writers(mode_t mode) {
+  return (mode & (S_IWGRP | S_IWOTH)) << 1;
+}
+
 mode_t restricted_mode(mode_t copy, mode_t original) {
   if ((original & S_IRGRP) == 0) copy &= ~mode_t{S_IRWXG};
   if ((original & S_IROTH) == 0) copy &= ~mode_t{S_IRWXO};
@@ -70,13 +75,28 @@ void restrict_file(const std::string& path, mode_t mode, mode_t original) {
       "as its owner");
 }
 
-std::optional<mode_t> exchange_modes(Replicator& replicator, const std::string& name, mode_t own) {
-  const Bytes question = write_fields(kCopyModeTag, uint32_t{own}, name);
-  const Result<Bytes> answer = replicator.ask_leader(question, Clock::now() + kCopyModeTimeout);
-  if (!answer) return std::nullopt;
+Bytes with_modes(Bytes message, const DirectoryTree::Modes& modes) {
+  codec::Writer writer(message);
+  for (const uint32_t mode : modes) writer.u32(mode);
+  return message;
+}
+
+DirectoryTree::Modes read_modes(codec::Reader& reader) {
+  DirectoryTree::Modes modes;
+  while (!reader.failed() && reader.remaining() >= sizeof(uint32_t)) modes.push_back(reader.u32());
+  return modes;
+}
+
+// Returns the mode of the leader's file, followed by those of its subdirectories; nothing if there is no answer.
+DirectoryTree::Modes exchange_modes(Replicator* replicator, const std::string& name,
+                                    mode_t own = base::kPermissionBits,
+                                    const DirectoryTree::Modes& subdirectories = {}) {
+  if (replicator == nullptr) return {};
+  const Bytes question = with_modes(write_fields(kCopyModeTag, uint32_t{own}, name), subdirectories);
+  const Result<Bytes> answer = replicator->ask_leader(question, Clock::now() + kCopyModeTimeout);
+  if (!answer) return {};
   codec::Reader reader(*answer);
-  const mode_t mode = reader.u32();
-  return reader.failed() ? std::nullopt : std::optional(mode);
+  return read_modes(reader);
 }
 
 }  // namespace
@@ -176,13 +196,36 @@ void restore_access(const std::string& node_directory) {
 
 void CopyModes::announce_original(const std::string& name, Replicator& replicator) {
   const std::optional<mode_t> mode = mode_at(directory_ + "/" + name);
-  if (!mode) return;
+  const Result<DirectoryTree::Modes> subdirectories = tree_.modes_of(name);
+  if (!mode || !subdirectories) return;
   {
     MutexLock lock(mutex_);
     originals_.insert(name);
   }
-  if (restricted_mode(base::kPermissionBits, *mode) != base::kPermissionBits)
-    (void)exchange_modes(replicator, name, *mode);
+  if (restricted_mode(base::kPermissionBits, *mode) != base::kPermissionBits || !subdirectories->empty())
+    (void)exchange_modes(&replicator, name, *mode, *subdirectories);
+}
+
+bool CopyModes::apply_announced(const std::string& name) {
+  mutex_.lock();
+  const auto original = announced_.extract(name);
+  mutex_.unlock();
+  if (!original) return false;
+  const std::string path = directory_ + "/" + name;
+  if (const std::optional<mode_t> mode = mode_at(path)) restrict_file(path, *mode, original.mapped());
+  return true;
+}
+
+// Without an answer the subdirectory may be too open, so the file gets the mode for that case, too.
+void CopyModes::expect_subdirectories(const std::string& name, Replicator* replicator) {
+  const Result<DirectoryTree::Modes> existing = tree_.modes_of(name);
+  if (!existing || std::ssize(*existing) == std::ranges::count(name, '/')) return;
+  const DirectoryTree::Modes modes = exchange_modes(replicator, name);
+  if (!modes.empty()) tree_.expect_modes(name, {modes.begin() + 1, modes.end()});
+  const mode_t original =
+      !modes.empty() ? modes.front() : readable_by_writers(mode_at(directory_ + "/dqlite-node").value_or(0));
+  MutexLock lock(mutex_);
+  announced_[name] = original;
 }
 
 void CopyModes::restrict_copy(const std::string& name, Replicator* replicator) {
@@ -190,24 +233,25 @@ void CopyModes::restrict_copy(const std::string& name, Replicator* replicator) {
     MutexLock lock(mutex_);
     if (originals_.erase(name) != 0) return;
   }
+  if (apply_announced(name)) return;
   const std::string path = directory_ + "/" + name;
   const std::optional<mode_t> mode = mode_at(path);
   if (!mode || restricted_mode(*mode, 0) == *mode) return;
-  const std::optional<mode_t> original =
-      replicator == nullptr ? std::nullopt : exchange_modes(*replicator, name, base::kPermissionBits);
-  restrict_file(path, *mode, original.value_or((*mode & (S_IWGRP | S_IWOTH)) << 1));
+  const DirectoryTree::Modes original = exchange_modes(replicator, name);
+  restrict_file(path, *mode, original.empty() ? readable_by_writers(*mode) : original.front());
 }
 
 void CopyModes::forget(const std::string& name) {
   MutexLock lock(mutex_);
   originals_.erase(name);
+  announced_.erase(name);
 }
 
 bool CopyModes::is_question(ByteView question) {
   return codec::Reader(question).u16() == kCopyModeTag;
 }
 
-Result<Bytes> CopyModes::answer(ByteView question) const {
+Result<Bytes> CopyModes::answer(ByteView question) {
   codec::Reader reader(question);
   reader.u16();
   const mode_t original = reader.u32();
@@ -215,10 +259,16 @@ Result<Bytes> CopyModes::answer(ByteView question) const {
   if (reader.failed() || !codec::is_database_name(name))
     return Status(Code::kInvalid, "malformed request for the file mode of a database");
   const std::string path = directory_ + "/" + name;
-  const std::optional<mode_t> mode = mode_at(path);
-  if (!mode) return Status(Code::kNotFound, path + " does not exist");
-  restrict_file(path, *mode, original);
-  return write_fields(uint32_t{restricted_mode(*mode, original)});
+  tree_.expect_modes(name, read_modes(reader));
+  DQLITE_TRY_VALUE(const DirectoryTree::Modes subdirectories, tree_.modes_of(name));
+  const Result<uint32_t> found = tree_.mode_at(path);
+  if (!found || !S_ISREG(*found)) {
+    if (MutexLock lock(mutex_); original != base::kPermissionBits) announced_[name] = original;
+    return Status(Code::kNotFound, path + " does not exist");
+  }
+  const mode_t mode = *found & base::kModeBits;
+  restrict_file(path, mode, original);
+  return with_modes(write_fields(uint32_t{restricted_mode(mode, original)}), subdirectories);
 }
 
 }  // namespace dqlite::vfs

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -16,6 +17,7 @@
 #include "codec/base/status.h"
 #include "codec/bytes.h"
 #include "vfs/commit/replicator.h"
+#include "vfs/file/directory_tree.h"
 
 namespace dqlite::vfs {
 
@@ -70,25 +72,33 @@ void restore_access(const std::string& node_directory);
 // Without an answer, as from a leader before 0.2.0, only the copy's writers may read it.
 //
 // Question: u16 kCopyModeTag, u32 mode of the original (0777 if the asker only has a copy), text name.
-// Answer: u32 mode. Any thread.
+// Answer: u32 mode. The question about an original, and each answer, end with a u32 mode for each subdirectory in the name.
+// A node gives these to the subdirectories that it creates. Any thread.
 class CopyModes {
  public:
-  explicit CopyModes(std::string directory) : directory_(std::move(directory)) {}
+  CopyModes(DirectoryTree& tree, std::string directory) : tree_(tree), directory_(std::move(directory)) {}
 
   // Called on a follower before it sends the first transaction of a database. Waits for the leader.
   void announce_original(const std::string& name, Replicator& replicator);
+  // Called on the leader when it has created the file for that transaction. False if no mode is known.
+  bool apply_announced(const std::string& name);
+  // Called before `restrict_copy`, and before the file is created. Waits for the leader if a subdirectory is missing.
+  void expect_subdirectories(const std::string& name, Replicator* replicator);
   // Called before a database that another node has proposed is created here. Waits for the leader.
   // `replicator` is null while the node starts.
   void restrict_copy(const std::string& name, Replicator* replicator);
   void forget(const std::string& name);  // called when the database is dropped
 
   static bool is_question(ByteView question);
-  [[nodiscard]] Result<Bytes> answer(ByteView question) const;
+  [[nodiscard]] Result<Bytes> answer(ByteView question);
 
  private:
+  DirectoryTree& tree_;
   const std::string directory_;
   Mutex mutex_;
   std::set<std::string> originals_ DQLITE_GUARDED_BY(mutex_);  // announced, and not created yet
+  std::map<std::string, uint32_t> announced_
+      DQLITE_GUARDED_BY(mutex_);  // modes of originals whose copy has no file yet
 };
 
 }  // namespace dqlite::vfs

@@ -1,5 +1,7 @@
 #include "vfs/replica/stray_files.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <climits>
 #include <mutex>
@@ -8,8 +10,10 @@
 
 #include "codec/base/log_queue.h"
 #include "codec/checksum.h"
+#include "codec/command.h"
 #include "vfs/file/file_lock.h"
 #include "vfs/file/move_aside.h"
+#include "vfs/options/database_path.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -44,22 +48,35 @@ bool is_occupied(Files& files, const std::string& path) {
   return info && info->size_bytes != 0;
 }
 
+bool is_link(Files& files, const std::string& path) {
+  const Result<uint32_t> mode = files.mode_at(path);
+  return mode && S_ISLNK(*mode);
+}
+
 Status StrayFiles::load() {
+  for (const SharedDatabase& database : catalog_.list().databases) find_in_subdirectory(database->name());
   const Result<std::vector<std::string>> entries = files_.list(directory_);
   // In a directory that may not be listed, an open still finds the candidate of its database.
   if (!entries) return entries.status().code() == Code::kRefused ? Status::ok() : entries.status();
   for (const std::string& entry : *entries) {
-    if (!entry.ends_with(kCandidateSuffix)) continue;
-    const std::string name = entry.substr(0, entry.size() - kCandidateSuffix.size());
-    const std::string path = directory_ + "/" + name;
-    // The node's own file is created after the last side file has moved.
-    if (files_.path_info(path).status().code() != Code::kNotFound) {
-      note_candidate(name);
-    } else if (const Status moved = complete_move(name); !moved) {
-      base::queue_log(moved.message());
-    }
+    if (entry.ends_with(kCandidateSuffix)) resume(entry.substr(0, entry.size() - kCandidateSuffix.size()));
   }
   return Status::ok();
+}
+
+void StrayFiles::find_in_subdirectory(const std::string& name) {
+  if (!codec::is_in_subdirectory(name)) return;
+  const MutexLock moving(moving_);
+  if (files_.path_info(candidate_path(directory_ + "/" + name))) resume(name);
+}
+
+// The node's own file is created after the last side file has moved.
+void StrayFiles::resume(const std::string& name) {
+  if (files_.path_info(directory_ + "/" + name).status().code() != Code::kNotFound) {
+    note_candidate(name);
+  } else if (const Status moved = complete_move(name); !moved) {
+    base::queue_log(moved.message());
+  }
 }
 
 // The file moves before its side files, because an open would adopt it without them after a crash in between.
@@ -67,6 +84,7 @@ Status StrayFiles::move_away(const std::string& name) {
   const std::string path = directory_ + "/" + name;
   const std::string candidate = candidate_path(path);
   const MutexLock moving(moving_);
+  if (is_link(files_, path)) return move_aside(path, path);
   if (auto file = files_.open_database(path, false); file && (*file)->is_open_elsewhere())
     open_files_.push_back(std::move(*file));
   guard_open_files();
@@ -81,7 +99,7 @@ Status StrayFiles::complete_move(const std::string& name) {
   const std::string path = directory_ + "/" + name;
   const std::string candidate = candidate_path(path);
   note_candidate(name);
-  DQLITE_TRY(files_.sync_directory(directory_));
+  DQLITE_TRY(files_.sync_directory(split_path(path).directory));
   Status moved = move_side_files(files_, path, candidate);
   if (!moved && move_side_files(files_, candidate, path)) (void)files_.rename_new(candidate, path);
   return moved;
@@ -186,7 +204,7 @@ Status StrayFiles::remove_if_same(const std::string& name, const DatabaseView& s
   (void)files_.copy_owner(file.path(), directory_ + "/" + name);
   for (const char* suffix : kSideFiles) DQLITE_TRY(files_.remove(file.path() + suffix));
   DQLITE_TRY(files_.remove(file.path()));
-  return files_.sync_directory(directory_);
+  return files_.sync_directory(split_path(file.path()).directory);
 }
 
 // A connection to a moved file still looks for its journal under the old name. Unless it finds RESERVED on its file,

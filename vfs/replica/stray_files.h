@@ -30,6 +30,7 @@ std::string candidate_path(const std::string& path);
 Status check_adoptable_name(const std::string& name);
 // True if something other than an empty file has this path.
 bool is_occupied(Files& files, const std::string& path);
+bool is_link(Files& files, const std::string& path);
 
 class StrayFiles {
  public:
@@ -41,6 +42,8 @@ class StrayFiles {
 
   // Finds the candidates, and completes moves that a crash interrupted. Called when the node starts.
   Status load();
+  // Does so for one name, before it is adopted or created, because `load` searches no subdirectory.
+  void find_in_subdirectory(const std::string& name);
   // Frees the name of a database that has no record and no open file. Durable on return.
   Status move_away(const std::string& name);
   // Removes or moves aside the candidates of databases that have pages. Called after each log entry and snapshot, so
@@ -69,6 +72,7 @@ class StrayFiles {
   Status remove_if_same(const std::string& name, const DatabaseView& state) DQLITE_REQUIRES(moving_);
   Status move_aside(const std::string& from, const std::string& path) DQLITE_REQUIRES(moving_);
   void move_candidate_aside(const std::string& name) DQLITE_REQUIRES(moving_);
+  void resume(const std::string& name);
   Status complete_move(const std::string& name);
   void note_candidate(const std::string& name);
   void note(Notice notice);

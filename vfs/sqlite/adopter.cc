@@ -1,14 +1,18 @@
 #include "vfs/sqlite/adopter.h"
 
+#include <algorithm>
 #include <memory>
 #include <thread>
 
+#include "codec/command.h"
 #include "vfs/sqlite/stock_recovery.h"
 
 namespace dqlite::vfs {
 namespace {
 
 constexpr std::chrono::milliseconds kAdoptionPause{50};  // between two attempts
+// A later writer may get the lock before an open that waits for the first one.
+constexpr std::chrono::milliseconds kFirstCommitCheck{500};
 
 bool has_pages(Database& database) {
   return database.committed().mark.page_count != 0;
@@ -100,6 +104,8 @@ Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
   } running{*this, name};
 
   if (!is_needed(name)) return Status::ok();
+  DQLITE_TRY(node_.databases().check_name(name));
+  node_.databases().strays().find_in_subdirectory(name);
   // The file may be that of another database, which a program has just renamed.
   for (const SharedDatabase& other : node_.databases().active_databases())
     other->file_watcher().complete_moved_file();
@@ -121,13 +127,29 @@ Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
   }
 }
 
+// That COMMIT holds the write lock until it has proposed its pages or has failed.
+void Adopter::await_first_commit(Database& database, int timeout_ms) {
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
+  while (database.expects_first_commit() && !has_pages(database) && !database.is_quarantined() &&
+         node_.can_write(true) && Clock::now() < deadline) {
+    const std::shared_ptr<HostWriter> writer = node_.writer(database);
+    const Status locked = AdoptionLock(*writer)
+                              .acquire(std::min(deadline, Clock::now() + kFirstCommitCheck), timeout_ms)
+                              .status();
+    if (locked) database.expects_first_commit() = false;
+    if (locked || failure_class(locked.code()) != FailureClass::kTemporary) return;
+    (void)database.wait_published(database.id() + 1, Clock::now() + kAdoptionPause);
+  }
+}
+
 Result<bool> Adopter::adopt_in_place(const OpenRequest& request) {
   DatabaseSet& databases = node_.databases();
   const std::string& name = request.path.name;
   if (databases.replicator().node_state() != NodeState::kNew) return false;
   if (request.parameters.join)
     return Status(Code::kNoQuorum, "cannot adopt " + path_of(name) + ": the join has not begun; try again");
-  if (!is_occupied(databases.files(), path_of(name))) return false;
+  // A name in a subdirectory must follow the entry that raises the feature level.
+  if (!is_occupied(databases.files(), path_of(name)) || codec::is_in_subdirectory(name)) return false;
   if (const SharedDatabase known = databases.find_name(name)) known->close_unrecorded();
   DQLITE_TRY(recover_for(request, path_of(name)));
   DQLITE_TRY_VALUE(const SharedDatabase database, databases.open_database(name, false));
@@ -148,6 +170,8 @@ Status Adopter::attempt(const OpenRequest& request, int timeout_ms, Deadline dea
   }
   const SharedDatabase database = databases.without_foreign_file(name);
   if (database->id() == 0) DQLITE_TRY(check_adoptable_name(name));
+  // The leader does this, too, but only when the file has been moved.
+  if (codec::is_in_subdirectory(name)) DQLITE_TRY(databases.replicator().allow_subdirectories(deadline));
   const std::shared_ptr<HostWriter> writer = node_.writer(*database);
   AdoptionLock lock(*writer);
   // The holder of the lock may be adopting the same file on another machine.

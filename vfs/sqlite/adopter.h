@@ -39,6 +39,9 @@ class Adopter {
   [[nodiscard]] bool is_needed(const std::string& name);
   // Ok also if the cluster has the database already; a different file has then been moved aside.
   Status adopt(const OpenRequest& request, int timeout_ms);
+  // Waits for the COMMIT for which the node has created the file, because a program that finds the file expects its tables.
+  // After the timeout, or without a leader, the database opens empty.
+  void await_first_commit(Database& database, int timeout_ms);
 
  private:
   Result<bool> adopt_in_place(const OpenRequest& request);

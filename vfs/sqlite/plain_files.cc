@@ -37,14 +37,21 @@ struct ReportedFiles {
   std::set<std::string> paths DQLITE_GUARDED_BY(mutex);
 };
 
-std::string node_directory_beside(const std::filesystem::path& database) {
-  return (database.parent_path() / "dqlite-node").string();
+std::string node_directory_for(const std::filesystem::path& database) {
+  return locate_database(database).directory + "/dqlite-node";
 }
 
 // True if `file` is beside the named file, or below the named directory.
 bool is_near(const std::filesystem::path& file, const std::filesystem::path& named) {
   return named.has_filename() ? file.parent_path() == named.parent_path()
                               : file.native().starts_with(named.native());
+}
+
+std::string advice_for(const std::string& file, const std::filesystem::path& named) {
+  if (named.has_filename() || !is_near(file, named)) return "";
+  const std::string nearest = split_at_nearest(file, has_node).directory;
+  if (nearest.size() > named.native().size()) return ", and " + nearest + " has a node of its own";
+  return "; add --subdirectories or DQLITE_SUBDIRECTORIES=1";
 }
 
 bool is_first_report(const std::string& path) {
@@ -66,13 +73,13 @@ void leave_note(const std::string& node_directory, const std::string& message) {
 
 void note_replicated_open(const char* path) {
   if (has_opened_named || !environment_names(path) || has_opened_named.exchange(true)) return;
-  ::unlink((node_directory_beside(path) + kPlainWriteNote).c_str());
+  ::unlink((node_directory_for(path) + kPlainWriteNote).c_str());
 }
 
 Status check_plain_open(const char* path, bool is_writable) {
   Status directory = check_directory_of(named_database());
   if (directory) return directory;
-  const bool has_node = base::inode_at(node_directory_beside(path)) != 0;
+  const bool has_node = base::inode_at(node_directory_for(path)) != 0;
   // A program may remove the directory when it is done with the database, as tests do.
   if (!has_node && (!is_writable || has_opened_named)) return Status::ok();
   const std::string refusal =
@@ -103,11 +110,12 @@ void report_plain_write(const char* path) noexcept {
     if ((has_opened_named && !is_near(file, named)) || !is_first_report(file)) return;
     const std::string message =
         file + " is being written but is not replicated: DQLITE_DATABASE or --database names " +
-        (named.has_filename() ? "" : "only the files directly in ") + named.string();
+        (named.has_filename() ? "" : "only the files directly in ") + named.string() +
+        advice_for(file, named);
     base::queue_log(message);
     pass_on_log_lines();
     report_warning_to_launcher(message);
-    if (!has_opened_named) leave_note(node_directory_beside(named), message);
+    if (!has_opened_named) leave_note(node_directory_for(named), message);
   } catch (const std::exception&) {
     // Memory has run out. The write itself may still succeed.
   }

@@ -6,14 +6,15 @@
 #include <memory>
 #include <new>
 #include <string>
-#include <system_error>
 #include <utility>
 
 #include "codec/base/fork.h"
 #include "codec/base/memory_retry.h"
+#include "codec/command.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
 #include "vfs/options/parameter_names.h"
+#include "vfs/options/path_values.h"
 #include "vfs/options/uri_parameters.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/connection_registry.h"
@@ -259,13 +260,26 @@ constexpr sqlite3_io_methods kWalMethods = {1,
 
 // --- names ---
 
+bool is_known_to_node(const Path& database) {
+  const std::shared_ptr<NodeAccess> node = node_provider->find(database.directory);
+  return node != nullptr && node->knows(database.name);
+}
+
 // True if `path` is a replicated database of this process with `suffix` after its name.
 bool belongs_to_database(const char* path, std::string_view suffix) {
   std::string_view text = without_mark(path);
   if (!text.ends_with(suffix)) return false;
-  const Path database = split_path(std::string(text.substr(0, text.size() - suffix.size())));
-  const std::shared_ptr<NodeAccess> node = node_provider->find(database.directory);
-  return node != nullptr && node->knows(database.name);
+  return is_known_to_node(
+      node_provider->split_at_node(std::string(text.substr(0, text.size() - suffix.size()))));
+}
+
+// A running node keeps its databases even if its `dqlite-node` was deleted.
+Path locate(const std::string& path) {
+  Path running = node_provider->split_at_node(path);
+  return is_known_to_node(running) &&
+                 (!codec::is_in_subdirectory(running.name) || !has_node(split_path(path).directory))
+             ? running
+             : locate_with_environment(path);
 }
 
 // --- opening ---
@@ -282,8 +296,8 @@ bool is_passed_on(const char* name) {
 // URI says.
 Status open_main(const char* name, sqlite3_file* file, int flags, int attempts = 3) {
   note_replicated_open(name);
-  const bool node_runs = node_provider->runs(split_path(name).directory);
-  DQLITE_TRY_VALUE(OpenRequest request, read_open_request(name, node_runs));
+  const Path path = locate(name);
+  DQLITE_TRY_VALUE(OpenRequest request, read_open_request(name, path, node_provider->runs(path.directory)));
   request.is_read_only = (flags & SQLITE_OPEN_READONLY) != 0;
   bool create = (flags & SQLITE_OPEN_CREATE) != 0;
   Result<OpenedNode> node = node_provider->open(request, create);
@@ -385,22 +399,30 @@ int sleep_for(sqlite3_vfs*, int duration_us) {
 
 // --- everything else is the application's ---
 
-// Resolves links. Refused if the file was moved away from its node's directory, with a link in its place: an
-// open would begin another cluster there.
+// Refuses a link that leads out of a node's directory to where no node is: an open would begin another cluster there.
+Status check_link(const std::string& name, const std::string& target) {
+  const auto belongs_to_node = [](const Path& path) {
+    return codec::is_in_subdirectory(path.name) || has_node(path.directory);
+  };
+  if (name == target || belongs_to_node(locate_with_environment(target))) return Status::ok();
+  if (const std::string directory = split_path(name).directory; has_node(directory)) {
+    return {Code::kRefused,
+            name + " is a symbolic link to " + target + ", but " + directory +
+                "/dqlite-node is still next to the link; move that directory next to the link's target"};
+  }
+  const Path meant = locate_with_environment(normal_path(name));
+  if (!codec::is_in_subdirectory(meant.name)) return Status::ok();
+  return {Code::kRefused, name + " would not be replicated, because a symbolic link leads from " +
+                              meant.directory + " to " + target + "; put the link's target in its place"};
+}
+
 int full_pathname(sqlite3_vfs*, const char* name, int size, char* out) {
   const int code = app_vfs->xFullPathname(app_vfs, name, size, out);
   if ((code & 0xff) != SQLITE_OK) return code;  // SQLITE_OK_SYMLINK is no error
   return guarded([&] {
-    const auto node_beside = [](const char* path) { return split_path(path).directory + "/dqlite-node"; };
-    std::error_code ignored;
-    const bool is_left_behind = std::filesystem::exists(node_beside(name), ignored) &&
-                                !std::filesystem::exists(node_beside(out), ignored);
-    if (!is_left_behind) {
-      mark_path(out, size);
-      return code;
-    }
-    return refuse_open(std::string(name) + " is a symbolic link to " + out + ", but " + node_beside(name) +
-                       " is still next to the link; move that directory next to the link's target");
+    if (const Status allowed = check_link(name, out); !allowed) return refuse_open(allowed.message());
+    mark_path(out, size);
+    return code;
   });
 }
 
@@ -428,14 +450,17 @@ Result<OpenedNode> open_node(const std::string& directory) {
   const std::unique_ptr<const char, decltype(free_name)> name(
       sqlite3_create_filename(path.c_str(), "", "", 0, nullptr));
   if (name == nullptr) throw std::bad_alloc();
-  DQLITE_TRY_VALUE(const OpenRequest request, read_open_request(name.get(), node_provider->runs(directory)));
+  const Path located{locate_with_environment(without_links(normal_path(directory)) / kNodeOnly).directory,
+                     std::string(kNodeOnly)};
+  DQLITE_TRY_VALUE(const OpenRequest request,
+                   read_open_request(name.get(), located, node_provider->runs(located.directory)));
   Result<OpenedNode> node = node_provider->open(request, true);
   return node ? node : naming_variable(node.status(), request);
 }
 
 bool is_replicated_here(const char* path) {
   return belongs_to_database(path, "") ||
-         (base::fork_generation != 0 && ConnectionRegistry::has_inherited(split_path(path)));
+         (base::fork_generation != 0 && ConnectionRegistry::has_inherited(locate_database(path)));
 }
 
 bool is_replicated_wal(const char* name) {

@@ -37,6 +37,8 @@ class NodeProvider {
   virtual Result<OpenedNode> open(const OpenRequest& request, bool create) = 0;
   // Returns the node of `directory`; null if this process has not opened it.
   virtual std::shared_ptr<NodeAccess> find(const std::string& directory) = 0;
+  // Splits a path at the nearest directory whose node this process has opened, or else at its last slash.
+  virtual Path split_at_node(const std::string& path) { return locate_database(path); }
   // True if this process has opened the node that is in `directory` now, and not only an earlier one.
   virtual bool runs(const std::string& directory) { return find(directory) != nullptr; }
 };

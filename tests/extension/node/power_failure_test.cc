@@ -179,6 +179,7 @@ class UnreliableMachine {
   explicit UnreliableMachine(uint64_t seed) : random_(seed), disk_(seed) {
     // The lock of the node and the parameters of its founding are on the real disk.
     std::filesystem::create_directory(directory_.path() + "/dqlite-node");
+    CHECK_SUCCEEDS(vfs::mark_subdirectories(vfs::posix_files(), directory_.path(), true));
     CHECK_SUCCEEDS(FaultFiles(disk_).sync_directory(directory_.path()));
   }
 
@@ -213,15 +214,16 @@ class UnreliableMachine {
   Status step(PoweredNode& node) {
     const uint64_t choice = random_() % 10;
     activity = choice < 7 ? kCommitting : choice < 9 ? kCheckpointing : kCompacting;
-    if (activity == kCommitting) return databases_[choice % 2].commit();
+    if (activity == kCommitting) return databases_[choice % 3].commit();
     return activity == kCheckpointing ? node.checkpoint(choice == 7) : node.compact();
   }
 
   std::mt19937_64 random_;
   TemporaryDirectory directory_{TemporaryDirectory::Place::kMemory};
   FaultDisk disk_;
-  NumberedCommits databases_[2] = {NumberedCommits(directory_.path() + "/app.db"),
-                                   NumberedCommits(directory_.path() + "/second.db")};
+  NumberedCommits databases_[3] = {NumberedCommits(directory_.path() + "/app.db"),
+                                   NumberedCommits(directory_.path() + "/second.db"),
+                                   NumberedCommits(directory_.path() + "/tenants/acme/main.db")};
   Status wrong_content_;
 };
 

@@ -30,6 +30,8 @@ MEMBER = "n3"  # has the fault
 LAGGARDS = ("n4", "n5", "n6")  # stopped spares with old data; each can receive one snapshot
 CLUSTERS = 4  # run in parallel, because a case mostly waits
 TIMEOUT_S = 30
+QUIET = "tenants/acme/quiet.db"
+PARAMETERS = "timeout=1s&grace=1h&subdirectories=1"
 BODY = "printf('%s %d %.1000c', '{database}', id, 'x')"
 ROWS = f"SELECT count(*), max(id), sum(body = {BODY}) FROM t;"
 
@@ -132,7 +134,7 @@ class FaultCluster(Cluster):
         """The cases rely on the parameters that each node remembers."""
         uri = f"file:{name}/{database}?vfs=dqlite&log={name}.log"
         join = "" if name == "n1" else f"&join={self.address('n1')}"
-        return uri if self.saved_rows else f"{uri}&listen={self.address(name)}{join}&tls=cluster.key&archive={name}.conf&timeout=1s&grace=1h"
+        return uri if self.saved_rows else f"{uri}&listen={self.address(name)}{join}&tls=cluster.key&archive={name}.conf&{PARAMETERS}"
 
     def connect(self, name):
         return not self.run(name, f".open '{self.uri(name, 'app.db')}'")
@@ -188,7 +190,8 @@ class FaultCluster(Cluster):
     def check_unharmed(self, name):
         """A laggard moves a dropped database aside instead of deleting it, if the sender has lost its record of the drop."""
         def files():
-            return {file for file in os.listdir(self.root / name) if not (name in LAGGARDS and file.startswith(("early.db.aside", "dropped.db.aside")))}
+            found = {"dqlite-node" if path.parts[0] == "dqlite-node" else str(path) for path in files_in(self.root / name)}
+            return {file for file in found if not (name in LAGGARDS and file.startswith(("early.db.aside", "dropped.db.aside")))}
         self.check_databases(name)
         self.wait(lambda: files() == {*self.rows, "dqlite-node"}, f"{name} to have the files of its databases, and no others")
 
@@ -207,7 +210,7 @@ class FaultCluster(Cluster):
 
     def prepare(self):
         """The member joins last and by a snapshot, so its Raft log lacks the creation of every database, the first drop, and
-        the entries that the laggards need. idle.db never changes afterwards, quiet.db once, and app.db in every case."""
+        the entries that the laggards need. idle.db never changes afterwards, QUIET once, and app.db in every case."""
         for name in (*HEALTHY, MEMBER, *LAGGARDS):
             (self.root / name).mkdir(parents=True)
             self.use_store(name, "store")
@@ -222,7 +225,7 @@ class FaultCluster(Cluster):
             self.insist("n1", f"SELECT dqlite_role('{self.address(name)}', 'spare');", "spare")
             self.quit(name)
         self.drop("early.db")
-        self.write("n1", "quiet.db", 10)
+        self.write("n1", QUIET, 10)
         created = int(self.status("n1", "last_index"))
         self.checkpoint("n1")
         for name in ("n2", MEMBER):
@@ -234,7 +237,7 @@ class FaultCluster(Cluster):
         self.start(MEMBER)
         self.wait(self.try_lead, "another term")
         self.drop("dropped.db")
-        self.write("n1", "quiet.db")
+        self.write("n1", QUIET)
         self.quit("n2")  # changes what the member knows about its peers
         self.start("n2")
         for _ in range(3):  # segments of the Raft log
@@ -372,9 +375,9 @@ class FaultCluster(Cluster):
         if refusal := self.restart_member():
             assert label == "identity" and re.search(r"identity.*;.*join", refusal), f"the member does not start: {refusal}"
             outcome = "refused with a remedy"
-        elif label in self.rows and FAULTS[fault] is forbid:
+        elif FAULTS[fault] is forbid and (database := {os.path.basename(each): each for each in self.rows}.get(label)):
             self.try_everything()
-            self.permit(label)
+            self.permit(database)
             self.check_healed(False)
             outcome = "healed after chmod"
         else:

@@ -1,0 +1,112 @@
+"""Databases in subdirectories on three nodes."""
+
+import os
+import shutil
+
+from processes import free_port, wait_until
+from sharing import TIMEOUT_S
+from tenants import ACME, FUNCTIONS, create, make_plain, rows, tree, use
+from three_nodes import NODES, ThreeNodesTest
+
+# As an application does that copies its template only if the tenant has no file.
+READ_AT_ONCE = """
+def read_when_there(path):
+    while not os.path.exists(path): time.sleep(0.001)
+    return use(path, "SELECT x FROM t")
+"""
+
+
+class TenantsTest(ThreeNodesTest):
+    def idle(self, prefix=(), before=""):
+        return super().idle(prefix, FUNCTIONS + READ_AT_ONCE + before)
+
+    def uri(self, name, timeout_ms=60000):
+        return super().uri(name, timeout_ms) + "&subdirectories=1"
+
+    def create(self, node, name):
+        wait_until(lambda: create(self.hosts[node], f"{node}/{name}") == [], f"the creation of {name}", TIMEOUT_S)
+
+    def wait_rows(self, node, name):
+        wait_until(lambda: os.path.isfile(self.directory / node / name) and rows(self.hosts[node], f"{node}/{name}") == [1],
+                   f"{name} on {node}", TIMEOUT_S)
+
+    def terms(self):
+        return [self.hosts[name].status("term") for name in NODES]
+
+    def test_members_create_the_directories_with_their_modes_and_a_drop_removes_them(self):
+        leader, (follower, _) = self.roles()
+        terms, names = self.terms(), []
+        for node in (leader, follower):
+            inner = self.directory / node / f"of-{node}/acme"
+            inner.mkdir(0o700, parents=True)
+            inner.parent.chmod(0o2775)
+            names.append(f"of-{node}/{ACME}")
+            self.create(node, names[-1])
+        self.insist(self.hosts[leader], "SELECT dqlite_checkpoint()")
+        (self.directory / "n4").mkdir()  # joins by a snapshot, and without the parameter
+        self.hosts["n4"] = self.enter(f"file:n4/app.db?vfs=dqlite&timeout=60000&listen=127.0.0.1:{free_port()}&join={self.addresses[leader]}")
+        for node in self.hosts:
+            for name in names:
+                self.wait_rows(node, name)
+                path = self.directory / node / name
+                modes = [each.stat().st_mode & 0o7777 for each in (path.parents[1], path.parent, path)]
+                # Without a leader to ask, the file is private instead.
+                self.assertTrue(modes[:2] == [0o2775, 0o700] or self.terms() != terms, (node, name, list(map(oct, modes))))
+        for name in names:
+            self.insist(self.hosts[follower], f"SELECT dqlite_drop(name) FROM dqlite_databases WHERE name = '{name}'")
+        wait_until(lambda: all(tree(self.directory / node) == ["app.db"] for node in self.hosts), "the directories to go", TIMEOUT_S)
+
+    def test_a_member_that_lost_a_directory_while_it_was_down_fetches_the_databases(self):
+        leader, (member, _) = self.roles()
+        self.create(leader, f"eu/{ACME}")
+        self.wait_rows(member, f"eu/{ACME}")
+        self.insist(self.hosts[member], "SELECT dqlite_checkpoint()")
+        self.hosts[member].kill()
+        shutil.rmtree(self.directory / member / "eu")
+        self.begin(member)
+        self.wait_rows(member, f"eu/{ACME}")
+
+    def test_a_file_a_link_or_a_node_in_the_way_troubles_only_that_database(self):
+        leader, (member, other) = self.roles()
+        self.insist(self.hosts[leader], f"SELECT dqlite_role('{self.addresses[member]}', 'standby')")
+        here, outside = self.directory / member, self.directory / "outside"
+        make_plain(outside / "a.db")
+        (outside / "empty").touch()
+        before = (outside / "a.db").stat()
+        (here / "file").write_text("mine")
+        (here / "link").symlink_to(outside)
+        (here / "node/dqlite-node").mkdir(parents=True)
+        (here / "free/directory.db").mkdir(parents=True)
+        (here / "free/directory.db/mine").touch()
+        for name in ("link.db", "free/link.db"):
+            (here / name).symlink_to(outside / "empty")
+        blocked, moved = ["file/a.db", "link/a.db", "link/dropped.db", "node/a.db"], ["free/directory.db", "free/link.db", "link.db"]
+        for name in (*blocked, *moved, ACME):
+            self.create(leader, name)
+        for _ in range(2):
+            for name in (ACME, *moved):
+                self.wait_rows(member, name)
+            self.insist(self.hosts[member], "INSERT INTO t VALUES(1)")
+            self.assertEqual(blocked, self.hosts[member].sql("SELECT name FROM dqlite_databases WHERE state != 'ok'"))
+            wait_until(lambda: "file is a file, but must be a directory" in (self.hosts[member].status("warning") or ""), "the warning", TIMEOUT_S)
+            self.hosts[member].kill()
+            self.begin(member)
+        self.insist(self.hosts[member], f"SELECT dqlite_drop(name) FROM dqlite_databases WHERE name = '{blocked.pop(2)}'")
+        self.assertEqual((["a.db", "empty"], before.st_ctime_ns, b""), (tree(outside), (outside / "a.db").stat().st_ctime_ns, (outside / "empty").read_bytes()))
+        self.assertEqual(("mine", 1), ((here / "file").read_text(), len(list(here.glob("free/directory.db.*/mine")))))
+        for name in ("file", "link", "node/dqlite-node"):
+            (here / name).rename(self.directory / name.replace("/", "-"))
+        for name in blocked:
+            self.wait_rows(member, name)
+        self.assertEqual([], use(self.hosts[other], f"{other}/file/a.db", "SELECT 1 FROM t WHERE x != 1"))
+
+    def test_an_open_that_finds_the_file_waits_for_its_adoption_on_another_machine(self):
+        for adopter, name in zip(NODES, ("flat.db", ACME, "eu/second/main.db")):
+            terms = self.terms()
+            make_plain(self.directory / adopter / name, megabytes=4)
+            readers = {node: self.hosts[node] for node in NODES if node != adopter}
+            for node, reader in readers.items():
+                reader.tell(f"read_when_there('{node}/{name}')")
+            wait_until(lambda: rows(self.hosts[adopter], f"{adopter}/{name}") == ["plain"], "the adoption", TIMEOUT_S)
+            found = [reader.answer() for reader in readers.values()]
+            self.assertTrue(found == [["plain"]] * 2 or self.terms() != terms, found)  # an election interrupts the adoption

@@ -1,0 +1,50 @@
+"""Helpers for tests of databases in subdirectories."""
+
+import contextlib
+import os
+import sqlite3
+
+ACME = "acme/main.sqlite3"
+
+FUNCTIONS = """
+def use(path, *statements):
+    try:
+        db = connect(f"file:{path}{'&' if '?' in path else '?'}vfs=dqlite&timeout=60000", timeout=60)
+    except sqlite3.Error:
+        return connect(":memory:").execute("SELECT dqlite_last_error()").fetchone()[0]
+    try:
+        return [[row[0] for row in db.execute(each)] for each in statements][-1]
+    except sqlite3.Error as error:
+        return f"{error}: {db.execute('SELECT dqlite_last_error()').fetchone()[0]}"
+    finally:
+        db.close()
+"""
+
+
+def use(program, path, *statements):
+    """Runs statements on a connection of their own. Returns the values of the last, or the message of an error."""
+    return program.do(f"use({path!r}, *{statements!r})")
+
+
+def create(program, path, row=1):
+    return use(program, path, f"CREATE TABLE IF NOT EXISTS t AS SELECT {row!r} AS x")
+
+
+def rows(program, path):
+    return use(program, path, "SELECT x FROM t")
+
+
+def make_plain(path, megabytes=0):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with contextlib.closing(sqlite3.connect(path)) as plain:
+        plain.executescript(f"CREATE TABLE t AS SELECT 'plain' AS x; CREATE TABLE filler AS SELECT randomblob({megabytes} << 20)")
+
+
+def tree(directory):
+    """Returns the relative paths of all files and directories, but for those of the node and of a running checkpoint."""
+    found = []
+    for parent, directories, files in os.walk(directory):
+        if parent == str(directory) and "dqlite-node" in directories:
+            directories.remove("dqlite-node")
+        found += [os.path.relpath(f"{parent}/{name}", directory) for name in directories + files if not name.endswith("-journal")]
+    return sorted(found)
