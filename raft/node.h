@@ -57,7 +57,8 @@ struct NodeOptions {
   RoleTargets roles{};
   std::string failure_domain{};
   uint64_t weight = 0;
-  std::string url{};  // a free text that the other members are told
+  std::string url{};          // a free text that the other members are told
+  ReplicaSettings replica{};  // a node with role=standby never founds a cluster, and joins as a replica
   // Log that is kept before the state machine's durable point, for lagging followers.
   uint64_t log_tail_bytes = 256ULL << 20;
   uint64_t segment_bytes = 8 << 20;
@@ -126,6 +127,7 @@ struct MemberStatus {
   // A leader knows these two of the followers that have answered it lately. Older versions do not answer.
   std::optional<Clock::duration> round_trip{};
   bool is_ready_to_lead = false;  // it votes, has applied the log, and has no trouble
+  ReplicaSettings replica{};      // of its newest start, as far as they are known here
 };
 
 struct NodeStatus {
@@ -169,6 +171,7 @@ struct NodeStatus {
   net::Reachability reachability = net::Reachability::kStarting;
   // Members of the newest configuration in this node's log, committed or not.
   std::vector<MemberStatus> members;
+  ReplicaSettings replica{};  // of this node
 };
 
 // Result of a change of the members.

@@ -21,8 +21,9 @@ void add_to(std::string& all, const std::string& one) {
 
 }  // namespace
 
-void Founding::set_list(std::vector<std::string> addresses, size_t least) {
+void Founding::set_list(std::vector<std::string> addresses, size_t least, bool counts_standbys) {
   least_ = least;
+  counts_standbys_ = counts_standbys;
   if (addresses == addresses_) return;
   addresses_ = std::move(addresses);
   list_.clear();
@@ -72,6 +73,11 @@ Founding::Step Founding::next() {
   if (stage_ == Stage::kAskingPromises) return promises_counted();
   maybe_release();
   if (std::optional<Step> found = join_if_found()) return *found;
+  if (is_standby_) {
+    return wait(
+        "waiting for a cluster: no member answers at " + list_ +
+        ", and a node with role=standby never creates a cluster; start the other nodes, or see their warnings");
+  }
   if (std::string in_the_way = obstacle(); !in_the_way.empty()) return wait(std::move(in_the_way));
   if (!comes_first()) {
     return wait(
@@ -182,7 +188,7 @@ std::string Founding::obstacle() const {
   std::set<uint64_t> machines;
   for (size_t position = 0; position < addresses_.size(); position++) {
     const Sighting& seen = sightings_[position];
-    machines.insert(seen.instance);
+    if (counts_standbys_ || !seen.is_standby) machines.insert(seen.instance);
     if (seen.reply.code != FoundingCode::kOtherList) continue;
     return "join= lists differ: the node at " + addresses_[position] +
            (seen.reply.list.empty() ? " has no list" : " has join=" + seen.reply.list) +
@@ -206,7 +212,7 @@ std::string Founding::obstacle() const {
 // True if this node has the lowest instance. By force only other nodes that were forced count.
 bool Founding::comes_first() const {
   return std::all_of(sightings_.begin(), sightings_.end(), [this](const Sighting& each) {
-    return each.instance >= instance_ || (is_forced_ && !each.reply.is_forced);
+    return each.instance >= instance_ || each.is_standby || (is_forced_ && !each.reply.is_forced);
   });
 }
 

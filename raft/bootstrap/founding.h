@@ -26,6 +26,8 @@
 // enough, and a promise given to a node is void once a whole round of identification has passed without a
 // word from that node.
 //
+// A node with role=standby gives promises, but never asks for them, and step 1 passes over it.
+//
 // A machine of an older version knows no list and may found a cluster with its next write. It is never asked
 // for a promise, and counts as missing.
 #pragma once
@@ -65,6 +67,7 @@ class Founding {
     std::string address{};  // as it reports it
     ClusterId cluster{};    // if it is a member
     net::FoundingReply reply{};
+    bool is_standby = false;
   };
   struct Question {
     size_t position = 0;  // index in the list
@@ -86,11 +89,14 @@ class Founding {
     std::optional<FoundingPromise> promise{};
   };
 
-  Founding(uint64_t instance, std::string address, FoundingPromise promise)
-      : instance_(instance), address_(std::move(address)), promise_(std::move(promise)) {}
+  Founding(uint64_t instance, std::string address, FoundingPromise promise, bool is_standby = false)
+      : instance_(instance),
+        address_(std::move(address)),
+        is_standby_(is_standby),
+        promise_(std::move(promise)) {}
 
-  // `least`: the number of different machines that must be there.
-  void set_list(std::vector<std::string> addresses, size_t least);
+  // `least`: the number of different machines that must be there. Those with role=standby count only if `counts_standbys`.
+  void set_list(std::vector<std::string> addresses, size_t least, bool counts_standbys = true);
   [[nodiscard]] const std::vector<std::string>& addresses() const { return addresses_; }
 
   // Begins a round, and returns its questions. Answers to earlier rounds no longer count.
@@ -128,9 +134,11 @@ class Founding {
 
   const uint64_t instance_;
   const std::string address_;
+  const bool is_standby_;
   std::vector<std::string> addresses_;
   std::string list_;
   size_t least_ = 2;
+  bool counts_standbys_ = true;
   bool is_forced_ = false;
 
   Stage stage_ = Stage::kIdentifying;

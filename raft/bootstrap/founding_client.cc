@@ -37,6 +37,7 @@ Sighting sighting_of(const Result<net::ProbeAnswer>& answer, const std::string& 
   seen.instance = hello.instance;
   seen.address = hello.address;
   seen.cluster = hello.cluster_id;
+  seen.is_standby = hello.replica.is_standby;
   if (answer->reply) {
     seen.kind = Sighting::Kind::kNew;
     seen.reply = *answer->reply;
@@ -57,7 +58,7 @@ FoundingClient::FoundingClient(net::Context& context, std::vector<net::Address> 
       hello_(std::move(hello)),
       least_(least),
       events_(std::move(events)),
-      founding_(hello_.instance, hello_.address, std::move(promise)),
+      founding_(hello_.instance, hello_.address, std::move(promise), hello_.replica.is_standby),
       probes_(context) {}
 
 void FoundingClient::tick() {
@@ -103,7 +104,7 @@ void FoundingClient::begin_round() {
 void FoundingClient::ask_all() {
   std::vector<std::string> texts;
   for (const net::Address& position : addresses_) texts.push_back(position.text());
-  founding_.set_list(std::move(texts), is_name() ? least_ : 2);
+  founding_.set_list(std::move(texts), is_name() ? least_ : 2, !is_name());
   const std::vector<Founding::Question> questions = founding_.begin_round();
   const uint64_t round = founding_.round();
   for (const Founding::Question& question : questions) {

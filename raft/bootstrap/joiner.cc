@@ -132,7 +132,17 @@ void Joiner::publish(NodeState node_state) {
 
 // --- founding ---
 
+Status Joiner::check_may_found() const {
+  if (!parts_.options.replica.is_standby) return Status::ok();
+  return {
+      Code::kNotLeader,
+      "cannot create a cluster: this node has role=standby; give it listen= and join= to join a cluster that other "
+      "nodes create or, if it should vote, stop it, delete " +
+          parts_.options.directory + " and start it without role=standby"};
+}
+
 void Joiner::bootstrap(bool adopted, StatusCompletion completion) {
+  if (Status allowed = check_may_found(); !allowed) return completion->complete(allowed);
   if (is_joining()) {
     return completion->complete(
         {Code::kRefused, "cannot create a cluster: this node has started to join the cluster at " +
@@ -144,6 +154,7 @@ void Joiner::bootstrap(bool adopted, StatusCompletion completion) {
 }
 
 void Joiner::found_without_missing(StatusCompletion completion) {
+  if (Status allowed = check_may_found(); !allowed) return completion->complete(allowed);
   if (phase_ == Phase::kJoining && !founding_client_) {
     return completion->complete(
         {Code::kRefused, "cannot create a cluster: this node is configured to join the cluster at " +

@@ -128,6 +128,8 @@ class Joiner {
 
   [[nodiscard]] bool is_new() const { return phase_ == Phase::kNew; }
   [[nodiscard]] bool is_joining() const { return phase_ == Phase::kJoining || phase_ == Phase::kEntering; }
+  // Returns kNotLeader for a node with role=standby.
+  [[nodiscard]] Status check_may_found() const;
   // Returns the error for requests that only a member can serve.
   [[nodiscard]] Status refusal() const;
 

@@ -265,8 +265,8 @@ void Core::set_weight(NodeId peer, uint64_t weight) {
 Status Core::bootstrap(uint64_t instance, const std::string& address, uint32_t feature_level) {
   return state_->bootstrap(instance, address, feature_level);
 }
-Result<Index> Core::add_member(uint64_t instance, const std::string& address) {
-  return state_->add_member(instance, address);
+Result<Index> Core::add_member(uint64_t instance, const std::string& address, bool pinned) {
+  return state_->add_member(instance, address, pinned);
 }
 Result<Index> Core::change_role(NodeId id, MemberRole role, bool pinned) {
   return state_->change_role(id, role, pinned);
@@ -274,8 +274,11 @@ Result<Index> Core::change_role(NodeId id, MemberRole role, bool pinned) {
 Result<Index> Core::change_address(NodeId id, const std::string& address) {
   return state_->change_address(id, address);
 }
-Result<Index> Core::remove_member(NodeId id) {
-  return state_->remove_member(id);
+Result<Index> Core::demote_until_caught_up(NodeId id) {
+  return state_->demote_until_caught_up(id);
+}
+Result<Index> Core::remove_member(NodeId id, const std::vector<NodeId>& replicas) {
+  return state_->remove_member(id, replicas);
 }
 bool Core::majority_answers_without(NodeId id) {
   return state_->majority_answers_without(id);

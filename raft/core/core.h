@@ -256,14 +256,17 @@ class Core {
   Status bootstrap(uint64_t instance, const std::string& address,
                    uint32_t feature_level = kFirstFeatureLevel);
   // Membership changes: leader only, one at a time. Each returns the index of its configuration entry, or why
-  // it was refused. A new member begins as a standby and is promoted when it has caught up.
-  Result<Index> add_member(uint64_t instance, const std::string& address);
+  // it was refused. A new member begins as a standby and is promoted when it has caught up, unless it is `pinned`.
+  Result<Index> add_member(uint64_t instance, const std::string& address, bool pinned = false);
   // A change to kVoter takes effect at once if the member has caught up; otherwise the member becomes a
   // standby that is promoted when it has. Any other role stays until the next call. `pinned`: the role was
   // given by hand, so the role policy leaves it alone.
   Result<Index> change_role(NodeId id, MemberRole role, bool pinned = false);
   Result<Index> change_address(NodeId id, const std::string& address);
-  Result<Index> remove_member(NodeId id);
+  // Makes a voter a standby that is promoted again when it has caught up.
+  Result<Index> demote_until_caught_up(NodeId id);
+  // If only one member is left beside `replicas`, its role is no longer pinned.
+  Result<Index> remove_member(NodeId id, const std::vector<NodeId>& replicas = {});
   // The caller has checked that every member supports `level`. Appends nothing if the level is reached already.
   Result<Index> raise_feature_level(uint32_t level);
   // Leader: whether `id` can lose its vote, since a majority of the other voters answers now, or since `id` does

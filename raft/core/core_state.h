@@ -149,10 +149,11 @@ struct Core::State {
   Status bootstrap(uint64_t instance, const std::string& address, uint32_t feature_level);
 
   // --- membership.cc ---
-  Result<Index> add_member(uint64_t instance, const std::string& address);
+  Result<Index> add_member(uint64_t instance, const std::string& address, bool pinned);
   Result<Index> change_role(NodeId id, MemberRole wanted, bool pinned);
   Result<Index> change_address(NodeId id, const std::string& address);
-  Result<Index> remove_member(NodeId id);
+  Result<Index> demote_until_caught_up(NodeId id);
+  Result<Index> remove_member(NodeId id, const std::vector<NodeId>& replicas);
   Result<Index> raise_feature_level(uint32_t level);
   Result<Index> force_new_cluster(uint64_t instance, const std::string& address, uint32_t feature_level);
   [[nodiscard]] Status may_change_membership() const;

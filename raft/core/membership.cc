@@ -64,7 +64,7 @@ Result<Index> Core::State::change_configuration(Configuration next) {
   return entry.index;
 }
 
-Result<Index> Core::State::add_member(uint64_t instance, const std::string& address) {
+Result<Index> Core::State::add_member(uint64_t instance, const std::string& address, bool pinned) {
   if (role != Role::kLeader || fault) return may_change_membership();
   if (instance == 0 || address.empty()) {
     return Status(Code::kInvalid, "a new member needs an instance number and an address");
@@ -85,8 +85,8 @@ Result<Index> Core::State::add_member(uint64_t instance, const std::string& addr
     }
   }
   Configuration next = configuration();
-  const bool promote = wants_voter() && (!would_be_second() || promise_another_vote(next, 0));
-  next.members.push_back({log.last_index() + 1, instance, address, MemberRole::kStandby, promote});
+  const bool promote = !pinned && wants_voter() && (!would_be_second() || promise_another_vote(next, 0));
+  next.members.push_back({log.last_index() + 1, instance, address, MemberRole::kStandby, promote, pinned});
   return change_configuration(std::move(next));
 }
 
@@ -115,6 +115,15 @@ Result<Index> Core::State::change_role(NodeId id, MemberRole wanted, bool pinned
   return change_configuration(std::move(next));
 }
 
+Result<Index> Core::State::demote_until_caught_up(NodeId id) {
+  Configuration next = configuration();
+  Member* member = find(next, id);
+  if (member == nullptr) return no_member(id);
+  member->role = MemberRole::kStandby;
+  member->promote = true;
+  return change_configuration(std::move(next));
+}
+
 Result<Index> Core::State::change_address(NodeId id, const std::string& address) {
   if (role != Role::kLeader || fault) return may_change_membership();
   if (address.empty()) return Status(Code::kInvalid, "the new address of a member must not be empty");
@@ -132,13 +141,17 @@ Result<Index> Core::State::change_address(NodeId id, const std::string& address)
   return change_configuration(std::move(next));
 }
 
-Result<Index> Core::State::remove_member(NodeId id) {
+Result<Index> Core::State::remove_member(NodeId id, const std::vector<NodeId>& replicas) {
   if (role != Role::kLeader || fault) return may_change_membership();
   if (configuration().find(id) == nullptr) return no_member(id);
   Configuration next = configuration();
   std::erase_if(next.members, [id](const Member& member) { return member.id == id; });
   // The only member votes in any case, and should not count as chosen by hand when others join.
-  if (next.members.size() == 1) next.members.front().pinned = false;
+  const auto is_regular = [&](const Member& member) { return std::ranges::count(replicas, member.id) == 0; };
+  if (next.voter_count() == 1 && std::ranges::count_if(next.members, is_regular) == 1) {
+    Member& only = *std::ranges::find_if(next.members, is_regular);
+    if (only.role == MemberRole::kVoter) only.pinned = false;
+  }
   return change_configuration(std::move(next));
 }
 

@@ -3,7 +3,8 @@
 //
 // A pure function of what the leader knows. It names one change at most, and is asked again when that is
 // committed. A member is *silent* if it has not answered for the grace period, and *ready* if it answers and
-// has the log. The rules, in their order:
+// has the log. It is *steady* if it has answered without a pause for the grace period. Replicas count for no
+// rule, and a member with role=standby becomes one as soon as it has no vote. The rules, in their order:
 //   1. no majority of the voters answers: no change
 //   2. there are only two members, both vote, and more voters are wanted: the follower becomes a standby,
 //      unless either role was given by hand. With two voters, the loss of either one stops the cluster [C1]
@@ -12,13 +13,16 @@
 //      only when a third is ready, too
 //   4. enough voters without the silent ones: a silent one becomes a standby
 //   5. more voters than wanted: the worst one becomes a standby, but never the leader
-//   6. too many standbys: the worst one becomes a spare; too few: the best spare becomes a standby
+//   6. all voters are steady, and rule 5 would demote a strictly worse one if a steady, ready standby voted: that
+//      standby becomes a voter
+//   7. too many standbys: the worst one becomes a spare; too few: the best spare becomes a standby
 //
-// Best: from the failure domain with the fewest voters, then of the lowest weight, then of the lowest id.
-// Worst: a member that was silent not long ago, then the opposite of best. A role that was given by hand
-// (Member::pinned) stays, except by rule 4. No role changes only because a better member came back, so a
-// member that comes and goes causes no change but the first two. Every rule has its rows in
-// tests/raft/core/role_policy_test.cc.
+// Best: without role=standby, then from the failure domain with the fewest other voters, then of the lowest weight,
+// then of the lowest id, which does not count for rule 6. Worst: a member that is not steady, then the opposite of
+// best. A role that was given by hand (Member::pinned) stays, except by rule 4.
+//
+// Rules 6 and 5 together lower the triple (voters with role=standby, pairs of voters in one failure domain, sum of the
+// voters' weights), so they cannot oscillate. Every rule has its rows in tests/raft/core/role_policy_test.cc.
 #pragma once
 
 #include <limits>
@@ -45,6 +49,8 @@ struct MemberHealth {
   bool answers = false;    // it has answered within an election time-out
   std::string failure_domain{};
   uint64_t weight = 0;
+  ReplicaSettings replica{};
+  bool has_trouble = false;  // it has reported lately that it could not lead
 };
 
 struct RoleChange {
@@ -53,7 +59,7 @@ struct RoleChange {
   bool operator==(const RoleChange&) const = default;
 };
 
-// True if rule 2 applies to these members.
+// True if rule 2 applies to these members, which do not include the replicas.
 bool has_unwanted_second_voter(const std::vector<Member>& members, const RoleTargets& targets);
 
 std::optional<RoleChange> next_role_change(const std::vector<MemberHealth>& members,

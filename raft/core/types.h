@@ -87,8 +87,41 @@ struct Member {
   // True for a standby that is to vote: the leader makes it a voter when it has caught up
   // (raft/core/membership.cc).
   bool promote = false;
-  bool pinned = false;  // the role was given by hand: the leader does not change it by itself
+  bool pinned = false;  // the role was given by hand or by role=standby: the leader leaves it alone
   bool operator==(const Member&) const = default;
+};
+
+// What a node's user has asked for with role=standby and remove_after=.
+struct ReplicaSettings {
+  bool is_standby = false;
+  uint32_t remove_after_ms = 0;  // 0: never
+  bool operator==(const ReplicaSettings&) const = default;
+  static void fields(auto& m, auto& each) { each(m.is_standby, m.remove_after_ms); }
+};
+
+// True if role=standby is in effect, so that no leader of any version gives this member a vote by itself.
+inline bool is_replica(const Member& member, const ReplicaSettings& settings) {
+  return settings.is_standby && member.role == MemberRole::kStandby && member.pinned && !member.promote;
+}
+
+// True if role=standby is not in effect yet, and no operator has overruled it.
+inline bool is_becoming_replica(const Member& member, const ReplicaSettings& settings) {
+  return settings.is_standby && !member.pinned;
+}
+
+// What members know of one start of a replica (raft/membership/replicas.h).
+struct ReplicaRecord {
+  NodeId id = 0;
+  uint64_t instance = 0;
+  uint64_t boot_counter = 0;
+  uint32_t feature_level = kFirstFeatureLevel;  // the highest that it supports
+  ReplicaSettings settings{};
+  uint64_t returns = 0;  // how often `silent_ms` was reset
+  uint64_t silent_ms = 0;
+  bool operator==(const ReplicaRecord&) const = default;
+  static void fields(auto& m, auto& each) {
+    each(m.id, m.instance, m.boot_counter, m.feature_level, m.settings, m.returns, m.silent_ms);
+  }
 };
 
 // A change that may be requested of a cluster (Node::change_members). It concerns a member that is named by

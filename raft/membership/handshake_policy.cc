@@ -53,6 +53,11 @@ bool HandshakePolicy::takes_partial_snapshots(NodeId id) const {
   return found != libraries_.end() && found->second.takes_partial_snapshots;
 }
 
+bool HandshakePolicy::knows_replicas(NodeId id) const {
+  const auto found = libraries_.find(id);
+  return found != libraries_.end() && found->second.knows_replicas;
+}
+
 std::string HandshakePolicy::version_of(const Member& member) const {
   if (member.id == identity_.node_id) return DQLITE_VERSION;
   const auto found = libraries_.find(member.id);
@@ -77,12 +82,14 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
   hello.failure_domain = placement_.failure_domain;
   hello.weight = placement_.weight;
   hello.url = placement_.url;
+  hello.replica = replica_;
   hello.feature_level = kSupportedFeatureLevel;
   if (identity_.node_id != 0 && peer_records_.speak) {
     hello.peer_record = peer_records_.speak(to);
     hello.ended_start = ended_start(to);
     hello.grants_leases = true;
     hello.takes_partial_snapshots = true;
+    hello.knows_replicas = true;
     hello.release = DQLITE_VERSION;
   }
   return hello;
@@ -217,7 +224,7 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
   placements_[hello.node_id] = {hello.failure_domain, hello.weight, hello.url};
   libraries_[hello.node_id] = {hello.boot_counter,
                                hello.release.empty() ? kUnannouncedVersion : hello.release,
-                               hello.grants_leases, hello.takes_partial_snapshots};
+                               hello.grants_leases, hello.takes_partial_snapshots, hello.knows_replicas};
   remember(hello.instance, {hello.boot_counter, hello.boot_nonce, hello.address});
   return judge_level(hello);
 }

@@ -58,6 +58,7 @@ class HandshakePolicy {
   void set_configuration(const Configuration& configuration) { configuration_ = configuration; }
 
   void set_placement(const Placement& placement) { placement_ = placement; }
+  void set_replica(const ReplicaSettings& replica) { replica_ = replica; }
   void set_weight_of(NodeId id, uint64_t weight) { placements_[id].weight = weight; }
   // Location that a member reported since this process started, or this node's own.
   [[nodiscard]] std::optional<Placement> placement_of(NodeId id) const;
@@ -65,6 +66,7 @@ class HandshakePolicy {
   // process started.
   [[nodiscard]] std::optional<bool> grants_leases(NodeId id) const;
   [[nodiscard]] bool takes_partial_snapshots(NodeId id) const;
+  [[nodiscard]] bool knows_replicas(NodeId id) const;
   // Version of the library that a member runs. Empty if its newest known start has sent no hello to this
   // process.
   [[nodiscard]] std::string version_of(const Member& member) const;
@@ -134,6 +136,7 @@ class HandshakePolicy {
     std::string version;
     bool grants_leases = false;
     bool takes_partial_snapshots = false;
+    bool knows_replicas = false;
   };
 
   [[nodiscard]] Status judge_cluster(const net::Hello& hello) const;
@@ -154,6 +157,7 @@ class HandshakePolicy {
   Identity identity_;
   std::string address_;
   Placement placement_;
+  ReplicaSettings replica_;
   std::map<NodeId, Placement> placements_;
   std::map<NodeId, Library> libraries_;
   Configuration configuration_;

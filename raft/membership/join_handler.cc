@@ -39,8 +39,9 @@ void JoinHandler::handle(net::ConnectionId from, const net::JoinRequest& request
     return network_.reply(from, without_success(JoinCode::kLater, why.message()));
   }
   const Member* existing = core_.configuration().find_instance(request.instance);
-  Result<Index> changed = existing == nullptr ? core_.add_member(request.instance, request.address)
-                                              : core_.change_address(existing->id, request.address);
+  Result<Index> changed =
+      existing == nullptr ? core_.add_member(request.instance, request.address, request.replica.is_standby)
+                          : core_.change_address(existing->id, request.address);
   if (!changed) {
     const bool is_final = failure_class(changed.status().code()) == FailureClass::kCaller &&
                           changed.status().code() != Code::kNotLeader;

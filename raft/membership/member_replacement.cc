@@ -23,10 +23,12 @@ void MemberReplacement::note_alive(const net::BootReport& report) {
 
 const Member* MemberReplacement::predecessor(const net::JoinRequest& request) const {
   const bool has_list = request.target.find(',') != std::string::npos;
-  if (!services_.identify || !has_list || core_.configuration().find_instance(request.instance) != nullptr)
-    return nullptr;
+  if (!services_.identify || core_.configuration().find_instance(request.instance) != nullptr) return nullptr;
   for (const Member& member : core_.configuration().members) {
-    if (member.address == request.address && member.id != core_.self()) return &member;
+    if (member.address == request.address && member.id != core_.self()) {
+      const bool may_replace = request.replica.is_standby ? is_replica(member, request.replica) : has_list;
+      return may_replace ? &member : nullptr;
+    }
   }
   return nullptr;
 }

@@ -7,7 +7,7 @@
 //
 // The member is removed first, and the new node is added when it asks again, so that each step is an ordinary
 // change of the members. Only nodes that were given a list of machines can replace a member; others are
-// refused. Loop thread.
+// refused. A replica needs no list, but replaces only a pinned standby. Loop thread.
 #pragma once
 
 #include <functional>

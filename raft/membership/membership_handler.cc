@@ -99,7 +99,7 @@ void MembershipHandler::answer_committed() {
 // Does before the answer to a removal what the policy would do within a second: the caller may stop the follower
 // next. If the core refuses, the policy tries again.
 void MembershipHandler::demote_second_voter() {
-  const std::vector<Member>& members = core_.configuration().members;
+  const std::vector<Member> members = replicas_.other_members();
   if (core_.role() != Role::kLeader || !has_unwanted_second_voter(members, targets_)) return;
   (void)core_.change_role(members[members[0].id == core_.self() ? 1 : 0].id, MemberRole::kStandby);
 }
@@ -198,7 +198,8 @@ void MembershipHandler::change(const Asker& asker, NodeId id, const MemberChange
       if (Status refusal = hand_over_first(); !refusal) return refuse(asker, refusal);
     }
   }
-  const Result<Index> changed = removes ? core_.remove_member(id) : core_.change_role(id, wanted.role, true);
+  const Result<Index> changed =
+      removes ? core_.remove_member(id, replicas_.ids()) : core_.change_role(id, wanted.role, true);
   if (!changed) return refuse(asker, changed.status());
   const Member* member = core_.configuration().find(id);
   if (!removes && wanted.role == MemberRole::kVoter && member->role != MemberRole::kVoter) {
@@ -232,7 +233,7 @@ Status MembershipHandler::check_majority_without(NodeId id) const {
 // Gives the standby of a cluster of two its vote, so that the leader can leave. The role is pinned, or the
 // policy would take the vote back. Ok if there is no such standby.
 Status MembershipHandler::promote_successor() {
-  const std::vector<Member>& members = core_.configuration().members;
+  const std::vector<Member> members = replicas_.other_members();
   if (members.size() != 2) return Status::ok();
   const Member other = members[members[0].id == core_.self() ? 1 : 0];
   if (other.role != MemberRole::kStandby || (other.pinned && !other.promote)) return Status::ok();
@@ -265,7 +266,7 @@ void RoleManager::tick(bool expects_joiner) {
   for (const PeerStatus& peer : core_.peers()) members.push_back(describe(peer));
   for (const MemberHealth& each : members) core_.set_weight(each.member.id, each.weight);
   if (now_ms_ < next_ms_) return;
-  if (expects_joiner && has_unwanted_second_voter(core_.configuration().members, options_.roles)) return;
+  if (expects_joiner && has_unwanted_second_voter(replicas_.other_members(), options_.roles)) return;
   const std::optional<RoleChange> change = next_role_change(members, options_.roles);
   if (!change) {
     next_ms_ = now_ms_ + std::min(kIntervalMs, options_.roles.grace_ms);
@@ -273,8 +274,13 @@ void RoleManager::tick(bool expects_joiner) {
   }
   const bool takes_vote = core_.configuration().is_voter(change->id) && change->role != MemberRole::kVoter;
   if (takes_vote && !core_.majority_answers_without(change->id)) return;
+  const Member& member = *core_.configuration().find(change->id);
+  const bool is_standby = replicas_.settings_of(member).is_standby;
+  // A replica that an operator has promoted must not become a replica again, and then be removed, because it was down.
+  const bool keeps_claim = is_standby && member.pinned;
   // The core refuses while another change is under way: the next tick decides anew.
-  (void)core_.change_role(change->id, change->role);
+  (void)(keeps_claim ? core_.demote_until_caught_up(change->id)
+                     : core_.change_role(change->id, change->role, is_standby));
 }
 
 // Time since a member's last answer. A member that has not answered this leader yet is silent since the
@@ -308,6 +314,8 @@ MemberHealth RoleManager::describe(const PeerStatus& peer) {
   const Placement placement = handshake_.placement_of(peer.member.id).value_or(Placement{});
   member.failure_domain = placement.failure_domain;
   member.weight = placement.weight;
+  member.replica = replicas_.settings_of(peer.member);
+  member.has_trouble = has_trouble_(peer.member.id);
   return member;
 }
 

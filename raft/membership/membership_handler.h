@@ -14,6 +14,7 @@
 #include "raft/core/role_policy.h"
 #include "raft/membership/feature_levels.h"
 #include "raft/membership/handshake_policy.h"
+#include "raft/membership/replicas.h"
 #include "raft/net/network.h"
 #include "raft/node.h"
 
@@ -25,11 +26,12 @@ class MembershipHandler {
 
   // `answer_here` takes the answers to this node's own requests.
   MembershipHandler(Core& core, net::Network& network, const RoleTargets& targets, FeatureLevels& levels,
-                    Answer answer_here)
+                    const Replicas& replicas, Answer answer_here)
       : core_(core),
         network_(network),
         targets_(targets),
         levels_(levels),
+        replicas_(replicas),
         answer_here_(std::move(answer_here)) {}
 
   // `from`: 0 for this node itself. The answer may come before this returns.
@@ -72,6 +74,7 @@ class MembershipHandler {
   net::Network& network_;
   const RoleTargets& targets_;
   FeatureLevels& levels_;
+  const Replicas& replicas_;
   const Answer answer_here_;
   std::vector<Waiting> waiting_;
   std::vector<Asker> transfer_askers_;
@@ -87,8 +90,14 @@ class MembershipHandler {
 // Loop thread.
 class RoleManager {
  public:
-  RoleManager(Core& core, const HandshakePolicy& handshake, const NodeOptions& options)
-      : core_(core), handshake_(handshake), options_(options) {}
+  // `has_trouble`: see MemberHealth.
+  RoleManager(Core& core, const HandshakePolicy& handshake, const NodeOptions& options,
+              const Replicas& replicas, std::function<bool(NodeId)> has_trouble)
+      : core_(core),
+        handshake_(handshake),
+        options_(options),
+        replicas_(replicas),
+        has_trouble_(std::move(has_trouble)) {}
 
   // `expects_joiner`: a member was just removed to make room for a new node. A second voter keeps its
   // vote then, so that COMMITs stay on two disks while that node catches up.
@@ -103,6 +112,8 @@ class RoleManager {
   Core& core_;
   const HandshakePolicy& handshake_;
   const NodeOptions& options_;
+  const Replicas& replicas_;
+  const std::function<bool(NodeId)> has_trouble_;
   uint64_t now_ms_ = 0;
   uint64_t next_ms_ = 0;
   Term term_ = 0;

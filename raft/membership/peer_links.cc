@@ -6,11 +6,11 @@
 
 namespace dqlite::raft {
 
-void PeerLinks::tick() {
+void PeerLinks::tick(const std::vector<ReplicaRecord>& replicas) {
   ticks_++;
   if (has_leavers_) let_go();
   if (ticks_ % election_ticks_ == 0) refuse_removed();
-  spread_boots();
+  spread_boots(replicas);
 }
 
 // Finds out whether this member was removed while it was away: any member that gets its hello says so. A member
@@ -74,15 +74,17 @@ void PeerLinks::refuse_removed() {
 
 // Reports the starts that this node knows (raft/membership/handshake_policy.h), again and again, since reports may
 // be lost and leaders change.
-void PeerLinks::spread_boots() {
+void PeerLinks::spread_boots(const std::vector<ReplicaRecord>& replicas) {
   const bool has_news = handshake_.take_news();
   const bool is_due = ticks_ % election_ticks_ == 0;
   if (!has_news && !is_due) return;
   if (is_due && ++boot_report_age_ > 2) handshake_.forget_alive();
   const net::BootReport report = handshake_.report();
+  const net::BootReport with_replicas{report.starts, replicas};
   const bool to_all = has_news || core_.role() == Role::kLeader;
   for (NodeId peer : network_.peers()) {
-    if (to_all || peer == core_.leader()) network_.send_boot_report(peer, report);
+    if (to_all || peer == core_.leader())
+      network_.send_boot_report(peer, handshake_.knows_replicas(peer) ? with_replicas : report);
   }
 }
 

@@ -16,7 +16,7 @@ class PeerLinks {
   PeerLinks(const Core& core, net::Network& network, HandshakePolicy& handshake, int election_ticks)
       : core_(core), network_(network), handshake_(handshake), election_ticks_(election_ticks) {}
 
-  void tick();
+  void tick(const std::vector<ReplicaRecord>& replicas);
   // Called once per tick until this member is removed. True if another member has said that it was removed.
   bool check_for_removal();
   // Called for each Raft message.
@@ -30,7 +30,7 @@ class PeerLinks {
   void link_members();
   void let_go();
   void refuse_removed();
-  void spread_boots();
+  void spread_boots(const std::vector<ReplicaRecord>& replicas);
 
   const Core& core_;
   net::Network& network_;

@@ -22,6 +22,8 @@ void PeerRecords::listen(const net::Hello& hello) {
   const bool is_new_process = is_new || process->second != hello.boot_nonce;
   process->second = hello.boot_nonce;
   services_.levels.hello_received(hello);
+  services_.replicas.learn(
+      {hello.node_id, hello.instance, hello.boot_counter, hello.feature_level, hello.replica});
   services_.core.hello_received(hello.node_id, hello.peer_record, is_new_process);
   if (hello.ended_start && services_.handshake.is_older_than(*hello.ended_start)) succeed(*hello.ended_start);
   if (hello.peer_record && is_new_process) check_for_lost_majority(hello.node_id, *hello.peer_record);

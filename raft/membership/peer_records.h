@@ -22,6 +22,7 @@
 #include "raft/loop/job_queue.h"
 #include "raft/membership/feature_levels.h"
 #include "raft/membership/handshake_policy.h"
+#include "raft/membership/replicas.h"
 #include "raft/net/network.h"
 #include "raft/recovery/marker_files.h"
 
@@ -41,6 +42,7 @@ class PeerRecords {
     std::function<void(const RepairMarker&)> is_vote_suspended;
     // Gives this start of the member a higher number, durably.
     const std::function<void(uint64_t)>& renumber;
+    Replicas& replicas;
     FeatureLevels& levels;  // also takes the hellos
   };
 

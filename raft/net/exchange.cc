@@ -10,6 +10,17 @@ constexpr uint64_t kConnectMs = 2000;  // enough for a lost first packet, which 
 
 constexpr uint16_t kFoundingVersion = 2;
 
+// Returns the outcome for a replica that must not ask the node at `address`.
+JoinReply reply_for_replica(const Hello& other, const std::string& address) {
+  JoinReply reply;
+  reply.code = other.node_id == 0 ? JoinCode::kNew : JoinCode::kRefused;
+  reply.message = other.node_id == 0
+                      ? "no cluster at " + address + " yet; a node with role=standby waits until one exists"
+                      : "cannot join with role=standby: the member at " + address +
+                            " runs an older version, which could make this node a voter; upgrade that member";
+  return reply;
+}
+
 }  // namespace
 
 void JoinExchange::tick(uint64_t now_ms) {
@@ -22,6 +33,11 @@ void JoinExchange::tick(uint64_t now_ms) {
 void JoinExchange::on_frame(Connection& connection, const Frame& frame) {
   if (frame.type == FrameType::kJoinReply) return finish(decode<JoinReply>(frame.body));
   if (frame.type != FrameType::kHelloAck) return Exchange::on_frame(connection, frame);
+  const Result<HelloAck> ack = decode_hello_ack(frame.body);
+  if (!ack) return finish(ack.status());
+  if (own_hello().replica.is_standby && !ack->hello.knows_replicas &&
+      ack->hello.instance != request_.instance)
+    return finish(reply_for_replica(ack->hello, target()));
   connection.send(encode(request_));
 }
 

@@ -30,6 +30,7 @@ class Exchange : private ConnectionOwner {
   [[nodiscard]] const std::string& target() const { return target_; }
 
  protected:
+  [[nodiscard]] const Hello& own_hello() const { return hello_; }
   // `choice`: see Connection::connect.
   Exchange(Context& context, const Address& address, unsigned choice, Hello hello, Done done)
       : hello_(std::move(hello)),
@@ -75,7 +76,8 @@ class Exchange : private ConnectionOwner {
 };
 
 // Asks to join. A host that does not even accept the connection is given up sooner than `timeout_ms`, since its
-// name may have another address.
+// name may have another address. A replica asks only a member that honors role=standby, because an older leader
+// would promote it.
 class JoinExchange final : public Exchange<JoinReply> {
  public:
   JoinExchange(Context& context, const Address& address, unsigned choice, const Hello& hello,

@@ -521,7 +521,7 @@ void Transport::Inbound::handle_ping(const Frame& frame) {
 void Transport::Inbound::handle_request(const Frame& frame) {
   Result<Request> request = decode_any<Request>(frame);
   if (!request) return refuse(request.status());
-  if (auto* join = std::get_if<JoinRequest>(&*request)) join->feature_level = hello_.feature_level;
+  if (auto* join = std::get_if<JoinRequest>(&*request)) join->complete_from(hello_);
   transport_.delegate_.handle_request(id_, std::move(*request));
 }
 

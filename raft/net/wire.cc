@@ -9,6 +9,7 @@ constexpr size_t kStartBytes = 2 * sizeof(uint64_t);
 constexpr uint64_t kFeatureLeases = 1;
 constexpr uint64_t kFeatureTakesEntriesBack = 2;
 constexpr uint64_t kFeaturePartialSnapshots = 4;
+constexpr uint64_t kFeatureReplicas = 8;
 
 void peer_record_fields(auto& m, auto& each) {
   each(m.term, m.last, m.committed.entry, m.committed.in, m.promised.term, m.promised.index);
@@ -18,17 +19,20 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
   Bytes frame = begin_frame(kSmallBodyBytes);
   FieldWriter writer(frame);
   writer(hello);
+  const bool has_level = hello.feature_level != kFirstFeatureLevel || hello.replica.is_standby;
   if (hello.peer_record) {
     peer_record_fields(*hello.peer_record, writer);
     writer(hello.ended_start.value_or(MemberStart()));
     writer.u64((hello.grants_leases ? kFeatureLeases : 0) |
                (hello.takes_partial_snapshots ? kFeaturePartialSnapshots : 0) |
+               (hello.knows_replicas ? kFeatureReplicas : 0) |
                (hello.peer_record->takes_entries_back ? kFeatureTakesEntriesBack : 0));
-    const bool has_release = !hello.release.empty() || hello.feature_level != kFirstFeatureLevel;
+    const bool has_release = !hello.release.empty() || has_level;
     if (!hello.url.empty() || has_release) writer(hello.url);
     if (has_release) writer(hello.release);
   }
-  writer.appended(hello.feature_level, kFirstFeatureLevel);
+  if (has_level) writer(hello.feature_level);
+  if (hello.replica.is_standby) writer(hello.replica);
   return seal_frame(type, std::move(frame));
 }
 
@@ -46,10 +50,14 @@ Result<Hello> read_hello(ByteView body, const char* name) {
     const uint64_t features = reader.u64();
     hello.grants_leases = (features & kFeatureLeases) != 0;
     hello.takes_partial_snapshots = (features & kFeaturePartialSnapshots) != 0;
+    hello.knows_replicas = (features & kFeatureReplicas) != 0;
     hello.peer_record->takes_entries_back = (features & kFeatureTakesEntriesBack) != 0;
     reader(hello.url, hello.release);  // a text that is missing or incomplete stays empty
   }
   if (!reader.failed()) reader.appended(hello.feature_level, kFirstFeatureLevel);
+  ReplicaSettings replica;
+  reader(replica);
+  if (!reader.failed() && replica.is_standby) hello.replica = replica;
   return hello;
 }
 

@@ -33,9 +33,10 @@ struct MemberStart {
 // The first message of the side that connects. A node without a cluster has `node_id` 0 and no cluster id, and may
 // only ask to join. After `fields` a member adds its peer record (raft/core/peer_record.h); `ended_start`, zeros
 // if there is none; u64 features (1: `grants_leases`, 2: `takes_entries_back` of the peer record,
-// 4: `takes_partial_snapshots`); and `url`
+// 4: `takes_partial_snapshots`, 8: `knows_replicas`); and `url`
 // and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
-// is 1. Older versions end before the peer record, the features, the release or the level, and ignore the rest.
+// is 1 and nothing follows, and a node with role=standby adds `replica`. Older versions end before the peer record, the
+// features, the release or the level, and ignore the rest. Without a peer record, at most 15 bytes may follow `fields`.
 struct Hello {
   uint16_t min_version = kMinProtocolVersion;
   uint16_t max_version = kMaxProtocolVersion;
@@ -56,6 +57,8 @@ struct Hello {
   std::string release{};       // version of the sender's library, such as "0.2.0"; empty before that version
   uint32_t feature_level = kFirstFeatureLevel;  // the highest that the sender supports
   bool takes_partial_snapshots = false;         // see SnapshotSource::is_partial
+  bool knows_replicas = false;                  // it honors `replica`, and reads BootReport::replicas
+  ReplicaSettings replica{};
   static void fields(auto& m, auto& each) {
     each(m.min_version, m.max_version, m.cluster_id, m.node_id, m.expected_id, m.instance, m.boot_counter,
          m.boot_nonce, m.address, m.failure_domain, m.weight);
@@ -108,8 +111,15 @@ struct JoinRequest {
   uint64_t instance = 0;
   std::string address;
   std::string target;  // what the user told it to join, for error messages
-  uint32_t feature_level =
-      kFirstFeatureLevel;  // not sent: the receiver copies it from the connection's hello
+  // These three are not sent. The receiver copies them from the connection's hello.
+  uint32_t feature_level = kFirstFeatureLevel;
+  uint64_t boot_counter = 0;
+  ReplicaSettings replica{};
+  void complete_from(const Hello& hello) {
+    feature_level = hello.feature_level;
+    boot_counter = hello.boot_counter;
+    replica = hello.replica;
+  }
   static void fields(auto& m, auto& each) { each(m.instance, m.address, m.target); }
 };
 
@@ -212,7 +222,11 @@ struct BootReport {
     }
   };
   std::vector<Start> starts;
-  static void fields(auto& m, auto& each) { each(m.starts); }
+  std::vector<ReplicaRecord> replicas{};  // only for a receiver with Hello::knows_replicas
+  static void fields(auto& m, auto& each) {
+    each(m.starts);
+    each.appended(m.replicas, {});
+  }
 };
 
 // A question to the state machine of a member. It is repeated under the same id until it is answered.

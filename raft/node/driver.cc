@@ -121,6 +121,7 @@ Driver::Driver(const Parts& parts)
   loop_.context().security = parts.options.security;
   handshake_.set_identity(parts.file.identity(), "");
   set_weight(parts.options.weight);
+  handshake_.set_replica(parts.options.replica);
   handshake_.set_hears(
       [this](uint64_t instance, uint64_t nonce) { return transport_.hears(instance, nonce); });
   handshake_.set_removed([this](NodeId id) { return member_ && member_->was_removed(id); });
@@ -179,8 +180,10 @@ void Driver::on_iteration_end() {
   if (member_) member_->iterate();
   if (is_ended()) return;
   if (recovery_) recovery_->maybe_finish();
-  // Whoever sees a change of the voters applied must find it in the status, too.
+  // Whoever sees a change of the members applied must find it in the status, too.
   const size_t voters = member_ ? member_->core().configuration().voter_count() : 0;
+  const size_t members = member_ ? member_->core().configuration().members.size() : 0;
+  if (std::exchange(members_in_details_, members) != members) details_are_stale_ = true;
   const bool changed =
       std::exchange(voters_in_details_, voters) != voters || parts_.shared.leader.load() != leader_before ||
       parts_.shared.leader_term.load() != term_before || parts_.shared.node_state.load() != before;
@@ -196,6 +199,7 @@ void Driver::refresh_details() {
   NodeStatus status;
   status.identity = identity();
   status.address = handshake_.address();
+  status.replica = parts_.options.replica;
   status.reachability = transport_.reachability();
   if (member_) member_->fill(status);
   add_keys(status);

@@ -80,6 +80,8 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   // --- asked by application threads, by way of the loop; see Node ---
   void bootstrap(bool adopted, StatusCompletion completion);
   void check_unclaimed(bool has_data, StatusCompletion completion) {
+    if (Status allowed = joiner_.check_may_found(); !allowed && joiner_.is_new())
+      return completion->complete(allowed);
     discovery_.check_unclaimed(has_data, std::move(completion));
   }
   void join(const net::Addresses& targets, IndexCompletion completion);
@@ -156,6 +158,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   EventReporter reporter_;
   Status end_reason_;
   bool details_are_stale_ = true;
+  size_t members_in_details_ = 0;
   size_t voters_in_details_ = 0;
   int periodic_due_in_ms_ = 0;
   bool runs_periodic_jobs_ = false;

@@ -54,6 +54,8 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
       levels_({core_, services.handshake, services.network, services.reader, services.disk,
                services.options.directory},
               files.announced_levels),
+      replicas_({core_, services.handshake, levels_, services.reader, services.disk, services.options},
+                files.replicas),
       sender_(core_, services.network, services.loop, services.reader, services.state_machine,
               services.options.election_ticks, identity.boot_nonce),
       receiver_(core_, services.network, services.loop, services.reader, services.applier,
@@ -69,21 +71,26 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                     services.options.roles.grace_ms, static_cast<uint64_t>(services.options.tick_ms)}),
       handler_(core_, services.network, identity.cluster_id, &replacement_),
       membership_handler_(
-          core_, services.network, services.options.roles, levels_,
+          core_, services.network, services.options.roles, levels_, replicas_,
           [this](const net::MemberReply& reply) { member_client_.handle_reply(core_.self(), reply); }),
       member_client_(
           core_, services.network, services.loop,
           [this](const net::MemberRequest& request) { membership_handler_.handle(0, request); },
           [this](const Member& member, uint32_t level) { return levels_.check(member, level); }),
-      role_manager_(core_, services.handshake, services.options),
+      role_manager_(core_, services.handshake, services.options, replicas_,
+                    [this](NodeId id) {
+                      const std::optional<LagReports::Reply> reply = lags_.reply_of(id);
+                      return reply && !reply->is_ready_to_lead;
+                    }),
       quorum_probe_(core_, services.network, services.handshake, services.options.election_ticks),
       state_queries_(identity.node_id, services.network, services.loop, services.state_machine,
                      identity.boot_nonce),
       space_(files.log, services.writer, services.options),
-      peer_records_({core_, services.network, services.loop, services.reader, services.disk,
-                     services.handshake, services.options.directory,
-                     [this](const RepairMarker& marker) { restored(marker); }, services_.renumber, levels_},
-                    identity.cluster_id, files.recovered.commit),
+      peer_records_(
+          {core_, services.network, services.loop, services.reader, services.disk, services.handshake,
+           services.options.directory, [this](const RepairMarker& marker) { restored(marker); },
+           services_.renumber, replicas_, levels_},
+          identity.cluster_id, files.recovered.commit),
       departures_({core_, services.network, services.loop, services.reader, services.disk, services.handshake,
                    services.options.directory, services_.identify, services.options.election_ticks},
                   files.departed) {
@@ -121,12 +128,20 @@ void MemberRuntime::link_lost(NodeId peer) {
 
 void MemberRuntime::handle_request(net::ConnectionId from, net::Request request) {
   std::visit(Overloaded{
-                 [&](net::JoinRequest& join) { handler_.handle(from, join); },
+                 [&](net::JoinRequest& join) { handle_join(from, join); },
                  [&](net::ForwardRequest& forward) { forwarder_.handle_request(from, std::move(forward)); },
                  [&](net::MemberRequest& change) { membership_handler_.handle(from, change); },
                  [&](net::Inquiry& inquiry) { state_queries_.handle_inquiry(from, std::move(inquiry)); },
              },
              request);
+}
+
+// A replica may vanish before its first hello as a member.
+void MemberRuntime::handle_join(net::ConnectionId from, const net::JoinRequest& request) {
+  handler_.handle(from, request);
+  if (const Member* member = core_.configuration().find_instance(request.instance))
+    replicas_.learn(
+        {member->id, request.instance, request.boot_counter, request.feature_level, request.replica});
 }
 
 void MemberRuntime::handle_reply(NodeId from, net::Reply reply) {
@@ -198,6 +213,7 @@ void MemberRuntime::tick() {
   state_queries_.tick();
   role_manager_.tick(replacement_.expects_joiner());
   replacement_.tick();
+  replicas_.tick();
   quorum_probe_.tick();
   peer_records_.tick();
   departures_.tick();
@@ -206,7 +222,7 @@ void MemberRuntime::tick() {
   watch_progress();
   give_way();
   leader_changes_.tick();
-  links_.tick();
+  links_.tick(replicas_.records());
   if (lags_.tick() && core_.role() == Role::kLeader) tell_lags();
   handler_.announce_moves(services_.handshake, own_address_);
 }
@@ -362,6 +378,7 @@ bool MemberRuntime::has_followers() const {
 
 void MemberRuntime::handle_boot_report(NodeId from, const net::BootReport& report) {
   replacement_.note_alive(report);
+  for (const ReplicaRecord& record : report.replicas) replicas_.learn(record);
   const Status learned = links_.learn(from, report);
   if (!learned) services_.poison(learned);
 }

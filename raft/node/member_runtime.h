@@ -150,6 +150,7 @@ class MemberRuntime {
     std::vector<Message> after;
   };
 
+  void handle_join(net::ConnectionId from, const net::JoinRequest& request);
   void tell_core_persisted();
   void process(Output& output);
   void process_configuration();
@@ -182,6 +183,7 @@ class MemberRuntime {
   Core core_;
   PeerLinks links_;
   FeatureLevels levels_;
+  Replicas replicas_;
   SnapshotSender sender_;
   SnapshotReceiver receiver_;
   Compactor compactor_;

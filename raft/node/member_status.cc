@@ -196,6 +196,8 @@ std::optional<net::LagReply> MemberRuntime::handle_lag_report(NodeId from, const
 
 // True if this follower would commit at once as the leader, and would have no reason to hand over again.
 bool MemberRuntime::is_ready_to_lead() const {
+  const Member* self = core_.configuration().find(core_.self());
+  if (self != nullptr && is_becoming_replica(*self, services_.options.replica)) return false;
   return !removed_ && services_.shared.caught_up.load() && !fitness_.is_blocked() && own_trouble().empty() &&
          std::cmp_less(progress_.behind_ticks(), kLongestLagToLead * services_.options.election_ticks);
 }
@@ -246,11 +248,14 @@ std::string MemberRuntime::problem_of(const Member& member) const {
   if (member.id == core_.self() && !own_trouble().empty()) return own_trouble();
   const Status refused = services_.network.link_refusal(member.id);
   if (!refused) return refused.message();
+  if (member.role != MemberRole::kStandby || member.pinned || member.promote) return {};
   const Configuration& configuration = core_.configuration();
-  const bool is_second = configuration.members.size() == 2 && configuration.voter_count() == 1 &&
-                         services_.options.roles.voters > 2;
-  if (!is_second || member.role != MemberRole::kStandby || member.pinned || member.promote) return {};
-  return "does not become a voter until a third member joins, because with two voters the "
+  if (configuration.voter_count() != 1 || services_.options.roles.voters <= 2 ||
+      replicas_.other_members().size() != 2)
+    return {};
+  const std::string third = configuration.members.size() == 2 ? "member" : "member without role=standby";
+  return "does not become a voter until a third " + third +
+         " joins, because with two voters the "
          "failure of either one stops the cluster; to promote it anyway, run dqlite_role(" +
          std::to_string(member.id) + ", 'voter')";
 }
@@ -301,6 +306,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
     member.grants_leases = services_.handshake.grants_leases(peer.member.id);
     member.version = services_.handshake.version_of(peer.member);
     member.problem = problem_of(peer.member);
+    member.replica = replicas_.settings_of(peer.member);
     member.is_refused = !services_.network.link_refusal(peer.member.id);
     const uint64_t silent_ms = core_.role() == Role::kLeader
                                    ? role_manager_.silent_ms(peer.member.id)

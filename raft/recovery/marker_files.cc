@@ -22,6 +22,9 @@ constexpr char kDepartedName[] = "departed";
 constexpr uint32_t kLevelsMagic = 0x46514C44;  // "DLQF"
 constexpr char kLevelsName[] = "levels";
 
+constexpr uint32_t kReplicasMagic = 0x6c525144;  // "DQRl"
+constexpr char kReplicasName[] = "replicas";
+
 }  // namespace
 
 Status write_install_marker(Disk& disk, const std::string& directory, const LogStart& start) {
@@ -125,6 +128,20 @@ std::vector<AnnouncedLevel> read_announced_levels(Disk& disk, const std::string&
   std::vector<AnnouncedLevel> levels;
   if (!content || !*content || !read_fields((*content)->body, levels)) return {};
   return levels;
+}
+
+Status write_replica_records(Disk& disk, const std::string& directory,
+                             const std::vector<ReplicaRecord>& records) {
+  return base::replace_file(disk, directory, kReplicasName,
+                            encode_checked(kReplicasMagic, 1, write_fields(records)));
+}
+
+std::vector<ReplicaRecord> read_replica_records(Disk& disk, const std::string& directory) {
+  const Result<std::optional<CheckedContent>> content =
+      read_checked_if_exists(disk, kReplicasMagic, directory + "/" + kReplicasName);
+  std::vector<ReplicaRecord> records;
+  if (!content || !*content || !read_fields((*content)->body, records)) return {};
+  return records;
 }
 
 }  // namespace dqlite::raft

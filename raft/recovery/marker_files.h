@@ -103,4 +103,12 @@ Status write_announced_levels(Disk& disk, const std::string& directory,
                               const std::vector<AnnouncedLevel>& levels);
 std::vector<AnnouncedLevel> read_announced_levels(Disk& disk, const std::string& directory);
 
+// What this member knows of the replicas (raft/membership/replicas.h): the file `<node directory>/replicas`. Older
+// versions ignore it.
+//
+// Body: u32 count, then the fields of each ReplicaRecord. A file that cannot be read counts as empty.
+Status write_replica_records(Disk& disk, const std::string& directory,
+                             const std::vector<ReplicaRecord>& records);
+std::vector<ReplicaRecord> read_replica_records(Disk& disk, const std::string& directory);
+
 }  // namespace dqlite::raft

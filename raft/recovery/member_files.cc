@@ -235,6 +235,7 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
   files.recovered.heard = read_peer_records(disk, options.directory, identity.cluster_id);
   files.departed = read_departures(disk, options.directory, identity.cluster_id);
   files.announced_levels = read_announced_levels(disk, options.directory);
+  files.replicas = read_replica_records(disk, options.directory);
   if (opened->is_alone) files.recovered.commit = files.recovered.last_index;
   // Term and vote are kept in memory alone if the log cannot be written: this member says nothing that
   // depends on them.

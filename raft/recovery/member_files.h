@@ -39,6 +39,7 @@ struct MemberFiles {
   bool may_force_new_cluster = false;  // failed, and no other member could help
   std::vector<AnnouncedLevel> announced_levels{};
   std::vector<NodeId> departed{};  // see raft/membership/departures.h
+  std::vector<ReplicaRecord> replicas{};
 };
 
 // Opens the files of a member, and brings its log into agreement with the state machine. If making it a

@@ -151,6 +151,18 @@ mutation("a member votes before it has caught up", MEMBERSHIP,
          "!member.promote || !is_caught_up(member.id)) continue;", "!member.promote) continue;")
 mutation("the membership changes during a transfer", MEMBERSHIP, "  if (transfer) {", "  if (transfer && now == 0) {")
 
+# --- replicas, and votes that return ---
+REPLICAS = "raft/membership/replicas.cc"
+ROLE_POLICY = "raft/core/role_policy.cc"
+mutation("a replica is promoted when it joins", MEMBERSHIP, "!pinned && wants_voter()", "wants_voter()")
+mutation("a promoted replica is removed for its silence", REPLICAS, " && is_replica(*member, record.settings)", "")
+mutation("the silences of a replica add up", REPLICAS, "std::exchange(next.silent_ms, 0) != 0", "next.silent_ms != 0")
+mutation("the records of replicas are not stored", REPLICAS, "  if (!std::exchange(needs_store_, false)) return;", "  if (!records_.empty()) return;")
+mutation("the records of replicas are not exchanged", "raft/membership/peer_links.cc", "? with_replicas : report", "? report : with_replicas")
+mutation("a promoted replica loses its vote by a restart", "raft/membership/membership_handler.cc", "is_standby && member.pinned;", "false;")
+mutation("a vote moves to an equal member", ROLE_POLICY, "then.cost(standby) < then.cost(*worst)", "then.cost(standby) <= then.cost(*worst)")
+mutation("a vote moves to a member that has just returned", ROLE_POLICY, "may_gain_vote(each) && is_steady(each)", "may_gain_vote(each)")
+
 # --- proposals, transfers, reads ---
 PROPOSALS = "raft/core/proposals.cc"
 mutation("proposals are taken during a transfer", PROPOSALS, "  if (transfer) {", "  if (transfer && now == 0) {")

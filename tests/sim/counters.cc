@@ -85,6 +85,7 @@ const char* Counters::name(Count count) {
       "upgrades",
       "downgrades",
       "older members refused",
+      "replicas removed",
   };
   return kNames.at(static_cast<size_t>(count));
 }

@@ -89,6 +89,7 @@ enum class Count : uint8_t {
   kUpgrades,
   kDowngrades,
   kOlderRefused,
+  kReplicasRemoved,
   kEnd,
 };
 

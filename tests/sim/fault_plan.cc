@@ -47,6 +47,7 @@ constexpr std::array<const char*, kFaults> kNames{
     "drop",
     "change-version",
     "lose-file",
+    "replica",
 };
 
 // Range of the mean time between two events of a class, and how many seeds of a thousand have that class.
@@ -56,7 +57,7 @@ struct Usual {
   Micros most;
   uint64_t seeds;
 };
-constexpr std::array<Usual, 30> kUsual{{
+constexpr std::array<Usual, 31> kUsual{{
     {Fault::kKill, 2 * kSecond, 15 * kSecond, 400},
     {Fault::kPowerLoss, 2 * kSecond, 15 * kSecond, 400},
     {Fault::kCrashInTheMiddle, 2 * kSecond, 15 * kSecond, 500},
@@ -87,6 +88,7 @@ constexpr std::array<Usual, 30> kUsual{{
     {Fault::kDrop, 200 * kMillisecond, 3 * kSecond, 500},
     {Fault::kChangeVersion, 300 * kMillisecond, 3 * kSecond, 400},
     {Fault::kLoseFile, 300 * kMillisecond, 3 * kSecond, 400},
+    {Fault::kReplica, 1 * kSecond, 4 * kSecond, 300},
 }};
 
 // Faults that a seed with restore-many may have besides. With hosts that are away as well, or members that
@@ -168,6 +170,7 @@ FaultPlan::FaultPlan(uint64_t seed, const std::set<Fault>& without) {
   // know the leader. So no member joins in a seed with moves.
   if (interval_of(Fault::kMove) != 0) {
     interval.at(static_cast<size_t>(Fault::kAddMember)) = 0;
+    interval.at(static_cast<size_t>(Fault::kReplica)) = 0;
     is_early = false;
   }
   if (interval_of(Fault::kRestoreMany) != 0) leave_only_restores(*this);

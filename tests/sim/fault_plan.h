@@ -58,6 +58,7 @@ enum class Fault : uint8_t {
   kDrop,           // a database is dropped, mostly after a request to raise the feature level
   kChangeVersion,  // some hosts begin with an older version; a host is upgraded or downgraded
   kLoseFile,       // one file is deleted, emptied, flipped, reverted or made unreadable
+  kReplica,        // hosts have weights and failure domains; a replica joins, or stands still
   kEnd,
 };
 

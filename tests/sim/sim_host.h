@@ -124,6 +124,7 @@ class SimHost {
   Random random;
   HostPlan plan;
   NodeOptions options;
+  bool may_vote = !options.replica.is_standby;  // false for a replica that no operator has promoted
 
   // --- what outlives a process ---
   FaultDisk disk;

@@ -73,6 +73,8 @@ SimProcess::SimProcess(SimHost& host)
       handshake_(*this, reader_) {
   state_machine_.set_full_installs(host.plan.full_installs);
   handshake_.set_identity(host.identity, host.address);
+  handshake_.set_placement({host.options.failure_domain, host.options.weight});
+  handshake_.set_replica(host.options.replica);
   handshake_.set_hears([this](uint64_t instance, uint64_t nonce) { return hears(instance, nonce); });
   handshake_.set_removed([this](NodeId id) { return member_ && member_->was_removed(id); });
   (void)reader_.start("reader", [](const Status&) {});
@@ -279,7 +281,7 @@ net::Hello SimProcess::make_hello(NodeId peer) {
 // Sets the new address of a member that moved at once, as Driver::judge_hello does.
 Status SimProcess::judge_hello(const net::Hello& hello) {
   Status judged = check_level(hello, handshake_.judge_hello(hello));
-  if (hello.node_id == 0) joiner_level_ = hello.feature_level;
+  if (hello.node_id == 0) joiner_hellos_[hello.instance] = hello;
   if (judged && hello.node_id != 0) peers_[hello.node_id] = hello.address;
   return judged;
 }
@@ -294,7 +296,9 @@ void SimProcess::handle_frame(net::ConnectionId from, NodeId sender, const net::
   if (frame.type == net::FrameType::kJoinRequest) {
     Result<net::JoinRequest> request = net::decode<net::JoinRequest>(frame.body);
     if (!request) return checker.fail("a request to join cannot be read");
-    request->feature_level = joiner_level_;
+    const auto hello = joiner_hellos_.find(request->instance);
+    if (hello == joiner_hellos_.end()) return;  // the request was meant for an earlier process
+    request->complete_from(hello->second);
     if (member_) return member_->handle_request(from, *request);
     net::JoinReply reply;
     reply.code = net::JoinCode::kNew;
@@ -383,7 +387,11 @@ void SimProcess::become_member(const MemberFiles& files) {
       .disk = host_.disk,
       .handshake = handshake_,
       .poison = [this](const Status& reason) { poison(reason); },
-      .removed = [this] { host_.identity.removed = true; },
+      .removed =
+          [this] {
+            host_.identity.removed = true;
+            if (host_.options.replica.is_standby) host_.world.counters[Count::kReplicasRemoved]++;
+          },
       .renumber =
           [this](uint64_t start) {
             host_.identity.boot_counter = std::max(host_.identity.boot_counter, start);

@@ -176,7 +176,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   bool joins_ = false;
   uint64_t join_attempt_ = 0;
   std::string asked_;
-  uint32_t joiner_level_ = kFirstFeatureLevel;  // of the hello that precedes a request to join
+  std::map<uint64_t, net::Hello> joiner_hellos_;  // by instance
 
   // --- open requests ---
   std::vector<Command> commands_;

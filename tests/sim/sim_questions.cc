@@ -266,6 +266,10 @@ void SimProcess::observe() {
     checker.fail(who + "it follows a leader whose address it does not know");
   const uint32_t level = core.committed_configuration().feature_level;
   if (level < std::exchange(seen_level_, level)) checker.fail(who + "the feature level went back");
+  const Member* self = core.configuration().find(core.self());
+  if (!host_.may_vote && self != nullptr &&
+      (self->role == MemberRole::kVoter || self->promote || !self->pinned))
+    checker.fail(who + "a replica votes, or may be promoted");
   const bool is_new_term = core.term() != seen_term_;
   seen_term_ = core.term();
   seen_applied_ = core.applied_index();

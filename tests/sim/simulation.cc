@@ -79,7 +79,20 @@ void Simulation::add_host() {
   Random& random = randoms_.at(static_cast<size_t>(Fault::kChangeVersion));
   const bool is_older = plan_.interval_of(Fault::kChangeVersion) != 0 && random.below(3) == 0;
   cluster_.plan.supported_level = is_older ? kFirstFeatureLevel : kSupportedFeatureLevel;
+  if (plan_.interval_of(Fault::kReplica) != 0) {
+    Random& placement = randoms_.at(static_cast<size_t>(Fault::kReplica));
+    cluster_.options.weight = placement.below(3);
+    cluster_.options.failure_domain = std::string(placement.below(4), 'd');
+  }
   cluster_.add_host();
+}
+
+void Simulation::add_or_pause_replica(SimHost& host, Random& random) {
+  if (host.options.replica.is_standby) return harm_process(Fault::kPause, host, random);
+  if (cluster_.hosts().size() >= kMostHosts) return;
+  cluster_.options.replica = {true, static_cast<uint32_t>(1000 * random.below(4))};
+  add_host();
+  cluster_.options.replica = {};
 }
 
 void Simulation::begin_faults() {
@@ -109,6 +122,7 @@ void Simulation::happen(Fault fault, Random& random) {
   cluster_.world.trace.note(host.number(), name(fault));
   if (fault == Fault::kRestore) return restore(host, random);
   if (fault == Fault::kLoseFile) return lose_file(host, random);
+  if (fault == Fault::kReplica) return add_or_pause_replica(host, random);
   if (fault == Fault::kRestoreMany) return restore_many(random);
   if (fault == Fault::kReplace) return host.replace_process(random.below(3) == 0);
   if (fault == Fault::kChangeVersion)
@@ -351,6 +365,10 @@ void Simulation::change_members(Fault fault, SimHost& asked, Random& random) {
   if (fault == Fault::kRemoveMember && members.size() < 2) return;
   if (loses_vote) vote_is_lost_until_ = cluster_.world.timeline.now() + kStillUnderWay;
   cluster_.world.counters[fault == Fault::kRemoveMember ? Count::kRemovals : Count::kRoleChanges]++;
+  for (const auto& [number, host] : cluster_.hosts()) {
+    // A host without an ID may still get this one.
+    if (!loses_vote && (host->identity.node_id == member.id || !host->is_member())) host->may_vote = true;
+  }
   asked.process()->change_members(change, random.below(3 * kSecond));
 }
 

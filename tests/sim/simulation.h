@@ -33,6 +33,7 @@ class Simulation {
   // --- the safety phase ---
   void begin();
   void add_host();
+  void add_or_pause_replica(SimHost& host, Random& random);
   void begin_faults();
   void repeat(Fault fault);
   void happen(Fault fault, Random& random);

@@ -60,6 +60,25 @@ TEST_GROUP(Founding) {
   }
 };
 
+TEST(Founding, a_replica_is_passed_over_and_does_not_count_for_a_service) {
+  Founding::Sighting replica = new_node(10, "a:1");
+  replica.is_standby = true;
+  founding.set_list({"a:1", "b:1", "c:1"}, 3, false);
+  CHECK(round(replica, new_node(40, "c:1")) == Step::kWait);
+  founding.set_list({"a:1", "b:1", "c:1"}, 2);
+  CHECK(round(replica, new_node(40, "c:1")) == Step::kContinue);
+}
+
+TEST(Founding, a_replica_with_the_lowest_instance_only_gives_promises) {
+  Founding replica(kAsked, "b:1", {}, true);
+  replica.set_list({"a:1", "b:1"}, 2);
+  replica.begin_round();
+  replica.heard(replica.round(), 0, new_node(30, "a:1"));
+  replica.heard(replica.round(), 1, new_node(kAsked, "b:1"));
+  CHECK(replica.next().kind == Step::kWait);
+  CHECK(replica.answer({FoundingWish::kPromise, 30, "a:1", "a:1,b:1"}).reply.code == FoundingCode::kPromised);
+}
+
 TEST(Founding, it_founds_when_all_others_have_promised_in_one_round) {
   CHECK(measure() == Step::kContinue);
   const Founding::Sighting promised = new_node(30, "a:1", FoundingCode::kPromised);

@@ -3,6 +3,7 @@
 
 #include <CppUTest/TestHarness.h>
 
+#include "raft/core/random.h"
 #include "tests/raft/core/cluster.h"
 
 namespace dqlite::raft {
@@ -61,6 +62,33 @@ MemberHealth in(const char* domain, MemberHealth each) {
 MemberHealth weighs(uint64_t weight, MemberHealth each) {
   each.weight = weight;
   return each;
+}
+
+MemberHealth with_role_standby(MemberHealth each) {
+  each.replica.is_standby = true;
+  return each;
+}
+MemberHealth replica(NodeId id) {
+  return pinned(with_role_standby(standby(id)));
+}
+MemberHealth troubled(MemberHealth each) {
+  each.has_trouble = true;
+  return each;
+}
+
+std::vector<MemberHealth> random_members(Random& random, size_t voters) {
+  std::vector<MemberHealth> members;
+  for (NodeId id = 1, last = voters + random.below(6); id <= last; id++) {
+    MemberHealth each = id <= voters ? voter(id) : standby(id);
+    each.is_leader = id == 1;
+    each.weight = random.below(4);
+    each.failure_domain = std::string(random.below(4), 'd');
+    each.member.pinned = random.below(8) == 0;
+    each.replica.is_standby = random.below(6) == 0;
+    const uint64_t health = id == 1 ? 2 : random.below(12);
+    members.push_back(health == 0 ? silent(each) : health == 1 ? fresh(each) : each);
+  }
+  return members;
 }
 
 std::string said(const std::optional<RoleChange>& change) {
@@ -135,6 +163,36 @@ TEST(RolePolicy, the_table) {
        1},
       {"a standby wanted", {leader(1), voter(2), voter(3), spare(4), spare(5)}, "4 standby", 1},
       {"a spare by hand", {leader(1), voter(2), voter(3), pinned(spare(4))}, "nothing", 1},
+      {"a lighter standby", {leader(1), voter(2), weighs(1, voter(3)), standby(4)}, "4 voter"},
+      {"then the heavier voter", {leader(1), voter(2), weighs(1, voter(3)), voter(4)}, "3 standby"},
+      {"lighter, but not steady", {leader(1), voter(2), weighs(1, voter(3)), fresh(standby(4))}, "nothing"},
+      {"lighter, but in trouble",
+       {leader(1), voter(2), weighs(1, voter(3)), troubled(standby(4))},
+       "nothing"},
+      {"lighter, but a voter is not steady",
+       {leader(1), fresh(voter(2)), weighs(1, voter(3)), standby(4)},
+       "nothing"},
+      {"lighter than a voter by hand",
+       {leader(1), voter(2), pinned(weighs(1, voter(3))), standby(4)},
+       "nothing"},
+      {"only older", {leader(1), standby(2), voter(3), voter(4)}, "nothing"},
+      {"heavier, in a free domain",
+       {in("x", leader(1)), in("x", voter(2)), in("y", voter(3)), weighs(9, in("z", standby(4)))},
+       "4 voter"},
+      {"lighter, in a used domain",
+       {in("x", leader(1)), in("y", voter(2)), weighs(9, in("z", voter(3))), in("x", standby(4))},
+       "nothing"},
+      {"a replica replaces no voter", {leader(1), voter(2), silent(voter(3)), replica(4)}, "nothing"},
+      {"a replica is no third member", {leader(1), voter(2), replica(3)}, "2 standby"},
+      {"a replica is no surplus standby",
+       {leader(1), voter(2), voter(3), standby(4), replica(5)},
+       "nothing",
+       1},
+      {"a standby becomes a replica", {leader(1), voter(2), with_role_standby(standby(3))}, "3 standby"},
+      {"a voter would become one", {leader(1), voter(2), with_role_standby(voter(3))}, "nothing"},
+      {"and can be replaced",
+       {leader(1), voter(2), with_role_standby(voter(3)), weighs(9, standby(4))},
+       "4 voter"},
   };
   for (const Row& row : table) {
     RoleTargets targets;
@@ -168,6 +226,26 @@ TEST(RolePolicy, a_voter_that_comes_and_goes_is_replaced_once) {
   }
   CHECK_EQUAL(2, changes);
   CHECK(members[2].member.role == MemberRole::kStandby);
+}
+
+TEST(RolePolicy, any_layout_converges_and_never_has_fewer_voters) {
+  for (uint64_t seed = 1; seed <= 3000; seed++) {
+    Random random(seed);
+    const RoleTargets targets{.voters = 1 + random.below(5), .standbys = random.below(6)};
+    std::vector<MemberHealth> members = random_members(random, targets.voters);
+    const std::string name = "seed " + std::to_string(seed);
+    size_t voters = targets.voters;
+    size_t changes = 0;
+    while (const std::optional<RoleChange> change = next_role_change(members, targets)) {
+      MemberHealth& changed = members[change->id - 1];
+      CHECK_TEXT(!changed.replica.is_standby || change->role == MemberRole::kStandby, name.c_str());
+      if (change->role == MemberRole::kVoter) voters++;
+      if (changed.member.role == MemberRole::kVoter) voters--;
+      changed.member.role = change->role;
+      changed.member.pinned = changed.replica.is_standby;
+      CHECK_TEXT(voters >= targets.voters && ++changes <= 2 * members.size(), name.c_str());
+    }
+  }
 }
 
 TEST(RolePolicy, a_joiner_gets_a_vote_while_there_are_fewer_voters_than_wanted) {

@@ -400,6 +400,14 @@ TEST(Frame, the_first_word_tells_nodes_from_others) {
   CHECK(classify_first_word(http) == FirstWord::kUnknown);
 }
 
+TEST(Wire, a_hello_carries_the_settings_of_a_replica_before_and_after_its_join) {
+  Hello hello;
+  hello.replica = {true, 3600000};
+  CHECK(decode_hello(body_of(encode(hello)))->replica == hello.replica);
+  hello.peer_record.emplace();
+  CHECK(decode_hello(body_of(encode(hello)))->replica == hello.replica);
+}
+
 TEST_GROUP(FoundingMessage){};
 
 TEST(FoundingMessage, both_survive_the_way_and_nothing_shorter_or_unknown_is_read) {
