@@ -10,7 +10,7 @@
 namespace dqlite::extension {
 namespace {
 
-// The columns of the table and of the answer to HEALTH. A later version may only append to them.
+// The visible columns of the table and of the answer to HEALTH. A later version may only append to them.
 enum HealthColumn : uint8_t {
   kMemberId,
   kMemberAddress,
@@ -23,6 +23,7 @@ enum HealthColumn : uint8_t {
   kSilentMs,
   kProblem,
   kDatabases,
+  kIsReplica,
   kHealthColumnCount,
 };
 
@@ -73,10 +74,15 @@ SqlRow row_from_status(const raft::NodeStatus& status, const raft::MemberStatus&
   row[kVersion] = text_or_null(member.version);
   row[kIsSelf] = flag(member.is_self);
   row[kProblem] = text_or_null(member.problem);
+  const bool is_replica = raft::is_replica(member.member, member.replica);
+  row[kIsReplica] = flag(is_replica);
   if (is_silent(member) || member.is_refused) {
     row[kMemberState] = member.is_refused ? "refused" : "silent";
     row[kIsReady] = flag(false);
     row[kSilentMs] = member.silent_ms;
+    if (is_replica && member.replica.remove_after_ms != 0)
+      add_problem(row, "a replica that is removed automatically after " +
+                           std::to_string(member.replica.remove_after_ms / 1000) + " s of silence");
   }
   return row;
 }

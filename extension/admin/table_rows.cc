@@ -226,6 +226,7 @@ Result<SqlRows> verify_copies(LocalNode& node, const CommandCall& call) {
 }  // namespace
 
 SqlRow cluster_row(const raft::MemberStatus& status) {
+  const bool is_replica = raft::is_replica(status.member, status.replica);
   return {static_cast<int64_t>(status.member.id),
           status.member.address,
           std::string(role_of(status)),
@@ -238,7 +239,9 @@ SqlRow cluster_row(const raft::MemberStatus& status) {
           text_or_null(status.problem),
           text_or_null(status.key),
           text_or_null(status.url),
-          text_or_null(status.version)};
+          text_or_null(status.version),
+          static_cast<int64_t>(is_replica),
+          number_if(is_replica && status.replica.remove_after_ms != 0, status.replica.remove_after_ms)};
 }
 
 const char* role_of(const raft::MemberStatus& status) {

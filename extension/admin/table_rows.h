@@ -17,7 +17,7 @@ extern const AdminCommand kVerifyCommand;
 
 constexpr const char* kClusterColumns[] = {
     "id",     "address", "role", "is_leader", "is_self", "match_index", "last_contact_ms", "failure_domain",
-    "weight", "problem", "key",  "url",       "version"};
+    "weight", "problem", "key",  "url",       "version", "is_replica",  "remove_after_ms"};
 // Returns a value for each of kClusterColumns.
 SqlRow cluster_row(const raft::MemberStatus& status);
 // Returns "voter", "standby" or "spare"; for this node after its removal "removed".

@@ -26,6 +26,10 @@ bool has_member_in_state(const Table& health, const std::string& state) {
   return false;
 }
 
+bool is_replica(const Table& health, size_t row) {
+  return health.at(row, "is_replica").text == "1";
+}
+
 // A spare is never ready. Nothing is known of a member whose `is_ready` is NULL, except that it runs.
 bool is_healthy(const Table& health) {
   for (size_t row = 0; row < health.rows.size(); row++) {
@@ -53,11 +57,12 @@ void print_warnings(const Table& health) {
     const std::string state = health.at(row, "state").text;
     const std::string problem = one_line(health.at(row, "problem").text);
     if (state == "silent" || state == "unreachable") {
+      const char* removal = is_replica(health, row)
+                                ? ", or run: dqlite-ctl remove "
+                                : ", or add a new machine first and then run: dqlite-ctl remove ";
       std::cout << "warning: " << address << " is not responding"
                 << (problem.empty() ? "" : " (" + problem + ")") << "; start it"
-                << (has_leader ? ", or add a new machine first and then run: dqlite-ctl remove " + address
-                               : "")
-                << "\n";
+                << (has_leader ? removal + address : "") << "\n";
     } else if (!problem.empty()) {
       const bool needs_address = !address.empty() && !problem.starts_with(address);
       std::cout << "warning: " << (needs_address ? address + ": " : "") << problem << "\n";
@@ -76,25 +81,35 @@ std::string member_argument(const std::string& member) {
   return is_id ? "CAST(? AS INTEGER)" : "?";
 }
 
+bool is_row_of(const Table& health, size_t row, const std::string& member) {
+  const std::string address = health.at(row, "address").text;
+  return health.at(row, "id").text == member || address == member || address.starts_with(member + ":");
+}
+
 // Returns "member 3 (10.0.0.2:9001, voter, leader)" if the node knows `member`, an id or an address.
 std::string describe_member(const Result<Table>& health, const std::string& member) {
   for (size_t row = 0; health && row < health->rows.size(); row++) {
     const auto value = [&](const char* column) { return health->at(row, column).text; };
-    if (value("id") != member && value("address") != member && !value("address").starts_with(member + ":"))
-      continue;
+    if (!is_row_of(*health, row, member)) continue;
     return "member " + value("id") + " (" + value("address") + ", " + value("role") + ", " + value("state") +
            ")";
   }
   return "member " + member;
 }
 
-// Returns what it costs to have only this many members, or an empty text. The leader demotes the second of two voters
-// after the removal, so the roles do not show it yet.
-std::string risk_with_members(size_t count) {
+// Returns what it costs to remove `member`, so that `count` members are left, or an empty text. The leader demotes the
+// second of two voters after the removal, so the roles do not show it yet.
+std::string risk_of_removal(const Result<Table>& health, const std::string& member, size_t count) {
+  for (size_t row = 0; health && row < health->rows.size(); row++) {
+    if (!is_replica(*health, row)) continue;
+    if (is_row_of(*health, row, member)) return "";
+    if (count > 1) count--;
+  }
   if (count > 2) return "";
   return std::string(kOneDisk) +
-         (count == 2 ? ": of two members only the leader votes, unless voters=2 or a role was set"
-                     : ": one member is left");
+         (count == 2
+              ? ": of two members that may vote, only the leader votes, unless voters=2 or a role was set"
+              : ": one voter is left");
 }
 
 bool has_one_voter(const Result<Table>& health) {
@@ -165,21 +180,20 @@ Status transfer_leadership(const Invocation& invocation) {
 
 Status remove_member(const Invocation& invocation) {
   const std::string& member = invocation.arguments[0];
-  Status ready = invocation.target.open_database(Target::Database::kAny);
-  if (ready && !invocation.line.flags.contains("yes")) {
-    const Result<Table> health = invocation.target.health();
-    const std::string risk = health ? risk_with_members(health->rows.size() - 1) : "";
+  DQLITE_TRY(invocation.target.open_database(Target::Database::kAny));
+  const Result<Table> health = invocation.target.health();
+  if (!invocation.line.flags.contains("yes")) {
+    const std::string risk = health ? risk_of_removal(health, member, health->rows.size() - 1) : "";
     if (!risk.empty()) std::cerr << "warning: after this removal, " << risk << "; add a new machine first\n";
-    ready = invocation.confirm("Remove " + describe_member(health, member) +
-                               "? It can rejoin only with an empty directory.");
+    DQLITE_TRY(invocation.confirm("Remove " + describe_member(health, member) +
+                                  "? It can rejoin only with an empty directory."));
   }
-  if (!ready) return ready;
   const Result<Table> result = change_cluster(
       invocation.target, "SELECT dqlite_remove(" + member_argument(member) + ") AS members", {member});
   DQLITE_TRY(result);
   const std::string left = result->at(0, "members").text;
   invocation.report(*result, "removed member " + member + "; members left: " + left);
-  if (const std::string risk = risk_with_members(std::stoul(left)); !risk.empty())
+  if (const std::string risk = risk_of_removal(health, member, std::stoul(left)); !risk.empty())
     std::cerr << "warning: " << risk << "; add machines until three vote\n";
   return Status::ok();
 }

@@ -144,7 +144,7 @@ Result<Table> Target::query_health(const std::string& sql) {
 
 Result<Table> Target::health() {
   return query_health(
-      "SELECT id, address, role, state, lag, version, is_self, is_ready, silent_ms, problem "
+      "SELECT id, address, role, state, lag, version, is_self, is_ready, silent_ms, problem, is_replica "
       "FROM dqlite_health(?) ORDER BY id");
 }
 

@@ -64,6 +64,11 @@ std::vector<std::string> troubles_of(LocalNode& node, const raft::NodeStatus& st
     if (!member.problem.empty()) {
       if (member.is_self && health.summary.find(member.problem) != std::string::npos) continue;
       troubles.push_back(member.member.address + ": " + member.problem);
+    } else if (is_silent(member) && raft::is_replica(member.member, member.replica)) {
+      troubles.push_back(member.member.address + ", a replica, is not responding; " +
+                         (member.replica.remove_after_ms != 0 ? "it will be removed automatically"
+                                                              : "start it, or run SELECT dqlite_remove(" +
+                                                                    std::to_string(member.member.id) + ")"));
     } else if (is_silent(member)) {
       troubles.push_back(
           member.member.address +

@@ -91,7 +91,7 @@ Status ClusterBootstrap::join(const std::string& typed, Deadline deadline) {
     if (node_.node_state() != NodeState::kNew) break;
     DQLITE_TRY(raft::net::check_reachable_from(target.text(), listen_, checked));
   }
-  DQLITE_TRY(begin_join(targets->size()));
+  DQLITE_TRY(begin_join(*targets));
   Status joined = node_.join(address, deadline);
   if (joined) joined = await_leader(deadline);
   const MutexLock lock(mutex_);
@@ -121,7 +121,7 @@ Status ClusterBootstrap::found_without_missing(Deadline deadline) {
   return founded ? gate_.open() : founded;
 }
 
-Status ClusterBootstrap::begin_join(size_t addresses) {
+Status ClusterBootstrap::begin_join(const raft::net::Addresses& addresses) {
   const MutexLock lock(mutex_);
   if (node_.node_state() == NodeState::kNew && databases_.has_data()) {
     return {Code::kRefused, "cannot join a cluster: the databases in " + databases_.paths().directory +

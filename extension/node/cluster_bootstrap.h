@@ -47,7 +47,7 @@ class ClusterBootstrap {
   Status check_unclaimed(bool has_data, Deadline& deadline);
   Status found_by_force(Deadline deadline);
   Status found_now(Deadline deadline);
-  Status begin_join(size_t addresses);
+  Status begin_join(const raft::net::Addresses& addresses);
   Status await_leader(Deadline deadline);
 
   raft::Node& node_;

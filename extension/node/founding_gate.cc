@@ -18,6 +18,13 @@ size_t count_voters(const raft::NodeStatus& status) {
   }));
 }
 
+size_t count_replicas_in(const raft::net::Addresses& list, const raft::NodeStatus& status) {
+  return static_cast<size_t>(std::ranges::count_if(status.members, [&](const raft::MemberStatus& member) {
+    return raft::is_replica(member.member, member.replica) &&
+           std::ranges::count(list, member.member.address, &raft::net::Address::text) != 0;
+  }));
+}
+
 }  // namespace
 
 FoundingGate::FoundingGate(vfs::DatabaseSet& databases, RememberedParameters& remembered, size_t voters,
@@ -28,6 +35,7 @@ FoundingGate::FoundingGate(vfs::DatabaseSet& databases, RememberedParameters& re
   if (machines_ == 0 || !join) return;
   const Result<std::vector<raft::net::Address>> list = raft::net::parse_address_list(*join);
   if (!list || list->size() < 2) return;
+  list_ = *list;
   machines_ = list->size();
   remembered.set(kAwaitedMachines, std::to_string(list->size()));
 }
@@ -39,8 +47,12 @@ void FoundingGate::begin(const raft::Node& node) {
 }
 
 // A node with one address founds a cluster only if that is the name of a service with `voters` machines.
-Status FoundingGate::expect_join(size_t addresses) {
-  return expect(addresses > 1 ? addresses : voters_);
+Status FoundingGate::expect_join(const raft::net::Addresses& addresses) {
+  {
+    const MutexLock lock(mutex_);
+    list_ = addresses;
+  }
+  return expect(addresses.size() > 1 ? addresses.size() : voters_);
 }
 
 Status FoundingGate::expect(size_t machines) {
@@ -78,7 +90,8 @@ void FoundingGate::members_changed() {
 
 // The second of two members gets no vote if more voters are wanted (raft/core/role_policy.h).
 size_t FoundingGate::required_voters() const {
-  const size_t wanted = std::min(machines_.load(), voters_);
+  const size_t machines = machines_;
+  const size_t wanted = std::min(machines - std::min(machines, listed_replicas_.load()), voters_);
   return wanted == 2 && voters_ > 2 ? 1 : wanted;
 }
 
@@ -87,6 +100,7 @@ void FoundingGate::reconsider() {
   if (machines_ != 0 && node_ != nullptr) {
     const raft::NodeStatus status = node_->status();
     const raft::NodeId id = status.identity.node_id;
+    listed_replicas_ = count_replicas_in(list_, status);
     const size_t enough = machines_ == 1 ? 2 : required_voters();
     if (id != 0 && (id != kFounderId || count_voters(status) >= enough)) {
       (void)store(0);  // after a failure the next start finds the same

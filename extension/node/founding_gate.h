@@ -18,6 +18,7 @@
 
 #include "codec/base/mutex.h"
 #include "extension/node/remembered_parameters.h"
+#include "raft/net/address.h"
 #include "raft/node.h"
 #include "vfs/replica/database_set.h"
 
@@ -31,9 +32,9 @@ class FoundingGate {
 
   // `node` must outlive all later calls.
   void begin(const raft::Node& node);
-  // Called on a new node before it founds a cluster by itself, and before it joins `addresses` addresses.
+  // Called on a new node before it founds a cluster by itself, and before it joins `addresses`.
   Status expect_founding() { return expect(1); }
-  Status expect_join(size_t addresses);
+  Status expect_join(const raft::net::Addresses& addresses);
   // Opens the gate permanently, because a user asked for that.
   Status open() { return expect(0); }
 
@@ -57,8 +58,10 @@ class FoundingGate {
   const size_t voters_;
   Mutex mutex_;  // serializes changes of the atomics, too; taken before LogApplier::applying
   const raft::Node* node_ DQLITE_GUARDED_BY(mutex_) = nullptr;
-  std::atomic<size_t> machines_{0};       // 0: the gate is open permanently
-  std::atomic<raft::Term> held_term_{0};  // a term of this leader that the databases do not know yet
+  raft::net::Addresses list_ DQLITE_GUARDED_BY(mutex_);
+  std::atomic<size_t> listed_replicas_{0};  // the machines of `list_` that have joined, and will never vote
+  std::atomic<size_t> machines_{0};         // 0: the gate is open permanently
+  std::atomic<raft::Term> held_term_{0};    // a term of this leader that the databases do not know yet
 };
 
 }  // namespace dqlite::extension

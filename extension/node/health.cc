@@ -41,8 +41,10 @@ bool takes_part(const raft::NodeStatus& status) {
 std::string normal_obstacle(const HealthFacts& facts) {
   const raft::NodeStatus& status = facts.status;
   // A node that is to join counts as new until it has looked up its targets and stored them.
-  if (status.node_state == NodeState::kNew)
-    return facts.is_meant_to_join ? "this node has not yet joined the cluster specified in its URI" : "";
+  if (status.node_state == NodeState::kNew) {
+    if (facts.is_meant_to_join) return "this node has not yet joined the cluster specified in its URI";
+    return status.replica.is_standby ? condition_of(status) : "";
+  }
   if (!takes_part(status)) return condition_of(status);
   if (status.node_state == NodeState::kLeaderless)
     return facts.is_caught_up && status.leaderless_ms < kLongestElectionMs ? "" : condition_of(status);
@@ -95,7 +97,7 @@ std::string missing_leader(const raft::NodeStatus& status) {
   for (const raft::MemberStatus& member : status.members) {
     if (member.is_refused) {
       add_messages(messages, {member.problem});
-    } else if (is_silent(member)) {
+    } else if (is_silent(member) && !raft::is_replica(member.member, member.replica)) {
       messages.push_back(member.member.address + " is not responding");
     }
   }
@@ -110,8 +112,34 @@ std::string single_disk(const HealthFacts& facts) {
   const bool commits = takes_part(status) && status.node_state != NodeState::kLeaderless &&
                        facts.is_caught_up && facts.missing_voters.empty();
   if (!commits || voters != 1 || status.members.size() == 1 || status.identity.voters == 1) return "";
+  const bool has_replicas = std::ranges::any_of(
+      status.members, [](const raft::MemberStatus& each) { return each.replica.is_standby; });
   return "commits are on one disk when they are acknowledged: only " + status.leader_address +
-         " votes, so the newest commits can be lost with that machine; add machines until three vote, or set voters=1 to accept this";
+         " votes, so the newest commits can be lost with that machine; add machines " +
+         (has_replicas ? "without role=standby " : "") + "until three vote, or set voters=1 to accept this";
+}
+
+// Returns why a node with role=standby is no replica, unless an operator has given it another role.
+std::string replica_warning(const raft::NodeStatus& status) {
+  if (!status.replica.is_standby) return "";
+  if (status.node_state == NodeState::kRemoved) {
+    const uint32_t after_ms = status.replica.remove_after_ms;
+    return "this replica was removed from its cluster" +
+           (after_ms == 0
+                ? ""
+                : ", which happens after " + whole_seconds(after_ms) + " of silence (remove_after=)") +
+           "; to join again, stop its processes, empty its directory, and start it with its full URI, including join= and role=standby";
+  }
+  const raft::MemberStatus* self = own_member(status);
+  if (self == nullptr || !raft::is_becoming_replica(self->member, status.replica)) return "";
+  const std::string call = "SELECT dqlite_role(" + std::to_string(self->member.id);
+  if (self->member.role != raft::MemberRole::kVoter) {
+    return "role=standby is not in effect yet: a leader that runs an older version ignores it; if this persists, run " +
+           call + ", 'standby')";
+  }
+  return "role=standby is not in effect yet: this member keeps its vote until another member can replace it; add a "
+         "machine without role=standby and upgrade older members or, to keep the vote, run " +
+         call + ", 'voter')";
 }
 
 }  // namespace
@@ -159,7 +187,7 @@ Health assess_health(const HealthFacts& facts) {
   add_messages(health.warnings, {status.warning, cause, status.departure});
   for (const Messages& messages : {faults, facts.database_faults, write_faults, facts.warnings})
     add_messages(health.warnings, messages);
-  add_messages(health.warnings, {facts.expired_certificate, single_disk(facts)});
+  add_messages(health.warnings, {facts.expired_certificate, single_disk(facts), replica_warning(status)});
   return health;
 }
 

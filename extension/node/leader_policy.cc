@@ -32,7 +32,9 @@ std::optional<LeaderChoice> LeaderPolicy::next(const raft::NodeStatus& status,
   const raft::MemberStatus* best = best_candidate(status, counts, now);
   std::optional<LeaderChoice> choice;
   if (best != nullptr && !(is_new_leader && status.leads_by_transfer)) {
-    if (best->weight < self->weight) {
+    if (raft::is_becoming_replica(self->member, self->replica)) {
+      choice = {best->member, "because this node has role=standby"};
+    } else if (best->weight < self->weight) {
       choice = {best->member, "which has a lower weight"};
     } else if (best->weight == self->weight && !is_new_leader && window_ends &&
                gains_from_leading(best->member.id, counts, now)) {

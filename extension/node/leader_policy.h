@@ -4,7 +4,7 @@
 // never say so. The rules, in their order:
 //   1. leadership was transferred to this node within `leader_cooldown`: it stays, because an operator may want it
 //      here, and the former leader may be about to stop [G51]
-//   2. a candidate has a lower weight than this node: the one with the lowest weight leads
+//   2. a candidate has a lower weight than this node, or this node is to become a replica: the one with the lowest weight leads
 //   3. this node has led for `leader_cooldown`, and the candidate of its weight with the most transactions in the last
 //      `locality_window` has waited for this node during a tenth of that time: it leads, if it has three times as many
 //      transactions as the members that would then be farther from the leader

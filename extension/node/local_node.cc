@@ -18,6 +18,7 @@
 #include "extension/node/changed_files.h"
 #include "extension/node/nested_nodes.h"
 #include "extension/node/node_condition.h"
+#include "extension/node/replica_parameters.h"
 #include "raft/recovery/member_files.h"
 #include "vfs/os/descriptor_cache.h"
 #include "vfs/sqlite/open_mark.h"
@@ -141,6 +142,8 @@ Status LocalNode::start_locked(std::unique_ptr<raft::IdentityFile> file,
   addresses_ = std::move(addresses);
   if (!addresses_.http_port.empty()) DQLITE_TRY(hooks_.listen_for_http(addresses_.http_port));
   DQLITE_TRY(remember_parameters(*file, parameters));
+  replica_ = choose_replica_settings(parameters, remembered);
+  note_parameter_error(replica_mismatch(parameters, replica_));
   client_limits_.clients = parameters.clients.value_or(client_limits_.clients);
   client_limits_.idle_ms = parameters.idle_ms.value_or(client_limits_.idle_ms);
   is_meant_to_join_ = parameters.join.has_value();
@@ -285,6 +288,7 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   options.roles.grace_ms = identity.grace_ms;
   options.failure_domain = identity.failure_domain;
   options.weight = identity.weight;
+  options.replica = replica_;
   options.security = security_.settings();
   options.first_state = founding_restore_.get();
   options.client_arrived = hooks_.client_arrived;
@@ -317,6 +321,10 @@ Status LocalNode::check_parameters(const vfs::OpenParameters& parameters, vfs::O
   DQLITE_TRY(check_addresses(parameters));
   note_parameter_error(archive_mismatch(parameters.archive, archive_ ? archiver()->location() : ""));
   note_parameter_error(parameters.parameter_error);
+  // The node would become a member that may vote.
+  if (parameters.is_standby && !replica_.is_standby && consensus_->node_state() <= raft::NodeState::kJoining)
+    return {Code::kRefused, replica_mismatch(parameters, replica_)};
+  note_parameter_error(replica_mismatch(parameters, replica_));
   const std::string listen = listen_address(parameters, listen_);
   if (listen == listen_ && security_.fits(parameters)) return Status::ok();
   const bool is_guest = origin == vfs::Origin::kGuest;

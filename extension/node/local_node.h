@@ -190,6 +190,7 @@ class LocalNode {
   bool is_meant_to_join_ = false;
   std::string listen_;
   NodeAddresses addresses_;
+  raft::ReplicaSettings replica_;
   NodeSecurity security_;
   ClientLimits client_limits_;
   int timeout_ms_ = 0;

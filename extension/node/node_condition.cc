@@ -44,6 +44,8 @@ std::string condition_of(const raft::NodeStatus& status) {
     return "this node is a spare and stores no data";
   switch (status.node_state) {
     case NodeState::kNew:
+      if (status.replica.is_standby)
+        return "this node has role=standby and never creates a cluster; open it with listen= and join=";
       return "this node does not belong to a cluster yet; its first write creates one";
     case NodeState::kJoining:
       return "this node is joining a cluster" + why;

@@ -20,8 +20,11 @@ struct OpenCall {
   std::vector<uint32_t> timeout_ms{};
   std::vector<std::string> tls{};
   uint32_t is_read_only = 0;
+  uint32_t is_standby = 0;
+  std::vector<int32_t> remove_after_ms{};
   static void fields(auto& m, auto& each) {
-    each(m.name, m.create, m.parameter_error, m.listen, m.join, m.timeout_ms, m.tls, m.is_read_only);
+    each(m.name, m.create, m.parameter_error, m.listen, m.join, m.timeout_ms, m.tls, m.is_read_only,
+         m.is_standby, m.remove_after_ms);
   }
 };
 
@@ -58,6 +61,8 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));
   if (parameters.tls) call.tls.push_back(*parameters.tls);
   call.is_read_only = request.is_read_only ? 1 : 0;
+  call.is_standby = parameters.is_standby ? 1 : 0;
+  if (parameters.remove_after_ms) call.remove_after_ms.push_back(*parameters.remove_after_ms);
   const Bytes bytes = write_fields(kOpenCall, call);
   DQLITE_TRY_VALUE(const Bytes answer, guest.call(bytes, deadline, is_cancelled));
   return codec::sharing::decode_fields<HostSettings>(answer);
@@ -76,6 +81,8 @@ Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   if (!call.timeout_ms.empty()) request.parameters.timeout_ms = static_cast<int>(call.timeout_ms.front());
   if (!call.tls.empty()) request.parameters.tls = call.tls.front();
   request.is_read_only = call.is_read_only != 0;
+  request.parameters.is_standby = call.is_standby != 0;
+  if (!call.remove_after_ms.empty()) request.parameters.remove_after_ms = call.remove_after_ms.front();
   request.may_call_sqlite = Gateway::may_call_sqlite();
   Status status = node.check_parameters(request.parameters, vfs::Origin::kGuest);
   if (status) status = node.open_database(request, call.create != 0);

@@ -135,7 +135,8 @@ constexpr RowTable kTables[] = {
     {"dqlite_cluster",
      "CREATE TABLE dqlite_cluster(id INTEGER, address TEXT, role TEXT, is_leader INTEGER, is_self INTEGER, "
      "match_index INTEGER, last_contact_ms INTEGER, "
-     "failure_domain TEXT, weight INTEGER, problem TEXT, key TEXT, url TEXT, version TEXT)",
+     "failure_domain TEXT, weight INTEGER, problem TEXT, key TEXT, url TEXT, version TEXT, "
+     "is_replica INTEGER, remove_after_ms INTEGER)",
      rows_of_cluster},
     {"dqlite_databases", "CREATE TABLE dqlite_databases(name TEXT, size INTEGER, state TEXT, problem TEXT)",
      rows_of_databases},
@@ -185,7 +186,8 @@ struct Cursor : RowCursor {
 // argument names the node that collects the rows.
 constexpr const char* kHealthDeclaration =
     "CREATE TABLE dqlite_health(id INTEGER, address TEXT, role TEXT, state TEXT, lag INTEGER, version TEXT, "
-    "is_self INTEGER, is_ready INTEGER, silent_ms INTEGER, problem TEXT, databases TEXT, node HIDDEN)";
+    "is_self INTEGER, is_ready INTEGER, silent_ms INTEGER, problem TEXT, databases TEXT, "
+    "node HIDDEN, is_replica INTEGER)";
 constexpr int kNodeColumn = 11;
 
 constexpr std::chrono::milliseconds kNodeTimeout{2000};
@@ -244,8 +246,12 @@ struct HealthCursor : RowCursor {
     InterruptProbe probe(table.handle);
     const auto* node = count == 0 ? nullptr : reinterpret_cast<const char*>(sqlite3_value_text(values[0]));
     Result<SqlRows> found = find_health(table.handle, node, probe);
-    if (found) return start_with(std::move(*found));
-    return table.fail(probe.is_interrupted() ? SQLITE_INTERRUPT : SQLITE_ERROR, found.status().message());
+    if (!found)
+      return table.fail(probe.is_interrupted() ? SQLITE_INTERRUPT : SQLITE_ERROR, found.status().message());
+    for (SqlRow& row : *found) {
+      if (std::ssize(row) > kNodeColumn) row.emplace(row.begin() + kNodeColumn);
+    }
+    return start_with(std::move(*found));
   }
 };
 
