@@ -1,0 +1,162 @@
+"""role=standby and remove_after=, and the manual's commands for two machines and for replicas."""
+
+import re
+import shutil
+import subprocess
+
+from controlling import CTL
+from encrypted import NAMES
+from manual import blocks
+from processes import IS_LONG, wait_until
+from replicas import ReplicasTest
+
+
+class ReplicaTest(ReplicasTest):
+    def founder(self):
+        self.open("n1").sql("CREATE TABLE t(x)")
+        return self.nodes["n1"]
+
+    def add_expiring(self, name):
+        """Returns the process, and its role. On an overloaded machine a replica can be removed before its open returns."""
+        self.prepare(name)
+        replica, uri = self.idle(), self.uri(name) + f"&join={self.addresses['n1']}&role=standby&remove_after=3s"
+        replica.tell(f"enter({uri!r})")
+        code, message = replica.outcome()
+        self.assertTrue(code == 0 or "removed" in message, message)
+        return replica, "removed" if code else replica.status("role")
+
+    def run_from_manual(self, name, command):
+        self.prepare(name)
+        command = re.sub(r"10\.0\.0\.(\d):9001", lambda found: self.addresses[f"n{found[1]}"], command)
+        command = command.replace("/var/lib/app", name).replace("/etc/app/cluster.key", f"{name}.key")
+        process = subprocess.Popen(["sh", "-c", f"exec {CTL.parent}/{command}"], cwd=self.directory, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.addCleanup(lambda: (process.kill(), process.wait()))
+        return process
+
+    def test_twenty_replicas_join_and_vanish_under_load_while_no_write_fails(self):
+        # The short form has one voter, because an overloaded machine can cause elections, in which writes may fail.
+        voters = list(self.form()) if IS_LONG else [self.founder()]
+        for name, node in zip(NAMES, voters):
+            node.do(f"begin_writing({self.uri(name)!r})")
+        running = []
+        for number in range(20 if IS_LONG else 4):
+            replica, role = self.add_expiring(f"r{number}")
+            self.assertNotEqual("voter", role)
+            running.append(replica)
+            if number % 2:
+                running.pop(0).kill()
+        running.pop().stop()
+        for replica in running:
+            replica.kill()
+        self.expect(voters[0], "SELECT role FROM dqlite_cluster", ["voter"] * len(voters))
+        outcomes = [node.do("end_writing()") for node in voters]
+        self.assertEqual([[]] * len(voters), [errors for _, errors in outcomes])
+        self.expect(voters[0], "SELECT x FROM t ORDER BY x", sorted(row for acknowledged, _ in outcomes for row in acknowledged))
+
+    def test_the_parameters_outlast_a_takeover_and_a_restart_and_an_operator_overrules_them(self):
+        leader = self.founder()
+        host = self.add("n2", "role=standby&remove_after=1h")
+        guest = self.enter(self.uri("n2", "remove_after=2h"))
+        self.expect_warning(guest, "already running with another value")
+        host.kill()
+        self.host_among(guest)
+        self.expect(guest, "INSERT OR REPLACE INTO t(rowid, x) VALUES(1, 1)", [])
+        self.expect_member(guest, "n2", "remove_after_ms", 3600000)
+        guest.end()
+        replica = self.open("n2", "remove_after=off")
+        self.expect_member(leader, "n2", "is_replica AND remove_after_ms IS NULL", 1)
+        leader.sql(f"SELECT dqlite_role('{self.addresses['n2']}', 'voter')")
+        replica.end()
+        replica = self.add("n2", "role=standby&remove_after=1s")
+        self.expect(replica, "DELETE FROM t", [])
+        self.expect_member(replica, "n2", "role || is_replica || ifnull(remove_after_ms, '')", "voter0")
+        self.assertNotIn("role=", replica.status("warning") or "")
+
+    def test_a_removed_replica_says_how_to_join_again_and_can_return_with_an_automatic_role(self):
+        leader = self.founder()
+        self.add_expiring("n2")[0].kill()
+        self.expect_member(leader, "n2", "role")
+        returned = self.open("n2")
+        self.expect_warning(returned, "empty its directory, and start it with its full URI")
+        returned.end()
+        shutil.rmtree(self.directory / "n2")
+        self.add("n2", "role=standby").end()
+        self.expect_member(leader, "n2", "is_replica", 1)
+        self.assertNotIn("one disk", self.ctl("remove", self.addresses["n2"], "--yes", *self.here("n1")))
+        shutil.rmtree(self.directory / "n2")
+        self.add("n2")
+        self.add("n3")
+        self.expect_voters(leader, 3)
+
+    def test_a_new_replica_replaces_a_dead_one_at_its_address(self):
+        self.open("n1", "tls=n1.key&grace=1s").sql("CREATE TABLE t(x)")
+        self.add("n2", "role=standby").kill()
+        shutil.rmtree(self.directory / "n2")
+        self.expect(self.add("n2", "role=standby"), "SELECT is_replica FROM dqlite_cluster", [0, 1])
+
+    def test_a_replica_creates_no_cluster_by_a_write_by_force_or_from_a_file(self):
+        replica = self.open("n1", "role=standby")
+        for sql in ("CREATE TABLE t(x)", "SELECT dqlite_found()"):
+            self.assertIn("role=standby", replica.fails(f"sql({sql!r})")[1])
+        self.assertEqual(["new0"], replica.sql("SELECT state || is_ready FROM dqlite_health"))
+        replica.end()
+        self.stock("n1/app.db", "CREATE TABLE t(x); INSERT INTO t VALUES(1)")
+        self.assertIn("role=standby", self.refusal(self.uri("n1", "")))
+        shutil.rmtree(self.node_directory)
+        self.assertEqual([1], self.open("n1").rows())
+
+    def test_replicas_in_the_common_list_neither_found_nor_delay_the_first_write(self):
+        nodes = {name: self.idle() for name in NAMES}
+        for name, node in nodes.items():
+            uri = self.uri(name) + f"&join={','.join(self.addresses.values())}" + ("" if name == "n2" else "&role=standby")
+            node.tell(f"enter({uri!r})")
+        for node in nodes.values():
+            node.answer()
+        self.expect(nodes["n1"], "CREATE TABLE IF NOT EXISTS t(x)", [])
+        self.expect(nodes["n2"], "SELECT is_self || is_replica FROM dqlite_cluster", ["10", "01", "01"])
+
+    def test_parameters_without_effect_are_reported(self):
+        node = self.open("n1", "remove_after=1h")
+        self.expect_warning(node, "only a member with role=standby")
+        self.assertIn("already running without it", self.refusal(self.uri("n1", "role=standby")))
+        node.sql("CREATE TABLE t(x)")
+        self.enter(self.uri("n1", "role=standby")).end()
+        self.expect_warning(node, "already running without it")
+
+    def test_the_only_voter_keeps_its_vote_and_its_leadership_until_it_can_be_replaced(self):
+        self.founder().end()
+        first = self.open("n1", "role=standby&grace=1s")
+        first.insert(1)
+        self.expect_warning(first, "keeps its vote")
+        for name in ("n2", "n3", "n4"):
+            self.add(name, "grace=1s")
+        self.expect_member(first, "n1", "is_replica", 1)
+        self.expect_voters(first, 3)
+
+    def test_the_replica_of_the_manual_and_the_advice_about_it(self):
+        node, *_ = self.form()
+        replica = self.run_from_manual("n4", blocks("deploy.md", "Read replicas")[0])
+        self.expect_member(node, "n4", "remove_after_ms", 3600000)
+        replica.kill()
+        advice = wait_until(lambda: re.search(".*removed automatically.*dqlite-ctl remove", self.ctl("status", *self.here("n1"), code=None)), "advice")
+        self.assertNotIn("add a new machine", advice[0])
+        self.assertIn("one disk", self.ctl("remove", self.addresses["n3"], *self.here("n1"), code=2))
+
+    def test_two_machines_fail_over_by_hand_and_with_a_third_automatically(self):
+        recover, third = blocks("deploy.md", "Two machines")
+        self.founder().insert(1)
+        standby = self.add("n2")
+        self.expect_warning(standby, "one disk")
+        self.expect(standby, "SELECT x FROM t", [1])
+        self.nodes["n1"].kill()
+        standby.end()
+        self.assertEqual(0, self.run_from_manual("n2", recover).wait())
+        self.open("n2").insert(2)
+        shutil.rmtree(self.directory / "n1")
+        self.prepare("n1")
+        survivor = self.open("n1", f"tls=n1.key&join={self.addresses['n2']}")
+        self.run_from_manual("n3", third)
+        self.expect_voters(survivor, 3)
+        self.nodes["n2"].kill()
+        self.expect(survivor, "INSERT OR REPLACE INTO t(rowid, x) VALUES(3, 3)", [])
+        self.assertEqual([1, 2, 3], survivor.rows())
