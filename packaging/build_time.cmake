@@ -23,7 +23,7 @@ set(DQLITE_COLD_SOURCES
   "/vfs/os/(descriptor_cache|launcher|posix_files|sqlite_api)"
   "/vfs/database/(backup|file_watcher|moved_file|pending_databases|state_reader)"
   "/vfs/file/(backup_file|changed_file|checkpoint_rec|database_file_(adopt|open|path|unusable)|directory_tree|file_state|move_aside)"
-  "/vfs/replica/(catalog|dropped_copies|incoming_stream|node_permissions|repairer|resync|snapshot|state_export|stray_files|verif)"
+  "/vfs/replica/(catalog|dropped_copies|incoming_stream|node_|repairer|resync|snapshot|state_export|stray_files|verif)"
   "/vfs/sharing/(guest_node|lease_server|lease_table|shared_memory)"
   "/vfs/sqlite/(adopter|default_vfs|error_codes|joining_schema|open_mark|plain_files|stock_recovery)")
 set(DQLITE_COLD_OPTIONS $<$<CONFIG:Release,RelWithDebInfo>:-Og>

@@ -98,7 +98,61 @@ Result<std::string> statements_of(const Invocation& invocation) {
   return std::string(vfs::trimmed(text));
 }
 
+void warn_if_stale(const Result<std::string>& why_stale) {
+  if (why_stale && !why_stale->empty())
+    std::cerr << "warning: the backup may lack recent transactions: " << one_line(*why_stale) << "\n";
+}
+
+Status back_up_all(const Invocation& invocation) {
+  Target& target = invocation.target;
+  if (!target.location().is_local())
+    return {Code::kInvalid,
+            "'backup --all' does not work with --node; run it on a machine of the cluster, with --database"};
+  const std::string path = vfs::with_home(invocation.arguments[0]);
+  if (Status opened = target.open_any_database(); !opened) {
+    const bool is_empty = opened.code() == Code::kNotFound && target.has_no_database();
+    return is_empty ? Status(Code::kNotFound, "backup not written: the node has no database") : opened;
+  }
+  const Result<std::string> why_stale = target.why_not_ready();
+  DQLITE_TRY(check_not_stopped());
+  const Result<Table> json = with_progress(
+      "writing " + one_line(path), [&target] { target.interrupt(); },
+      [&] { return target.query("SELECT dqlite_backup_all(?) AS json", {path}); });
+  DQLITE_TRY(json);
+  DQLITE_TRY_VALUE(
+      const Table result,
+      target.query("SELECT ?1 AS directory, json_extract(?2, '$.position') AS position, "
+                   "json_extract(?2, '$.databases') AS databases, json_extract(?2, '$.bytes') AS bytes",
+                   {path, json->at(0, "json").text}));
+  warn_if_stale(why_stale);
+  const std::string count = result.at(0, "databases").text;
+  invocation.report(result, "wrote " + path + " (" + count + (count == "1" ? " database, " : " databases, ") +
+                                size_text(std::stoull(result.at(0, "bytes").text)) + "), the state at " +
+                                result.at(0, "position").text);
+  return Status::ok();
+}
+
 }  // namespace
+
+Status list_databases(const Invocation& invocation) {
+  Result<Table> result = invocation.target.query_any_database("SELECT * FROM dqlite_databases");
+  if (result.status().code() == Code::kNotFound && invocation.target.has_no_database()) result = Table{};
+  DQLITE_TRY(result);
+  Table shown{{"NAME", "SIZE", "STATE"}};
+  std::string warnings;
+  bool are_all_ok = true;
+  for (size_t row = 0; row < result->rows.size(); row++) {
+    const auto value = [&](const char* column) { return result->at(row, column); };
+    Cell size = value("size");
+    if (size.type == Cell::Type::kNumber) size.text = size_text(std::stoull(size.text));
+    shown.rows.push_back({value("name"), size, value("state")});
+    are_all_ok = are_all_ok && value("state").text == "ok";
+    if (value("problem").type != Cell::Type::kNull)
+      warnings += "warning: " + one_line(value("name").text + ": " + value("problem").text) + "\n";
+  }
+  std::cout << (invocation.wants_json() ? json_array(*result) + "\n" : aligned_text(shown) + warnings);
+  return are_all_ok ? Status::ok() : Status::unexplained(Code::kRefused);  // the rows have said why
+}
 
 Status checkpoint(const Invocation& invocation) {
   DQLITE_TRY(invocation.target.open_database(Target::Database::kAny));
@@ -111,6 +165,7 @@ Status checkpoint(const Invocation& invocation) {
 }
 
 Status back_up(const Invocation& invocation) {
+  if (invocation.line.flags.contains("all")) return back_up_all(invocation);
   Target& target = invocation.target;
   const std::string path = vfs::with_home(invocation.arguments[0]);
   DQLITE_TRY(open_existing_database(target));
@@ -122,8 +177,7 @@ Status back_up(const Invocation& invocation) {
         [&path] { return size_text(size_of_file(path + ".part")); });
     DQLITE_TRY(target.connection().query("SELECT dqlite_backup(?, ?)", {path, target.backup_source()}));
   }
-  if (why_stale && !why_stale->empty())
-    std::cerr << "warning: the backup may lack recent transactions: " << one_line(*why_stale) << "\n";
+  warn_if_stale(why_stale);
   invocation.report(file_result(path), "wrote " + path + " (" + size_text(size_of_file(path)) + ")");
   return Status::ok();
 }

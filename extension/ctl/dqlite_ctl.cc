@@ -91,6 +91,8 @@ Result<Location> location_for(const Subcommand& subcommand, const launcher::Comm
   const bool has_client = line.values.contains("client");
   if (!takes_client && (has_client || line.flags.contains("read_only")))
     return Status(Code::kInvalid, "--client and --read-only are options of 'dqlite-ctl key' only");
+  if (line.flags.contains("all") && !has_option(subcommand, "all"))
+    return Status(Code::kInvalid, "--all is not an option of '" + std::string(subcommand.name) + "'");
   if (takes_client && !has_client) return Location{};
   for (const Subcommand& other : subcommands()) {
     for (const std::string_view name : other.options) {
@@ -131,7 +133,7 @@ Status run_subcommand(const Subcommand& subcommand, const launcher::CommandLine&
 Status run(const std::vector<std::string>& arguments) {
   DQLITE_TRY_VALUE(launcher::CommandLine line,
                    launcher::read_command_line(
-                       arguments, {.flags = {"json", "yes", "read_only"},
+                       arguments, {.flags = {"json", "yes", "read_only", "all"},
                                    .options = {"database", "node", "tls", "timeout", "client", "archive",
                                                "at", "to", "since", "until", "most", "limit", "table"}}));
   if (line.wants_version) return std::cout << "dqlite-ctl " DQLITE_VERSION "\n", Status::ok();

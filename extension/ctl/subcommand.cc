@@ -70,6 +70,14 @@ constexpr Subcommand kSubcommands[] = {
          "The other machines can rejoin only with empty directories.",
      .example = "--database /var/lib/app/app.db",
      .run = recover_cluster},
+    {.name = "databases",
+     .arguments = "",
+     .summary = "list the databases with their sizes and problems",
+     .details =
+         "Shows them as this node has them, or with --node as the leader has. The exit status is 0 if every state\n"
+         "is ok, and otherwise 1. Scripts should use --json, because a name may contain spaces.",
+     .example = "--database /var/lib/app",
+     .run = list_databases},
     {.name = "checkpoint",
      .arguments = "",
      .summary = "write all committed transactions to the database files",
@@ -78,12 +86,15 @@ constexpr Subcommand kSubcommands[] = {
      .example = "--database /var/lib/app/app.db",
      .run = checkpoint},
     {.name = "backup",
-     .arguments = "FILE",
+     .arguments = "FILE | --all DIRECTORY",
      .least_arguments = 1,
      .most_arguments = 1,
-     .summary = "copy a database to a plain SQLite file",
+     .options = {"all"},
+     .summary = "copy one database, or all at one position, to plain SQLite files",
      .details =
-         "Reads and writes continue meanwhile. FILE must not exist. After a failure or Ctrl-C no file is left.",
+         "Reads and writes continue meanwhile. FILE must not exist. After a failure or Ctrl-C no file is left.\n\n"
+         "With --all it copies every database to the new DIRECTORY, as of one position of the Raft log, and prints\n"
+         "that position. It fails if any database is unavailable. --all does not work with --node.",
      .example = "/backup/app.db --database /var/lib/app/app.db",
      .run = back_up},
     {.name = "restore",

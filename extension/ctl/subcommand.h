@@ -42,7 +42,7 @@ struct Subcommand {
   size_t least_arguments = 0;
   size_t most_arguments = 0;
   Node node = Node::kAny;
-  std::array<std::string_view, 6> options{};  // those with a value that not all subcommands have
+  std::array<std::string_view, 6> options{};  // those that not all subcommands have
   std::string_view summary;
   std::string_view details;
   std::string_view example;
@@ -68,6 +68,7 @@ Status show_history(const Invocation& invocation);
 Status restore_moment(const Invocation& invocation);
 
 // data_commands.cc
+Status list_databases(const Invocation& invocation);
 Status checkpoint(const Invocation& invocation);
 Status back_up(const Invocation& invocation);
 Status restore(const Invocation& invocation);

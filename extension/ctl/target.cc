@@ -17,6 +17,7 @@ namespace {
 constexpr const char* kContactTimeout = "2s";
 constexpr int kDefaultTimeoutMs = 10000;
 constexpr int kLongAnswerMs = 3600000;
+constexpr int kMostChoices = 10;
 
 Result<Location> local_location(const std::string& typed) {
   DQLITE_TRY_VALUE(const std::string absolute, vfs::absolute_database_path(typed));
@@ -208,8 +209,24 @@ Status Target::open_database(Database which) {
 }
 
 Status Target::open_any_database() {
-  location_.database.clear();
-  return open_database(Database::kAny);
+  return query_any_database("SELECT 1").status();
+}
+
+Result<Table> Target::query_any_database(const std::string& sql) {
+  DQLITE_TRY(choose_database(Database::kAny));
+  for (int attempt = 1;; attempt++) {
+    const std::string chosen = location_.database;
+    const Status opened = open_database(Database::kAny);
+    Result<Table> result = opened ? query(sql) : opened;
+    if (result || attempt == kMostChoices || !choose_database(Database::kAny) || location_.database == chosen)
+      return result;
+  }
+}
+
+bool Target::has_no_database() {
+  const Result<Table> found =
+      query_health("SELECT 1 FROM dqlite_health(?) WHERE is_self AND is_ready AND databases = '[]'");
+  return found && !found->rows.empty();
 }
 
 // The URI has no timeout, because a node remembers the parameters of the process that starts it.

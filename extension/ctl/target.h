@@ -49,6 +49,10 @@ class Target {
   Status open_database(Database which);
   // As `open_database`, but ignores the database that the location names.
   Status open_any_database();
+  // As `open_any_database` followed by `query`. Tries another database if the chosen one is dropped meanwhile.
+  Result<Table> query_any_database(const std::string& sql);
+  // True if the node is ready, and has no database that was ever written.
+  bool has_no_database();
   // As `open_database`, but this process runs a local node that no other process runs.
   Status open_database_as_host();
 

@@ -30,6 +30,7 @@ constexpr LimitedFunction kLimitedFunctions[] = {{"dqlite_checkpoint", Caller::k
                                                  {"dqlite_role", Caller::kNode},
                                                  {"dqlite_transfer", Caller::kNode},
                                                  {"dqlite_backup", Caller::kNobody},
+                                                 {"dqlite_backup_all", Caller::kNobody},
                                                  {"dqlite_recover", Caller::kNobody},
                                                  {"dqlite_stop", Caller::kNobody},
                                                  {"dqlite_serve", Caller::kNobody},

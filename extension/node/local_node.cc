@@ -396,6 +396,7 @@ void LocalNode::check_health() {
     monitor_.take_sample(*access_, *databases_, consensus_->is_caught_up());
     databases_->permissions().refresh(vfs::NodePermissions::kFilesPerSecond);
     databases_->strays().check();
+    databases_->exports().expire(Clock::now());
     if (has_original_directory()) databases_->dropped_copies().expire(Clock::now());
     monitor_.check_files(*databases_);
     const HealthFacts facts = health_facts();

@@ -5,6 +5,7 @@
 #include <bit>
 
 #include "codec/sharing.h"
+#include "extension/admin/export_commands.h"
 #include "extension/admin/health_rows.h"
 #include "extension/admin/leader_commands.h"
 #include "extension/admin/node_commands.h"
@@ -23,33 +24,21 @@ constexpr AdminCommand kPingCommand = {"ping",
                                        [](LocalNode&, const CommandCall&) { return Result(SqlRows{}); }};
 
 const AdminCommand* find_command(const std::string& name) {
-  for (const AdminCommand* command : {&kPingCommand,
-                                      &kJoinCommand,
-                                      &kFoundCommand,
-                                      &kLeaderCommand,
-                                      &kCheckpointCommand,
-                                      &kDropCommand,
-                                      &kRecoverCommand,
-                                      &kTransferCommand,
-                                      &kRemoveCommand,
-                                      &kRoleCommand,
-                                      &kClusterCommand,
-                                      &kStatusCommand,
-                                      &kVerifyCommand,
-                                      &kRouteCommand,
-                                      &kFirstWriteCommand,
-                                      &kCatchUpCommand,
-                                      &kSecurityCommand,
-                                      &kPositionCommand,
-                                      &kWaitCommand,
-                                      &kOutcomeCommand,
-                                      &kHealthCommand,
-                                      &kDatabasesCommand,
-                                      &kArchiveLocationCommand,
-                                      &kArchiveNowCommand,
-                                      &kArchiveBaseCommand,
-                                      &kArchiveChooseCommand,
-                                      &kArchiveFlushCommand}) {
+  for (const AdminCommand* command : {&kPingCommand,          &kJoinCommand,
+                                      &kFoundCommand,         &kLeaderCommand,
+                                      &kCheckpointCommand,    &kDropCommand,
+                                      &kRecoverCommand,       &kTransferCommand,
+                                      &kRemoveCommand,        &kRoleCommand,
+                                      &kClusterCommand,       &kStatusCommand,
+                                      &kVerifyCommand,        &kRouteCommand,
+                                      &kFirstWriteCommand,    &kCatchUpCommand,
+                                      &kSecurityCommand,      &kPositionCommand,
+                                      &kWaitCommand,          &kOutcomeCommand,
+                                      &kHealthCommand,        &kDatabasesCommand,
+                                      &kBeginExportCommand,   &kReadExportCommand,
+                                      &kEndExportCommand,     &kArchiveLocationCommand,
+                                      &kArchiveNowCommand,    &kArchiveBaseCommand,
+                                      &kArchiveChooseCommand, &kArchiveFlushCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

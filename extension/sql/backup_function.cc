@@ -9,8 +9,12 @@
 #include <vector>
 
 #include "codec/base/worker.h"
+#include "codec/page.h"
+#include "codec/sharing.h"
+#include "extension/admin/export_commands.h"
 #include "extension/client/remote_node.h"
 #include "extension/gateway/database_dump.h"
+#include "extension/sql/backup_directory.h"
 #include "extension/sql/key_functions.h"
 #include "vfs/access/database_identity.h"
 #include "vfs/access/state_access.h"
@@ -91,14 +95,72 @@ Result<uint64_t> write_guest_backup(vfs::StateAccess& state, const std::string& 
 
 const char kNodeDirectory[] = "dqlite-node";
 
+Status maybe_read_barrier(const ConnectionNode& node, vfs::NodeAccess& access) {
+  if (!node.connection->options().linearizable) return Status::ok();
+  const std::chrono::milliseconds timeout(node.connection->options().timeout_ms);
+  return access.read_barrier(Clock::now() + timeout).in("read=linearizable");
+}
+
 // Waits as a read on this connection would: after a start until the node shows what it had acknowledged
 // before, and with read=linearizable until it has applied all that is committed.
 Status wait_to_read(const ConnectionNode& node, const vfs::DatabaseAccess& database) {
   (void)database.state->wait_timed_out();
   DQLITE_TRY(database.state->has_state());
-  if (!node.connection->options().linearizable) return Status::ok();
-  const std::chrono::milliseconds timeout(node.connection->options().timeout_ms);
-  return database.node->read_barrier(Clock::now() + timeout).in("read=linearizable");
+  return maybe_read_barrier(node, *database.node);
+}
+
+// Writes the pages of `listing.databases[number]` to `file`.
+Status write_exported(const ConnectionNode& node, const vfs::ExportListing& listing, size_t number,
+                      vfs::BackupFile& file, const Cancel& is_cancelled) {
+  const vfs::CheckpointRecord& state = listing.databases[number];
+  std::string pages;
+  uint32_t first_page = 1;
+  const auto read = [&](uint32_t page, std::span<uint8_t> out) -> Status {
+    if ((page - first_page + 1) * out.size() > pages.size()) {
+      const SqlRow arguments = {static_cast<int64_t>(listing.id), static_cast<int64_t>(number),
+                                int64_t{page}};
+      DQLITE_TRY_VALUE(const SqlRows rows,
+                       node.run(kReadExportCommand, {.arguments = arguments, .is_cancelled = is_cancelled}));
+      pages = rows.empty() ? "" : text_at(rows.front(), 0);
+      first_page = page;
+    }
+    if (pages.size() < out.size()) return {Code::kCorrupt, "malformed backup response: a page is incomplete"};
+    std::memcpy(out.data(), pages.data() + (page - first_page) * out.size(), out.size());
+    return Status::ok();
+  };
+  if (!codec::is_page_size(state.page_size))
+    return {Code::kCorrupt, "malformed backup response: invalid page size"};
+  DQLITE_TRY(file.begin(node.connection->node().directory() + "/" + state.name));
+  return vfs::copy_to_backup(file, state, read, "of " + state.name, is_cancelled);
+}
+
+// The order of the names matters: the backup of `a` needs the name `a.part`, which may be that of a later database.
+Result<SqlRows> write_all_databases(const ConnectionNode& node, const std::string& path,
+                                    const Cancel& is_cancelled) {
+  BackupDirectory directory(path);
+  DQLITE_TRY(directory.begin());
+  DQLITE_TRY_VALUE(const SqlRows rows, node.run(kBeginExportCommand, {.is_cancelled = is_cancelled}));
+  const std::string encoded = rows.empty() ? "" : text_at(rows.front(), 1);
+  DQLITE_TRY_VALUE(const vfs::ExportListing listing,
+                   codec::sharing::decode_fields<vfs::ExportListing>(Bytes(encoded.begin(), encoded.end())));
+  Status written;
+  uint64_t size_bytes = 0;
+  for (size_t i = 0; written && i < listing.databases.size(); i++) {
+    const vfs::CheckpointRecord& state = listing.databases[i];
+    written = directory.add(state.name, [&](vfs::BackupFile& file) {
+      return write_exported(node, listing, i, file, is_cancelled);
+    });
+    size_bytes += uint64_t{state.page_count} * state.page_size;
+  }
+  // If this fails, the export expires.
+  (void)node.run(kEndExportCommand, {.arguments = SqlRow{static_cast<int64_t>(listing.id)}});
+  DQLITE_TRY(written);
+  if (listing.databases.empty())
+    return Status(Code::kNotFound, "backup not written: this node has no database that was ever written to");
+  DQLITE_TRY(directory.finish());
+  return one_value(R"({"position":")" + text_at(rows.front(), 0) + R"(","databases":)" +
+                   std::to_string(listing.databases.size()) + R"(,"bytes":)" + std::to_string(size_bytes) +
+                   "}");
 }
 
 constexpr std::chrono::seconds kConnectTimeout{10};
@@ -245,6 +307,23 @@ Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::st
   DQLITE_TRY_VALUE(const vfs::SharedDatabase database,
                    vfs::find_database(local->databases(), connection->name(), access.write->id()));
   return vfs::write_backup(vfs::posix_files(), *database, target, is_cancelled);
+}
+
+Result<SqlRows> back_up_all(const ConnectionNode& node, const CommandCall& call) {
+  std::string path = text_at(call.arguments, 0);
+  while (path.ends_with('/')) path.pop_back();
+  if (!is_file_path(path)) {
+    return Status(Code::kInvalid,
+                  "invalid argument to dqlite_backup_all(): expected the path of a new directory, as in "
+                  "dqlite_backup_all('/backup/monday')");
+  }
+  DQLITE_TRY_VALUE(const std::string target, check_backup_target(path));
+  DQLITE_TRY(maybe_read_barrier(node, node.connection->node()));
+  for (int attempt = 1;; attempt++) {
+    Result<SqlRows> result = write_all_databases(node, target, call.is_cancelled);
+    if (result.status().code() != Code::kBusy || attempt == kBackupAttempts || call.is_cancelled())
+      return result;
+  }
 }
 
 bool is_remote_database(const std::string& text) {

@@ -1,4 +1,4 @@
-// The work of the SQL function dqlite_backup(): finds the database, waits as a read on its connection would,
+// The work of the SQL functions dqlite_backup() and dqlite_backup_all(). Each waits as a read on its connection would,
 // checks the target path, and has the backup written (vfs/database/backup.h). Called on application threads,
 // inside a call of SQLite.
 #pragma once
@@ -26,6 +26,9 @@ Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::st
 // Its node may run in any process and belong to any cluster.
 Result<uint64_t> back_up_remote(sqlite3* handle, const std::string& path, const std::string& location,
                                 const Cancel& is_cancelled);
+
+// Writes all databases of the node, at one position, to the new directory that the call names. Returns a JSON object.
+Result<SqlRows> back_up_all(const ConnectionNode& node, const CommandCall& call);
 
 // Returns true for 'host:port/name' and 'host/name'.
 bool is_remote_database(const std::string& text);

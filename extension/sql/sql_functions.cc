@@ -281,7 +281,7 @@ Status return_interrupt(sqlite3_context* context) {
   return Status::ok();
 }
 
-// Runs one of the four functions for positions and transactions. A blob is passed as a number, since NULL is no mistake there.
+// Runs a function that an interrupt cancels. A blob is passed as a number, because NULL is a valid position.
 template <Result<SqlRows> (*function)(const ConnectionNode&, const CommandCall&)>
 Status interruptible(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
   InterruptProbe probe(sqlite3_context_db_handle(context));
@@ -479,6 +479,7 @@ constexpr Function kFunctions[] = {
     {"dqlite_drop", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kDropCommand>>},
     {"dqlite_backup", 1, SQLITE_DIRECTONLY, guarded<backup>},
     {"dqlite_backup", 2, SQLITE_DIRECTONLY, guarded<backup>},
+    {"dqlite_backup_all", 1, SQLITE_DIRECTONLY, kWithNode<interruptible<back_up_all>>},
     {"dqlite_restore", 2, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
     {"dqlite_restore", 3, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},
     {"dqlite_restore", 4, SQLITE_DIRECTONLY, guarded<on_archive<restore_from_archive>>},

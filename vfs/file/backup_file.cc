@@ -11,14 +11,14 @@ std::string directory_of(const std::string& path) {
   return slash == 0 ? "/" : path.substr(0, slash);
 }
 
-Status not_written(const std::string& path, const Status& reason) {
+}  // namespace
+
+Status backup_failure(const std::string& path, const Status& reason) {
   if (reason.code() == Code::kFull) {
     return {Code::kFull, "not enough space for the backup " + path + ": " + reason.message()};
   }
   return {Code::kRefused, "cannot write the backup " + path + ": " + reason.message()};
 }
-
-}  // namespace
 
 BackupFile::BackupFile(Files& files, std::string path)
     : files_(files), path_(std::move(path)), part_(path_ + ".part") {}
@@ -31,7 +31,7 @@ BackupFile::~BackupFile() {
 Status BackupFile::begin(const std::string& original) {
   DQLITE_TRY(check_names());
   Result<std::shared_ptr<DataFile>> created = files_.create_copy(part_, original);
-  if (!created) return not_written(path_, created.status());
+  if (!created) return backup_failure(path_, created.status());
   file_ = std::move(*created);
   written_to_ = part_;
   if (file_->lock(0, 1, LockKind::kWrite)) file_->mark_unfinished(true);
@@ -41,14 +41,14 @@ Status BackupFile::begin(const std::string& original) {
 Status BackupFile::write(uint64_t offset, ByteView bytes) {
   unsynced_ += bytes.size();
   Status status = file_->write(offset, bytes);
-  return status ? status : not_written(path_, status);
+  return status ? status : backup_failure(path_, status);
 }
 
 Status BackupFile::maybe_sync() {
   if (unsynced_ < kBytesBetweenSyncs) return Status::ok();
   unsynced_ = 0;
   Status status = file_->sync();
-  return status ? status : not_written(path_, status);
+  return status ? status : backup_failure(path_, status);
 }
 
 Status BackupFile::finish(uint64_t size) {
@@ -59,16 +59,16 @@ Status BackupFile::finish(uint64_t size) {
   file_.reset();
   if (status) status = files_.rename_new(part_, path_);
   if (status) written_to_ = path_;
-  if (status) status = sync_directory();
-  if (!status) return not_written(path_, status);
+  if (status) status = sync_backup_name(files_, path_);
+  if (!status) return backup_failure(path_, status);
   written_to_.clear();
   return Status::ok();
 }
 
 // Some file systems cannot sync a directory, and some directories may be written to but not opened. That is
 // no failure: the file itself is complete and synced.
-Status BackupFile::sync_directory() {
-  Status status = files_.sync_directory(directory_of(path_));
+Status sync_backup_name(Files& files, const std::string& path) {
+  Status status = files.sync_directory(directory_of(path));
   const bool cannot = status.code() == Code::kUnsupported || status.code() == Code::kRefused;
   return cannot ? Status::ok() : status;
 }
@@ -77,7 +77,7 @@ Status BackupFile::sync_directory() {
 Status BackupFile::check_names() {
   for (const char* suffix : {"", "-journal", "-wal"}) {
     Result<bool> is_there = files_.exists(path_ + suffix);
-    if (!is_there) return not_written(path_, is_there.status());
+    if (!is_there) return backup_failure(path_, is_there.status());
     if (*is_there) {
       return {Code::kRefused,
               path_ + suffix +
@@ -86,7 +86,7 @@ Status BackupFile::check_names() {
     }
   }
   Result<bool> is_there = files_.exists(part_);
-  if (!is_there) return not_written(path_, is_there.status());
+  if (!is_there) return backup_failure(path_, is_there.status());
   return *is_there ? remove_stale_part() : Status::ok();
 }
 
@@ -99,14 +99,14 @@ Status BackupFile::remove_stale_part() {
   if (!found || !found->is_unfinished)
     return refusal(", and may be a file of yours; choose another name, or remove the file first");
   const Result<std::shared_ptr<DataFile>> stale = files_.open(part_, false);
-  if (!stale) return not_written(path_, stale.status());
+  if (!stale) return backup_failure(path_, stale.status());
   // Before the lock was free, the file may have been finished, or replaced by another backup.
   const Status locked = (*stale)->lock(0, 1, LockKind::kWrite);
   const Result<FileInfo> opened = locked ? (*stale)->info() : locked;
   if (!opened || !opened->is_unfinished || opened->is_deleted)
     return refusal(": another backup or restore is writing it; wait for that, or choose another name");
   const Status removed = files_.remove(part_);
-  return removed ? removed : not_written(path_, removed);
+  return removed ? removed : backup_failure(path_, removed);
 }
 
 }  // namespace dqlite::vfs

@@ -17,6 +17,11 @@
 
 namespace dqlite::vfs {
 
+// Returns the error for a backup that cannot be written to `path`: kFull or kRefused.
+Status backup_failure(const std::string& path, const Status& reason);
+// Syncs the directory that contains `path`, where that is possible.
+Status sync_backup_name(Files& files, const std::string& path);
+
 class BackupFile {
  public:
   BackupFile(Files& files, std::string path);
@@ -35,7 +40,6 @@ class BackupFile {
   Status finish(uint64_t size);
 
  private:
-  Status sync_directory();
   Status check_names();
   Status remove_stale_part();
 

@@ -27,6 +27,7 @@
 #include "vfs/replica/dropped_copies.h"
 #include "vfs/replica/leadership.h"
 #include "vfs/replica/log_applier.h"
+#include "vfs/replica/node_exports.h"
 #include "vfs/replica/node_permissions.h"
 #include "vfs/replica/repairer.h"
 #include "vfs/replica/stray_files.h"
@@ -88,6 +89,7 @@ class DatabaseSet {
   [[nodiscard]] LogApplier& applier() { return applier_; }
   [[nodiscard]] Checkpointer& checkpointer() { return *checkpointer_; }
   [[nodiscard]] AppThreads& app_threads() { return app_threads_; }
+  [[nodiscard]] NodeExports& exports() { return exports_; }
   [[nodiscard]] Verifier& verifier() { return verifier_; }
   [[nodiscard]] Repairer& repairer() { return repairer_; }
   [[nodiscard]] NodePermissions& permissions() { return permissions_; }
@@ -238,6 +240,7 @@ class DatabaseSet {
   std::unique_ptr<Committer> committer_;
   std::unique_ptr<Checkpointer> checkpointer_;
   LogApplier applier_{*this};
+  NodeExports exports_{*this};
   Mutex opening_;  // held while a database enters or leaves the catalog
   // Last members: their threads use the others, and the verifier's uses the repairer.
   Repairer repairer_{*this};

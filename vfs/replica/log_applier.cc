@@ -33,6 +33,13 @@ void LogApplier::enter_term(uint64_t term) {
 Status LogApplier::apply(uint64_t index, uint64_t term, ByteView payload,
                          std::optional<uint64_t> own_proposal) {
   MutexLock applying(applying_);
+  DQLITE_TRY(apply_command(index, term, payload, own_proposal));
+  newest_command_.store(index, std::memory_order_relaxed);
+  return Status::ok();
+}
+
+Status LogApplier::apply_command(uint64_t index, uint64_t term, ByteView payload,
+                                 std::optional<uint64_t> own_proposal) {
   enter_term(term);
   outcomes_.applying(index, term);
   if (own_proposal) {

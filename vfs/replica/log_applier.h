@@ -29,12 +29,18 @@ class LogApplier {
   // Called when a snapshot is installed. The log continues after `last`, which is before the first fragment of
   // any open set.
   void installed(LogPoint last);
+  // Called before a snapshot changes the first database.
+  void installing(LogPoint last) { newest_snapshot_ = last.index; }
 
   // --- any thread ---
   // Mutex that is held while an entry or a snapshot is applied.
   [[nodiscard]] Mutex& applying() { return applying_; }
   [[nodiscard]] Outcomes& outcomes() { return outcomes_; }
   [[nodiscard]] LogPoint applied_point();
+  // Returns the index of the last successful `apply`. Unlike the applied point, it changes under `applying`.
+  [[nodiscard]] uint64_t newest_command() const { return newest_command_; }
+  // Returns the index of the last `installing`. Until that entry is applied, the node may have a mix of two states.
+  [[nodiscard]] uint64_t newest_snapshot() const { return newest_snapshot_; }
   // The applied point, but never within a transaction whose fragments are still arriving: whoever has the
   // effects up to here needs the log from here on [A3].
   [[nodiscard]] LogPoint transaction_boundary();
@@ -46,6 +52,7 @@ class LogApplier {
   [[nodiscard]] uint64_t staged_bytes() const { return stage_.size_bytes(); }
 
  private:
+  Status apply_command(uint64_t index, uint64_t term, ByteView payload, std::optional<uint64_t> own_proposal);
   Status apply_create(uint64_t index, uint64_t term, const codec::CreateDatabase& command);
   Status rebuild_if_lost(const CheckpointRecord& first);
   void skip_unlisted(uint64_t id, uint64_t index);
@@ -65,6 +72,8 @@ class LogApplier {
   Outcomes outcomes_;
   std::map<uint64_t, std::string> void_creates_;  // CREATE entries whose name was taken
   std::atomic<uint64_t> others_transactions_{0};
+  std::atomic<uint64_t> newest_command_{0};
+  std::atomic<uint64_t> newest_snapshot_{0};
   Mutex applying_;  // taken before the other mutexes of this directory
   Mutex mutex_;
   LogPoint applied_ DQLITE_GUARDED_BY(mutex_);

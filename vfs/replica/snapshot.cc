@@ -96,6 +96,7 @@ Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> 
   DQLITE_TRY_VALUE(const SnapshotHeader header, stream->header());
   // First, so that a comparison which is under way does not add what the stream removes.
   databases.repairer().check_catalog(std::max(header.last.index, header.last_drop.index));
+  databases.applier().installing(header.last);
   DQLITE_TRY(handle_omitted(databases, header, moved));
   const auto copy = [&](size_t i) {
     Result<bool> installed = databases.install(header.databases[i], stream->pages_of(i));

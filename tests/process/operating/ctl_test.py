@@ -11,7 +11,7 @@ import subprocess
 from controlling import CTL, ControllingTest, Terminal
 from processes import free_port, wait_until
 
-SUBCOMMANDS = ("status", "wait", "transfer", "remove", "role", "found", "recover", "checkpoint", "backup", "restore", "history", "archive",
+SUBCOMMANDS = ("status", "wait", "transfer", "remove", "role", "found", "recover", "databases", "checkpoint", "backup", "restore", "history", "archive",
                "drop", "verify", "key", "sql")
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
 
@@ -58,6 +58,9 @@ class UsageTest(ControllingTest):
                 (("recover", "--database", "n1/"), "name one of its databases"),
                 (("checkpoint", "now", *here), "wrong number of arguments"),
                 (("backup", *here), "usage: dqlite-ctl backup FILE"),
+                (("backup", "--all", *here), "--all DIRECTORY"),
+                (("backup", "--all", "b", *there), "does not work with --node"),
+                (("drop", "--all", "app.db", *here), "--all is not an option of 'drop'"),
                 (("restore", "b.db", *there), "does not work with --node"),
                 (("restore", *here), "wrong number of arguments"),
                 (("restore", "b.db", "--to", "c.db", *here), "give either FILE, or --at MOMENT and --to FILE"),

@@ -210,7 +210,7 @@ class GatewayTest(OneNode):
         for sql in ("ATTACH '/tmp/x.db' AS x", "VACUUM INTO '/tmp/x.db'", "PRAGMA hard_heap_limit=1",
                     "SELECT * FROM dqlite_query(NULL, 'SELECT 1')", "SELECT * FROM dqlite_archive"):
             self.assert_fails(23, client.query, sql)
-        for sql in ("SELECT dqlite_stop()", "SELECT dqlite_backup('/tmp/x.db')", "SELECT dqlite_archive_now()"):
+        for sql in ("SELECT dqlite_stop()", "SELECT dqlite_backup('/tmp/x.db')", "SELECT dqlite_backup_all('x')", "SELECT dqlite_archive_now()"):
             self.assertIn("not authorized", self.assert_fails(1, client.query, sql))
         client.execute("VACUUM")
         self.assertEqual([["ok"]], client.query("PRAGMA integrity_check"))

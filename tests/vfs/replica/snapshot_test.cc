@@ -474,3 +474,40 @@ TEST(Snapshot, a_reader_of_the_replaced_copy_gets_an_error_and_then_the_new_rows
   reader.attempt("ROLLBACK");
   STRCMP_EQUAL("210", reader.value("SELECT count(*) FROM t").c_str());
 }
+
+TEST(Snapshot, A5_no_export_begins_while_a_database_is_ahead_of_the_applied_entries) {
+  TestNode sender(sender_directory.path());
+  Sql behind(sender);
+  Sql ahead(sender, "other.db");
+  make_table(sender, behind, 1);
+  make_table(sender, ahead, 1);
+  fill(behind, 1);
+  fill(ahead, 1);
+  CHECK(sender.database("other.db")
+            .checkpoint(UINT64_MAX, Clock::now() + std::chrono::minutes(1))
+            .status()
+            .is_ok());
+  TestNode receiver(receiver_directory.path());
+  CHECK(arrive(receiver, snapshot_of(sender)).is_ok());
+  CHECK(receiver.databases().exports().begin(Clock::now(), {}).status().code() == Code::kTimeout);
+  checkpoint(sender);
+  CHECK(arrive(receiver, snapshot_of(sender)).is_ok());
+  CHECK(receiver.databases().exports().begin(Clock::now(), {}).status().is_ok());
+}
+
+TEST(Snapshot, an_export_refuses_pages_that_it_lacks_and_expires) {
+  TestNode node(sender_directory.path());
+  Sql sql(node);
+  make_table(node, sql, 1);
+  NodeExports& exports = node.databases().exports();
+  const Deadline before = Clock::now();
+  const Result<ExportListing> listing = exports.begin(before, {});
+  CHECK(listing.status().is_ok());
+  exports.expire(before);
+  CHECK(exports.read(listing->id, 0, 2).status().is_ok());
+  CHECK(exports.read(listing->id, 0, 0).status().code() == Code::kInvalid);
+  CHECK(exports.read(listing->id, 0, 3).status().code() == Code::kInvalid);
+  CHECK(exports.read(listing->id, 1, 1).status().code() == Code::kInvalid);
+  exports.expire(Clock::now() + NodeExports::kIdleTime);
+  CHECK(exports.read(listing->id, 0, 1).status().code() == Code::kBusy);
+}
