@@ -6,6 +6,7 @@
 
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
+#include "vfs/options/database_path.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -31,7 +32,7 @@ Result<SqlConnection> open_backup(const std::string& typed) {
       std::filesystem::canonical(typed, failure);  // the WAL is beside the target of a link
   const uint64_t size = failure ? 0 : std::filesystem::file_size(path, failure);
   if (failure) return Status(Code::kNotFound, failure.message());
-  if (std::filesystem::exists(std::filesystem::path(path).parent_path() / "dqlite-node", failure))
+  if (vfs::has_node(vfs::locate_database(path).directory))
     return Status(Code::kRefused,
                   "it is in the directory of a node; restore a file that dqlite-ctl backup wrote");
   if (size < kSmallestDatabase)

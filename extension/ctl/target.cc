@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "extension/ctl/terminal.h"
+#include "vfs/options/database_path.h"
 #include "vfs/options/path_values.h"
 
 namespace dqlite::ctl {
@@ -22,7 +23,8 @@ constexpr int kMostChoices = 10;
 Result<Location> local_location(const std::string& typed) {
   DQLITE_TRY_VALUE(const std::string absolute, vfs::absolute_database_path(typed));
   const std::filesystem::path path = vfs::without_links(absolute);
-  return Location{.directory = path.parent_path(), .database = path.filename()};
+  const vfs::Path found = vfs::locate_database(path);
+  return Location{.directory = found.directory, .database = path.has_filename() ? found.name : ""};
 }
 
 Result<Location> remote_location(const std::string& typed, const std::string& tls) {
@@ -84,6 +86,11 @@ Result<Location> read_archive_location(const launcher::CommandLine& line, const 
   const std::string archive = value_in(line.values.contains("archive") ? line.values : variables, "archive");
   Result<Location> location = database.empty() ? Location{} : local_location(database);
   if (!location) return location;
+  // Without a node, only the archive can tell whether the folders are part of the name. `./` lets it decide.
+  const std::filesystem::path typed = std::filesystem::path(vfs::with_home(database)).lexically_normal();
+  if (typed.is_relative() && typed.has_parent_path() && !location->database.empty() &&
+      !vfs::has_node(location->directory))
+    location->database = "./" + typed.string();
   if (line.values.contains("archive")) location->directory.clear();
   if (!vfs::means_off(vfs::lower_case(archive))) location->archive = archive;
   if (location->is_local() || !location->archive.empty()) return location;

@@ -18,7 +18,7 @@ struct Location {
   std::filesystem::path directory{};  // of a node on this machine; empty for a remote node
   std::string address{};              // of a remote node
   std::string key{};                  // path of the key for a remote node; empty for plain text
-  std::string database{};             // the file name; empty if none was given
+  std::string database{};             // its name on the node; empty if none was given
   std::string archive{};              // to be read if there is no `directory`, or if its node does not run
 
   [[nodiscard]] bool is_local() const { return !directory.empty(); }

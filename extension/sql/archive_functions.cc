@@ -123,19 +123,33 @@ Result<OpenedArchive> open_archive(sqlite3* handle, const std::optional<std::str
   return opened;
 }
 
+// Returns the name for a relative path. That is its file name only if the archive has no folders, because otherwise
+// a mistyped tenant could select another database.
+std::string name_for_path(const std::string& path, const std::vector<std::string>& names) {
+  const std::string file_name = std::filesystem::path(path).filename();
+  const auto has_folder = [](const std::string& name) { return name.find('/') != std::string::npos; };
+  return std::ranges::none_of(names, has_folder) && std::ranges::count(names, file_name) != 0 ? file_name
+                                                                                              : path;
+}
+
 // Returns `given`, or else the name of the connection's main database if that is replicated, or else that of the only
-// database at the end of `plan`. The last case reads the pieces of the plan.
+// database at the end of `plan`. The last case reads the pieces of the plan, and so does a path that begins with `./`.
 Result<std::string> database_to_restore(sqlite3* handle, const std::optional<std::string>& given,
                                         archive::ObjectStore& objects, const archive::RestorePlan& plan,
                                         const Cancel& is_cancelled) {
-  if (given) return *given;
-  if (const vfs::Connection* main = vfs::connection_of(handle, "main")) return main->name();
+  if (given && !given->starts_with("./")) return *given;
+  if (const vfs::Connection* main = vfs::connection_of(handle, "main"); main != nullptr && !given)
+    return main->name();
   // The names in the base are not enough, because later entries create and drop databases. The empty name
   // selects no database, so no file is written.
   const Result<std::unique_ptr<archive::Replay>> replay =
       archive::Replay::begin(objects, plan, {.database = "", .is_cancelled = is_cancelled});
-  DQLITE_TRY(replay ? (*replay)->advance_to(plan.line.end()) : replay.status());
+  DQLITE_TRY(replay);
+  std::vector<std::string> seen = (*replay)->names();
+  DQLITE_TRY((*replay)->advance_to(plan.line.end()));
   const std::vector<std::string> names = (*replay)->names();
+  seen.insert(seen.end(), names.begin(), names.end());
+  if (given) return name_for_path(given->substr(2), seen);
   if (names.size() == 1) return names.front();
   return Status(Code::kRefused,
                 "no database was named, and the archive has " + std::to_string(names.size()) +

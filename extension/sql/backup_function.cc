@@ -20,6 +20,7 @@
 #include "vfs/access/state_access.h"
 #include "vfs/database/backup.h"
 #include "vfs/file/backup_file.h"
+#include "vfs/options/database_path.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
@@ -262,13 +263,15 @@ Result<std::string> check_backup_target(const std::string& path) {
                                       directory + ": " + std::strerror(errno));
   }
   const std::string parent = resolved;
-  DQLITE_TRY_VALUE(bool is_node, vfs::posix_files().exists(parent + "/" + kNodeDirectory));
+  std::string target = (parent == "/" ? "" : parent) + "/" + name;
+  const std::string owner = vfs::locate_database(target).directory;
+  DQLITE_TRY_VALUE(bool is_node, vfs::posix_files().exists(owner + "/" + kNodeDirectory));
   if (is_node || (parent + "/").find(std::string("/") + kNodeDirectory + "/") != std::string::npos) {
     return Status(Code::kRefused,
-                  "cannot write the backup: " + parent +
+                  "cannot write the backup: " + owner +
                       " is the directory of a node, which owns every file in it; choose another directory");
   }
-  return (parent == "/" ? "" : parent) + "/" + name;
+  return target;
 }
 
 Result<uint64_t> back_up_remote(sqlite3* handle, const std::string& path, const std::string& location,

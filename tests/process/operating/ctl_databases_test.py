@@ -109,6 +109,13 @@ class OneNodeTest(TenantsTest):
         host.sql("CREATE VIEW v AS SELECT dqlite_backup_all('all')")
         self.assertIn("unsafe use", host.fails("sql('SELECT * FROM v')")[1])
 
+    def test_a_path_stands_for_its_file_name_in_an_archive_without_folders(self):
+        host = self.found(URI + "&archive=n3")
+        host.insert(1)
+        host.sql("SELECT dqlite_archive_now()")
+        self.ctl("restore", "--at", "latest", "--to", "old.db", "--database", "lost/app.db", "--archive", "n3")
+        self.assertEqual([1], self.read("old.db"))
+
     def test_an_unavailable_database_is_named(self):
         host = self.found()
         host.do("run('n1/a.db', 'CREATE TABLE t(x)')")
@@ -199,6 +206,70 @@ class PausedBackupTest(TenantsTest):
         self.guest.tell("0")
         self.guest.outcome()
         self.assertEqual([], self.files("n2"))
+
+
+class SubdirectoriesTest(TenantsTest):
+    NAME = "acme/main.sqlite3"
+    NAMES = [NAME, "app.db", "eu/b c/main.sqlite3", "eu/main.sqlite3", "main.sqlite3"]
+
+    def setUp(self):
+        super().setUp()
+        (self.directory / "store").mkdir()
+        self.host = self.open("n1", "tls=n1.key&subdirectories=1&archive=store")
+        self.host.sql("CREATE TABLE t(x)")
+        self.host.sql("SELECT dqlite_archive_now()")
+        for name in self.NAMES:
+            (self.directory / "n1" / name).parent.mkdir(parents=True, exist_ok=True)
+            self.host.do(f"""run('n1/{name}', "CREATE TABLE IF NOT EXISTS t(x); INSERT INTO t VALUES('{name}')")""")
+        self.local, self.remote = ("--database", f"n1/{self.NAME}"), self.there("n1", f"/{self.NAME}")
+
+    def test_the_subcommands_and_functions_take_a_name_with_folders(self):
+        for number, place in enumerate((self.local, self.remote)):
+            self.assertEqual([{"x": self.NAME}], self.ctl_json("sql", "SELECT x FROM t", *place))
+            self.assertEqual(self.NAMES, [row["name"] for row in self.ctl_json("databases", *place)])
+            self.assertEqual(self.NAMES, sorted(row["database"] for row in self.ctl_json("verify", *place)))
+            self.ctl("backup", f"{number}.db", *place)
+            self.assertEqual([self.NAME], self.read(f"{number}.db"))
+        guest = self.enter(f"file:n1/{self.NAME}?vfs=dqlite")
+        guest.sql("SELECT dqlite_exec('UPDATE t SET x = 2')")
+        self.assertEqual(['{"x":2}'], guest.sql("SELECT * FROM dqlite_query(NULL, 'SELECT x FROM t')"))
+        self.ctl("restore", "0.db", "--yes", *self.local)
+        self.ctl("backup", "--all", "all", "--database", "n1/eu")
+        self.assertEqual(self.NAMES, self.files("all"))
+        self.assertEqual([[name] for name in self.NAMES], [self.read(f"all/{name}") for name in self.NAMES])
+        self.ctl("drop", self.NAME, "--yes", *self.remote)
+        self.assertIn(f"no database {self.NAME}", self.ctl("sql", "SELECT 1", *self.local, code=1))
+        self.assertFalse((self.directory / "n1/acme").exists())
+        (self.directory / "n1/acme").mkdir()
+        (self.directory / "0.db").rename(self.directory / "n1" / self.NAME)
+        self.assertEqual([{"x": self.NAME}], self.ctl_json("sql", "SELECT x FROM t", *self.local))
+
+    def test_a_folder_of_the_node_is_no_place_for_a_backup(self):
+        (self.directory / "link").symlink_to("n1/eu")
+        for arguments in (("backup", "n1/eu/copy.db"), ("backup", "link/copy.db"), ("backup", "--all", "n1/eu/all"),
+                          ("restore", "--at", "latest", "--to", "n1/eu/copy.db"), ("restore", "--yes", "n1/eu/main.sqlite3")):
+            self.assertIn("directory of a node", self.ctl(*arguments, *self.local, code=1))
+
+    def test_a_link_in_place_of_a_folder_of_the_backup_is_not_followed(self):
+        self.host.do(f"run('n1/b.db', {LARGE!r})")
+        self.assertEqual("paused", self.host.do("back_up_with_pause()"))
+        (self.directory / "all.part/eu").symlink_to("../n3")
+        (self.directory / "n3/mine").touch()
+        self.assertIn("cannot write the backup", self.host.fails("0")[1])
+        self.assertEqual(([], ["mine"]), (self.leftovers(), os.listdir(self.directory / "n3")))
+
+    def test_a_dropped_tenant_is_restored_from_the_archive(self):
+        position = self.ctl_json("backup", "--all", "all", *self.local)["position"]
+        self.ctl("drop", self.NAME, "--yes", *self.local)
+        for number, place in enumerate((self.local, (*self.local, "--archive", "store"), ("--database", self.NAME, "--archive", "store"))):
+            self.ctl("restore", "--at", position, "--to", f"{number}.db", *place)
+            self.assertEqual((self.directory / "all" / self.NAME).read_bytes(), (self.directory / f"{number}.db").read_bytes())
+            self.assertEqual([(1, 0), (0, 1)], [(row["inserted"], row["deleted"]) for row in self.ctl_json("history", "--table", "t", *place)])
+            self.assertIn("no such database", self.ctl("restore", "--at", "latest", "--to", "late.db", *place, code=1))
+        self.assertFalse((self.directory / "n1/acme").exists())
+        self.ctl("archive", "base", *self.local)
+        wait_until(lambda: self.host.sql("SELECT count(drill_time) FROM dqlite_archive") == [1], "a drill", TIMEOUT_S)
+        self.ctl("archive", "check", *self.local)
 
 
 class ClusterTest(TenantsTest):
