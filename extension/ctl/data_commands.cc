@@ -6,7 +6,7 @@
 
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
-#include "vfs/options/database_path.h"
+#include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
 namespace {

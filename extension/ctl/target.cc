@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "extension/ctl/terminal.h"
-#include "vfs/options/database_path.h"
 #include "vfs/options/path_values.h"
+#include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
 namespace {

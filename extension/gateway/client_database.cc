@@ -10,8 +10,8 @@
 
 #include "codec/base/clock.h"
 #include "codec/command.h"
-#include "vfs/options/database_path.h"
 #include "vfs/options/path_values.h"
+#include "vfs/os/database_path.h"
 #include "vfs/sqlite/sqlite_handle.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 

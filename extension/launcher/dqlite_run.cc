@@ -19,10 +19,10 @@
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/node_process.h"
 #include "extension/launcher/reachability.h"
-#include "vfs/options/database_path.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
+#include "vfs/os/database_path.h"
 
 namespace {
 

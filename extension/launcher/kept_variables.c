@@ -132,7 +132,7 @@ static int wants_subdirectories(void) {
   return 0;
 }
 
-/* Returns 1 if `path` is named because of subdirectories=1. See vfs/options/database_path.h. */
+/* Returns 1 if `path` is named because of subdirectories=1. See vfs/os/database_path.h. */
 static int is_named_below(const char* database, const char* path) {
   struct stat node, found;
   const int is_wanted = wants_subdirectories();

@@ -4,7 +4,7 @@
 
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
-#include "vfs/options/database_path.h"
+#include "vfs/os/database_path.h"
 #include "vfs/os/files.h"
 
 namespace dqlite::extension {

@@ -20,7 +20,7 @@
 #include "vfs/access/state_access.h"
 #include "vfs/database/backup.h"
 #include "vfs/file/backup_file.h"
-#include "vfs/options/database_path.h"
+#include "vfs/os/database_path.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {

@@ -7,7 +7,7 @@
 
 #include "codec/command.h"
 #include "vfs/database/backup.h"
-#include "vfs/options/database_path.h"
+#include "vfs/os/database_path.h"
 #include "vfs/pages/spill_file.h"
 
 namespace dqlite::vfs {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <string_view>
 
-#include "vfs/options/database_path.h"
+#include "vfs/os/database_path.h"
 
 namespace dqlite::vfs {
 namespace {

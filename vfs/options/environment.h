@@ -14,8 +14,8 @@
 #include <string>
 
 #include "codec/base/status.h"
-#include "vfs/options/database_path.h"
 #include "vfs/options/settings.h"
+#include "vfs/os/database_path.h"
 
 namespace dqlite::vfs {
 

@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "codec/base/status.h"
-#include "vfs/options/database_path.h"
+#include "vfs/os/database_path.h"
 
 namespace dqlite::vfs {
 

@@ -13,7 +13,7 @@
 #include "codec/command.h"
 #include "vfs/file/file_lock.h"
 #include "vfs/file/move_aside.h"
-#include "vfs/options/database_path.h"
+#include "vfs/os/database_path.h"
 
 namespace dqlite::vfs {
 namespace {
