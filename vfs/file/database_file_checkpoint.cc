@@ -446,7 +446,9 @@ Status DatabaseFile::State::remove_journal() {
   const Status removed = files.remove(journal_path);
   if (journal != nullptr && (removed.code() == Code::kRefused || !is_at_path(*file))) {
     DQLITE_TRY(journal->truncate(0));
-    return journal->sync();
+    const Status synced = journal->sync();
+    const Result<FileInfo> info = journal->info();
+    return info && info->is_deleted ? Status::ok() : synced;
   }
   DQLITE_TRY(removed);
   return sync_name();

@@ -59,18 +59,25 @@ TEST(DirectoryTree,
   }
 }
 
-TEST(DirectoryTree, a_subdirectory_that_is_renamed_during_a_checkpoint_takes_no_hot_journal_along) {
-  const dqlite::TemporaryDirectory directory;
-  const std::string& root = directory.path();
-  std::filesystem::create_directory(root + "/dqlite-node");
-  DirectoryTree tree(posix_files(), root);
-  const auto file = open_tenant(tree, root);
-  CHECK_TRUE(file.is_ok());
-  const auto rename = [&] { std::filesystem::rename(root + "/eu", root + "/us"); };
-  CHECK_TRUE((*file)
-                 ->checkpoint(tenant_record(image, kNewIndex), changed_pages(nothing, image), soon(), rename)
-                 .is_ok());
-  CHECK_EQUAL(0, std::filesystem::file_size(root + "/us/acme/main.db-journal"));
-  CHECK_TRUE((*file)->ensure_path().is_ok());
-  CHECK_TRUE(*base::read_whole_file(tree, root + "/eu/acme/main.db") == file_of(image, kNewIndex));
+TEST(DirectoryTree,
+     a_subdirectory_that_is_deleted_or_renamed_during_a_checkpoint_comes_back_and_leaves_no_hot_journal) {
+  for (const bool is_renamed : {true, false}) {
+    const dqlite::TemporaryDirectory directory;
+    const std::string& root = directory.path();
+    std::filesystem::create_directory(root + "/dqlite-node");
+    DirectoryTree tree(posix_files(), root);
+    const auto file = open_tenant(tree, root);
+    CHECK_TRUE(file.is_ok());
+    const auto disturb = [&] {
+      std::filesystem::rename(root + "/eu", root + "/us");
+      if (!is_renamed) std::filesystem::remove_all(root + "/us");
+    };
+    CHECK_TRUE(
+        (*file)
+            ->checkpoint(tenant_record(image, kNewIndex), changed_pages(nothing, image), soon(), disturb)
+            .is_ok());
+    CHECK_TRUE(!is_renamed || std::filesystem::is_empty(root + "/us/acme/main.db-journal"));
+    CHECK_TRUE((*file)->ensure_path().is_ok());
+    CHECK_TRUE(*base::read_whole_file(tree, root + "/eu/acme/main.db") == file_of(image, kNewIndex));
+  }
 }
