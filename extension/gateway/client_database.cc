@@ -60,7 +60,7 @@ std::string mistake_in_name(const std::string& directory, const std::string& nam
   if (!codec::is_database_name(name)) return codec::kDatabaseNameRule;
   const vfs::Path path = vfs::locate_database(vfs::without_links(directory + "/" + name));
   if (path.directory == directory && codec::is_database_name(path.name)) return "";
-  return "it is a directory, or leads to another node, or through a symbolic link out of the node's directory";
+  return "expected a file of this node, not a directory, a file of another node, or a symbolic link to another place";
 }
 
 // Blocks this thread until the process exits, because it blocks all signals.

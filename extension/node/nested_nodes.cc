@@ -13,7 +13,7 @@ namespace {
 constexpr const char* kNestedMarker = "/dqlite-node/nested";
 constexpr const char* kInnerNodeNote = "/dqlite-node/inner-node";
 
-// Returns an empty text if there is none.
+// Returns the nearest directory above `directory` that has a node, or an empty text.
 std::string outer_directory_of(const std::string& directory) {
   return directory == "/" ? "" : vfs::split_at_nearest(directory, vfs::has_node).directory;
 }

@@ -16,7 +16,7 @@ class FirstState {
   // Returns the index of the entry of term 1 after which the log begins; 0 for an empty cluster. kBusy: the answer is
   // not known yet, and the node asks again. Any other error refuses the founding. Loop thread: must not wait.
   virtual Result<Index> poll() = 0;
-  // The others are called on the reader thread if that index is not 0. `prepare` comes before the node is a member of
+  // The next three functions are called on the reader thread if that index is not 0. `prepare` comes before the node is a member of
   // `cluster`, and must make sure that the next start completes the installation if it finds such a member.
   virtual Status prepare(const ClusterId& cluster) = 0;
   virtual Status install() = 0;

@@ -208,7 +208,8 @@ class Database : public std::enable_shared_from_this<Database> {
   Status drop(const std::function<Status()>& before_removal = Status::ok);
   [[nodiscard]] bool is_dropped() const { return is_dropped_; }  // any thread
   // True if the node has created the file for a COMMIT that may still be under way (Adopter::await_first_commit).
-  [[nodiscard]] std::atomic<bool>& expects_first_commit() { return expects_first_commit_; }
+  [[nodiscard]] bool expects_first_commit() const { return expects_first_commit_; }
+  void set_expects_first_commit(bool expects) { expects_first_commit_ = expects; }
   // Lets go of the file, unless the database has a record: another program may have replaced or filled it. Any thread.
   // Then calls `and_then`, during which the database gets no record.
   void close_unrecorded(const std::function<void()>& and_then = [] {});

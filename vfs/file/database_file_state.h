@@ -139,7 +139,7 @@ struct DatabaseFile::State {
   std::shared_ptr<DataFile> file;  // null if it is unusable
   std::unique_ptr<FileLock> lock;
   std::shared_ptr<DataFile> open_journal;  // during a checkpoint of a file in a subdirectory
-  bool are_parents_durable = false;        // true if the subdirectories that lead to `file` are
+  bool are_parents_durable = false;        // true once all directories above `file` were synced
   std::atomic<bool> is_released{false};
   std::atomic<FileState> file_state{FileState::kNoFile};
   std::optional<RecordStore> records;

@@ -75,6 +75,7 @@ Status DirectoryTree::make_subdirectories(const std::string& path) {
   if (existing.size() == subdirectories.size()) return Status::ok();
   DQLITE_TRY_VALUE(uint32_t mode, below_.mode_at(split_path(subdirectories[existing.size()]).directory));
   for (size_t i = existing.size(); i < subdirectories.size(); i++) {
+    mode &= ~uint32_t{S_ISVTX | S_IWOTH};
     if (const MutexLock lock(mutex_); modes_.contains(subdirectories[i])) mode = modes_[subdirectories[i]];
     DQLITE_TRY(below_.make_subdirectory(subdirectories[i], (mode & kSubdirectoryBits) | S_IRWXU));
   }

@@ -4,7 +4,8 @@
 //   leads through a symbolic link, a file, or the directory of another node. The check and the call are two steps: this
 //   guards against names, and not against a local user who may write the directory.
 // - Creating a database file, or renaming a file, creates the subdirectories that are missing. Each gets the mode that it
-//   had last or that `expect_modes` has named, or else that of its parent. DatabaseFile makes them durable.
+//   had last or that `expect_modes` has named, or else that of its parent without write permission for others.
+//   DatabaseFile makes them durable.
 //
 // All other paths are passed on unchanged. Any thread; calls block on the disk.
 #pragma once
@@ -27,9 +28,9 @@ class DirectoryTree final : public Files {
 
   DirectoryTree(Files& below, const std::string& directory) : below_(below), prefix_(directory + "/") {}
 
-  // These take the name of a database.
+  // Returns kRefused if the file of the database cannot be reached within the directory.
   Status check_name(const std::string& name) { return check(prefix_ + name); }
-  // Ends before the first subdirectory that is missing.
+  // Returns the modes of the subdirectories in the name, as far as they exist.
   Result<Modes> modes_of(const std::string& name) { return examine(subdirectories_of(prefix_ + name)); }
   void expect_modes(const std::string& name, const Modes& modes);
   // Called after a drop. If the node has deleted the file, removes the subdirectories that this left empty. Best effort.

@@ -49,6 +49,11 @@ std::vector<SharedDatabase> unusable_of(DatabaseSet& set) {
   return found;
 }
 
+Status name_collision(const std::string& name, const Database& other) {
+  return {Code::kRefused, "the name " + name + " collides with the database " + other.name() +
+                              ": a file of one would be a directory of the other; choose another name"};
+}
+
 std::string absence_of(const DatabaseFile& file) {
   if (file.state() == FileState::kForbidden)
     return file.failure().message() +
@@ -307,16 +312,19 @@ void DatabaseSet::copy_arrived(Database& database) {
 
 Status DatabaseSet::check_name(const std::string& name) {
   for (const SharedDatabase& other : catalog_.colliding_with(name)) {
-    if (other->id() == 0 || is_unusable(other->versions().file().state())) continue;
-    return {Code::kRefused, "the name " + name + " collides with the database " + other->name() +
-                                ": a file of one would be a directory of the other; choose another name"};
+    if (other->id() != 0 && !is_unusable(other->versions().file().state()))
+      return name_collision(name, *other);
   }
   return files_.check_name(name);
 }
 
 Status DatabaseSet::prepare_creation(const std::string& name, Deadline deadline) {
   DQLITE_TRY(check_directory());
-  DQLITE_TRY(check_name(name));
+  // Whoever creates a database holds its write lock until it has an ID.
+  for (const SharedDatabase& other : catalog_.colliding_with(name)) {
+    if (other->write_lock().holder().exists || other->id() != 0) return name_collision(name, *other);
+  }
+  DQLITE_TRY(files_.check_name(name));
   if (codec::is_in_subdirectory(name)) DQLITE_TRY(replicator_->allow_subdirectories(deadline));
   if (const SharedDatabase known = find_name(name);
       known != nullptr && known->versions().file().state() == FileState::kNoFile)
@@ -330,7 +338,7 @@ Result<SharedDatabase> DatabaseSet::claim_for_commit(const std::string& name) {
   allow_without_file(name);
   if (const SharedDatabase known = find_name(name);
       known != nullptr && known->versions().file().state() == FileState::kNoFile)
-    known->expects_first_commit() = true;
+    known->set_expects_first_commit(true);
   return claim_name(name);
 }
 
@@ -462,7 +470,7 @@ Status DatabaseSet::create(uint64_t id, const codec::CreateDatabase& command, Lo
     return {Code::kCorrupt, "Raft log entry " + std::to_string(id) + " creates " + command.name +
                                 ", which entry " + std::to_string((*database)->id()) + " already created"};
   }
-  if (!is_own_proposal && !is_blocked) copy_modes_.restrict_copy(command.name, replicator_);
+  if (!is_blocked) copy_modes_.restrict_copy(command.name, is_own_proposal, replicator_);
   if (!is_blocked) permissions_.follow(command.name, false);
   Status created = (*database)->create(id, command.page_size, content.index, content.term);
   catalog_.add(*database);

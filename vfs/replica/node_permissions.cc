@@ -87,16 +87,23 @@ DirectoryTree::Modes read_modes(codec::Reader& reader) {
   return modes;
 }
 
-// Returns the mode of the leader's file, followed by those of its subdirectories; nothing if there is no answer.
-DirectoryTree::Modes exchange_modes(Replicator* replicator, const std::string& name,
-                                    mode_t own = base::kPermissionBits,
-                                    const DirectoryTree::Modes& subdirectories = {}) {
-  if (replicator == nullptr) return {};
-  const Bytes question = with_modes(write_fields(kCopyModeTag, uint32_t{own}, name), subdirectories);
+// Returns the read permissions of the classes that may pass through all of the subdirectories.
+mode_t admitted_by(const DirectoryTree::Modes& subdirectories) {
+  mode_t searchable = S_IXGRP | S_IXOTH;
+  for (const uint32_t mode : subdirectories) searchable &= mode;
+  return searchable << 2;
+}
+
+// Returns the leader's modes, or nothing if it does not answer.
+std::optional<CopyModes::Modes> exchange_modes(Replicator* replicator, const std::string& name,
+                                               const CopyModes::Modes& own = {}) {
+  if (replicator == nullptr) return std::nullopt;
+  const Bytes question = with_modes(write_fields(kCopyModeTag, own.file, name), own.subdirectories);
   const Result<Bytes> answer = replicator->ask_leader(question, Clock::now() + kCopyModeTimeout);
-  if (!answer) return {};
+  if (!answer) return std::nullopt;
   codec::Reader reader(*answer);
-  return read_modes(reader);
+  const CopyModes::Modes modes{reader.u32(), read_modes(reader)};
+  return reader.failed() ? std::nullopt : std::optional(modes);
 }
 
 }  // namespace
@@ -203,42 +210,48 @@ void CopyModes::announce_original(const std::string& name, Replicator& replicato
     originals_.insert(name);
   }
   if (restricted_mode(base::kPermissionBits, *mode) != base::kPermissionBits || !subdirectories->empty())
-    (void)exchange_modes(&replicator, name, *mode, *subdirectories);
+    (void)exchange_modes(&replicator, name, {*mode, *subdirectories});
 }
 
-bool CopyModes::apply_announced(const std::string& name) {
-  mutex_.lock();
-  const auto original = announced_.extract(name);
-  mutex_.unlock();
-  if (!original) return false;
-  const std::string path = directory_ + "/" + name;
-  if (const std::optional<mode_t> mode = mode_at(path)) restrict_file(path, *mode, original.mapped());
-  return true;
-}
-
-// Without an answer the subdirectory may be too open, so the file gets the mode for that case, too.
-void CopyModes::expect_subdirectories(const std::string& name, Replicator* replicator) {
-  const Result<DirectoryTree::Modes> existing = tree_.modes_of(name);
-  if (!existing || std::ssize(*existing) == std::ranges::count(name, '/')) return;
-  const DirectoryTree::Modes modes = exchange_modes(replicator, name);
-  if (!modes.empty()) tree_.expect_modes(name, {modes.begin() + 1, modes.end()});
-  const mode_t original =
-      !modes.empty() ? modes.front() : readable_by_writers(mode_at(directory_ + "/dqlite-node").value_or(0));
+std::optional<CopyModes::Modes> CopyModes::announced(const std::string& name) {
   MutexLock lock(mutex_);
-  announced_[name] = original;
+  const auto found = announced_.find(name);
+  return found == announced_.end() ? std::nullopt : std::optional(found->second);
 }
 
-void CopyModes::restrict_copy(const std::string& name, Replicator* replicator) {
-  {
-    MutexLock lock(mutex_);
-    if (originals_.erase(name) != 0) return;
-  }
-  if (apply_announced(name)) return;
+void CopyModes::restrict_to(const std::string& name, const Modes& original) {
   const std::string path = directory_ + "/" + name;
   const std::optional<mode_t> mode = mode_at(path);
+  const Result<DirectoryTree::Modes> own = tree_.modes_of(name);
+  if (mode && own)
+    restrict_file(path, *mode, original.file & (admitted_by(original.subdirectories) | ~admitted_by(*own)));
+}
+
+void CopyModes::apply_announced(const std::string& name) {
+  if (const std::optional<Modes> original = announced(name)) restrict_to(name, *original);
+}
+
+void CopyModes::expect_subdirectories(const std::string& name, Replicator* replicator) {
+  const Result<DirectoryTree::Modes> existing = tree_.modes_of(name);
+  const bool is_missing = existing && std::ssize(*existing) < std::ranges::count(name, '/');
+  const std::optional<Modes> original = is_missing ? exchange_modes(replicator, name) : std::nullopt;
+  if (original) tree_.expect_modes(name, original->subdirectories);
+  MutexLock lock(mutex_);
+  announced_.erase(name);  // left by a COMMIT that failed while this node was the leader
+  if (original) announced_.emplace(name, *original);
+}
+
+void CopyModes::restrict_copy(const std::string& name, bool is_own_proposal, Replicator* replicator) {
+  std::optional<Modes> original = announced(name);
+  {
+    MutexLock lock(mutex_);
+    announced_.erase(name);
+    if (originals_.erase(name) != 0 || (is_own_proposal && !original)) return;
+  }
+  const std::optional<mode_t> mode = mode_at(directory_ + "/" + name);
   if (!mode || restricted_mode(*mode, 0) == *mode) return;
-  const DirectoryTree::Modes original = exchange_modes(replicator, name);
-  restrict_file(path, *mode, original.empty() ? readable_by_writers(*mode) : original.front());
+  if (!original) original = exchange_modes(replicator, name);
+  restrict_to(name, original.value_or(Modes{readable_by_writers(*mode)}));
 }
 
 void CopyModes::forget(const std::string& name) {
@@ -259,16 +272,16 @@ Result<Bytes> CopyModes::answer(ByteView question) {
   if (reader.failed() || !codec::is_database_name(name))
     return Status(Code::kInvalid, "malformed request for the file mode of a database");
   const std::string path = directory_ + "/" + name;
-  tree_.expect_modes(name, read_modes(reader));
-  DQLITE_TRY_VALUE(const DirectoryTree::Modes subdirectories, tree_.modes_of(name));
-  const Result<uint32_t> found = tree_.mode_at(path);
-  if (!found || !S_ISREG(*found)) {
-    if (MutexLock lock(mutex_); original != base::kPermissionBits) announced_[name] = original;
-    return Status(Code::kNotFound, path + " does not exist");
+  if (const Modes told{original, read_modes(reader)};
+      original != base::kPermissionBits || !told.subdirectories.empty()) {
+    tree_.expect_modes(name, told.subdirectories);
+    MutexLock lock(mutex_);
+    announced_[name] = told;
   }
-  const mode_t mode = *found & base::kModeBits;
-  restrict_file(path, mode, original);
-  return with_modes(write_fields(uint32_t{restricted_mode(mode, original)}), subdirectories);
+  DQLITE_TRY_VALUE(const DirectoryTree::Modes subdirectories, tree_.modes_of(name));
+  const std::optional<mode_t> mode = mode_at(path);
+  if (!mode) return Status(Code::kNotFound, path + " does not exist");
+  return with_modes(write_fields(uint32_t{restricted_mode(*mode, original)}), subdirectories);
 }
 
 }  // namespace dqlite::vfs

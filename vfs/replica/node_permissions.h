@@ -73,32 +73,41 @@ void restore_access(const std::string& node_directory);
 //
 // Question: u16 kCopyModeTag, u32 mode of the original (0777 if the asker only has a copy), text name.
 // Answer: u32 mode. The question about an original, and each answer, end with a u32 mode for each subdirectory in the name.
-// A node gives these to the subdirectories that it creates. Any thread.
+// A node gives these to the subdirectories that it creates. If existing ones admit a class that those of the original keep
+// out, the copy gives that class nothing. Any thread.
 class CopyModes {
  public:
+  struct Modes {
+    uint32_t file = base::kPermissionBits;
+    DirectoryTree::Modes subdirectories{};
+  };
+
   CopyModes(DirectoryTree& tree, std::string directory) : tree_(tree), directory_(std::move(directory)) {}
 
   // Called on a follower before it sends the first transaction of a database. Waits for the leader.
   void announce_original(const std::string& name, Replicator& replicator);
-  // Called on the leader when it has created the file for that transaction. False if no mode is known.
-  bool apply_announced(const std::string& name);
-  // Called before `restrict_copy`, and before the file is created. Waits for the leader if a subdirectory is missing.
+  // Called on the leader when it has created the file for that transaction.
+  void apply_announced(const std::string& name);
+  // Called before the file of a database that another node has proposed is created here. Waits for the leader if a
+  // subdirectory is missing. `replicator` is null while the node starts.
   void expect_subdirectories(const std::string& name, Replicator* replicator);
-  // Called before a database that another node has proposed is created here. Waits for the leader.
-  // `replicator` is null while the node starts.
-  void restrict_copy(const std::string& name, Replicator* replicator);
+  // Called when the file of any new database exists, before it has a page. May wait for the leader.
+  void restrict_copy(const std::string& name, bool is_own_proposal, Replicator* replicator);
   void forget(const std::string& name);  // called when the database is dropped
 
   static bool is_question(ByteView question);
   [[nodiscard]] Result<Bytes> answer(ByteView question);
 
  private:
+  std::optional<Modes> announced(const std::string& name);
+  void restrict_to(const std::string& name, const Modes& original);
+
   DirectoryTree& tree_;
   const std::string directory_;
   Mutex mutex_;
   std::set<std::string> originals_ DQLITE_GUARDED_BY(mutex_);  // announced, and not created yet
-  std::map<std::string, uint32_t> announced_
-      DQLITE_GUARDED_BY(mutex_);  // modes of originals whose copy has no file yet
+  std::map<std::string, Modes> announced_
+      DQLITE_GUARDED_BY(mutex_);  // modes of originals whose copy is not created yet
 };
 
 }  // namespace dqlite::vfs

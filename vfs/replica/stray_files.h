@@ -30,6 +30,7 @@ std::string candidate_path(const std::string& path);
 Status check_adoptable_name(const std::string& name);
 // True if something other than an empty file has this path.
 bool is_occupied(Files& files, const std::string& path);
+// True if `path` is a symbolic link.
 bool is_link(Files& files, const std::string& path);
 
 class StrayFiles {
@@ -42,7 +43,7 @@ class StrayFiles {
 
   // Finds the candidates, and completes moves that a crash interrupted. Called when the node starts.
   Status load();
-  // Does so for one name, before it is adopted or created, because `load` searches no subdirectory.
+  // Finds the candidate of one database before that is adopted or created, because `load` searches no subdirectory.
   void find_in_subdirectory(const std::string& name);
   // Frees the name of a database that has no record and no open file. Durable on return.
   Status move_away(const std::string& name);

@@ -335,14 +335,11 @@ Result<SharedDatabase> LeaseServer::open_database(const std::string& name, uint6
   }
   if (id != 0 && id != sharing::kAnyDatabase) return find_database(node_.databases(), name, id);
   if (origin == Origin::kMember) {
-    // The holder of the write lock may be adopting the file.
-    SharedDatabase known = node_.databases().find_name(name);
-    if (known != nullptr && (known->id() != 0 || known->write_lock().holder().exists)) return known;
-    // The file is created at COMMIT, because a program here may take it for the sign that the database is ready.
-    DatabaseSet& databases = node_.databases();
-    DQLITE_TRY(databases.check_name(name));
-    if (databases.files().mode_at(node_.directory() + "/" + name)) return databases.claim_name(name);
-    return databases.without_foreign_file(name);
+    // The name is claimed only at COMMIT (DatabaseSet::prepare_creation). Until then, a program here may be adopting a file
+    // of that name, or would take a new file for the sign that the database is ready.
+    if (SharedDatabase known = node_.databases().find_name(name)) return known;
+    DQLITE_TRY(node_.databases().check_name(name));
+    return node_.databases().without_foreign_file(name);
   }
   Result<SharedDatabase> database = node_.databases().open_database(name, true);
   if (!database || (*database)->id() != 0 || (*database)->versions().file().found().empty) return database;

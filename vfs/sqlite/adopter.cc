@@ -11,7 +11,7 @@ namespace dqlite::vfs {
 namespace {
 
 constexpr std::chrono::milliseconds kAdoptionPause{50};  // between two attempts
-// A later writer may get the lock before an open that waits for the first one.
+// An open that waits for the first COMMIT may wait this much longer if a second writer gets the lock before it.
 constexpr std::chrono::milliseconds kFirstCommitCheck{500};
 
 bool has_pages(Database& database) {
@@ -127,7 +127,7 @@ Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
   }
 }
 
-// That COMMIT holds the write lock until it has proposed its pages or has failed.
+// The first COMMIT holds the write lock until it has proposed its pages or has failed.
 void Adopter::await_first_commit(Database& database, int timeout_ms) {
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
   while (database.expects_first_commit() && !has_pages(database) && !database.is_quarantined() &&
@@ -136,7 +136,7 @@ void Adopter::await_first_commit(Database& database, int timeout_ms) {
     const Status locked = AdoptionLock(*writer)
                               .acquire(std::min(deadline, Clock::now() + kFirstCommitCheck), timeout_ms)
                               .status();
-    if (locked) database.expects_first_commit() = false;
+    if (locked) database.set_expects_first_commit(false);
     if (locked || failure_class(locked.code()) != FailureClass::kTemporary) return;
     (void)database.wait_published(database.id() + 1, Clock::now() + kAdoptionPause);
   }
@@ -170,7 +170,7 @@ Status Adopter::attempt(const OpenRequest& request, int timeout_ms, Deadline dea
   }
   const SharedDatabase database = databases.without_foreign_file(name);
   if (database->id() == 0) DQLITE_TRY(check_adoptable_name(name));
-  // The leader does this, too, but only when the file has been moved.
+  // The level is raised before the file is moved, so that a refusal leaves the file in its place.
   if (codec::is_in_subdirectory(name)) DQLITE_TRY(databases.replicator().allow_subdirectories(deadline));
   const std::shared_ptr<HostWriter> writer = node_.writer(*database);
   AdoptionLock lock(*writer);

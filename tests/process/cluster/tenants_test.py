@@ -56,6 +56,26 @@ class TenantsTest(ThreeNodesTest):
             self.insist(self.hosts[follower], f"SELECT dqlite_drop(name) FROM dqlite_databases WHERE name = '{name}'")
         wait_until(lambda: all(tree(self.directory / node) == ["app.db"] for node in self.hosts), "the directories to go", TIMEOUT_S)
 
+    def test_a_copy_is_private_if_its_directory_is_more_open_than_that_of_the_original(self):
+        leader, (follower, other) = self.roles()
+        for node, mode in ((leader, 0o755), (follower, 0o700), (other, 0o755)):
+            (self.directory / node / "acme").mkdir(mode)
+        terms = self.terms()
+        self.create(follower, ACME)
+        for node in (leader, other):
+            self.wait_rows(node, ACME)
+            self.assertTrue((self.directory / node / ACME).stat().st_mode & 0o077 == 0 or self.terms() != terms, node)
+
+    def test_a_write_lock_on_a_follower_leaves_the_leaders_file_alone_and_reserves_its_name(self):
+        leader, (follower, _) = self.roles()
+        make_plain(self.directory / leader / ACME)
+        terms = self.terms()
+        writers = [self.enter(f"file:{follower}/{name}?vfs=dqlite&timeout=60000&idle=1h") for name in (ACME, "new")]
+        for writer in writers:
+            self.insist(writer, "BEGIN IMMEDIATE")
+        self.assertEqual(["acme", ACME, "app.db"], tree(self.directory / leader))
+        self.assertTrue("collides with the database new" in create(self.hosts[leader], f"{leader}/new/a.db") or self.terms() != terms)
+
     def test_a_member_that_lost_a_directory_while_it_was_down_fetches_the_databases(self):
         leader, (member, _) = self.roles()
         self.create(leader, f"eu/{ACME}")
