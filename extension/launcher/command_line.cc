@@ -71,7 +71,7 @@ Result<CommandLine> read_command_line(const std::vector<std::string>& arguments,
     const bool has_value = equals != std::string::npos;
     const std::string option = argument.substr(0, equals);
     const bool is_switched =
-        has_value || (next != arguments.end() && contains({"0", "1", "on", "off"}, *next));
+        has_value || (next != arguments.end() && (vfs::means_on(*next) || vfs::means_off(*next)));
     if (contains(syntax.flags, name_of(option)) &&
         !(is_switched && contains(syntax.options, name_of(option)))) {
       if (has_value) return Status(Code::kInvalid, option + " takes no value");

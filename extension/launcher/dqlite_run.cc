@@ -77,6 +77,21 @@ Status set_database(const std::string& typed, const char* origin, Options& optio
   return Status::ok();
 }
 
+// Refuses the values that the library would ignore.
+Status check_keywords(const launcher::CommandLine& line) {
+  if (const auto given = line.values.find("subdirectories"); given != line.values.end()) {
+    if (const std::string word = vfs::lower_case(given->second);
+        !vfs::means_on(word) && !vfs::means_off(word))
+      return Status(Code::kInvalid,
+                    "invalid --subdirectories '" + given->second + "': expected 1, 0 or no value");
+  }
+  if (const auto role = line.values.find("role");
+      role != line.values.end() && !role->second.empty() && vfs::lower_case(role->second) != "standby")
+    return Status(Code::kInvalid, "invalid --role '" + role->second +
+                                      "': expected standby; omit the option for a member that may vote");
+  return Status::ok();
+}
+
 // Reads `--name value` and `--name=value` up to `--` or the first word that is no option: the program. `database`: what
 // DQLITE_DATABASE says already; empty if it is not set.
 Result<Options> read_options(const std::vector<std::string>& arguments, const std::string& database) {
@@ -99,10 +114,7 @@ Result<Options> read_options(const std::vector<std::string>& arguments, const st
   if (options.checks) return options;
   for (const auto& [name, value] : line.values) options.variables.emplace(vfs::variable_of(name), value);
   if (line.flags.contains("subdirectories")) options.variables.emplace("DQLITE_SUBDIRECTORIES", "1");
-  if (const auto role = line.values.find("role");
-      role != line.values.end() && !role->second.empty() && vfs::lower_case(role->second) != "standby")
-    return Status(Code::kInvalid, "invalid --role '" + role->second +
-                                      "': expected standby; omit the option for a member that may vote");
+  DQLITE_TRY(check_keywords(line));
   // An option comes before the environment, also where that has the parameter's other name.
   if (options.variables.contains("DQLITE_TIMEOUT")) options.variables.emplace("DQLITE_COMMIT_TIMEOUT", "");
   // The program may change its directory before it opens the database.

@@ -47,11 +47,13 @@ bool is_near(const std::filesystem::path& file, const std::filesystem::path& nam
                               : file.native().starts_with(named.native());
 }
 
-std::string advice_for(const std::string& file, const std::filesystem::path& named) {
-  if (named.has_filename() || !is_near(file, named)) return "";
+// Says what `named` stands for, to explain why `file` is not replicated.
+std::string scope_of(const std::filesystem::path& named, const std::string& file) {
+  if (named.has_filename() || !is_near(file, named)) return named;
   const std::string nearest = split_at_nearest(file, has_node).directory;
-  if (nearest.size() > named.native().size()) return ", and " + nearest + " has a node of its own";
-  return "; add --subdirectories or DQLITE_SUBDIRECTORIES=1";
+  if (nearest.size() > named.native().size())
+    return named.string() + ", but " + nearest + " has a node of its own";
+  return "only the files directly in " + named.string() + "; add --subdirectories or DQLITE_SUBDIRECTORIES=1";
 }
 
 bool is_first_report(const std::string& path) {
@@ -110,8 +112,7 @@ void report_plain_write(const char* path) noexcept {
     if ((has_opened_named && !is_near(file, named)) || !is_first_report(file)) return;
     const std::string message =
         file + " is being written but is not replicated: DQLITE_DATABASE or --database names " +
-        (named.has_filename() ? "" : "only the files directly in ") + named.string() +
-        advice_for(file, named);
+        scope_of(named, file);
     base::queue_log(message);
     pass_on_log_lines();
     report_warning_to_launcher(message);

@@ -28,13 +28,18 @@ for line in sys.stdin:
 
 class TenantLayoutTest(LaunchingTest):
     def test_the_option_or_the_variable_names_all_below_the_directory_before_the_node_exists(self):
-        forms = (("", ["--subdirectories"], {}), ("app.db", ["--subdirectories", "1"], {}), ("", [], {"DQLITE_SUBDIRECTORIES": " Yes\r"}))
+        forms = (("", ["--subdirectories"], {}), ("app.db", ["--subdirectories", "true"], {}), ("", [], {"DQLITE_SUBDIRECTORIES": " Yes\r"}))
         for number, (file, options, variables) in enumerate(forms):
             make_plain(self.directory / str(number) / ACME)
             shell = ("sqlite3", f"{number}/{ACME}", "SELECT x, name FROM t, dqlite_databases")
             self.assertEqual(f"plain|{ACME}\n", self.launched(*shell, database=f"{number}/{file}", options=options, **variables))
             self.assertEqual(f"plain|{ACME}\n", self.launched(*shell, database=f"{number}/"), "the node remembers it")
             self.assertEqual(["acme", ACME], tree(self.directory / str(number)))
+
+    def test_a_misspelled_value_is_refused(self):
+        for option in ("--subdirectories=ture", "--role=stanby"):
+            done = self.execute(RUN, "--database", "n1/", option, "--", "true")
+            self.assertEqual((2, True), (done.returncode, "expected" in done.stderr))
 
     def test_a_link_out_of_the_directory_is_refused(self):
         (self.directory / "outside").mkdir()
