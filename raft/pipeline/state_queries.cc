@@ -45,6 +45,9 @@ void StateQueries::handle_reply(NodeId from, net::InquiryReply reply) {
 void StateQueries::handle_inquiry(net::ConnectionId from, net::Inquiry inquiry) {
   const uint64_t id = inquiry.id;
   const bool is_new = works_.find(id) == works_.end();
+  // Answers are kept only in case a reply is lost. They must not limit the rate of questions.
+  if (is_new && works_.size() >= kMaxWorks)
+    std::erase_if(works_, [](const auto& item) { return item.second.is_done; });
   if (is_new && works_.size() >= kMaxWorks) return reply_busy(from, id);
   Work& work = works_[id];
   work.asker = from;
