@@ -6,7 +6,7 @@ import tempfile
 import unittest
 
 from processes import EXTENSION, ScratchTest
-from states import COUNT_ROWS, DATABASES, HERE, ROW, databases, facts, start, unpack, wait_until
+from states import COUNT_ROWS, DATABASES, HERE, ROW, TENANTS, databases, facts, start, unpack, wait_until
 
 
 class ReleasedTest(ScratchTest):
@@ -42,6 +42,10 @@ class ReleasedTest(ScratchTest):
             self.assertEqual(expected["facts"][node], facts(cluster, node))
             cluster.wait_answer(node, "SELECT name, value FROM dqlite_status "
                                       "WHERE name IN ('fault', 'warning') AND value IS NOT NULL;", [])
+        for node in nodes if name.endswith("subdirectories") else ():
+            for tenant in TENANTS:
+                wait_until((cluster.root / node / tenant).exists, f"{tenant} on {node}")
+                cluster.wait_answer(node, f".open file:{node}/{tenant}?vfs=dqlite\n{COUNT_ROWS}\n.open file:{node}/app.db?vfs=dqlite", [str(rows)])
         self.check_it_accepts_writes(cluster, nodes, leader, rows + 1)
 
     def check_it_accepts_writes(self, cluster, nodes, leader, row):

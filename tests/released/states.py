@@ -15,6 +15,7 @@ sys.path.insert(0, str(HERE.parent / "lib"))
 from cluster import Cluster, wait_until  # noqa: E402, F401
 
 DATABASES = ("app.db", "second.db")
+TENANTS = ("acme/main.db", "eu/apex/main.db")  # only in the states with subdirectories
 TABLE = "t(id INTEGER PRIMARY KEY, word TEXT UNIQUE, square INT)"
 ROW = "{id}, 'word ' || {id}, {id} * {id}"
 # Of a table with these rows 1 to N, without a gap, this gives N; else NULL.

@@ -16,7 +16,7 @@ import sys
 import tempfile
 import time
 
-from states import HERE, ROW, TABLE, databases, facts, pack, start, unpack, wait_until
+from states import HERE, ROW, TABLE, TENANTS, databases, facts, pack, start, unpack, wait_until
 
 NAMES = ("n1", "n2", "n3")
 # A page for each row: less than a transaction may have in memory, and several entries of the log. The same bytes in each,
@@ -173,8 +173,21 @@ def three_dropped(cluster, addresses):
     return [40]
 
 
+def three_with_subdirectories(cluster, addresses):
+    """At feature level 3. One tenant has a checkpoint, and the other is only in the Raft log, which n3 has yet to receive."""
+    begin_three(cluster, addresses)
+    assert not cluster.run("n1", "ATTACH 'file:n1/app.db?vfs=dqlite&subdirectories=1' AS again; DETACH again;")
+    create = "ATTACH 'file:n1/{}?vfs=dqlite' AS tenant; CREATE TABLE tenant.t AS SELECT * FROM main.t;"
+    assert not cluster.run("n1", create.format(TENANTS[0]) + "DETACH tenant;")
+    assert cluster.run("n1", "SELECT dqlite_checkpoint() ->> 'index' > 0;") == ["1"]
+    cluster.kill("n3")
+    assert not cluster.run("n1", create.format(TENANTS[1]))
+    kill_all(cluster)
+    return [20]
+
+
 STATES = (alone_ended, alone_killed, alone_adopted, alone_in_large, alone_in_checkpoint, three_ended, three_killed,
-          three_in_large, three_dropped)
+          three_in_large, three_dropped, three_with_subdirectories)
 
 
 def describe(archive, addresses, extension, scratch):

@@ -81,6 +81,7 @@ enum class Count : uint8_t {
   kProposalsRetried,
   kProposalsFound,
   kLevelsRaised,
+  kSubdirectories,
   kRaisesRefused,
   kLevelsBySnapshot,
   kDropsAcked,

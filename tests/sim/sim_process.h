@@ -144,6 +144,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void check_directory_level(uint32_t needed);
   void propose_anywhere(const Write& write, size_t padding, Micros timeout);
   void end_stream(uint64_t stream, Micros timeout);
+  bool allow_subdirectories();
   void settle_drops();
   void ask_to_join(const std::string& target);
   void handle_join_reply(const net::JoinReply& reply);
@@ -181,6 +182,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   // --- open requests ---
   std::vector<Command> commands_;
   std::vector<Drop> drops_;
+  MemberCompletion subdirectory_level_;
   std::vector<Read> reads_;
   std::vector<StatusCompletion> transfers_;
   std::vector<MemberCompletion> changes_;

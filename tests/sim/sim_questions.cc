@@ -28,6 +28,7 @@ void SimProcess::write(uint64_t name, size_t padding) {
   Proposal proposal;
   proposal.id = write.id;
   if (state_machine_.state().ended.contains(stream)) {
+    if (name == kTenantName && !allow_subdirectories()) return;
     write.kind = Write::Kind::kCreate;
     write.stream = name;
   } else if (stream != 0) {
@@ -37,6 +38,23 @@ void SimProcess::write(uint64_t name, size_t padding) {
   }
   proposal.payload = std::make_shared<const Bytes>(encode(write, padding));
   propose(proposal);
+}
+
+// Begins to raise the feature level, as DatabaseSet::prepare_creation does. True if an earlier call has succeeded.
+bool SimProcess::allow_subdirectories() {
+  if (host_.plan.supported_level < kFeatureLevelSubdirectories) return false;
+  if (subdirectory_level_ == nullptr) {
+    subdirectory_level_ = std::make_shared<MemberCompletion::element_type>();
+    post([this, raised = subdirectory_level_] {
+      if (!poisoned_)
+        member_->raise_feature_level(kFeatureLevelSubdirectories, now() + std::chrono::seconds(1), raised);
+    });
+  }
+  const auto answer = answer_of(subdirectory_level_);
+  if (!answer) return false;
+  subdirectory_level_.reset();
+  if (*answer) host_.world.counters[Count::kSubdirectories]++;
+  return answer->is_ok();
 }
 
 void SimProcess::propose(const Proposal& proposal) {

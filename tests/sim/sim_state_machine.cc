@@ -173,6 +173,8 @@ void SimStateMachine::configure(const Entry& entry) {
 }
 
 void SimStateMachine::create(EntryId entry, uint64_t name) {
+  if (name == kTenantName && state_.feature_level < kFeatureLevelSubdirectories)
+    checker_.fail("entry " + text(entry) + " names a subdirectory below the feature level for that");
   if (!state_.ended.contains(stream_of(name))) return;  // an earlier entry has created it
   state_.recreated[name] = entry.index;
   state_.streams[entry.index] = entry;

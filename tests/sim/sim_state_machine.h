@@ -24,6 +24,9 @@ struct AppliedState {
   std::map<uint64_t, uint64_t> recreated;
 };
 
+// After its drop, this database is created again in a subdirectory.
+constexpr uint64_t kTenantName = 3;
+
 // State that outlives a process.
 struct Storage {
   AppliedState checkpoint;

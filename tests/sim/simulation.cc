@@ -126,7 +126,8 @@ void Simulation::happen(Fault fault, Random& random) {
   if (fault == Fault::kRestoreMany) return restore_many(random);
   if (fault == Fault::kReplace) return host.replace_process(random.below(3) == 0);
   if (fault == Fault::kChangeVersion)
-    return host.change_version(random.below(4) == 0 ? kFirstFeatureLevel : kSupportedFeatureLevel);
+    return host.change_version(
+        std::min(kFirstFeatureLevel + static_cast<uint32_t>(random.below(6)), kSupportedFeatureLevel));
   if (fault <= Fault::kPause) return harm_process(fault, host, random);
   if (fault <= Fault::kHungDisk) return harm_disk(fault, host, random);
   if (fault <= Fault::kClog) return harm_network(fault, host, random);

@@ -1,5 +1,7 @@
 // A member adopts a file, or moves a stray one aside, and its machine stops at any call to the disk. The file is never
 // lost, and the database is never a part of it.
+#include <filesystem>
+
 #include "tests/lib/fault_file_system.h"
 #include "tests/vfs/fixture.h"
 
@@ -18,9 +20,9 @@ struct AdoptingProcess {
                   uint64_t dropped = 0)
       : files(disk), node(directory, std::move(log), kAdoptionLimits, files, dropped) {}
 
-  Status adopt() {
+  Status adopt(const std::string& name) {
     OpenRequest request;
-    request.path = {node.directory(), "new.db"};
+    request.path = {node.directory(), name};
     request.may_call_sqlite = false;  // SQLite cannot read the simulated disk
     return node.adopter().adopt(request, kAdoptionTimeoutMs);
   }
@@ -34,7 +36,7 @@ struct AdoptingProcess {
 TEST_GROUP(AdoptionCrash) {
   TemporaryDirectory directory;
   TemporaryDirectory elsewhere;
-  const std::string path = directory.path() + "/new.db";
+  std::string path = directory.path() + "/new.db";
   Bytes content;
   std::string rows;
 
@@ -68,10 +70,16 @@ TEST_GROUP(AdoptionCrash) {
 
 TEST(AdoptionCrash, B8_an_adoption_stopped_at_any_call_is_completed_by_the_next_open) {
   const std::vector<LogEntry> before = log_with({"app.db"});
+  std::filesystem::create_directory(directory.path() + "/dqlite-node");
+  CHECK_TRUE(
+      mark_subdirectories(posix_files(), directory.path(), true).is_ok());  // an open looks at the real disk
   bool in_time = true;
   uint64_t call = 1;
   for (; in_time; call++) {
-    for (const bool is_power : {true, false}) {
+    in_time = false;
+    for (const auto& [name, is_power] :
+         {std::pair("new.db", true), std::pair("new.db", false), std::pair("acme/new.db", call % 3 != 0)}) {
+      path = directory.path() + "/" + name;
       FaultDisk disk(call);
       std::vector<LogEntry> log;
       uint64_t dropped = 0;
@@ -80,21 +88,21 @@ TEST(AdoptionCrash, B8_an_adoption_stopped_at_any_call_is_completed_by_the_next_
         {
           const auto file = *process.files.open(path, true);
           CHECK_TRUE(file->write(0, content) && file->sync() &&
-                     process.files.sync_directory(directory.path()));
+                     process.files.sync_directory(split_path(path).directory));
         }
         disk.crash_at(call);
-        const Status adopted = process.adopt();
+        const Status adopted = process.adopt(name);
         process.node.cluster().wait_idle();
-        in_time = disk.is_off();
-        if (!in_time && !adopted) FAIL(adopted.message().c_str());
+        in_time = in_time || disk.is_off();
+        if (!disk.is_off() && !adopted) FAIL(adopted.message().c_str());
         log = process.node.cluster().log();
         dropped = process.node.cluster().droppable();
       }
       is_power ? disk.power_loss() : disk.kill();
       {
         AdoptingProcess process(disk, directory.path(), log, dropped);
-        if (const Status again = process.adopt(); !again) FAIL(again.message().c_str());
-        Sql sql(process.node, "new.db");
+        if (const Status again = process.adopt(name); !again) FAIL(again.message().c_str());
+        Sql sql(process.node, name);
         STRCMP_EQUAL(rows.c_str(), dump(sql).c_str());
         STRCMP_EQUAL("ok", sql.value("PRAGMA integrity_check").c_str());
       }

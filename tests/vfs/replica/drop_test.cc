@@ -71,24 +71,25 @@ std::string inventory(TestNode& node) {
 
 // Drops and creates databases between checkpoints, changes of leader, and transactions over two databases.
 std::vector<LogEntry> history_with_drops(TestNode& node) {
-  for (const char* name : {"app.db", "tenant.db", "job.db"}) create_with(node, name, "first");
+  CHECK_TRUE(mark_subdirectories(posix_files(), node.directory(), true).is_ok());
+  for (const char* name : {"app.db", "eu/acme/tenant.db", "job.db"}) create_with(node, name, "first");
   const std::string both =
       "ATTACH 'file:" + node.directory() +
-      "/tenant.db?vfs=dqlite' AS tenant; BEGIN; INSERT INTO main.t VALUES(randomblob(9000));"
+      "/eu/acme/tenant.db?vfs=dqlite' AS tenant; BEGIN; INSERT INTO main.t VALUES(randomblob(9000));"
       "INSERT INTO tenant.t VALUES(randomblob(9000)); COMMIT;"
       "BEGIN; INSERT INTO main.t VALUES(1); INSERT INTO tenant.t VALUES(1); COMMIT";
   node.checkpoint();
   Sql(node).run(both);
-  drop_and_wait(node, "tenant.db");
-  create_with(node, "tenant.db", "second");
+  drop_and_wait(node, "eu/acme/tenant.db");
+  create_with(node, "eu/acme/tenant.db", "second");
   node.cluster().lose_leadership(true);
   node.cluster().gain_leadership();
   Sql(node).run(both);
   node.checkpoint();
   drop_and_wait(node, "job.db");
   Sql(node).run(both);
-  drop_and_wait(node, "tenant.db");
-  create_with(node, "tenant.db", "third");
+  drop_and_wait(node, "eu/acme/tenant.db");
+  create_with(node, "eu/acme/tenant.db", "third");
   return node.cluster().log();
 }
 
