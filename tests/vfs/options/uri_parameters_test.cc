@@ -142,10 +142,10 @@ TEST(UriParameters, only_a_mistake_in_listen_join_or_tls_is_severe) {
                                    {"_fk", "1;join=db1"},
                                    {"uri", "true?listen=db1"},
                                    {"log", "stderr?listen=db1"}};
-  for (const auto& [name, value] : severe) CHECK_TEXT(is_severe({"role", "web", name, value}), name);
+  for (const auto& [name, value] : severe) CHECK_TEXT(is_severe({"rule", "web", name, value}), name);
   CHECK(is_severe({"join", "db1", "join", "db2"}));
   const char* const harmless[][2] = {
-      {"role", "web"}, {"json", "1"},      {"login", "ann@example.org"}, {"list", "all"},    {"ssl", "false"},
+      {"rule", "web"}, {"json", "1"},      {"login", "ann@example.org"}, {"list", "all"},    {"ssl", "false"},
       {"vaters", "5"}, {"json", "a.json"}, {"listener", "app.Main"},     {"url", "x?join=1"}};
   for (const auto& [name, value] : harmless) {
     CHECK_TEXT(!find_mistake({name, value}).empty(), name);

@@ -80,7 +80,7 @@ TEST(LinkHandler, another_version_is_refused_with_advice) {
 TEST(LinkHandler, an_unknown_request_is_refused_and_the_link_stays_open) {
   dial(guest.route);
   CHECK_TRUE(refusal(sharing::Outcome{}) == Code::kUnsupported);
-  CHECK_TRUE(refusal(sharing::Acquire{"folder/app.db"}) == Code::kInvalid);
+  CHECK_TRUE(refusal(sharing::Acquire{"../app.db"}) == Code::kInvalid);
   CHECK_TRUE(refusal(sharing::Read{.mapping = 7}) == Code::kBusy);
   CHECK_TRUE(refusal(sharing::Call{}) == Code::kOk);
 }
