@@ -12,6 +12,7 @@
 
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
+#include "vfs/os/database_path.h"
 #include "vfs/os/descriptor_cache.h"
 #include "vfs/os/files.h"
 #include "vfs/os/posix_file.h"
@@ -35,6 +36,15 @@ int create_other_file(const std::string& path) {
   if (descriptor >= 0 && database)
     (void)base::close_unless_owned(descriptor, [&] { return give_owner(*database, descriptor, path); });
   return descriptor;
+}
+
+// Only the two directories of a node stay open, or its subdirectories would take their place in the cache.
+std::shared_ptr<const base::OpenDirectory> open_for_sync(const std::string& path) {
+  if (path.ends_with("/dqlite-node") || has_node(path)) return base::open_directory(path);
+  const int descriptor = base::open_file(path, O_RDONLY | O_DIRECTORY);
+  if (descriptor < 0) return nullptr;
+  return base::close_unless_owned(descriptor,
+                                  [&] { return std::make_shared<const base::OpenDirectory>(descriptor); });
 }
 
 class PosixFiles : public Files {
@@ -151,7 +161,7 @@ class PosixFiles : public Files {
   }
 
   Status sync_directory(const std::string& path) override {
-    const auto directory = base::open_directory(path);
+    const auto directory = open_for_sync(path);
     if (!directory) return failed_open(path, errno);
     if (::fsync(directory->descriptor()) == 0) return Status::ok();
     const int error = errno;
