@@ -551,3 +551,7 @@ mutation("a follower overtakes the writers that waited during its round", LOCK, 
 # Replication.G71_followers_learn_the_commit_of_a_held_entry_when_the_leader_has_applied_it
 mutation("followers learn of a commit that the leader has not applied", PROPOSALS,
          "  if (proposal.is_held) held.insert(entry.index);", "")
+
+# --- subdirectories ---
+mutation("a subdirectory is not made durable", "vfs/file/database_file_path.cc", "!are_parents_durable && end", "false && end")
+mutation("a renamed subdirectory keeps a hot journal", "vfs/file/database_file_checkpoint.cc", "    DQLITE_TRY(journal->truncate(0));\n", "")

@@ -32,7 +32,8 @@ class PlainFilesTest(LaunchingTest):
             self.stock(path, f"PRAGMA journal_mode = {mode}; CREATE TABLE old(x)")
             self.assertEqual("0\n", self.launched("sqlite3", path, "SELECT count(*) FROM old", database=database))
             _, said = self.run_program("sqlite3", path, f"PRAGMA journal_mode = {mode}; {WRITE}", f".open {path}", "DELETE FROM t", database=database)
-            self.assertRegex(said, rf"\Adqlite-run: .*: {path} is being written but is not replicated.*{database}\n\Z")
+            advice = "; add --subdirectories.*" if "below" in path else ""
+            self.assertRegex(said, rf"\Adqlite-run: .*: {path} is being written but is not replicated.*{database}{advice}\n\Z")
             self.assertEqual(["ok", "0"], self.stock(path, "PRAGMA integrity_check; SELECT count(*) FROM t"))
 
     def test_the_node_warns_of_it_until_the_database_is_opened(self):
