@@ -161,7 +161,7 @@ mutation("the records of replicas are not stored", REPLICAS, "  if (!std::exchan
 mutation("the records of replicas are not exchanged", "raft/membership/peer_links.cc", "? with_replicas : report", "? report : with_replicas")
 mutation("a promoted replica loses its vote by a restart", "raft/membership/membership_handler.cc", "is_standby && member.pinned;", "false;")
 mutation("a vote moves to an equal member", ROLE_POLICY, "then.cost(standby) < then.cost(*worst)", "then.cost(standby) <= then.cost(*worst)")
-mutation("a vote moves to a member that has just returned", ROLE_POLICY, "may_gain_vote(each) && is_steady(each)", "may_gain_vote(each)")
+mutation("a vote moves to a member that cannot lead", ROLE_POLICY, " && !each.has_trouble", "")
 
 # --- proposals, transfers, reads ---
 PROPOSALS = "raft/core/proposals.cc"

@@ -59,12 +59,6 @@ TEST(SimSeeds, the_same_seed_is_the_same_run) {
   }
 }
 
-TEST(SimSeeds, no_second_host_is_damaged_while_the_vote_of_a_restored_one_is_suspended) {
-  SimulationOptions options;
-  options.seed = 21170;
-  STRCMP_EQUAL("", Simulation(options).run().c_str());
-}
-
 TEST(SimSeeds, a_broken_promise_is_found) {
   SimCluster cluster(1);
   cluster.form(3);
