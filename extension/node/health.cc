@@ -119,7 +119,12 @@ std::string single_disk(const HealthFacts& facts) {
          (has_replicas ? "without role=standby " : "") + "until three vote, or set voters=1 to accept this";
 }
 
-// Returns why a node with role=standby is no replica, unless an operator has given it another role.
+}  // namespace
+
+bool is_silent(const raft::MemberStatus& member) {
+  return member.member.role != raft::MemberRole::kSpare && member.silent_ms >= kSilentAfterMs;
+}
+
 std::string replica_warning(const raft::NodeStatus& status) {
   if (!status.replica.is_standby) return "";
   if (status.node_state == NodeState::kRemoved) {
@@ -137,15 +142,9 @@ std::string replica_warning(const raft::NodeStatus& status) {
     return "role=standby is not in effect yet: a leader that runs an older version ignores it; if this persists, run " +
            call + ", 'standby')";
   }
-  return "role=standby is not in effect yet: this member keeps its vote until another member can replace it; add a "
-         "machine without role=standby and upgrade older members or, to keep the vote, run " +
+  return "role=standby is not in effect yet: this member keeps its vote until another member can replace it; add "
+         "machines without role=standby until enough others can vote, and upgrade older members or, to keep the vote, run " +
          call + ", 'voter')";
-}
-
-}  // namespace
-
-bool is_silent(const raft::MemberStatus& member) {
-  return member.member.role != raft::MemberRole::kSpare && member.silent_ms >= kSilentAfterMs;
 }
 
 Health assess_health(const HealthFacts& facts) {

@@ -51,5 +51,7 @@ struct Health {
 Health assess_health(const HealthFacts& facts);
 // True if a member that should answer this node has not done so for seconds.
 bool is_silent(const raft::MemberStatus& member);
+// Returns why a node with role=standby is no replica, unless an operator has given it another role.
+std::string replica_warning(const raft::NodeStatus& status);
 
 }  // namespace dqlite::extension

@@ -402,6 +402,7 @@ void LocalNode::check_health() {
     const HealthFacts facts = health_facts();
     const Health health = assess_health(facts);
     consensus_->set_fitness(health.fitness);
+    monitor_.report_removal(facts.status);
     if (base::is_logging()) monitor_.log_warnings(*databases_, health);
     if (health.fitness == raft::Fitness::kFit) leader_balancer_->check(facts.status);
   } catch (const std::exception&) {
@@ -494,10 +495,10 @@ Status LocalNode::database_opened(vfs::Database& database, const vfs::OpenParame
 
 Status LocalNode::find_cluster(const vfs::OpenParameters& parameters) {
   if (!parameters.join) return Status::ok();
-  if (consensus_->node_state() > raft::NodeState::kJoining) {
-    consensus_->set_discovery_addresses(*parameters.join);
-    return Status::ok();
-  }
+  const bool has_joined = consensus_->node_state() > raft::NodeState::kJoining;
+  // A replica may be removed before it knows any member.
+  if (has_joined || replica_.is_standby) consensus_->set_discovery_addresses(*parameters.join);
+  if (has_joined) return Status::ok();
   Status joined = cluster_bootstrap_->join(*parameters.join, deadline());
   // A program that exited after the timeout would never let its node complete the restore.
   while (joined.code() == Code::kTimeout && founding_restore_->is_working())

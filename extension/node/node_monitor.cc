@@ -7,6 +7,7 @@
 #include "codec/base/event_log.h"
 #include "codec/base/node_files.h"
 #include "extension/node/node_condition.h"
+#include "vfs/os/launcher.h"
 
 namespace dqlite::extension {
 namespace {
@@ -146,6 +147,12 @@ void NodeMonitor::log_warnings(vfs::DatabaseSet& databases, const Health& health
   report("write lock held for a long time", "by", long_writers(databases));
   for (const std::string& warning : health.warnings) report("the node needs attention", "why", warning);
   troubles_ = std::move(troubles);
+}
+
+void NodeMonitor::report_removal(const raft::NodeStatus& status) {
+  if (status.node_state == raft::NodeState::kRemoved && status.replica.is_standby &&
+      !std::exchange(has_reported_removal_, true))
+    vfs::report_warning_to_launcher(replica_warning(status));
 }
 
 std::string long_writers(vfs::DatabaseSet& databases) {

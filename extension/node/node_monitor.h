@@ -1,7 +1,7 @@
 // The results of a node's periodic health check: faults of its files, the commit rates of the last minutes for its
 // status page, and the warnings that are in the event log already.
 //
-// One thread at a time calls the three updating methods. Any thread may call the others.
+// One thread at a time calls the four updating methods. Any thread may call the others.
 #pragma once
 
 #include <atomic>
@@ -36,6 +36,8 @@ class NodeMonitor {
   void check_files(vfs::DatabaseSet& databases);
   // Logs the warnings that were absent at the last call.
   void log_warnings(vfs::DatabaseSet& databases, const Health& health);
+  // Has dqlite-run say once that this replica was removed, because no operator has ordered that.
+  void report_removal(const raft::NodeStatus& status);
 
   // The oldest comes first.
   [[nodiscard]] std::vector<Sample> history();
@@ -57,6 +59,7 @@ class NodeMonitor {
   std::set<std::string> troubles_;    // those of the last check, without their amounts
   DirectoryWatch directory_watch_;
   Deadline next_scan_{};
+  bool has_reported_removal_ = false;
   std::string last_checked_;
   std::vector<vfs::SharedDatabase> troubled_;  // owned here, so that they stay among the recent databases
   std::atomic<bool> has_directory_{true};

@@ -1,5 +1,6 @@
 #include "raft/membership/peer_links.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
@@ -24,11 +25,15 @@ bool PeerLinks::check_for_removal() {
   // learn it only from this member's, which must come before they have waited an election time-out [A13].
   const bool warns = silent_ticks_ > election_ticks_ / 3 && silent_ticks_ < election_ticks_;
   const bool sends_hellos = warns || is_due(leaderless_ticks_) || is_due(silent_ticks_);
-  for (const Member& member : core_.configuration().members) {
-    if (network_.link_failure(member.id).code() == Code::kNotFound) return true;
-    if (sends_hellos) network_.wake(member.id);
-  }
-  return false;
+  const auto has_refused = [&](NodeId id) {
+    if (network_.link_failure(id).code() == Code::kNotFound) return true;
+    if (sends_hellos) network_.wake(id);
+    return false;
+  };
+  // A member that is removed before its first entry has only the peers that it has found through join=.
+  const std::vector<Member>& members = core_.configuration().members;
+  return members.empty() ? std::ranges::any_of(network_.peers(), has_refused)
+                         : std::ranges::any_of(members, has_refused, &Member::id);
 }
 
 void PeerLinks::configuration_changed() {

@@ -346,12 +346,14 @@ Status RealNode::join(const std::string& address, Deadline deadline) {
   }
   if (!*taken_in) return taken_in->status().in("joining the cluster at " + address);
   const Index goal = **taken_in;
-  Status applied = wait_applied(goal, deadline);
-  if (!applied) return applied.in("joining the cluster at " + address);
+  const auto is_removed = [this] { return node_state() == NodeState::kRemoved; };
+  const Status applied = shared_.wait([&] { return shared_.applied.load() >= goal || is_removed(); },
+                                      deadline, "entry " + std::to_string(goal) + " to be applied");
+  DQLITE_TRY((is_removed() ? refusal_of_removed() : applied).in("joining the cluster at " + address));
   // The node is a member as soon as it has the data. Its vote comes when the leader has seen that it keeps
   // up, which may be after the deadline.
-  Status votes =
-      shared_.wait([this] { return shared_.has_its_role.load(); }, deadline, "this node to become a voter");
+  Status votes = shared_.wait([&] { return shared_.has_its_role.load() || is_removed(); }, deadline,
+                              "this node to become a voter");
   return votes.code() == Code::kTimeout ? Status::ok() : votes;
 }
 

@@ -9,6 +9,7 @@ from encrypted import NAMES
 from manual import blocks
 from processes import IS_LONG, wait_until
 from replicas import ReplicasTest
+from sharing import TIMEOUT_S
 
 
 class ReplicaTest(ReplicasTest):
@@ -74,8 +75,16 @@ class ReplicaTest(ReplicasTest):
 
     def test_a_removed_replica_says_how_to_join_again_and_can_return_with_an_automatic_role(self):
         leader = self.founder()
-        self.add_expiring("n2")[0].kill()
+        self.add("n2", "role=standby").kill()
+        replica = self.open("n2", "tls=n2.key&remove_after=3s")
+        self.expect(leader, "SELECT id FROM dqlite_cluster WHERE is_replica AND remove_after_ms IS NULL", [])
+        replica.kill()
         self.expect_member(leader, "n2", "role")
+        with subprocess.Popen([CTL.with_name("dqlite-run"), "--database", "n2/"], cwd=self.directory, stderr=subprocess.PIPE, text=True) as service:
+            try:
+                self.assertTrue(any("this replica was removed" in line for line in service.stderr))
+            finally:
+                service.kill()
         returned = self.open("n2")
         self.expect_warning(returned, "empty its directory, and start it with its full URI")
         returned.end()
@@ -87,6 +96,23 @@ class ReplicaTest(ReplicasTest):
         self.add("n2")
         self.add("n3")
         self.expect_voters(leader, 3)
+
+    def test_a_replica_that_is_removed_before_its_first_entry_learns_it(self):
+        leader, replica = self.founder(), self.idle()
+        uri = self.uri("n2") + f"&join={self.addresses['n1']}&role=standby"
+        replica.tell(f"enter({uri!r})")
+        while leader.sql("SELECT count(*) FROM dqlite_cluster") == [1]:
+            pass
+        replica.stop()
+        self.expect(leader, "SELECT 1 FROM dqlite_cluster WHERE CASE WHEN NOT is_self THEN dqlite_remove(id) END", [])
+        leader.kill()  # a running leader may still send the entry of the removal
+        self.open("n1")
+        replica.resume()
+        code, message = replica.outcome()
+        self.assertTrue(code == 0 or "removed" in message, message)
+        returned = self.enter(uri)
+        # If the reply to its request was lost, the replica has joined anew.
+        wait_until(lambda: returned.status("state") in ("removed", "follower"), "the replica to know its state", TIMEOUT_S)
 
     def test_a_new_replica_replaces_a_dead_one_at_its_address(self):
         self.open("n1", "tls=n1.key&grace=1s").sql("CREATE TABLE t(x)")
