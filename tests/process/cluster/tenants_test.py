@@ -34,8 +34,9 @@ class TenantsTest(ThreeNodesTest):
         return [self.hosts[name].status("term") for name in NODES]
 
     def test_members_create_the_directories_with_their_modes_and_a_drop_removes_them(self):
+        terms = self.terms()
         leader, (follower, _) = self.roles()
-        terms, names = self.terms(), []
+        names = []
         for node in (leader, follower):
             inner = self.directory / node / f"of-{node}/acme"
             inner.mkdir(0o700, parents=True)
@@ -57,19 +58,19 @@ class TenantsTest(ThreeNodesTest):
         wait_until(lambda: all(tree(self.directory / node) == ["app.db"] for node in self.hosts), "the directories to go", TIMEOUT_S)
 
     def test_a_copy_is_private_if_its_directory_is_more_open_than_that_of_the_original(self):
+        terms = self.terms()
         leader, (follower, other) = self.roles()
         for node, mode in ((leader, 0o755), (follower, 0o700), (other, 0o755)):
             (self.directory / node / "acme").mkdir(mode)
-        terms = self.terms()
         self.create(follower, ACME)
         for node in (leader, other):
             self.wait_rows(node, ACME)
             self.assertTrue((self.directory / node / ACME).stat().st_mode & 0o077 == 0 or self.terms() != terms, node)
 
     def test_a_write_lock_on_a_follower_leaves_the_leaders_file_alone_and_reserves_its_name(self):
+        terms = self.terms()
         leader, (follower, _) = self.roles()
         make_plain(self.directory / leader / ACME)
-        terms = self.terms()
         writers = [self.enter(f"file:{follower}/{name}?vfs=dqlite&timeout=60000&idle=1h") for name in (ACME, "new")]
         for writer in writers:
             self.insist(writer, "BEGIN IMMEDIATE")

@@ -275,7 +275,7 @@ class SubdirectoriesTest(TenantsTest):
 class ClusterTest(TenantsTest):
     def setUp(self):
         super().setUp()
-        self.form()
+        self.form(voters=1)  # an election would interrupt the recipes, which cannot be repeated
 
     def worker(self, path):
         return self.enter(f"file:{path}?vfs=dqlite&timeout=60s")
@@ -319,7 +319,9 @@ class ClusterTest(TenantsTest):
     def test_a_template_is_copied_and_the_tenant_is_renamed_while_all_machines_write(self):
         schema = """CREATE TABLE t(x); CREATE TABLE "a 'b"" c"(id INTEGER PRIMARY KEY AUTOINCREMENT); CREATE VIRTUAL TABLE words USING fts5(x)"""
         self.nodes["n1"].do(f"run('n1/template.db', {schema!r})")
-        wait_until(lambda: self.nodes["n1"].status("state") == "follower" or self.succeeds("n1", "SELECT dqlite_transfer()"), "n1 to follow", TIMEOUT_S)
+        for call in ("role('{n2}', 'voter')", "transfer('{n2}')", "role('{n1}', 'standby')"):
+            wait_until(lambda: self.succeeds("n1", "SELECT dqlite_" + call.format(**self.addresses)), "n1 to follow", TIMEOUT_S)
+        self.catch_up("n1")
         self.follow(*blocks("operate.md", "Copy a template"))
         workers = {}
         for name, table in (("n1", "t"), ("n2", "words"), ("n3", "t")):

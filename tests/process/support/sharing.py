@@ -59,7 +59,7 @@ class Program:
 
     def outcome(self):
         line = self.process.stdout.readline()
-        assert line.startswith("("), line + self.process.stdout.read()
+        assert line.startswith("("), f"{line}{self.process.stdout.read()} (exit status {self.process.wait()})"
         return ast.literal_eval(line)
 
     def answer(self):
