@@ -264,11 +264,11 @@ Result<std::string> check_backup_target(const std::string& path) {
   }
   const std::string parent = resolved;
   std::string target = (parent == "/" ? "" : parent) + "/" + name;
-  const std::string owner = vfs::locate_database(target).directory;
-  DQLITE_TRY_VALUE(bool is_node, vfs::posix_files().exists(owner + "/" + kNodeDirectory));
+  const std::string root = vfs::locate_database(target).directory;
+  DQLITE_TRY_VALUE(bool is_node, vfs::posix_files().exists(root + "/" + kNodeDirectory));
   if (is_node || (parent + "/").find(std::string("/") + kNodeDirectory + "/") != std::string::npos) {
     return Status(Code::kRefused,
-                  "cannot write the backup: " + owner +
+                  "cannot write the backup: " + root +
                       " is the directory of a node, which owns every file in it; choose another directory");
   }
   return target;

@@ -235,7 +235,7 @@ Status MembershipHandler::check_majority_without(NodeId id) const {
 Status MembershipHandler::promote_successor() {
   const std::vector<Member> members = replicas_.other_members();
   if (members.size() != 2) return Status::ok();
-  const Member other = members[members[0].id == core_.self() ? 1 : 0];
+  const Member& other = members[members[0].id == core_.self() ? 1 : 0];
   if (other.role != MemberRole::kStandby || (other.pinned && !other.promote)) return Status::ok();
   if (!core_.is_in_contact(other.id)) {
     return {Code::kNoQuorum, "the only voter cannot be removed: " + text(other) +

@@ -18,6 +18,11 @@ Status refuse_link(const std::string& path) {
       path + " is a symbolic link, which a node does not follow; remove it, or put its target in its place"};
 }
 
+Status refuse_other_node(const std::string& path) {
+  return {Code::kRefused,
+          path + " has a node of its own; stop that node, and move " + path + "/dqlite-node away"};
+}
+
 }  // namespace
 
 Status mark_subdirectories(Files& files, const std::string& directory, bool are_included) {
@@ -51,10 +56,7 @@ Result<DirectoryTree::Modes> DirectoryTree::examine(const Paths& subdirectories)
     if (!S_ISDIR(*mode))
       return Status(Code::kRefused, path + " is a file, but must be a directory; move that file away");
     DQLITE_TRY_VALUE(const bool is_other_node, below_.exists(path + "/dqlite-node"));
-    if (is_other_node) {
-      return Status(Code::kRefused,
-                    path + " has a node of its own; stop that node, and move " + path + "/dqlite-node away");
-    }
+    if (is_other_node) return refuse_other_node(path);
     modes.push_back(*mode & kSubdirectoryBits);
     const MutexLock lock(mutex_);
     modes_[path] = modes.back();
