@@ -37,11 +37,11 @@ TEST(SimReplica, it_neither_replaces_a_voter_nor_becomes_a_spare_nor_expires_una
   cluster.options.roles.standbys = 0;
   cluster.form(3);
   SimHost& replica = add({true});
-  CHECK_EQUAL("standby", role_after(5, replica));
+  STRCMP_EQUAL("standby", role_after(5, replica).c_str());
   halt(cluster.host(2));
-  CHECK_EQUAL("standby", role_after(10, replica));
+  STRCMP_EQUAL("standby", role_after(10, replica).c_str());
   halt(replica);
-  CHECK_EQUAL("standby", role_after(30, replica));
+  STRCMP_EQUAL("standby", role_after(30, replica).c_str());
 }
 
 TEST(SimReplica, the_voters_are_as_they_would_be_without_it) {
@@ -49,13 +49,13 @@ TEST(SimReplica, the_voters_are_as_they_would_be_without_it) {
   add({true});
   SimHost& second = add();
   add({true});
-  CHECK_EQUAL("standby", role_after(5, second));
+  STRCMP_EQUAL("standby", role_after(5, second).c_str());
   SimHost& third = add();
   cluster.await_voters(3);
   order(MemberAction::kRemove, third);
-  CHECK_EQUAL("standby", role(second));
+  STRCMP_EQUAL("standby", role(second).c_str());
   order(MemberAction::kRemove, cluster.host(1));
-  CHECK_EQUAL("removed", role(cluster.host(1)));
+  STRCMP_EQUAL("removed", role(cluster.host(1)).c_str());
   CHECK(cluster.leader() == &second);
   CHECK_FALSE(members().find(second.identity.node_id)->pinned);
 }
@@ -65,10 +65,10 @@ TEST(SimReplica, its_silence_is_counted_across_leaders) {
   SimHost& replica = add({true, 30000});
   halt(replica);
   for (int round = 0; round < 7; round++) {
-    CHECK_EQUAL("standby", role_after(4, replica));
+    STRCMP_EQUAL("standby", role_after(4, replica).c_str());
     cluster.leader()->process()->hand_over();
   }
-  CHECK_EQUAL("removed", role_after(8, replica));
+  STRCMP_EQUAL("removed", role_after(8, replica).c_str());
   replica.start();
   CHECK(cluster.run_until([&] { return replica.identity.removed; }));
 }
@@ -78,10 +78,10 @@ TEST(SimReplica, its_silence_is_counted_across_restarts_of_the_only_voter) {
   SimHost& replica = add({true, 30000});
   halt(replica);
   for (int round = 0; round < 2; round++) {
-    CHECK_EQUAL("standby", role_after(13, replica));
+    STRCMP_EQUAL("standby", role_after(13, replica).c_str());
     cluster.restart(cluster.host(1));
   }
-  CHECK_EQUAL("removed", role_after(13, replica));
+  STRCMP_EQUAL("removed", role_after(13, replica).c_str());
 }
 
 TEST(SimReplica, a_leader_that_never_met_it_raises_the_feature_level_and_removes_it) {
@@ -93,9 +93,9 @@ TEST(SimReplica, a_leader_that_never_met_it_raises_the_feature_level_and_removes
   order(MemberAction::kRemove, cluster.host(1));
   CHECK(cluster.leader() == &successor);
   successor.process()->drop(1, true, kSecond);
-  CHECK_EQUAL("standby", role_after(2, replica));
+  STRCMP_EQUAL("standby", role_after(2, replica).c_str());
   CHECK(members().feature_level >= kFeatureLevelEndedStreams);
-  CHECK_EQUAL("removed", role_after(20, replica));
+  STRCMP_EQUAL("removed", role_after(20, replica).c_str());
 }
 
 TEST(SimReplica, time_without_a_quorum_does_not_count) {
@@ -104,8 +104,8 @@ TEST(SimReplica, time_without_a_quorum_does_not_count) {
   for (int number : {2, 3, 4}) halt(cluster.host(number));
   cluster.run_for(60 * kSecond);
   cluster.host(2).start();
-  CHECK_EQUAL("standby", role_after(8, replica));
-  CHECK_EQUAL("removed", role_after(8, replica));
+  STRCMP_EQUAL("standby", role_after(8, replica).c_str());
+  STRCMP_EQUAL("removed", role_after(8, replica).c_str());
 }
 
 TEST(SimReplica, short_silences_do_not_add_up) {
@@ -113,7 +113,7 @@ TEST(SimReplica, short_silences_do_not_add_up) {
   SimHost& replica = add({true, 10000});
   for (int round = 0; round < 4; round++) {
     cluster.isolate(replica);
-    CHECK_EQUAL("standby", role_after(7, replica));
+    STRCMP_EQUAL("standby", role_after(7, replica).c_str());
     cluster.world.network.heal();
     cluster.run_for(2 * kSecond);
     cluster.leader()->process()->hand_over();
@@ -125,11 +125,11 @@ TEST(SimReplica, a_promoted_one_is_never_removed_and_votes_again_after_a_long_re
   SimHost& replica = add({true, 1000});
   replica.may_vote = true;
   order(MemberAction::kSetRole, replica);
-  CHECK_EQUAL("voter", role_after(5, replica));
+  STRCMP_EQUAL("voter", role_after(5, replica).c_str());
   halt(replica);
-  CHECK_EQUAL("standby", role_after(20, replica));
+  STRCMP_EQUAL("standby", role_after(20, replica).c_str());
   replica.start();
-  CHECK_EQUAL("voter", role_after(10, replica));
+  STRCMP_EQUAL("voter", role_after(10, replica).c_str());
   CHECK_EQUAL(3, members().voter_count());
 }
 
@@ -138,12 +138,12 @@ TEST(SimReplica, a_voter_becomes_one_only_when_it_can_be_replaced) {
   SimHost& voter = cluster.follower();
   voter.options.replica = {true, 1000};
   cluster.restart(voter);
-  CHECK_EQUAL("voter", role_after(5, voter));
+  STRCMP_EQUAL("voter", role_after(5, voter).c_str());
   halt(voter);
-  CHECK_EQUAL("voter", role_after(10, voter));
+  STRCMP_EQUAL("voter", role_after(10, voter).c_str());
   voter.start();
   add();
-  CHECK_EQUAL("standby", role_after(5, voter));
+  STRCMP_EQUAL("standby", role_after(5, voter).c_str());
   CHECK(members().find(voter.identity.node_id)->pinned);
   CHECK_EQUAL(3, members().voter_count());
 }
@@ -166,9 +166,9 @@ TEST(SimReplica, the_vote_returns_to_the_lower_weight_without_a_moment_of_fewer_
   SimHost& light = cluster.host(1);
   cluster.begin_load(20 * kMillisecond);
   halt(light);
-  CHECK_EQUAL("standby", role_after(8, light));
+  STRCMP_EQUAL("standby", role_after(8, light).c_str());
   light.start();
-  CHECK_EQUAL("standby", role_after(1, light));
+  STRCMP_EQUAL("standby", role_after(1, light).c_str());
   CHECK_FALSE(cluster.run_until([&] { return members().voter_count() < 3; }, 5 * kSecond));
   CHECK_FALSE(
       cluster.run_until([&] { return role(light) != "voter" || role(heavy) != "standby"; }, 10 * kSecond));
