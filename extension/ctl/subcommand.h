@@ -53,8 +53,10 @@ struct Subcommand {
 // In the order of the help text.
 std::span<const Subcommand> subcommands();
 
-// cluster_commands.cc
+// status_command.cc
 Status show_status(const Invocation& invocation);
+
+// cluster_commands.cc
 Status wait_until_ready(const Invocation& invocation);
 Status transfer_leadership(const Invocation& invocation);
 Status remove_member(const Invocation& invocation);
