@@ -1,4 +1,5 @@
 // The subcommands of the archive.
+#include <algorithm>
 #include <atomic>
 #include <iostream>
 #include <limits>
@@ -6,6 +7,7 @@
 #include "extension/archive/utc_time.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
+#include "extension/ctl/wording.h"
 #include "vfs/options/amounts.h"
 
 namespace dqlite::ctl {
@@ -13,6 +15,21 @@ namespace {
 
 constexpr int kLargestAmount = std::numeric_limits<int>::max();
 constexpr vfs::Unit kRowUnits[] = {{"", 1}};
+
+// An archive has a folder for each cluster, which is named after its ID (extension/archive/format.h).
+Status check_archive_root(const std::string& archive) {
+  constexpr size_t kIdDigits = 32;
+  const std::vector<std::string> parts = parts_of(archive, "/");
+  for (size_t i = parts.size() - std::min<size_t>(parts.size(), 2); i < parts.size(); i++) {
+    if (parts[i].size() != kIdDigits || parts[i].find_first_not_of("0123456789abcdef") != std::string::npos)
+      continue;
+    const std::string parent = archive.substr(0, archive.rfind(parts[i]));
+    return {Code::kRefused, "there is no archive in " + archive +
+                                ": it is within the folder of one cluster; did you mean --archive " +
+                                (parent.empty() ? "." : parent) + "?"};
+  }
+  return Status::ok();
+}
 
 // Runs a statement whose parameters ?1 and ?2 are the archive and the database, followed by `parameters`. These two are
 // empty where the SQL function is to use its default.
@@ -22,7 +39,8 @@ Result<Table> query_archive(Target& target, Target::Database which, const std::s
   const std::string database = target.location().database;
   if (target.location().is_local()) {
     // The named database may have been dropped, so any other one serves for the connection.
-    const Status opened = database.empty() ? target.open_database(which) : target.open_any_database();
+    const Status opened =
+        database.empty() ? target.open_database(which) : target.query_any_database("SELECT 1").status();
     if (opened.code() == Code::kInvalid || stop_signal() != 0) return opened ? check_not_stopped() : opened;
     if (!opened && archive.empty())
       return Status(opened.code(), opened.message() + "; with --archive no node is needed");
@@ -38,6 +56,12 @@ Result<Table> query_archive(Target& target, Target::Database which, const std::s
         [&percent] { return percent < 0 ? "" : std::to_string(percent) + " %"; });
     return target.connection().query_with_progress(sql, parameters, percent);
   }();
+  // A user may have named the archive itself like that, so only one in which nothing is found is suspect.
+  if (!archive.empty() && (!result || result->rows.empty()) && stop_signal() == 0 &&
+      !check_archive_root(archive)) {
+    const Result<Table> spans = target.connection().query("SELECT 1 FROM dqlite_archive(?)", {archive});
+    if (spans && spans->rows.empty()) return check_archive_root(archive);
+  }
   // The node could not archive its newest transactions first.
   const Result<Table> note =
       target.connection().query("SELECT dqlite_last_error() AS text WHERE text LIKE 'the archive may lack%'");
@@ -98,7 +122,7 @@ Status order_archive(const Invocation& invocation, const std::string& function, 
   if (!invocation.target.location().is_local())
     return {Code::kInvalid, "'archive " + invocation.arguments[0] +
                                 "' needs a running node; give --database, and not --archive"};
-  DQLITE_TRY(invocation.target.open_any_database());
+  DQLITE_TRY(invocation.target.query_any_database("SELECT 1"));
   const Progress progress(activity, [&invocation] { invocation.target.interrupt(); });
   DQLITE_TRY_VALUE(const Table result,
                    invocation.target.connection().query("SELECT " + function + "() AS position"));
@@ -131,7 +155,13 @@ Status prune_archive(const Invocation& invocation) {
 
 Status run_archive(const Invocation& invocation) {
   const std::vector<std::string>& words = invocation.arguments;
-  const std::string action = words.empty() ? "check" : words[0];
+  const std::string action = words.empty() ? "check" : vfs::lower_case(words[0]);
+  const std::vector<std::string> actions = {"check", "list", "base", "prune", "choose"};
+  if (std::ranges::count(actions, action) == 0)
+    return {Code::kInvalid,
+            "unknown action '" + one_line(words[0]) + "'; " +
+                (action.find('/') == std::string::npos ? suggestion(action, actions)
+                                                       : "did you mean --archive " + words[0] + "?")};
   if (action == "prune") return prune_archive(invocation);
   if (words.size() > 1)
     return {Code::kInvalid, "wrong number of arguments: only 'archive prune' takes a cluster"};
@@ -140,17 +170,15 @@ Status run_archive(const Invocation& invocation) {
   if (action == "base")
     return order_archive(invocation, "dqlite_archive_base", "writing a base",
                          "wrote a base; the archive is at ");
-  if (action == "choose")
-    return order_archive(invocation, "dqlite_archive_choose", "choosing this cluster",
-                         "this cluster is now the latest in the archive, at ");
-  return {Code::kInvalid,
-          "unknown action '" + one_line(action) + "': expected check, list, base, prune or choose"};
+  return order_archive(invocation, "dqlite_archive_choose", "choosing this cluster",
+                       "this cluster is now the latest in the archive, at ");
 }
 
 Status show_history(const Invocation& invocation) {
   const std::string most = vfs::lower_case(invocation.option("most"));
   if (!most.empty() && most != "deleted" && most != "updated" && most != "inserted")
-    return {Code::kInvalid, "invalid --most '" + most + "': expected deleted, updated or inserted"};
+    return {Code::kInvalid,
+            "invalid --most '" + most + "'; " + suggestion(most, {"deleted", "updated", "inserted"})};
   const std::string typed_limit =
       invocation.option("limit", most.empty() ? std::to_string(kLargestAmount) : "10");
   const std::optional<int> limit = vfs::amount_of(typed_limit, 1, kLargestAmount, kRowUnits);
@@ -181,6 +209,7 @@ Status restore_moment(const Invocation& invocation) {
   if (path.empty() || invocation.option("at").empty() || !invocation.arguments.empty())
     return {Code::kInvalid,
             "a restore from the archive writes a new file; give --at MOMENT and --to FILE, and no argument"};
+  DQLITE_TRY(new_file_path(path, "the past state", "old.db"));
   DQLITE_TRY_VALUE(const Table json,
                    query_archive(invocation.target, Target::Database::kOnly, "restoring " + one_line(path),
                                  "SELECT dqlite_restore(?3, ?4, nullif(?1, ''), nullif(?2, '')) AS json",

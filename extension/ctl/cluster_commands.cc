@@ -10,6 +10,7 @@
 #include "codec/base/utf8.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
+#include "extension/ctl/wording.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -23,11 +24,20 @@ bool is_replica(const Table& health, size_t row) {
   return health.at(row, "is_replica").text == "1";
 }
 
-// The SQL functions tell a member's id from its address by the type of their argument.
-std::string member_argument(const std::string& member) {
-  const bool is_id =
-      !member.empty() && std::ranges::all_of(member, [](char c) { return c >= '0' && c <= '9'; });
-  return is_id ? "CAST(? AS INTEGER)" : "?";
+// Returns the literal for an id or an address, which the SQL functions tell apart by their type.
+Result<std::string> member_literal(const std::string& member) {
+  constexpr size_t kMostDigits = 18;
+  const bool is_id = member.find_first_not_of("0123456789") == std::string::npos;
+  if (!is_id) return sql_literal(member);
+  if (member.find_first_not_of('0') != std::string::npos && member.size() <= kMostDigits) return member;
+  return Status(Code::kRefused, "there is no member '" + member +
+                                    "'; give an ID or an address that 'dqlite-ctl status' shows");
+}
+
+std::string typed_member(const Invocation& invocation) {
+  std::string member = vfs::clean_value(invocation.arguments[0]);
+  if (const size_t scheme = member.find("://"); scheme != std::string::npos) member.erase(0, scheme + 3);
+  return looks_like_address(member) ? member.substr(0, member.find('/')) : member;
 }
 
 bool is_row_of(const Table& health, size_t row, const std::string& member) {
@@ -69,10 +79,38 @@ bool has_one_voter(const Result<Table>& health) {
   return voters == 1;
 }
 
-Result<Table> change_cluster(Target& target, const std::string& sql,
-                             const SqlConnection::Parameters& parameters = {}) {
+Result<Table> change_cluster(Target& target, const std::string& function, const std::string& column,
+                             const std::vector<std::string>& arguments = {}) {
   const Progress progress("waiting for the cluster");
-  return target.query(sql, parameters);
+  return target.call(function, column, arguments);
+}
+
+// As `change_cluster`, for a function whose first argument is a member. The leader decides whether that exists.
+Result<Table> change_member(Target& target, const std::string& function, const std::string& column,
+                            const std::string& member, std::vector<std::string> arguments = {}) {
+  DQLITE_TRY_VALUE(const std::string literal, member_literal(member));
+  arguments.insert(arguments.begin(), literal);
+  Result<Table> result = change_cluster(target, function, column, arguments);
+  if (result || literal == member || stop_signal() != 0) return result;
+  const Result<Table> health = target.health();
+  std::vector<std::string> addresses;
+  for (size_t row = 0; health && row < health->rows.size(); row++)
+    addresses.push_back(health->at(row, "address").text);
+  const std::string nearest = nearest_name(member, addresses);
+  if (nearest.empty() || nearest == member || nearest == member + ":9001") return result;
+  return Status(result.status().code(), result.status().message() + "; did you mean " + nearest + "?");
+}
+
+Result<std::string> typed_role(const Invocation& invocation) {
+  const std::vector<std::string> roles = {"voter", "standby", "spare"};
+  const std::vector<std::string>& words = invocation.arguments;
+  std::string role = vfs::lower_case(vfs::clean_value(words[1]));
+  if (std::ranges::count(roles, role) != 0) return role;
+  const bool is_swapped = std::ranges::count(roles, vfs::lower_case(words[0])) != 0;
+  return Status(Code::kInvalid, "unknown role '" + words[1] + "'; " +
+                                    (is_swapped ? "the member comes first: did you mean 'role " + words[1] +
+                                                      " " + words[0] + "'?"
+                                                : suggestion(role, roles)));
 }
 
 Status poll_until_ready(Target& target, Deadline deadline) {
@@ -102,18 +140,18 @@ Status wait_until_ready(const Invocation& invocation) {
 }
 
 Status transfer_leadership(const Invocation& invocation) {
-  DQLITE_TRY(invocation.target.open_database(Target::Database::kAny));
-  const std::vector<std::string>& member = invocation.arguments;
-  const Result<Table> result = change_cluster(
-      invocation.target,
-      "SELECT dqlite_transfer(" + (member.empty() ? "" : member_argument(member[0])) + ") AS leader", member);
+  DQLITE_TRY(invocation.target.reach_node());
+  const Result<Table> result =
+      invocation.arguments.empty()
+          ? change_cluster(invocation.target, "dqlite_transfer", "leader")
+          : change_member(invocation.target, "dqlite_transfer", "leader", typed_member(invocation));
   if (result) invocation.report(*result, "the leader is now " + result->at(0, "leader").text);
   return result.status();
 }
 
 Status remove_member(const Invocation& invocation) {
-  const std::string& member = invocation.arguments[0];
-  DQLITE_TRY(invocation.target.open_database(Target::Database::kAny));
+  const std::string member = typed_member(invocation);
+  DQLITE_TRY(invocation.target.reach_node());
   const Result<Table> health = invocation.target.health();
   if (!invocation.line.flags.contains("yes")) {
     const std::string risk = health ? risk_of_removal(health, member, health->rows.size() - 1) : "";
@@ -121,8 +159,7 @@ Status remove_member(const Invocation& invocation) {
     DQLITE_TRY(invocation.confirm("Remove " + describe_member(health, member) +
                                   "? It can rejoin only with an empty directory."));
   }
-  const Result<Table> result = change_cluster(
-      invocation.target, "SELECT dqlite_remove(" + member_argument(member) + ") AS members", {member});
+  const Result<Table> result = change_member(invocation.target, "dqlite_remove", "members", member);
   DQLITE_TRY(result);
   const std::string left = result->at(0, "members").text;
   invocation.report(*result, "removed member " + member + "; members left: " + left);
@@ -132,14 +169,11 @@ Status remove_member(const Invocation& invocation) {
 }
 
 Status set_role(const Invocation& invocation) {
-  const std::string& member = invocation.arguments[0];
-  const std::string role = vfs::lower_case(invocation.arguments[1]);
-  if (role != "voter" && role != "standby" && role != "spare")
-    return {Code::kInvalid,
-            "unknown role '" + invocation.arguments[1] + "'; expected voter, standby or spare"};
-  DQLITE_TRY(invocation.target.open_database(Target::Database::kAny));
-  const Result<Table> result = change_cluster(
-      invocation.target, "SELECT dqlite_role(" + member_argument(member) + ", ?) AS role", {member, role});
+  const std::string member = typed_member(invocation);
+  DQLITE_TRY_VALUE(const std::string role, typed_role(invocation));
+  DQLITE_TRY(invocation.target.reach_node());
+  const Result<Table> result =
+      change_member(invocation.target, "dqlite_role", "role", member, {sql_literal(role)});
   if (result) invocation.report(*result, "member " + member + " is now a " + role);
   if (result && role != "voter" && has_one_voter(invocation.target.health()))
     std::cerr << "warning: " << kOneDisk << ": only the leader votes; make other members voters\n";
@@ -147,34 +181,35 @@ Status set_role(const Invocation& invocation) {
 }
 
 Status found_cluster(const Invocation& invocation) {
-  Status ready = invocation.target.open_database(Target::Database::kAny);
+  Status ready = invocation.target.reach_node();
   if (ready) {
     ready = invocation.confirm(
         "Create a cluster without the missing machines? If one of them has data, it continues as a second cluster.");
   }
   if (!ready) return ready;
-  const Result<Table> result = change_cluster(invocation.target, "SELECT dqlite_found() AS leader");
+  const Result<Table> result = change_cluster(invocation.target, "dqlite_found", "leader");
   if (result)
     invocation.report(*result, "the cluster is running; the leader is " + result->at(0, "leader").text);
   return result.status();
 }
 
 Status recover_cluster(const Invocation& invocation) {
-  DQLITE_TRY(invocation.target.open_database_as_host());
+  DQLITE_TRY(invocation.target.reach_node());
   if (!invocation.line.flags.contains("yes")) {
-    DQLITE_TRY_VALUE(
-        const Table plan,
-        change_cluster(invocation.target, "SELECT dqlite_recover() AS plan, dqlite_leader() AS leader"));
+    DQLITE_TRY_VALUE(const Table plan, change_cluster(invocation.target, "dqlite_recover", "plan"));
+    DQLITE_TRY_VALUE(const Table leader, invocation.target.call("dqlite_leader", "leader"));
     // A node that knows a leader refuses to recover, and the plan says so.
-    if (!plan.at(0, "leader").text.empty()) return {Code::kRefused, plan.at(0, "plan").text};
-    std::cerr << base::printable_utf8(plan.at(0, "plan").text) << "\n";
+    if (!leader.at(0, "leader").text.empty()) return {Code::kRefused, plan.at(0, "plan").text};
+    std::cerr << base::printable_utf8(in_command_words(plan.at(0, "plan").text, "")) << "\n";
   }
   if (Status confirmed = invocation.confirm("Make this node a new cluster, and give up the other members?");
       !confirmed) {
     return confirmed;
   }
-  const Result<Table> result = change_cluster(invocation.target, "SELECT dqlite_recover('force') AS result");
-  if (result) invocation.report(*result, result->at(0, "result").text);
+  const Result<Table> result = change_cluster(invocation.target, "dqlite_recover", "result", {"'force'"});
+  if (result)
+    invocation.report(*result,
+                      in_command_words(result->at(0, "result").text, invocation.target.location().options()));
   return result.status();
 }
 

@@ -5,9 +5,11 @@
 
 #include <algorithm>
 #include <cctype>
+#include <cmath>
 
 #include "extension/ctl/terminal.h"
 #include "extension/launcher/installed_files.h"
+#include "extension/node/json_text.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -32,14 +34,26 @@ void append_hex(std::string& text, unsigned char byte) {
 Cell cell_of(sqlite3_stmt* statement, int column) {
   const int type = DQLITE_SQLITE(column_type)(statement, column);
   if (type == SQLITE_NULL) return {};
+  if (type == SQLITE_FLOAT) {
+    const double real = DQLITE_SQLITE(column_double)(statement, column);
+    if (std::isfinite(real)) return {Cell::Type::kNumber, extension::real_text(real)};
+  }
   const auto* bytes = type == SQLITE_BLOB
                           ? static_cast<const unsigned char*>(DQLITE_SQLITE(column_blob)(statement, column))
                           : DQLITE_SQLITE(column_text)(statement, column);
   const std::string value(bytes, bytes + DQLITE_SQLITE(column_bytes)(statement, column));
-  if (type != SQLITE_BLOB) return {type == SQLITE_TEXT ? Cell::Type::kText : Cell::Type::kNumber, value};
+  // The leader sends a text that contains NUL as a blob.
+  if (type != SQLITE_BLOB && value.find('\0') == std::string::npos)
+    return {type == SQLITE_TEXT ? Cell::Type::kText : Cell::Type::kNumber, value};
   Cell cell{Cell::Type::kText};
   for (const char byte : value) append_hex(cell.text, static_cast<unsigned char>(byte));
   return cell;
+}
+
+std::vector<Cell> cells_of(sqlite3_stmt* statement) {
+  std::vector<Cell> cells(static_cast<size_t>(DQLITE_SQLITE(column_count)(statement)));
+  for (size_t i = 0; i < cells.size(); i++) cells[i] = cell_of(statement, static_cast<int>(i));
+  return cells;
 }
 
 // True for the codes with which the VFS fails. SQLite has only a general text for them.
@@ -69,10 +83,17 @@ std::string file_uri(const std::string& path) {
   return uri;
 }
 
-Result<SqlConnection> SqlConnection::open(const std::string& uri) {
+std::string sql_literal(const std::string& text) {
+  std::string literal = "'";
+  for (const char c : text) literal.append(c == '\'' ? 2 : 1, c);
+  return literal + "'";
+}
+
+Result<SqlConnection> SqlConnection::open(const std::string& uri, bool may_create) {
   sqlite3* handle = nullptr;
-  const int code =
-      DQLITE_SQLITE(open_v2)(uri.c_str(), &handle, SQLITE_OPEN_READWRITE | SQLITE_OPEN_URI, nullptr);
+  const int code = DQLITE_SQLITE(open_v2)(
+      uri.c_str(), &handle, SQLITE_OPEN_READWRITE | SQLITE_OPEN_URI | (may_create ? SQLITE_OPEN_CREATE : 0),
+      nullptr);
   SqlConnection connection(Handle(handle, DQLITE_SQLITE(close_v2)));
   if (code == SQLITE_OK) return connection;
   // A connection that failed to open runs no statement, so another one asks for the reason.
@@ -92,22 +113,8 @@ Status SqlConnection::failure(int code) {
   return {Code::kRefused, message};
 }
 
-Result<Table> SqlConnection::read_rows(sqlite3_stmt* statement) {
-  Table table;
-  int code = SQLITE_OK;
-  while ((code = DQLITE_SQLITE(step)(statement)) == SQLITE_ROW) {
-    const int count = DQLITE_SQLITE(column_count)(statement);
-    std::vector<Cell>& row = table.rows.emplace_back();
-    for (int i = 0; i < count; i++) {
-      if (table.rows.size() == 1) table.columns.emplace_back(DQLITE_SQLITE(column_name)(statement, i));
-      row.push_back(cell_of(statement, i));
-    }
-  }
-  if (code != SQLITE_DONE) return failure(code);
-  return table;
-}
-
-Result<Table> SqlConnection::run_first(const char*& sql, const Parameters& parameters) {
+Status SqlConnection::step_through(const char*& sql, const Parameters& parameters,
+                                   const std::function<void(sqlite3_stmt*)>& take) {
   sqlite3_stmt* prepared = nullptr;
   int code = DQLITE_SQLITE(prepare_v2)(handle_.get(), sql, -1, &prepared, &sql);
   const std::unique_ptr<sqlite3_stmt, int (*)(sqlite3_stmt*)> statement(prepared, DQLITE_SQLITE(finalize));
@@ -116,7 +123,27 @@ Result<Table> SqlConnection::run_first(const char*& sql, const Parameters& param
         DQLITE_SQLITE(bind_text)(prepared, static_cast<int>(i) + 1, parameters[i].c_str(), -1, SQLITE_STATIC);
   }
   if (code != SQLITE_OK) return failure(code);
-  return prepared == nullptr ? Table{} : read_rows(prepared);
+  if (prepared == nullptr) return Status::ok();
+  while ((code = DQLITE_SQLITE(step)(prepared)) == SQLITE_ROW) take(prepared);
+  return code == SQLITE_DONE ? Status::ok() : failure(code);
+}
+
+Result<Table> SqlConnection::run_first(const char*& sql, const Parameters& parameters) {
+  Table table;
+  const auto add_row = [&table](sqlite3_stmt* statement) {
+    const size_t count = table.rows.emplace_back(cells_of(statement)).size();
+    while (table.columns.size() < count)
+      table.columns.emplace_back(
+          DQLITE_SQLITE(column_name)(statement, static_cast<int>(table.columns.size())));
+  };
+  DQLITE_TRY(step_through(sql, parameters, add_row));
+  return table;
+}
+
+Status SqlConnection::for_each_row(const std::string& sql, const Parameters& parameters,
+                                   const std::function<void(std::vector<Cell>)>& take) {
+  const char* text = sql.c_str();
+  return step_through(text, parameters, [&take](sqlite3_stmt* statement) { take(cells_of(statement)); });
 }
 
 Result<Table> SqlConnection::query(const std::string& sql, const Parameters& parameters) {

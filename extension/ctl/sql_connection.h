@@ -23,15 +23,20 @@ Status load_sqlite();
 // Returns the URI of a file, to which `?` and parameters may be appended.
 std::string file_uri(const std::string& path);
 
+// Returns `text` as an SQL literal.
+std::string sql_literal(const std::string& text);
+
 class SqlConnection {
  public:
   using Parameters = std::vector<std::string>;
 
-  // Opens `uri`, and creates no file.
-  static Result<SqlConnection> open(const std::string& uri);
+  static Result<SqlConnection> open(const std::string& uri, bool may_create = false);
 
   // Runs one statement. Its parameters are texts.
   Result<Table> query(const std::string& sql, const Parameters& parameters = {});
+  // As `query`, but passes each row to `take` as soon as it is read.
+  Status for_each_row(const std::string& sql, const Parameters& parameters,
+                      const std::function<void(std::vector<Cell>)>& take);
   // As `query`. While the statement reads the archive, `percent` tells how much of it has been fetched.
   Result<Table> query_with_progress(const std::string& sql, const Parameters& parameters,
                                     std::atomic<int>& percent);
@@ -51,7 +56,9 @@ class SqlConnection {
 
   // Runs the first statement of `sql`, and advances `sql` past it.
   Result<Table> run_first(const char*& sql, const Parameters& parameters);
-  Result<Table> read_rows(sqlite3_stmt* statement);
+  // As `run_first`, but calls `take` for each row.
+  Status step_through(const char*& sql, const Parameters& parameters,
+                      const std::function<void(sqlite3_stmt*)>& take);
   // Returns the reason for the result code `code` of the last call.
   Status failure(int code);
 

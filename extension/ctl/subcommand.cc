@@ -16,7 +16,8 @@ constexpr Subcommand kSubcommands[] = {
      .summary = "show the members and their problems",
      .details =
          "Works without a leader or a majority. LAG is the number of committed Raft log entries that a member\n"
-         "lacks. The exit status is 0 if every voter and standby is ready, and otherwise 1.",
+         "lacks. The exit status is 0 if every voter and standby is ready, even with warnings, and otherwise 1.\n"
+         "A member that runs but cannot report, because it accepts no clients, counts as ready.",
      .example = "--node 10.0.0.1:9001 --tls /etc/app/cluster.key",
      .run = show_status},
     {.name = "wait",
@@ -67,7 +68,8 @@ constexpr Subcommand kSubcommands[] = {
      .details =
          "Shows what would be kept and what may be lost, and asks for confirmation. Stop the application here first.\n"
          "Keep other surviving machines running: the command refuses if one of them has newer data.\n"
-         "The other machines can rejoin only with empty directories.",
+         "The other machines can rejoin only with empty directories. This is the only subcommand that starts the node\n"
+         "if it is not running. It waits as long as the node's own timeout says.",
      .example = "--database /var/lib/app/app.db",
      .run = recover_cluster},
     {.name = "databases",
@@ -92,7 +94,10 @@ constexpr Subcommand kSubcommands[] = {
      .options = {"all"},
      .summary = "copy one database, or all at one position, to plain SQLite files",
      .details =
-         "Reads and writes continue meanwhile. FILE must not exist. After a failure or Ctrl-C no file is left.\n\n"
+         "Reads and writes continue meanwhile. FILE must not exist. After a failure or Ctrl-C no file is left.\n"
+         "Needs no leader, and warns if the node may lack recent transactions.\n\n"
+         "If FILE is -, the database goes to standard output and the result to standard error. The copy is first made\n"
+         "in TMPDIR, or in /var/tmp, which must have room for it.\n\n"
          "With --all it copies every database to the new DIRECTORY, as of one position of the Raft log, and prints\n"
          "that position. It fails if any database is unavailable. --all does not work with --node.",
      .example = "/backup/app.db --database /var/lib/app/app.db",
@@ -107,7 +112,8 @@ constexpr Subcommand kSubcommands[] = {
          "Checks FILE, asks for confirmation, and copies it in one transaction while the cluster runs.\n"
          "After Ctrl-C the database is unchanged, unless the commit had begun.\n\n"
          "With --at it changes no database, but writes the state at MOMENT to the new file of --to. MOMENT is latest,\n"
-         "a position, an age such as 10m, or a time such as '2026-12-26 14:02', which is UTC unless it has an offset.",
+         "a position, an age such as 10m, or a time such as '2026-12-26 14:02', which is UTC unless it has an offset.\n"
+         "On a machine without the node's directory, give a database in a subdirectory by its relative name.",
      .example = "/backup/app.db --database /var/lib/app/app.db",
      .run = restore},
     {.name = "history",
@@ -116,17 +122,11 @@ constexpr Subcommand kSubcommands[] = {
      .options = {"archive", "since", "until", "most", "limit", "table"},
      .summary = "show how many rows each archived transaction changed",
      .details =
-         "BEFORE is the position that 'restore --at' takes for the state before a transaction. Times are UTC.\n\n"
-         "  --since MOMENT            an age such as 30min, 2h or 7d, a time, or a position; 1h by default\n"
-         "  --until MOMENT            the same; the end of the archive by default\n"
-         "  --most deleted|updated|inserted\n"
-         "                            show the ten largest changes of this kind, largest first\n"
-         "  --limit NUMBER            show only the first rows\n"
-         "  --table NAME              show only this table",
+         "BEFORE is the position that 'restore --at' takes for the state before a transaction. Times are UTC.",
      .example = "--since 1h --most deleted --database /var/lib/app/app.db",
      .run = show_history},
     {.name = "archive",
-     .arguments = "[ACTION]",
+     .arguments = "[check|list|base|prune|choose] [CLUSTER]",
      .most_arguments = 2,
      .node = Node::kArchive,
      .options = {"archive"},
@@ -163,6 +163,7 @@ constexpr Subcommand kSubcommands[] = {
      .least_arguments = 1,
      .most_arguments = 1,
      .node = Node::kOptional,
+     .options = {"client", "read_only"},
      .summary = "create a cluster key, or a key for a client",
      .details =
          "FILE must not exist. A cluster key needs no node. A client key is signed with the key of the node that\n"
@@ -174,8 +175,13 @@ constexpr Subcommand kSubcommands[] = {
      .most_arguments = 1,
      .summary = "run SQL and print the result",
      .details =
-         "Reads standard input if STATEMENT is missing. With --database the text may contain several statements.\n"
-         "With --node it must be one statement, which runs on the leader.",
+         "Reads standard input if STATEMENT is missing. The statements run on one connection, with --node on the leader,\n"
+         "until one fails. A transaction that is left open is rolled back. Foreign keys are enforced, unless the text\n"
+         "begins with PRAGMA foreign_keys = OFF. Only the first database of a cluster can be created in this way.\n\n"
+         "NULL is printed as -. A blob, or a text that contains NUL, is printed in hexadecimal. --json prints one array\n"
+         "for each statement that returns rows, or [] if none does. The whole result is held in memory.\n\n"
+         "With --node, ATTACH, VACUUM INTO, PRAGMA writable_schema and the functions that write files do not work, and\n"
+         "an integer in a column of the type BOOLEAN is printed as 0 or 1.",
      .example = "'SELECT count(*) FROM orders' --database /var/lib/app/app.db",
      .run = run_sql},
 };
@@ -184,6 +190,21 @@ constexpr Subcommand kSubcommands[] = {
 
 std::span<const Subcommand> subcommands() {
   return kSubcommands;
+}
+
+Result<std::string> new_file_path(const std::string& typed, const std::string& what,
+                                  const std::string& example) {
+  const std::filesystem::path path = vfs::with_home(typed);
+  const std::string refusal = "cannot write " + what + " to ";
+  if (typed == "-")
+    return Status(Code::kRefused, refusal + "standard output; name a new file, such as " + example);
+  if (typed.starts_with("file:"))
+    return Status(Code::kRefused,
+                  refusal + typed + ": it is a URI; give the path of a new file, such as " + example);
+  if (std::error_code ignored; path.has_filename() && !std::filesystem::is_directory(path, ignored))
+    return path.string();
+  return Status(Code::kRefused, refusal + typed + ": it is a directory; name a new file, such as " +
+                                    (path / example).string());
 }
 
 void Invocation::report(const Table& result, const std::string& sentence) const {

@@ -1,5 +1,4 @@
-// What a subcommand of dqlite-ctl is, and what it gets. Each subcommand is a thin call of SQL functions, which
-// docs/dqlite-ctl.md names.
+// What a subcommand of dqlite-ctl is, and what it gets. Each subcommand is a thin call of SQL functions.
 #pragma once
 
 #include <array>
@@ -50,6 +49,10 @@ struct Subcommand {
   Status (*run)(const Invocation& invocation) = nullptr;
 };
 
+// Returns the path for a file that is to be created. `what` and `example` are for the message if `typed` is a directory.
+Result<std::string> new_file_path(const std::string& typed, const std::string& what,
+                                  const std::string& example);
+
 // In the order of the help text.
 std::span<const Subcommand> subcommands();
 
@@ -69,14 +72,18 @@ Status run_archive(const Invocation& invocation);
 Status show_history(const Invocation& invocation);
 Status restore_moment(const Invocation& invocation);
 
+// backup_commands.cc
+Status back_up(const Invocation& invocation);
+Status restore(const Invocation& invocation);
+
 // data_commands.cc
 Status list_databases(const Invocation& invocation);
 Status checkpoint(const Invocation& invocation);
-Status back_up(const Invocation& invocation);
-Status restore(const Invocation& invocation);
 Status drop_database(const Invocation& invocation);
 Status verify(const Invocation& invocation);
 Status create_key(const Invocation& invocation);
+
+// sql_command.cc
 Status run_sql(const Invocation& invocation);
 
 }  // namespace dqlite::ctl

@@ -11,7 +11,7 @@ struct Cell {
   enum class Type : uint8_t { kNull, kNumber, kText };
 
   Type type = Type::kNull;
-  std::string text{};  // as SQLite prints the value; a blob is a text of hexadecimal digits
+  std::string text{};  // a blob, and a text that contains NUL, is a text of hexadecimal digits
 };
 
 struct Table {

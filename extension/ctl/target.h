@@ -1,97 +1,96 @@
 // The node on which a subcommand works: the one on this machine (`--database`), or any other (`--node`).
 //
 // On this machine dqlite-ctl is a guest of the running node. On another it is a client, whose statements run on the
-// leader through dqlite_query().
+// leader (extension/sql/script_table.h).
 #pragma once
 
-#include <filesystem>
 #include <optional>
 #include <string>
+#include <vector>
 
+#include "extension/ctl/location.h"
 #include "extension/ctl/sql_connection.h"
-#include "extension/launcher/command_line.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::ctl {
 
-struct Location {
-  std::filesystem::path directory{};  // of a node on this machine; empty for a remote node
-  std::string address{};              // of a remote node
-  std::string key{};                  // path of the key for a remote node; empty for plain text
-  std::string database{};             // its name on the node; empty if none was given
-  std::string archive{};              // to be read if there is no `directory`, or if its node does not run
-
-  [[nodiscard]] bool is_local() const { return !directory.empty(); }
-};
-
-// Reads `--database`, `--node` and `--tls`, or else their variables. Returns kInvalid if they name no node.
-Result<Location> read_location(const launcher::CommandLine& line, const vfs::Settings& variables);
-// As `read_location`, for a subcommand that takes `--archive` and not `--node`.
-Result<Location> read_archive_location(const launcher::CommandLine& line, const vfs::Settings& variables);
+// How long the leader may take to answer a client, unless `--timeout` is given.
+enum class Duration : uint8_t { kUsual, kLong };
 
 class Target {
  public:
-  // Which database a subcommand needs, if the location names none and the node has several.
+  // Which database a subcommand needs.
   enum class Database : uint8_t {
-    kAny,   // it works on the cluster, so the first one will do
-    kOnly,  // it works on data, so the operator must choose
+    kAny,       // it works on the cluster, so any one will do
+    kOnly,      // it works on data, so the operator must choose if there are several
+    kOnlyOrNew  // as kOnly, but the first database of a cluster may be created
   };
 
-  // `timeout_ms` is the value of `--timeout`. Contacts no node yet.
-  static Result<Target> open(Location location, std::optional<int> timeout_ms);
+  // Loads SQLite and the extension, without the process's DQLITE_* variables, which describe the application's node.
+  // `timeout_ms` is the value of `--timeout`. With `may_host`, this process runs a local node that no other process runs.
+  // Contacts no node yet.
+  static Result<Target> open(Location location, std::optional<int> timeout_ms, bool may_host);
 
   // Returns the rows of dqlite_health. Needs no database, leader or majority.
   Result<Table> health();
   // Returns an empty text if the node is ready to serve a read of current data and a write.
   Result<std::string> why_not_ready();
-
-  // Must succeed before the functions below are called.
-  Status open_database(Database which);
-  // As `open_database`, but ignores the database that the location names.
-  Status open_any_database();
-  // As `open_any_database` followed by `query`. Tries another database if the chosen one is dropped meanwhile.
-  Result<Table> query_any_database(const std::string& sql);
+  // Returns the names of the databases that were ever written on any member, those of this node first.
+  Result<std::vector<std::string>> database_names();
   // True if the node is ready, and has no database that was ever written.
   bool has_no_database();
-  // As `open_database`, but this process runs a local node that no other process runs.
-  Status open_database_as_host();
 
-  // Runs one statement on the database. Its parameters are texts.
-  Result<Table> query(const std::string& sql, const SqlConnection::Parameters& parameters = {});
-  // As `query`, for a statement that may take long. Without `--timeout` a remote node has an hour to answer.
-  Result<Table> long_query(const std::string& sql);
-  // Runs the operator's statements, and passes the result of each to `take`. A remote node takes one statement.
+  // Must succeed before `call`. Needs no database.
+  Status reach_node();
+  // Calls a function of the cluster, such as dqlite_remove(), and returns its value in `column`. The `arguments` are SQL
+  // literals. A call whose outcome is unknown is not repeated.
+  Result<Table> call(const std::string& function, const std::string& column,
+                     const std::vector<std::string>& arguments = {}, Duration duration = Duration::kUsual);
+
+  // Must succeed before the functions below are called. kNotFound: there is no such database, or no node.
+  Status open_database(Database which);
+  // As `open_database` with kAny, followed by one statement, which is shown as `activity`. Tries another
+  // database if the chosen one is dropped meanwhile.
+  Result<Table> query_any_database(const std::string& sql, const std::string& activity = "",
+                                   Duration duration = Duration::kUsual);
+  // Runs the operator's statements with foreign keys enforced, and passes the result of each to `take`.
   Status run_script(const std::string& sql, const std::function<void(const Table&)>& take);
 
   // The database's connection for a local node, and a connection to `:memory:` for a remote one.
   SqlConnection& connection() { return database_ ? *database_ : memory_; }
   // Returns the second argument of dqlite_backup().
-  [[nodiscard]] std::string backup_source() const { return location_.is_local() ? "main" : remote_name(); }
+  [[nodiscard]] std::string backup_source() const {
+    return location_.is_local() ? "main" : remote_name(location_.database);
+  }
   [[nodiscard]] const Location& location() const { return location_; }
   [[nodiscard]] std::optional<int> timeout_ms() const { return timeout_ms_; }
   // Makes the running statement fail. Any thread.
   void interrupt() { connection().interrupt(); }
 
  private:
-  Target(Location location, std::optional<int> timeout_ms, SqlConnection memory)
-      : location_(std::move(location)), timeout_ms_(timeout_ms), memory_(std::move(memory)) {}
+  Target(Location location, std::optional<int> timeout_ms, bool may_host, SqlConnection memory)
+      : location_(std::move(location)),
+        timeout_ms_(timeout_ms),
+        may_host_(may_host),
+        memory_(std::move(memory)) {}
 
-  Status check_directory() const;
   Status attach_to_node();
   Result<Table> query_health(const std::string& sql);
   Status choose_database(Database which);
-  Status check_name();
-  Status open_file(const std::string& parameters);
-  [[nodiscard]] std::string remote_name() const;
+  Status check_name(Database which, bool& is_new);
+  Status open_chosen(bool is_new);
+  [[nodiscard]] bool may_go_without_names(const Status& failure) const;
+  Result<Table> query(const std::string& sql, Duration duration);
+  Status run_on_leader(const std::string& sql, Duration duration,
+                       const std::function<void(const Table&)>& take);
+  [[nodiscard]] std::string remote_name(const std::string& database) const;
+  [[nodiscard]] int wait_ms() const;
 
   Location location_;
   std::optional<int> timeout_ms_;
+  bool may_host_;
+  bool is_attached_ = false;
   SqlConnection memory_;
   std::optional<SqlConnection> database_;
 };
-
-// Removes the process's DQLITE_* variables, which describe the application's node. Unless `may_host`, it sets those of
-// a guest that never runs a node. Must be called before `load_sqlite`.
-void prepare_environment(bool may_host);
 
 }  // namespace dqlite::ctl

@@ -35,6 +35,17 @@ int stop_signal() {
   return received_signal;
 }
 
+int stopped_status() {
+  constexpr int kSignalBase = 128;  // shells add the number of the signal that ended a command
+  return kSignalBase + stop_signal();
+}
+
+void exit_interrupted() {
+  std::cerr << (::isatty(STDERR_FILENO) == 1 ? kClearLine : "") +
+                   ("dqlite-ctl: " + check_not_stopped().message() + "\n");
+  ::_exit(stopped_status());
+}
+
 Status check_not_stopped() {
   return stop_signal() == 0 ? Status::ok() : Status(Code::kRefused, "interrupted; nothing was changed");
 }
@@ -79,7 +90,7 @@ void Progress::run() {
   while (continues()) {
     if (stop_signal() != 0 && cancel_) cancel_();
     const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - begin).count();
-    if (!has_terminal || seconds == 0) continue;
+    if (!has_terminal || seconds == 0 || activity_.empty()) continue;
     const std::string detail = detail_ ? detail_() : "";
     const std::string line = activity_ + (detail.empty() ? "" : ": " + detail) + " (" +
                              std::to_string(seconds) + " s)" +

@@ -17,6 +17,10 @@ namespace dqlite::ctl {
 void catch_stop_signals();
 // Returns the signal that has asked the program to stop, or 0.
 int stop_signal();
+// Returns the exit status after such a signal.
+int stopped_status();
+// Ends the process after such a signal, for a wait that cannot be cancelled and precedes every change. Any thread.
+[[noreturn]] void exit_interrupted();
 // Fails after such a signal. Called before a step that would change something.
 Status check_not_stopped();
 
@@ -30,6 +34,7 @@ class Progress {
  public:
   // After a second, shows `activity`, the result of `detail` and the elapsed time, if standard error is a terminal.
   // After a stop signal, calls `cancel` repeatedly. Both functions are optional, and run on the other thread.
+  // An empty `activity` shows nothing.
   explicit Progress(std::string activity, std::function<void()> cancel = {},
                     std::function<std::string()> detail = {});
   ~Progress();

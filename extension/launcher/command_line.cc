@@ -20,6 +20,7 @@ bool contains(const std::vector<std::string_view>& names, std::string_view name)
 }
 
 Status unknown_option(const std::string& option, const CommandSyntax& syntax) {
+  if (syntax.advise) return {Code::kInvalid, "unknown option " + option + "; " + syntax.advise(option)};
   std::string list;
   for (const auto& names : {syntax.options, syntax.flags}) {
     for (const std::string_view name : names) {

@@ -4,6 +4,7 @@
 // cleaned like URI parameters (vfs/options/settings.h). Everything after `--` is a word.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -20,6 +21,9 @@ struct CommandSyntax {
   std::vector<std::string_view> options;  // options with a value
   // True if the first word ends the options, because the remaining ones belong to another program.
   bool stops_at_first_word = false;
+  // Returns the advice for an unknown option, which it gets as it was typed. If unset, the advice is a list of all options,
+  // which packaging/completion.bash reads.
+  std::function<std::string(const std::string&)> advise{};
 };
 
 struct CommandLine {

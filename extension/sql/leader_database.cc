@@ -13,7 +13,9 @@
 #include "extension/gateway/failure.h"
 #include "extension/gateway/sql_text.h"
 #include "extension/process/node_registry.h"
+#include "extension/sql/ctl_functions.h"
 #include "extension/sql/key_functions.h"
+#include "vfs/options/parameter_names.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -109,10 +111,11 @@ constexpr Hint kHints[] = {
 
 // Returns `message`, the error text from the leader. If a reader on this node would not understand it, the
 // text continues with what it means on the leader and what to do.
-std::string explained(const std::string& message) {
+std::string explained(const std::string& message, bool is_script) {
   const auto* hint = std::find_if(std::begin(kHints), std::end(kHints),
                                   [&](const Hint& each) { return message.starts_with(each.beginning); });
-  return hint == std::end(kHints) ? message : message + hint->rest;
+  // The connection of dqlite-ctl on a machine of the cluster lacks those registrations, too.
+  return hint == std::end(kHints) || (is_script && hint->rest == kMissing) ? message : message + hint->rest;
 }
 
 }  // namespace
@@ -163,6 +166,7 @@ Result<LeaderDatabase::Target> LeaderDatabase::find(std::optional<std::string> l
     target.database = own->connection->name();
     target.timeout = milliseconds(own->connection->options().timeout_ms);
   }
+  if (script_timeout_) target.timeout = *script_timeout_;
   if (!location) return own ? Result<Target>(target) : own.status();
   DQLITE_TRY_VALUE(const raft::tls::Security security, take_security(handle_, *location));
   target.security = security;
@@ -226,6 +230,10 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
   session_ = std::move(leader.session);
   Status opened =
       node_->ask({.type = RequestType::kOpen, .text = target_.database}, ResponseType::kDatabase).status();
+  if (opened && script_timeout_) {
+    const std::string setting = "PRAGMA busy_timeout = " + std::to_string(script_timeout_->count());
+    opened = node_->ask({.type = RequestType::kExecSql, .text = setting}, ResponseType::kResult).status();
+  }
   // A statement there may wait for the write lock, and then for a majority. A connection without a node has no
   // `timeout` with which to allow a long statement, so its busy timeout counts.
   node_->set_timeout(std::max(target_.timeout * 3, own_ ? milliseconds(0) : busy_timeout_of(handle_)));
@@ -233,6 +241,13 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
 }
 
 // --- requests ---
+
+// A second dqlite_drop() could delete a new database of the same name.
+void LeaderDatabase::note_text(std::string_view sql) {
+  sql_ = sql;
+  may_write_ = may_write(sql_) || vfs::lower_case(sql_).find("dqlite_drop") != std::string::npos;
+  may_be_in_transaction_ = may_be_in_transaction_ || may_leave_transaction(sql_);
+}
 
 Status LeaderDatabase::ask(const ClientRequest& request, ResponseType expected, ByteView& answer,
                            Clock::time_point deadline) {
@@ -250,8 +265,7 @@ std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string
   const Result<Target> target = find(location);
   if (!target) return RemoteFailure{result_code(target.status()), target.status().message()};
   target_ = *target;
-  sql_ = request.text;
-  may_write_ = may_write(sql_);
+  note_text(request.text);
   if (std::optional<RemoteFailure> found = obstacle(request)) return found;
   const Clock::time_point deadline = Clock::now() + target_.timeout;
   while (true) {
@@ -260,6 +274,18 @@ std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string
     if (!may_be_retried(status) || is_interrupted() || Clock::now() >= deadline) return failure_of(status);
     std::this_thread::sleep_for(kBetweenAttempts);
   }
+}
+
+std::optional<RemoteFailure> LeaderDatabase::run_more(const ClientRequest& request, ResponseType expected,
+                                                      ByteView& answer) {
+  is_continued_ = true;
+  note_text(request.text);
+  if (std::optional<RemoteFailure> found = obstacle(request)) return found;
+  if (is_interrupted()) return failure_of(interrupted());
+  const Result<ByteView> got = node_->ask(request, expected);
+  if (!got) return failure_of(got.status());
+  answer = *got;
+  return std::nullopt;
 }
 
 std::optional<RemoteFailure> LeaderDatabase::next(ResponseType expected, ByteView& answer) {
@@ -285,14 +311,19 @@ RemoteFailure LeaderDatabase::failure_of(const Status& status) {
   if (was_interrupted_) return {SQLITE_INTERRUPT, "interrupted"};
   const uint64_t code = node_ ? node_->failure_code() : 0;
   const bool is_lost = code == 0 ? is_temporary(status) : code == kNotLeaderFailure;
+  const std::string earlier = is_lost && is_continued_
+                                  ? " (earlier statements took effect, except those of an open transaction)"
+                                  : "";
   if (is_lost && was_asked_ && may_write_ && !may_be_retried(status)) {
-    return {
-        vfs::kLeadershipLost,
-        status.message() + "; the statement may or may not have taken effect, so check before you retry it"};
+    return {vfs::kLeadershipLost,
+            status.message() +
+                "; the statement may or may not have taken effect, so check before you retry it" + earlier};
   }
-  if (is_lost && !(code == 0 && was_asked_)) return {vfs::kNoQuorum, status.message()};
-  if (code == 0) return {result_code(status), status.message()};
-  std::string message = explained(status.message());
+  if (is_lost && !(code == 0 && was_asked_)) return {vfs::kNoQuorum, status.message() + earlier};
+  if (code == 0) return {result_code(status), status.message() + earlier};
+  std::string message = explained(status.message(), script_timeout_.has_value());
+  if (script_timeout_ && code == SQLITE_AUTH)
+    message += "; run it on a machine of the cluster, with --database";
   // The protocol has no code for kStatementTail either.
   if (was_asked_ && has_several_statements(sql_) && status.message() != kStatementTail) {
     const bool was_open = may_leave_transaction(sql_) && roll_back().value_or(false);
@@ -313,7 +344,7 @@ std::optional<bool> LeaderDatabase::roll_back() {
 }
 
 std::optional<RemoteFailure> LeaderDatabase::finish() {
-  if (may_leave_transaction(sql_)) {
+  if (may_be_in_transaction_) {
     const std::optional<bool> was_open = roll_back();
     if (!was_open) {
       return RemoteFailure{
@@ -321,6 +352,7 @@ std::optional<RemoteFailure> LeaderDatabase::finish() {
           "connection to the leader lost before it confirmed the end of the transaction; the transaction may or "
           "may not have taken effect, so check before you retry it"};
     }
+    if (*was_open && script_timeout_) return RemoteFailure{SQLITE_ERROR, kScriptLacksCommit};
     if (*was_open) {
       return RemoteFailure{
           SQLITE_ERROR,

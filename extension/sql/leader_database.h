@@ -49,7 +49,10 @@ struct RemoteFailure {
 
 class LeaderDatabase {
  public:
-  explicit LeaderDatabase(sqlite3* handle) : handle_(handle), probe_(handle) {}
+  // `script_timeout` is set for a script of dqlite-ctl (script_table.h), whose failures read like those of a local
+  // connection.
+  explicit LeaderDatabase(sqlite3* handle, std::optional<std::chrono::milliseconds> script_timeout = {})
+      : handle_(handle), probe_(handle), script_timeout_(script_timeout) {}
 
   // Runs `request` on the leader, and on the next leader if that one does not lead any more. `answer` is the
   // body of the first message.
@@ -60,6 +63,10 @@ class LeaderDatabase {
   std::optional<RemoteFailure> run(const std::optional<std::string>& location,
                                    const codec::ClientRequest& request, codec::ResponseType expected,
                                    ByteView& answer);
+  // Runs a further statement on the same connection, after the last message of the previous one. It is never sent twice,
+  // because another connection would lack the transaction and the settings.
+  std::optional<RemoteFailure> run_more(const codec::ClientRequest& request, codec::ResponseType expected,
+                                        ByteView& answer);
   // Receives the next message of the same answer.
   std::optional<RemoteFailure> next(codec::ResponseType expected, ByteView& answer);
   // Called after the last message, which is not valid any more on return. Fails if the text has left a
@@ -78,6 +85,7 @@ class LeaderDatabase {
     std::chrono::milliseconds timeout{5000};
   };
 
+  void note_text(std::string_view sql);
   Result<Target> find(std::optional<std::string> location);
   [[nodiscard]] std::optional<RemoteFailure> obstacle(const codec::ClientRequest& request) const;
   Result<SqlRows> run_on_node(const AdminCommand& command, SqlRow arguments = {});
@@ -93,11 +101,14 @@ class LeaderDatabase {
 
   sqlite3* handle_;
   InterruptProbe probe_;
+  const std::optional<std::chrono::milliseconds> script_timeout_;
   bool was_interrupted_ = false;
   std::optional<ConnectionNode> own_;  // unset if this connection has no node
   Target target_;
   std::string sql_;
   bool may_write_ = false;
+  bool may_be_in_transaction_ = false;
+  bool is_continued_ = false;              // `run_more` was called
   bool was_asked_ = false;                 // the SQL text was sent, or may have been
   bool is_here_ = false;                   // see LeaderConnection::is_here
   std::unique_ptr<GuestSession> session_;  // outlives node_

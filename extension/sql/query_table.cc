@@ -1,13 +1,13 @@
 #include "extension/sql/query_table.h"
 
 #include <array>
-#include <cmath>
 #include <cstdio>
 #include <optional>
 #include <utility>
 
 #include "extension/gateway/client_rights.h"
 #include "extension/node/json_text.h"
+#include "extension/sql/ctl_functions.h"
 #include "extension/sql/leader_database.h"
 #include "extension/sql/read_only_table.h"
 
@@ -67,7 +67,7 @@ int QueryTable::best_index(sqlite3_index_info* info) {
 
 // A blob becomes hexadecimal digits, since JSON has no bytes.
 void append_value(std::string& json, const Value& value) {
-  std::array<char, 40> number{};
+  std::array<char, 3> number{};
   switch (value.type) {
     case ValueType::kInteger:
     case ValueType::kUnixTime:
@@ -75,10 +75,7 @@ void append_value(std::string& json, const Value& value) {
       json += std::to_string(value.integer);
       return;
     case ValueType::kFloat:
-      sqlite3_snprintf(number.size(), number.data(), "%!.15g", value.real);
-      json += std::isfinite(value.real) ? number.data()
-              : value.real > 0          ? "9e999"
-                                        : "-9e999";  // infinity, as SQLite writes it
+      json += real_text(value.real);
       return;
     case ValueType::kText:
     case ValueType::kIso8601:
@@ -182,7 +179,8 @@ int QueryCursor::column(sqlite3_context* context, int number) const {
 
 int register_query_table(sqlite3* handle) {
   static const sqlite3_module module = ReadOnlyModule<QueryTable, QueryCursor>::make();
-  return sqlite3_create_module_v2(handle, "dqlite_query", &module, nullptr, nullptr);
+  const int rc = sqlite3_create_module_v2(handle, "dqlite_query", &module, nullptr, nullptr);
+  return rc == SQLITE_OK ? register_ctl_functions(handle) : rc;
 }
 
 }  // namespace dqlite::extension

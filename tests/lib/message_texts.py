@@ -26,9 +26,7 @@ ALLOWED = {
     "vfs/replica/repairer.cc": (1, "logs a lasting obstacle once"),
     "vfs/sqlite/error_codes.cc": (1, "logs a repeated error once"),
     # Clients that receive only text
-    "extension/ctl/cluster_commands.cc": (1, "names an address once"),
-    "extension/ctl/dqlite_ctl.cc": (1, "adds advice to an SQL error"),
-    "extension/ctl/target.cc": (1, "adds advice to an SQL error"),
+    "extension/ctl/contact.cc": (1, "recognizes a host of 0.1.0"),
     "extension/sql/leader_database.cc": (3, "Canonical's protocol has one code for several failures"),
     "vfs/options/open_request.cc": (1, "names a variable in the error of a host, which does not know where a value comes from"),
 }

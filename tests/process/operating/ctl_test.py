@@ -55,7 +55,6 @@ class UsageTest(ControllingTest):
                 (("role", "voter", "1", *here), "unknown role '1'"),
                 (("found", *there), "does not work with --node"),
                 (("recover", *there), "does not work with --node"),
-                (("recover", "--database", "n1/"), "name one of its databases"),
                 (("checkpoint", "now", *here), "wrong number of arguments"),
                 (("backup", *here), "usage: dqlite-ctl backup FILE"),
                 (("backup", "--all", *here), "--all DIRECTORY"),
@@ -90,7 +89,7 @@ class UsageTest(ControllingTest):
         host = self.found()
         boots = host.status("boot_counter")
         host.end()
-        self.assertIn("no process is running the node", self.ctl("sql", "SELECT 1", *self.here("n1"), code=1))
+        self.assertIn("the node is not running", self.ctl("sql", "SELECT 1", *self.here("n1"), code=1))
         self.assertEqual(boots + 1, self.enter().status("boot_counter"))
 
     def test_a_cluster_key_needs_no_node_and_replaces_no_file(self):
@@ -101,7 +100,7 @@ class UsageTest(ControllingTest):
         waiting = subprocess.Popen([CTL, "wait", *self.here("n1")], cwd=self.directory, stdout=subprocess.PIPE, text=True)
         self.addCleanup(waiting.kill)
         self.enter(f"{self.uri('n1')}&join={self.addresses['n1']},127.0.0.1:{free_port()}".replace("60s", "200ms"))
-        self.assertRegex(self.ctl("status", *self.there("n1"), code=1), r"joining(.|\n)*warning: .*dqlite_found\(\)")
+        self.assertRegex(self.ctl("status", *self.there("n1"), code=1), r"joining(.|\n)*warning: .*dqlite-ctl found --database")
         self.assertIn("--yes", self.ctl("found", *self.here("n1"), code=2))
         self.assertIsNone(waiting.poll())
         self.assertEqual({"leader": self.addresses["n1"]}, self.ctl_json("found", "--yes", *self.here("n1")))
@@ -166,7 +165,7 @@ class HealthyTest(ControllingTest):
             self.assertEqual([], self.ctl_json("sql", "DELETE FROM t WHERE 0", *where))
             self.assertIn("no such table: u", self.ctl("sql", "SELECT * FROM u", *where, code=1))
         self.assertIn("rolled back", self.ctl("sql", "BEGIN; DELETE FROM t", *self.here("n2"), code=1))
-        self.assertIn("nothing was run", self.ctl("sql", "DELETE FROM t; SELECT 1", *self.there("n2"), code=1))
+        self.assertIn("rolled back", self.ctl("sql", "BEGIN; DELETE FROM t", *self.there("n2"), code=1))
         self.assertEqual([{"n": 6}], self.ctl_json("sql", "SELECT count(*) AS n FROM t", *self.there("n1")))
         self.assertIn("typo.db", self.ctl("sql", "CREATE TABLE u(x)", "--database", "n1/typo.db", code=1))
         self.assertFalse((self.directory / "n1" / "typo.db").exists())
@@ -299,7 +298,7 @@ class DegradedTest(ControllingTest):
         for where in (self.here("n2"), self.there("n1")):
             self.assertRegex(self.ctl("status", *where, code=1),
                              rf"{down} +voter +silent for \d+ s +([1-9]\d*|-) .*\n"
-                             rf"warning: {down} is not responding; start it, or add a new machine first and then run: dqlite-ctl remove {down}\n\Z")
+                             rf"warning: {down} is not responding; start it or, .* add a new machine first and then run: \S*dqlite-ctl remove {down} --.*\n\Z")
             self.ctl("wait", *where)
             self.ctl("checkpoint", *where)
         self.assertRegex(self.ctl("verify", "--timeout", "1s", *self.here("n1"), code=1), rf"{down} .* no answer\nwarning: {down}: ")
@@ -328,7 +327,7 @@ class DegradedTest(ControllingTest):
         wait_until(lambda: self.members(*self.here("n1"))["n1"]["is_ready"] == 0, "the loss of the leader")
         for where in (self.here("n1"), self.there("n1")):
             said = self.ctl("status", *where, code=1)
-            self.assertRegex(said, r"leaderless(.|\n)*no leader is known(.|\n)*dqlite-ctl recover --help")
+            self.assertRegex(said, r"leaderless(.|\n)*no leader is known(.|\n)*dqlite-ctl recover --database")
             self.assertNotIn("dqlite-ctl remove", said)
         self.assertIn("may lack recent transactions", self.ctl("backup", "b.db", *self.there("n1")))
         self.assertEqual(["1"], self.stock("b.db", "SELECT x FROM t"))

@@ -1,0 +1,184 @@
+// The subcommands that copy a database to a plain SQLite file, and back.
+#include <unistd.h>
+
+#include <atomic>
+#include <filesystem>
+#include <iostream>
+
+#include "extension/ctl/spool_file.h"
+#include "extension/ctl/subcommand.h"
+#include "extension/ctl/terminal.h"
+#include "vfs/os/database_path.h"
+
+namespace dqlite::ctl {
+namespace {
+
+// Returns 0 if there is no such file.
+uint64_t size_of_file(const std::string& path) {
+  std::error_code failure;
+  const uint64_t size = std::filesystem::file_size(path, failure);
+  return failure ? 0 : size;
+}
+
+Table file_result(const std::string& path) {
+  return {{"file", "bytes"},
+          {{{Cell::Type::kText, path}, {Cell::Type::kNumber, std::to_string(size_of_file(path))}}}};
+}
+
+// Opens the file that is to be restored, in a read transaction that lasts, so that the pages that are checked here are
+// those that are copied. SQLite regards a file of 0 or 1 bytes as an empty database, whose restore deletes all data.
+Result<SqlConnection> open_backup(const std::string& typed) {
+  constexpr uint64_t kSmallestDatabase = 512;
+  if (typed == "-")
+    return Status(Code::kRefused, "standard input cannot be restored; save it to a file first");
+  std::error_code failure;
+  const std::string path =
+      std::filesystem::canonical(typed, failure);  // the WAL is beside the target of a link
+  const uint64_t size = failure ? 0 : std::filesystem::file_size(path, failure);
+  if (failure) return Status(Code::kNotFound, failure.message());
+  if (vfs::has_node(vfs::locate_database(path).directory))
+    return Status(Code::kRefused,
+                  "it is in the directory of a node; restore a file that dqlite-ctl backup wrote");
+  if (size < kSmallestDatabase)
+    return Status(Code::kRefused, "the file is empty or too short for a database");
+  // Without a WAL or journal the file is complete. `immutable` then keeps SQLite from creating files beside it.
+  const bool is_complete = size_of_file(path + "-wal") == 0 && size_of_file(path + "-journal") == 0;
+  Result<SqlConnection> backup =
+      SqlConnection::open(file_uri(path) + (is_complete ? "?mode=ro&immutable=1" : "?mode=ro"));
+  if (!backup) return backup;
+  const Progress progress("checking " + one_line(typed), [&backup] { backup->interrupt(); });
+  Result<Table> check = backup->query("BEGIN");
+  if (check) check = backup->query("PRAGMA quick_check(1)");
+  DQLITE_TRY(check);
+  const std::string finding = check->at(0, "quick_check").text;
+  if (finding != "ok") return Status(Code::kCorrupt, "the file is corrupt: " + one_line(finding));
+  return backup;
+}
+
+Status check_page_sizes(SqlConnection& backup, SqlConnection& database) {
+  const Result<Table> found = backup.query("PRAGMA page_size");
+  const Result<Table> needed = database.query("SELECT * FROM pragma_page_size, pragma_page_count");
+  if (!found || !needed) return found ? needed.status() : found.status();
+  const std::string size = needed->at(0, "page_size").text;
+  if (found->at(0, "page_size").text == size || needed->at(0, "page_count").text == "0") return Status::ok();
+  return {Code::kRefused, "its page size is " + found->at(0, "page_size").text + ", and the database's is " +
+                              size + "; convert it with: PRAGMA page_size = " + size +
+                              "; VACUUM INTO 'converted.db'"};
+}
+
+Status copy_with_progress(SqlConnection& backup, SqlConnection& database) {
+  std::atomic<int> copied{0};
+  const Progress progress("restoring", {},
+                          [&copied] { return copied == 100 ? "committing" : std::to_string(copied) + " %"; });
+  return database.copy_from(backup, [&copied](int percent) { copied = percent; });
+}
+
+void warn_if_stale(const Result<std::string>& why_stale) {
+  if (why_stale && !why_stale->empty())
+    std::cerr << "warning: the backup may lack recent transactions: " << one_line(*why_stale) << "\n";
+}
+
+Status back_up_all(const Invocation& invocation) {
+  Target& target = invocation.target;
+  if (!target.location().is_local())
+    return {Code::kInvalid,
+            "'backup --all' does not work with --node; run it on a machine of the cluster, with --database"};
+  const std::string path = vfs::with_home(invocation.arguments[0]);
+  if (path == "-" || path.find_first_not_of('/') == std::string::npos || path.starts_with("file:"))
+    return {Code::kRefused, "cannot write the backup to '" + path +
+                                "': expected the path of a new directory, such as /backup/monday"};
+  if (Status opened = target.query_any_database("SELECT 1").status(); !opened) {
+    const bool is_empty = opened.code() == Code::kNotFound && target.has_no_database();
+    return is_empty ? Status(Code::kNotFound, "backup not written: the node has no database") : opened;
+  }
+  const Result<std::string> why_stale = target.why_not_ready();
+  DQLITE_TRY(check_not_stopped());
+  const Result<Table> json = with_progress(
+      "writing " + one_line(path), [&target] { target.interrupt(); },
+      [&] { return target.connection().query("SELECT dqlite_backup_all(?) AS json", {path}); });
+  DQLITE_TRY(json);
+  DQLITE_TRY_VALUE(const Table result,
+                   target.connection().query(
+                       "SELECT ?1 AS directory, json_extract(?2, '$.position') AS position, "
+                       "json_extract(?2, '$.databases') AS databases, json_extract(?2, '$.bytes') AS bytes",
+                       {path, json->at(0, "json").text}));
+  warn_if_stale(why_stale);
+  const std::string count = result.at(0, "databases").text;
+  invocation.report(result, "wrote " + path + " (" + count + (count == "1" ? " database, " : " databases, ") +
+                                size_text(std::stoull(result.at(0, "bytes").text)) + "), the state at " +
+                                result.at(0, "position").text);
+  return Status::ok();
+}
+
+// `shown` is the name of the destination on the progress line.
+Status write_backup(Target& target, const std::string& path, const std::string& shown) {
+  const std::string activity = "writing " + one_line(shown);
+  DQLITE_TRY(
+      with_progress(activity, {}, [&target] { return target.open_database(Target::Database::kOnly); }));
+  const Result<std::string> why_stale = target.why_not_ready();  // a node before 0.3.0 cannot tell
+  DQLITE_TRY(check_not_stopped());
+  {
+    const Progress progress(
+        activity, [&target] { target.interrupt(); },
+        [&path] { return size_text(size_of_file(path + ".part")); });
+    DQLITE_TRY(target.connection().query("SELECT dqlite_backup(?, ?)", {path, target.backup_source()}));
+  }
+  warn_if_stale(why_stale);
+  return Status::ok();
+}
+
+// The copy is complete and checked before its first byte is written, and a slow reader holds no snapshot of the node.
+Status back_up_to_output(const Invocation& invocation) {
+  if (::isatty(STDOUT_FILENO) == 1)
+    return {Code::kInvalid,
+            "cannot write the backup: standard output is a terminal; redirect it to a file or a program"};
+  SpoolFile spool;
+  DQLITE_TRY(spool.prepare());
+  DQLITE_TRY(write_backup(invocation.target, spool.path(), "the backup"));
+  Table result = file_result(spool.path());
+  const uint64_t size = size_of_file(spool.path());
+  DQLITE_TRY(spool.move_to(STDOUT_FILENO).in("the backup on standard output is incomplete"));
+  result.rows[0][0].text = "-";
+  std::cerr << (invocation.wants_json() ? json_object(result, 0)
+                                        : "wrote the backup to standard output (" + size_text(size) + ")")
+            << "\n";
+  return Status::ok();
+}
+
+}  // namespace
+
+Status back_up(const Invocation& invocation) {
+  if (invocation.line.flags.contains("all")) return back_up_all(invocation);
+  const std::string& typed = invocation.arguments[0];
+  if (typed == "-" || typed == "/dev/stdout") return back_up_to_output(invocation);
+  const std::string name = std::filesystem::path(invocation.target.location().database).filename();
+  DQLITE_TRY_VALUE(const std::string path,
+                   new_file_path(typed, "the backup", name.empty() ? "app.db" : name));
+  DQLITE_TRY(write_backup(invocation.target, path, path));
+  invocation.report(file_result(path), "wrote " + path + " (" + size_text(size_of_file(path)) + ")");
+  return Status::ok();
+}
+
+Status restore(const Invocation& invocation) {
+  if (invocation.line.values.contains("at")) return restore_moment(invocation);
+  if (invocation.arguments.empty() || invocation.line.values.contains("to") ||
+      invocation.line.values.contains("archive"))
+    return {Code::kInvalid, "wrong number of arguments; give either FILE, or --at MOMENT and --to FILE"};
+  Target& target = invocation.target;
+  const std::string path = vfs::with_home(invocation.arguments[0]);
+  DQLITE_TRY(target.open_database(Target::Database::kOnly));
+  Result<SqlConnection> backup = open_backup(path);
+  const Status usable = backup ? check_page_sizes(*backup, target.connection()) : backup.status();
+  if (!usable) return usable.in("cannot restore " + path);
+  const std::string& name = target.location().database;
+  if (Status confirmed = invocation.confirm("Replace all data of " + name + " with " + path + " (" +
+                                            size_text(size_of_file(path)) + "), on every member?");
+      !confirmed) {
+    return confirmed;
+  }
+  DQLITE_TRY(copy_with_progress(*backup, target.connection()));
+  invocation.report(file_result(path), "restored " + name + " from " + path);
+  return Status::ok();
+}
+
+}  // namespace dqlite::ctl

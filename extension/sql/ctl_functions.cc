@@ -1,0 +1,109 @@
+#include "extension/sql/ctl_functions.h"
+
+#include <cstdlib>
+#include <exception>
+#include <string>
+
+#include "extension/admin/node_commands.h"
+#include "extension/client/port_probe.h"
+#include "extension/gateway/client_rights.h"
+#include "extension/sharing/generation_file.h"
+#include "extension/sql/connection_node.h"
+#include "extension/sql/interrupt_probe.h"
+#include "extension/sql/script_table.h"
+#include "extension/sql/tables.h"
+#include "raft/log/directory_lock.h"
+#include "raft/tls/keyring.h"
+#include "vfs/sqlite/sqlite_vfs.h"
+
+namespace dqlite::extension {
+namespace {
+
+const bool kIsCtlProcess = ::secure_getenv(kCtlVariable) != nullptr;
+
+Result<SqlRows> is_node_running(sqlite3*, const SqlRow& arguments) {
+  const std::string node_directory = text_at(arguments, 0) + "/dqlite-node";
+  // The lock is tested last, so that a guest that takes over meanwhile is not missed.
+  const bool runs = has_guests(node_directory, Rank::kUnable) || raft::DirectoryLock::holder(node_directory);
+  return one_value(int64_t{runs ? 1 : 0});
+}
+
+Result<SqlRows> owner_of_port(sqlite3* handle, const SqlRow& arguments) {
+  InterruptProbe probe(handle);
+  const auto* timeout_ms = value_at<int64_t>(arguments, 1);
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms == nullptr ? 0 : *timeout_ms);
+  return one_value(static_cast<int64_t>(
+      probe_port(text_at(arguments, 0), deadline, [&probe] { return probe.is_interrupted(); })));
+}
+
+Result<SqlRows> call_in_directory(sqlite3*, const SqlRow& arguments) {
+  for (const AdminCommand* command : {&kFoundCommand, &kRecoverCommand, &kLeaderCommand, &kTransferCommand,
+                                      &kRemoveCommand, &kRoleCommand, &kCheckpointCommand, &kDropCommand}) {
+    if (text_at(arguments, 2) != command->name) continue;
+    DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(text_at(arguments, 0)));
+    const auto* timeout_ms = value_at<int64_t>(arguments, 1);
+    return run_command_on(
+        *opened.node, *command,
+        {.arguments = SqlRow(arguments.begin() + 3, arguments.end()),
+         .timeout_ms = timeout_ms == nullptr ? opened.timeout_ms : static_cast<int>(*timeout_ms)});
+  }
+  return Status(Code::kInvalid, "no such function: " + text_at(arguments, 2));
+}
+
+Result<SqlRows> client_key_in_directory(sqlite3*, const SqlRow& arguments) {
+  DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(text_at(arguments, 0)));
+  DQLITE_TRY_VALUE(const SqlRows security,
+                   run_command_on(*opened.node, kSecurityCommand, {.timeout_ms = opened.timeout_ms}));
+  if (security.empty()) {
+    return Status(Code::kRefused,
+                  "cannot create a client key: this node does not use TLS, so its clients need no key; "
+                  "to enable TLS, start the node with --tls");
+  }
+  DQLITE_TRY_VALUE(
+      const std::shared_ptr<raft::tls::Keyring> keyring,
+      raft::tls::Keyring::open(text_at(security.front(), 0), raft::tls::Credentials::Use::kClient));
+  const auto rights =
+      text_at(arguments, 3) == "read" ? raft::tls::Rights::kReader : raft::tls::Rights::kClient;
+  DQLITE_TRY(keyring->current()->write_client_key(text_at(arguments, 1), text_at(arguments, 2), rights));
+  return one_value(keyring->current()->fingerprint());
+}
+
+// dqlite-ctl serves clients while it runs a node for `recover`.
+template <Result<SqlRows> (*body)(sqlite3*, const SqlRow&)>
+void ctl_function(sqlite3_context* context, int count, sqlite3_value** values) {
+  sqlite3* handle = sqlite3_context_db_handle(context);
+  if (is_client_connection(handle)) return sqlite3_result_error(context, "not authorized", -1);
+  try {
+    SqlRow arguments;
+    for (int i = 0; i < count; i++) {
+      SqlValue& value = arguments.emplace_back();
+      const int type = sqlite3_value_type(values[i]);
+      if (type == SQLITE_INTEGER) value = int64_t{sqlite3_value_int64(values[i])};
+      if (type == SQLITE_TEXT) value = reinterpret_cast<const char*>(sqlite3_value_text(values[i]));
+    }
+    const Result<SqlRows> rows = body(handle, arguments);
+    if (!rows) sqlite3_result_error(context, rows.status().message().c_str(), -1);
+    if (rows && !rows->empty()) return_column(context, rows->front(), 0);
+  } catch (const std::exception& error) {
+    sqlite3_result_error(context, error.what(), -1);
+  }
+}
+
+}  // namespace
+
+int register_ctl_functions(sqlite3* handle) {
+  if (!kIsCtlProcess) return SQLITE_OK;
+  int rc = register_script_table(handle);
+  const auto add = [&](const char* name, void (*function)(sqlite3_context*, int, sqlite3_value**)) {
+    if (rc != SQLITE_OK) return;
+    rc = sqlite3_create_function_v2(handle, name, -1, SQLITE_UTF8 | SQLITE_DIRECTONLY, nullptr, function,
+                                    nullptr, nullptr, nullptr);
+  };
+  add("dqlite_ctl_is_running", ctl_function<is_node_running>);
+  add("dqlite_ctl_probe", ctl_function<owner_of_port>);
+  add("dqlite_ctl_call", ctl_function<call_in_directory>);
+  add("dqlite_ctl_client_key", ctl_function<client_key_in_directory>);
+  return rc;
+}
+
+}  // namespace dqlite::extension

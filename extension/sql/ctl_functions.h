@@ -1,0 +1,29 @@
+// SQL functions that exist only in the process of dqlite-ctl. They are no public interface, because the command and the
+// library are released together.
+//
+//   dqlite_ctl_is_running(directory)     1 if a process runs the node, or is about to take it over
+//   dqlite_ctl_probe(address, ms)        a PortOwner of extension/client/port_probe.h
+//   dqlite_ctl_call(directory, ms, function, argument, ...)
+//                                        the value of a function of the cluster, such as 'dqlite_found', on a node that
+//                                        need not have a database; if `ms` is NULL, the node's own timeout applies
+//   dqlite_ctl_client_key(directory, path, name, 'read' or 'write')
+//                                        as dqlite_client_key(), on a node that need not have a database
+//
+// script_table.h describes the table dqlite_ctl_script.
+#pragma once
+
+struct sqlite3;
+
+namespace dqlite::extension {
+
+// dqlite-ctl sets this variable of the environment before it loads the library.
+constexpr const char* kCtlVariable = "_DQLITE_CTL";
+
+// The error of a script that leaves a transaction open, on this machine or on the leader.
+constexpr const char* kScriptLacksCommit =
+    "the last transaction was rolled back: the statements end without COMMIT; add it";
+
+// Does nothing in other programs.
+int register_ctl_functions(sqlite3* handle);
+
+}  // namespace dqlite::extension

@@ -1,0 +1,144 @@
+#include "extension/sql/script_table.h"
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "extension/gateway/client_rights.h"
+#include "extension/gateway/sql_text.h"
+#include "extension/sql/leader_database.h"
+#include "extension/sql/read_only_table.h"
+
+namespace dqlite::extension {
+namespace {
+
+// Returns the first statement of `script`, with its semicolon. Literals, names and comments are skipped, so that SQLite is
+// asked only about the semicolons that may be within a trigger.
+std::string first_statement(std::string_view script) {
+  constexpr std::pair<std::string_view, std::string_view> kEnclosures[] = {
+      {"'", "'"}, {"\"", "\""}, {"`", "`"}, {"[", "]"}, {"--", "\n"}, {"/*", "*/"}};
+  for (size_t at = 0; (at = script.find_first_of(";'\"`[-/", at)) != std::string_view::npos; at++) {
+    if (script[at] == ';') {
+      std::string statement(script.substr(0, at + 1));
+      if (vfs::lacks_complete() || sqlite3_complete(statement.c_str()) != 0) return statement;
+    }
+    for (const auto& [opening, closing] : kEnclosures) {
+      if (!script.substr(at).starts_with(opening)) continue;
+      at = std::min(script.find(closing, at + opening.size()), script.size()) + closing.size() - 1;
+      break;
+    }
+  }
+  return std::string(script);
+}
+
+struct ScriptTable : ReadOnlyTable {
+  static constexpr int kFirstArgument = 3;
+  static constexpr int kArguments = 3;
+
+  ScriptTable(sqlite3* connection, void*) : ReadOnlyTable(connection) {}
+
+  int declare() const {
+    const int rc = sqlite3_declare_vtab(
+        handle, "CREATE TABLE x(number, name, value, address HIDDEN, sql HIDDEN, timeout_ms HIDDEN)");
+    return rc == SQLITE_OK ? sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY) : rc;
+  }
+
+  static int best_index(sqlite3_index_info* info) {
+    if (info->nConstraint != kArguments) return SQLITE_CONSTRAINT;
+    for (int i = 0; i < kArguments; i++) {
+      const auto& constraint = info->aConstraint[i];
+      if (constraint.usable == 0 || constraint.iColumn < kFirstArgument) return SQLITE_CONSTRAINT;
+      info->aConstraintUsage[i] = {.argvIndex = constraint.iColumn - kFirstArgument + 1, .omit = 1};
+    }
+    return SQLITE_OK;
+  }
+};
+
+class ScriptCursor : public sqlite3_vtab_cursor {
+ public:
+  int filter(int, sqlite3_value** values) {
+    if (is_client_connection(table().handle)) return table().fail(SQLITE_AUTH, "not authorized");
+    const auto* location = reinterpret_cast<const char*>(sqlite3_value_text(values[0]));
+    const auto* script = reinterpret_cast<const char*>(sqlite3_value_text(values[1]));
+    if (location == nullptr || script == nullptr) return SQLITE_MISUSE;
+    location_ = location;
+    script_ = script;
+    rest_ = script_;
+    leader_ = std::make_unique<LeaderDatabase>(table().handle,
+                                               std::chrono::milliseconds(sqlite3_value_int64(values[2])));
+    return run_statement(true);
+  }
+
+  int next() {
+    if (is_after_statement()) return run_statement(false);
+    if (++column_ < rows_.rows[row_].size()) return SQLITE_OK;
+    column_ = 0;
+    if (++row_ < rows_.rows.size() || rows_.is_last) return SQLITE_OK;
+    ByteView answer;
+    const std::optional<RemoteFailure> failure = leader_->next(codec::ResponseType::kRows, answer);
+    return take_rows(failure, answer);
+  }
+
+  [[nodiscard]] bool is_at_end() const { return is_at_end_; }
+  [[nodiscard]] static sqlite3_int64 row_id() { return 0; }
+
+  int column(sqlite3_context* context, int number) const {
+    if (is_after_statement()) return SQLITE_OK;
+    if (number == 0) sqlite3_result_int64(context, static_cast<sqlite3_int64>(column_));
+    if (number == 1) set_result(context, codec::text_value(rows_.names[column_]));
+    if (number == 2) set_result(context, rows_.rows[row_][column_]);
+    return SQLITE_OK;
+  }
+
+ private:
+  ScriptTable& table() { return *static_cast<ScriptTable*>(pVtab); }
+  [[nodiscard]] bool is_after_statement() const { return row_ >= rows_.rows.size(); }
+
+  int run_statement(bool is_first) {
+    std::string statement;
+    while (is_blank(statement) && !rest_.empty()) {
+      statement = first_statement(rest_);
+      rest_.remove_prefix(statement.size());
+    }
+    is_at_end_ = is_blank(statement);
+    if (is_at_end_) {
+      const std::optional<RemoteFailure> failure = is_first ? std::nullopt : leader_->finish();
+      return failure ? table().fail(failure->code, failure->message) : SQLITE_OK;
+    }
+    const codec::ClientRequest request{.type = codec::RequestType::kQuerySql, .schema = 1, .text = statement};
+    ByteView answer;
+    const std::optional<RemoteFailure> failure =
+        is_first ? leader_->run(location_, request, codec::ResponseType::kRows, answer)
+                 : leader_->run_more(request, codec::ResponseType::kRows, answer);
+    return take_rows(failure, answer);
+  }
+
+  int take_rows(const std::optional<RemoteFailure>& failure, ByteView message) {
+    if (failure) return table().fail(failure->code, failure->message);
+    Result<codec::ClientRows> decoded = codec::decode_rows(message);
+    if (!decoded) return table().fail(SQLITE_ERROR, decoded.status().message());
+    rows_ = std::move(*decoded);
+    row_ = column_ = 0;
+    return SQLITE_OK;
+  }
+
+  std::string location_;
+  std::string script_;
+  std::string_view rest_;  // the statements that have not been sent
+  std::unique_ptr<LeaderDatabase> leader_;
+  codec::ClientRows rows_;  // those of the newest message
+  size_t row_ = 0;
+  size_t column_ = 0;
+  bool is_at_end_ = true;
+};
+
+}  // namespace
+
+int register_script_table(sqlite3* handle) {
+  static const sqlite3_module module = ReadOnlyModule<ScriptTable, ScriptCursor>::make();
+  return sqlite3_create_module_v2(handle, "dqlite_ctl_script", &module, nullptr, nullptr);
+}
+
+}  // namespace dqlite::extension
