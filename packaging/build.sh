@@ -108,7 +108,7 @@ musl_packages_for() {
 npm_package() {
   grep -v '"scripts"' "$ROOT/package.json" >"$stage/package/package.json"  # or npm asks users to approve a build
   cp "$ROOT"/{LICENSE,README.md} "$stage/package"
-  cp "$ROOT/packaging/NOTICES" "$stage/package/packaging"
+  cp "$ROOT"/packaging/{NOTICES,completion.bash} "$stage/package/packaging"
   find "$ROOT/packaging/node" -maxdepth 1 -type f -exec cp -t "$stage/package/packaging/node" {} +
   tarball "sqlite-quorum-$VERSION.tgz" "$stage" package
 }

@@ -1,6 +1,6 @@
 """Builds the wheel of sqlite-quorum: what pip needs of PEP 517, without any requirement.
 
-The wheel holds dqlite.so, dqlite-run, dqlite-ctl and a module that loads the library. It fits every Python 3 on this kind of processor.
+The wheel holds dqlite.so, dqlite-run, dqlite-ctl, their bash completion and a module that loads the library. It fits every Python 3 on this kind of processor.
 
     build_wheel.py BINARIES PROCESSOR FOLDER      packs a folder of binaries as a wheel for other machines
 """
@@ -79,6 +79,8 @@ def pack(binaries: pathlib.Path, platform_tag: str, folder: str) -> str:
             wheel.add(f"{NAME}/{file.name}", file.read_bytes())
     for file in sorted(binaries.iterdir()):
         wheel.add(f"{NAME}/{file.name}", file.read_bytes(), 0o755)
+    for command in ("dqlite-run", "dqlite-ctl"):
+        wheel.add(f"{NAME}-{version()}.data/data/share/bash-completion/completions/{command}", (ROOT / "packaging" / "completion.bash").read_bytes())
     wheel.add(f"{info}/WHEEL", f"Wheel-Version: 1.0\nGenerator: {NAME}\nRoot-Is-Purelib: false\nTag: {tag}\n".encode())
     wheel.add(f"{info}/LICENSE", (ROOT / "LICENSE").read_bytes())
     wheel.add(f"{info}/NOTICES", (ROOT / "packaging" / "NOTICES").read_bytes())

@@ -24,6 +24,8 @@ class DebianTest(InstalledTest):
         self.assertEqual("libc6 (>= 2.31), libsqlite3-0 (>= 3.35)\n", self.output("dpkg-deb", "--field", debian_package(), "Depends"))
         self.check_main_job(unchanged(self.usr / "bin/dqlite-run"))
         self.check_ctl(self.usr / "bin/dqlite-ctl")
+        for command in ("dqlite-run", "dqlite-ctl"):
+            self.check_completion(self.usr / "share/bash-completion/completions" / command, self.usr / "bin/dqlite-ctl")
         self.assertTrue((self.usr / "share/man/man1/dqlite-ctl.1.gz").is_file())
         self.environment["LD_LIBRARY_PATH"] = str(self.usr / "lib" / sysconfig.get_config_var("MULTIARCH"))
         self.assertEqual(f"{VERSION}\n", self.output("sqlite3", ":memory:", ".load dqlite", "SELECT dqlite_version()"))

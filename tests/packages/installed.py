@@ -117,6 +117,11 @@ class InstalledTest(ScratchTest):
         write("REPLACE INTO t VALUES(2)")
         read_on_all("SELECT x FROM t ORDER BY x", [[1], [2]])
 
+    def check_completion(self, script, ctl):
+        """The package's script completes a subcommand of the package's dqlite-ctl."""
+        program = 'source "$0"; COMP_WORDS=("$1" stat); COMP_CWORD=1; _dqlite_ctl; echo "${COMPREPLY[@]}"; complete -p dqlite-run >/dev/null'
+        self.assertEqual("status\n", self.output("bash", "-ec", program, script, ctl))
+
     def check_ctl(self, ctl):
         """A package's dqlite-ctl finds the package's library."""
         self.assertEqual(f"dqlite-ctl {VERSION}\n", self.output(ctl, "--version"))

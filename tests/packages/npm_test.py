@@ -15,6 +15,7 @@ class NpmTest(InstalledTest):
         self.check_main_job(with_module(NODE, "--no-warnings", "node.mjs"))
         self.check_launcher("node_modules/.bin/dqlite-run")
         self.check_ctl("node_modules/.bin/dqlite-ctl")
+        self.check_completion("node_modules/sqlite-quorum/packaging/completion.bash", "node_modules/.bin/dqlite-ctl")
 
     def test_the_recipe_of_the_manual(self):
         self.environment.update(DQLITE_DATABASE=str(self.directory / "app.db"), DQLITE_TIMEOUT="60s", LD_LIBRARY_PATH="")

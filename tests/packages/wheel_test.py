@@ -15,6 +15,8 @@ class WheelTest(InstalledTest):
         self.check_main_job(with_module(PYTHON, "node.py"))
         self.check_launcher("site/bin/dqlite-run")
         self.check_ctl("site/bin/dqlite-ctl")
+        for command in ("dqlite-run", "dqlite-ctl"):
+            self.check_completion(f"site/share/bash-completion/completions/{command}", "site/bin/dqlite-ctl")
 
     def test_the_lines_in_the_readme_write_to_a_new_cluster(self):
         self.pip_install(WHEEL)
@@ -31,6 +33,14 @@ class WheelTest(InstalledTest):
             self.addCleanup(others[-1].kill)
         self.output(PYTHON, "-c", lines.replace("/var/lib/app", "n0"))
         wait_until(lambda: all(other.run("SELECT text FROM note") == [["hello"]] for other in others), "the row", TIMEOUT_S)
+
+    def test_the_first_machine_of_a_new_cluster_names_the_missing_ones(self):
+        self.pip_install(WHEEL)
+        own, *missing = (f"127.0.0.1:{free_port()}" for _ in range(3))
+        said = self.output(PYTHON, "-c", f"""import sqlite_quorum, sys
+sys.stderr = sys.stdout
+for _ in range(2): sqlite_quorum.connect("app.db", listen={own!r}, join={[own, *missing]!r}, commit_timeout="1s")""")
+        self.assertEqual([1, 1], [said.count(address) for address in missing], said)
 
     def test_the_recipes_of_the_manual_and_the_web_example(self):
         self.pip_install(WHEEL)
