@@ -2,15 +2,15 @@
 
 #include <algorithm>
 
+#include "codec/base/quoting.h"
 #include "extension/ctl/wording.h"
-#include "extension/node/advice.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
 namespace {
 
-using extension::shell_word;
+using base::shell_word;
 
 constexpr std::string_view kListSeparators = ", \t;";
 

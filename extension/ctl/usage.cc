@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "codec/base/quoting.h"
 #include "extension/ctl/wording.h"
-#include "extension/node/advice.h"
 #include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
@@ -133,10 +133,10 @@ std::string advice_for_extra(const Subcommand& subcommand, const launcher::Comma
       subcommand.node != Subcommand::Node::kOptional) {
     for (auto word = arguments.rbegin(); word != arguments.rend(); ++word) {
       const std::string directory = vfs::split_path(*word).directory;
-      if (looks_like_address(*word)) return "did you mean --node " + extension::shell_word(*word) + "?";
+      if (looks_like_address(*word)) return "did you mean --node " + base::shell_word(*word) + "?";
       if (vfs::has_node(*word) || (vfs::has_node(directory) && word->find(' ') == std::string::npos) ||
           (arguments.size() == 1 && word->find_first_of("/.") != std::string::npos))
-        return "did you mean --database " + extension::shell_word(*word) + "?";
+        return "did you mean --database " + base::shell_word(*word) + "?";
     }
   }
   if (subcommand.most_arguments == 0) return "'" + std::string(subcommand.name) + "' takes no argument";
@@ -187,7 +187,7 @@ Result<const Subcommand*> find_subcommand(const std::string& typed) {
   if (!nearest_name(word, names).empty()) advice = suggestion(word, names);
   if (word.find('/') != std::string::npos || word.ends_with(".db") || looks_like_address(word))
     advice = std::string("the subcommand comes first, as in: dqlite-ctl status ") +
-             (looks_like_address(word) ? "--node " : "--database ") + extension::shell_word(typed);
+             (looks_like_address(word) ? "--node " : "--database ") + base::shell_word(typed);
   for (const auto& [others, remedy] : kOtherSubcommands) {
     if (is_among(word, others)) advice = remedy;
   }

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "codec/base/quoting.h"
 #include "raft/tls/certificates.h"
 
 namespace dqlite::raft::tls {
@@ -67,13 +68,6 @@ Status no_cluster_key(const std::string& path) {
           path +
               " contains no Ed25519 key in PEM format; create one with SELECT dqlite_key(path), or "
               "with openssl genpkey -algorithm ed25519"};
-}
-
-// Returns a path as it stands in SQL.
-std::string sql_quoted(const std::string& path) {
-  std::string text = "'";
-  for (const char c : path) text.append(c == '\'' ? 2 : 1, c);
-  return text + "'";
 }
 
 constexpr time_t kRememberedSeconds = 60;
@@ -143,7 +137,8 @@ Status Credentials::read_file(const std::string& path, Use use) {
       read_pem_file(
           path,
           use == Use::kNode
-              ? "Create it once with SELECT dqlite_key(" + sql_quoted(path) + "), and copy it to every node"
+              ? "Create it once with SELECT dqlite_key(" + base::sql_literal(path) +
+                    "), and copy it to every node"
               : "Create it on a node with SELECT dqlite_client_key(path, name), and copy it to this machine"));
   if (file.keys.empty()) return no_cluster_key(path);
   const OpenSslScope scope;

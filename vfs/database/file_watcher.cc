@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "codec/base/log_queue.h"
+#include "codec/base/quoting.h"
 #include "vfs/os/launcher.h"
 
 namespace dqlite::vfs {
@@ -19,8 +20,8 @@ std::string stale_move_warning(const std::string& path, const Status& cause) {
 
 std::string restored_warning(const std::string& path, const std::string& name, const std::string& why_kept) {
   return path + " was deleted while the node was running, and has been recreated with all its data" +
-         (why_kept.empty() ? "" : " because " + why_kept) + "; to delete a database, call dqlite_drop('" +
-         name + "')" + (why_kept.empty() ? ", or start the node with on_delete=drop" : "");
+         (why_kept.empty() ? "" : " because " + why_kept) + "; to delete a database, call dqlite_drop(" +
+         base::sql_literal(name) + ")" + (why_kept.empty() ? ", or start the node with on_delete=drop" : "");
 }
 
 Status FileWatcher::check(Deadline deadline) {

@@ -5,6 +5,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
+#include "codec/base/quoting.h"
 #include "codec/command.h"
 #include "vfs/database/moved_file.h"
 #include "vfs/file/checkpoint_record.h"
@@ -33,8 +34,8 @@ std::string replacement_warning(const DatabaseFile& file, const std::string& asi
   if (aside.empty()) {
     return file.path() +
            " was missing or empty when this node started; it is replaced with the cluster's copy; to "
-           "delete a database, call dqlite_drop('" +
-           file.record().name + "')";
+           "delete a database, call dqlite_drop(" +
+           base::sql_literal(file.record().name) + ")";
   }
   return file.path() +
          " was changed by another program while this node was down; it is replaced with the "
@@ -58,8 +59,7 @@ std::string absence_of(const DatabaseFile& file) {
   if (file.state() == FileState::kForbidden)
     return file.failure().message() +
            "; correct the owner or the mode of that file, and open the database again";
-  return file.failure().message() + ". To give up this one database on all members, call dqlite_drop('" +
-         file.record().name + "') on a connection to another one, or run dqlite-ctl drop" +
+  return file.failure().message() + ". If no member has a copy, you can drop this one database" +
          (file.state() == FileState::kRecordLost ? "; the next open then adopts the file as it is" : "");
 }
 
