@@ -1,15 +1,14 @@
 #include "extension/admin/node_commands.h"
 
 #include <algorithm>
-#include <array>
 #include <chrono>
-#include <cstdio>
 #include <filesystem>
 #include <list>
 
 #include "codec/command.h"
 #include "extension/archive/archiver.h"
 #include "extension/archive/restore_plan.h"
+#include "extension/node/json_text.h"
 #include "extension/node/local_node.h"
 #include "raft/core/configuration.h"
 #include "raft/net/address.h"
@@ -55,13 +54,12 @@ Result<SqlRows> checkpoint_cluster(LocalNode& node, const CommandCall& call) {
   // The checkpoint is done. A part of the log that cannot be dropped in time is dropped later.
   const Result<uint64_t> dropped = node.consensus().drop_log_prefix(call.deadline());
   const uint64_t after = dropped ? *dropped : before;
-  const std::chrono::duration<double, std::milli> duration = std::chrono::steady_clock::now() - begin;
-  std::array<char, 200> json{};
-  std::snprintf(json.data(), json.size(),
-                R"({"index":%llu,"pages":%llu,"log_bytes_dropped":%llu,"milliseconds":%.1f})",
-                static_cast<unsigned long long>(report.index), static_cast<unsigned long long>(report.pages),
-                static_cast<unsigned long long>(after - std::min(before, after)), duration.count());
-  return one_value(std::string(json.data()));
+  const auto tenths_ms = (std::chrono::steady_clock::now() - begin) / std::chrono::microseconds(100);
+  // Not printf, whose decimal point depends on the application's locale.
+  return one_value("{\"index\":" + std::to_string(report.index) +
+                   ",\"pages\":" + std::to_string(report.pages) +
+                   ",\"log_bytes_dropped\":" + std::to_string(after - std::min(before, after)) +
+                   ",\"milliseconds\":" + real_text(static_cast<double>(tenths_ms) / 10) + "}");
 }
 
 // Takes the name of a database, or its absolute path. A relative path could be that of another process.
