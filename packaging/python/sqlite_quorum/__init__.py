@@ -11,6 +11,7 @@ If a framework opens its own connections, call `load()` and give the framework a
 
 import contextlib
 import importlib
+import logging
 import os
 import pathlib
 import signal
@@ -18,7 +19,7 @@ import sqlite3
 import sys
 import threading
 import urllib.parse
-from typing import Any, Dict, NoReturn, Optional, Sequence, Union
+from typing import Any, Dict, NoReturn, Optional, Sequence, Set, Union
 
 __all__ = ["connect", "load", "path", "uri"]
 
@@ -29,6 +30,7 @@ _PARAMETERS = ("commit_timeout", "read", "voters", "standbys", "grace", "failure
                "restore", "restore_from", "subdirectories", "role", "remove_after")
 _lock = threading.Lock()
 _loaded_with: Optional[Dict[str, Optional[str]]] = None  # the variables that the library has read
+_directories: Set[str] = set()  # in which connect() has opened a database with `join`
 
 path = str(_HERE / "dqlite.so")
 """The path of the extension library, for loading it by other means."""
@@ -110,6 +112,20 @@ def uri(database: Union[str, "os.PathLike[str]"], **parameters: Any) -> str:
     return f"file:{authority}{file}?{query}"
 
 
+def _warn_if_joining(connection: sqlite3.Connection, database: Union[str, "os.PathLike[str]"]) -> None:
+    """Logs what a new node is waiting for, because its writes can only say "database is locked"."""
+    directory = os.path.dirname(os.path.realpath(database))
+    if directory in _directories:
+        return
+    _directories.add(directory)
+    # Another connection asks for the health, because this one would read its schema first.
+    with contextlib.suppress(sqlite3.Error), contextlib.closing(sqlite3.connect(":memory:")) as other:
+        if not sqlite3.Cursor(connection).execute("SELECT 1 WHERE dqlite_leader() IS NULL").fetchall():
+            return
+        for problem, in other.execute("SELECT problem FROM dqlite_health(?) WHERE is_self AND state = 'joining'", (directory,)):
+            logging.getLogger(__name__).warning("sqlite_quorum: %s", problem)
+
+
 def connect(database: Union[str, "os.PathLike[str]"], *, listen: Optional[str] = None,
             join: Union[str, Sequence[str], None] = None, **options: Any) -> sqlite3.Connection:
     """Opens a replicated database. Its directory must exist. The first call starts this machine's node.
@@ -123,11 +139,14 @@ def connect(database: Union[str, "os.PathLike[str]"], *, listen: Optional[str] =
     load()
     parameters = {name: options.pop(name, None) for name in _PARAMETERS}
     try:
-        return sqlite3.connect(uri(database, listen=listen, join=join, **parameters), uri=True, **options)
+        connection: sqlite3.Connection = sqlite3.connect(uri(database, listen=listen, join=join, **parameters), uri=True, **options)
     except sqlite3.OperationalError as error:
         with contextlib.closing(sqlite3.connect(":memory:")) as other:
             error.args = (other.execute("SELECT dqlite_last_error()").fetchone()[0] or str(error),)
         raise
+    if join is not None:
+        _warn_if_joining(connection, database)
+    return connection
 
 
 def _become(command: str) -> NoReturn:
