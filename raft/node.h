@@ -164,9 +164,14 @@ struct NodeStatus {
   std::string log_full;
   // The warning about a member that has left by a forced recovery, or empty (raft/membership/departures.h).
   std::string departure;
-  uint64_t behind_ms = 0;        // age of the oldest entry that this node knows of and has not applied
-  uint64_t log_stall_ms = 0;     // time for which the log writer has had work and has finished none
-  uint64_t age_ms = 0;           // time since the loop last refreshed this status
+  bool lacks_founders =
+      false;  // true if a new cluster waits for machines, and `found_without_missing` would end that
+  bool may_recover =
+      false;  // true if this node has failed at its start, and a forced recovery would let it continue
+  bool lacks_entries = false;  // true if this member does not lead because its log has lost committed entries
+  uint64_t behind_ms = 0;      // age of the oldest entry that this node knows of and has not applied
+  uint64_t log_stall_ms = 0;   // time for which the log writer has had work and has finished none
+  uint64_t age_ms = 0;         // time since the loop last refreshed this status
   bool is_leader_unfit = false;  // the leader says that it has been unable to commit for seconds
   net::Reachability reachability = net::Reachability::kStarting;
   // Members of the newest configuration in this node's log, committed or not.

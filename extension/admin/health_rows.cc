@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "extension/admin/table_rows.h"
+#include "extension/node/advisor.h"
 #include "extension/node/json_text.h"
 #include "extension/node/node_condition.h"
 
@@ -24,6 +25,7 @@ enum HealthColumn : uint8_t {
   kProblem,
   kDatabases,
   kIsReplica,
+  kAdvice,
   kHealthColumnCount,
 };
 
@@ -62,6 +64,22 @@ std::string written_databases(LocalNode& node) {
   return json + "]";
 }
 
+// Returns the column `advice`. A command that must run on this node's machine comes with the node's directory.
+std::string advice_json(const std::vector<Advice>& advice, const std::string& directory) {
+  std::string json = "[";
+  const auto add = [&json](const char* before, const std::string& value) {
+    json += before;
+    append_json_text(json, value);
+  };
+  for (const Advice& each : advice) {
+    add(json.size() == 1 ? "{\"text\":" : ",{\"text\":", each.text);
+    if (!each.command.empty()) add(",\"command\":", each.command);
+    if (each.is_local) add(",\"directory\":", directory);
+    json += '}';
+  }
+  return json + "]";
+}
+
 SqlRow row_from_status(const raft::NodeStatus& status, const raft::MemberStatus& member) {
   SqlRow row(kHealthColumnCount);
   const bool is_lag_known = status.node_state == raft::NodeState::kLeader && member.match_index != 0;
@@ -88,8 +106,7 @@ SqlRow row_from_status(const raft::NodeStatus& status, const raft::MemberStatus&
 }
 
 // A node that is new or joining is no member, and gets a row without an id.
-SqlRows own_view(LocalNode& node) {
-  const HealthFacts facts = node.health_facts();
+SqlRows own_view(LocalNode& node, const HealthFacts& facts) {
   const Health health = assess_health(facts);
   SqlRows rows;
   for (const raft::MemberStatus& member : facts.status.members)
@@ -103,7 +120,10 @@ SqlRows own_view(LocalNode& node) {
   own[kIsReady] = flag(health.is_ready);
   own[kDatabases] = written_databases(node);
   if (!health.is_ready && !is_spare(facts.status)) add_problem(own, health.summary);
-  for (const std::string& warning : health.warnings) add_problem(own, warning);
+  for (const Advice& each : health.advice) {
+    if (each.is_warning && !each.is_about_other_member) add_problem(own, advice_text(each, health.context));
+  }
+  own[kAdvice] = advice_json(health.advice, facts.directory);
   return rows;
 }
 
@@ -157,14 +177,15 @@ SqlRows ask_member(LocalNode& node, SqlRow& member, const Cancel& is_cancelled) 
     if (member[kProblem] == SqlValue()) member[kProblem] = "another node is running at this member's address";
     return {};
   }
-  for (const HealthColumn column : {kMemberState, kVersion, kIsReady, kDatabases})
+  for (const HealthColumn column : {kMemberState, kVersion, kIsReady, kDatabases, kAdvice})
     member[column] = (*own)[column];
   if ((*own)[kProblem] != SqlValue()) member[kProblem] = (*own)[kProblem];
   return text_at(*own, kMemberState) == "leader" ? std::move(*view) : SqlRows{};
 }
 
 Result<SqlRows> health_rows(LocalNode& node, HealthScope scope, const Cancel& is_cancelled) {
-  SqlRows rows = own_view(node);
+  const HealthFacts facts = node.health_facts();
+  SqlRows rows = own_view(node, facts);
   std::vector<SqlValue> asked;
   const auto is_next = [&asked](const SqlRow& row) { return std::ranges::count(asked, row[kMemberId]) == 0; };
   while (scope == HealthScope::kAllMembers) {
@@ -173,6 +194,10 @@ Result<SqlRows> health_rows(LocalNode& node, HealthScope scope, const Cancel& is
     asked.push_back((*member)[kMemberId]);
     SqlRows leader_view = ask_member(node, *member, is_cancelled);
     if (is_cancelled()) return interrupted();
+    if (text_at(*member, kMemberState) == "unreachable") {
+      const std::vector<Advice> advice = advise_on_unreachable(facts, text_at(*member, kMemberAddress));
+      if (!advice.empty()) (*member)[kAdvice] = advice_json(advice, facts.directory);
+    }
     if (!leader_view.empty()) take_leader_view(rows, std::move(leader_view));
   }
   return rows;

@@ -36,12 +36,7 @@ SqlRow database_row(vfs::Database& database) {
 }
 
 Result<SqlRows> list_databases(LocalNode& node, const CommandCall&) {
-  SqlRows all;
-  if (node.consensus().replays_history()) return all;
-  for (const vfs::SharedDatabase& database : node.databases().databases()) {
-    if (database->id() != 0 && !database->is_dropped()) all.push_back(database_row(*database));
-  }
-  return all;
+  return database_rows(node);
 }
 
 struct Rows {
@@ -242,6 +237,15 @@ SqlRow cluster_row(const raft::MemberStatus& status) {
           text_or_null(status.version),
           static_cast<int64_t>(is_replica),
           number_if(is_replica && status.replica.remove_after_ms != 0, status.replica.remove_after_ms)};
+}
+
+SqlRows database_rows(LocalNode& node) {
+  SqlRows all;
+  if (node.consensus().replays_history()) return all;
+  for (const vfs::SharedDatabase& database : node.databases().databases()) {
+    if (database->id() != 0 && !database->is_dropped()) all.push_back(database_row(*database));
+  }
+  return all;
 }
 
 const char* role_of(const raft::MemberStatus& status) {

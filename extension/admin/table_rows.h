@@ -25,4 +25,7 @@ const char* role_of(const raft::MemberStatus& status);
 // Returns the rows of dqlite_status that do not depend on the process that asks.
 SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Health& health);
 
+// Returns the rows of dqlite_databases: name, size, state and problem.
+SqlRows database_rows(LocalNode& node);
+
 }  // namespace dqlite::extension

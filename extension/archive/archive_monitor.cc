@@ -41,6 +41,7 @@ ArchiveState ArchiveMonitor::sample(raft::Index newest_change, UtcTime now) {
       .index = status_.restorable, .base_time = status_.base_time, .inherited = status_.inherited};
   if (!unarchived_.empty()) state.lag = time_between(now, unarchived_.front().time);
   state.warnings = warnings(state, now);
+  state.has_fork = status_.has_fork;
   state.problem = settings_problem_.empty() ? status_.failure : settings_problem_;
   if (state.problem.empty() && !state.warnings.empty()) state.problem = state.warnings.front();
   return state;

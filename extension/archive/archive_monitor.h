@@ -29,6 +29,7 @@ struct ArchiveState {
   std::string problem{};
   // The problems that need attention. A store that fails is among them only when the lag or a base is overdue.
   std::vector<std::string> warnings{};
+  bool has_fork = false;  // true if one of them is about a fork that an operator must end
 };
 
 struct WriterStatus {
@@ -44,6 +45,7 @@ struct WriterStatus {
   UtcTime incident_time{};
   std::optional<Position> inherited{};  // see ArchiveState
   std::string rivalry{};                // with another cluster that writes to the store
+  bool has_fork = false;                // see ArchiveState
 };
 
 class ArchiveMonitor {

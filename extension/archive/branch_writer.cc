@@ -168,6 +168,7 @@ void BranchWriter::publish() {
   if (base_ && progress_ && facts_.descent.duty == Descent::Duty::kNone)
     restorable_ = {*base_, progress_->tip.index};
   status_.rivalry = links_.warning();
+  status_.has_fork = links_.has_fork();
   const std::optional<Object>& origin = facts_.descent.origin;
   status_.inherited = origin && links_.lacks_origin() ? std::optional(origin->target()) : std::nullopt;
   status_.has_data = facts_.role >= LogFacts::Role::kFollower;

@@ -27,6 +27,7 @@ void LinkWriter::forget() {
   others_.clear();
   displaced_since_.reset();
   warning_.clear();
+  has_fork_ = false;
 }
 
 Status LinkWriter::inspect(ObjectStore& objects, const Lineage& lineage, const std::optional<Line>& line) {
@@ -60,6 +61,7 @@ Status LinkWriter::inspect(ObjectStore& objects, const Lineage& lineage, const s
   inspected_at_ = source_.steady_now();
   displaced_since_ = *displaced ? std::optional(displaced_since_.value_or(inspected_at_)) : std::nullopt;
   warning_ = line ? overlap_warning(lineage, *line) : "";
+  has_fork_ = false;
   if (!has_rivals_ || facts_.descent.duty != Descent::Duty::kNone) return Status::ok();
   // The cluster's first base supersedes branches of format 1.
   if (!line && std::ranges::all_of(rivals, &Tip::is_format_1)) return Status::ok();
@@ -67,7 +69,8 @@ Status LinkWriter::inspect(ObjectStore& objects, const Lineage& lineage, const s
   warning_ =
       (rival == facts_.cluster ? "another copy of this cluster" : "cluster " + short_id(rival)) +
       " has also written to the archive, so restore=latest does not give the data of this node, and nothing expires; "
-      "stop one of the two, and run 'dqlite-ctl archive choose' on the one whose data is to be kept";
+      "stop one of the two, and choose the one whose data is to be kept";
+  has_fork_ = true;
   return Status::ok();
 }
 

@@ -32,6 +32,8 @@ class LinkWriter {
   // True if the branch in the store went on after the node's tip. If it differs, the next piece makes it a rival.
   [[nodiscard]] bool may_diverge() const { return may_diverge_; }
   [[nodiscard]] const std::string& warning() const { return warning_; }
+  // True if the warning is about a fork that an operator must end.
+  [[nodiscard]] bool has_fork() const { return has_fork_; }
 
   // True if the cluster has started from the archive, and the store does not know that yet.
   [[nodiscard]] bool lacks_origin() const { return facts_.descent.origin && !has_origin_; }
@@ -75,6 +77,7 @@ class LinkWriter {
   std::vector<Other> others_;
   std::optional<Deadline> displaced_since_;
   std::string warning_;
+  bool has_fork_ = false;
 };
 
 }  // namespace dqlite::extension::archive

@@ -1,21 +1,22 @@
 // The subcommand that shows the members of a cluster and their problems.
+#include <algorithm>
+#include <cerrno>
 #include <iostream>
 
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
+#include "extension/node/advice.h"
 
 namespace dqlite::ctl {
 namespace {
+
+using base::shell_word;
 
 bool has_member_in_state(const Table& health, const std::string& state) {
   for (size_t row = 0; row < health.rows.size(); row++) {
     if (health.at(row, "state").text == state) return true;
   }
   return false;
-}
-
-bool is_replica(const Table& health, size_t row) {
-  return health.at(row, "is_replica").text == "1";
 }
 
 // A spare is never ready. Nothing is known of a member whose `is_ready` is NULL, except that it runs.
@@ -38,28 +39,73 @@ Table status_table(const Table& health) {
   return table;
 }
 
-void print_warnings(const Table& health) {
-  const bool has_leader = has_member_in_state(health, "leader");
-  for (size_t row = 0; row < health.rows.size(); row++) {
-    const std::string address = one_line(health.at(row, "address").text);
-    const std::string state = health.at(row, "state").text;
-    const std::string problem = one_line(health.at(row, "problem").text);
-    if (state == "silent" || state == "unreachable") {
-      const char* removal = is_replica(health, row)
-                                ? ", or run: dqlite-ctl remove "
-                                : ", or add a new machine first and then run: dqlite-ctl remove ";
-      std::cout << "warning: " << address << " is not responding"
-                << (problem.empty() ? "" : " (" + problem + ")") << "; start it"
-                << (has_leader ? removal + address : "") << "\n";
-    } else if (!problem.empty()) {
-      const bool needs_address = !address.empty() && !problem.starts_with(address);
-      std::cout << "warning: " << (needs_address ? address + ": " : "") << problem << "\n";
-    }
+// One line of output, and the members that have reported it.
+struct Warning {
+  std::string text;
+  std::vector<std::string> members;
+};
+
+// Returns the options that choose the node as the operator has chosen it.
+std::string own_options(const Invocation& invocation) {
+  std::string options;
+  for (const char* name : {"database", "node", "tls"}) {
+    if (invocation.line.values.contains(name))
+      options +=
+          std::string(options.empty() ? "--" : " --") + name + " " + shell_word(invocation.option(name));
   }
-  if (has_member_in_state(health, "new")) std::cout << "warning: the node does not belong to a cluster yet\n";
-  // Members that refuse this node are running, so a recovery here would split the cluster.
-  if (!has_leader && has_member_in_state(health, "leaderless") && !has_member_in_state(health, "refused"))
-    std::cout << "warning: if a majority is permanently lost, see: dqlite-ctl recover --help\n";
+  return options;
+}
+
+// Returns the texts of a member's column `advice`.
+Result<std::vector<std::string>> advice_of(const Invocation& invocation, const Table& health, size_t row) {
+  DQLITE_TRY_VALUE(
+      const Table items,
+      invocation.target.connection().query(
+          "SELECT json_extract(value, '$.text') AS text, json_extract(value, '$.command') AS command, "
+          "json_extract(value, '$.directory') AS directory FROM json_each(?)",
+          {health.at(row, "advice").text}));
+  std::vector<std::string> texts;
+  for (size_t i = 0; i < items.rows.size(); i++) {
+    const std::string directory = items.at(i, "directory").text;
+    extension::CommandContext context =
+        directory.empty() ? extension::CommandContext{own_options(invocation)}
+                          : extension::context_on_machine(health.at(row, "address").text, directory);
+    context.program = shell_word(program_invocation_name);
+    texts.push_back(extension::advice_text({items.at(i, "text").text, items.at(i, "command").text}, context));
+  }
+  return texts;
+}
+
+// Prints each advice once. A member that gives none, because it is older or has not answered, is shown with its problem.
+Status print_warnings(const Invocation& invocation, const Table& health) {
+  std::vector<Warning> warnings;
+  size_t advisers = 0;
+  const auto add = [&warnings](const std::string& text, const std::string& member) {
+    const auto known = std::ranges::find(warnings, text, &Warning::text);
+    (known != warnings.end() ? *known : warnings.emplace_back(Warning{text, {}})).members.push_back(member);
+  };
+  for (size_t row = 0; row < health.rows.size(); row++) {
+    if (health.at(row, "advice").type == Cell::Type::kNull) continue;
+    if (health.at(row, "role").text != "spare") advisers++;
+    DQLITE_TRY_VALUE(const std::vector<std::string> texts, advice_of(invocation, health, row));
+    for (const std::string& text : texts) add(text, health.at(row, "address").text);
+  }
+  for (Warning& warning : warnings) {
+    if (warning.members.size() == advisers) warning.members.clear();
+  }
+  for (size_t row = 0; row < health.rows.size(); row++) {
+    const bool is_covered = health.at(row, "advice").type != Cell::Type::kNull ||
+                            (advisers != 0 && health.at(row, "silent_ms").type != Cell::Type::kNull);
+    const std::string problem = health.at(row, "problem").text;
+    if (!is_covered && !problem.empty()) add(problem, health.at(row, "address").text);
+  }
+  for (const Warning& warning : warnings) {
+    std::string members;
+    for (const std::string& member : warning.members) members += (members.empty() ? "" : ", ") + member;
+    const bool needs_members = !members.empty() && warning.text.find(members) == std::string::npos;
+    std::cout << "warning: " << one_line((needs_members ? members + ": " : "") + warning.text) << "\n";
+  }
+  return Status::ok();
 }
 
 }  // namespace
@@ -74,7 +120,7 @@ Status show_status(const Invocation& invocation) {
               << json_array(*health) << "}\n";
   } else {
     std::cout << aligned_text(status_table(*health));
-    print_warnings(*health);
+    DQLITE_TRY(print_warnings(invocation, *health));
   }
   return is_healthy(*health) ? Status::ok()
                              : Status::unexplained(Code::kRefused);  // the warnings have said why

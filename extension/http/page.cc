@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <map>
 #include <vector>
 
 #include "codec/base/utf8.h"
@@ -28,7 +29,7 @@ td + td, th { overflow-wrap: normal } td small { display: block }
 .plots { display: flex; flex-wrap: wrap; gap: 1.5rem } figure { flex: 1 1 17rem; margin: 0 }
 figcaption, figure small { display: flex; justify-content: space-between; gap: .5rem }
 svg { display: block; width: 100%; height: 5rem; fill: #3b82c4; border-bottom: 1px solid var(--line) }
-footer { margin-top: 2rem }
+code { display: block; margin-top: .3rem; user-select: all } footer { margin-top: 2rem }
 </style>
 )";
 
@@ -56,46 +57,23 @@ std::string link_or_text(const std::string& url) {
   return is_web ? "<a href=\"" + escaped(url) + "\">" + escaped(url) + "</a>" : escaped(url);
 }
 
-// Returns plain texts, each with what to do.
-std::vector<std::string> troubles_of(LocalNode& node, const raft::NodeStatus& status, const Health& health) {
-  std::vector<std::string> troubles = health.warnings;
-  if (!health.is_live) return troubles;  // what it knows of the others is outdated
-  for (const raft::MemberStatus& member : status.members) {
-    if (!member.problem.empty()) {
-      if (member.is_self && health.summary.find(member.problem) != std::string::npos) continue;
-      troubles.push_back(member.member.address + ": " + member.problem);
-    } else if (is_silent(member) && raft::is_replica(member.member, member.replica)) {
-      troubles.push_back(member.member.address + ", a replica, is not responding; " +
-                         (member.replica.remove_after_ms != 0 ? "it will be removed automatically"
-                                                              : "start it, or run SELECT dqlite_remove(" +
-                                                                    std::to_string(member.member.id) + ")"));
-    } else if (is_silent(member)) {
-      troubles.push_back(
-          member.member.address +
-          " is not responding; start it or, if it is permanently lost, add a new machine first and then run SELECT dqlite_remove(" +
-          std::to_string(member.member.id) + ")");
-    }
-  }
-  if (const std::string writers = long_writers(node.databases()); !writers.empty())
-    troubles.push_back("A long write transaction is blocking other writers: " + writers);
-  if (const std::string problem = node.clients().problem();
-      !problem.empty() && node.client_limits().clients != 0)
-    troubles.push_back(problem);
-  if (status.is_on_network && !node.security().settings().keyring)
-    troubles.push_back("Encryption is " + node.security().description(status.listening_on));
-  return troubles;
+// Returns the advice, with its command in a form that one click selects.
+std::string advice_html(const Advice& advice, const CommandContext& context) {
+  return "<p class=\"bad\">" + escaped(advice_lead(advice, context)) +
+         (advice.command.empty() ? ""
+                                 : " <code>" + escaped(command_line(advice.command, context)) + "</code>") +
+         "</p>\n";
 }
 
-std::string summary_html(LocalNode& node, const raft::NodeStatus& status, const Health& health) {
+std::string summary_html(const raft::NodeStatus& status, const Health& health) {
   const bool is_well = health.is_ready || (is_spare(status) && health.warnings.empty());
   std::string condition = health.summary;
   if (condition.front() >= 'a' && condition.front() <= 'z')
     condition.front() = static_cast<char>(condition.front() - 'a' + 'A');
   std::string html =
       std::string("<p class=\"") + (is_well ? "good" : "bad") + "\">" + escaped(condition) + ".</p>\n";
-  for (const std::string& trouble : troubles_of(node, status, health)) {
-    if (health.summary.find(trouble) == std::string::npos)
-      html += "<p class=\"bad\">" + escaped(trouble) + "</p>\n";
+  for (const Advice& advice : health.advice) {
+    if (health.summary.find(advice.text) == std::string::npos) html += advice_html(advice, health.context);
   }
   return html;
 }
@@ -169,23 +147,59 @@ std::string commits_html(LocalNode& node) {
          plot("Mean commit latency (this node)", "&nbsp;ms", durations, NodeMonitor::kSamples) + "</div>\n";
 }
 
-std::string databases_html(LocalNode& node) {
-  std::string html = "<h2>Databases</h2><table><tr><th>Name<th>Size<th>WAL size<th>Waiting writers\n";
-  for (const vfs::DatabaseStatus& each : node.databases().status()) {
-    html += "<tr><td>" + escaped(each.name) + "<td>" + size_text(uint64_t{each.page_count} * each.page_size) +
-            "<td>" + size_text(each.wal_bytes) + "<td>" + std::to_string(each.writers_waiting) + "\n";
+// Shows the databases that have a problem, and then the largest ones.
+std::string databases_html(LocalNode& node, const CommandContext& context) {
+  constexpr size_t kMostDatabases = 10;
+  struct Row {
+    vfs::DatabaseStatus status;
+    std::string state;
+    uint64_t bytes = 0;
+  };
+  std::map<std::string, std::string> troubled;
+  for (const SqlRow& row : database_rows(node)) {
+    if (!text_at(row, 3).empty())
+      troubled[text_at(row, 0)] = text_at(row, 2) == "ok" ? "warning" : text_at(row, 2);
+  }
+  std::vector<Row> rows;
+  uint64_t total = 0;
+  for (vfs::DatabaseStatus& each : node.databases().status()) {
+    const auto trouble = troubled.find(each.name);
+    const uint64_t bytes = uint64_t{each.page_count} * each.page_size;
+    rows.push_back({std::move(each), trouble == troubled.end() ? "" : trouble->second, bytes});
+    total += bytes;
+  }
+  std::ranges::stable_sort(rows, std::greater(),
+                           [](const Row& row) { return std::pair(!row.state.empty(), row.bytes); });
+  std::string html = "<h2>Databases</h2>";
+  if (rows.size() > kMostDatabases) {
+    html += "<p>" + std::to_string(rows.size()) + " databases, " + size_text(total) +
+            (troubled.empty() ? ". These are the largest"
+                              : ". Those with a problem (" + std::to_string(troubled.size()) +
+                                    ") come first, and then the largest") +
+            "; to list all, run: <code>" + escaped(command_line("databases", context)) + "</code></p>";
+    rows.resize(kMostDatabases);
+  }
+  html += "<table><tr><th>Name<th>Size<th>WAL size<th>Waiting writers\n";
+  for (const Row& row : rows) {
+    html += "<tr><td>" + escaped(row.status.name) +
+            (row.state.empty() ? "" : " <strong>" + row.state + "</strong>") + "<td>" + size_text(row.bytes) +
+            "<td>" + size_text(row.status.wal_bytes) + "<td>" + std::to_string(row.status.writers_waiting) +
+            "\n";
   }
   return html + "</table>\n";
 }
 
-std::string archive_html(LocalNode& node) {
+std::string archive_html(LocalNode& node, const Health& health) {
   if (node.archiver() == nullptr) return "";
   const archive::ArchiveState state = node.archiver()->state();
+  const bool is_shown = std::ranges::any_of(health.advice, [&state](const Advice& each) {
+    return each.text.find(state.problem) != std::string::npos;
+  });
   return "<h2>Archive</h2><table><tr><th>Location<th>Archived index<th>Lag<th>Newest base\n<tr><td>" +
          escaped(node.archiver()->location()) + "<td>" + std::to_string(state.index) + "<td>" +
          short_text(std::chrono::duration<double>(state.lag).count()) + "&nbsp;s<td>" +
          (state.base_time ? archive::time_text(*state.base_time) + "&nbsp;UTC" : "none") + "\n</table>\n" +
-         (state.problem.empty() ? "" : "<p class=\"bad\">" + escaped(state.problem) + "</p>\n");
+         (state.problem.empty() || is_shown ? "" : "<p class=\"bad\">" + escaped(state.problem) + "</p>\n");
 }
 
 }  // namespace
@@ -199,8 +213,8 @@ Response page(LocalNode& node, const raft::NodeStatus& status, const Health& hea
       (node.addresses().is_guessed ? " &middot; address detected automatically; set advertise= to override it"
                                    : "") +
       "</small>\n";
-  html += summary_html(node, status, health) + members_html(status) + commits_html(node) +
-          databases_html(node) + archive_html(node);
+  html += summary_html(status, health) + members_html(status) + commits_html(node) +
+          archive_html(node, health) + databases_html(node, health.context);
   html +=
       "<footer><small>dqlite " DQLITE_VERSION " &middot; term " + std::to_string(status.term) +
       " &middot; commit index " + std::to_string(status.commit_index) + " &middot; Raft log " +

@@ -121,8 +121,7 @@ std::string FoundingGate::obstacle() const {
   const size_t required = required_voters();
   if (held_term_ == 0 || required <= 1) return {};
   return "waiting for voters: the new cluster cannot commit until it has " + std::to_string(required) +
-         " voters, as required by join=; start the other machines, or run SELECT dqlite_found() on the "
-         "leader to continue without them (a machine with role=standby never votes)";
+         " voters, as required by join=; start the other machines (one with role=standby never votes)";
 }
 
 }  // namespace dqlite::extension

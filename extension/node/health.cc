@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "extension/node/advisor.h"
 #include "extension/node/node_condition.h"
 
 namespace dqlite::extension {
@@ -10,10 +11,6 @@ namespace {
 using raft::NodeState;
 using Messages = std::vector<std::string>;
 
-// An election is shorter, and a query waits for it. So a balancer keeps all servers meanwhile.
-constexpr uint64_t kLongestElectionMs = 2000;
-// A shorter time would report a member whose host process is being replaced.
-constexpr int64_t kSilentAfterMs = 2000;
 // Disks of virtual machines pause for a second or two. A shorter time would take all nodes out of a balancer
 // then.
 constexpr uint64_t kLongestDelayMs = 3000;
@@ -26,17 +23,6 @@ void add_messages(Messages& list, const Messages& messages) {
   }
 }
 
-std::string whole_seconds(uint64_t ms) {
-  return std::to_string(ms / 1000) + " s";
-}
-
-// True for a member that runs and gets the log.
-bool takes_part(const raft::NodeStatus& status) {
-  const NodeState node_state = status.node_state;
-  return !is_spare(status) && (node_state == NodeState::kLeader || node_state == NodeState::kFollower ||
-                               node_state == NodeState::kLeaderless);
-}
-
 // Returns why the node does not serve in a state that needs no attention of its own, or an empty text.
 std::string normal_obstacle(const HealthFacts& facts) {
   const raft::NodeStatus& status = facts.status;
@@ -47,8 +33,16 @@ std::string normal_obstacle(const HealthFacts& facts) {
   }
   if (!takes_part(status)) return condition_of(status);
   if (status.node_state == NodeState::kLeaderless)
-    return facts.is_caught_up && status.leaderless_ms < kLongestElectionMs ? "" : condition_of(status);
+    return facts.is_caught_up && !lacks_leader(status) ? "" : condition_of(status);
   return facts.is_caught_up && status.snapshot_size == 0 ? "" : "this node is catching up";
+}
+
+// Returns a condition that is worth telling although it needs no attention, or an empty text.
+std::string normal_condition(const HealthFacts& facts) {
+  if (!facts.status.warning.empty() || is_spare(facts.status)) return "";
+  const std::string obstacle = normal_obstacle(facts);
+  return obstacle.empty() && facts.status.node_state == NodeState::kNew ? condition_of(facts.status)
+                                                                        : obstacle;
 }
 
 // Returns what delays a member by seconds, or an empty text.
@@ -77,8 +71,7 @@ std::string leader_obstacle(const HealthFacts& facts) {
     return leader + "cannot commit writes from other members; see the warning on the leader for the cause";
   const auto member = std::ranges::find_if(status.members, &raft::MemberStatus::is_leader);
   if (member == status.members.end() || member->grants_leases.value_or(true)) return "";
-  return leader +
-         "runs a version that does not accept writes from other nodes; upgrade it, or call dqlite_transfer()";
+  return leader + "runs a version that does not accept writes from other nodes; upgrade it";
 }
 
 // A follower may hear a leader that it cannot call, and then neither acknowledges entries nor sends writes.
@@ -91,7 +84,7 @@ std::string unreachable_leader(const raft::NodeStatus& status) {
 }
 
 std::string missing_leader(const raft::NodeStatus& status) {
-  if (status.node_state != NodeState::kLeaderless || status.leaderless_ms < kLongestElectionMs) return "";
+  if (!lacks_leader(status)) return "";
   Messages messages = {
       "no leader is known; check that a majority of the voters are running and can reach each other"};
   for (const raft::MemberStatus& member : status.members) {
@@ -104,48 +97,7 @@ std::string missing_leader(const raft::NodeStatus& status) {
   return joined(messages);
 }
 
-// A single node, and a cluster with voters=1, have one disk by their user's choice.
-std::string single_disk(const HealthFacts& facts) {
-  const raft::NodeStatus& status = facts.status;
-  const auto voters = std::ranges::count(status.members, raft::MemberRole::kVoter,
-                                         [](const raft::MemberStatus& each) { return each.member.role; });
-  const bool commits = takes_part(status) && status.node_state != NodeState::kLeaderless &&
-                       facts.is_caught_up && facts.missing_voters.empty();
-  if (!commits || voters != 1 || status.members.size() == 1 || status.identity.voters == 1) return "";
-  const bool has_replicas = std::ranges::any_of(
-      status.members, [](const raft::MemberStatus& each) { return each.replica.is_standby; });
-  return "commits are on one disk when they are acknowledged: only " + status.leader_address +
-         " votes, so the newest commits can be lost with that machine; add machines " +
-         (has_replicas ? "without role=standby " : "") + "until three vote, or set voters=1 to accept this";
-}
-
 }  // namespace
-
-bool is_silent(const raft::MemberStatus& member) {
-  return member.member.role != raft::MemberRole::kSpare && member.silent_ms >= kSilentAfterMs;
-}
-
-std::string replica_warning(const raft::NodeStatus& status) {
-  if (!status.replica.is_standby) return "";
-  if (status.node_state == NodeState::kRemoved) {
-    const uint32_t after_ms = status.replica.remove_after_ms;
-    return "this replica was removed from its cluster" +
-           (after_ms == 0
-                ? ""
-                : ", which happens after " + whole_seconds(after_ms) + " of silence (remove_after=)") +
-           "; to join again, stop its processes, empty its directory, and start it with its full URI, including join= and role=standby";
-  }
-  const raft::MemberStatus* self = own_member(status);
-  if (self == nullptr || !raft::is_becoming_replica(self->member, status.replica)) return "";
-  const std::string call = "SELECT dqlite_role(" + std::to_string(self->member.id);
-  if (self->member.role != raft::MemberRole::kVoter) {
-    return "role=standby is not in effect yet: a leader that runs an older version ignores it; if this persists, run " +
-           call + ", 'standby')";
-  }
-  return "role=standby is not in effect yet: this member keeps its vote until another member can replace it; add "
-         "machines without role=standby until enough others can vote, and upgrade older members or, to keep the vote, run " +
-         call + ", 'voter')";
-}
 
 Health assess_health(const HealthFacts& facts) {
   const raft::NodeStatus& status = facts.status;
@@ -183,10 +135,17 @@ Health assess_health(const HealthFacts& facts) {
     health.fitness = raft::Fitness::kUnfit;
   }
   health.summary = health.is_ready ? condition_of(status) : joined(obstacles);
-  add_messages(health.warnings, {status.warning, cause, status.departure});
+  const std::string removal = removed_replica_warning(status);
+  Messages troubles;
+  add_messages(troubles, {removal.empty() ? status.warning : removal, cause, status.departure});
   for (const Messages& messages : {faults, facts.database_faults, write_faults, facts.warnings})
-    add_messages(health.warnings, messages);
-  add_messages(health.warnings, {facts.expired_certificate, single_disk(facts), replica_warning(status)});
+    add_messages(troubles, messages);
+  add_messages(troubles, {facts.expired_certificate});
+  health.advice = advise(facts, troubles, cause.empty() ? normal_condition(facts) : "");
+  health.context = context_on_machine(status.address, facts.directory);
+  for (const Advice& each : health.advice) {
+    if (each.is_warning) health.warnings.push_back(advice_text(each, health.context));
+  }
   return health;
 }
 

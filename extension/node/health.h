@@ -1,20 +1,24 @@
 // Decides how a node is: whether it runs, whether it serves, whether it should lead, and what needs attention.
 //
-// This is the only place that decides. The HTTP checks, the page, the metrics, the event log and `warning` of
-// dqlite_status all show its result. It is a pure function of the facts that the node collects.
+// This is the only place that decides. The HTTP checks, the page, the metrics, the event log, dqlite_health and `warning`
+// of dqlite_status all show its result. It is a pure function of the facts that the node collects.
 #pragma once
 
 #include <string>
 #include <vector>
 
+#include "extension/node/advice.h"
 #include "raft/node.h"
 
 namespace dqlite::extension {
 
-// Each message says what is wrong and what to do. Empty messages are ignored.
+// Each message says what is wrong and what to do. A command of dqlite-ctl is added by extension/node/advisor.h. Empty
+// messages are ignored.
 struct HealthFacts {
   raft::NodeStatus status;
+  std::string directory;
   bool is_caught_up = false;      // see raft::Node::is_caught_up and replays_history
+  bool is_empty = false;          // no database was ever created
   bool is_meant_to_join = false;  // the URI has join=
   // Says that this node's certificate has expired. Open connections continue, but no new one can be made.
   std::string expired_certificate;
@@ -33,6 +37,11 @@ struct HealthFacts {
   std::vector<std::string> problems;
   // Conditions that need attention although the node serves.
   std::vector<std::string> warnings;
+  // Conditions that are shown, but are no warnings, because each has a row of its own in dqlite_status.
+  std::vector<std::string> notices;
+  // The names of the first few databases of which no reachable member has a copy.
+  std::vector<std::string> lost_databases;
+  bool has_archive_fork = false;  // true if another cluster has also written to the archive
 };
 
 struct Health {
@@ -43,15 +52,14 @@ struct Health {
   raft::Fitness fitness = raft::Fitness::kFit;
   // Why the node is not ready. If it is ready: what it is to its cluster.
   std::string summary;
-  // Everything that needs attention at present, without repetitions. It names the cause whenever the node is
-  // not ready, unless that is normal: while it starts, as a spare, and after dqlite_stop().
+  // Everything that an operator should know at present, without repetitions.
+  std::vector<Advice> advice;
+  CommandContext context;  // for the commands of `advice`, on this node's machine
+  // The texts of the advice that needs attention. They name the cause whenever the node is not ready, unless that is
+  // normal: while it starts, as a spare, and after dqlite_stop().
   std::vector<std::string> warnings;
 };
 
 Health assess_health(const HealthFacts& facts);
-// True if a member that should answer this node has not done so for seconds.
-bool is_silent(const raft::MemberStatus& member);
-// Returns why a node with role=standby is no replica, unless an operator has given it another role.
-std::string replica_warning(const raft::NodeStatus& status);
 
 }  // namespace dqlite::extension

@@ -21,6 +21,7 @@
 #include "extension/node/replica_parameters.h"
 #include "raft/recovery/member_files.h"
 #include "vfs/os/descriptor_cache.h"
+#include "vfs/os/launcher.h"
 #include "vfs/sqlite/open_mark.h"
 #include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/sqlite_vfs.h"
@@ -361,6 +362,7 @@ void LocalNode::note_parameter_error(const std::string& error) {
 HealthFacts LocalNode::health_facts() {
   HealthFacts facts;
   facts.status = consensus_->status();
+  facts.directory = directory();
   facts.is_caught_up = consensus_->is_caught_up() && !consensus_->replays_history();
   facts.is_meant_to_join = is_meant_to_join_;
   facts.missing_voters = founding_gate_->obstacle();
@@ -384,9 +386,16 @@ HealthFacts LocalNode::health_facts() {
   facts.warnings.push_back(base::event_log_trouble());
   for (std::string& stray : databases_->strays().warnings()) facts.warnings.push_back(std::move(stray));
   if (facts.status.identity.node_id == 1) facts.warnings.push_back(founding_restore_->warning());
-  if (archive_) std::ranges::move(archiver()->state().warnings, std::back_inserter(facts.warnings));
+  if (archive_) {
+    archive::ArchiveState archived = archiver()->state();
+    std::ranges::move(archived.warnings, std::back_inserter(facts.warnings));
+    facts.has_archive_fork = archived.has_fork;
+  }
   monitor_.add_facts(*databases_, facts);
   facts.warnings.push_back(databases_->dropped_copies().warning());
+  if (client_limits_.clients != 0) facts.notices.push_back(clients_.problem());
+  if (facts.status.is_on_network && !security_.settings().keyring)
+    facts.notices.push_back("encryption is " + security_.description(facts.status.listening_on));
   return facts;
 }
 
@@ -505,6 +514,7 @@ Status LocalNode::find_cluster(const vfs::OpenParameters& parameters) {
     joined = cluster_bootstrap_->join(*parameters.join, deadline());
   if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
   base::queue_log(joined.message());  // the join continues in the background
+  vfs::report_warning_to_launcher(joined.message());
   return Status::ok();
 }
 

@@ -3,6 +3,14 @@
 #include <algorithm>
 
 namespace dqlite::extension {
+namespace {
+
+// An election is shorter, and a query waits for it. So a balancer keeps all servers meanwhile.
+constexpr uint64_t kLongestElectionMs = 2000;
+// A shorter time would report a member whose host process is being replaced.
+constexpr int64_t kSilentAfterMs = 2000;
+
+}  // namespace
 
 const char* state_name(raft::NodeState node_state) {
   switch (node_state) {
@@ -37,6 +45,25 @@ bool is_spare(const raft::NodeStatus& status) {
   return self != nullptr && !self->is_removed && self->member.role == raft::MemberRole::kSpare;
 }
 
+bool takes_part(const raft::NodeStatus& status) {
+  using enum raft::NodeState;
+  const raft::NodeState node_state = status.node_state;
+  return !is_spare(status) && (node_state == kLeader || node_state == kFollower || node_state == kLeaderless);
+}
+
+bool lacks_leader(const raft::NodeStatus& status) {
+  return takes_part(status) && status.node_state == raft::NodeState::kLeaderless &&
+         status.leaderless_ms >= kLongestElectionMs;
+}
+
+bool is_silent(const raft::MemberStatus& member) {
+  return member.member.role != raft::MemberRole::kSpare && member.silent_ms >= kSilentAfterMs;
+}
+
+std::string whole_seconds(uint64_t ms) {
+  return std::to_string(ms / 1000) + " s";
+}
+
 std::string condition_of(const raft::NodeStatus& status) {
   using raft::NodeState;
   const std::string why = status.warning.empty() ? "" : ": " + status.warning;
@@ -66,9 +93,9 @@ std::string condition_of(const raft::NodeStatus& status) {
 }
 
 std::string why_unreachable(const raft::NodeStatus& status) {
-  const bool lacks_leader =
+  const bool knows_no_leader =
       status.node_state == raft::NodeState::kLeaderless || status.node_state == raft::NodeState::kJoining;
-  if (!lacks_leader || status.reachability != raft::net::Reachability::kUnreachable) return "";
+  if (!knows_no_leader || status.reachability != raft::net::Reachability::kUnreachable) return "";
   return "this node is unreachable at " + status.address +
          ": it can connect to the other members, but they cannot connect to it; check advertise=, the "
          "firewall and the published port, and set may_host=0 for processes that do not run at that address";

@@ -13,6 +13,13 @@ const char* state_name(raft::NodeState node_state);
 // Returns null on a node that is no member.
 const raft::MemberStatus* own_member(const raft::NodeStatus& status);
 bool is_spare(const raft::NodeStatus& status);
+// True for a member that runs and gets the Raft log.
+bool takes_part(const raft::NodeStatus& status);
+// True if such a member has known no leader for longer than an election takes.
+bool lacks_leader(const raft::NodeStatus& status);
+// True if a member that should answer this node has not done so for seconds.
+bool is_silent(const raft::MemberStatus& member);
+std::string whole_seconds(uint64_t ms);
 // Returns a message that says what the node is to its cluster.
 std::string condition_of(const raft::NodeStatus& status);
 // Says that the other members cannot connect to this node, and what to do; empty if nothing shows that.

@@ -6,6 +6,7 @@
 
 #include "codec/base/event_log.h"
 #include "codec/base/node_files.h"
+#include "extension/node/advisor.h"
 #include "extension/node/node_condition.h"
 #include "vfs/os/launcher.h"
 
@@ -18,6 +19,9 @@ constexpr std::chrono::milliseconds kRewriteTime{200};
 constexpr size_t kFilesPerCheck = 32;
 // The journal of every checkpoint changes the directory. This pause keeps the resulting scans below 1 % of the time.
 constexpr std::chrono::milliseconds kScanPausePerFile{1};
+
+// So many messages of a long list are shown: see `abridged`.
+constexpr size_t kMostLostDatabases = 3;
 
 // Returns the message without its seconds and megabytes, so that a lasting warning is logged only once.
 std::string without_amounts(const std::string& message) {
@@ -55,6 +59,8 @@ void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) con
         databases.paths().node_directory +
         " was deleted or moved while the node was running; move it back, or stop the process");
   }
+  if (!has_data_) has_data_ = databases.has_data();
+  facts.is_empty = !has_data_;
   bool has_own_fault = false;
   std::vector<std::string> faults;
   std::vector<std::string> warnings;
@@ -67,10 +73,13 @@ void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) con
     if (!fault)
       faults.push_back(
           fault.message() +
-          (is_everywhere
-               ? "; no reachable member has a copy, so put its file back on the member that lost it, or save the remaining files and call dqlite_drop()"
-               : ""));
+          (is_everywhere ? "; no reachable member has a copy, so put its file back on the member that lost it"
+                         : ""));
     if (!fault && !is_everywhere) has_own_fault = true;
+    const bool is_only_copy_lost = facts.status.members.size() == 1 && database->is_quarantined() &&
+                                   database->versions().file().state() != vfs::FileState::kForbidden;
+    if ((is_everywhere || is_only_copy_lost) && facts.lost_databases.size() < kMostLostDatabases)
+      facts.lost_databases.push_back(database->name());
     if (fault && !facts.has_sound_database) facts.has_sound_database = database->id() != 0;
     if (std::string wait = database->long_wait(now); !wait.empty()) warnings.push_back(std::move(wait));
     if (std::string notice = watcher.notice(); !notice.empty()) warnings.push_back(std::move(notice));
@@ -79,6 +88,8 @@ void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) con
   facts.do_others_share_faults = !has_own_fault;
   facts.database_faults = abridged(std::move(faults));
   for (std::string& warning : abridged(std::move(warnings))) facts.warnings.push_back(std::move(warning));
+  if (const std::string writers = long_writers(databases); !writers.empty())
+    facts.notices.push_back("a long write transaction is blocking other writers: " + writers);
 }
 
 void NodeMonitor::scan_names(vfs::Catalog& catalog, Deadline deadline) {
@@ -150,9 +161,9 @@ void NodeMonitor::log_warnings(vfs::DatabaseSet& databases, const Health& health
 }
 
 void NodeMonitor::report_removal(const raft::NodeStatus& status) {
-  if (status.node_state == raft::NodeState::kRemoved && status.replica.is_standby &&
-      !std::exchange(has_reported_removal_, true))
-    vfs::report_warning_to_launcher(replica_warning(status));
+  const std::string warning = removed_replica_warning(status);
+  if (!warning.empty() && !std::exchange(has_reported_removal_, true))
+    vfs::report_warning_to_launcher(warning);
 }
 
 std::string long_writers(vfs::DatabaseSet& databases) {

@@ -63,6 +63,8 @@ class NodeMonitor {
   std::string last_checked_;
   std::vector<vfs::SharedDatabase> troubled_;  // owned here, so that they stay among the recent databases
   std::atomic<bool> has_directory_{true};
+  mutable std::atomic<bool> has_data_{
+      false};  // it never becomes false again, and asking for it lists all databases
   Mutex mutex_;
   std::deque<Sample> history_ DQLITE_GUARDED_BY(mutex_);
 };

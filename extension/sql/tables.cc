@@ -187,7 +187,7 @@ struct Cursor : RowCursor {
 constexpr const char* kHealthDeclaration =
     "CREATE TABLE dqlite_health(id INTEGER, address TEXT, role TEXT, state TEXT, lag INTEGER, version TEXT, "
     "is_self INTEGER, is_ready INTEGER, silent_ms INTEGER, problem TEXT, databases TEXT, "
-    "node HIDDEN, is_replica INTEGER)";
+    "node HIDDEN, is_replica INTEGER, advice TEXT)";
 constexpr int kNodeColumn = 11;
 
 constexpr std::chrono::milliseconds kNodeTimeout{2000};

@@ -11,10 +11,6 @@ using net::FoundingCode;
 using net::FoundingWish;
 using Kind = Founding::Sighting::Kind;
 
-constexpr const char* kOrForce =
-    ": the cluster is created when all nodes in join= are reachable; to create it "
-    "without the missing nodes, run SELECT dqlite_found()";
-
 void add_to(std::string& all, const std::string& one) {
   all += (all.empty() ? "" : ", ") + one;
 }
@@ -75,14 +71,14 @@ Founding::Step Founding::next() {
   if (std::optional<Step> found = join_if_found()) return *found;
   if (is_standby_) {
     return wait(
-        "waiting for a cluster: no member answers at " + list_ +
-        ", and a node with role=standby never creates a cluster; start the other nodes, or see their warnings");
+        {"waiting for a cluster: no member answers at " + list_ +
+         ", and a node with role=standby never creates a cluster; start the other nodes, or see their warnings"});
   }
-  if (std::string in_the_way = obstacle(); !in_the_way.empty()) return wait(std::move(in_the_way));
+  if (Problem in_the_way = obstacle(); !in_the_way.text.empty()) return wait(std::move(in_the_way));
   if (!comes_first()) {
     return wait(
-        "all nodes in join= are reachable; waiting for one of them to create the cluster; if this "
-        "persists, see the warnings of the other nodes");
+        {"all nodes in join= are reachable; waiting for one of them to create the cluster; if this "
+         "persists, see the warnings of the other nodes"});
   }
   // The promise that this node gave is void here, see (F3). By force it is void, too, if nothing is heard of
   // the node that has it.
@@ -100,11 +96,12 @@ std::optional<Founding::Step> Founding::join_if_found() {
   const Sighting& first = sightings_[members.front()];
   for (size_t position : members) {
     if (sightings_[position].cluster == first.cluster) continue;
-    return wait("the nodes in join= belong to different clusters: " + addresses_[members.front()] + " to " +
-                first.cluster.text() + " and " + addresses_[position] + " to " +
-                sightings_[position].cluster.text() + "; list only the nodes of one cluster");
+    return wait({"the nodes in join= belong to different clusters: " + addresses_[members.front()] + " to " +
+                 first.cluster.text() + " and " + addresses_[position] + " to " +
+                 sightings_[position].cluster.text() + "; list only the nodes of one cluster"});
   }
   is_joining_ = true;
+  problem_.lacks_machines = false;
   // Members are asked in turn: the one that was asked last may have no way to the leader.
   return Step{Step::Kind::kJoin, members[next_member_++ % members.size()]};
 }
@@ -134,6 +131,11 @@ std::string Founding::name(size_t position) const {
   return addresses_[position] + (seen.failure.empty() ? "" : " (" + seen.failure + ")");
 }
 
+// A machine that refuses this node may belong to a cluster, so founding one without it is not advisable.
+bool Founding::is_refused() const {
+  return std::ranges::any_of(sightings_, &Sighting::has_refused);
+}
+
 std::string Founding::missing_machines() const {
   std::string silent;
   std::string older;
@@ -141,11 +143,12 @@ std::string Founding::missing_machines() const {
     if (sightings_[position].kind == Kind::kSilent) add_to(silent, name(position));
     if (sightings_[position].kind == Kind::kOlder) add_to(older, addresses_[position]);
   }
-  if (!silent.empty()) return "waiting for " + silent + kOrForce;
+  if (!silent.empty())
+    return "waiting for " + silent + ": the cluster is created when all nodes in join= are reachable" +
+           (is_refused() ? "" : "; start the missing nodes");
   if (!older.empty()) {
     return "waiting for " + older +
-           ", whose older version does not support a list of addresses in join=; upgrade it, or "
-           "run SELECT dqlite_found() to create the cluster without it";
+           ", whose older version does not support a list of addresses in join=; upgrade it";
   }
   return {};
 }
@@ -170,43 +173,45 @@ bool Founding::may_hear_promised() const {
   return promised_in_round_ >= heard_in_round_ || heard_of_.contains(promise_.instance);
 }
 
-// Reason why this node cannot ask for promises; empty: it can.
-std::string Founding::obstacle() const {
-  if (std::string copied = copies(); !copied.empty()) return copied;
+// Returns why this node cannot ask for promises. The text is empty if it can.
+Founding::Problem Founding::obstacle() const {
+  if (std::string copied = copies(); !copied.empty()) return {copied};
   // Such a machine may be founding a cluster without a list, and is not asked for a promise.
   for (size_t position = 0; position < addresses_.size(); position++) {
     if (sightings_[position].reply.code != FoundingCode::kFounding) continue;
-    return "the node at " + addresses_[position] +
-           " is currently creating or joining a cluster; if this persists, see its warning";
+    return {"the node at " + addresses_[position] +
+            " is currently creating or joining a cluster; if this persists, see its warning"};
   }
   const bool is_bound = promise_.instance != 0 && promise_.instance != instance_;
   if (is_forced_) {
     if (!is_bound || !may_hear_promised()) return {};
-    return "the node at " + promise_.address + " is currently creating a cluster";
+    return {"the node at " + promise_.address + " is currently creating a cluster"};
   }
-  if (std::string missing = missing_machines(); !missing.empty()) return missing;
+  if (std::string missing = missing_machines(); !missing.empty()) return {missing, !is_refused()};
   std::set<uint64_t> machines;
   for (size_t position = 0; position < addresses_.size(); position++) {
     const Sighting& seen = sightings_[position];
     if (counts_standbys_ || !seen.is_standby) machines.insert(seen.instance);
     if (seen.reply.code != FoundingCode::kOtherList) continue;
-    return "join= lists differ: the node at " + addresses_[position] +
-           (seen.reply.list.empty() ? " has no list" : " has join=" + seen.reply.list) +
-           ", but this node has join=" + list_ + "; give all nodes the same list, and restart them";
+    return {"join= lists differ: the node at " + addresses_[position] +
+            (seen.reply.list.empty() ? " has no list" : " has join=" + seen.reply.list) +
+            ", but this node has join=" + list_ + "; give all nodes the same list, and restart them"};
   }
   if (!machines.contains(instance_)) {
-    return "this node is missing from join=: no listed address reaches this node, which listens on " +
-           address_ + ", and no listed node belongs to a cluster yet; list all nodes, including this one";
+    return {"this node is missing from join=: no listed address reaches this node, which listens on " +
+            address_ + ", and no listed node belongs to a cluster yet; list all nodes, including this one"};
   }
   if (machines.size() < least_) {
-    return "waiting for more nodes: creating a cluster requires " + std::to_string(least_) +
-           ", but join= currently resolves to only " + std::to_string(machines.size()) +
-           "; to create it with fewer, run SELECT dqlite_found()";
+    return {"waiting for more nodes: creating a cluster requires " + std::to_string(least_) +
+                ", but join= currently resolves to only " + std::to_string(machines.size()) +
+                "; start more nodes",
+            true};
   }
   if (!is_bound) return {};
-  return "waiting for the node at " + promise_.address +
-         ": this node has promised to join it, and it may already have created a cluster; "
-         "start that node or, if it is permanently lost, run SELECT dqlite_found()";
+  return {"waiting for the node at " + promise_.address +
+              ": this node has promised to join it, and it may already have created a cluster; "
+              "start that node",
+          true};
 }
 
 // True if this node has the lowest instance. By force only other nodes that were forced count.
@@ -218,7 +223,7 @@ bool Founding::comes_first() const {
 
 Founding::Step Founding::promises_counted() {
   stage_ = Stage::kIdentifying;
-  if (has_given_way_) return wait("the node at " + promise_.address + " is creating the cluster");
+  if (has_given_way_) return wait({"the node at " + promise_.address + " is creating the cluster"});
   std::string refused;
   for (size_t position : asked_) {
     const Sighting& seen = sightings_[position];
@@ -226,13 +231,13 @@ Founding::Step Founding::promises_counted() {
       add_to(refused, name(position));
   }
   if (!refused.empty())
-    return wait("waiting for " + refused + " to agree that this node creates the cluster");
+    return wait({"waiting for " + refused + " to agree that this node creates the cluster"});
   is_founding_ = true;
-  problem_.clear();
+  problem_ = {};
   return {Step::Kind::kFound};
 }
 
-Founding::Step Founding::wait(std::string problem) {
+Founding::Step Founding::wait(Problem problem) {
   problem_ = std::move(problem);
   return {};
 }

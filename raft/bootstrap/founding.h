@@ -68,6 +68,7 @@ class Founding {
     ClusterId cluster{};    // if it is a member
     net::FoundingReply reply{};
     bool is_standby = false;
+    bool has_refused = false;  // true if it is kSilent although it runs, such as with another key
   };
   struct Question {
     size_t position = 0;  // index in the list
@@ -115,22 +116,29 @@ class Founding {
   void failed_to_found() { is_founding_ = false; }
 
   // Message about what is in the way; empty before the first round is over.
-  [[nodiscard]] const std::string& problem() const { return problem_; }
+  [[nodiscard]] const std::string& problem() const { return problem_.text; }
+  // True if the problem is one that `force` ends.
+  [[nodiscard]] bool lacks_machines() const { return problem_.lacks_machines; }
   [[nodiscard]] const FoundingPromise& promise() const { return promise_; }
 
  private:
   enum class Stage : uint8_t { kIdentifying, kAskingPromises };
+  struct Problem {
+    std::string text{};
+    bool lacks_machines = false;
+  };
 
   [[nodiscard]] bool comes_first() const;
+  [[nodiscard]] bool is_refused() const;
   [[nodiscard]] bool may_hear_promised() const;
   [[nodiscard]] std::string name(size_t position) const;
-  [[nodiscard]] std::string obstacle() const;
+  [[nodiscard]] Problem obstacle() const;
   [[nodiscard]] std::string missing_machines() const;
   [[nodiscard]] std::string copies() const;
   [[nodiscard]] std::optional<Step> join_if_found();
   [[nodiscard]] Step promises_counted();
   void maybe_release();
-  Step wait(std::string problem);
+  Step wait(Problem problem);
 
   const uint64_t instance_;
   const std::string address_;
@@ -155,7 +163,7 @@ class Founding {
 
   FoundingPromise promise_;
   uint64_t promised_in_round_ = 0;
-  std::string problem_;
+  Problem problem_;
 };
 
 }  // namespace dqlite::raft

@@ -30,6 +30,7 @@ Sighting sighting_of(const Result<net::ProbeAnswer>& answer, const std::string& 
   Sighting seen;
   if (!answer) {
     seen.failure = without_address(answer.status().message(), address);
+    seen.has_refused = net::is_refusal(answer.status());
     return seen;
   }
   const net::Hello& hello = answer->hello;

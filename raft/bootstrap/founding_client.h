@@ -44,6 +44,7 @@ class FoundingClient {
   [[nodiscard]] const std::string& problem() const {
     return founding_.problem().empty() ? lookup_problem_ : founding_.problem();
   }
+  [[nodiscard]] bool lacks_machines() const { return founding_.lacks_machines(); }
 
  private:
   [[nodiscard]] bool is_name() const { return list_.size() == 1; }

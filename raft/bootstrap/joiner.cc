@@ -107,6 +107,10 @@ void Joiner::stop(const Status& reason) {
   for (const StatusCompletion& waiter : std::exchange(founding_waiters_, {})) waiter->complete(reason);
 }
 
+bool Joiner::lacks_founders() const {
+  return founding_client_ && founding_client_->lacks_machines();
+}
+
 Status Joiner::refusal() const {
   if (!is_joining()) return {Code::kNoQuorum, "this node does not belong to a cluster yet"};
   return {Code::kNoQuorum,

@@ -127,6 +127,8 @@ class Joiner {
   void stop(const Status& reason);
 
   [[nodiscard]] bool is_new() const { return phase_ == Phase::kNew; }
+  // See NodeStatus::lacks_founders.
+  [[nodiscard]] bool lacks_founders() const;
   [[nodiscard]] bool is_joining() const { return phase_ == Phase::kJoining || phase_ == Phase::kEntering; }
   // Returns kNotLeader for a node with role=standby.
   [[nodiscard]] Status check_may_found() const;

@@ -67,8 +67,7 @@ std::string Departures::warning() const {
   return "this node accepts no writes: " + text(*member) +
          " continues as a new cluster after dqlite_recover('force'). To keep the new cluster, stop "
          "this node, move its directory away, and let it join " +
-         member->address +
-         ". To keep this node's data instead, stop all other nodes, and run dqlite_recover('force') here";
+         member->address;
 }
 
 }  // namespace dqlite::raft

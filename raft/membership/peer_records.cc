@@ -142,9 +142,8 @@ std::string PeerRecords::trouble() const {
   return "committed entries are missing: entry " + std::to_string(missing) +
          " is known to be committed, but this node's Raft log ends at " + std::to_string(core.last().index) +
          ", so this node neither becomes the leader nor votes for a node that lacks the "
-         "entry. Start a member that has the entry; if there is none, stop all nodes except "
-         "the one with the highest last_term and, among those, last_index, and make that node a new cluster with "
-         "dqlite_recover('force')";
+         "entry. Start a member that has the entry; if there is none, recover "
+         "the member with the most recent data";
 }
 
 }  // namespace dqlite::raft

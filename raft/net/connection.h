@@ -161,4 +161,9 @@ class Connection {
   sockaddr_storage socket_address_{};  // of `remote_address_`
 };
 
+// True if a connection has failed although the other end runs and can be reached.
+inline bool is_refusal(const Status& failure) {
+  return !failure && failure.code() != Code::kIo && failure.code() != Code::kTimeout;
+}
+
 }  // namespace dqlite::raft::net

@@ -379,8 +379,7 @@ Status Transport::link_failure(NodeId peer) const {
 
 Status Transport::link_refusal(NodeId peer) const {
   Status failure = link_failure(peer);
-  const bool is_unreachable = failure.code() == Code::kIo || failure.code() == Code::kTimeout;
-  return is_unreachable ? Status::ok() : failure;
+  return is_refusal(failure) ? failure : Status::ok();
 }
 
 Hello Transport::hello_for(NodeId peer) {

@@ -201,6 +201,7 @@ void Driver::refresh_details() {
   status.address = handshake_.address();
   status.replica = parts_.options.replica;
   status.reachability = transport_.reachability();
+  status.lacks_founders = joiner_.lacks_founders();
   if (member_) member_->fill(status);
   add_keys(status);
   const std::string claimed = discovery_.warning();

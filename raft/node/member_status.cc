@@ -256,8 +256,7 @@ std::string MemberRuntime::problem_of(const Member& member) const {
   const std::string third = configuration.members.size() == 2 ? "member" : "member without role=standby";
   return "does not become a voter until a third " + third +
          " joins, because with two voters the "
-         "failure of either one stops the cluster; to promote it anyway, run dqlite_role(" +
-         std::to_string(member.id) + ", 'voter')";
+         "failure of either one stops the cluster";
 }
 
 void MemberRuntime::fill(NodeStatus& status) const {
@@ -285,6 +284,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   leader_changes_.fill(status);
   status.warning = own_trouble();
   status.departure = removed_ ? "" : departures_.warning();
+  status.lacks_entries = !damage_.empty() || (!removed_ && !peer_records_.trouble().empty());
   status.corruption = corruption_;
   status.log_full = space_.is_full() ? space_.trouble() : "";
   std::tie(status.snapshot_received, status.snapshot_size) = receiver_.progress();

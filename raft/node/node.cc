@@ -550,6 +550,7 @@ NodeStatus RealNode::recent_status() const {
   NodeStatus status = shared_.details();
   status.listening_on = listening_on_;
   status.is_on_network = is_on_network_;
+  status.may_recover = failed_plan_.has_value();
   status.commit_index = shared_.commit.load();
   status.applied_index = shared_.applied.load();
   status.durable_index = shared_.durable.load();

@@ -207,7 +207,7 @@ Status DatabaseFile::State::taken_by_another() const {
           "; the node will not modify that file. Move it away, and the node recreates its database there "
           "(until then, the data is in " +
           records->copy_path() +
-          "). To use the contents of the other file, load them through the node, for example with .restore, or call dqlite_drop() and open it"};
+          "). To use the contents of the other file, load them through the node, for example with dqlite-ctl restore, or drop the database and open it again"};
 }
 
 // Finishes, at a start, the way back of a copy that the end of the process cut off.

@@ -170,7 +170,7 @@ void Repairer::report_corruption() {
       "page " + std::to_string(number) + " of " + database->versions().file().path() +
       " is corrupt or unreadable" +
       (others == 0 ? "" : " (other pages affected: " + std::to_string(others) + ")") +
-      "; repair from other members is in progress");
+      "; it is repaired as soon as another member provides a good copy");
 }
 
 void Repairer::stop() {

@@ -21,6 +21,7 @@ namespace {
 // Returns the facts of member a:1 of three healthy voters. If it follows, b:1 leads.
 HealthFacts healthy_member(NodeState node_state) {
   HealthFacts facts;
+  facts.directory = "/my app";
   facts.is_caught_up = true;
   facts.status.node_state = node_state;
   for (const char* address : {"a:1", "b:1", "c:1"}) {
@@ -89,7 +90,12 @@ const HealthRow kHealthRows[] = {
      f.status.leaderless_ms = 9000;
      f.status.members[0].member.role = MemberRole::kSpare;
    }, kNothing, ""},
-  {kFollower, [](HealthFacts& f) { f.status.members[2].silent_ms = 9000; }, kAll, ""},
+  {kFollower, [](HealthFacts& f) { f.status.members[2].silent_ms = 9000; }, kAll, "then run: dqlite-ctl remove c:1 --database '/my app'"},
+  {kLeader, [](HealthFacts& f) { f.status.members[1].silent_ms = f.status.members[2].silent_ms = 2000; }, kAll, "start it; c:1"},
+  {kLeader, [](HealthFacts& f) { f.notices = {"no encryption"}; }, kAll, ""},
+  {kFollower, [](HealthFacts& f) { f.status.members.pop_back(); f.status.members[0].member.role = MemberRole::kStandby; f.is_empty = true; }, kAll, ""},
+  {kLeader, [](HealthFacts& f) { f.missing_voters = "3 must vote"; }, kNothing, "run: dqlite-ctl found", Fitness::kWaiting},
+  {kLeader, [](HealthFacts& f) { f.status.members.resize(1); f.status.corruption = "page 7"; }, kNothing, "no other member to repair from"},
   {kFollower, [](HealthFacts& f) { f.status.members[1].silent_ms = 2000; }, kNothing, "b:1, is not responding"},
   {kFollower, [](HealthFacts& f) { f.status.is_leader_unfit = true; }, kReads, "b:1, cannot commit"},
   {kFollower, [](HealthFacts& f) { f.status.members[1].grants_leases = false; }, kReads, "does not accept writes"},

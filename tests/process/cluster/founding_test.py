@@ -132,7 +132,7 @@ class FoundingTest(DiskTest):
     def test_after_an_adoption_no_process_commits_before_all_vote(self):
         first, second, third = machines = self.adopted()
         self.check_waits_for_voters(first)
-        self.assertIn("dqlite_found()", first.status("warning"))
+        wait_until(lambda: "dqlite-ctl found --database" in first.status("warning"), "the advice")
         first.kill()
         first.parameters = "timeout=300"  # the list is remembered
         guest = Machine(self, first.name, first.address, first.parameters)

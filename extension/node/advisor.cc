@@ -1,0 +1,197 @@
+#include "extension/node/advisor.h"
+
+#include <algorithm>
+
+#include "extension/node/node_condition.h"
+
+namespace dqlite::extension {
+namespace {
+
+using AdviceList = std::vector<Advice>;
+using base::shell_word;
+using raft::MemberRole;
+using raft::MemberStatus;
+
+bool is_voter(const MemberStatus& member) {
+  return member.member.role == MemberRole::kVoter;
+}
+
+bool has_responding_majority(const raft::NodeStatus& status) {
+  const auto responds = [](const MemberStatus& each) { return is_voter(each) && !is_silent(each); };
+  return 2 * std::ranges::count_if(status.members, responds) >
+         std::ranges::count_if(status.members, is_voter);
+}
+
+// True if the cluster can commit, as far as this node knows, and so can change its members.
+bool can_change_members(const HealthFacts& facts) {
+  const raft::NodeStatus& status = facts.status;
+  return takes_part(status) && status.node_state != raft::NodeState::kLeaderless &&
+         status.departure.empty() && facts.missing_voters.empty() && has_responding_majority(status);
+}
+
+std::string role_command(const std::string& address, const char* role) {
+  return "role " + shell_word(address) + " " + role;
+}
+
+Advice silent_member_advice(const HealthFacts& facts, const MemberStatus& silent) {
+  const bool is_replica = raft::is_replica(silent.member, silent.replica);
+  const bool is_temporary = is_replica && silent.replica.remove_after_ms != 0;
+  Advice advice{.text = silent.member.address + (is_replica ? ", a replica," : "") + " is not responding; " +
+                        (is_temporary ? "it will be removed automatically" : "start it"),
+                .is_warning = !is_temporary,
+                .is_about_other_member = true};
+  if (!can_change_members(facts)) return advice;
+  const auto others = std::ranges::count_if(facts.status.members, [&silent](const MemberStatus& each) {
+    return &each != &silent && !is_silent(each) && each.member.role != MemberRole::kSpare &&
+           !raft::is_replica(each.member, each.replica);
+  });
+  const bool needs_replacement = !is_replica && silent.member.role != MemberRole::kSpare && others < 3;
+  advice.text += is_temporary ? "; to remove it now, " : " or, if it is permanently lost, ";
+  advice.text += needs_replacement ? "add a new machine first and then run" : "run";
+  advice.command = "remove " + shell_word(silent.member.address);
+  return advice;
+}
+
+// The faults name the members that keep this node from having a leader, and the leader if it is silent.
+void advise_on_members(const HealthFacts& facts, AdviceList& all) {
+  const raft::NodeStatus& status = facts.status;
+  if (!takes_part(status) || status.node_state == raft::NodeState::kLeaderless || !status.departure.empty())
+    return;
+  for (const MemberStatus& member : status.members) {
+    if (member.is_self || (member.is_leader && is_silent(member))) continue;
+    if (member.is_refused) {
+      const bool is_named = member.problem.find(member.member.address) != std::string::npos;
+      all.push_back({.text = (is_named ? "" : member.member.address + ": ") + member.problem,
+                     .is_about_other_member = true});
+    } else if (is_silent(member)) {
+      all.push_back(silent_member_advice(facts, member));
+    }
+  }
+}
+
+// A recovery is advised only if no other remedy is in sight. Members that refuse this node, or cannot connect to it, are
+// running, so a recovery here would split the cluster.
+void advise_on_recovery(const HealthFacts& facts, AdviceList& all) {
+  const raft::NodeStatus& status = facts.status;
+  const auto recover = [&all](const char* text) {
+    all.push_back({.text = text, .command = "recover", .is_local = true});
+  };
+  if (!status.departure.empty())
+    return recover(
+        "to keep this node's data and give up the new cluster instead, stop all other nodes and run");
+  if (status.may_recover) return recover("to preview and perform that recovery from a shell, run");
+  if (!lacks_leader(status) || !facts.expired_certificate.empty() || !why_unreachable(status).empty() ||
+      std::ranges::any_of(status.members, &MemberStatus::is_refused))
+    return;
+  if (own_member(status) == nullptr) return;  // its log has nothing to recover
+  if (!has_responding_majority(status))
+    return recover(
+        "if a majority of the voters is permanently lost, make the survivor with the newest data a new cluster; for this node, run");
+  if (status.lacks_entries)
+    recover(
+        "if no member has the missing entries, make the survivor with the newest data a new cluster; for this node, run");
+}
+
+void advise_on_founding(const HealthFacts& facts, AdviceList& all) {
+  if (!facts.status.lacks_founders && facts.missing_voters.empty()) return;
+  all.push_back(
+      {.text = "if the missing machines have no data, the cluster can begin without them; for that, run",
+       .command = "found",
+       .is_local = true});
+}
+
+// A single node, and a cluster with voters=1, have one disk by their user's choice. A follower does not know whether its
+// new cluster is still waiting for voters, but such a cluster has no data.
+void advise_on_single_disk(const HealthFacts& facts, AdviceList& all) {
+  const raft::NodeStatus& status = facts.status;
+  if (!can_change_members(facts) || !facts.is_caught_up || facts.is_empty ||
+      std::ranges::count_if(status.members, is_voter) != 1 || status.members.size() == 1 ||
+      status.identity.voters == 1)
+    return;
+  const bool has_replicas =
+      std::ranges::any_of(status.members, [](const MemberStatus& each) { return each.replica.is_standby; });
+  Advice advice{"commits are on one disk when they are acknowledged: only " + status.leader_address +
+                " votes, so the newest commits can be lost with that machine; add machines " +
+                (has_replicas ? "without role=standby " : "") +
+                "until three vote, or set voters=1 to accept this"};
+  const auto second = std::ranges::find_if(status.members, [](const MemberStatus& each) {
+    return each.member.role == MemberRole::kStandby && !each.replica.is_standby && !is_silent(each);
+  });
+  if (second != status.members.end()) {
+    advice.text += ". For two voters, of which both must be up for any write, run";
+    advice.command = role_command(second->member.address, "voter");
+  }
+  all.push_back(std::move(advice));
+}
+
+void advise_on_own_role(const raft::NodeStatus& status, AdviceList& all) {
+  const MemberStatus* self = own_member(status);
+  if (!takes_part(status) || self == nullptr || !raft::is_becoming_replica(self->member, status.replica))
+    return;
+  const std::string cause = "role=standby is not in effect yet: ";
+  if (!is_voter(*self)) {
+    return all.push_back({cause + "a leader that runs an older version ignores it; if this persists, run",
+                          role_command(self->member.address, "standby")});
+  }
+  all.push_back(
+      {cause +
+           "this member keeps its vote until another member can replace it; add machines without "
+           "role=standby until enough others can vote, and upgrade older members or, to keep the vote, run",
+       role_command(self->member.address, "voter")});
+}
+
+void advise_on_data(const HealthFacts& facts, AdviceList& all) {
+  for (const std::string& name : facts.lost_databases) {
+    // dqlite-ctl would take a name that begins with a dash for an option, and also takes the path of a database.
+    all.push_back({"to give up " + name + " on all members, save its remaining files and run",
+                   "drop " + shell_word(name.starts_with('-') ? facts.directory + "/" + name : name)});
+  }
+  if (!facts.status.corruption.empty() && facts.status.members.size() == 1 && facts.database_faults.empty())
+    all.push_back(
+        {"this node has no other member to repair from; stop it, move its directory away, and start it from a backup or the archive"});
+  if (facts.has_archive_fork) {
+    all.push_back({.text = "to keep the data of this cluster in the archive, stop the other one and run",
+                   .command = "archive choose",
+                   .is_local = true});
+  }
+}
+
+}  // namespace
+
+std::vector<Advice> advise(const HealthFacts& facts, const std::vector<std::string>& faults,
+                           const std::string& condition) {
+  AdviceList all;
+  for (const std::string& fault : faults) all.push_back({fault});
+  if (!condition.empty()) all.push_back({.text = condition, .is_warning = false});
+  for (const std::string& notice : facts.notices) {
+    if (!notice.empty()) all.push_back({.text = notice, .is_warning = false});
+  }
+  advise_on_members(facts, all);
+  advise_on_recovery(facts, all);
+  advise_on_founding(facts, all);
+  advise_on_single_disk(facts, all);
+  advise_on_own_role(facts.status, all);
+  advise_on_data(facts, all);
+  std::ranges::stable_partition(all, [](const Advice& each) { return each.command.empty(); });
+  return all;
+}
+
+std::vector<Advice> advise_on_unreachable(const HealthFacts& facts, const std::string& address) {
+  for (const MemberStatus& member : facts.status.members) {
+    if (member.member.address == address && member.member.role == MemberRole::kSpare)
+      return {silent_member_advice(facts, member)};
+  }
+  return {};
+}
+
+std::string removed_replica_warning(const raft::NodeStatus& status) {
+  if (!status.replica.is_standby || status.node_state != raft::NodeState::kRemoved) return "";
+  const uint32_t after_ms = status.replica.remove_after_ms;
+  return "this replica was removed from its cluster" +
+         (after_ms == 0
+              ? ""
+              : ", which happens after " + whole_seconds(after_ms) + " of silence (remove_after=)") +
+         "; to join again, stop its processes, empty its directory, and start it with its full URI, including join= and role=standby";
+}
+
+}  // namespace dqlite::extension
