@@ -3,6 +3,7 @@
 #include <sys/auxv.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
 #include <filesystem>
 #include <memory>
@@ -150,6 +151,17 @@ Settings environment_of(const std::string& directory) {
       known->database.empty() ||
       is_same_directory(locate_database(named_database().replace_filename(kNodeOnly)).directory, directory);
   return is_meant ? known->variables : Settings();
+}
+
+std::string source_of(std::string_view name, bool is_variable) {
+  if (!is_variable) return " in the URI";
+  std::string option = "--" + std::string(name);
+  std::ranges::replace(option, '_', '-');
+  const Environment* known = known_environment.load();
+  const bool is_option = known != nullptr && known->variables.contains("run_options") &&
+                         (known->variables.at("run_options") + " ").find(option + " ") != std::string::npos;
+  return is_option ? " on the command line (" + option + ")"
+                   : " in the environment (" + variable_of(name) + ")";
 }
 
 }  // namespace dqlite::vfs

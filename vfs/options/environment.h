@@ -12,6 +12,7 @@
 
 #include <filesystem>
 #include <string>
+#include <string_view>
 
 #include "codec/base/status.h"
 #include "vfs/options/settings.h"
@@ -33,5 +34,8 @@ bool environment_names(const std::string& path);
 Path locate_with_environment(const std::string& path);
 // Returns the variables that count for the node of `directory`.
 Settings environment_of(const std::string& directory);
+// Returns the words with which a message says where the value of a parameter comes from. dqlite-run passes its options
+// as variables, and lists them in DQLITE_RUN_OPTIONS: `--join --failure-domain`.
+std::string source_of(std::string_view name, bool is_variable);
 
 }  // namespace dqlite::vfs

@@ -60,9 +60,4 @@ inline std::string variable_of(std::string_view name) {
   return variable;
 }
 
-// Returns the words with which a message says where the value of a parameter comes from.
-inline std::string source_of(std::string_view name, bool is_variable) {
-  return is_variable ? " in the environment (" + variable_of(name) + ")" : " in the URI";
-}
-
 }  // namespace dqlite::vfs

@@ -6,7 +6,9 @@
 #include <array>
 #include <cstring>
 
+#include "vfs/options/environment.h"
 #include "vfs/options/parameter_names.h"
+#include "vfs/options/path_values.h"
 #include "vfs/options/similar_names.h"
 #include "vfs/os/sqlite_api.h"
 
@@ -278,7 +280,10 @@ ParameterMistake UriParameters::parameter_error_of(const Parameter& parameter) c
             is_severe_typo(name, meant, parameter.value)};
   }
   const std::string first = *find(name);
-  if (parameter.value == first) return {};
+  if (parameter.value == first) {
+    const std::string problem = name == "log" ? mistake_in_log(first) : "";
+    return {problem.empty() ? "" : invalid(name, first, ": " + problem).message()};
+  }
   return {"duplicate parameter '" + name + "', with the values '" + first + "' and '" + parameter.value +
               "'; remove one of them",
           is_essential_parameter(name)};

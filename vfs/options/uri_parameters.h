@@ -73,7 +73,8 @@ class UriParameters {
   [[nodiscard]] std::optional<std::string> find(std::string_view name) const;
 
   // Finds a name that differs in at most two letters from one that this VFS knows, a known name that occurs
-  // twice with different values, or a wrong separator. Returns a severe mistake before any other.
+  // twice with different values, a wrong separator, or a `log=` that names no destination. Returns a severe mistake
+  // before any other.
   [[nodiscard]] ParameterMistake find_mistake() const;
   // Says what shows that the URI was meant to have `vfs=dqlite`, although SQLite has not found that there and
   // opens a plain file. Empty if nothing does.

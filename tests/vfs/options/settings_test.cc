@@ -36,6 +36,18 @@ TEST(Settings, an_empty_variable_counts_as_none) {
             .empty());
 }
 
+TEST(Settings, a_log_value_that_is_not_meant_as_a_path_names_no_file) {
+  for (const char* typed : {"debug", "INFO", "3", "json", "${LOG}", "udp://db1:514"}) {
+    STRCMP_EQUAL("stderr", log_destination_of(typed).c_str());
+    STRCMP_CONTAINS("use stderr", mistake_in_log(typed).c_str());
+  }
+  STRCMP_EQUAL("", log_destination_of("none").c_str());
+  STRCMP_CONTAINS("./none", mistake_in_log("none").c_str());
+  for (const char* typed : {"", "1", "0", "true", "stderr", "syslog", "./debug", "events", "/var/log/$a.log"})
+    STRCMP_EQUAL("", mistake_in_log(typed).c_str());
+  STRCMP_CONTAINS("/debug", log_destination_of("./debug").c_str());
+}
+
 TEST(Settings, the_exact_name_comes_first) {
   CHECK((Settings{{"join", "db2"}}) ==
         read({"DQLITE_JOIN =db1", "DQLITE_JOIN=db2", "dqlite_url=a", "DQLITE_URL="}));
