@@ -130,7 +130,9 @@ if(NOT DQLITE_SANITIZE)
 endif()
 
 # The C sources that the commands share with that library.
-add_library(launcher_c STATIC extension/launcher/image.c extension/launcher/sqlite_library.c extension/launcher/sqlite_search.c)
+set(shared_c_sources elf_file.c image.c program_file.c reachability.c sqlite_library.c sqlite_search.c)
+list(TRANSFORM shared_c_sources PREPEND extension/launcher/)
+add_library(launcher_c STATIC ${shared_c_sources})
 set_target_properties(launcher_c PROPERTIES UNITY_BUILD OFF)
 target_compile_definitions(launcher_c PRIVATE _GNU_SOURCE)
 target_include_directories(launcher_c PRIVATE ${CMAKE_SOURCE_DIR} ${SQLITE_INCLUDE_DIRS})
@@ -151,9 +153,15 @@ function(dqlite_command name)
 endfunction()
 
 file(GLOB launcher_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/launcher/*.cc)
-dqlite_command(dqlite-run ${launcher_sources})
-# The extension finds this function of dqlite-run by its name. The linker for musl has no option that exports only one.
-file(CONFIGURE OUTPUT dqlite-run.exports CONTENT "{ dqlite_run_report; };\n")
+list(FILTER launcher_sources EXCLUDE REGEX "/open_plan\\.cc$")
+dqlite_command(dqlite-run ${launcher_sources} vfs/options/similar_names.cc)
+# The part of `dqlite-run --check` that runs in the extension.
+add_library(open_plan OBJECT extension/launcher/open_plan.cc)
+target_link_libraries(open_plan PRIVATE vfs raft)
+dqlite_cold(open_plan)
+target_link_libraries(dqlite PRIVATE open_plan)
+# The extension finds these functions of dqlite-run by their names. The linker for musl has no option that exports only some.
+file(CONFIGURE OUTPUT dqlite-run.exports CONTENT "{ dqlite_run_report; dqlite_run_take_planner; };\n")
 set(run_exports LINKER:--dynamic-list=${CMAKE_CURRENT_BINARY_DIR}/dqlite-run.exports)
 include(CheckLinkerFlag)
 check_linker_flag(C ${run_exports} DQLITE_HAS_DYNAMIC_LIST)

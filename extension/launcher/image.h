@@ -5,10 +5,19 @@
 #ifndef DQLITE_LAUNCHER_IMAGE_H
 #define DQLITE_LAUNCHER_IMAGE_H
 
+#include <elf.h>
 #include <stddef.h>
 #include <stdint.h>
 
 enum { kMostSegments = 16 };
+
+#if defined(__x86_64__)
+enum { kOwnMachine = EM_X86_64 };
+#elif defined(__aarch64__)
+enum { kOwnMachine = EM_AARCH64 };
+#else
+enum { kOwnMachine = EM_NONE };
+#endif
 
 struct Segment {
   uint64_t address; /* as pointers in the image refer to it */

@@ -178,6 +178,11 @@ int is_named_database(const char* path) {
 
 /* --- restoring the variables --- */
 
+int is_meant_to_replicate(char* const* environment) {
+  const char* named = value_in(environment, "DQLITE_DATABASE");
+  return kept_value("DQLITE_DATABASE") && (!named || *named);
+}
+
 static int lacks_entry(char* const* environment, const struct List* list) {
   const char* value = value_in(environment, list->name);
   return list->entry && !(value && strstr(value, list->entry));
@@ -208,7 +213,7 @@ struct Restored restore_variables(char* const* environment, char** room) {
   const struct Restored unchanged = {environment, NULL};
   const char* own = kept_value("DQLITE_DATABASE");
   const char* named = value_in(environment, "DQLITE_DATABASE");
-  if (!own || (named && !*named)) return unchanged;
+  if (!is_meant_to_replicate(environment)) return unchanged;
 
   char** next = room;
   for (char* const* each = environment; each && *each; each++) {

@@ -21,7 +21,10 @@ const char* named_database(void);
 /* Returns 1 if DQLITE_DATABASE names the file `path`, or its directory. */
 int is_named_database(const char* path);
 
-/* The next two allocate nothing and take no lock, so they can be called between vfork() and exec(). */
+/* The next three allocate nothing and take no lock, so they can be called between vfork() and exec(). */
+
+/* Returns 1 if a child with this environment is meant to replicate. An empty DQLITE_DATABASE exempts it. */
+int is_meant_to_replicate(char* const* environment);
 
 /* Returns how many pointers the `room` of restore_variables() must hold. */
 size_t room_to_restore(char* const* environment);

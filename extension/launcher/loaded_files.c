@@ -5,14 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#if defined(__x86_64__)
-enum { kOwnMachine = EM_X86_64 };
-#elif defined(__aarch64__)
-enum { kOwnMachine = EM_AARCH64 };
-#else
-enum { kOwnMachine = EM_NONE };
-#endif
-
 /* The result is copied, and opened afterwards: dlopen() inside dl_iterate_phdr() takes two locks in the wrong order. */
 struct Search {
   const void* address; /* if null, `wanted` selects the file */

@@ -9,12 +9,17 @@
       (sqlite_instance.h) as soon as its file is loaded, and that VFS loads the extension for the named database.
    3. SQLite opens the named database as a plain file in spite of both. That open is refused.
 
+   A SQLite in another namespace of dlmopen() calls none of these functions, so its load is reported.
+
    dqlite-run sets DQLITE_EXTENSION to the path of dqlite.so. Without it, or without DQLITE_DATABASE, nothing is done. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <link.h>
 #include <stdarg.h>
+#include <string.h>
 
+#include "extension/launcher/elf_file.h"
 #include "extension/launcher/kept_variables.h"
 #include "extension/launcher/loaded_files.h"
 #include "extension/launcher/sqlite_instance.h"
@@ -102,8 +107,8 @@ EXPORTED int sqlite3_open16(const void* name, sqlite3** handle) {
 
 /* --- 2. Libraries that are loaded later --- */
 
-static __attribute__((noinline)) void* open_and_discover(Dlopen* next, const char* name, int mode) {
-  void* module = next(name, mode);
+/* Returns `module`, which may be null. */
+static __attribute__((noinline)) void* discover_in(void* module, int mode) {
   if (!module) return NULL;
   discover_instances(module);
 #ifdef RTLD_DEEPBIND
@@ -120,8 +125,43 @@ EXPORTED void* dlopen(const char* name, int mode) {
   if (!next) next = (Dlopen*)dlsym(RTLD_NEXT, "dlopen");
   if (!name || (mode & RTLD_NOLOAD) || !is_enabled() || !resolves_identically(name, __builtin_return_address(0)))
     return next(name, mode);
-  return open_and_discover(next, name, mode);
+  return discover_in(next(name, mode), mode);
 }
+
+#ifdef __GLIBC__
+typedef void* Dlmopen(Lmid_t space, const char* name, int mode);
+
+static void report_other_namespace(const char* path) {
+  report("warning",
+         "%s cannot be reached: it is loaded by dlmopen() into a separate namespace, so its databases stay plain files; "
+         "load it with dlopen()",
+         path);
+}
+
+/* Examines the files on disk, because dl_iterate_phdr() lists only the caller's namespace. Returns `module`. */
+static __attribute__((noinline)) void* report_sqlite_in(void* module) {
+  struct link_map* file = NULL;
+  if (!module || dlinfo(module, RTLD_DI_LINKMAP, &file) != 0) return module;
+  for (; file; file = file->l_next) {
+    struct ElfFile elf;
+    open_elf_file(file->l_name, &elf);
+    if (contains_sqlite(&elf.image)) report_other_namespace(file->l_name);
+    close_elf_file(&elf);
+  }
+  return module;
+}
+
+/* May end in a tail call like dlopen(). Only the name then shows a SQLite. */
+EXPORTED void* dlmopen(Lmid_t space, const char* name, int mode) {
+  static Dlmopen* _Atomic next;
+  if (!next) next = (Dlmopen*)dlsym(RTLD_NEXT, "dlmopen");
+  if (!name || (mode & RTLD_NOLOAD) || !is_enabled() || !named_database()) return next(space, name, mode);
+  if (resolves_identically(name, __builtin_return_address(0)))
+    return space == LM_ID_BASE ? discover_in(next(space, name, mode), mode) : report_sqlite_in(next(space, name, mode));
+  if (space != LM_ID_BASE && strstr(name, "sqlite")) report_other_namespace(name);
+  return next(space, name, mode);
+}
+#endif
 
 /* --- 3. A SQLite that opens the named database as a plain file --- */
 

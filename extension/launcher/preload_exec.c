@@ -1,10 +1,13 @@
 /* The functions of the C library that start a program, as dqlite-preload.so defines them: the program gets the
-   variables of dqlite-run even if its parent has dropped them. Otherwise it would write to a plain file.
+   variables of dqlite-run even if its parent has dropped them. Otherwise it would write to a plain file. If the
+   program's SQLite cannot be reached, a warning is printed. The program starts anyway, because it may be a tool that never
+   opens the replicated database.
 
    The C library's functions call each other directly, so each needs its own definition. Those of the exec family run
    between vfork() and exec(), and therefore use only the stack. */
 #include <dlfcn.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <spawn.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -13,8 +16,9 @@
 #include <unistd.h>
 
 #include "extension/launcher/kept_variables.h"
-
-#define EXPORTED __attribute__((visibility("default")))
+#include "extension/launcher/program_file.h"
+#include "extension/launcher/reachability.h"
+#include "extension/launcher/report.h"
 
 typedef int Exec(const char* file, char* const* arguments, char* const* environment);
 typedef int ExecDescriptor(int file, char* const* arguments, char* const* environment);
@@ -55,9 +59,37 @@ static const struct Functions* next(void) {
   return &functions;
 }
 
+/* --- the warning --- */
+
+static void warn_if_unreachable(const char* command, enum Lookup lookup, char* const* arguments, char* const* environment) {
+  if (!command || !is_meant_to_replicate(environment)) return;
+  const int saved_errno = errno;
+  struct Reachability child;
+  if (find_command(command, lookup, child.file) && follow_interpreters(child.file, kEnvItself) &&
+      is_child_unreachable(&child, arguments)) {
+    report("warning",
+           "%s %s. It is started anyway, and its databases may stay plain files; if that is intended, give it an empty "
+           "DQLITE_DATABASE",
+           child.file, child.explanation);
+  }
+  errno = saved_errno;
+}
+
+/* Takes the first two arguments of execveat(). */
+static void warn_if_unreachable_at(int directory, const char* name, char* const* arguments, char* const* environment) {
+  if (*name == '/' || directory == AT_FDCWD) {
+    warn_if_unreachable(name, kAsGiven, arguments, environment);
+    return;
+  }
+  char path[PATH_MAX];
+  snprintf(path, sizeof path, "/proc/self/fd/%d%s%s", directory, *name ? "/" : "", name);
+  warn_if_unreachable(path, kAsGiven, arguments, environment);
+}
+
 /* --- with an array of arguments --- */
 
 static int exec_restored(Exec* exec, const char* file, char* const* arguments, char* const* environment) {
+  warn_if_unreachable(file, exec == next()->execvpe ? kInPath : kAsGiven, arguments, environment);
   char* room[room_to_restore(environment)];
   return exec(file, arguments, restore_variables(environment, room).environment);
 }
@@ -79,6 +111,7 @@ EXPORTED int execvp(const char* file, char* const arguments[]) {
 }
 
 EXPORTED int fexecve(int file, char* const arguments[], char* const environment[]) {
+  warn_if_unreachable_at(file, "", arguments, environment);
   char* room[room_to_restore(environment)];
   return next()->fexecve(file, arguments, restore_variables(environment, room).environment);
 }
@@ -88,18 +121,21 @@ EXPORTED int execveat(int directory, const char* file, char* const arguments[], 
     errno = ENOSYS;
     return -1;
   }
+  warn_if_unreachable_at(directory, file, arguments, environment);
   char* room[room_to_restore(environment)];
   return next()->execveat(directory, file, arguments, restore_variables(environment, room).environment, flags);
 }
 
 EXPORTED int posix_spawn(pid_t* child, const char* file, const posix_spawn_file_actions_t* actions,
                          const posix_spawnattr_t* attributes, char* const arguments[], char* const environment[]) {
+  warn_if_unreachable(file, kAsGiven, arguments, environment);
   char* room[room_to_restore(environment)];
   return next()->posix_spawn(child, file, actions, attributes, arguments, restore_variables(environment, room).environment);
 }
 
 EXPORTED int posix_spawnp(pid_t* child, const char* file, const posix_spawn_file_actions_t* actions,
                           const posix_spawnattr_t* attributes, char* const arguments[], char* const environment[]) {
+  warn_if_unreachable(file, kInPath, arguments, environment);
   char* room[room_to_restore(environment)];
   return next()->posix_spawnp(child, file, actions, attributes, arguments, restore_variables(environment, room).environment);
 }
@@ -145,24 +181,31 @@ EXPORTED int execle(const char* file, const char* first, ...) {
 
 /* --- through the shell --- */
 
-/* These functions take no environment, and other threads use that of the process. So the shell exports what is missing.
-   Returns a new command for free(); null if nothing is missing. */
+static size_t size_in_quotes(const char* text) {
+  return strlen(text) * strlen("'\\''") + strlen("''");
+}
+
+/* Returns the end of what it wrote. */
+static char* write_in_quotes(char* end, const char* text) {
+  end = stpcpy(end, "'");
+  for (; *text; text++) end = *text == '\'' ? stpcpy(end, "'\\''") : mempcpy(end, text, 1);
+  return stpcpy(end, "'");
+}
+
+/* These functions take no environment, and other threads use that of the process. So the shell exports what is missing,
+   and becomes a second shell, which has this library. Returns a new command for free(); null if nothing is missing. */
 static char* with_exports(const char* command) {
   char* const* environment = environ;
   char* room[room_to_restore(environment)];
   char* const* added = restore_variables(environment, room).added;
   if (!command || !added) return NULL;
-  size_t size = strlen(command) + 1;
-  for (char* const* each = added; *each; each++) size += sizeof "export ''; " + strlen(*each) * strlen("'\\''");
+  size_t size = sizeof "exec /bin/sh -c  sh" + size_in_quotes(command);
+  for (char* const* each = added; *each; each++) size += strlen("export ; ") + size_in_quotes(*each);
   char* const whole = malloc(size);
   if (!whole) return NULL;
   char* end = whole;
-  for (char* const* each = added; *each; each++) {
-    end = stpcpy(end, "export '");
-    for (const char* c = *each; *c; c++) end = *c == '\'' ? stpcpy(end, "'\\''") : mempcpy(end, c, 1);
-    end = stpcpy(end, "'; ");
-  }
-  stpcpy(end, command);
+  for (char* const* each = added; *each; each++) end = stpcpy(write_in_quotes(stpcpy(end, "export "), *each), "; ");
+  stpcpy(write_in_quotes(stpcpy(end, "exec /bin/sh -c "), command), " sh");
   return whole;
 }
 

@@ -1,26 +1,40 @@
-// Decides from a program's or a library's file whether the preloaded library will reach its SQLite.
-#pragma once
+/* Decides from a program's or a library's file whether the preloaded library will reach its SQLite.
 
-#include <string>
+   dqlite-run asks before it starts a program, and the preloaded library before that program starts another one. These
+   functions allocate nothing and take no lock, so they can be called between vfork() and exec(). */
+#ifndef DQLITE_LAUNCHER_REACHABILITY_H
+#define DQLITE_LAUNCHER_REACHABILITY_H
 
-namespace dqlite::launcher {
+#include <limits.h>
 
-enum class Reach {
-  kReachable,    // also if the file contains no SQLite
-  kUnknown,      // the file cannot be examined; the program is started
-  kUncertain,    // the program is started with a warning
-  kUnreachable,  // the program is not started
+/* As in extension/application_sqlite.h. */
+enum { kOldestReachableSqlite = 3035000 };
+enum { kExplanationBytes = 320 };
+
+/* The comments say what dqlite-run does with such a program. */
+enum Reach {
+  kReachable,      /* also if the file contains no SQLite; the program is started */
+  kUnknown,        /* the file cannot be examined; the program is started */
+  kOtherProcessor, /* reachable on its own processor; the program is started with a warning */
+  kUncertain,      /* the program is started with a warning */
+  kUnreachable,    /* the program is not started */
 };
 
 struct Reachability {
-  Reach reach;
-  std::string explanation;      // begins with the file's path, and includes the remedy for a problem
-  bool accepts_preload = true;  // false if the preloaded library would keep the program from starting
+  char file[PATH_MAX];                 /* a program or a library, not a script */
+  char explanation[kExplanationBytes]; /* continues the file's path, and includes the remedy for a problem */
+  enum Reach reach;
+  int accepts_preload; /* 0 if the preloaded library would keep the program from starting */
 };
 
-// Returns the file that `command` runs, found in PATH if it has no slash; of a script, the interpreter. Empty if there is
-// none.
-std::string executable_of(const std::string& command);
-Reachability reachability_of(const std::string& file);
+/* The caller of these functions sets `file`, and they set the other fields.
 
-}  // namespace dqlite::launcher
+   A static program without SQLite, such as tini or gosu, may start one of its `arguments`, which nothing else would
+   examine. If that argument cannot be reached, it replaces `file`. `arguments` begin with the program's name. */
+
+void examine_program(struct Reachability* found, char* const* arguments);
+/* Returns 1 if the start of a child deserves a warning. Reads only the headers of a program into which the preloaded
+   library will be loaded, because that library then refuses the database if necessary. */
+int is_child_unreachable(struct Reachability* found, char* const* arguments);
+
+#endif

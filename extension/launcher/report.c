@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 /* FNV-1a. Comparing hashes needs no lock, which a forked child could inherit. */
@@ -20,8 +21,11 @@ void report(const char* what, const char* format, ...) {
   vsnprintf(reason, sizeof reason, format, arguments);
   va_end(arguments);
   const uint64_t hash = hash_of(reason);
-  if (__atomic_exchange_n(&previous, hash, __ATOMIC_RELAXED) != hash)
-    dprintf(STDERR_FILENO, "dqlite-run: %s in process %d: %s\n", what, (int)getpid(), reason);
+  if (__atomic_exchange_n(&previous, hash, __ATOMIC_RELAXED) == hash) return;
+  /* dprintf() would allocate memory and take a lock. */
+  char line[kMessageBytes + 128];
+  snprintf(line, sizeof line, "dqlite-run: %.64s in process %d: %s\n", what, (int)getpid(), reason);
+  (void)!write(STDERR_FILENO, line, strlen(line));
 }
 
 /* The extension looks up these two by name (vfs/os/launcher.h). */

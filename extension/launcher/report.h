@@ -1,4 +1,4 @@
-/* The messages of dqlite-preload.so, on standard error. Any thread. */
+/* The messages of dqlite-preload.so, on standard error. Any thread, also between vfork() and exec(). */
 #ifndef DQLITE_LAUNCHER_REPORT_H
 #define DQLITE_LAUNCHER_REPORT_H
 

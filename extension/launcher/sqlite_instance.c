@@ -76,6 +76,7 @@ static int asks_for_plain_vfs(const struct SqliteInstance* instance, const char*
 static int open_file(struct SqliteInstance* instance, const char* name, sqlite3_file* file, int flags, int* out_flags) {
   const int is_database = name && (flags & SQLITE_OPEN_MAIN_DB);
   sqlite3_vfs* target = is_database && asks_for_plain_vfs(instance, name) ? &instance->plain_vfs : instance->target;
+  if (is_database && !instance->has_opened_other && !is_named_database(name)) instance->has_opened_other = 1;
   const int code = target->xOpen(target, name, file, flags, out_flags);
   if (code == SQLITE_OK && is_database && (flags & SQLITE_OPEN_READWRITE)) report_other_database(name);
   return code;
@@ -165,6 +166,37 @@ static int is_loading_vfs_kept(const struct SqliteInstance* instance) {
   while (next && next != instance->target && strcmp(next->zName, "unix-none") != 0) next = next->pNext;
   if (list_mutex) sqlite->mutex_leave(list_mutex);
   return is_connected(instance) && next == instance->target;
+}
+
+/* --- a default VFS that is layered on the loading VFS --- */
+
+/* Returns 1 for the loading VFS and for its copies. */
+static int opens_like_loading_vfs(const struct SqliteInstance* instance, const sqlite3_vfs* vfs) {
+  return instance->loading_vfs && vfs->xOpen == instance->loading_vfs->xOpen;
+}
+
+/* The default VFS of SQLite3 Multiple Ciphers, and thus of libSQL, wraps each file, which the extension does not accept. It
+   changes nothing unless a database gets a key, so it can be bypassed while no other database may have one. */
+static int may_bypass_cipher_vfs(const struct SqliteInstance* instance, const sqlite3_vfs* vfs) {
+  return instance->loading_vfs && vfs->pAppData == instance->loading_vfs && !opens_like_loading_vfs(instance, vfs) &&
+         !instance->has_opened_other && strncmp(vfs->zName, "multipleciphers", strlen("multipleciphers")) == 0;
+}
+
+/* Warns, because libSQL accepts a key and ignores it unless its VFS has the original xOpen. That holds for every database,
+   even if the original function has opened it. */
+static void bypass_cipher_vfs(const struct SqliteInstance* instance, sqlite3_vfs* vfs) {
+  __atomic_store_n(&vfs->xOpen, instance->loading_vfs->xOpen, __ATOMIC_RELEASE);
+  report("warning",
+         "encryption keys have no effect on any database of this process, because replication bypasses the VFS '%s'; if you "
+         "need encryption, encrypt the file system",
+         vfs->zName);
+}
+
+/* Returns 1 if the extension can be loaded below the default VFS. If it has once been layered on such a VFS, the calls would
+   lead in a circle. */
+static int may_load_below(const struct SqliteInstance* instance, const sqlite3_vfs* vfs) {
+  return (instance->state == kWithoutExtension || is_connected(instance)) &&
+         (opens_like_loading_vfs(instance, vfs) || may_bypass_cipher_vfs(instance, vfs));
 }
 
 /* --- the list --- */
@@ -274,13 +306,10 @@ static int load_with_variables(struct SqliteInstance* instance) {
   return is_loaded;
 }
 
-static enum InstanceState load(struct SqliteInstance* instance, enum LoadMoment moment) {
-  if (!instance->routines) instance->routines = find_routines(instance);
+/* The extension is layered on the default VFS. */
+static enum InstanceState load_over_default(struct SqliteInstance* instance, enum LoadMoment moment) {
   const sqlite3_api_routines* sqlite = instance->routines;
-  /* The program's copy may come from another file, and is layered on the loading VFS. */
-  if (instance->state != kWithExtension && sqlite && sqlite->vfs_find("dqlite")) return kLoadedByProgram;
   const sqlite3_vfs* former = sqlite ? sqlite->vfs_find(NULL) : NULL;
-  if (sqlite && moment == kDuringOpen && former != instance->loading_vfs) return instance->state;
   if (sqlite && instance->loading_vfs) register_plain_vfs(instance);
   if (!load_with_variables(instance)) {
     if (instance->loading_vfs) restore_name_of_loading_vfs(instance);
@@ -293,22 +322,45 @@ static enum InstanceState load(struct SqliteInstance* instance, enum LoadMoment 
   return kWithExtension;
 }
 
+static enum InstanceState load(struct SqliteInstance* instance, enum LoadMoment moment) {
+  if (!instance->routines) instance->routines = find_routines(instance);
+  const sqlite3_api_routines* sqlite = instance->routines;
+  /* The program's copy may come from another file, and is layered on the loading VFS. */
+  if (instance->state != kWithExtension && sqlite && sqlite->vfs_find("dqlite")) return kLoadedByProgram;
+  sqlite3_vfs* chosen = sqlite ? sqlite->vfs_find(NULL) : NULL;
+  if (!chosen || moment == kBeforeOpen || chosen == instance->loading_vfs) return load_over_default(instance, moment);
+  if (!may_load_below(instance, chosen)) return instance->state;
+  sqlite->vfs_register(instance->loading_vfs, 1);
+  const enum InstanceState state = load_over_default(instance, moment);
+  if (state == kWithExtension && !opens_like_loading_vfs(instance, chosen)) bypass_cipher_vfs(instance, chosen);
+  sqlite->vfs_register(chosen, 1);
+  return state;
+}
+
 /* sqlite3_shutdown() discards automatic extensions, and the next initialization restores SQLite's default VFS. */
 static int needs_load(const struct SqliteInstance* instance) {
   if (instance->state == kWithoutExtension || instance->state == kFailed) return instance->state != kFailed;
   const sqlite3_vfs* present = instance->routines->vfs_find(NULL);
   if (instance->state == kLoadedByProgram) return strcmp(present->zName, "unix") == 0;
   if (present == instance->loading_vfs) return !is_loading_vfs_kept(instance);
+  /* An initialization makes a new default VFS of SQLite3 Multiple Ciphers. */
+  if (is_connected(instance) && may_bypass_cipher_vfs(instance, present)) return 1;
   return present == instance->default_before_load || present == &instance->plain_vfs;
 }
 
-static const char* why_not_loaded(const struct SqliteInstance* instance) {
+/* Called under the mutex of the loads. Writes the text only once, because other threads may be reading it. */
+static const char* why_not_loaded(struct SqliteInstance* instance) {
   if (instance->state == kLoadedByProgram)
     return "the program has loaded dqlite.so itself, but that is not the default VFS; open the database with vfs=dqlite";
-  if (instance->loading_vfs)
-    return "the program has chosen another default VFS; keep SQLite's, or make the program load dqlite.so before the open";
-  return "this SQLite was initialized before dqlite-run could redirect it; add its library to LD_PRELOAD, or make the "
-         "program load dqlite.so before the open";
+  if (instance->obstacle[0]) return instance->obstacle;
+  snprintf(instance->obstacle, sizeof instance->obstacle,
+           "%s, or make the program load the extension %s on a connection to :memory: before the open%s",
+           instance->loading_vfs
+               ? "the program has chosen another default VFS; keep SQLite's"
+               : "this SQLite was initialized before dqlite-run could redirect it; add its library to LD_PRELOAD",
+           kept_value("DQLITE_EXTENSION"),
+           instance->loading_vfs ? ". The database then bypasses that VFS, including any encryption" : "");
+  return instance->obstacle;
 }
 
 const char* load_extension_into(struct SqliteInstance* instance, enum LoadMoment moment) {

@@ -8,6 +8,9 @@
    copy of the original, and after the load to the extension. From then on it is named "dqlite-run", and the copy is
    "unix".
 
+   Another default VFS may be layered on the loading VFS. The extension is loaded below it if it is a copy, or the VFS of
+   libSQL. Any other VFS might change what it writes, so the open is refused.
+
    The extension is loaded this late because the program may have to configure SQLite first, and because the extension
    works with only one SQLite, which must be the one that opens the database. */
 #ifndef DQLITE_LAUNCHER_SQLITE_INSTANCE_H
@@ -27,12 +30,17 @@ struct SqliteInstance {
   sqlite3_vfs* loading_vfs;
   sqlite3_vfs plain_vfs;       /* what "unix" was before */
   sqlite3_vfs* _Atomic target; /* where the loading VFS forwards its calls */
+  _Atomic int
+      has_opened_other; /* 1 once the loading VFS has opened a database file that is not the named one */
 
   _Atomic enum InstanceState state;
   /* These are written before the state leaves kWithoutExtension. */
   const sqlite3_api_routines* routines;
   const sqlite3_vfs* default_before_load;
   char failure[kMessageBytes];
+
+  char obstacle
+      [kMessageBytes]; /* why the extension cannot be loaded during an open; empty until that happens */
 };
 
 /* Adds the instances in the file with the handle `first` and in later ones, or in all files if `first` is null. This
@@ -43,7 +51,7 @@ struct SqliteInstance* instance_at(const void* address);
 /* Returns the instance that contains this function of SQLite, and adds one if necessary. Null if there are too many. */
 struct SqliteInstance* instance_with(const void* function);
 
-/* During an open, the connection has chosen its VFS, so the extension is loaded only if that can be the loading VFS. */
+/* During an open, the connection has chosen its VFS, so the extension is loaded only if that leads to the loading VFS. */
 enum LoadMoment { kBeforeOpen, kDuringOpen };
 
 /* Loads the extension unless it is loaded or has failed. Other threads wait meanwhile. Returns null if the extension

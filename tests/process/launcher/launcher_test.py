@@ -16,7 +16,10 @@ class CommandLineTest(LaunchingTest):
         (self.directory / "file").touch()
         for words, message in (("", "no database was specified"),
                                ("true --database x", "before the program"),
-                               ("--databse x", "unknown option --databse; the options are --database, --listen"),
+                               ("--databse x", "unknown option --databse; did you mean --database?"),
+                               ("--database x --ssl key", "unknown option --ssl; did you mean --tls?"),
+                               ("-listen db1", "unknown option -listen; did you mean --listen?"),
+                               ("--colour x", "unknown option --colour; the options are --database, --listen"),
                                ("-d x", "unknown option -d"),
                                ("--database", "--database requires a value"),
                                ("--database x --listen -- true", "--listen requires a value"),
@@ -42,10 +45,53 @@ class CommandLineTest(LaunchingTest):
     def test_a_wrong_value_is_named_by_option_and_by_variable(self):
         for name in "listen join timeout commit-timeout read voters standbys grace clients idle page-size max-transaction weight plaintext".split():
             parameter = name.replace("-", "_")
-            by_option = self.execute(RUN, "--database", "n1/app.db", f"--{name}", "127.0.0.1:x")
+            by_option = self.execute(RUN, "--database", "n1/app.db", f"--{name}", "127.0.0.1:x", DQLITE_LISTEN="127.0.0.1:0")
             by_variable = self.execute(RUN, DQLITE_DATABASE="n1/app.db", **{f"DQLITE_{parameter.upper()}": "127.0.0.1:x"})
-            self.assertEqual((1, 1, by_option.stderr), (by_option.returncode, by_variable.returncode, by_variable.stderr))
+            source = f"in the environment (DQLITE_{parameter.upper()})"
+            self.assertIn(source, by_variable.stderr)
+            self.assertEqual((1, 1, by_option.stderr), (by_option.returncode, by_variable.returncode,
+                                                        by_variable.stderr.replace(source, f"on the command line (--{name})")))
             self.assertRegex(by_option.stderr, f"^dqlite-run: {parameter}=.*127.0.0.1:x")
+
+    def test_a_word_that_is_taken_for_the_program_gets_advice_and_starts_no_node(self):
+        for words, advice in ((["--join", "db1,", "db2", "--", "true"], "write the list without spaces"),
+                              (["--listen", "127.0.0.1", "9001", "--", "true"], "write --listen HOST:PORT"),
+                              (["listen=db1", "--", "true"], "write --listen db1 before --"),
+                              (["--", "--listen", "db1", "true"], "write --listen before --"),
+                              (["--url", "a", "b", "--", "true"], "An option has one value"),
+                              (["--url", "python3", "app.py"], "'python3' is taken as the value of --url"),
+                              (["--", "echo started"], "as separate words")):
+            done = self.execute(RUN, "--serve", "--database", "n1/app.db", *words)
+            self.assertEqual(127, done.returncode, words)
+            self.assertIn(advice, done.stderr)
+        self.assertFalse(self.has_node("n1"))
+
+    def test_an_option_after_the_program_is_pointed_out_unless_two_hyphens_separate_them(self):
+        done = self.execute(RUN, "--database", "n1/app.db", "echo", "--join", "db1")
+        self.assertEqual("--join db1\n", done.stdout)
+        self.assertIn("--join follows the program, so it is passed to echo", done.stderr)
+        self.assertEqual("--join db1\n", self.launched("echo", "--join", "db1"))
+
+    def test_a_value_that_the_open_will_refuse_gets_its_right_form(self):
+        for options, advice in ((["--listen", "http://db1:9001/"], "did you mean --listen db1:9001?"),
+                                (["--listen", "db1", "--join", "db1 db2"], "did you mean --join db1,db2?"),
+                                (["--join", "db1"], "add --listen HOST:PORT"),
+                                (["--tls", "a.key"], f"dqlite-ctl key {self.directory}/a.key")):
+            self.assertIn(advice, self.execute(RUN, "--database", "n1/app.db", *options, "--", "true").stderr)
+        self.launched("true", options=["--listen", ":9001", "--join", "db1, db2", "--tls", "off"])
+
+    def test_a_log_level_makes_no_file(self):
+        for options, variables, origin in ((["--log", "debug"], {}, "--log debug"), ([], {"DQLITE_LOG": "INFO"}, "DQLITE_LOG=INFO")):
+            done = self.execute(RUN, "--database", "n1/app.db", *options, "sqlite3", "n1/app.db", STATE, **variables)
+            self.assertEqual("new\n", done.stdout)
+            self.assertRegex(done.stderr, f'(?s)^dqlite-run: warning: {origin}: the event log takes a destination.*"node started"')
+            self.assertEqual(1, done.stderr.count("takes a destination"))
+        self.assertEqual(["n1"], os.listdir(self.directory))
+        self.launched("sqlite3", "n1/app.db", STATE, options=["--log", "./debug"])
+        self.assertIn("node started", (self.directory / "debug").read_text())
+
+    def test_a_log_in_a_missing_directory_is_pointed_out(self):
+        self.assertIn("missing does not exist", self.execute(RUN, "--database", "n1/app.db", "--log", "missing/a.log", "true").stderr)
 
     def test_options_take_effect_and_come_before_variables(self):
         address = f"127.0.0.1:{free_port()}"
@@ -138,6 +184,7 @@ class ProgramsTest(LaunchingTest):
         self.assertEqual(f"{NOBODY}\n", done.stdout)
         self.assertIn("is setuid", done.stderr)
         self.give_to_nobody()
+        self.assertIn("sqlite3 is setuid", self.execute(RUN, "--database", "n1/app.db", "env", self.privileged_copy("sqlite3"), "-version").stderr)
         done = self.execute(self.privileged_copy("sqlite3"), ":memory:", f".load {self.extension}", DQLITE_DATABASE="app.db")
         self.assertIn("DQLITE_DATABASE cannot be used in a program that is setuid", done.stderr)
 
@@ -147,7 +194,7 @@ for path in ("missing/other.db", "n1/app.db", "n1/app.db"):
     try: sqlite3.connect(path)
     except sqlite3.Error: print("refused")""")
         self.assertEqual("refused\n" * 3, done.stdout)
-        self.assertRegex(done.stderr, r"\Adqlite-run: .*voters=many in the environment \(DQLITE_VOTERS\): expected an integer.*\n\Z")
+        self.assertRegex(done.stderr, r"\Adqlite-run: .*voters=many on the command line \(--voters\): expected an integer.*\n\Z")
 
 
 class NodeAloneTest(LaunchingTest):

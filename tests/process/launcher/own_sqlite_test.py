@@ -12,11 +12,65 @@ from processes import EXTENSION, PYTHON
 LINKED_IN = ("-s", "-l:libsqlite3.a", "-lm")
 CANNOT_OPEN = "unable to open database file\n"
 OPEN = "open=n1/app.db"
+# Empties its environment, and starts ./program with the function that is named.
+STARTING = """#define _GNU_SOURCE
+#include <fcntl.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+#define IS(name) (strcmp(words[1], name) == 0)
+#define STEPS "open=:memory:", "SELECT 1"
+int main(int count, char** words) {
+  char* arguments[] = {"program", STEPS, NULL};
+  const char* command = "./program open=:memory: 'SELECT 1'";
+  pid_t child = 0;
+  clearenv();
+  putenv("PATH=/missing:.");
+  if (IS("execve")) execve("program", arguments, environ);
+  if (IS("execv")) execv("program", arguments);
+  if (IS("execvp")) execvp("program", arguments);
+  if (IS("execvpe")) execvpe("program", arguments, environ);
+  if (IS("execl")) execl("program", "program", STEPS, (char*)NULL);
+  if (IS("execlp")) execlp("program", "program", STEPS, (char*)NULL);
+  if (IS("execle")) execle("program", "program", STEPS, (char*)NULL, environ);
+  if (IS("fexecve")) fexecve(open("program", O_RDONLY), arguments, environ);
+  if (IS("execveat")) execveat(open(".", O_RDONLY), "program", arguments, environ, 0);
+  if (IS("posix_spawn")) return posix_spawn(&child, "program", NULL, NULL, arguments, environ) || wait(NULL) != child;
+  if (IS("posix_spawnp")) return posix_spawnp(&child, "program", NULL, NULL, arguments, environ) || wait(NULL) != child;
+  if (IS("system")) return system(command) != 0;
+  return !IS("popen") || pclose(popen(command, "w")) != 0;
+}"""
+WRAPPER = """#include <sqlite3.h>
+#include <stdio.h>
+static int open_wrapped(sqlite3_vfs* own, const char* name, sqlite3_file* file, int flags, int* out_flags) {
+  sqlite3_vfs* inner = own->pAppData;
+  const int code = inner->xOpen(inner, name, file, flags, out_flags);
+  if (code == SQLITE_OK && (flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL))) printf("wrapped %s\\n", name);
+  return code;
+}
+void run_step(const char* step);
+int __wrap_main(int count, char** steps) {
+  sqlite3_vfs* inner = sqlite3_vfs_find(NULL);
+  sqlite3_vfs* own = sqlite3_malloc(sizeof *own);
+  *own = *inner;
+  own->pAppData = inner, own->zName = NAME, own->xOpen = open_wrapped;
+  sqlite3_vfs_register(own, 1);
+  for (int i = 1; i < count; i++) run_step(steps[i]);
+  return 0;
+}"""
 
 
 class OwnSqliteTest(LaunchingTest):
     def program(self, *flags, name="program"):
         return self.compile(name, *flags, *LINKED_IN, source="own_sqlite.c")
+
+    def wrapped(self, vfs):
+        """Returns a program whose default VFS has this name, and prints each database that it opens successfully."""
+        (self.directory / "wrapper.c").write_text(WRAPPER)
+        return self.program("wrapper.c", f'-DNAME="{vfs}"', "-Wl,--wrap=main", name="wrapped")
 
     def damaged_program(self):
         """The version's text and number differ, so the search accepts no table, as in a SQLite without extensions."""
@@ -82,12 +136,28 @@ class LinkedInTest(OwnSqliteTest):
         self.assertIn("opens it through the VFS 'unix-excl'", errors)
 
     def test_another_default_vfs_is_refused_every_time(self):
-        program = self.program()
-        for choice in (["default=unix-excl"], ["copy", "default=copy"]):
+        for program, *choice in ((self.program(), "default=unix-excl"), (self.wrapped("encrypting"),)):
             _, output, errors = self.run_launcher(program, *choice, OPEN, OPEN, "open=:memory:", "ATTACH 'n1/app.db' AS app")
             self.assertEqual(CANNOT_OPEN * 2 + "unable to open database: n1/app.db\n", output)
             self.assertIn("the program has chosen another default VFS", errors)
         self.assertFalse(self.database.exists())
+        advised = re.search(r"load the extension (\S+) on a connection to :memory:", errors)[1]
+        self.assertEqual("new\n", self.launched(program, "open=:memory:", f"load={advised}", OPEN, STATE))
+
+    def test_a_copy_of_the_default_vfs_is_reached(self):
+        self.assertEqual("leader\n" * 2, self.launched(self.program(), "copy", "default=copy", OPEN, "CREATE TABLE t(x)", STATE, OPEN, STATE))
+
+    def test_the_vfs_of_libsql_is_bypassed_with_a_warning(self):
+        program = self.wrapped("multipleciphers-unix")
+        self.assertRegex(self.output(RUN, "--check", "--", program), "can be reached.*encryption keys then have no effect")
+        _, output, errors = self.run_launcher(program, OPEN, "CREATE TABLE t(x)", OPEN, STATE, "open=other.db", "SELECT 1")
+        self.assertEqual("leader\n1\n", output)
+        self.assertRegex(errors, r"\Adqlite-run: warning .*encryption keys have no effect on any database.*\n\Z")
+
+    def test_the_vfs_of_libsql_is_not_bypassed_once_another_database_may_have_a_key(self):
+        _, output, errors = self.run_launcher(self.wrapped("multipleciphers-unix"), "open=other.db", OPEN)
+        self.assertTrue(output.endswith(CANNOT_OPEN), output)
+        self.assertIn("the program has chosen another default VFS", errors)
 
     def test_a_program_that_has_loaded_the_extension_gets_no_plain_file_after_a_shutdown(self):
         _, output, errors = self.run_launcher(self.program(), "open=:memory:", f"load={EXTENSION}", "restart", OPEN, "open=other.db", "SELECT 1")
@@ -149,6 +219,16 @@ run = ctypes.CDLL('./module.so').run_step; run(OPEN); run(STATE)"""))
         self.assertEqual(CANNOT_OPEN * 2, output)
         self.assertIn("was initialized before dqlite-run could redirect it", errors)
 
+    def test_a_sqlite_in_another_namespace_is_pointed_out(self):
+        (self.directory / "host.c").write_text("#define _GNU_SOURCE\n#include <dlfcn.h>\n"
+                                               "int main(int n, char** words) { return !dlmopen(LM_ID_NEWLM, words[1], RTLD_NOW); }")
+        self.output("cc", "-o", "host", "host.c")
+        self.assertEqual("", self.launched("./host", "libm.so.6"))
+        for library in ("libsqlite3.so.0", self.module(), self.compile("driver.so", "-shared", "-fPIC", "-lsqlite3")):
+            code, _, errors = self.run_launcher("./host", library)
+            self.assertEqual(0, code)
+            self.assertRegex(errors, r"\Adqlite-run: warning .*(libsqlite3.so.0|module.so) cannot be reached: it is loaded by dlmopen.*\n\Z")
+
     def test_a_library_may_have_a_guard_page_in_its_data(self):
         if tuple(map(int, re.findall("[0-9]+", os.uname().release)[:2])) < (5, 14):
             self.skipTest("the kernel cannot tell whether memory is readable")
@@ -201,6 +281,51 @@ class UnreachableTest(OwnSqliteTest):
         (self.directory / "wrapper.c").write_text("#include <unistd.h>\nint main(int n, char** words) { return execv(words[1], words + 1); }")
         self.output("cc", "-static", "-o", "wrapper", "wrapper.c")
         self.assertEqual("new\n", self.launched("./wrapper", self.program(), OPEN, STATE))
+        static = self.program("-static")
+        self.assert_warned("static executable", "./wrapper", static, OPEN, "SELECT 1")
+        self.assert_warned("static executable", "env", "./wrapper", static, OPEN, "SELECT 1")
+
+    def assert_warned(self, reason, *command):
+        code, output, errors = self.run_launcher("--", *command)
+        self.assertEqual((0, "1\n"), (code, output), command)
+        self.assertRegex(errors, rf"\Adqlite-run: warning.* cannot be reached: .*{reason}.*\n\Z", command)
+
+    def test_a_static_child_starts_with_a_warning_however_it_is_started(self):
+        self.program("-static")
+        (self.directory / "starting.c").write_text(STARTING)
+        self.output("cc", "-o", "starting", "starting.c")
+        for function in "execve execv execvp execvpe execl execlp execle fexecve execveat posix_spawn posix_spawnp system popen".split():
+            self.assert_warned("static executable", "./starting", function)
+
+    def test_a_static_interpreter_is_pointed_out_once(self):
+        (self.directory / "static.c").write_text('#include <stdio.h>\nconst char* text = "malformed database schema (%s)"; int main(void) { puts("1"); }')
+        self.output("cc", "-static", "-o", "static", "static.c")
+        for line in (f"{self.directory}/static", "/usr/bin/env ./static"):
+            (self.directory / "script").write_text(f"#!{line}\n")
+            (self.directory / "script").chmod(0o755)
+            self.assert_warned("static executable", "sh", "-c", "./script")
+
+    def test_a_child_with_an_empty_variable_or_without_sqlite_starts_silently(self):
+        self.assertEqual("1\n", self.launched("env", "DQLITE_DATABASE=", self.program("-static"), OPEN, "SELECT 1"))
+        (self.directory / "tool.c").write_text("int main(void) {}")
+        self.output("cc", "-static", "-o", "tool", "tool.c")
+        self.assertEqual("", self.launched("env", "./tool"))
+
+    def test_a_child_that_is_written_in_go_starts_with_a_warning(self):
+        (self.directory / "go.c").write_text('#include <stdio.h>\n__attribute__((section(".go.buildinfo"))) const char* texts[] = '
+                                             '{"malformed database schema (%s)", "modernc.org/sqlite/lib.Xsqlite3_open"}; int main(void) { puts("1"); }')
+        self.output("cc", "-o", "go", "go.c")
+        self.assert_warned("translated to Go", "env", "./go")
+
+    def test_a_child_for_another_system_is_pointed_out(self):
+        self.program("-Wl,--dynamic-linker=/missing/ld-musl-x86_64.so.1", name="musl")
+        content = (self.directory / self.program()).read_bytes()
+        for name, offset, value in (("narrow", 4, 1), ("foreign", 18, 43)):  # ELFCLASS32, EM_SPARCV9
+            (self.directory / name).write_bytes(content[:offset] + bytes([value]) + content[offset + 1:])
+            (self.directory / name).chmod(0o755)
+        for name, reason in (("musl", "built for musl"), ("narrow", "32-bit program"), ("foreign", "foreign cannot be reached")):
+            errors = self.run_launcher(PYTHON, "-c", f"import os; os.execv('./{name}', ['{name}'])")[2]
+            self.assertRegex(errors, f"dqlite-run: warning.*{reason}")
 
     def test_a_sqlite_without_a_table_is_refused_at_the_start_or_at_the_open(self):
         program = self.damaged_program()

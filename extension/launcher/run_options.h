@@ -1,0 +1,29 @@
+// The command line of dqlite-run, and the advice for the mistakes that people make in it.
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "codec/base/status.h"
+#include "vfs/options/settings.h"
+
+namespace dqlite::launcher {
+
+struct Options {
+  bool wants_help = false;
+  bool wants_version = false;
+  bool serves = false;                           // --serve
+  bool checks = false;                           // --check
+  bool allows_unreplicated = false;              // --allow-unreplicated
+  std::map<std::string, std::string> variables;  // to be set: DQLITE_LISTEN, db1:9001
+  std::string database;                          // absolute; empty only with --check
+  std::vector<std::string> program;              // with its arguments; empty: only the node runs
+  std::vector<std::string> warnings;
+  std::string advice_on_program;  // continues the error if the program cannot be run; may be empty
+};
+
+// Reads `--name value` and `--name=value` up to `--` or the first word that is no option, which is the program.
+Result<Options> read_options(const std::vector<std::string>& arguments, vfs::Settings inherited);
+
+}  // namespace dqlite::launcher
