@@ -149,6 +149,7 @@ int check(const Options& options) {
   const Result<std::string> extension = launcher::find_library("dqlite.so");
   if (!extension) return fail(1, extension.status().message());
   export_settings(options, *extension);
+  if (code != 0) std::cout << "The next lines hold only for a program that can be reached.\n";
   return launcher::print_open_plan(*extension, !options.program.empty()) ? code : 1;
 }
 
@@ -172,12 +173,13 @@ int run(const std::vector<std::string>& words) {
 
   if (options->allows_unreplicated) ::setenv("DQLITE_ALLOW_UNREPLICATED", "1", 1);
   const std::optional<Reachability> reach = launcher::examine_command(options->program, false);
-  // The exec fails. A node that started first would remember the options of a command line that may be cut off.
-  if (!reach) return become(*options);
-  if (const Status admitted = admit(*reach); !admitted) return fail(1, admitted.message());
-  if (const Status started = start_node_processes(*options, extension, reach->reach); !started)
-    return fail(1, started.message());
-  if (reach->accepts_preload == 0) return become(*options);
+  // Otherwise the exec will fail, and a node would remember the options of a command line that may be cut off.
+  if (reach) {
+    if (const Status admitted = admit(*reach); !admitted) return fail(1, admitted.message());
+    if (const Status started = start_node_processes(*options, extension, reach->reach); !started)
+      return fail(1, started.message());
+    if (reach->accepts_preload == 0) return become(*options);
+  }
   if (const Status set = preload(*preloaded); !set) return fail(1, set.message());
   ::setenv("DQLITE_WATCHED", vfs::without_links(options->database).c_str(), 1);
   return become(*options);

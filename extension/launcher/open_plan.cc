@@ -214,6 +214,12 @@ class OpenPlan {
     return "The node would listen on " + listen + (told.empty() ? "." : ", and be known as " + told + ".");
   }
 
+  [[nodiscard]] std::string first_step() const {
+    return (vfs::has_node(path_.directory) ? "An open would start the new node in "
+                                           : "An open would create a node in ") +
+           path_.directory;
+  }
+
   void describe_adoption() const {
     if (adopted_.empty()) return;
     say("It would adopt " + list_of(adopted_) +
@@ -229,7 +235,7 @@ class OpenPlan {
     if (given().restore && archive.empty() && from.empty())
       return {Code::kInvalid, "--restore requires an archive; add --archive, or remove --restore"};
     if (given().join) return plan_join(listen);
-    const std::string create = "An open would create a node in " + path_.directory;
+    const std::string create = first_step();
     if (named_.has_filename() && !adopted_.empty() && !given().restore && from.empty()) {
       say(create + ", and adopt the existing " + path_.name + " as the first state of a new cluster.");
       return Status::ok();
@@ -259,7 +265,7 @@ class OpenPlan {
     for (const raft::net::Address& target : targets) {
       if (!listen.empty()) DQLITE_TRY(raft::net::check_reachable_from(target.text(), listen, deadline));
     }
-    say("An open would create a node in " + path_.directory + ", and join the cluster of " + list +
+    say(first_step() + ", and join the cluster of " + list +
         (targets.size() == 1 ? "." : ", or found it with these machines if none of them is a member.") +
         " No machine was contacted.");
     describe_adoption();

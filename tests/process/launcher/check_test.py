@@ -35,6 +35,10 @@ class CheckTest(LaunchingTest):
         self.assertRegex(cluster, "create a node in n1.*found a new cluster")
         self.assertRegex(network, f"listen on {address}.*Encryption is off")
 
+    def test_it_promises_nothing_for_a_program_that_cannot_be_reached(self):
+        program = self.compile("static", "-static", "-lsqlite3", "-lm")
+        self.assertRegex(self.check("--", program, code=1), "static executable.*\nThe next lines hold only for a program that can be reached")
+
     def test_it_tells_a_directory_from_a_tree(self):
         self.assertIn("directly in n1/ would be replicated", self.check(database="n1/"))
         self.assertIn("below n1/ would be replicated", self.check("--subdirectories", database="n1/"))
