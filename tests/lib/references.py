@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Checks that everything exists to which comments, docs and names of tests refer.
 
-Tags: `[B7]` and `[V-C6]` are hazards (docs/hazards.md), and `[E12]` is a scenario (tests/SCENARIOS.md). The name of a
+Tags: `[B7]` and `[V-C6]` are hazards (tests/HAZARDS.md), and `[E12]` is a scenario (tests/SCENARIOS.md). The name of a
 test begins with its tags, as in `A8_...` or `V_C6_...`.
 Files: a path such as `raft/node.h` starts at the root, at the folder of the file that names it, or at one above. A
 source may be named without its folder.
@@ -18,7 +18,7 @@ import unicodedata
 from collections.abc import Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-HAZARDS = ROOT / "docs" / "hazards.md"
+HAZARDS = ROOT / "tests" / "HAZARDS.md"
 SCENARIOS = ROOT / "tests" / "SCENARIOS.md"
 
 TAG = r"(?:V-)?[A-Z][0-9]+"
