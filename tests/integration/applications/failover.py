@@ -1,4 +1,4 @@
-"""Three machines that run the manual's commands for an application, and the failover that every application must survive."""
+"""Three machines that run an application's recipe, and the failover that every application must survive."""
 
 import collections
 import concurrent.futures
@@ -16,7 +16,7 @@ from manual import code_blocks, section
 from processes import ScratchTest
 from web import fetch
 
-PAGE = "applications.md"
+PAGE = "../examples/applications/README.md"  # relative to the manual
 DEBIAN = REPOSITORY / "build" / "applications" / "debian"  # filled by run
 CONDA = DEBIAN.with_name("gitea")
 PATH = ":".join(map(str, [EXTENSION.parent, DEBIAN / "usr" / "sbin", DEBIAN / "usr" / "bin", os.environ["PATH"], CONDA / "bin"]))
@@ -25,8 +25,8 @@ CONTAINER = "unshare --map-current-user --pid --mount-proc --fork --kill-child"
 TIMEOUT_S = 120
 WRITES = 5  # on each running machine, in each phase
 
-VARIABLES, = code_blocks(PAGE, "Tested applications")
-START = dict(re.findall(r"^\| \[(\w+)\].*?`(dqlite-run .*?)`", section(PAGE, "Tested applications"), re.M))
+VARIABLES, = code_blocks(PAGE, "Common steps")
+START = dict(re.findall(r"^\| \[(\w+)\].*?`(dqlite-run .*?)`", section(PAGE, "Common steps"), re.M))
 
 
 class Failed(Exception):
@@ -34,7 +34,7 @@ class Failed(Exception):
 
 
 class Machine:
-    """A directory and a loopback address, which replace the paths and the address of the manual's first machine."""
+    """A directory and a loopback address, which replace the paths and the address of the recipe's first machine."""
 
     def __init__(self, root, number):
         self.directory = root / f"n{number}"

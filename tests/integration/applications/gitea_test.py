@@ -68,8 +68,7 @@ class Gitea(FailoverTest):
         return {"Cookie": cookies.output([], "", ";")}
 
     def test_the_program_can_be_reached(self):
-        check, = code_blocks(PAGE, "Programs that cannot be reached")
-        self.assertIn("can be reached", self.machines[0].run(check))
+        self.assertIn("can be reached", self.machines[0].run("dqlite-run --check -- gitea"))
 
     def install(self):
         """Starts Gitea on all machines, with one user and one repository."""

@@ -1,4 +1,4 @@
-"""Runs every code block of docs/applications.md against real nodes."""
+"""Runs every code block of docs/applications.md, and the cron script of docs/dqlite-run.md, against real nodes."""
 
 import contextlib
 import os
@@ -11,10 +11,10 @@ from cluster import REPOSITORY, Cluster
 from manual import add_python_module, code_blocks
 
 PAGE = "applications.md"
-REQUEST_TABLE, RUN_ONCE, DELETE_REQUESTS = code_blocks(PAGE, "A retry loop")
-DIAGNOSIS, = code_blocks(PAGE, '"database is locked"')
+REQUEST_TABLE, RUN_ONCE, DELETE_REQUESTS = code_blocks(PAGE, "Retrying")
+DIAGNOSIS, = code_blocks(PAGE, "Database is locked")
 ONE_NODE, THREE_NODES = code_blocks(PAGE, "Developing on one machine")
-CRON_SCRIPT, = code_blocks(PAGE, "Running somebody else's application")
+CRON_SCRIPT, = code_blocks("dqlite-run.md", "Other people's applications")
 TAKE_JOB, = code_blocks(PAGE, "Polling for jobs")
 COMMITS, TRIGGERS, CHANGES, DELETE_CHANGES = code_blocks(PAGE, "Noticing changes on any machine")
 
@@ -53,8 +53,7 @@ def tell(process, line):
 
 class ApplicationsOnOneMachineTest(ScratchTest):
     def test_the_page_has_no_other_blocks(self):
-        here, in_tests_applications = 12, 8
-        self.assertEqual(2 * (here + in_tests_applications), (REPOSITORY / "docs" / PAGE).read_text().count("```"))
+        self.assertEqual(2 * 11, (REPOSITORY / "docs" / PAGE).read_text().count("```"))
 
     def test_one_node_starts_empty_after_its_files_are_deleted(self):
         add_python_module(self.directory)

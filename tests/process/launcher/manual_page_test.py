@@ -1,0 +1,46 @@
+"""docs/dqlite-run.md names every option and variable, and its commands run as printed."""
+
+import os
+import re
+
+from launching import RUN, LaunchingTest
+from manual import blocks
+from processes import REPOSITORY
+
+PAGE = "dqlite-run.md"
+TEXT = (REPOSITORY / "docs" / PAGE).read_text()
+# dqlite-run sets these for its own preloaded library.
+INTERNAL = {"DQLITE_EXTENSION", "DQLITE_WATCHED"}
+
+
+def first_column(heading, pattern):
+    """Returns the matches in the first column of the table below the heading."""
+    table = TEXT.split(f"## {heading}\n")[1].split("\n#")[0]
+    return set(re.findall(pattern, " ".join(re.findall(r"^\|(.*?)\|", table, re.M))))
+
+
+def variables_in(*patterns):
+    sources = [path for pattern in patterns for path in REPOSITORY.glob(pattern)]
+    return {name for path in sources for name in re.findall(r'"(DQLITE_[A-Z_]+)"', path.read_text())}
+
+
+class DqliteRunPageTest(LaunchingTest):
+    def setUp(self):
+        super().setUp()
+        # The reference lists these, and the page says that each is an option and a variable.
+        names = (REPOSITORY / "vfs" / "options" / "parameter_names.h").read_text().split("kParameterNames")[1].split(";")[0]
+        self.parameters = {"DQLITE_" + name.upper() for name in re.findall(r'"([a-z_]+)"', names)}
+
+    def test_the_options_are_those_of_the_usage(self):
+        option = r"--[a-z][a-z-]*"
+        self.assertEqual(set(re.findall(option, self.output(RUN, "--help"))) | {"--help", "--version"}, first_column("Options", option))
+
+    def test_the_variables_are_those_of_the_code(self):
+        read = variables_in("extension/launcher/*.c*", "vfs/options/*.cc") - INTERNAL
+        self.assertEqual(read - self.parameters, first_column("Environment", r"DQLITE_\w+") - self.parameters)
+
+    def test_the_commands_run_as_printed(self):
+        *commands, _cron_script = blocks(PAGE)  # applications_test.py runs that one on three nodes
+        create, insert, check = (self.output("sh", "-ec", command, PATH=f"{RUN.parent}:{os.environ['PATH']}") for command in commands)
+        self.assertEqual(("1\n", "hello\n"), (create, insert))
+        self.assertIn("can be reached", check)
