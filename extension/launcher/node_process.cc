@@ -325,7 +325,7 @@ Status program_not_started() {
 
 // --- before and after a program that runs the node itself ---
 
-// True if the name of a file of the node begins with `prefix`. docs/architecture.md lists the files.
+// True if the name of a file of the node begins with `prefix`. extension/node/README.md lists the files.
 bool has_node_file(const std::filesystem::path& directory, std::string_view prefix) {
   std::error_code ignored;
   return std::ranges::any_of(

@@ -22,7 +22,7 @@ constexpr uint64_t kOldIndex = 10, kNewIndex = 20, kLaterIndex = 30;
 
 struct Image {
   uint32_t page_size = 512;
-  std::vector<Bytes> pages;  // canonical pages (docs/architecture.md, glossary)
+  std::vector<Bytes> pages;  // canonical pages (vfs/README.md, "Terms")
 };
 
 // Returns random content for a page; page 1 begins with a database header.

@@ -14,7 +14,7 @@
 // An old page that is corrupt does not stop the checkpoint. Its fault is kept with it, and goes to whoever reads it.
 //
 // Threads: any thread calls `read`; one thread at a time calls `advance` and `replace`. The locks here come
-// last in the order of docs/architecture.md.
+// last in the lock order of extension/README.md.
 #pragma once
 
 #include <atomic>

@@ -1,7 +1,7 @@
 // Every time constant of the write path, each with what it trades off.
 //
 // These times affect liveness only: they decide who waits and for how long, and never what is committed. The
-// algorithm that uses them is in docs/architecture.md, "The write lock". The product uses kLockTimings. Tests pass
+// algorithm that uses them is in vfs/lock/README.md. The product uses kLockTimings. Tests pass
 // their own instance, and change its atomic fields while other threads run.
 #pragma once
 

@@ -2,7 +2,7 @@
 //
 // Stock SQLite never waits in such a transaction, so the application may not expect a wait, and may deadlock. A wait
 // before the snapshot ends readily, because the transaction then reads without the lock. If the wait of a write ends, the
-// write fails; docs/promises.md lists those cases. The times are those of LockTimings.
+// write fails; vfs/lock/README.md lists those cases. The times are those of LockTimings.
 //
 //   situation                          before the snapshot  write                     after a recent deadlock
 //   ---------------------------------  -------------------  ------------------------  -----------------------

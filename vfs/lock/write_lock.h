@@ -2,7 +2,7 @@
 //
 // This is a pure state machine. It has no clock, mutex or thread, and is given the time. BlockingWriteLock runs it
 // for threads, and the simulator runs it in virtual time. The whole algorithm, with the reasons for its rules, is in
-// docs/architecture.md, "The write lock".
+// vfs/lock/README.md.
 //
 // Each owner is in one state. At most one owner is reserved or holding, and is called the holder.
 //

@@ -3,7 +3,7 @@
 // The extension calls a set on the node's applier thread; connections find their database here. A set lives
 // as long as the process, since it is leaked with its node.
 //
-// Lock order: see docs/architecture.md.
+// Lock order: see extension/README.md.
 #pragma once
 
 #include <atomic>
