@@ -48,14 +48,14 @@ files_with() {
 # -Wthread-safety checks only the mutexes of codec/base/mutex.h, so the product has no others.
 check_names() {
   tests/lib/scenarios.py && tests/lib/references.py && tests/lib/layers.py && tests/lib/message_texts.py && tests/mutation/run --check &&
-    ! grep -rnE 'std::[a-z_]*mutex' codec raft vfs extension --exclude=mutex.h
+    tests/lib/word_budgets.py && ! grep -rnE 'std::[a-z_]*mutex' codec raft vfs extension --exclude=mutex.h
 }
 
 # Python and shell: the examples are type-checked, too. prologue.py is the beginning of programs that tests put together.
 check_scripts() {
   { find . -path './build*' -prune -o -name '*.py' -print && files_with '^#!.*python'; } | sort -u |
     xargs flake8 --max-line-length 160 --per-file-ignores "tests/process/support/prologue.py:E,F" &&
-    mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/references.py tests/lib/layers.py tests/lib/message_texts.py &&
+    mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/{references,layers,message_texts,word_budgets}.py &&
     mypy --cache-dir build/mypy --strict packaging/python/build_wheel.py packaging/python/sqlite_quorum &&
     files_with '^#!(/usr)?/bin/(env )?(ba)?sh' | xargs shellcheck -S warning -x
 }
@@ -207,7 +207,7 @@ address_steps() {
 
 # The steps that only compute.
 computing_steps() {
-  step names quick "tests, hazards and files that are named exist" when_idle check_names
+  step names quick "named tests and files exist; the words of the manual" when_idle check_names
   step format full "clang-format" when_idle check_format
   step scripts full "flake8, mypy and shellcheck" when_idle check_scripts
   step sim full "whole nodes in virtual time, $sim_seeds seeds" when_idle tests/sim/run --seeds $sim_seeds
