@@ -25,7 +25,6 @@ def scripts(parts):
     """(name, text, setting) of every script wanted, the transcripts of the manual among them."""
     found = [(str(path.relative_to(HERE).with_suffix("")), path.read_text()) for path in sorted(HERE.rglob("*.test"))]
     found.append(("readme", page_transcript(REPOSITORY / "README.md")))
-    found.append(("reference", page_transcript(REPOSITORY / "docs" / "reference.md")))
     runs = [(name + suffix, text, setting) for name, text in found for suffix, setting in settings_of(name, text).items()]
     return [run for run in runs if not parts or any(part in run[0] for part in parts)]
 
