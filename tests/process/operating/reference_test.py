@@ -1,16 +1,17 @@
-"""The tables of docs/reference.md agree with the code: functions, columns, URI parameters, error codes, status names."""
+"""docs/reference.md agrees with the code: functions, columns, URI parameters, error codes, status names and metrics."""
 
 import re
 import sys
 
-from processes import ScratchTest
+from processes import ScratchTest, free_port
 from cluster import REPOSITORY
+from web import WebTest, fetch
 
 sys.path.append(str(REPOSITORY / "tests" / "released"))
 from interface import parameters  # noqa: E402
 
-# The page without its examples, which sql-tests/run.py tests.
-REFERENCE = re.sub(r"^```.*?^```\n", "", (REPOSITORY / "docs" / "reference.md").read_text(), flags=re.M | re.S)
+REFERENCE = (REPOSITORY / "docs" / "reference.md").read_text()
+TABLES = re.findall(r"^### (dqlite_\w+)$", REFERENCE, re.M)
 PRIMARY = {"SQLITE_READONLY": 8, "SQLITE_BUSY": 5, "SQLITE_IOERR": 10, "SQLITE_CANTOPEN": 14}
 
 
@@ -31,10 +32,17 @@ def names(heading: str, title: str) -> list[str]:
     return [name for row in rows(heading, title) for name in re.findall(r"`([^`]+)`", row[0])]
 
 
-def signature(text: str) -> tuple[str, int]:
-    """Returns the name and the number of arguments as SQLite reports it: -1 stands for any."""
-    name, _, arguments = text.rstrip(")").partition("(")
-    return name, -1 if "..." in arguments else len(arguments.split(",")) if arguments else 0
+def signatures() -> list[str]:
+    """Returns "name count" for each form of each function, as SQLite reports it: a count of -1 stands for any.
+
+    The entry of a function is a heading with its name, and a text that begins with a call such as `name(a[, b])`.
+    """
+    found = []
+    for name, arguments in re.findall(r"^#### (\w+)\(\)\n\n`\1\((.*?)\)`", REFERENCE, re.M):
+        most = len(re.findall(r"\w+", arguments))
+        counts = [-1] if "..." in arguments else range(most - arguments.count("["), most + 1)
+        found += [f"{name} {count}" for count in counts]
+    return found
 
 
 class ReferenceTest(ScratchTest):
@@ -52,15 +60,13 @@ for row in node.execute({sql!r}): print(*row)
     def test_the_functions_are_those_of_the_extension(self):
         found = self.lines("SELECT name, narg FROM pragma_function_list WHERE name LIKE 'dqlite%' "
                            "UNION SELECT name, -1 FROM pragma_module_list WHERE name = 'dqlite_query'")
-        documented = {"{} {}".format(*signature(text)) for text in names("Functions", "function")}
-        self.assertEqual(documented, set(found))
+        self.assertCountEqual(signatures(), found)
 
     def test_the_tables_are_those_of_the_extension(self):
-        self.assertEqual(set(names("Tables", "table")),
-                         set(self.lines("SELECT name FROM pragma_module_list WHERE name LIKE 'dqlite%'")))
+        self.assertCountEqual([*TABLES, "dqlite_query"], self.lines("SELECT name FROM pragma_module_list WHERE name LIKE 'dqlite%'"))
 
     def test_the_columns_of_tables_are_those_of_the_extension(self):
-        for table in ("dqlite_cluster", "dqlite_health", "dqlite_verify", "dqlite_history", "dqlite_archive"):
+        for table in set(TABLES) - {"dqlite_status"}:
             self.assertEqual(names(table, "column"), self.lines(f"SELECT name FROM pragma_table_info('{table}')"))
 
     def test_the_names_in_dqlite_status_are_those_of_the_extension(self):
@@ -79,3 +85,19 @@ for row in node.execute({sql!r}): print(*row)
         self.assertTrue(defined)
         documented = {(int(code.strip("`")), name) for code, name, *_ in rows("Errors", "code")}
         self.assertEqual(defined, {(code, name) for code, name in documented if code > 255})
+
+
+class MetricsTest(WebTest):
+    def test_the_metrics_are_those_of_a_node_with_tls_and_an_archive(self):
+        (self.directory / "store").mkdir()
+        address = f"127.0.0.1:{free_port()}"
+        node = self.open("n1", f"tls=n1.key&http={address}&archive=store")
+        node.sql("CREATE TABLE t(x)")
+        node.fails("sql('SELECT dqlite_remove(77)')")  # dqlite_errors_total has no sample before the first error
+        served = {}
+        for name, kind, samples in re.findall(r"^# TYPE (\w+) (\w+)\n((?:\w.*\n)*)", fetch(address, "/metrics")[1], re.M):
+            self.assertTrue(samples, f"{name} has no sample, so its labels are unknown")
+            served[name] = (kind, set(re.findall(r'[{,](\w+)="', samples)))
+        documented = [(name.strip("`"), (kind, set(re.findall(r"\w+", labels)))) for name, kind, labels, _ in rows("Metrics", "metric")]
+        self.assertTrue(served)
+        self.assertCountEqual(documented, served.items())
