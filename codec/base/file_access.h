@@ -3,6 +3,19 @@
 // Only root changes an owner or a group, because a seccomp filter may kill any other process for the attempt.
 // What owner, group and mode of a file cannot express is written into its POSIX access control list (ACL). On
 // a file system without ACLs those users get no access. Any thread; calls block on the disk.
+//
+// The callers give these modes to the files that they create:
+//
+//   a new database     0644 minus the umask, plus write permission for the writers of the node's other databases. In a
+//                      directory with mode 2775, the group may write if it may read.
+//   its copy on        the same, but the group and other users get no access if they have none to the original. If the
+//   another member     leader does not send the original's mode, only the writers may read the copy.
+//   a backup           no more readers than the database has; 0600 if the source is another machine.
+//   the event log      0640 minus the umask. In a directory with mode 2775, the group may also write.
+//   dqlite-node        access for exactly those who may write every database, regardless of the umask. After chown or
+//                      chmod of a database, it follows within a second for every 32 databases, or at the next start.
+//
+// A change of permissions applies only to the local machine.
 #pragma once
 
 #include <sys/types.h>

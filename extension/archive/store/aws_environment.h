@@ -1,5 +1,5 @@
 // Finds what the settings leave out as AWS's SDKs do: in the variables AWS_*, and in the shared files ~/.aws/config and
-// ~/.aws/credentials. docs/archive-stores.md has the order.
+// ~/.aws/credentials. The folder's README.md has the order.
 //
 // Any thread. Calls read these files, and send no request. No error repeats a value.
 #pragma once
