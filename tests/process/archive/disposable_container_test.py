@@ -15,7 +15,8 @@ import time
 
 from controlling import CTL
 from launching import RUN
-from processes import IS_LONG, PYTHON, REPOSITORY, ScratchTest, wait_until
+from manual import section
+from processes import IS_LONG, PYTHON, ScratchTest, wait_until
 from s3_servers import ID, PROGRAMS, SECRET, MockServer, RealServer
 from sharing import TIMEOUT_S
 
@@ -28,9 +29,8 @@ for line in sys.stdin:
 
 
 def command_of_manual(program):
-    """Returns the arguments of the first command of that program in the section on a single server."""
-    section = (REPOSITORY / "docs" / "archive.md").read_text().partition("## A single server")[2]
-    return shlex.split(re.search(rf"^{program} .*", section, re.MULTILINE)[0])[1:]
+    """Returns the arguments of the command of that program for a bucket, in the section on a single server."""
+    return shlex.split(re.search(rf"^{program} .*s3://.*", section("archive.md", "A single server"), re.MULTILINE)[0])[1:]
 
 
 def directory_of(process):

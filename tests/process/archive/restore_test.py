@@ -137,6 +137,26 @@ class FullDiskTest(ArchivingTest, DiskTest):
 
 
 class CommandTest(ArchivingTest, ControllingTest):
+    def test_the_first_steps_of_the_manual(self):
+        start, start_again = (self.shell(commands) for commands in blocks("archive.md", "A single server") if "s3://" not in commands)
+        self.assertEqual(0, start.returncode, start.stderr)
+        self.assertEqual((0, "hello\n"), (start_again.returncode, start_again.stdout), start_again.stderr)
+
+    def test_the_manual_finds_an_accident(self):
+        host = self.found_with_archive()
+        host.sql("CREATE TABLE note(text)")
+        host.sql("INSERT INTO note VALUES('a'), ('b')")
+        host.sql("DELETE FROM note")
+        command, heading, _ = blocks("archive.md", "Finding an accident", "console")[0].splitlines()
+        printed_heading, row = self.shell(command.removeprefix("$ ")).stdout.splitlines()[:2]
+        self.assertEqual(heading.split(), printed_heading.split())
+        *_, table, _, _, deleted, before = row.split()
+        self.assertEqual(("note", "2"), (table, deleted))
+        for commands in blocks("archive.md", "Restoring"):
+            done = self.shell(commands.replace("/mnt/backup/app", "archive").replace("latest", before))
+            self.assertEqual(0, done.returncode, commands + done.stderr)
+        self.assertEqual(["a", "b"], host.sql("SELECT text FROM note"))
+
     def test_the_commands_of_the_manual(self):
         host = self.found_with_archive()
         host.sql("CREATE TABLE note(id INTEGER PRIMARY KEY)")

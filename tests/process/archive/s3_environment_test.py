@@ -5,7 +5,7 @@ import re
 import urllib.parse
 
 from encrypted import put
-from manual import blocks
+from manual import blocks, section
 from s3_servers import ID, SECRET, MockServer, make_certificate
 from sharing import URI, SharingTest
 
@@ -142,6 +142,9 @@ class PlatformTest(SharingTest):
         self.assertIn("SlowDown", self.process(URI).fails("sql('SELECT dqlite_archive_now()')")[1])
 
     def test_the_providers_files_in_the_manual_are_valid(self):
-        for text in blocks("archive-stores.md", "Providers", "ini"):
-            self.write("provider.conf", re.sub("(?m)^endpoint=.*", "", text) + f"endpoint={self.store.url}\nca={self.store.ca}\n")
+        example, = blocks("archive-stores.md", "Settings", "ini")
+        regions = re.findall(r"\| `https://.*` \| `(.*)` \|", section("archive-stores.md", "Providers"))
+        self.assertEqual(5, len(regions))
+        for text in (example, *(re.sub("(?m)^region=.*", f"region={region}", example) for region in regions)):
+            self.write("provider.conf", text + f"endpoint={self.store.url}\nca={self.store.ca}\n")
             self.restore("provider.conf", AWS_ACCESS_KEY_ID=ID, AWS_SECRET_ACCESS_KEY=SECRET)
