@@ -44,7 +44,7 @@ for _ in range(2): sqlite_quorum.connect("app.db", listen={own!r}, join={[own, *
 
     def test_the_recipes_of_the_manual_and_the_web_example(self):
         self.pip_install(WHEEL)
-        self.environment.update(DQLITE_URI=f"file:{self.directory}/app.db?vfs=dqlite", DQLITE_TIMEOUT="60s", LD_LIBRARY_PATH="")
+        self.environment.update(DQLITE_DATABASE=str(self.directory / "app.db"), DQLITE_TIMEOUT="60s", LD_LIBRARY_PATH="")
         query = "SELECT value FROM dqlite_status WHERE name = 'process'"
         python, = code_blocks("frameworks.md", "Python")
         settings, wsgi = code_blocks("frameworks.md", "Django")
@@ -52,9 +52,10 @@ for _ in range(2): sqlite_quorum.connect("app.db", listen={own!r}, join={[own, *
         for recipe, execute in ((python, "database.execute"),
                                 (f"{settings}import django.conf\ndjango.conf.settings.configure(DATABASES=DATABASES)\n{wsgi}",
                                  "connection.cursor().execute"),
-                                (sqlalchemy, "engine.connect().exec_driver_sql"),
-                                ((REPOSITORY / "examples/web/app.py").read_text(), "run")):
+                                (sqlalchemy, "engine.connect().exec_driver_sql")):
             self.assertEqual("host\n", self.output(PYTHON, "-c", f"{recipe}print(list({execute}({query!r}))[0][0])"))
+        application = (REPOSITORY / "examples/web/app.py").read_text()
+        self.assertEqual("host\n", self.output("site/bin/dqlite-run", "--", PYTHON, "-c", f"{application}print(run({query!r})[0][0])"))
 
     @long_run
     def test_types(self):

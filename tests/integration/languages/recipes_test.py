@@ -1,16 +1,18 @@
 """Each recipe of docs/frameworks.md, taken from that page, joins a cluster and writes while another node has the write lock."""
 
 import os
+import re
 import subprocess
 import textwrap
 
 from cluster import EXTENSION, Cluster, wait_until
 from javascript import JavaScriptRuntimes
-from manual import add_python_module, code_blocks
+from manual import add_python_module, code_blocks, section
 from processes import IS_LONG, PYTHON
 
 INSERT = "INSERT INTO note VALUES('from the recipe')"
 WAITING = "SELECT value LIKE '% 1 writer%' FROM dqlite_status WHERE name = 'database';"
+READ_URI = 'import os\nuri = os.environ["URI"]\n'
 WITHOUT_PACKAGES = "Without the wheel or the npm package"
 
 
@@ -18,9 +20,15 @@ def recipes(heading):
     return code_blocks("frameworks.md", heading)
 
 
+def with_uri(driver):
+    """Returns the code with which the table says that the driver opens a URI."""
+    return re.search(rf"^\| {driver} \| `(.*?)`", section("frameworks.md", "Opening a URI"), re.M)[1]
+
+
 class RecipesTest(JavaScriptRuntimes):
     def check(self, name, text, *command):
-        """Saves `text` as `name`, and runs it with `command`. A recipe that imports a package cannot find the library by name."""
+        """Saves `text` as `name`, and runs it with `command`. A recipe that imports a package cannot find the library by name.
+        A text that reads the variable URI gets no DQLITE_DATABASE."""
         if "import sqlite_quorum" in text:
             add_python_module(self.directory)
         has_package = "import sqlite_quorum" in text or "from 'sqlite-quorum'" in text
@@ -32,7 +40,8 @@ class RecipesTest(JavaScriptRuntimes):
         database = self.directory / "n2" / "app.db"
         database.parent.mkdir()
         database.touch()
-        variables = {"DQLITE_DATABASE": str(database), "DQLITE_URI": f"file:{database}?vfs=dqlite", "DQLITE_TIMEOUT": "60s",
+        location = {"URI": f"file:{database}?vfs=dqlite"} if '"URI"' in text else {"DQLITE_DATABASE": str(database)}
+        variables = {**location, "DQLITE_TIMEOUT": "60s",
                      "DQLITE_LISTEN": cluster.address("n2"), "DQLITE_JOIN": cluster.address("n1"),
                      "LD_LIBRARY_PATH": "" if has_package else str(EXTENSION.parent)}
         with subprocess.Popen([*command, name], cwd=self.directory, env={**os.environ, **variables}, text=True,
@@ -52,14 +61,26 @@ class RecipesTest(JavaScriptRuntimes):
         recipe, = recipes("Python")
         self.check("recipe.py", f'{recipe}database.execute("{INSERT}")\ndatabase.commit()', PYTHON)
 
-    def test_django(self):
-        settings, wsgi = recipes("Django")
+    def check_django(self, settings, wsgi):
         self.check("recipe.py", f"import django.conf\n{settings}django.conf.settings.configure(DATABASES=DATABASES)\n"
                                 f'{wsgi}connection.cursor().execute("{INSERT}")', PYTHON)
 
-    def test_sqlalchemy(self):
-        recipe, = recipes("SQLAlchemy and Flask")
+    def test_django(self):
+        self.check_django(*recipes("Django"))
+
+    def test_django_with_a_uri(self):
+        settings, wsgi = recipes("Django")
+        self.check_django(READ_URI + re.sub('"NAME".*', with_uri("Django"), settings), wsgi)
+
+    def check_sqlalchemy(self, recipe):
         self.check("recipe.py", f'{recipe}with engine.begin() as each: each.exec_driver_sql("{INSERT}")', PYTHON)
+
+    def test_sqlalchemy(self):
+        self.check_sqlalchemy(*recipes("SQLAlchemy and Flask"))
+
+    def test_sqlalchemy_with_a_uri(self):
+        recipe, = recipes("SQLAlchemy and Flask")
+        self.check_sqlalchemy(READ_URI + re.sub("create_engine.*", with_uri("SQLAlchemy"), recipe))
 
     def test_python_without_the_wheel(self):
         recipe = recipes("Python")[0].replace("import sqlite_quorum\n", "").replace("sqlite_quorum.load()\n", recipes(WITHOUT_PACKAGES)[0])
@@ -85,14 +106,20 @@ class RecipesTest(JavaScriptRuntimes):
         recipe, = recipes("Ruby")
         self.check("recipe.rb", f"require 'sqlite3'\n{recipe}database.execute(\"{INSERT}\")", "ruby")
 
-    def test_rails(self):
+    def check_rails(self, configuration, initializer):
         """Active Record runs without the rest of Rails, so the test calls the block of after_initialize."""
-        configuration, initializer = recipes("Rails")
         (self.directory / "database.yml").write_text(configuration)
         self.check("recipe.rb", textwrap.dedent("""
             %w[active_record erb yaml].each { |name| require name }
             ActiveRecord::Base.establish_connection(YAML.load(ERB.new(File.read('database.yml')).result)['production'])
             """) + initializer.replace("Rails.application.config.after_initialize", "tap") + f'ActiveRecord::Base.connection.execute("{INSERT}")', "ruby")
+
+    def test_rails(self):
+        self.check_rails(*recipes("Rails"))
+
+    def test_rails_with_a_uri(self):
+        configuration, initializer = recipes("Rails")
+        self.check_rails(f"{configuration.replace('DQLITE_DATABASE', 'URI')}  {with_uri('Ruby, Rails')}\n", f'ENV.fetch("URI")\n{initializer}')
 
     def test_perl(self):
         recipe, = recipes("Perl")
