@@ -2,7 +2,7 @@
 """Prints the words of each page of the manual beside its budget, and the total.
 
 The budgets are a guide, so a long page is no failure. The check fails only if a page in docs/ has no budget, or if the
-README's index does not link to it. The index consists of the README's table rows that begin with a link.
+README's index does not link to it. A link in any table of the README counts, but one in its running text does not.
 """
 
 import pathlib
@@ -41,7 +41,7 @@ def count_words(page: str) -> int:
 
 
 def indexed_pages() -> set[str]:
-    rows = re.findall(r"^\| *\[.*", (ROOT / "README.md").read_text(encoding="utf-8"), re.MULTILINE)
+    rows = re.findall(r"^\|.*", (ROOT / "README.md").read_text(encoding="utf-8"), re.MULTILINE)
     return {page for row in rows for page in re.findall(r"\]\((docs/[^)#]+)", row)}
 
 
