@@ -13,7 +13,7 @@ class OperateTest(ControllingTest):
     def setUp(self):
         super().setUp()
         self.form()
-        self.run_commands(next(block for block in blocks("deploy.md") if "dqlite-ctl" in block).splitlines()[0])
+        self.run_commands(re.search(r"dqlite-ctl sql .*CREATE TABLE note.*", "".join(blocks("deploy.md")))[0])
         self.nodes["n1"].sql("INSERT INTO note(text) VALUES('kept')")
 
     def run_commands(self, commands):
@@ -36,7 +36,9 @@ class OperateTest(ControllingTest):
         (self.directory / name).mkdir()
 
     def test_daily_work_an_accident_and_a_dead_machine(self):
-        self.assertEqual('count(*)\n1\ncount(*)\n1\n{"count(*)":1}\n', self.follow("Run SQL on a cluster"))
+        self.assertEqual("count(*)\n1\ncount(*)\n1\n", self.follow("Run SQL on a cluster"))
+        self.assertEqual("2\n", self.run_commands("echo 'SELECT 1 + count(*) FROM note, dqlite_cluster WHERE is_self' | " +
+                                                  blocks("operate.md", "Run SQL on a cluster")[0].splitlines()[-1]))
         self.assertEqual(3, self.follow("Monitor").count(" ok\n"))
         self.run_commands(next(block for block in blocks("security.md") if "dqlite-ctl" in block))
         self.assertEqual("n\n0\n", self.run_commands(next(block for block in blocks("clients.md") if "dqlite-ctl" in block).strip() + " --tls report.pem"))
@@ -52,7 +54,7 @@ class OperateTest(ControllingTest):
         self.assertIn("the node is ready", self.follow("Restart a machine"))
         self.replace("n2")
         self.ctl("sql", "BEGIN IMMEDIATE; COMMIT", "--timeout", "1min", *self.here("n1"))  # n2 may have been the leader
-        self.follow("Remove a machine")
+        self.follow("Replace a machine")
         self.open("n2", joins=True)
         self.wait_for_notes()
 
@@ -61,7 +63,7 @@ class OperateTest(ControllingTest):
         self.replace("n2")
         self.replace("n3")
         self.nodes["n1"].kill()
-        self.follow("Recover from the loss of a majority")
+        self.follow("Recover")
         for name in NAMES:
             self.open(name, joins=name != "n1")
         self.wait_for_notes()

@@ -1,0 +1,99 @@
+"""docs/troubleshooting.md quotes the product's own words, and its procedures work as they are written."""
+
+import re
+import shutil
+import unittest
+
+from controlling import ControllingTest
+from manual import blocks
+from processes import REPOSITORY, wait_until
+
+PAGE = "troubleshooting.md"
+LITERAL = r'"((?:[^"\\\n]|\\.)*)"'
+
+
+def quoted_messages():
+    """Returns the code spans in the first column of the tables of messages. Other programs' messages stand in quotation marks."""
+    tables = re.findall(r"^\| message or symptom .*\n((?:\|.*\n)+)", (REPOSITORY / "docs" / PAGE).read_text(), re.M)
+    return [message for row in "".join(tables).splitlines() for message in re.findall(r"`(.+?)`", row.split("|")[1])]
+
+
+def texts_in(source):
+    """Returns the string literals of a source. Adjacent ones are joined, as the compiler does."""
+    tokens = re.findall(rf"//.*|'(?:[^'\\\n]|\\.)'|((?:{LITERAL}\s*)+)", source)
+    return ["".join(re.findall(LITERAL, adjacent)) for adjacent, _ in tokens if adjacent]
+
+
+class QuotationsTest(unittest.TestCase):
+    def test_adjacent_literals_are_joined_and_comments_are_left_out(self):
+        self.assertEqual(["disk full", "x"], texts_in('f(\'"\', "disk "\n  "full" + a + "x");  // "no leader"'))
+
+    def test_the_product_has_every_quoted_message(self):
+        sources = [path for folder in ("codec", "raft", "vfs", "extension") for path in (REPOSITORY / folder).rglob("*")
+                   if path.suffix in (".c", ".cc", ".h")]
+        texts = "\n".join(text for path in sources for text in texts_in(path.read_text()))
+        messages = quoted_messages()
+        self.assertGreater(len(messages), 40)
+        self.assertEqual([], [message for message in messages if message not in texts])
+
+
+class ProceduresTest(ControllingTest):
+    def follow(self, heading):
+        """Gives the confirmation that an operator would type."""
+        done = self.shell("".join(blocks(PAGE, heading)).replace("dqlite-ctl recover ", "dqlite-ctl recover --yes "))
+        self.assertEqual(0, done.returncode, done.stderr)
+
+    def expect(self, message, subcommand="status"):
+        """Waits until dqlite-ctl prints, on the machine n1, a message that the page quotes."""
+        self.assertIn(message, quoted_messages())
+        wait_until(lambda: message in self.ctl(subcommand, *self.here("n1"), code=None), message)
+
+    def test_a_member_without_its_identity_rejoins(self):
+        self.form()
+        self.nodes["n1"].insert(1)
+        self.nodes["n1"].end()
+        (self.node_directory / "identity").unlink()
+        self.assertIn("identity is unknown", self.refusal(self.uri("n1")))
+        self.follow("Rejoin")
+        rejoined = self.enter(self.uri("n1") + "&join=" + ",".join(self.addresses.values()))
+        self.ctl("wait", *self.here("n1"))
+        self.assertEqual([1], rejoined.rows())
+
+    def test_a_dead_member_and_then_a_lost_majority(self):
+        self.form()
+        self.nodes["n1"].insert(1)
+        self.nodes["n3"].kill()
+        self.expect("is not responding")
+        self.nodes["n2"].kill()
+        self.expect("no leader is known")
+        self.nodes["n1"].kill()
+        self.follow("Recover")
+        self.open("n1").insert(2)
+        self.assertEqual([1, 2], self.nodes["n1"].rows())
+
+    def test_a_single_node_gets_a_backup_in_place_of_its_corrupt_file(self):
+        host = self.found()
+        host.insert(1)
+        self.ctl("backup", "backup.db", *self.here("n1"))
+        host.insert(2)
+        self.ctl("checkpoint", *self.here("n1"))
+        with open(self.directory / "n1/app.db", "r+b") as file:
+            file.seek(5000)
+            file.write(b"corrupt")
+        self.expect("is corrupt", "verify")
+        host.end()
+        shutil.copyfile(self.directory / "backup.db", self.directory / "n1/app.db")
+        host = self.enter()
+        host.insert(3)
+        self.assertEqual([1, 3], host.rows())
+        self.ctl("verify", *self.here("n1"))
+
+    def test_a_single_node_without_its_identity_continues_from_its_files(self):
+        host = self.found()
+        host.insert(1)
+        host.end()
+        (self.node_directory / "identity").unlink()
+        self.node_directory.rename(self.directory / "old")
+        host = self.enter()
+        host.insert(2)
+        self.assertEqual([1, 2], host.rows())
