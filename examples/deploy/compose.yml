@@ -9,7 +9,11 @@ x-node: &node
   secrets: [cluster.key]
 
 x-environment: &environment
-  DQLITE_URI: file:/var/lib/app/app.db?vfs=dqlite&listen=:9001&join=db1:9001,db2:9001,db3:9001&tls=/run/secrets/cluster.key&http=:8008
+  DQLITE_DATABASE: /var/lib/app/app.db
+  DQLITE_LISTEN: ":9001"
+  DQLITE_JOIN: db1:9001,db2:9001,db3:9001
+  DQLITE_TLS: /run/secrets/cluster.key
+  DQLITE_HTTP: ":8008"
   DQLITE_LOG: stderr
 
 services:

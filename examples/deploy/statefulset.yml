@@ -4,6 +4,10 @@
 #   openssl genpkey -algorithm ed25519 -out cluster.key
 #   kubectl create secret generic notes-key --from-file=cluster.key
 #   kubectl apply -f statefulset.yml
+#
+# DQLITE_JOIN can also be the name of the headless service, nodes:9001, with DQLITE_LISTEN=$(POD_IP):9001 and no DQLITE_ADVERTISE.
+# The cluster is then created when the name resolves to as many addresses as the parameter `voters` says. After an import, writes
+# do not wait for the other pods in that case, so first wait until `dqlite-ctl status` shows three voters.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: notes}
@@ -36,9 +40,12 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
-            - name: DQLITE_URI
-              value: "file:/var/lib/app/app.db?vfs=dqlite&listen=:9001&advertise=$(POD_NAME).nodes:9001\
-                &join=notes-0.nodes:9001,notes-1.nodes:9001,notes-2.nodes:9001&tls=/etc/app/cluster.key&http=:8008"
+            - {name: DQLITE_DATABASE, value: /var/lib/app/app.db}
+            - {name: DQLITE_LISTEN, value: ":9001"}
+            - {name: DQLITE_ADVERTISE, value: "$(POD_NAME).nodes:9001"}  # a pod keeps this name when its address changes
+            - {name: DQLITE_JOIN, value: "notes-0.nodes:9001,notes-1.nodes:9001,notes-2.nodes:9001"}
+            - {name: DQLITE_TLS, value: /etc/app/cluster.key}
+            - {name: DQLITE_HTTP, value: ":8008"}
             - {name: DQLITE_LOG, value: stderr}
           ports:
             - {name: web, containerPort: 8000}
@@ -48,7 +55,7 @@ spec:
             httpGet: {path: /health, port: status}
             periodSeconds: 2
             failureThreshold: 150
-          livenessProbe:
+          livenessProbe:  # a pod without a leader receives no requests, but is not restarted
             httpGet: {path: /health, port: status}
             timeoutSeconds: 5
           readinessProbe:
@@ -59,7 +66,7 @@ spec:
             - {name: key, mountPath: /etc/app, readOnly: true}
       volumes:
         - name: key
-          secret: {secretName: notes-key, defaultMode: 0440}  # with fsGroup, only the application can read the key
+          secret: {secretName: notes-key, defaultMode: 0440}  # with fsGroup, because the node refuses a key that everybody can read
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
@@ -86,6 +93,7 @@ spec:
   ports:
     - {name: web, port: 80, targetPort: web}
 ---
+# Preserves the quorum while a Kubernetes node is drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {name: notes}

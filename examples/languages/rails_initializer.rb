@@ -1,17 +1,9 @@
-# A Rails initializer for a replicated database. Save it as config/initializers/dqlite.rb. In config/database.yml, use a URI
-# as the database name, with the flags READWRITE, CREATE and URI:
+# A Rails initializer for a replicated database. Save it as config/initializers/dqlite.rb, and start the server with the path
+# that config/database.yml names:
 #
-#   adapter: sqlite3
-#   database: file:/var/lib/app/app.db?vfs=dqlite&listen=10.0.0.1:9001
-#   flags: 70
+#   dqlite-run --serve --database /var/lib/app/app.db --listen 10.0.0.1 -- bin/rails server
 
-require 'sqlite3'
 require 'active_record/connection_adapters/sqlite3_adapter'
-
-loader = SQLite3::Database.new(':memory:')
-loader.enable_load_extension(true)
-loader.load_extension(File.expand_path('../../build/dqlite.so', __dir__)) # once per process
-loader.close
 
 # SQLite's busy timeout (`timeout` in database.yml) would block all Ruby threads, including the thread that holds the lock.
 ActiveRecord::ConnectionAdapters::SQLite3Adapter.set_callback(:checkout, :after) do

@@ -1,18 +1,15 @@
-"""A SQLAlchemy engine for a replicated database. Install the wheel first.
+"""A SQLAlchemy engine for a replicated database. Import `engine` from this module, and start the program like this:
 
-    from sqlalchemy_engine import engine     # with DQLITE_URI='file:/var/lib/app/app.db?vfs=dqlite&listen=10.0.0.1:9001'
+    dqlite-run --database /var/lib/app/app.db --listen 10.0.0.1 -- PROGRAM
 """
 
 import os
 import sqlite3
 
-import sqlite_quorum
 from sqlalchemy import create_engine, event
 from sqlalchemy.engine import Connection
 
-sqlite_quorum.load()  # once per process
-
-engine = create_engine(f"sqlite:///{os.environ['DQLITE_URI']}&uri=true")
+engine = create_engine(f"sqlite:///{os.environ['DQLITE_DATABASE']}")
 
 
 # Python's sqlite3 does not start a transaction until the first write, so a row that was read earlier could be stale by then.

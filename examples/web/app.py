@@ -1,6 +1,6 @@
 """A web application that runs on every machine of a cluster, using Python's standard sqlite3 module.
 
-    DQLITE_URI='file:/var/lib/app/app.db?vfs=dqlite&listen=...&join=...' gunicorn --workers 4 app
+    dqlite-run --serve --database /var/lib/app/app.db --listen ... --join ... -- gunicorn --workers 4 app
 
 GET / lists the notes, and POST / adds the request body as a note. examples/deploy has configuration files for deploying it.
 """
@@ -8,16 +8,15 @@ GET / lists the notes, and POST / adds the request body as a note. examples/depl
 import contextlib
 import os
 import sqlite3
-import sys
 from collections.abc import Callable, Iterable
 
-URI = os.environ["DQLITE_URI"]
+DATABASE = os.environ["DQLITE_DATABASE"]  # a plain path, which dqlite-run sets from --database
 # These errors mean that nothing was written, so a retry is safe: NOT_LEADER, NO_QUORUM, NOT_COMMITTED, SQLITE_BUSY.
 WITHOUT_EFFECT = (10248, 10245, 10762, 5)
 
 
 def run(sql: str, *values: str) -> list[tuple]:
-    with contextlib.closing(sqlite3.connect(URI, uri=True)) as database, database:
+    with contextlib.closing(sqlite3.connect(DATABASE)) as database, database:
         return database.execute(sql, values).fetchall()
 
 
@@ -37,18 +36,3 @@ def application(environ: dict, start_response: Callable) -> Iterable[bytes]:
         text = str(error)
     start_response(status, [("Content-Type", "text/plain; charset=utf-8")])
     return [text.encode()]
-
-
-loader = sqlite3.connect(":memory:")
-try:
-    import sqlite_quorum
-    sqlite_quorum.load()
-except ImportError:  # installed with the .deb or `cmake --install` instead of the wheel
-    loader.enable_load_extension(True)
-    loader.load_extension(os.environ.get("DQLITE_LIBRARY", "dqlite"))
-try:
-    # The first connection starts the node, so that it runs before the first request arrives.
-    if warning := run("SELECT value FROM dqlite_status WHERE name = 'warning'")[0][0]:
-        print(warning, file=sys.stderr)
-except sqlite3.OperationalError:
-    raise SystemExit(loader.execute("SELECT dqlite_last_error()").fetchone()[0]) from None

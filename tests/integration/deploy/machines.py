@@ -12,6 +12,7 @@ import subprocess
 
 from cluster import EXTENSION, REPOSITORY, free_port, wait_until
 from encrypted import new_key, put
+from manual import blocks
 from processes import ScratchTest
 from web import TIMEOUT_S, fetch
 
@@ -20,6 +21,8 @@ APPLICATION = REPOSITORY / "examples" / "web"
 UNPACKED = REPOSITORY / "build" / "deploy" / "usr"  # filled by run
 MACHINES = (1, 2, 3)
 WEB, STATUS = 8000, 8008  # the ports of the application and of the node's HTTP, in the examples
+# Killing unshare also kills the node's process, which is in a session of its own.
+CONTAINER = ["unshare", *([] if os.getuid() == 0 else ["--map-current-user"]), "--pid", "--fork", "--kill-child"]
 
 
 def post(address, text):
@@ -49,7 +52,8 @@ class MachinesTest(ScratchTest):
 
     def on_machine(self, machine, text):
         """Replaces the addresses and paths in a setting of this machine."""
-        text = re.sub(r"(?:0\.0\.0\.0|(?<==)):(\d+)", rf"10.0.0.{machine}:\1", text)
+        text = re.sub(r"(?:0\.0\.0\.0|^):(\d+)", rf"10.0.0.{machine}:\1", text)
+        text = text.replace("/mnt/backup/app", f"{self.directory}/archive").replace("/usr/bin/dqlite-run", "dqlite-run")
         return re.sub(r"/(var/lib/app|etc/app|run/secrets)\b", rf"{self.directory}/{machine}/\1", self.on_loopback(text))
 
     def launch(self, name, command, **options):
@@ -81,15 +85,17 @@ class MachinesTest(ScratchTest):
 
     def start_server(self, machine, command, variables):
         (self.directory / str(machine) / "var/lib/app").mkdir(parents=True, exist_ok=True)
-        environment = dict(os.environ, DQLITE_LIBRARY=str(EXTENSION), PYTHONDONTWRITEBYTECODE="1")
+        environment = dict(os.environ, PATH=f"{EXTENSION.parent}:{os.environ['PATH']}", PYTHONDONTWRITEBYTECODE="1")
         environment.update((name, self.on_machine(machine, value)) for name, value in variables.items())
-        self.servers[machine] = self.launch(machine, [self.on_machine(machine, word) for word in command], cwd=APPLICATION, env=environment)
+        command = [*CONTAINER, *(self.on_machine(machine, word) for word in command)]
+        self.servers[machine] = self.launch(machine, command, cwd=APPLICATION, env=environment)
 
     def start_units(self):
-        """Starts on each machine what notes.service says."""
+        """Starts on each machine what notes.service says, with the variables of docs/deploy.md."""
+        unit, steps = (EXAMPLES / "notes.service").read_text(), "".join(blocks("deploy.md", "Three machines"))
+        (self.directory / "archive").mkdir()
+        variables = dict(re.findall(r"^(DQLITE_\w+)=(.*)", steps, re.MULTILINE))
         for machine in MACHINES:
-            unit = (EXAMPLES / "notes.service").read_text().replace("listen=10.0.0.1", f"listen=10.0.0.{machine}")
-            variables = dict(shlex.split(value)[0].split("=", 1) for value in re.findall(r"^Environment=(.*)", unit, re.MULTILINE))
             self.put_key(machine, "/etc/app/cluster.key")
             self.start_server(machine, shlex.split(re.search(r"^ExecStart=(.*)", unit, re.MULTILINE)[1]), variables)
         self.wait_for_cluster()
@@ -105,7 +111,7 @@ class MachinesTest(ScratchTest):
         """Waits until any machine may be lost, and creates the application's table as docs/deploy.md does."""
         for machine in MACHINES:
             self.wait_for(lambda: [member["role"] for member in self.members(machine)] == ["voter"] * 3, f"three voters on {machine}")
-        command = ["sqlite3", ":memory:", f".load '{EXTENSION}'", self.on_machine(1, ".open 'file:/var/lib/app/app.db?vfs=dqlite'"),
+        command = [EXTENSION.with_name("dqlite-ctl"), "sql", "--database", self.on_machine(1, "/var/lib/app/app.db"),
                    "CREATE TABLE IF NOT EXISTS note(id INTEGER PRIMARY KEY, text TEXT)"]
         self.wait_for(lambda: subprocess.run(command, capture_output=True).returncode == 0, "the table")
 

@@ -7,6 +7,7 @@ import subprocess
 
 import yaml
 
+from launching import RUN
 from machines import APPLICATION, EXAMPLES, MACHINES, STATUS, WEB, MachinesTest, post
 
 
@@ -31,7 +32,9 @@ class SettingsTest(MachinesTest):
     def test_systemd_accepts_the_unit(self):
         if not shutil.which("systemd-analyze"):
             self.skipTest("systemd is not installed")
-        said = subprocess.run(["systemd-analyze", "verify", "--man=no", EXAMPLES / "notes.service"], capture_output=True, text=True).stderr
+        unit = self.directory / "notes.service"
+        unit.write_text((EXAMPLES / unit.name).read_text().replace("/usr/bin/dqlite-run", str(RUN)))  # the program must exist
+        said = subprocess.run(["systemd-analyze", "verify", "--man=no", unit], capture_output=True, text=True).stderr
         self.assertNotIn("notes.service", said)  # it also speaks of the machine's own units
 
     def test_the_settings_of_the_compose_file_make_a_cluster(self):

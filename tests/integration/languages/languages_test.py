@@ -4,8 +4,7 @@ import os
 import subprocess
 
 from cluster import EXTENSION, REPOSITORY, Cluster
-from launching import LaunchingTest
-from manual import add_python_module
+from launching import RUN, LaunchingTest
 
 PROGRAMS = REPOSITORY / "examples" / "languages"
 
@@ -13,7 +12,6 @@ PROGRAMS = REPOSITORY / "examples" / "languages"
 class LanguagesTest(LaunchingTest):
     def setUp(self):
         super().setUp()
-        add_python_module(self.directory)
         self.cluster = Cluster(self.directory, timeout=100)
         self.addCleanup(self.cluster.end)
         self.cluster.open("n1", f"timeout=60s&listen={self.cluster.address('n1')}")
@@ -46,11 +44,11 @@ class LanguagesTest(LaunchingTest):
     def test_django(self):
         """Django's migrations change tables in every way that SQLite has."""
         (self.directory / "n2").mkdir()
-        environment = dict(os.environ, PYTHONPATH=f"{PROGRAMS}:{self.directory}", DJANGO_SETTINGS_MODULE="django_settings",
-                           DQLITE_URI=f"file:{self.directory}/n2/app.db?vfs=dqlite&timeout=60s")
+        environment = dict(os.environ, PYTHONPATH=str(PROGRAMS), DJANGO_SETTINGS_MODULE="django_settings",
+                           DQLITE_DATABASE=f"{self.directory}/n2/app.db", DQLITE_TIMEOUT="60s")
 
         def django(*arguments):
-            done = subprocess.run(["/usr/bin/python3", "-m", "django", *arguments], env=environment, capture_output=True, text=True,
+            done = subprocess.run([RUN, "--", "/usr/bin/python3", "-m", "django", *arguments], env=environment, capture_output=True, text=True,
                                   timeout=120)
             self.assertEqual((0, ""), (done.returncode, done.stderr))
             return done.stdout
@@ -64,11 +62,11 @@ class LanguagesTest(LaunchingTest):
     def test_django_answers_503_to_a_write_without_effect(self):
         """A follower takes a write, and refuses one while another connection holds the write lock."""
         (self.directory / "n2").mkdir()
-        environment = dict(os.environ, PYTHONPATH=f"{PROGRAMS}:{REPOSITORY / 'examples' / 'web'}:{self.directory}",
+        environment = dict(os.environ, PYTHONPATH=f"{PROGRAMS}:{REPOSITORY / 'examples' / 'web'}",
                            DJANGO_SETTINGS_MODULE="django_settings",
-                           DQLITE_URI=f"file:{self.directory}/n2/app.db?vfs=dqlite&timeout=60s&listen={self.cluster.address('n2')}"
-                                      f"&join={self.cluster.address('n1')}")
-        said = subprocess.run(["/usr/bin/python3", "-c", """
+                           DQLITE_DATABASE=f"{self.directory}/n2/app.db", DQLITE_TIMEOUT="60s",
+                           DQLITE_LISTEN=self.cluster.address("n2"), DQLITE_JOIN=self.cluster.address("n1"))
+        said = subprocess.run([RUN, "--", "/usr/bin/python3", "-c", """
 import django, django_settings, os, sqlite3
 django_settings.MIDDLEWARE, django_settings.ROOT_URLCONF = ["django_middleware.Balanced"], "__main__"
 django_settings.ALLOWED_HOSTS = ["testserver"]
@@ -83,7 +81,7 @@ def write(request):
 urlpatterns = [path("", write)]
 while (status := Client().get("/").status_code) == 503: pass  # as a balancer does, while the node catches up
 print(status)
-other = sqlite3.connect(os.environ["DQLITE_URI"], uri=True, timeout=60)
+other = sqlite3.connect(os.environ["DQLITE_DATABASE"], timeout=60)
 other.execute("BEGIN IMMEDIATE")
 connection.cursor().execute("PRAGMA busy_timeout = 1")
 print(Client().get("/").status_code)

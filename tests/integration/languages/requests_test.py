@@ -6,29 +6,24 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import REPOSITORY, wait_until
-from launching import LaunchingTest
-from manual import add_python_module
+from launching import RUN, LaunchingTest
 from processes import PYTHON
 
 REQUESTS = REPOSITORY / "tests" / "integration" / "languages" / "requests"
-REPLICATED = "vfs=dqlite"
-PLAIN = "mode=rw"
+REPLICATED = (RUN, "--")  # command prefixes
+PLAIN = ()
 
 
 class RequestsTest(LaunchingTest):
-    def setUp(self) -> None:
-        super().setUp()
-        add_python_module(self.directory)
-
-    def serve(self, program: tuple[str | pathlib.Path, ...], rows: str, parameters: str) -> int:
+    def serve(self, program: tuple[str | pathlib.Path, ...], rows: str, launcher: tuple[str | pathlib.Path, ...]) -> int:
         """Runs requests/load.py on a new database, and returns the number of refusals. Each increment must be there once."""
         database = f"{tempfile.mkdtemp(dir=self.directory)}/app.db"
-        if parameters == PLAIN:
+        if launcher == PLAIN:
             self.assertEqual(["wal"], self.stock(database, "PRAGMA journal_mode = WAL"))
-        counts = json.loads(self.output(*program, rows, PYTHONPATH=f"{REPOSITORY}/examples/languages:{self.directory}",
-                                        DJANGO_SETTINGS_MODULE="django_settings", DQLITE_URI=f"file:{database}?{parameters}"))
+        counts = json.loads(self.output(*launcher, *program, rows, PYTHONPATH=f"{REPOSITORY}/examples/languages",
+                                        DJANGO_SETTINGS_MODULE="django_settings", DQLITE_DATABASE=database))
         self.assertEqual({"own": 96, "same": 128}[rows], counts["increments"])
-        if parameters == REPLICATED:
+        if launcher == REPLICATED:
             self.checkpoint(database)
         self.assertEqual([str(counts["increments"]), "ok"], self.stock(database, "SELECT sum(hits) FROM page; PRAGMA integrity_check"))
         return counts["refused"] + counts["refused_again"]

@@ -1,4 +1,4 @@
-"""Requests through Django:  DQLITE_URI=URI DJANGO_SETTINGS_MODULE=django_settings in_django.py own|same"""
+"""Requests through Django:  DQLITE_DATABASE=FILE DJANGO_SETTINGS_MODULE=django_settings in_django.py own|same"""
 
 import sys
 from collections.abc import Callable

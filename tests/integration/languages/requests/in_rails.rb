@@ -1,4 +1,4 @@
-# Requests through Rails' ActiveRecord:  DQLITE_URI=URI in_rails.rb own|same
+# Requests through Rails' ActiveRecord:  DQLITE_DATABASE=FILE in_rails.rb own|same
 #
 # load.py explains the requests and what is printed.
 
@@ -12,8 +12,7 @@ LONGEST_WORK_S = 0.01
 FEW_ROWS = 3
 BODY = 'x' * 3000
 
-ActiveRecord::Base.establish_connection(adapter: 'sqlite3', database: ENV.fetch('DQLITE_URI'), flags: 70,
-                                        pool: THREADS + 1)
+ActiveRecord::Base.establish_connection(adapter: 'sqlite3', database: ENV.fetch('DQLITE_DATABASE'), pool: THREADS + 1)
 ActiveRecord::Schema.verbose = false
 ActiveRecord::Schema.define do
   create_table(:page) do |table|

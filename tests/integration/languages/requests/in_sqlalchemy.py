@@ -1,4 +1,4 @@
-"""Requests through SQLAlchemy:  DQLITE_URI=URI in_sqlalchemy.py own|same"""
+"""Requests through SQLAlchemy:  DQLITE_DATABASE=FILE in_sqlalchemy.py own|same"""
 
 import sys
 from collections.abc import Callable
