@@ -322,14 +322,14 @@ class ClusterTest(TenantsTest):
         for call in ("role('{n2}', 'voter')", "transfer('{n2}')", "role('{n1}', 'standby')"):
             wait_until(lambda: self.succeeds("n1", "SELECT dqlite_" + call.format(**self.addresses)), "n1 to follow", TIMEOUT_S)
         self.catch_up("n1")
-        self.follow(*blocks("operate.md", "Copy a template"))
+        self.follow(*blocks("tenants.md", "Copy a template"))
         workers = {}
         for name, table in (("n1", "t"), ("n2", "words"), ("n3", "t")):
             self.catch_up(name)
             workers[name] = self.worker(f"{name}/acme.db")
             workers[name].do(f"""in_background(lambda number: transaction(f"SELECT count(*) FROM t; INSERT INTO {table} VALUES('{name} {{number}}')"))""")
         self.wait_for_progress(*workers.values())
-        freeze, copy, drop = blocks("operate.md", "Rename a tenant")
+        freeze, copy, drop = blocks("tenants.md", "Rename a tenant")
         self.follow(freeze + copy)
         for worker in workers.values():
             wait_until(lambda: worker.do("any('renamed' in error or 'constraint' in error for error in errors)"), "a refused write", TIMEOUT_S)
@@ -339,9 +339,9 @@ class ClusterTest(TenantsTest):
         renamed = self.worker("n3/apex.db")
         self.assertEqual(set(), acknowledged - set(renamed.sql("SELECT x FROM t UNION SELECT x FROM words")))
         renamed.insert(1)
-        self.follow(*blocks("operate.md", "Back up all databases"))
+        self.follow(*blocks("tenants.md", "Back up all databases"))
         self.assertEqual(["apex.db", "app.db", "template.db"], self.files("monday"))
         self.assertEqual(*(self.read(f"monday/{name}.db", "SELECT sql FROM sqlite_schema") for name in ("template", "apex")))
-        self.assertEqual(3, self.follow(*blocks("operate.md", "List the databases")).count(" ok\n"))
-        self.follow(blocks("operate.md", "Copy a template")[0].replace("acme", "apex"), code=1)
+        self.assertEqual(3, self.follow(*blocks("tenants.md", "List the databases")).count(" ok\n"))
+        self.follow(blocks("tenants.md", "Copy a template")[0].replace("acme", "apex"), code=1)
         self.assertIn(1, renamed.rows())
