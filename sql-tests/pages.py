@@ -1,6 +1,7 @@
 """Turns the transcripts in a page of the manual into a script of this folder's language, so that they are a test.
 
-A transcript is a code block that begins with a terminal: '$ ... && sqlite3   # terminal N' opens it, '# terminal N' returns to it.
+Every code block without a language must be a transcript, which begins with a terminal:
+'$ ... && sqlite3   # terminal N' opens it, '# terminal N' returns to it.
 'sqlite> ' is an input there, and the lines after it are the answer. All transcripts of a page are one script.
 A block may also show one command of dqlite-ctl and its table, in which the first column and the spacing may differ.
 The addresses and the extension's path are those of a user; here each becomes that of the test.
@@ -9,7 +10,7 @@ The addresses and the extension's path are those of a user; here each becomes th
 import pathlib
 import re
 
-BLOCK = re.compile(r"^```\w*\n(.*?)^```", re.M | re.S)
+BLOCK = re.compile(r"^```(\w*)\n(.*?)^```", re.M | re.S)
 TERMINAL = re.compile(r"^(?:\$ (?P<command>.*?) && sqlite3\s+)?# terminal (?P<number>\d)$")
 CTL = "$ build/dqlite-ctl "
 ADDRESS = re.compile(r"127\.0\.0\.1:900(\d)")
@@ -17,16 +18,17 @@ ADDRESS = re.compile(r"127\.0\.0\.1:900(\d)")
 
 def ctl_lines(block: list[str]) -> list[str]:
     """Member ids depend on timing, and the widths of columns on the ports of the test."""
+    if not block[0].startswith(CTL):
+        raise SystemExit(f"cannot run the code block that begins with {block[0]!r}: it is neither a terminal nor dqlite-ctl")
     command = "wait $ \"$(dirname '{extension}')/dqlite-ctl\" " + block[0][len(CTL):]
     return [command, *(r"~^\w+ +" + " +".join(row.split()[1:]) + "$" for row in block[1:])]
 
 
 def page_transcript(path: pathlib.Path) -> str:
-    blocks = [block.splitlines() for block in BLOCK.findall(path.read_text())]
+    blocks = [block.splitlines() for language, block in BLOCK.findall(path.read_text()) if not language]
     script: list[str] = []
     terminal = ""
-    transcripts = [block if TERMINAL.match(block[0]) else ctl_lines(block)
-                   for block in blocks if block and (TERMINAL.match(block[0]) or block[0].startswith(CTL))]
+    transcripts = [block if TERMINAL.match(block[0]) else ctl_lines(block) for block in blocks]
     for line in [line for block in transcripts for line in block]:
         named = TERMINAL.match(line)
         if named:

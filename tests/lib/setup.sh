@@ -14,8 +14,8 @@ BUILD_PACKAGES=(g++ cmake ninja-build pkg-config libuv1-dev liblz4-dev libexpat1
   libcpputest-dev sqlite3 python3 unicode-data openssl)
 # Packages for the other checks of tests/run.sh. Without the symbolizer of llvm no suppression by name matches.
 CHECK_PACKAGES=(clang clang-format clang-tidy libclang-rt-dev llvm lld flake8 mypy shellcheck git)
-# Packages for the networks, file systems and filters that the tests of real processes create.
-PROCESS_PACKAGES=(iproute2 btrfs-progs systemd libseccomp2 python3-django)
+# Packages for the networks, file systems and filters that the tests of real processes create, and for the manual's commands.
+PROCESS_PACKAGES=(iproute2 btrfs-progs systemd libseccomp2 python3-django gunicorn curl)
 
 fail() {
   echo "$*" >&2

@@ -1,0 +1,91 @@
+"""The commands of the README, and the steps from there to three machines, run as they are printed.
+
+sql-tests/run.py runs the tour, which is in the README's code blocks without a language.
+"""
+
+import re
+import shlex
+import unittest
+
+from manual import add_python_module, blocks
+from network_machines import NetworkMachinesTest
+from processes import PYTHON, REPOSITORY
+
+README = "../README.md"
+DATABASE = "--database /var/lib/app/app.db"
+
+
+def without_scripts_of_ci(commands):
+    """CI runs these two scripts by itself, and this test is a part of the second."""
+    return re.sub(r"^(examples/cluster\.sh|tests/run\.sh) *(#.*)?\n", "", commands, flags=re.MULTILINE)
+
+
+class CoverageTest(unittest.TestCase):
+    def test_the_readme_has_only_the_code_blocks_that_tests_run(self):
+        text, fenced = (REPOSITORY / "README.md").read_text(), re.compile(r"^```(\w*)\n.*?^```", re.MULTILINE | re.DOTALL)
+        self.assertEqual(["text", "sh", "sh", "python", "sh", "sh"], [language for language in fenced.findall(text) if language])
+        self.assertIn("+------", *blocks(README, language="text"))  # a diagram
+        self.assertNotRegex(fenced.sub("", text), r"```|~~~|\n\n {4}")
+
+
+class ReadmeTest(NetworkMachinesTest):
+    def installed(self, count):
+        machines = [self.machine(number + 1) for number in range(count)]
+        for machine in machines:
+            machine.run(without_scripts_of_ci(blocks(README)[0]))
+        return machines
+
+    def test_an_unmodified_program_and_the_python_lines_share_a_database(self):
+        first, *others = machines = self.installed(3)
+        for machine in machines:
+            machine.run("sudo install -d -o nobody /var/lib/app")
+        for machine in others:
+            machine.start("cd examples/web; " + blocks(README)[1].replace("--listen 10.0.0.1", f"--listen {machine.address}"))
+        add_python_module(first.home)
+        lines, = blocks(README, language="python")
+        first.run("sudo ln -sf ~/dqlite/build/dqlite.so ~/sqlite_quorum/")  # the user may be unable to read the repository's own path
+        first.run(f"PYTHONPATH=~ DQLITE_TIMEOUT=100s {PYTHON} -c {shlex.quote(lines)}")
+        first.start("cd examples/web; " + blocks(README)[1])
+        for machine in machines:
+            machine.wait_for("curl -f http://127.0.0.1:8000/", "1 hello\n")
+
+    def test_one_server_starts_again_from_its_archive_and_undoes_an_accident(self):
+        machine, = self.installed(1)
+        lose_the_disk, restore = blocks(README)[2:]
+        self.assertEqual("hello\n", machine.run(lose_the_disk))
+        self.assertRegex(machine.run(restore), r" t +0 +0 +1 ")
+        self.assertEqual("hello\n", machine.run("sqlite3 before.db 'SELECT x FROM t'"))
+
+    def deploy(self, before_start=lambda first: None):
+        """Follows the steps up to the start of the services. Returns the machines, and the commands of the remaining steps."""
+        install, key, start, *remaining = blocks("deploy.md", "Three machines")
+        machines = [self.machine(number) for number in (1, 2, 3)]
+        for machine in machines:
+            machine.run(without_scripts_of_ci(install))
+        machines[0].run(key)
+        before_start(machines[0])
+        for machine in machines:
+            machine.run(start)
+        return machines, remaining
+
+    def test_three_machines_have_tls_and_an_archive_and_survive_the_loss_of_one(self):
+        (first, _, third), (migrate, check) = self.deploy()
+        third.wait_for("curl -f http://127.0.0.1:8008/ready")
+        third.run(f"sudo bash -ec {shlex.quote(migrate)}")
+        third.wait_for(f"curl -f http://10.0.0.1:8000/; curl -f http://10.0.0.2:8000/; sudo dqlite-ctl archive {DATABASE}; sudo dqlite-ctl status {DATABASE}")
+        self.assertEqual(3, third.run(f"sudo bash -ec {shlex.quote(check)}").count(" voter "))
+        third.wait_for("curl http://10.0.0.2:8000/", "1 hello\n")
+        self.assertEqual("value\non\n", third.run(f"sudo dqlite-ctl sql {DATABASE} \"SELECT value FROM dqlite_status WHERE name = 'encryption'\""))
+        first.switch_off()
+        third.wait_for("curl -f -d again http://10.0.0.3:8000/")
+        third.run(f"sudo dqlite-ctl restore --at latest --to /srv/copy.db {DATABASE}")
+        self.assertEqual("again\nhello\n", third.run("sudo sqlite3 /srv/copy.db 'SELECT DISTINCT text FROM note ORDER BY text'"))
+
+    def test_three_machines_start_from_an_imported_file(self):
+        def adopt(first):
+            first.run("sudo install -D -o www-data -m 600 ~/cluster.key /etc/app/cluster.key; sudo install -d -o www-data /var/lib/app\n"
+                      "sudo -u www-data sqlite3 /var/lib/app/app.db \"CREATE TABLE note AS SELECT 1 AS id, 'imported' AS text\"")
+            first.run(*blocks("deploy.md", "Import a database"))
+        machines, _ = self.deploy(adopt)
+        for machine in machines:
+            machine.wait_for("curl -f http://127.0.0.1:8000/", "1 imported\n")

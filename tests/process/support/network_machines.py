@@ -1,0 +1,105 @@
+"""Machines with the addresses 10.0.0.1 and up, on which commands of the manual run without any replacement.
+
+A machine has network, mount and process namespaces of its own, and nothing that it writes reaches the real system. Its user is
+not root, and works in a clone that has been built. All machines share /mnt/backup. The folder `commands` has substitutes for the
+programs that need a real system.
+"""
+
+import os
+import pathlib
+import subprocess
+
+from processes import NOBODY, REPOSITORY, SUPPORT, ScratchTest, wait_until
+
+PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+AS_USER = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups",
+           "--inh-caps=+setuid,+setgid", "--ambient-caps=+setuid,+setgid"]
+TIMEOUT_S = 100
+
+# It starts in the repository, which the later mounts may hide. The clone is also at the repository's path, because CMake uses that.
+BOOT = """
+layers=$1 backup=$2 repository=$3 commands=$4
+mount -t tmpfs none "$layers"
+overlay() {
+  mkdir -p "$layers/$1/upper" "$layers/$1/work" "$3"
+  mount -t overlay overlay -o "lowerdir=$2,upperdir=$layers/$1/upper,workdir=$layers/$1/work" "$3"
+}
+overlay clone . "$HOME/dqlite"
+overlay etc /etc /etc
+overlay usr /usr /usr
+for empty in /var/lib /srv /mnt; do mount -t tmpfs -o mode=755 none $empty; done
+mkdir -p /mnt/backup "$repository"
+mount --bind "$backup" /mnt/backup
+mount --bind "$HOME/dqlite" "$repository"
+chown 65534 "$HOME" "$HOME/dqlite"
+cp --remove-destination "$HOME/dqlite/$commands"/* /usr/local/bin/
+ip link set lo up
+"""
+
+
+class Machine:
+    def __init__(self, holder: subprocess.Popen, home: pathlib.Path):
+        self.holder, self.home, self.address = holder, home, home.name
+        self.inside = ["nsenter", "-t", str(holder.pid), "--mount", "--net", f"--pid=/proc/{holder.pid}/ns/pid_for_children"]
+
+    def command(self, script: str) -> list[str]:
+        return [*self.inside, "env", "-i", "-C", f"{self.home}/dqlite", f"PATH={PATH}", f"HOME={self.home}", *AS_USER, "bash", "-ec", script]
+
+    def attempt(self, script: str) -> subprocess.CompletedProcess:
+        return subprocess.run(self.command(script), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TIMEOUT_S)
+
+    def run(self, script: str) -> str:
+        """Returns the standard output of commands, which must all succeed."""
+        done = self.attempt(script)
+        assert done.returncode == 0, f"on {self.address}:\n{script}\n{done.stdout}{done.stderr}{self.journal()}"
+        return done.stdout
+
+    def start(self, script: str) -> None:
+        """Runs commands in the background, until the machine is switched off."""
+        self.run(f"sudo install -m 666 /dev/null /var/lib/journal; ({script}) >>/var/lib/journal 2>&1 &")
+
+    def journal(self) -> str:
+        return self.attempt("cat /var/lib/journal").stdout
+
+    def wait_for(self, script: str, text: str = "") -> None:
+        """Repeats commands until they succeed and print `text`."""
+        try:
+            wait_until(lambda: (done := self.attempt(script)).returncode == 0 and text in done.stdout, f"{text!r} from {script}", TIMEOUT_S)
+        except TimeoutError as error:
+            raise TimeoutError(f"{error}\n{self.journal()}") from None
+
+    def switch_off(self) -> None:
+        self.holder.kill()
+        self.holder.wait()
+
+
+class NetworkMachinesTest(ScratchTest):
+    def setUp(self):
+        super().setUp()
+        if os.geteuid() != 0:
+            self.skipTest("only root can make machines with several users")
+        self.directory.chmod(0o755)
+        for name in ("backup", "layers"):
+            (self.directory / name).mkdir()
+        self.switch = self.hold(["--net"], "ip link add name switch type bridge; ip link set switch up")
+
+    def hold(self, namespaces: list[str], script: str, *arguments: object, **variables: str) -> subprocess.Popen:
+        """Runs a script in new namespaces, and returns the process that keeps them until the end of the test."""
+        holder = subprocess.Popen(["unshare", *namespaces, "sh", "-ec", f"{script}\necho up; cat; exit", "sh", *map(str, arguments)], cwd=REPOSITORY,
+                                  env={"PATH": PATH, **variables}, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        self.addCleanup(holder.communicate)
+        self.addCleanup(holder.kill)
+        if holder.stdout.readline() != "up\n":
+            self.skipTest(f"no machines can be made here: {holder.stderr.read().strip()}")
+        return holder
+
+    def machine(self, number: int) -> Machine:
+        home = self.directory / f"10.0.0.{number}"
+        holder = self.hold(["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"], BOOT, self.directory / "layers",
+                           self.directory / "backup", REPOSITORY, SUPPORT.relative_to(REPOSITORY) / "commands", HOME=str(home))
+        subprocess.run(["nsenter", "-t", str(self.switch.pid), "--net", "sh", "-ec", f"""
+            ip link add name port{number} type veth peer name eth0 netns {holder.pid}
+            ip link set port{number} master switch up"""], env={"PATH": PATH}, check=True)
+        machine = Machine(holder, home)
+        machine.run(f"sudo ip address add {machine.address}/24 dev eth0; sudo ip link set eth0 up")
+        return machine
