@@ -60,8 +60,7 @@ void advise_on_members(const HealthFacts& facts, AdviceList& all) {
   for (const MemberStatus& member : status.members) {
     if (member.is_self || (member.is_leader && is_silent(member))) continue;
     if (member.is_refused) {
-      const bool is_named = member.problem.find(member.member.address) != std::string::npos;
-      all.push_back({.text = (is_named ? "" : member.member.address + ": ") + member.problem,
+      all.push_back({.text = member.member.address + " cannot participate: " + member.problem,
                      .is_about_other_member = true});
     } else if (is_silent(member)) {
       all.push_back(silent_member_advice(facts, member));
