@@ -1,4 +1,4 @@
-"""A database for each tenant: `dqlite-ctl databases`, `backup --all`, and the recipes of docs/operate.md."""
+"""A database for each tenant: `dqlite-ctl databases`, `backup --all`, and the recipes of docs/tenants.md."""
 
 import contextlib
 import json
