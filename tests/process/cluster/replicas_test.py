@@ -169,7 +169,8 @@ class ReplicaTest(ReplicasTest):
         self.assertIn("one disk", self.ctl("remove", self.addresses["n3"], *self.here("n1"), code=2))
 
     def test_two_machines_fail_over_by_hand_and_with_a_third_automatically(self):
-        recover, third = blocks("deploy.md", "Two machines")
+        third, = blocks("deploy.md", "Two machines")
+        recover = blocks("operate.md", "Recover")[0].replace(" recover ", " recover --yes ")
         self.founder().insert(1)
         standby = self.add("n2")
         self.expect_warning(standby, "one disk")

@@ -69,7 +69,8 @@ class OperateTest(ControllingTest):
         self.wait_for_notes()
         for name in NAMES:
             self.replace(name)
-        self.run_commands(blocks("operate.md", "Start a new cluster from a backup")[0].replace("-o www-data ", ""))
+        self.run_commands("install -m 600 /backup/app.db /var/lib/app/app.db")
+        self.run_commands(blocks("deploy.md", "Import a database")[0].replace("sudo -u www-data ", ""))
         for name in NAMES:
             self.open(name, joins=name != "n1")
         self.wait_for_notes()

@@ -38,9 +38,9 @@ class QuotationsTest(unittest.TestCase):
 
 
 class ProceduresTest(ControllingTest):
-    def follow(self, heading):
+    def follow(self, heading, page=PAGE):
         """Gives the confirmation that an operator would type."""
-        done = self.shell("".join(blocks(PAGE, heading)).replace("dqlite-ctl recover ", "dqlite-ctl recover --yes "))
+        done = self.shell("".join(blocks(page, heading)).replace("dqlite-ctl recover ", "dqlite-ctl recover --yes "))
         self.assertEqual(0, done.returncode, done.stderr)
 
     def expect(self, message, subcommand="status"):
@@ -67,7 +67,7 @@ class ProceduresTest(ControllingTest):
         self.nodes["n2"].kill()
         self.expect("no leader is known")
         self.nodes["n1"].kill()
-        self.follow("Recover")
+        self.follow("Recover", "operate.md")
         self.open("n1").insert(2)
         self.assertEqual([1, 2], self.nodes["n1"].rows())
 
