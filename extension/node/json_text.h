@@ -9,17 +9,22 @@
 #include <string>
 #include <string_view>
 
-#include "codec/base/utf8.h"
-
 namespace dqlite::extension {
 
-// Returns the length of the character with which `text` begins, or 0 if it does not begin with UTF-8.
+// Returns the length of the character with which `text` begins, or 0 if it does not begin with UTF-8 (RFC 3629).
 inline size_t utf8_length(std::string_view text) {
   const auto first = static_cast<unsigned char>(text.front());
   if (first < 0x80) return 1;
-  const std::string_view character = text.substr(0, static_cast<size_t>(std::countl_one(first)));
-  const bool is_control = first == 0xc2 && character.size() == 2 && (character[1] & 0xe0) == 0x80;
-  return is_control || base::printable_utf8(character) == character ? character.size() : 0;
+  const auto length = static_cast<size_t>(std::countl_one(first));
+  if (length < 2 || length > 4 || length > text.size()) return 0;
+  unsigned code = first & (0x7fU >> length);
+  for (const char next : text.substr(1, length - 1)) {
+    if ((next & 0xc0) != 0x80) return 0;
+    code = code << 6 | (static_cast<unsigned char>(next) & 0x3fU);
+  }
+  constexpr unsigned kLowest[] = {0, 0, 0x80, 0x800, 0x10000};
+  const bool is_surrogate = code >= 0xd800 && code < 0xe000;
+  return code >= kLowest[length] && code <= 0x10ffff && !is_surrogate ? length : 0;
 }
 
 // JSON must be UTF-8, so each other byte becomes U+FFFD.
