@@ -7,6 +7,7 @@
 #include <thread>
 
 #include "codec/base/clock.h"
+#include "codec/base/quoting.h"
 #include "codec/base/utf8.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
@@ -28,7 +29,7 @@ bool is_replica(const Table& health, size_t row) {
 Result<std::string> member_literal(const std::string& member) {
   constexpr size_t kMostDigits = 18;
   const bool is_id = member.find_first_not_of("0123456789") == std::string::npos;
-  if (!is_id) return sql_literal(member);
+  if (!is_id) return base::sql_literal(member);
   if (member.find_first_not_of('0') != std::string::npos && member.size() <= kMostDigits) return member;
   return Status(Code::kRefused, "there is no member '" + member +
                                     "'; give an ID or an address that 'dqlite-ctl status' shows");
@@ -96,7 +97,8 @@ Result<Table> change_member(Target& target, const std::string& function, const s
   std::vector<std::string> addresses;
   for (size_t row = 0; health && row < health->rows.size(); row++)
     addresses.push_back(health->at(row, "address").text);
-  const std::string nearest = nearest_name(member, addresses);
+  const std::string nearest =
+      function == "dqlite_remove" ? mistyped_name(member, addresses) : nearest_name(member, addresses);
   if (nearest.empty() || nearest == member || nearest == member + ":9001") return result;
   return Status(result.status().code(), result.status().message() + "; did you mean " + nearest + "?");
 }
@@ -173,7 +175,7 @@ Status set_role(const Invocation& invocation) {
   DQLITE_TRY_VALUE(const std::string role, typed_role(invocation));
   DQLITE_TRY(invocation.target.reach_node());
   const Result<Table> result =
-      change_member(invocation.target, "dqlite_role", "role", member, {sql_literal(role)});
+      change_member(invocation.target, "dqlite_role", "role", member, {base::sql_literal(role)});
   if (result) invocation.report(*result, "member " + member + " is now a " + role);
   if (result && role != "voter" && has_one_voter(invocation.target.health()))
     std::cerr << "warning: " << kOneDisk << ": only the leader votes; make other members voters\n";
@@ -197,9 +199,7 @@ Status recover_cluster(const Invocation& invocation) {
   DQLITE_TRY(invocation.target.reach_node());
   if (!invocation.line.flags.contains("yes")) {
     DQLITE_TRY_VALUE(const Table plan, change_cluster(invocation.target, "dqlite_recover", "plan"));
-    DQLITE_TRY_VALUE(const Table leader, invocation.target.call("dqlite_leader", "leader"));
-    // A node that knows a leader refuses to recover, and the plan says so.
-    if (!leader.at(0, "leader").text.empty()) return {Code::kRefused, plan.at(0, "plan").text};
+    if (announces_refusal(plan.at(0, "plan").text)) return {Code::kRefused, plan.at(0, "plan").text};
     std::cerr << base::printable_utf8(in_command_words(plan.at(0, "plan").text, "")) << "\n";
   }
   if (Status confirmed = invocation.confirm("Make this node a new cluster, and give up the other members?");

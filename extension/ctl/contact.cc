@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <map>
+#include <utility>
 #include <vector>
 
 #include "extension/client/port_probe.h"
@@ -14,15 +15,18 @@ namespace {
 
 using extension::PortOwner;
 
-// The least time for which a port is probed, and the time after which the next member of a list gets its turn.
-constexpr std::chrono::milliseconds kProbeTime{1000};
-// The time for which dqlite_health waits for a node (extension/sql/tables.cc).
-constexpr std::chrono::milliseconds kHealthTimeout{2000};
+// A port that takes longer to answer a probe counts as silent.
+constexpr int kProbeMs = 1000;
+// The least time that a node has to answer, and the time after which the next member of a list first gets its turn.
+constexpr std::chrono::milliseconds kShortestWait{2000};
 
-PortOwner owner_of(SqlConnection& connection, const std::string& address, Clock::duration timeout) {
-  const auto ms = std::max(kProbeTime, std::chrono::ceil<std::chrono::milliseconds>(timeout));
-  const Result<Table> found = connection.query("SELECT dqlite_ctl_probe(?, CAST(? AS INTEGER)) AS owner",
-                                               {address, std::to_string(ms.count())});
+int64_t wait_ms(Clock::duration wanted) {
+  return std::max(kShortestWait, std::chrono::ceil<std::chrono::milliseconds>(wanted)).count();
+}
+
+PortOwner owner_of(SqlConnection& connection, const std::string& address) {
+  const Result<Table> found =
+      connection.query("SELECT dqlite_ctl_probe(?, " + std::to_string(kProbeMs) + ") AS owner", {address});
   return found ? static_cast<PortOwner>(std::stoi(found->at(0, "owner").text)) : PortOwner::kSilent;
 }
 
@@ -30,7 +34,7 @@ PortOwner owner_of(SqlConnection& connection, const std::string& address, Clock:
 std::string why_no_answer(const std::string& address, PortOwner owner, const std::string& failure) {
   if (owner == PortOwner::kNobody)
     return "the node is not running at " + address + " (" + failure +
-           "); start the application there, or give the address of another member";
+           "); start the application there, or give the address of another member. If the application is running, its node may have failed to start; for the cause, run 'dqlite-ctl status' there with --database";
   if (owner == PortOwner::kHttp)
     return address +
            " is an HTTP port; give the address on which the node listens for members and clients (--listen)";
@@ -71,47 +75,48 @@ Status join_local_node(SqlConnection& connection, const Location& location) {
           " runs a version before 0.3.0, which cannot report its health; restart it with the new version"};
 }
 
-// The table has one error code for all failures, so only its duration shows a timeout.
-Result<Table> ask_running_node(Deadline deadline, const std::function<Result<Table>()>& ask) {
-  while (true) {
-    const Clock::time_point begin = Clock::now();
-    Result<Table> rows = ask();
-    const Clock::time_point end = Clock::now();
-    if (rows || end - begin < kHealthTimeout || end >= deadline || stop_signal() != 0) return rows;
-  }
+Result<Table> ask_local_node(SqlConnection& connection, Deadline deadline, const HealthQuery& ask) {
+  const Progress quietly("", [&connection] { connection.interrupt(); });
+  DQLITE_TRY(check_not_stopped());
+  return ask(wait_ms(deadline - Clock::now()));
 }
 
+// The first round is short, so that a member that hangs, or an HTTP port, costs little time. Members that have timed out
+// get twice the time in each further round, and the last one gets all that is left.
 Result<Table> ask_first_member(SqlConnection& connection, Location& location, Deadline deadline,
-                               const std::function<Result<Table>()>& ask) {
+                               const HealthQuery& ask) {
   const Progress quietly("", [&connection] { connection.interrupt(); });
   const std::vector<std::string> members = location.addresses;
-  const auto ask_member = [&](const std::string& address) {
+  const auto put_first = [&location](const std::string& address) {
     std::iter_swap(location.addresses.begin(), std::ranges::find(location.addresses, address));
-    return stop_signal() == 0 ? ask() : check_not_stopped();
   };
-  std::map<std::string, std::pair<PortOwner, std::string>> failures;
-  for (const std::string& address : members) {
-    Result<Table> rows = ask_member(address);
-    if (rows) return rows;
-    failures[address] = {PortOwner::kSilent, rows.status().message()};
-  }
-  for (bool may_wait = true; may_wait;) {
-    may_wait = false;
-    for (const std::string& address : members) {
+  std::map<std::string, Status> failures;
+  std::map<std::string, PortOwner> owners;
+  std::vector<std::string> waiting = members;
+  Clock::duration turn = kShortestWait;
+  do {
+    for (const std::string& address : waiting) {
       DQLITE_TRY(check_not_stopped());
-      PortOwner& owner = failures[address].first;
-      if (owner != PortOwner::kSilent) continue;
-      owner = owner_of(connection, address, members.size() == 1 ? deadline - Clock::now() : kProbeTime);
-      if (owner == PortOwner::kOther) return ask_running_node(deadline, [&] { return ask_member(address); });
-      may_wait = may_wait || (owner == PortOwner::kSilent && Clock::now() < deadline);
+      put_first(address);
+      Result<Table> rows = ask(wait_ms(std::min(turn, deadline - Clock::now())));
+      if (rows) return rows;
+      failures[address] = rows.status();
     }
-  }
+    for (const std::string& address : std::exchange(waiting, {})) {
+      DQLITE_TRY(check_not_stopped());
+      const bool has_timed_out = failures[address].code() == Code::kTimeout;
+      PortOwner& owner = owners[address] = owner_of(connection, address);
+      if (owner == PortOwner::kOther && !has_timed_out) return put_first(address), failures[address];
+      if (owner == PortOwner::kOther) owner = PortOwner::kSilent;
+      if (owner == PortOwner::kSilent) waiting.push_back(address);
+    }
+    turn = waiting.size() == 1 ? deadline - Clock::now() : std::min(2 * turn, deadline - Clock::now());
+  } while (!waiting.empty() && Clock::now() < deadline);
   DQLITE_TRY(check_not_stopped());
   std::string text = members.size() == 1 ? "" : "no member has answered:";
-  for (const std::string& address : members) {
-    text += (text.empty() ? "" : "\n  ") +
-            why_no_answer(address, failures[address].first, failures[address].second);
-  }
+  for (const std::string& address : members)
+    text +=
+        (text.empty() ? "" : "\n  ") + why_no_answer(address, owners[address], failures[address].message());
   return Status(Code::kTimeout, text);
 }
 

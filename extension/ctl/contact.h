@@ -19,11 +19,14 @@ Status check_running(SqlConnection& connection, const Location& location);
 // this, but its databases can be opened. A stop signal ends the process, because the wait cannot be cancelled.
 Status join_local_node(SqlConnection& connection, const Location& location);
 
-// Calls `ask`, a query of dqlite_health, and repeats it until the deadline if it has timed out.
-Result<Table> ask_running_node(Deadline deadline, const std::function<Result<Table>()>& ask);
-// Calls `ask` until a member answers, with that member as the first of `location.addresses`. `ask` must change nothing.
+// A query of dqlite_ctl_health that waits so many milliseconds for the node, and then fails with kTimeout.
+using HealthQuery = std::function<Result<Table>(int64_t timeout_ms)>;
+
+// Calls `ask` once, with the time that is left.
+Result<Table> ask_local_node(SqlConnection& connection, Deadline deadline, const HealthQuery& ask);
+// Calls `ask` until a member answers, with that member as the first of `location.addresses`.
 // kRefused: the first member runs, but `ask` has failed. kTimeout: no member has answered.
 Result<Table> ask_first_member(SqlConnection& connection, Location& location, Deadline deadline,
-                               const std::function<Result<Table>()>& ask);
+                               const HealthQuery& ask);
 
 }  // namespace dqlite::ctl

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <iostream>
 
+#include "codec/base/quoting.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
 #include "extension/ctl/wording.h"
@@ -31,9 +32,9 @@ Status list_databases(const Invocation& invocation) {
 
 Status checkpoint(const Invocation& invocation) {
   DQLITE_TRY(invocation.target.reach_node());
-  const Result<Table> result = with_progress("waiting for the checkpoint", {}, [&] {
-    return invocation.target.call("dqlite_checkpoint", "json", {}, Duration::kLong);
-  });
+  const Result<Table> result = with_progress(
+      "waiting for the checkpoint", [&] { invocation.target.interrupt(); },
+      [&] { return invocation.target.call("dqlite_checkpoint", "json", {}, Duration::kLong); });
   DQLITE_TRY(result);
   std::cout << (invocation.wants_json() ? result->at(0, "json").text : "the checkpoint is complete") << "\n";
   return Status::ok();
@@ -49,14 +50,14 @@ Status drop_database(const Invocation& invocation) {
         " with all its data, on every member? After the first drop, the cluster cannot be downgraded below version 0.6.0.");
   if (!ready) return ready;
   const Result<Table> result = with_progress("dropping " + one_line(name), {}, [&] {
-    return target.call("dqlite_drop", "index", {sql_literal(name)});
+    return target.call("dqlite_drop", "index", {base::sql_literal(name)});
   });
   if (result) invocation.report(*result, "dropped " + name + " at log index " + result->at(0, "index").text);
   if (result || stop_signal() != 0) return result.status();
   // The list lacks some databases that can be dropped, so it is used only after a failure.
   const Result<std::vector<std::string>> names = target.database_names();
   const std::string nearest =
-      names && std::ranges::count(*names, name) == 0 ? nearest_name(name, *names) : "";
+      names && std::ranges::count(*names, name) == 0 ? mistyped_name(name, *names) : "";
   return {result.status().code(),
           result.status().message() + (nearest.empty() ? "" : "; did you mean " + nearest + "?")};
 }
@@ -77,8 +78,10 @@ Status verify(const Invocation& invocation) {
     const auto value = [&](const char* column) { return result->at(row, column); };
     shown.rows.push_back(
         {value("member"), value("address"), value("database"), value("pages"), value("result")});
+    const std::string address = value("address").text;  // a single node may have none
     if (value("result").text != "ok")
-      warnings += "warning: " + one_line(value("address").text + ": " + value("problem").text) + "\n";
+      warnings +=
+          "warning: " + one_line((address.empty() ? "" : address + ": ") + value("problem").text) + "\n";
   }
   std::cout << (invocation.wants_json() ? json_array(*result) + "\n" : aligned_text(shown) + warnings);
   return warnings.empty() ? Status::ok() : Status::unexplained(Code::kRefused);  // the rows have said why

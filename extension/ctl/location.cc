@@ -130,8 +130,8 @@ Status no_node_in(const Location& location) {
   const std::vector<std::string> children = nodes_in(directory);
   const std::string child = location.database.empty() && children.size() == 1
                                 ? children.front()
-                                : nearest_name(location.database, children);
-  const std::string sibling = nearest_name(directory.filename(), nodes_in(directory.parent_path()));
+                                : mistyped_name(location.database, children);
+  const std::string sibling = mistyped_name(directory.filename(), nodes_in(directory.parent_path()));
   std::string meant;
   if (!sibling.empty() && !is_present(directory))
     meant = Location{.directory = directory.parent_path() / sibling}.options(location.database);

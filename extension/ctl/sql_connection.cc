@@ -83,12 +83,6 @@ std::string file_uri(const std::string& path) {
   return uri;
 }
 
-std::string sql_literal(const std::string& text) {
-  std::string literal = "'";
-  for (const char c : text) literal.append(c == '\'' ? 2 : 1, c);
-  return literal + "'";
-}
-
 Result<SqlConnection> SqlConnection::open(const std::string& uri, bool may_create) {
   sqlite3* handle = nullptr;
   const int code = DQLITE_SQLITE(open_v2)(
@@ -110,7 +104,7 @@ Status SqlConnection::failure(int code) {
   };
   if (may_come_from_vfs(code))
     DQLITE_SQLITE(exec)(handle_.get(), "SELECT dqlite_last_error()", take_reason, &message, nullptr);
-  return {Code::kRefused, message};
+  return {code == SQLITE_BUSY ? Code::kTimeout : Code::kRefused, message};
 }
 
 Status SqlConnection::step_through(const char*& sql, const Parameters& parameters,

@@ -23,9 +23,6 @@ Status load_sqlite();
 // Returns the URI of a file, to which `?` and parameters may be appended.
 std::string file_uri(const std::string& path);
 
-// Returns `text` as an SQL literal.
-std::string sql_literal(const std::string& text);
-
 class SqlConnection {
  public:
   using Parameters = std::vector<std::string>;
@@ -59,7 +56,7 @@ class SqlConnection {
   // As `run_first`, but calls `take` for each row.
   Status step_through(const char*& sql, const Parameters& parameters,
                       const std::function<void(sqlite3_stmt*)>& take);
-  // Returns the reason for the result code `code` of the last call.
+  // Returns the reason for the result code `code` of the last call. SQLITE_BUSY is kTimeout, and all others are kRefused.
   Status failure(int code);
 
   Handle handle_;

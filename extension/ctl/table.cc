@@ -36,6 +36,7 @@ Cell Table::at(size_t row, const std::string& column) const {
 }
 
 std::string size_text(uint64_t bytes) {
+  if (bytes < 1024) return std::to_string(bytes) + " bytes";
   return bytes < (10 << 20) ? std::to_string(bytes >> 10) + " KB" : std::to_string(bytes >> 20) + " MB";
 }
 

@@ -28,7 +28,7 @@ std::string aligned_text(const Table& table);
 std::string json_object(const Table& table, size_t row);
 // Returns all rows as an array of JSON objects.
 std::string json_array(const Table& table);
-// Returns a size in KB or MB.
+// Returns a size in bytes, KB or MB.
 std::string size_text(uint64_t bytes);
 // Returns `text` on one line, and without the characters that would control a terminal.
 std::string one_line(const std::string& text);

@@ -83,11 +83,13 @@ Status Target::attach_to_node() {
 
 Result<Table> Target::query_health(const std::string& sql) {
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(wait_ms());
-  if (!location_.is_local())
-    return ask_first_member(memory_, location_, deadline,
-                            [&] { return memory_.query(sql, {remote_name("")}); });
+  const auto ask = [&](int64_t timeout_ms) {
+    return memory_.query(sql, {location_.is_local() ? location_.directory.string() : remote_name(""),
+                               std::to_string(timeout_ms)});
+  };
+  if (!location_.is_local()) return ask_first_member(memory_, location_, deadline, ask);
   DQLITE_TRY(attach_to_node());
-  Result<Table> rows = ask_running_node(deadline, [&] { return memory_.query(sql, {location_.directory}); });
+  Result<Table> rows = ask_local_node(memory_, deadline, ask);
   if (!rows) DQLITE_TRY(check_running(memory_, location_));
   return rows;
 }
@@ -95,21 +97,21 @@ Result<Table> Target::query_health(const std::string& sql) {
 Result<Table> Target::health() {
   return query_health(
       "SELECT id, address, role, state, lag, version, is_self, is_ready, silent_ms, problem, is_replica, advice "
-      "FROM dqlite_health(?) ORDER BY id");
+      "FROM dqlite_ctl_health(?, ?) ORDER BY id");
 }
 
 // A new node is ready to create a cluster. But if it has a warning, it may be a member that has lost its directory.
 Result<std::string> Target::why_not_ready() {
   DQLITE_TRY_VALUE(
       const Table reason,
-      query_health("SELECT ifnull(problem, 'it is a ' || role) AS reason FROM dqlite_health(?) "
+      query_health("SELECT ifnull(problem, 'it is a ' || role) AS reason FROM dqlite_ctl_health(?, ?) "
                    "WHERE is_self AND (NOT is_ready OR (state = 'new' AND problem IS NOT NULL))"));
   return reason.at(0, "reason").text;
 }
 
 Result<std::vector<std::string>> Target::database_names() {
   DQLITE_TRY_VALUE(const Table rows,
-                   query_health("SELECT value FROM dqlite_health(?), json_each(databases) AS j "
+                   query_health("SELECT value FROM dqlite_ctl_health(?, ?), json_each(databases) AS j "
                                 "GROUP BY value ORDER BY max(is_self) DESC, min(j.key)"));
   std::vector<std::string> names;
   names.reserve(rows.rows.size());
@@ -125,7 +127,7 @@ bool Target::may_go_without_names(const Status& failure) const {
 
 bool Target::has_no_database() {
   const Result<Table> found =
-      query_health("SELECT 1 FROM dqlite_health(?) WHERE is_self AND is_ready AND databases = '[]'");
+      query_health("SELECT 1 FROM dqlite_ctl_health(?, ?) WHERE is_self AND is_ready AND databases = '[]'");
   return found && !found->rows.empty();
 }
 
@@ -190,7 +192,7 @@ Status Target::check_name(Database which, bool& is_new) {
     return Status::ok();
   if (which == Database::kOnlyOrNew && names->empty()) {
     // The first write on a local node without a cluster would found one.
-    const Result<Table> leader = query_health("SELECT 1 FROM dqlite_health(?) WHERE state = 'leader'");
+    const Result<Table> leader = query_health("SELECT 1 FROM dqlite_ctl_health(?, ?) WHERE state = 'leader'");
     is_new = leader && !leader->rows.empty();
     if (is_new) return Status::ok();
   }

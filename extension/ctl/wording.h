@@ -9,12 +9,18 @@ namespace dqlite::ctl {
 
 // Returns the one of `names` that `typed` was most likely meant to be, or an empty text if none is similar.
 std::string nearest_name(const std::string& typed, const std::vector<std::string>& names);
+// As `nearest_name`, for a name that a command may destroy. Returns only a name from which `typed` differs by a slip of the
+// fingers, because "n2" is no misspelling of "n1" but another thing, which may be lost.
+std::string mistyped_name(const std::string& typed, const std::vector<std::string>& names);
 // Returns "did you mean 'NAME'?" for the nearest name, and otherwise "expected A, B or C".
 std::string suggestion(const std::string& typed, const std::vector<std::string>& names);
 // Returns "A, B and C", with the given last conjunction. A long list is cut off.
 std::string listed(const std::vector<std::string>& names, std::string_view conjunction);
 // Splits `text` at each of the `separators`, and omits empty parts.
 std::vector<std::string> parts_of(std::string_view text, std::string_view separators);
+
+// True if the plan of dqlite_recover() says that the recovery would be refused. A node reports that only as text.
+bool announces_refusal(std::string_view plan);
 
 // Rewords only what a message of the library says about the settings of this process. For the errors of the operator's SQL.
 std::string with_command_settings(std::string text);

@@ -37,8 +37,8 @@ Result<SqlRows> owner_of_port(sqlite3* handle, const SqlRow& arguments) {
 }
 
 Result<SqlRows> call_in_directory(sqlite3*, const SqlRow& arguments) {
-  for (const AdminCommand* command : {&kFoundCommand, &kRecoverCommand, &kLeaderCommand, &kTransferCommand,
-                                      &kRemoveCommand, &kRoleCommand, &kCheckpointCommand, &kDropCommand}) {
+  for (const AdminCommand* command : {&kFoundCommand, &kRecoverCommand, &kTransferCommand, &kRemoveCommand,
+                                      &kRoleCommand, &kCheckpointCommand, &kDropCommand}) {
     if (text_at(arguments, 2) != command->name) continue;
     DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(text_at(arguments, 0)));
     const auto* timeout_ms = value_at<int64_t>(arguments, 1);
@@ -94,6 +94,7 @@ void ctl_function(sqlite3_context* context, int count, sqlite3_value** values) {
 int register_ctl_functions(sqlite3* handle) {
   if (!kIsCtlProcess) return SQLITE_OK;
   int rc = register_script_table(handle);
+  if (rc == SQLITE_OK) rc = register_ctl_health_table(handle);
   const auto add = [&](const char* name, void (*function)(sqlite3_context*, int, sqlite3_value**)) {
     if (rc != SQLITE_OK) return;
     rc = sqlite3_create_function_v2(handle, name, -1, SQLITE_UTF8 | SQLITE_DIRECTONLY, nullptr, function,

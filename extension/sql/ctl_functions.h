@@ -8,6 +8,8 @@
 //                                        need not have a database; if `ms` is NULL, the node's own timeout applies
 //   dqlite_ctl_client_key(directory, path, name, 'read' or 'write')
 //                                        as dqlite_client_key(), on a node that need not have a database
+//   dqlite_ctl_health(node, ms)          the table dqlite_health, which waits `ms` for the node and then fails with
+//                                        SQLITE_BUSY
 //
 // script_table.h describes the table dqlite_ctl_script.
 #pragma once
@@ -23,6 +25,8 @@ constexpr const char* kCtlVariable = "_DQLITE_CTL";
 constexpr const char* kScriptLacksCommit =
     "the last transaction was rolled back: the statements end without COMMIT; add it";
 
+// Defined in tables.cc, beside dqlite_health.
+int register_ctl_health_table(sqlite3* handle);
 // Does nothing in other programs.
 int register_ctl_functions(sqlite3* handle);
 

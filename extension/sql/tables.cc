@@ -1,5 +1,6 @@
 #include "extension/sql/tables.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "extension/admin/health_rows.h"
@@ -9,6 +10,7 @@
 #include "extension/node/node_condition.h"
 #include "extension/process/node_registry.h"
 #include "extension/sql/connection_node.h"
+#include "extension/sql/ctl_functions.h"
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/key_functions.h"
 #include "extension/sql/read_only_table.h"
@@ -184,23 +186,24 @@ struct Cursor : RowCursor {
 
 // The table dqlite_health shows what each member says about itself (extension/admin/health_rows.h). Its optional
 // argument names the node that collects the rows.
-constexpr const char* kHealthDeclaration =
+constexpr const char* kHealthHead =
     "CREATE TABLE dqlite_health(id INTEGER, address TEXT, role TEXT, state TEXT, lag INTEGER, version TEXT, "
-    "is_self INTEGER, is_ready INTEGER, silent_ms INTEGER, problem TEXT, databases TEXT, "
-    "node HIDDEN, is_replica INTEGER, advice TEXT)";
+    "is_self INTEGER, is_ready INTEGER, silent_ms INTEGER, problem TEXT, databases TEXT, node HIDDEN, ";
+constexpr const char* kHealthTail = "is_replica INTEGER, advice TEXT)";
 constexpr int kNodeColumn = 11;
 
 constexpr std::chrono::milliseconds kNodeTimeout{2000};
 // The node that collects the rows may wait for several members that hang.
-constexpr std::chrono::seconds kCollectionTimeout{20};
+constexpr std::chrono::milliseconds kCollectionTimeout{20000};
 
-Result<SqlRows> health_at_address(sqlite3* handle, std::string address, const Cancel& is_cancelled) {
+Result<SqlRows> health_at_address(sqlite3* handle, std::string address, const CommandCall& call) {
+  const std::chrono::milliseconds timeout(call.timeout_ms);
   DQLITE_TRY_VALUE(const raft::tls::Security security, take_security(handle, address));
   address = address.substr(0, address.find('/'));  // dqlite_query() takes a database's name there
-  DQLITE_TRY_VALUE(RemoteNode node, RemoteNode::connect(address, security, kNodeTimeout, is_cancelled));
+  DQLITE_TRY_VALUE(RemoteNode node, RemoteNode::connect(address, security, timeout, call.is_cancelled));
   // The first request takes no time, so that a node that hangs is noticed early.
   Result<SqlRows> rows = request_health(node, HealthScope::kOwnView);
-  node.set_timeout(kCollectionTimeout);
+  node.set_timeout(std::max(timeout, kCollectionTimeout));
   if (rows) rows = request_health(node, HealthScope::kAllMembers);
   if (node.failure_code() != kUnknownRequest) return rows;
   return Status(Code::kRefused,
@@ -216,8 +219,8 @@ Result<SqlRows> health_in_directory(const std::string& directory, const CommandC
 }
 
 // `node` is the table's argument: null, a directory or an address.
-Result<SqlRows> find_health(sqlite3* handle, const char* node, InterruptProbe& probe) {
-  const CommandCall call{.timeout_ms = static_cast<int>(kNodeTimeout.count()),
+Result<SqlRows> find_health(sqlite3* handle, const char* node, int timeout_ms, InterruptProbe& probe) {
+  const CommandCall call{.timeout_ms = timeout_ms,
                          .is_cancelled = [&probe] { return probe.is_interrupted(); }};
   if (node == nullptr) {
     const Result<ConnectionNode> own = node_of_connection(handle);
@@ -225,35 +228,57 @@ Result<SqlRows> find_health(sqlite3* handle, const char* node, InterruptProbe& p
   }
   if (is_client_connection(handle)) return Status(Code::kRefused, "not authorized");
   if (*node == '/') return health_in_directory(node, call);
-  return health_at_address(handle, node, call.is_cancelled);
+  return health_at_address(handle, node, call);
 }
 
+// With `kHasTimeout`, this is dqlite_ctl_health (ctl_functions.h), whose second argument follows the column `node`.
+template <bool kHasTimeout>
 struct HealthTable : ReadOnlyTable {
   HealthTable(sqlite3* connection, void*) : ReadOnlyTable(connection) {}
 
   int declare() const {
-    if (int rc = sqlite3_declare_vtab(handle, kHealthDeclaration); rc != SQLITE_OK) return rc;
+    const std::string declaration =
+        std::string(kHealthHead) + (kHasTimeout ? "timeout_ms HIDDEN, " : "") + kHealthTail;
+    if (int rc = sqlite3_declare_vtab(handle, declaration.c_str()); rc != SQLITE_OK) return rc;
     return sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);
   }
 
-  static int best_index(sqlite3_index_info* info) { return plan_with_argument(info, kNodeColumn); }
+  static int best_index(sqlite3_index_info* info) {
+    for (int i = 0; kHasTimeout && i < info->nConstraint; i++) {
+      if (info->aConstraint[i].iColumn == kNodeColumn + 1)
+        info->aConstraintUsage[i] = {.argvIndex = 2, .omit = 1};
+    }
+    return plan_with_argument(info, kNodeColumn);
+  }
 };
 
+template <bool kHasTimeout>
 struct HealthCursor : RowCursor {
   int filter(int count, sqlite3_value** values) {
-    auto& table = *static_cast<HealthTable*>(pVtab);
+    auto& table = *static_cast<ReadOnlyTable*>(pVtab);
     vfs::pass_on_log_lines();
     InterruptProbe probe(table.handle);
     const auto* node = count == 0 ? nullptr : reinterpret_cast<const char*>(sqlite3_value_text(values[0]));
-    Result<SqlRows> found = find_health(table.handle, node, probe);
-    if (!found)
-      return table.fail(probe.is_interrupted() ? SQLITE_INTERRUPT : SQLITE_ERROR, found.status().message());
+    const int timeout_ms = count > 1 ? sqlite3_value_int(values[1]) : static_cast<int>(kNodeTimeout.count());
+    Result<SqlRows> found = find_health(table.handle, node, timeout_ms, probe);
+    if (!found) {
+      const int code = kHasTimeout && found.status().code() == Code::kTimeout ? SQLITE_BUSY : SQLITE_ERROR;
+      return table.fail(probe.is_interrupted() ? SQLITE_INTERRUPT : code, found.status().message());
+    }
     for (SqlRow& row : *found) {
-      if (std::ssize(row) > kNodeColumn) row.emplace(row.begin() + kNodeColumn);
+      if (std::ssize(row) > kNodeColumn)
+        row.insert(row.begin() + kNodeColumn, kHasTimeout ? 2 : 1, SqlValue());
     }
     return start_with(std::move(*found));
   }
 };
+
+template <bool kHasTimeout>
+int register_health_table(sqlite3* handle, const char* name) {
+  static const sqlite3_module module =
+      ReadOnlyModule<HealthTable<kHasTimeout>, HealthCursor<kHasTimeout>>::make();
+  return sqlite3_create_module_v2(handle, name, &module, nullptr, nullptr);
+}
 
 }  // namespace
 
@@ -274,8 +299,11 @@ int register_tables(sqlite3* handle) {
         sqlite3_create_module_v2(handle, table.name, &module, const_cast<RowTable*>(&table), nullptr);
     if (rc != SQLITE_OK) return rc;
   }
-  static const sqlite3_module health_module = ReadOnlyModule<HealthTable, HealthCursor>::make();
-  return sqlite3_create_module_v2(handle, "dqlite_health", &health_module, nullptr, nullptr);
+  return register_health_table<false>(handle, "dqlite_health");
+}
+
+int register_ctl_health_table(sqlite3* handle) {
+  return register_health_table<true>(handle, "dqlite_ctl_health");
 }
 
 }  // namespace dqlite::extension

@@ -2,11 +2,46 @@
 
 import os
 import signal
+import socket
+import socketserver
+import struct
+import threading
 
 from controlling import ControllingTest, Terminal
 from processes import free_port, wait_until
+from protocol_client import DATABASE, LEADER, OPEN, SERVER, number, text
 
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
+
+
+class Server(socketserver.ThreadingTCPServer):
+    """Calls `serve` with each connection to a port of the loopback interface, until the test ends."""
+    daemon_threads = True
+
+    def __init__(self, test, serve):
+        super().__init__(("127.0.0.1", 0), lambda connection, *_: serve(connection))
+        self.address = f"127.0.0.1:{self.server_address[1]}"
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+        test.addCleanup(self.server_close)
+        test.addCleanup(self.shutdown)
+
+
+def relay(source, target):
+    try:
+        while data := source.recv(65536):
+            target.sendall(data)
+        target.shutdown(socket.SHUT_WR)
+    except OSError:
+        pass
+
+
+def delay_of(address, seconds):
+    """Returns a function for `Server` that passes each connection on to `address` after a delay."""
+    def serve(client):
+        with socket.create_connection(address.split(":")) as node:
+            threading.Timer(seconds, relay, (client, node)).start()
+            relay(node, client)
+    return serve
 
 
 class MistakesTest(ControllingTest):
@@ -58,7 +93,7 @@ class MistakesTest(ControllingTest):
                 ("restore --at latest --to store --database n1", "it is a directory"),
                 ("restore - --database n1", "standard input"),
                 ("key -", "standard output"),
-                ("status --database n11/app.db", f"did you mean --database {self.directory}/n1/app.db?"),
+                ("status --database nn1/app.db", f"did you mean --database {self.directory}/n1/app.db?"),
                 ("status --database .", f"did you mean --database {self.directory}/n1?"),
                 (f"status --node {http}", "is an HTTP port"),
                 (f"sql VACUUM --node {http}/app.db --tls n1.key", "is an HTTP port"),
@@ -68,11 +103,43 @@ class MistakesTest(ControllingTest):
             said = self.ctl(*typed.split(), code=1)
             self.assertIn(expected, said, typed)
             self.assertNotRegex(said.replace(str(self.directory), ""), "dqlite_|tls=")
+        self.assertNotIn(" 0 KB", self.ctl("archive", "list", "--database", "n1"))
         address = self.addresses["n1"]
         for untidy in (("STATUS", "--database", "n1/dqlite-node"), ("status", "--database", "n1/dqlite-node/"),
                        ("history", "--since", "1 hour ago", "--database", "n1"), ("role", f" {address}/", "Voter", "--database", "n1"),
                        *(("sql", "SELECT 1", "--tls", "n1.key", "--node", node) for node in (f" {address}/ ", f"{address}//app.db/", f"{address},"))):
             self.ctl(*untidy)
+
+    def test_another_node_database_or_member_is_not_suggested_for_a_lost_one(self):
+        host = self.open("n1", "tls=n1.key")
+        host.sql("CREATE TABLE t(x)")
+        for name in ("node-a", "db-east", "store"):
+            (self.directory / name / "dqlite-node").mkdir(parents=True)
+        for lost in ("n2", "n2/", "n2/app.db", "n11/app.db", "n/app.db", "node-b", "node", "db-west", "store2", "storeb", "store.old"):
+            self.assertNotIn("did you mean", self.ctl("recover", "--database", lost, code=1), lost)
+        for typo in ("stroe", "stre/", "storre", "Store/"):
+            self.assertIn(f"did you mean --database {self.directory}/store?", self.ctl("recover", "--database", typo, code=1), typo)
+        self.assertNotIn("did you mean", self.ctl("drop", "app2.db", "--yes", *self.here("n1"), code=1))
+        self.assertNotIn("did you mean", self.ctl("remove", self.addresses["n2"], "--yes", *self.here("n1"), code=1))
+
+    def test_verify_names_no_address_for_a_node_that_has_none(self):
+        host = self.enter("file:n1/app.db?vfs=dqlite")
+        host.sql("CREATE TABLE t AS SELECT randomblob(20000)")
+        host.sql("SELECT dqlite_checkpoint()")
+        with open(self.directory / "n1/app.db", "r+b") as file:
+            file.seek(-100, os.SEEK_END)
+            file.write(b"x" * 100)
+        self.assertRegex(self.ctl("verify", *self.here("n1"), code=1), r"\nwarning: \w")
+
+    def test_a_recovery_that_would_be_refused_asks_for_no_confirmation(self):
+        # No leader is known, and another survivor has newer data.
+        self.form(voters=1)
+        wait_until(lambda: self.nodes["n3"].sql("SELECT count(*) FROM dqlite_cluster WHERE role = 'standby'") == [2], "the standbys")
+        self.nodes["n3"].kill()
+        self.nodes["n1"].sql("INSERT INTO t VALUES(1)")
+        wait_until(lambda: self.nodes["n2"].rows(), "the row")
+        self.nodes["n1"].kill()
+        self.assertIn("would be refused", self.ctl("recover", "--database", "n3", code=1))
 
 
 class ContactTest(ControllingTest):
@@ -83,6 +150,36 @@ class ContactTest(ControllingTest):
                 said = self.ctl(*command, "--timeout", "1h", *place, code=1)
                 self.assertRegex(said, "^dqlite-ctl: the node is not running.*; start the application")
                 self.assertNotIn("may_host", said)
+                self.assertEqual(place[0] == "--node", "there with --database" in said)
+
+    def test_a_node_that_is_slow_at_every_contact_gets_the_timeout(self):
+        self.open("n1", "tls=n1.key").sql("CREATE TABLE t(x)")
+        slow = Server(self, delay_of(self.addresses["n1"], 2.5)).address
+        hung = Server(self, lambda connection: connection.makefile("rb").read()).address
+        for members in (slow, f"{hung},{slow}"):
+            self.assertIn("leader", self.ctl("status", "--node", members, "--tls", "n1.key", "--timeout", "1min"))
+
+    def test_a_function_with_an_effect_is_not_called_again_after_a_lost_answer(self):
+        received = []
+
+        def lose_the_answer(connection):
+            stream = connection.makefile("rb")
+            stream.read(8)
+            while head := stream.read(8):
+                words, kind = struct.unpack("<IB3x", head)
+                body = stream.read(8 * words)
+                if kind not in (LEADER, OPEN):
+                    return received.append(body)
+                kind, body = (SERVER, number(1) + text(leader)) if kind == LEADER else (DATABASE, number(0))
+                connection.sendall(struct.pack("<IB3x", len(body) // 8, kind) + body)
+        leader = Server(self, lose_the_answer).address
+        program = self.found()
+        for call in ("dqlite_drop(''a.db'')", "DQLITE_DROP(''a.db'')", "dqlite_found()", "dqlite_remove(1)", "dqlite_role(1, ''spare'')", "dqlite_transfer()"):
+            received.clear()
+            sql = f"SELECT * FROM dqlite_query('{leader}/app.db', 'SELECT {call}')"
+            said = program.fails(f"sql({sql!r})")[1]
+            self.assertEqual(1, len(received), call)
+            self.assertIn("may or may not have taken effect", said)
 
     def test_a_slow_node_is_waited_for_until_the_timeout_or_a_signal(self):
         host = self.open("n1", "tls=n1.key")
