@@ -3,7 +3,9 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
+#include <climits>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
@@ -17,14 +19,15 @@
 namespace dqlite::ctl {
 namespace {
 
-// Waits in poll(), because a write() to a full pipe would miss a signal that has arrived just before it.
+// Waits in poll(), because a write() to a full pipe would miss a signal that has arrived just before it. A pipe that
+// is ready has room for only PIPE_BUF bytes.
 Status write_all(int descriptor, std::string_view bytes) {
   constexpr int kSignalCheckMs = 100;
   while (!bytes.empty()) {
     if (stop_signal() != 0) return {Code::kRefused, "interrupted"};
     pollfd output{descriptor, POLLOUT, 0};
     if (::poll(&output, 1, kSignalCheckMs) <= 0) continue;
-    const ssize_t written = ::write(descriptor, bytes.data(), bytes.size());
+    const ssize_t written = ::write(descriptor, bytes.data(), std::min<size_t>(bytes.size(), PIPE_BUF));
     if (written < 0 && errno != EINTR && errno != EAGAIN) return {Code::kIo, std::strerror(errno)};
     if (written > 0) bytes.remove_prefix(static_cast<size_t>(written));
   }
