@@ -245,9 +245,10 @@ class HealthyTest(ControllingTest):
         shutil.rmtree(self.directory / "n3")
         (self.directory / "n3").mkdir()
         self.open("n3")
-        self.assertIn("does not belong to a cluster", self.ctl("status", *self.here("n3"), code=1))
+        self.assertRegex(self.ctl("status", *self.here("n3"), code=1), "warning: .*(does not belong to a cluster|this node is new)")
         self.assertIn("nothing was verified", self.ctl("verify", *self.here("n3"), code=1))
         wait_until(lambda: self.nodes["n3"].status("warning"), "the warning")
+        self.assertRegex(self.ctl("status", *self.here("n3"), code=1), "warning: address conflict: .*this node is new")
         self.assertIn("address conflict", self.ctl("wait", "--timeout", "1ms", *self.here("n3"), code=1))
 
     def test_nothing_begins_after_a_signal(self):
