@@ -9,8 +9,8 @@ from processes import REPOSITORY
 
 PAGE = "dqlite-run.md"
 TEXT = (REPOSITORY / "docs" / PAGE).read_text()
-# dqlite-run sets these for its own preloaded library.
-INTERNAL = {"DQLITE_EXTENSION", "DQLITE_WATCHED"}
+# dqlite-run sets these for its own libraries.
+INTERNAL = {"DQLITE_EXTENSION", "DQLITE_RUN_OPTIONS", "DQLITE_WATCHED"}
 
 
 def first_column(heading, pattern):
