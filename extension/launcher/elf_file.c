@@ -29,13 +29,13 @@ static int begins_with(const struct ElfFile* elf, uint64_t address, const char* 
 
 /* --- opening --- */
 
-/* Calls openat(), because the preloaded library defines open(). */
+/* Calls openat(), because the preloaded library defines open(). After mlockall(), a writable mapping would be a copy. */
 static void map_privately(const char* path, struct ElfFile* elf) {
   const int descriptor = openat(AT_FDCWD, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   if (descriptor < 0) return;
   struct stat file;
   const size_t size = fstat(descriptor, &file) == 0 ? (size_t)file.st_size : 0;
-  void* mapped = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_NORESERVE, descriptor, 0);
+  void* mapped = mmap(NULL, size, PROT_READ, MAP_PRIVATE | MAP_NORESERVE, descriptor, 0);
   close(descriptor);
   if (mapped == MAP_FAILED) return;
   elf->bytes = mapped;
@@ -107,7 +107,7 @@ void relocate_elf_file(struct ElfFile* elf) {
   const uint64_t table = dynamic_value(elf, DT_RELA);
   const uint64_t size = dynamic_value(elf, DT_RELASZ);
   const uint64_t symbols = dynamic_value(elf, DT_SYMTAB);
-  if (!bytes_at(&elf->image, table, size)) return;
+  if (!bytes_at(&elf->image, table, size) || mprotect(elf->bytes, elf->size, PROT_READ | PROT_WRITE) != 0) return;
   for (uint64_t offset = 0; offset < size; offset += sizeof(Elf64_Rela)) {
     Elf64_Rela relocation;
     read_image(elf, table + offset, &relocation, sizeof relocation);

@@ -1,4 +1,5 @@
-/* A program or a library on disk, read without running or loading it. Any content is accepted without a crash.
+/* A program or a library on disk, read without running or loading it. Any content is accepted without a crash, but
+   the file is mapped, so truncating it before close_elf_file() may raise SIGBUS.
 
    These functions allocate nothing and take no lock, so they can be called between vfork() and exec(). */
 #ifndef DQLITE_LAUNCHER_ELF_FILE_H
@@ -12,10 +13,9 @@ struct ElfFile {
   unsigned char* bytes; /* a private mapping; null if the file cannot be read */
   size_t size;
   Elf64_Ehdr header;
-  struct Image image; /* has no segments unless the file is a complete 64-bit ELF file */
-  uint64_t
-      interpreter; /* the address of the dynamic linker's path; 0 for most libraries and for static executables */
-  uint64_t dynamic; /* the address of the dynamic section, or 0 */
+  struct Image image;   /* has no segments unless the file is a complete 64-bit ELF file */
+  uint64_t interpreter; /* the address of the dynamic linker's path, or 0 */
+  uint64_t dynamic;     /* the address of the dynamic section, or 0 */
 };
 
 /* Reads only the headers. close_elf_file() must follow, even if the file cannot be read. */

@@ -64,6 +64,28 @@ void visit_loaded_files(void* first, void (*visit)(const struct Image* image)) {
   if (!first || dlinfo(first, RTLD_DI_LINKMAP, &state.first) == 0) dl_iterate_phdr(visit_from_first, &state);
 }
 
+struct LaterFile {
+  const struct link_map* file;
+  int number;
+  char* path;
+};
+
+/* Runs inside dl_iterate_phdr(), whose lock keeps other threads from unloading a file of any namespace. */
+static int copy_later_path(struct dl_phdr_info* loaded, size_t size, void* data) {
+  (void)loaded;
+  (void)size;
+  struct LaterFile* later = data;
+  for (int i = 0; later->file && i < later->number; i++) later->file = later->file->l_next;
+  if (later->file) snprintf(later->path, PATH_MAX, "%s", later->file->l_name);
+  return 1;
+}
+
+int path_of_later_file(void* first, int number, char* path) {
+  struct LaterFile later = {NULL, number, NULL};
+  later.path = path;
+  return dlinfo(first, RTLD_DI_LINKMAP, &later.file) == 0 && dl_iterate_phdr(copy_later_path, &later) && later.file;
+}
+
 void* handle_of(const struct LoadedFile* file) {
   return *file->path ? dlopen(file->path, RTLD_LAZY | RTLD_NOLOAD) : dlopen(NULL, RTLD_LAZY);
 }

@@ -16,6 +16,9 @@ int find_loaded_file(const void* address, struct LoadedFile* file);
 /* Calls `visit` for the file with the handle `first`, and for all that were loaded after it, which include its new
    dependencies; for all files if `first` is null. `visit` must not call the dynamic linker. */
 void visit_loaded_files(void* first, void (*visit)(const struct Image* image));
+/* Copies the path of the file that was loaded `number` files after the one with the handle `first`, in any namespace.
+   `path` has room for PATH_MAX bytes. Returns 0 if there is no such file. */
+int path_of_later_file(void* first, int number, char* path);
 /* Returns a handle for dlsym(), or null. The file then stays loaded until the process exits. */
 void* handle_of(const struct LoadedFile* file);
 /* Returns the handle of the library that contains `address`; null if that is the program itself, or there is none. */

@@ -15,7 +15,6 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <link.h>
 #include <stdarg.h>
 #include <string.h>
 
@@ -114,6 +113,8 @@ static __attribute__((noinline)) void* discover_in(void* module, int mode) {
 #ifdef RTLD_DEEPBIND
   /* Such a module calls its own dependencies directly, and not the functions above. PHP loads its modules this way. */
   if (mode & RTLD_DEEPBIND) load_into_owner_of(dlsym(module, "sqlite3_open_v2"));
+#else
+  (void)mode;
 #endif
   (void)dlerror(); /* the program's call has succeeded */
   return module;
@@ -140,12 +141,11 @@ static void report_other_namespace(const char* path) {
 
 /* Examines the files on disk, because dl_iterate_phdr() lists only the caller's namespace. Returns `module`. */
 static __attribute__((noinline)) void* report_sqlite_in(void* module) {
-  struct link_map* file = NULL;
-  if (!module || dlinfo(module, RTLD_DI_LINKMAP, &file) != 0) return module;
-  for (; file; file = file->l_next) {
+  char path[PATH_MAX];
+  for (int number = 0; module && path_of_later_file(module, number, path); number++) {
     struct ElfFile elf;
-    open_elf_file(file->l_name, &elf);
-    if (contains_sqlite(&elf.image)) report_other_namespace(file->l_name);
+    open_elf_file(path, &elf);
+    if (contains_sqlite(&elf.image)) report_other_namespace(path);
     close_elf_file(&elf);
   }
   return module;

@@ -8,6 +8,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <spawn.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -61,9 +62,14 @@ static const struct Functions* next(void) {
 
 /* --- the warning --- */
 
-static void warn_if_unreachable(const char* command, enum Lookup lookup, char* const* arguments, char* const* environment) {
+/* Not inlined, so that its stack space is free again for the call of the C library. */
+static __attribute__((noinline)) void warn_if_unreachable(const char* command, enum Lookup lookup, char* const* arguments,
+                                                          char* const* environment) {
   if (!command || !is_meant_to_replicate(environment)) return;
   const int saved_errno = errno;
+  /* Unlike exec(), open() and write() are cancellation points. A child of vfork() would unwind its parent's stack. */
+  int cancel_state = 0;
+  pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
   struct Reachability child;
   if (find_command(command, lookup, child.file) && follow_interpreters(child.file, kEnvItself) &&
       is_child_unreachable(&child, arguments)) {
@@ -72,6 +78,7 @@ static void warn_if_unreachable(const char* command, enum Lookup lookup, char* c
            "DQLITE_DATABASE",
            child.file, child.explanation);
   }
+  pthread_setcancelstate(cancel_state, &cancel_state);
   errno = saved_errno;
 }
 
@@ -81,7 +88,7 @@ static void warn_if_unreachable_at(int directory, const char* name, char* const*
     warn_if_unreachable(name, kAsGiven, arguments, environment);
     return;
   }
-  char path[PATH_MAX];
+  char path[sizeof "/proc/self/fd/-2147483648/" + strnlen(name, PATH_MAX)];
   snprintf(path, sizeof path, "/proc/self/fd/%d%s%s", directory, *name ? "/" : "", name);
   warn_if_unreachable(path, kAsGiven, arguments, environment);
 }
@@ -126,16 +133,19 @@ EXPORTED int execveat(int directory, const char* file, char* const arguments[], 
   return next()->execveat(directory, file, arguments, restore_variables(environment, room).environment, flags);
 }
 
+/* These two examine no arguments, because they run in the parent. An argument may be a database that has the permission
+   to execute, and closing that file would release the parent's locks on it. */
+
 EXPORTED int posix_spawn(pid_t* child, const char* file, const posix_spawn_file_actions_t* actions,
                          const posix_spawnattr_t* attributes, char* const arguments[], char* const environment[]) {
-  warn_if_unreachable(file, kAsGiven, arguments, environment);
+  warn_if_unreachable(file, kAsGiven, NULL, environment);
   char* room[room_to_restore(environment)];
   return next()->posix_spawn(child, file, actions, attributes, arguments, restore_variables(environment, room).environment);
 }
 
 EXPORTED int posix_spawnp(pid_t* child, const char* file, const posix_spawn_file_actions_t* actions,
                           const posix_spawnattr_t* attributes, char* const arguments[], char* const environment[]) {
-  warn_if_unreachable(file, kInPath, arguments, environment);
+  warn_if_unreachable(file, kInPath, NULL, environment);
   char* room[room_to_restore(environment)];
   return next()->posix_spawnp(child, file, actions, attributes, arguments, restore_variables(environment, room).environment);
 }

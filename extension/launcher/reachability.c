@@ -167,25 +167,24 @@ static int deserves_warning(const struct Reachability* found) {
   return found->reach != kReachable && found->reach != kUnknown;
 }
 
-/* Not inlined, so that other programs are started with less stack. */
-static __attribute__((noinline)) void examine_arguments(struct Reachability* found, char* const* arguments) {
-  struct Reachability wrapped;
+/* Returns 1 if one of the arguments deserves a warning. Overwrites `found` in either case. */
+static int examine_arguments(struct Reachability* found, char* const* arguments) {
   for (int i = 1; arguments && arguments[0] && i <= kMostWrapperArguments && arguments[i]; i++) {
-    if (!find_command(arguments[i], kInPath, wrapped.file) || !follow_interpreters(wrapped.file, kEnvItself)) continue;
-    examine(&wrapped, kHeadersFirst);
-    if (!deserves_warning(&wrapped)) continue;
-    *found = wrapped;
+    if (!find_command(arguments[i], kInPath, found->file) || !follow_interpreters(found->file, kEnvItself)) continue;
+    examine(found, kHeadersFirst);
+    if (!deserves_warning(found)) continue;
     found->reach = kUncertain; /* the argument may be a mere file name */
     found->accepts_preload = 1;
-    return;
+    return 1;
   }
+  return 0;
 }
 
 void examine_program(struct Reachability* found, char* const* arguments) {
-  if (examine(found, kWholeFile)) examine_arguments(found, arguments);
+  struct Reachability wrapped;
+  if (examine(found, kWholeFile) && examine_arguments(&wrapped, arguments)) *found = wrapped;
 }
 
 int is_child_unreachable(struct Reachability* found, char* const* arguments) {
-  if (examine(found, kHeadersFirst)) examine_arguments(found, arguments);
-  return deserves_warning(found);
+  return examine(found, kHeadersFirst) ? examine_arguments(found, arguments) : deserves_warning(found);
 }

@@ -30,11 +30,12 @@ struct Reachability {
 /* The caller of these functions sets `file`, and they set the other fields.
 
    A static program without SQLite, such as tini or gosu, may start one of its `arguments`, which nothing else would
-   examine. If that argument cannot be reached, it replaces `file`. `arguments` begin with the program's name. */
+   examine. If that argument cannot be reached, it replaces `file`. `arguments` begin with the program's name, and may
+   be null. Each file that is examined is opened and closed, which releases the caller's POSIX locks on it. */
 
 void examine_program(struct Reachability* found, char* const* arguments);
-/* Returns 1 if the start of a child deserves a warning. Reads only the headers of a program into which the preloaded
-   library will be loaded, because that library then refuses the database if necessary. */
+/* Returns 1 if the start of a child deserves a warning; otherwise `found` has no meaning. Reads only the headers of a
+   program into which the preloaded library will be loaded, because that library then refuses the database if necessary. */
 int is_child_unreachable(struct Reachability* found, char* const* arguments);
 
 #endif
