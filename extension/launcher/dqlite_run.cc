@@ -146,11 +146,12 @@ int check(const Options& options) {
     code = found->reach == kReachable || found->reach == kOtherProcessor ? 0 : 1;
   }
   if (options.database.empty()) return code;
+  const int refused = options.judges_only_program ? code : 1;
   const Result<std::string> extension = launcher::find_library("dqlite.so");
-  if (!extension) return fail(1, extension.status().message());
+  if (!extension) return fail(refused, extension.status().message());
   export_settings(options, *extension);
   if (code != 0) std::cout << "The next lines hold only for a program that can be reached.\n";
-  return launcher::print_open_plan(*extension, !options.program.empty()) ? code : 1;
+  return launcher::print_open_plan(*extension, !options.program.empty()) ? code : refused;
 }
 
 int run(const std::vector<std::string>& words) {

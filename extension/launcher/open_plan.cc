@@ -126,9 +126,12 @@ class OpenPlan {
     }
     is_foreign_file_ = named_.has_filename() && !recorded.contains(path_.name) && adopted_.empty() &&
                        std::filesystem::exists(named_, ignored) &&
-                       vfs::bytes_to_adopt(vfs::posix_files(), named_) != 0;
+                       (!std::filesystem::is_regular_file(named_, ignored) ||
+                        vfs::bytes_to_adopt(vfs::posix_files(), named_) != 0);
     if (named_.has_filename()) {
-      say(named_.string() + " would be replicated. Other databases stay plain" +
+      const bool has_others = recorded.size() > recorded.count(path_.name);
+      say(named_.string() + " would be replicated. Other databases" +
+          (has_others ? " that the node does not already replicate" : "") + " stay plain" +
           (plain.empty() ? "." : ", including " + list_of(plain) + " beside it."));
     } else if (vfs::environment_names(directory / "subdirectory" / "database")) {
       say("All databases below " + named_.string() + " would be replicated. Databases elsewhere stay plain.");
@@ -202,7 +205,8 @@ class OpenPlan {
   // Returns a sentence about the node's address.
   Result<std::string> plan_network(const std::string& listen, RememberedParameters& remembered) const {
     if (listen.empty() && vfs::has_node(path_.directory))
-      return std::string("The node would keep its previous address, if it has one.");
+      return std::string(
+          "The node would keep its previous address, if it has one. Its ports were not checked.");
     DQLITE_TRY_VALUE(const extension::NodeAddresses addresses,
                      extension::choose_addresses(given(), listen, remembered));
     if (!addresses.http_port.empty()) DQLITE_TRY(check_port(addresses.http_port, "--http"));
@@ -236,13 +240,21 @@ class OpenPlan {
       return {Code::kInvalid, "--restore requires an archive; add --archive, or remove --restore"};
     if (given().join) return plan_join(listen);
     const std::string create = first_step();
+    if (given().is_standby) {
+      const std::string cause = "a node with --role standby never founds a cluster; add --listen and --join";
+      if (!has_program_ || !adopted_.empty()) return {Code::kRefused, cause};
+      say(create + ". Writes would fail, because " + cause + ".");
+      return Status::ok();
+    }
     if (named_.has_filename() && !adopted_.empty() && !given().restore && from.empty()) {
       say(create + ", and adopt the existing " + path_.name + " as the first state of a new cluster.");
       return Status::ok();
     }
     DQLITE_TRY_VALUE(const std::string source, archive_to_restore(archive, from));
     if (!source.empty()) {
-      say(create + ", and found a cluster with the databases of the archive " + source + ".");
+      const std::string at = given().restore.value_or("latest");
+      say(create + ", and found a cluster with the databases of the archive " + source +
+          (at == "latest" || at == "required" ? "." : ", provided that it has the state of " + at + "."));
     } else {
       say(create + (has_program_ || !adopted_.empty()
                         ? ". The first write or adoption would found a new cluster."

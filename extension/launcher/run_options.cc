@@ -238,8 +238,15 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
     if (!line.values.empty()) options.warnings.emplace_back("the options are not checked without --database");
     return options;
   }
-  DQLITE_TRY(set_variables(line, inherited, options));
-  DQLITE_TRY(set_database(database, is_option ? "--database" : "DQLITE_DATABASE", options));
+  // An image may set DQLITE_DATABASE, and check its program long before the directory or the key exists.
+  options.judges_only_program = options.checks && !is_option && !options.program.empty();
+  Status usable = set_variables(line, inherited, options);
+  if (usable) usable = set_database(database, is_option ? "--database" : "DQLITE_DATABASE", options);
+  if (!usable && !options.judges_only_program) return usable;
+  if (!usable) {
+    options.warnings.push_back(usable.message());
+    return options;
+  }
   warn_of_values(line, inherited, options);
   if (before.empty() || before.back() != "--") warn_of_late_options(syntax, inherited, options);
   return options;

@@ -15,6 +15,7 @@ struct Options {
   bool wants_version = false;
   bool serves = false;                           // --serve
   bool checks = false;                           // --check
+  bool judges_only_program = false;              // true if the exit status of --check ignores the database
   bool allows_unreplicated = false;              // --allow-unreplicated
   std::map<std::string, std::string> variables;  // to be set: DQLITE_LISTEN, db1:9001
   std::string database;                          // absolute; empty only with --check

@@ -1,5 +1,6 @@
 """dqlite-run --check says what an open would do, and changes nothing."""
 
+import os
 import socket
 import subprocess
 
@@ -73,12 +74,19 @@ class CheckTest(LaunchingTest):
                                                      ("requires listen=", "--advertise", own),
                                                      ("must be an existing directory", "--archive", "missing"),
                                                      ("requires an archive", "--restore", "latest"),
+                                                     ("never founds a cluster", "--role", "standby"),
                                                      ("is empty", "--restore-from", "."))):
             self.assert_refused(phrase, *options)
             self.database.parent.rename(self.directory / f"refused{number}")
             self.database.parent.mkdir()
         self.database.write_text("text " * 1000)
         self.assert_refused("not an SQLite database")
+        os.mkfifo(self.directory / "fifo")
+        self.assertIn("not an SQLite database", self.check(database="fifo", code=1))
+
+    def test_it_says_that_a_read_replica_without_join_cannot_be_written(self):
+        self.assertIn("Writes would fail", self.check("--role", "standby", "--", "sqlite3"))
+        self.assertIn("readonly", self.execute(RUN, "--database", "n1/app.db", "--role", "standby", "sqlite3", "n1/app.db", WRITE).stderr)
 
     def test_it_reads_the_archive_of_a_new_node(self):
         for name in ("archive", "old"):
@@ -86,7 +94,21 @@ class CheckTest(LaunchingTest):
         self.assertIn("found a new cluster", self.check("--archive", "archive"))
         self.launched("sqlite3", "old/app.db", WRITE, "SELECT dqlite_archive_now()", database="old/app.db", options=["--archive", "archive"])
         self.assertIn("with the databases of the archive archive", self.check("--archive", "archive", "--restore", "latest"))
+        self.assertIn("provided that it has the state of", self.check("--archive", "archive", "--restore", "2001-01-01T00:00:00Z"))
         self.assert_refused("has the databases of another cluster", "--archive", "archive")
+
+    def test_the_variable_alone_does_not_change_the_exit_status_for_a_program(self):
+        for variables, said in (({"DQLITE_DATABASE": "missing/app.db"}, "missing does not exist"),
+                                ({"DQLITE_DATABASE": "n1/app.db", "DQLITE_TLS": "missing.key"}, "An open would be refused")):
+            done = self.execute(RUN, "--check", "--", "sqlite3", **variables)
+            self.assertEqual(0, done.returncode, done.stdout + done.stderr)
+            self.assertIn("sqlite3 can be reached", done.stdout)
+            self.assertIn(said, done.stdout + done.stderr)
+            self.assertNotEqual(0, self.execute(RUN, "--check", **variables).returncode)
+
+    def test_it_does_not_call_another_database_of_the_node_plain(self):
+        self.launched("sqlite3", "n1/other.db", WRITE, "PRAGMA wal_checkpoint(TRUNCATE)", database="n1/")
+        self.assertIn("that the node does not already replicate stay plain.", self.check())
 
     def test_wrong_usage_is_reported_as_for_a_start(self):
         done = self.execute(RUN, "--check", "--database", "missing/app.db", "--", "sqlite3")
