@@ -41,6 +41,7 @@ class DqliteRunPageTest(LaunchingTest):
 
     def test_the_commands_run_as_printed(self):
         *commands, _cron_script = blocks(PAGE)  # applications_test.py runs that one on three nodes
-        create, insert, check = (self.output("sh", "-ec", command, PATH=f"{RUN.parent}:{os.environ['PATH']}") for command in commands)
+        create, plan, insert, check = (self.output("sh", "-ec", command, PATH=f"{RUN.parent}:{os.environ['PATH']}") for command in commands)
         self.assertEqual(("1\n", "hello\n"), (create, insert))
         self.assertIn("can be reached", check)
+        self.assertIn("app.db", plan)
