@@ -79,25 +79,27 @@ Result<std::vector<std::string>> advice_of(const Invocation& invocation, const T
 // Prints each advice once. A member that gives none, because it is older or has not answered, is shown with its problem.
 Status print_warnings(const Invocation& invocation, const Table& health) {
   std::vector<Warning> warnings;
-  size_t advisers = 0;
+  std::vector<std::string> advisers;  // without spares, which know little of the cluster
   const auto add = [&warnings](const std::string& text, const std::string& member) {
     const auto known = std::ranges::find(warnings, text, &Warning::text);
     (known != warnings.end() ? *known : warnings.emplace_back(Warning{text, {}})).members.push_back(member);
   };
   for (size_t row = 0; row < health.rows.size(); row++) {
     if (health.at(row, "advice").type == Cell::Type::kNull) continue;
-    if (health.at(row, "role").text != "spare") advisers++;
+    if (health.at(row, "role").text != "spare") advisers.push_back(health.at(row, "address").text);
     DQLITE_TRY_VALUE(const std::vector<std::string> texts, advice_of(invocation, health, row));
     for (const std::string& text : texts) add(text, health.at(row, "address").text);
   }
   for (Warning& warning : warnings) {
-    if (warning.members.size() == advisers) warning.members.clear();
+    if (warning.members == advisers) warning.members.clear();
   }
   for (size_t row = 0; row < health.rows.size(); row++) {
-    const bool is_covered = health.at(row, "advice").type != Cell::Type::kNull ||
-                            (advisers != 0 && health.at(row, "silent_ms").type != Cell::Type::kNull);
+    const bool is_silent = health.at(row, "silent_ms").type != Cell::Type::kNull;
+    if (health.at(row, "advice").type != Cell::Type::kNull || (is_silent && !advisers.empty())) continue;
+    const std::string address = health.at(row, "address").text;
     const std::string problem = health.at(row, "problem").text;
-    if (!is_covered && !problem.empty()) add(problem, health.at(row, "address").text);
+    if (is_silent || !problem.empty())
+      add(problem.empty() ? address + " is not responding" : problem, address);
   }
   for (const Warning& warning : warnings) {
     std::string members;
