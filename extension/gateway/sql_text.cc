@@ -67,7 +67,8 @@ bool is_blank(std::string_view sql) {
 }
 
 bool may_write(const std::string& sql) {
-  if (has_several_statements(sql) || mentions(sql, {"dqlite_remove", "dqlite_role", "dqlite_transfer"}))
+  if (has_several_statements(sql) ||
+      mentions(sql, {"dqlite_drop", "dqlite_found", "dqlite_remove", "dqlite_role", "dqlite_transfer"}))
     return true;
   const std::string word = vfs::first_word(sql.c_str());
   if (word == "WITH") return mentions(sql, {"insert", "replace", "update", "delete"});

@@ -242,13 +242,9 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
 
 // --- requests ---
 
-// A second dqlite_drop() could delete a new database of the same name, and a second dqlite_found() would be refused
-// although the first has succeeded. The other functions that a client may call are known to `may_write`, or idempotent.
 void LeaderDatabase::note_text(std::string_view sql) {
   sql_ = sql;
-  const std::string lower = vfs::lower_case(sql_);
-  may_write_ = may_write(sql_) || lower.find("dqlite_drop") != std::string::npos ||
-               lower.find("dqlite_found") != std::string::npos;
+  may_write_ = may_write(sql_);
   may_be_in_transaction_ = may_be_in_transaction_ || may_leave_transaction(sql_);
 }
 
