@@ -59,7 +59,8 @@ std::string absence_of(const DatabaseFile& file) {
   if (file.state() == FileState::kForbidden)
     return file.failure().message() +
            "; correct the owner or the mode of that file, and open the database again";
-  return file.failure().message() + ". If no member has a copy, you can drop this one database" +
+  return file.failure().message() + ". To give up this one database on all members, call dqlite_drop(" +
+         base::sql_literal(file.record().name) + ") on a connection to another one" +
          (file.state() == FileState::kRecordLost ? "; the next open then adopts the file as it is" : "");
 }
 
