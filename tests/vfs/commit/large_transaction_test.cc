@@ -186,7 +186,8 @@ TEST(LargeCheckpoint, waits_for_a_reader_that_would_need_too_many_old_pages) {
   reader.run("BEGIN; SELECT count(*) FROM t");
   sql.run(kUpdateAll);
   CHECK_TRUE(checkpoint().status().code() == Code::kBusy);
-  LONGS_EQUAL(0, node->database().versions().kept_bytes());
+  // The node's own thread may have checkpointed the one page of the INSERT meanwhile.
+  CHECK_TRUE(node->database().versions().kept_bytes() <= 4096);
   reader.run("COMMIT");
   CHECK_TRUE(checkpoint().is_ok());
 }
