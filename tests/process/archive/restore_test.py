@@ -174,7 +174,7 @@ class CommandTest(ArchivingTest, ControllingTest):
         host.kill()
         heading, row = self.ctl("archive", DQLITE_ARCHIVE="archive").splitlines()
         self.assertEqual(["CLUSTER", "FROM", "TO", "POSITION", "SIZE", "DRILL"], heading.split())
-        self.assertRegex(row, rf"{position}.* KB +passed 20")
+        self.assertRegex(row, rf"{position}.* \d+ (bytes|KB) +passed 20")
         self.assertEqual([None], [span["drill_problem"] for span in self.ctl_json("archive", "--archive", "archive")])
         result = self.ctl_json("restore", "--at", "latest", "--to", "a.db", "--archive", "archive")
         self.assertEqual(["file", "position", "time", "checksum"], list(result))

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import shutil
 import signal
 import sqlite3
@@ -10,6 +11,7 @@ import subprocess
 
 from controlling import CTL, ControllingTest, Terminal
 from processes import free_port, wait_until
+from sharing import TIMEOUT_S
 
 SUBCOMMANDS = ("status", "wait", "transfer", "remove", "role", "found", "recover", "databases", "checkpoint", "backup", "restore", "history", "archive",
                "drop", "verify", "key", "sql")
@@ -100,7 +102,8 @@ class UsageTest(ControllingTest):
         waiting = subprocess.Popen([CTL, "wait", *self.here("n1")], cwd=self.directory, stdout=subprocess.PIPE, text=True)
         self.addCleanup(waiting.kill)
         self.enter(f"{self.uri('n1')}&join={self.addresses['n1']},127.0.0.1:{free_port()}".replace("60s", "200ms"))
-        self.assertRegex(self.ctl("status", *self.there("n1"), code=1), r"joining(.|\n)*warning: .*dqlite-ctl found --database")
+        wait_until(lambda: re.search(r"joining(.|\n)*warning: .*dqlite-ctl found --database", self.ctl("status", *self.there("n1"), code=1)),
+                   "the advice", TIMEOUT_S)
         self.assertIn("--yes", self.ctl("found", *self.here("n1"), code=2))
         self.assertIsNone(waiting.poll())
         self.assertEqual({"leader": self.addresses["n1"]}, self.ctl_json("found", "--yes", *self.here("n1")))

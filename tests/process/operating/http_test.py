@@ -147,7 +147,7 @@ class ReportsTest(WebTest):
     def test_the_page_says_who_leads_who_is_down_and_what_to_do(self):
         leader, follower, lost = self.form_around_one_voter()
         self.nodes[lost].kill()
-        page = self.wait_for(leader, "/", 200, "SELECT dqlite_remove(")
+        page = self.wait_for(leader, "/", 200, f"dqlite-ctl remove {self.addresses[lost]} --database")
         self.assertIn("This node is the leader.", page)
         self.assertIn(self.addresses[lost], page)
         page = self.wait_for(follower, "/", 200, f"{self.addresses[lost]} is not responding")
