@@ -162,7 +162,11 @@ bool HandshakePolicy::has_left(const ClusterId& cluster) const {
 }
 
 bool HandshakePolicy::is_of_another_cluster(const net::Hello& hello) const {
-  return hello.cluster_id.is_set() && hello.cluster_id != identity_.cluster_id && !has_left(hello.cluster_id);
+  // A node that has joined a recovered cluster at a lost member's address is where it belongs.
+  const bool is_predecessor =
+      identity_.cluster_id == successor_of(hello.cluster_id, identity_.cluster_id.high);
+  return hello.cluster_id.is_set() && hello.cluster_id != identity_.cluster_id &&
+         !has_left(hello.cluster_id) && !is_predecessor;
 }
 
 bool HandshakePolicy::shows_departure(NodeId id, const net::Hello& answer) const {

@@ -283,10 +283,13 @@ class AdviceTest(ReplicasTest):
                 self.assertEqual(1, said.count("dqlite_recover("), said)
         # Both sides advise this.
         for old in ("n1", "n2"):
+            self.assertNotIn("address conflict", self.ctl("status", *self.there(name), code=None))
             self.nodes.pop(old).end()
             shutil.rmtree(self.directory / old)
             self.prepare(old)
             self.open(old, f"tls={old}.key&join={self.addresses[name]}")
+            if old == "n1":
+                self.expect(self.nodes["n2"], f"SELECT problem LIKE '%cluster id mismatch%' FROM dqlite_cluster WHERE address = '{self.addresses[old]}'", [1])
         self.expect_voters(self.nodes[name], 3)
         wait_until(lambda: "warning" not in self.ctl("status", *self.there(name), code=None), "the end of the warnings", TIMEOUT_S)
 
