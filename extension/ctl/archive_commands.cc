@@ -82,7 +82,9 @@ Status list_archive(const Invocation& invocation) {
                    query_archive(invocation.target, Target::Database::kAny, "listing the archive",
                                  "SELECT * FROM dqlite_archive(nullif(?1, '')) WHERE ?2 IS NOT NULL"));
   if (spans.rows.empty())
-    return {Code::kNotFound, "nothing can be restored: the archive has no complete base"};
+    return {
+        Code::kNotFound,
+        "nothing can be restored: the archive has no complete base; check its location or, if the node has just started, try again in a few seconds"};
   Table shown{{"CLUSTER", "FROM", "TO", "POSITION", "SIZE", "DRILL"}};
   std::string warnings;
   bool has_problem = false;  // the drill of the newest span
@@ -105,12 +107,14 @@ Status list_archive(const Invocation& invocation) {
 }
 
 Status check_archive(const Invocation& invocation) {
-  Status listed = list_archive(invocation);
-  if (!listed && listed.reason() != Reason::kUnexplained && listed.code() != Code::kNotFound) return listed;
-  std::cout.flush();
+  // The check comes first, because it has the node archive its newest transactions.
   const Status checked = query_archive(invocation.target, Target::Database::kAny, "checking the archive",
                                        "SELECT dqlite_archive_check(nullif(?1, '')) WHERE ?2 IS NOT NULL")
                              .status();
+  DQLITE_TRY(check_not_stopped());
+  Status listed = list_archive(invocation);
+  if (!listed && listed.reason() != Reason::kUnexplained && listed.code() != Code::kNotFound) return listed;
+  std::cout.flush();
   if (checked || (listed.code() == Code::kNotFound && !invocation.target.location().is_local()))
     return listed;
   return {Code::kRefused, "the newest transactions cannot be restored: " + checked.message()};

@@ -38,7 +38,7 @@ Result<SqlConnection> open_backup(const std::string& typed) {
   if (failure) return Status(Code::kNotFound, failure.message());
   if (vfs::has_node(vfs::locate_database(path).directory))
     return Status(Code::kRefused,
-                  "it is in the directory of a node; restore a file that dqlite-ctl backup wrote");
+                  "it is in the directory of a node; if it is a backup, move it elsewhere first");
   if (size < kSmallestDatabase)
     return Status(Code::kRefused, "the file is empty or too short for a database");
   // Without a WAL or journal the file is complete. `immutable` then keeps SQLite from creating files beside it.

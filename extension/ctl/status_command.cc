@@ -104,7 +104,8 @@ Status print_warnings(const Invocation& invocation, const Table& health) {
   for (const Warning& warning : warnings) {
     std::string members;
     for (const std::string& member : warning.members) members += (members.empty() ? "" : ", ") + member;
-    const bool needs_members = !members.empty() && warning.text.find(members) == std::string::npos;
+    const bool needs_members = !members.empty() && !warning.text.starts_with(members + " ") &&
+                               warning.text.find(" run on " + members + ": ") == std::string::npos;
     std::cout << "warning: " << one_line((needs_members ? members + ": " : "") + warning.text) << "\n";
   }
   return Status::ok();

@@ -67,13 +67,15 @@ std::string advice_html(const Advice& advice, const CommandContext& context) {
 
 std::string summary_html(const raft::NodeStatus& status, const Health& health) {
   const bool is_well = health.is_ready || (is_spare(status) && health.warnings.empty());
-  std::string condition = health.summary;
+  const std::string headline =
+      health.is_ready || health.warnings.empty() ? health.summary : "this node is not ready";
+  std::string condition = headline;
   if (condition.front() >= 'a' && condition.front() <= 'z')
     condition.front() = static_cast<char>(condition.front() - 'a' + 'A');
   std::string html =
       std::string("<p class=\"") + (is_well ? "good" : "bad") + "\">" + escaped(condition) + ".</p>\n";
   for (const Advice& advice : health.advice) {
-    if (health.summary.find(advice.text) == std::string::npos) html += advice_html(advice, health.context);
+    if (advice.text != headline) html += advice_html(advice, health.context);
   }
   return html;
 }
@@ -189,17 +191,13 @@ std::string databases_html(LocalNode& node, const CommandContext& context) {
   return html + "</table>\n";
 }
 
-std::string archive_html(LocalNode& node, const Health& health) {
+std::string archive_html(LocalNode& node) {
   if (node.archiver() == nullptr) return "";
   const archive::ArchiveState state = node.archiver()->state();
-  const bool is_shown = std::ranges::any_of(health.advice, [&state](const Advice& each) {
-    return each.text.find(state.problem) != std::string::npos;
-  });
   return "<h2>Archive</h2><table><tr><th>Location<th>Archived index<th>Lag<th>Newest base\n<tr><td>" +
          escaped(node.archiver()->location()) + "<td>" + std::to_string(state.index) + "<td>" +
          short_text(std::chrono::duration<double>(state.lag).count()) + "&nbsp;s<td>" +
-         (state.base_time ? archive::time_text(*state.base_time) + "&nbsp;UTC" : "none") + "\n</table>\n" +
-         (state.problem.empty() || is_shown ? "" : "<p class=\"bad\">" + escaped(state.problem) + "</p>\n");
+         (state.base_time ? archive::time_text(*state.base_time) + "&nbsp;UTC" : "none") + "\n</table>\n";
 }
 
 }  // namespace
@@ -213,8 +211,8 @@ Response page(LocalNode& node, const raft::NodeStatus& status, const Health& hea
       (node.addresses().is_guessed ? " &middot; address detected automatically; set advertise= to override it"
                                    : "") +
       "</small>\n";
-  html += summary_html(status, health) + members_html(status) + commits_html(node) +
-          archive_html(node, health) + databases_html(node, health.context);
+  html += summary_html(status, health) + members_html(status) + commits_html(node) + archive_html(node) +
+          databases_html(node, health.context);
   html +=
       "<footer><small>dqlite " DQLITE_VERSION " &middot; term " + std::to_string(status.term) +
       " &middot; commit index " + std::to_string(status.commit_index) + " &middot; Raft log " +

@@ -103,6 +103,13 @@ void advise_on_founding(const HealthFacts& facts, AdviceList& all) {
 // new cluster is still waiting for voters, but such a cluster has no data.
 void advise_on_single_disk(const HealthFacts& facts, AdviceList& all) {
   const raft::NodeStatus& status = facts.status;
+  if (status.node_state == raft::NodeState::kLeader && status.members.size() == 1 && facts.is_meant_to_join &&
+      facts.missing_voters.empty() && status.identity.voters != 1) {
+    all.push_back(
+        {.text = "commits are on one disk, because this node is the only member; start the other machines in "
+                 "join= with empty directories",
+         .is_warning = false});
+  }
   if (!can_change_members(facts) || !facts.is_caught_up || facts.is_empty ||
       std::ranges::count_if(status.members, is_voter) != 1 || status.members.size() == 1 ||
       status.identity.voters == 1)
@@ -158,20 +165,17 @@ void advise_on_data(const HealthFacts& facts, AdviceList& all) {
 }  // namespace
 
 std::vector<Advice> advise(const HealthFacts& facts, const std::vector<std::string>& faults,
-                           const std::string& condition) {
+                           const std::vector<std::string>& notices) {
   AdviceList all;
   for (const std::string& fault : faults) all.push_back({fault});
-  if (!condition.empty()) all.push_back({.text = condition, .is_warning = false});
-  for (const std::string& notice : facts.notices) {
-    if (!notice.empty()) all.push_back({.text = notice, .is_warning = false});
-  }
+  for (const std::string& notice : notices) all.push_back({.text = notice, .is_warning = false});
   advise_on_members(facts, all);
   advise_on_recovery(facts, all);
   advise_on_founding(facts, all);
   advise_on_single_disk(facts, all);
   advise_on_own_role(facts.status, all);
   advise_on_data(facts, all);
-  std::ranges::stable_partition(all, [](const Advice& each) { return each.command.empty(); });
+  std::stable_partition(all.begin(), all.end(), [](const Advice& each) { return each.command.empty(); });
   return all;
 }
 

@@ -141,7 +141,11 @@ Health assess_health(const HealthFacts& facts) {
   for (const Messages& messages : {faults, facts.database_faults, write_faults, facts.warnings})
     add_messages(troubles, messages);
   add_messages(troubles, {facts.expired_certificate});
-  health.advice = advise(facts, troubles, cause.empty() ? normal_condition(facts) : "");
+  Messages notices = troubles;  // so that none repeats a trouble
+  add_messages(notices, {cause.empty() ? normal_condition(facts) : ""});
+  add_messages(notices, facts.notices);
+  notices.erase(notices.begin(), notices.begin() + std::ssize(troubles));
+  health.advice = advise(facts, troubles, notices);
   health.context = context_on_machine(status.address, facts.directory);
   for (const Advice& each : health.advice) {
     if (each.is_warning) health.warnings.push_back(advice_text(each, health.context));

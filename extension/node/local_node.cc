@@ -390,6 +390,7 @@ HealthFacts LocalNode::health_facts() {
     archive::ArchiveState archived = archiver()->state();
     std::ranges::move(archived.warnings, std::back_inserter(facts.warnings));
     facts.has_archive_fork = archived.has_fork;
+    facts.notices.push_back(archived.problem);
   }
   monitor_.add_facts(*databases_, facts);
   facts.warnings.push_back(databases_->dropped_copies().warning());

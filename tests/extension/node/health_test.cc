@@ -156,6 +156,16 @@ TEST(Health, a_cause_that_is_reported_twice_is_named_once) {
   CHECK_EQUAL(facts.status.warning, health.summary);
 }
 
+TEST(Health, the_only_member_of_a_join_list_is_told_of_its_one_disk_without_a_warning) {
+  HealthFacts facts = healthy_member(kLeader);
+  facts.status.members.resize(1);
+  CHECK(assess_health(facts).advice.empty());
+  facts.is_meant_to_join = true;
+  const Health health = assess_health(facts);
+  CHECK(health.warnings.empty());
+  STRCMP_CONTAINS("commits are on one disk", health.advice.at(0).text.c_str());
+}
+
 TEST(Health, readiness_has_a_limit_for_the_lag) {
   HealthFacts facts = healthy_member(kFollower);
   facts.status.members[0].lag_bytes = 2048;
