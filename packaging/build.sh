@@ -2,9 +2,10 @@
 # Makes all files of a release. For x86-64 and arm64 each: a wheel, a .deb and a tarball for glibc, and a wheel and a tarball for musl.
 # One npm package has all of those binaries. It runs on Debian 12, and installs the compilers that are missing.
 #
-#   packaging/build.sh [--native | --musl] [FOLDER]
+#   packaging/build.sh [--native | --quick | --musl] [FOLDER]
 #
 #   --native   for this machine's processor and glibc alone; this also runs on Ubuntu and on later Debians
+#   --quick    like --native, but from the quick build in build/, which is less optimized; for tests
 #   --musl     for this machine's processor and musl alone
 #   FOLDER     build/packages; packages of an earlier run in it are replaced
 set -eu -o pipefail
@@ -77,9 +78,12 @@ tarball() {
 
 # packages_for PROCESSOR: its binaries stay in the stage, for the npm package.
 packages_for() {
-  local processor=$1 directory=build binaries=$stage/package/packaging/node/built/linux-${NODE_NAME[$1]}
-  if [ "$processor" != "$NATIVE" ]; then
-    directory=build-$processor
+  local processor=$1 directory=build-$1 binaries=$stage/package/packaging/node/built/linux-${NODE_NAME[$1]}
+  if [ -n "$is_quick" ]; then
+    directory=build
+  elif [ "$processor" = "$NATIVE" ]; then
+    configure "$directory" -DBUILD_TESTING=OFF
+  else
     configure_cross "$directory" "$processor"
   fi
   build "$directory" dqlite dqlite_preload dqlite-run dqlite-ctl
@@ -115,11 +119,13 @@ npm_package() {
 
 processors=(x86_64 aarch64)
 musl_processors=(x86_64 aarch64)
+is_quick=''
 case ${1:-} in
   --native) processors=("$NATIVE") musl_processors=() && shift ;;
+  --quick) processors=("$NATIVE") musl_processors=() is_quick=yes && shift ;;
   --musl) processors=() musl_processors=("$NATIVE") && shift ;;
 esac
-[[ $# -le 1 && ${1:-} != -* ]] || fail "usage: packaging/build.sh [--native | --musl] [FOLDER]"
+[[ $# -le 1 && ${1:-} != -* ]] || fail "usage: packaging/build.sh [--native | --quick | --musl] [FOLDER]"
 [ -n "${NODE_NAME[$NATIVE]:-}" ] || fail "Packages are made on x86-64 and arm64, and this is $NATIVE: use cmake --install"
 folder=${1:-$ROOT/build/packages}
 

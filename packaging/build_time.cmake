@@ -6,26 +6,16 @@
 option(CMAKE_UNITY_BUILD "Compile several sources as one translation unit" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 36 CACHE STRING "The number of sources in a translation unit; 0 means all of a target")
 
-# The sources that do not run for each row, page or log entry, or whose time goes into system calls. -Og compiles them in half
-# the time. tests/bench/counts.py notices if a commit becomes more expensive.
-set(DQLITE_COLD_SOURCES
-  "/extension(/(admin|archive/store|client|http|process|sharing|sql))?/[^/]*$"
-  "/extension/archive/(archive|base_writer|branch_writer|drill|expiry|fetcher|format|line|link_writer|listing|restore_plan|start|utc_time)"
-  "/extension/node/([^n]|node_[^r])"  # all but node_replicator.cc
-  "/extension/gateway/(cluster_requests|client_rights|database_dump|failure|gateway|guest_session|service)"
-  "/raft/(bootstrap|membership|recovery|tls)/"
-  "/raft/core/(configuration|election|membership|peer_record|resume|role_policy|transfer)"
-  "/raft/log/(checked_file|directory_lock|identity|recovery|replay|spare_segments|state_file)"
-  "/raft/net/(address|exchange|listener|lookup|own_address|peer_link|resolver|unauthenticated_limits)"
-  "/raft/node/(forced_recovery|member_runtime|member_status)"
-  "/raft/pipeline/(compactor|disk_space_monitor|snapshot_|state_queries)"
-  "/vfs/(link|options)/"
-  "/vfs/os/(descriptor_cache|launcher|posix_files|sqlite_api)"
-  "/vfs/database/(backup|file_watcher|moved_file|pending_databases|state_reader)"
-  "/vfs/file/(backup_file|changed_file|checkpoint_rec|database_file_(adopt|open|path|unusable)|directory_tree|file_state|move_aside)"
-  "/vfs/replica/(catalog|dropped_copies|incoming_stream|node_|repairer|resync|snapshot|state_export|stray_files|verif)"
-  "/vfs/sharing/(guest_node|lease_server|lease_table|shared_memory)"
-  "/vfs/sqlite/(adopter|default_vfs|error_codes|joining_schema|open_mark|plain_files|stock_recovery)")
+# examples/cluster.sh and tests/run.sh make the quick build. All other builds, and so the packages, use -O2 throughout.
+option(DQLITE_QUICK_BUILD "Compile the directories that have little effect on speed with -Og, in half the time" OFF)
+
+# The directories whose code does not run for each row or page, or spends its time in system calls. Subdirectories are not
+# included. tests/bench/counts.py notices if a commit becomes more expensive.
+set(DQLITE_COLD_DIRECTORIES
+  extension extension/admin extension/archive extension/archive/history extension/archive/store extension/client extension/http
+  extension/node extension/process extension/sharing extension/sql
+  raft/bootstrap raft/membership raft/net raft/recovery raft/tls
+  vfs/link vfs/options vfs/replica)
 set(DQLITE_COLD_OPTIONS $<$<CONFIG:Release,RelWithDebInfo>:-Og>
   $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)  # it is wrong about std::optional at this level
 
@@ -55,7 +45,7 @@ endfunction()
 
 dqlite_add_headers(product_headers)
 # gcc takes the optimizations from a precompiled header, so each level needs its own.
-if(NOT DQLITE_SANITIZE)
+if(DQLITE_QUICK_BUILD)
   dqlite_add_headers(cold_headers)
   target_compile_options(cold_headers PRIVATE ${DQLITE_COLD_OPTIONS})
 endif()
@@ -71,12 +61,14 @@ function(dqlite_unoptimized target)
   dqlite_use_headers(${target} unoptimized_headers)
 endfunction()
 
-# dqlite_cold(TARGET): compiles a target of DQLITE_COLD_SOURCES. To optimize the checks of a sanitizer takes longer than to run them.
+# dqlite_cold(TARGET): compiles a target of DQLITE_COLD_DIRECTORIES. To optimize the checks of a sanitizer takes longer than to run them.
 function(dqlite_cold target)
   if(DQLITE_SANITIZE)
     dqlite_unoptimized(${target})
-  else()
+  elseif(DQLITE_QUICK_BUILD)
     target_compile_options(${target} PRIVATE ${DQLITE_COLD_OPTIONS})
     dqlite_use_headers(${target} cold_headers)
+  else()
+    dqlite_use_headers(${target} product_headers)
   endif()
 endfunction()

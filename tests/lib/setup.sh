@@ -87,7 +87,7 @@ configure() {
 configure_default() {
   local strict=OFF
   [ "$(${CXX:-c++} -dumpfullversion 2>/dev/null)" != 12.2.0 ] || strict=ON
-  configure build -DCMAKE_COMPILE_WARNING_AS_ERROR=$strict
+  configure build -DDQLITE_QUICK_BUILD=ON -DCMAKE_COMPILE_WARNING_AS_ERROR=$strict
 }
 
 # configure_sanitizer DIRECTORY address|thread [cmake argument...]: a build with clang, which also checks -Wthread-safety. Nobody
