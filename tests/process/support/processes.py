@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import functools
 import itertools
 import json
 import os
@@ -19,10 +20,12 @@ import unittest
 SUPPORT = pathlib.Path(__file__).resolve().parent
 C_SOURCES = SUPPORT / "c"  # programs, and libraries to preload, that tests compile
 sys.path.insert(0, str(SUPPORT.parents[1] / "lib"))
+import child  # noqa: E402
+from calls import PYTHON, python_command  # noqa: E402
 from cluster import EXTENSION, REPOSITORY, free_port, wait_until  # noqa: E402, F401
+from nodes import Node, NodeCluster  # noqa: E402
 
 IS_LONG = bool(os.environ.get("DQLITE_LONG"))
-PYTHON = "/usr/bin/python3"  # of Debian: its sqlite3 module can load extensions
 NOBODY = 65534
 AS_NOBODY = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups"]  # command prefix
 
@@ -146,6 +149,8 @@ class ScratchTest(unittest.TestCase):
     def command(self, text, arguments):
         """Returns the command that runs `text` as a Python program with `connect(uri)`. Its output is not buffered,
         since a forked child would print the buffer again."""
+        if callable(text):
+            return python_command(text, *arguments, extension=self.extension)
         prologue = (SUPPORT / "prologue.py").read_text().replace("EXTENSION", repr(str(self.extension.with_suffix(""))))
         return [PYTHON, "-u", "-c", prologue + text, *map(str, arguments)]
 
@@ -169,6 +174,14 @@ class ScratchTest(unittest.TestCase):
             process.stdout.close()
         self.addCleanup(end)
         return process
+
+    def idle(self, prefix=()):
+        """Returns a process that has opened no database yet."""
+        return Node(self.start(child.serve, prefix=prefix))
+
+    @functools.cached_property
+    def cluster(self):
+        return NodeCluster(self.directory, lambda prefix: ScratchTest.idle(self, prefix))
 
     def stock(self, path, sql):
         """Runs SQL in stock sqlite3, and returns the lines of its output."""
