@@ -197,9 +197,11 @@ class CommandTest(ArchivingTest, ControllingTest):
     def test_a_store_that_hangs_shows_progress_and_ends_with_ctrl_c(self):
         with socket.create_server(("127.0.0.1", 0)) as silent:
             (self.directory / "settings").write_text(f"store=http://127.0.0.1:{silent.getsockname()[1]}/bucket\nid=a\nsecret=b\n")
-            for activity, *arguments in (("restoring old.db (", "restore", "--at", "latest", "--to", "old.db"), ("listing the archive (", "archive")):
+            for activity, *arguments in (("restoring old.db (", "restore", "--at", "latest", "--to", "old.db"),
+                                         ("checking the archive (", "archive"), ("listing the archive (", "archive", "list")):
                 with Terminal(self.directory, *arguments, "--archive", "settings") as terminal:
-                    terminal.expect(activity)
+                    terminal.expect(" s)")  # the end of the first progress line
+                    self.assertIn(activity, terminal.seen)
                     terminal.type("\x03")
                     terminal.expect("interrupted")
                     self.assertEqual(128 + signal.SIGINT, terminal.exit_status())
