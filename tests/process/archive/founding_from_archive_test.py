@@ -17,8 +17,7 @@ NOT_EMPTY = "cannot create an empty cluster"
 
 # Each line of input is a database's name and a statement. `-` is a connection without a node.
 NODE = """
-import json, resource
-resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024))
+import json
 directory, parameters = sys.argv[1:]
 plain = connect(":memory:")
 kept = {"-": plain}
@@ -335,12 +334,14 @@ class FoundingFromArchiveTest(DiskTest):
         self.assertEqual(self.before, self.backups(node))
 
     def test_more_databases_than_descriptors(self):
-        names = [f"{number}.db" for number in range(2000 if IS_LONG else 40)]
+        databases, descriptors = (2000, 1024) if IS_LONG else (100, 96)
+        names = [f"{number}.db" for number in range(databases)]
         without_syncs = self.signalled(0, 0)
-        node = Node(self, "old", self.archive, without_syncs)
+        limited = ["prlimit", f"--nofile={descriptors}", *without_syncs]
+        node = Node(self, "old", self.archive, limited)
         for name in names:
             node.value(f"CREATE TABLE t AS SELECT '{name}' AS x", name)
         node.value("SELECT dqlite_archive_now()")
         node.kill()
-        node = Node(self, "n1", f"{self.archive}&restore=latest", without_syncs)
+        node = Node(self, "n1", f"{self.archive}&restore=latest", limited)
         self.assertEqual(names, [node.value("SELECT x FROM t", name) for name in names])
