@@ -4,7 +4,10 @@ import contextlib
 import os
 import resource
 import socket
+import ssl
 import statistics
+import time
+import unittest
 
 from encrypted import EncryptedTest, make_folder
 from processes import IS_LONG, wait_until
@@ -39,49 +42,79 @@ class UnauthenticatedPeersTest(EncryptedTest):
     def count(self, what):
         return len(os.listdir(f"/proc/{self.leader.pid}/{what}"))
 
-    def p99(self):
-        return statistics.quantiles(self.leader.do(TIMED_COMMITS.format(2000 if IS_LONG else 100)), n=100)[98]
+    def connect(self):
+        return socket.create_connection(("127.0.0.1", self.port), 60, ("127.0.0.2", 0))
 
-    def check(self, peers):
+    @contextlib.contextmanager
+    def silent_connections(self):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+        descriptors, threads = self.count("fd"), self.count("task")
+        with contextlib.ExitStack() as stack:
+            connections = [stack.enter_context(self.connect()) for _ in range(1000 if IS_LONG else 300)]
+            self.assertLessEqual(self.count("fd"), descriptors + 128 + 16)
+            self.assertLessEqual(self.count("task"), threads + 8)  # members' links come and go
+            yield
+            self.assertEqual(b"", connections[-1].recv(1))
+            wait_until(lambda: self.count("fd") <= descriptors + 16, "the descriptors to be free")
+
+    @contextlib.contextmanager
+    def wrong_certificates(self):
+        make_folder(self.directory / "wrong")
+        processes = [self.start(WRONG_CERTIFICATES, self.port) for _ in range(2)]
+        for process in processes:
+            self.assertEqual("refused\n", process.stdout.readline())
+        yield
+        for process in processes:
+            process.stdin.close()
+            self.assertEqual(0, process.wait())
+
+    def check_member_reconnects(self):
+        self.nodes["n3"].kill()
+        self.open("n3").insert(2)
+        self.assertIn(2, self.leader.rows())
+
+    def p99(self):
+        return statistics.quantiles(self.leader.do(TIMED_COMMITS.format(2000)), n=100)[98]
+
+    def check_latency(self, peers):
         """Compares COMMITs with and without these peers, alternately. A member connects meanwhile."""
         term, ratios = self.leader.status("term"), []
-        for _ in range(5 if IS_LONG else 1):
+        for _ in range(5):
             alone = self.p99()
             with peers():
                 ratios.append(self.p99() / alone)
-                self.nodes["n3"].kill()
-                self.open("n3").insert(2)
-        if IS_LONG:
-            print(f"(p99 {statistics.median(ratios):.2f} times, {min(ratios):.2f} to {max(ratios):.2f}) ", end="", flush=True)
-            self.assertLessEqual(statistics.median(ratios), 2)
-            self.assertEqual(term, self.leader.status("term"))
+                self.check_member_reconnects()
+        print(f"(p99 {statistics.median(ratios):.2f} times, {min(ratios):.2f} to {max(ratios):.2f}) ", end="", flush=True)
+        self.assertLessEqual(statistics.median(ratios), 2)
+        self.assertEqual(term, self.leader.status("term"))
 
     def test_k17_k18_silent_connections_get_few_descriptors_no_thread_and_little_time(self):
-        resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+        with self.silent_connections():
+            self.check_member_reconnects()
 
-        @contextlib.contextmanager
-        def silent():
-            descriptors, threads = self.count("fd"), self.count("task")
-            with contextlib.ExitStack() as stack:
-                connections = [stack.enter_context(socket.create_connection(("127.0.0.1", self.port), 60, ("127.0.0.2", 0)))
-                               for _ in range(1000 if IS_LONG else 300)]
-                self.assertLessEqual(self.count("fd"), descriptors + 128 + 16)
-                self.assertLessEqual(self.count("task"), threads + 8)  # members' links come and go
-                yield
-                self.assertEqual(b"", connections[-1].recv(1))
-                wait_until(lambda: self.count("fd") <= descriptors + 16, "the descriptors to be free")
-        self.check(silent)
+    def test_k19_wrong_certificates_do_not_lock_a_member_out(self):
+        with self.wrong_certificates():
+            self.check_member_reconnects()
 
-    def test_k19_wrong_certificates_as_fast_as_two_processes_can(self):
+    def test_k19_failed_handshakes_are_rate_limited(self):
+        """The address gets 20 ms, and then 4 ms per second. A busy machine can only lower the count."""
+        seconds, min_handshake_ms = 3, 0.2
         make_folder(self.directory / "wrong")
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        context.load_cert_chain(self.directory / "wrong/tls.crt", self.directory / "wrong/tls.key")
 
-        @contextlib.contextmanager
-        def wrong():
-            processes = [self.start(WRONG_CERTIFICATES, self.port) for _ in range(2)]
-            for process in processes:
-                self.assertEqual("refused\n", process.stdout.readline())
-            yield
-            for process in processes:
-                process.stdin.close()
-                self.assertEqual(0, process.wait())
-        self.check(wrong)
+        end, handshakes = time.monotonic() + seconds, 0
+        while time.monotonic() < end:
+            with self.connect() as plain, contextlib.suppress(ssl.SSLError, ConnectionError), context.wrap_socket(plain) as connection:
+                self.assertEqual(b"", connection.recv(1))
+            handshakes += 1
+        self.assertLessEqual(handshakes, (20 + 4 * seconds) / min_handshake_ms)
+
+    @unittest.skipUnless(IS_LONG, "measures latency, which needs an idle machine and DQLITE_LONG=1")
+    def test_k17_silent_connections_do_not_delay_commits(self):
+        self.check_latency(self.silent_connections)
+
+    @unittest.skipUnless(IS_LONG, "measures latency, which needs an idle machine and DQLITE_LONG=1")
+    def test_k19_wrong_certificates_do_not_delay_commits(self):
+        self.check_latency(self.wrong_certificates)
