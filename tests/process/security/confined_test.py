@@ -6,9 +6,11 @@ import os
 import re
 import shutil
 import subprocess
+import unittest
 
 from disks import DiskTest
 from encrypted import make_key
+from manual import blocks
 from processes import AS_NOBODY, NOBODY, PYTHON, REPOSITORY, SUPPORT, free_port, wait_until
 from sharing import SharingTest
 
@@ -24,8 +26,8 @@ def calls_of(name):
     return set().union(*(calls_of(line.strip()) for line in lines[1:] if re.fullmatch(r"\s*[@\w-]+", line)))
 
 
-def rules_of(unit):
-    text, allowed = unit.read_text(), set()
+def rules_of(text):
+    allowed = set()
     for value in re.findall(r"^SystemCallFilter=(.*)", text, re.MULTILINE):
         calls = set().union(*map(calls_of, value.lstrip("~").split()))
         allowed = allowed - calls if value.startswith("~") else allowed | calls
@@ -36,14 +38,27 @@ def confined(**rules):
     return [PYTHON, "-c", (SUPPORT / "confine.py").read_text(), json.dumps(rules)]
 
 
+class UnitsTest(unittest.TestCase):
+    """tests/vm runs the units under systemd. These tests only read them."""
+
+    def check_units_lack(self, pattern):
+        for unit in UNITS:
+            self.assertEqual([], re.findall(f"^(?:{pattern}).*", unit.read_text(), re.MULTILINE), unit)
+
+    def test_the_units_filter_no_system_calls(self):
+        self.check_units_lack("SystemCall|Restrict|LockPersonality|MemoryDeny|PrivateDevices|ProtectClock|ProtectHostname|ProtectKernel")
+
+    def test_the_units_do_not_wait_for_the_archive(self):
+        self.check_units_lack(r"\w+Paths=|\w+MountsFor=|ProtectSystem=strict")
+
+
 class ConfinedTest(SharingTest, DiskTest):
-    def rules_of_the_units(self):
+    def rules_of_the_manual(self):
         if not shutil.which("systemd-analyze"):
             self.skipTest("systemd is not installed")
-        first, second = map(rules_of, UNITS)
-        self.assertEqual(first, second)
-        self.assertEqual({"openat"}, {"openat", "setpriority", "fchownat"} & set(first["allowed"]))
-        return first
+        rules = rules_of(*blocks("security.md", "Hardening a service", language="ini"))
+        self.assertEqual({"openat"}, {"openat", "setpriority", "fchownat"} & set(rules["allowed"]))
+        return rules
 
     def run_main_job(self, prefix, owner=None):
         """Three encrypted nodes and a guest write, the guest takes over, and the leader is killed."""
@@ -73,8 +88,8 @@ class ConfinedTest(SharingTest, DiskTest):
         guest.end()
         third.end()
 
-    def test_a_cluster_runs_under_the_filter_of_the_example_units(self):
-        prefix = confined(**self.rules_of_the_units())
+    def test_a_cluster_runs_under_the_filter_of_the_manual(self):
+        prefix = confined(**self.rules_of_the_manual())
         if os.geteuid() != 0:
             return self.run_main_job(prefix)
         self.give_to_nobody()
@@ -87,7 +102,7 @@ class ConfinedTest(SharingTest, DiskTest):
     def test_the_launcher_serves_under_that_filter_without_proc_and_dev(self):
         self.mount_all(["mount -t tmpfs none /dev", "mount -t tmpfs none /proc"], "no folder can be hidden")
         database = self.directory / "n1/app.db"
-        done = subprocess.run([*self.inside, *confined(**self.rules_of_the_units()), self.extension.with_name("dqlite-run"), "--database", database,
+        done = subprocess.run([*self.inside, *confined(**self.rules_of_the_manual()), self.extension.with_name("dqlite-run"), "--database", database,
                                "--listen", f"127.0.0.1:{free_port()}", "--serve", "--", "sqlite3", database,
                                "CREATE TABLE t(x); SELECT value FROM dqlite_status WHERE name = 'state'"], capture_output=True, text=True, timeout=60)
         self.assertEqual((0, "leader\n"), (done.returncode, done.stdout), done.stderr)
