@@ -6,6 +6,7 @@ import re
 import subprocess
 import sys
 import time
+import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests" / "lib"))
 from cluster import Cluster, ShellError  # noqa: E402
@@ -14,7 +15,7 @@ INPUT = re.compile(r"^(?P<wait>wait )?(?P<who>[a-z]\w*> |\$ )(?P<text>.*)$")
 SAME = re.compile(r"^same (?P<who>[a-z][\w ]*)> (?P<text>.*)$")
 CONTINUATION = "...> "
 PLACEHOLDER = re.compile(r"\{(?:(address|port|pid):)?([a-z]\w*)\}")
-VERBS = ("node", "shell", "stock", "quit", "restart", "kill", "elect")
+VERBS = ("node", "shell", "stock", "quit", "restart", "kill", "elect", "requires")
 WAIT_SECONDS = 30.0
 
 
@@ -112,6 +113,11 @@ class Interpreter:
         if who in cluster.shells:
             self._pids[who] = cluster.shells[who].pid
         return answer
+
+    def _requires(self, oldest, _):
+        version = subprocess.check_output(["sqlite3", "--version"], text=True).split()[0]
+        if [int(part) for part in version.split(".")] < [int(part) for part in oldest.split(".")]:
+            raise unittest.SkipTest(f"requires SQLite {oldest}, but the shell has {version}")
 
     def _node(self, who, parameters):
         return self.cluster.open(who, parameters)

@@ -18,9 +18,10 @@ import subprocess
 import time
 import tty
 
-# The shell counts the lines of its input. The number is removed, or a new line in a test would change all later
-# answers.
-LINE_NUMBER = re.compile(r"^((?:Parse|Runtime) error) near line \d+:", re.M)
+# The prefix of an error depends on the shell's version and on the line of the input, so it is replaced by "Error:".
+ERROR_PREFIX = re.compile(r"^(?:Parse error|Runtime error|Error:?) near line \d+:", re.M)
+# Only newer shells add this line to the error of a failed .open.
+SUBSTITUTE_NOTICE = re.compile(r"^Notice: using substitute in-memory database .*\n", re.M)
 
 _living = set()
 
@@ -167,7 +168,8 @@ def exit_on_signals():
 
 
 def _lines(text):
-    return LINE_NUMBER.sub(r"\1:", text.decode(errors="replace")).splitlines()
+    output = SUBSTITUTE_NOTICE.sub("", text.decode(errors="replace"))
+    return ERROR_PREFIX.sub("Error:", output).splitlines()
 
 
 atexit.register(end_all)

@@ -211,7 +211,7 @@ class LedgerTest(GoClient):
             for follower in followers:
                 follower.hold()
             # The write fails as all others do, when its time-out is over.
-            self.assertIn("error", self.cluster.run(leader, "CREATE TABLE refused(x);")[0])
+            self.assertIn("Error", self.cluster.run(leader, "CREATE TABLE refused(x);")[0])
             self.cluster.wait_answer(leader, "SELECT count(*) FROM dqlite_cluster WHERE is_leader;", ["0"])
             for follower in followers:
                 follower.resume()
