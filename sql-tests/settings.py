@@ -1,10 +1,6 @@
 """The settings in which a script runs once more, unchanged: its nodes are used by guests, or are followers."""
 
-import pathlib
-import sys
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests" / "lib"))
-from cluster import Cluster, ShellError  # noqa: E402
+from cluster import Cluster, ShellError
 
 # Scripts beside those of one_node that run in guests, for the functions that need several members.
 ALSO_IN_A_GUEST = {"three_nodes/follower_writes", "three_nodes/from_anywhere", "three_nodes/members"}
@@ -57,13 +53,13 @@ class FollowerCluster(Cluster):
         return said
 
 
-def settings_of(script: str, text: str) -> dict[str, type[Cluster]]:
-    """Returns the settings of a script, by what they add to its name."""
+def other_settings(script: str, text: str) -> dict[str, type[Cluster]]:
+    """Returns the settings in which a script is repeated, by their labels."""
     folder, _, name = script.partition("/")
-    settings: dict[str, type[Cluster]] = {"": Cluster}
+    settings: dict[str, type[Cluster]] = {}
     is_repeated = folder == "one_node" and "\nnode " in text
     if is_repeated or script in ALSO_IN_A_GUEST:
-        settings[" in a guest"] = GuestCluster
+        settings["in_a_guest"] = GuestCluster
     if is_repeated and name not in NOT_ON_A_FOLLOWER:
-        settings[" on a follower"] = FollowerCluster
+        settings["on_a_follower"] = FollowerCluster
     return settings

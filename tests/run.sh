@@ -3,7 +3,8 @@
 #
 #   tests/run.sh                unit tests, SQL scripts, real processes, the simulator and the released formats
 #   tests/run.sh --quick        only the build, the unit tests and the SQL scripts
-#   tests/run.sh --ci           also the sanitizers, clang-tidy, the packages and other languages
+#   tests/run.sh --ci           also the thread sanitizer, clang-tidy and the packages
+#   tests/run.sh --release      also the address sanitizer, other languages, servers and real systems
 #   tests/run.sh --long         all steps, one after the other, with many more seeds and crashes; takes hours
 #
 #   --list         prints the steps of the run
@@ -17,11 +18,11 @@ source "$ROOT/tests/lib/steps.sh"
 
 while [ $# -gt 0 ]; do
   case $1 in
-    --quick | --ci | --long) level=${1#--} ;;
+    --quick | --ci | --release | --long) level=${1#--} ;;
     --list) is_listing=yes ;;
     --only) only+=("${2:?--only needs a name}") && shift ;;
     --resume) is_resumed=yes ;;
-    *) fail "unknown option $1: --quick, --ci, --long, --list, --only NAME or --resume" ;;
+    *) fail "unknown option $1: --quick, --ci, --release, --long, --list, --only NAME or --resume" ;;
   esac
   shift
 done
@@ -85,13 +86,12 @@ unit_tests() {
   output=$(flock "$LOGS" ctest --test-dir "$directory" --verbose --no-tests=error --timeout 1800 -j "$(($(nproc) + 1))" "$@")
   code=$?
   echo "$output"
-  # CppUTest ends with 'OK (12 tests, ...)' or 'Errors (3 failures, 12 tests, ...)'; a program that died with neither.
-  echo "$output" | awk -v died="$code" '
-    match($0, /OK \([0-9]+ tests/) { split(substr($0, RSTART + 4), part, " "); good += part[1]; next }
-    match($0, /Errors \([0-9]+ failures, [0-9]+ tests/) {
-      split(substr($0, RSTART + 8), part, " "); bad += part[1]; good += part[3] - part[1]
-    }
-    END { if (died && !bad) bad = 1; printf "%d passed, %d failed\n", good, bad }'
+  # CppUTest ends with 'OK (12 tests, 10 ran, ...)' or 'Errors (3 failures, 12 tests, 10 ran, ...)', and counts a skipped test as run.
+  echo "$output" | awk '
+    /SKIPPED [A-Za-z0-9_]+\./ { skipped++ }
+    match($0, /OK \([0-9]+ tests, [0-9]+ ran/) { split(substr($0, RSTART + 4), part, " "); ran += part[3] }
+    match($0, /Errors \([0-9]+ failures, [0-9]+ tests, [0-9]+ ran/) { split(substr($0, RSTART + 8), part, " "); bad += part[1]; ran += part[5] }
+    END { printf "%d passed, %d failed, %d skipped\n", ran - bad - skipped, bad, skipped }'
   return $code
 }
 
@@ -148,15 +148,16 @@ count_costs() {
 }
 
 released_tests() {
-  build_releases && tests/process/run.py --folder tests/released
+  build_releases && tests/pytest tests/released
 }
 
 example() {
   examples/cluster.sh && examples/cluster.sh
 }
 
+# The tests of a class stay in one job, because some classes start a server.
 process_tests() {
-  tests/process/run.py --rounds "$rounds" --jobs 4 "$@"
+  tests/pytest "$1" --rounds "$rounds" -n 4 --dist loadscope
 }
 
 # Rounds of the tests that kill processes; seeds of the simulation, which a sanitizer makes twenty times slower.
@@ -172,70 +173,54 @@ if [ "$level" = long ]; then
   export DQLITE_LONG=1 DQLITE_SEEDS=100000 DQLITE_DEFERRED_SEEDS=200
 fi
 
-# The steps that start real processes, and mostly wait for them.
-process_steps() {
-  local folder
-  step sql quick "scripts for the sqlite3 shell" sql-tests/run.py
-  step example full "examples/cluster.sh, twice in a row" example
-  if [ "$level" = long ]; then
-    for folder in archive cluster files launcher operating processes security; do
-      step "process-$folder" long "real processes: tests/process/$folder" process_tests --folder "tests/process/$folder"
-    done
-  else
-    step process full "real processes: kills, forks, full disks, restores" process_tests
-  fi
-  step released full "what released nodes stored, say and offer to programs" released_tests
-  step clients full "Go's driver, dqlite's shell and its benchmark as clients" tests/integration/clients/run --rounds $rounds
-  step languages ci "nodes in PHP, Go, Ruby, Perl, Node.js and Bun" tests/integration/languages/run --jobs 2
-  step packages ci "the wheel, the npm package and the .deb, installed" tests/packages/run
-  step servers ci "gunicorn, PHP-FPM, Puma and Node.js under load and faults" tests/integration/servers/run
-  step deploy long "HAProxy, nginx and Prometheus while the leader is killed" tests/integration/deploy/run
-  step apps long "Gitea, MediaWiki and PowerDNS while the leader is killed" tests/integration/applications/run
-}
-
-unit_steps() {
-  step unit quick "unit tests" unit
-  step thread ci "thread sanitizer: ${thread_modules[*]}" thread
-  step loaded long "unit tests, twice, beside two busy processes" unit_under_load
-}
-
-address_steps() {
-  step address ci "unit tests with the address and undefined behavior sanitizers" address
-  step corpus ci "the fuzzers' corpus and seeded mutations of it" when_idle tests/fuzz/run --replay
-  step fuzz long "untrusted input, 120 s for each decoder" tests/fuzz/run 120
-}
-
-# The steps that only compute.
-computing_steps() {
-  step names quick "named tests and files exist; the words of the manual" when_idle check_names
-  step format full "clang-format" when_idle check_format
-  step scripts full "flake8, mypy and shellcheck" when_idle check_scripts
-  step sim full "whole nodes in virtual time, $sim_seeds seeds" when_idle tests/sim/run --seeds $sim_seeds
-  step tidy ci "clang-tidy" when_idle check_style
-  step alone long "each source includes all that it needs" tests/lib/includes.py
-}
-
-# The steps that make builds of their own.
-build_steps() {
-  local part
-  step builds long "dqlite-run finds SQLite in many builds, and nowhere else" tests/integration/builds/run
-  step musl long "the packages for musl, in programs that use musl" tests/musl/run
-  step bare long "both commands on a machine with nothing" tests/lib/bare_machine.sh
-  for part in {1..6}; do
-    step "mutation-$part" long "a test notices each planted fault, part $part of 6" tests/mutation/run --part "$part/6"
-  done
-}
+[ "${RANK[$level]}" -lt "${RANK[release]}" ] || export DQLITE_RELEASE=1
 
 if [ -z "$is_listing" ]; then
-  install_missing "${BUILD_PACKAGES[@]}"
+  install_missing "${BUILD_PACKAGES[@]}" python3-pytest python3-pytest-xdist
   [ "$level" = quick ] || install_missing "${CHECK_PACKAGES[@]}" "${PROCESS_PACKAGES[@]}"
 fi
 begin_run
-step build quick "the library and its tests, with warnings as errors" build_all || end_run
-step counts quick "syncs, messages, instructions of a commit" count_costs
-lane process_steps
-lane unit_steps
-lane address_steps
-lane computing_steps
-lane build_steps
+step build quick checks "the library and its tests, with warnings as errors" build_all
+wait_for_steps || end_run
+step counts quick checks "syncs, messages, instructions of a commit" count_costs
+wait_for_steps  # load would change the counts
+
+# The queue. The longest steps come first, so that no processor is idle at the end.
+step bare release repeats "the README's commands on a machine with nothing" tests/lib/bare_machine.sh
+step address release repeats "unit tests with the address and undefined behavior sanitizers" address
+if [ "$level" = long ]; then
+  for folder in archive cluster files launcher operating processes security; do
+    step "process-$folder" long tests "real processes: tests/process/$folder" process_tests "tests/process/$folder"
+  done
+else
+  step process full tests "real processes: kills, forks, full disks, restores" process_tests tests/process
+fi
+step thread ci repeats "thread sanitizer: ${thread_modules[*]}" thread
+step tidy ci checks "clang-tidy" when_idle check_style
+step languages release tests "nodes in PHP, Go, Ruby, Perl, Node.js and Bun" tests/integration/languages/run -n 2
+step servers release tests "gunicorn, PHP-FPM, Puma and Node.js under load and faults" tests/integration/servers/run
+step unit quick tests "unit tests" unit
+step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" when_idle tests/sim/run --seeds $sim_seeds
+step packages ci tests "the wheel, the npm package and the .deb, installed" tests/packages/run
+step released full tests "what released nodes stored, say and offer to programs" released_tests
+step clients full tests "Go's driver, dqlite's shell and its benchmark as clients" tests/integration/clients/run --rounds $rounds
+step corpus release checks "the fuzzers' corpus and seeded mutations of it" when_idle tests/fuzz/run --replay
+step scripts full checks "flake8, mypy and shellcheck" when_idle check_scripts
+step sql quick tests "scripts for the sqlite3 shell" tests/pytest sql-tests/scripts_test.py::test_script -n 3
+step sql-settings quick repeats "those scripts in guests and on followers" tests/pytest sql-tests/scripts_test.py::test_other_setting -n 3
+step example full checks "examples/cluster.sh, twice in a row" example
+step format full checks "clang-format" when_idle check_format
+step names quick checks "named tests and files exist; the words of the manual" when_idle check_names
+
+# A long run has one step at a time, so the order of its own steps does not matter.
+step deploy long tests "HAProxy, nginx and Prometheus while the leader is killed" tests/integration/deploy/run
+step apps long tests "Gitea, MediaWiki and PowerDNS while the leader is killed" tests/integration/applications/run
+step loaded long repeats "unit tests, twice, beside two busy processes" unit_under_load
+step fuzz long checks "untrusted input, 120 s for each decoder" tests/fuzz/run 120
+step alone long checks "each source includes all that it needs" tests/lib/includes.py
+step builds long tests "dqlite-run finds SQLite in many builds, and nowhere else" tests/integration/builds/run
+step musl long tests "the packages for musl, in programs that use musl" tests/musl/run
+for part in {1..6}; do
+  step "mutation-$part" long checks "a test notices each planted fault, part $part of 6" tests/mutation/run --part "$part/6"
+done
 end_run

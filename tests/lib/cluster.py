@@ -4,10 +4,13 @@ Used by sql-tests, the tests of real processes and the example. The database of 
 address is a free port on the loopback, which it keeps over restarts.
 """
 
+import fcntl
+import functools
 import os
 import pathlib
 import random
 import socket
+import tempfile
 import time
 
 from sqlite_shell import Shell, ShellError
@@ -25,16 +28,22 @@ SELECT name || ': ' || value FROM dqlite_status WHERE value IS NOT NULL AND (nam
   OR name IN ('state', 'term', 'warning', 'fault'));"""
 
 
+@functools.cache
+def _port_locks():
+    """Returns a descriptor of the file in which a lock on byte N reserves port N."""
+    return os.open(f"{tempfile.gettempdir()}/dqlite-test-ports-{os.getuid()}", os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600)
+
+
 def free_port():
-    """Returns a port on which nobody listens. It is below the range from which the system takes ports for outgoing
-    connections, so it is still free when a node is restarted. Programs that run at the same time each have a share of
-    the ports: DQLITE_PORT_SHARE=0/3 is the first of three."""
-    share, shares = map(int, os.environ.get("DQLITE_PORT_SHARE", "0/1").split("/"))
+    """Returns a port on which nobody listens, and keeps other tests from choosing it until this process exits. It is below the
+    range from which the system takes ports for outgoing connections, so it is still free when a node is restarted."""
+    locks = _port_locks()
     while True:
-        port = random.choice(PORTS[share::shares])
+        port = random.choice(PORTS)
         with socket.socket() as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
+                fcntl.lockf(locks, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
                 probe.bind(("127.0.0.1", port))
             except OSError:
                 continue

@@ -1,12 +1,13 @@
 # Sourced by tests/run.sh: chooses its steps, runs them, and reports their results.
 #
 # A step leaves what it printed in $LOGS/NAME.log, and its result in $LOGS/NAME.result: the level of the run, its exit status, and
-# the numbers of tests that passed and failed. A resumed run reads the results of the run before it.
+# the numbers of cases that passed, failed and were skipped. A resumed run reads the results of the run before it.
 
 LOGS=$ROOT/build/test-logs
-declare -A RANK=([quick]=0 [full]=1 [ci]=2 [long]=3)
+declare -A RANK=([quick]=0 [full]=1 [ci]=2 [release]=3 [long]=4)
+declare -A kind_of=()  # by the name of a step
 level=full only=() is_resumed='' is_listing=''
-lanes=()
+started=()
 
 # wanted NAME LEVEL: true if the step is part of this run. LEVEL is that of the shortest run that has it.
 wanted() {
@@ -19,8 +20,9 @@ wanted() {
 
 begin_run() {
   mkdir -p "$LOGS"
-  STEPS_RUN=$(mktemp)
-  trap 'rm -f "$STEPS_RUN"' EXIT
+  # Three steps keep all processors busy, because each runs several jobs. In a long run each step needs the machine to itself.
+  max_running=3
+  [ "$level" != long ] || max_running=1
   # Background shells ignore the interrupt key, and so do their programs.
   trap 'end_descendants $$; exit 130' INT TERM
   [ -n "$is_resumed$is_listing" ] || [ ${#only[@]} -gt 0 ] || rm -f "$LOGS"/*.result
@@ -34,46 +36,70 @@ end_descendants() {
   for child in $children; do end_descendants "$child"; done
 }
 
-# step NAME LEVEL TITLE COMMAND...: runs the command in the root folder. It counts as one test, or as the numbers of its own last
-# line 'N passed, N failed'. A step whose first line begins with 'not checked' is skipped.
+# step NAME LEVEL KIND TITLE COMMAND...: waits until another step may run, and starts the command in the root folder.
+# KIND says what the step's cases are: tests, repeats (of tests that another step counts), seeds or checks.
 step() {
-  local name=$1 title=$3 log=$LOGS/$1.log code good=1 bad=0 result=ok elapsed user system TIMEFORMAT='%0R %0U %0S'
+  local name=$1 title=$4
   wanted "$name" "$2" || return 0
   if [ -n "$is_listing" ]; then
-    printf '%-12s %-6s %s\n' "$name" "$2" "$title"
+    printf '%-12s %-7s %s\n' "$name" "$2" "$title"
     return
   fi
-  echo "$name" >>"$STEPS_RUN"
+
+  started+=("$name")
+  kind_of[$name]=$3
   if [ -n "$is_resumed" ] && grep -qs "^$level 0 " "$LOGS/$name.result"; then
     printf '%-12s %-67s passed before\n' "$name" "$title"
     return
   fi
-  echo "$level 1 0 1" >"$LOGS/$name.result"  # in case it is interrupted
-  { time { (cd "$ROOT" && "${@:4}") >"$log" 2>&1 </dev/null; }; } 2>"$LOGS/$name.time"
-  code=$?
-  read -r elapsed user system < <(tail -n 1 "$LOGS/$name.time")
-  if [[ $(tail -n 1 "$log") =~ ^([0-9]+)\ passed,\ ([0-9]+)\ failed$ ]]; then
-    good=${BASH_REMATCH[1]} bad=${BASH_REMATCH[2]}
-  fi
-  if [ $code -ne 0 ]; then
-    result=FAILED
-    [ "$bad" -gt 0 ] || { bad=1 && [ "$good" -gt 1 ] || good=0; }
-  elif [[ $(head -n 1 "$log") == "not checked"* ]]; then
-    good=0 result=skipped
-  fi
-  echo "$level $code $good $bad" >"$LOGS/$name.result"
-  printf '%-12s %-67s %-7s %7d s %7d s\n' "$name" "$title" "$result" "$elapsed" $((user + system))
-  return $code
+
+  while [ "$(jobs -pr | wc -l)" -ge $max_running ]; do wait -n; done
+  echo "$level 1 0 1 0" >"$LOGS/$name.result"  # in case it is interrupted
+  run_step "$name" "$title" "${@:5}" &
 }
 
-# lane FUNCTION: runs the steps of that function beside those of other lanes. In a long run each step needs the machine to itself.
-lane() {
-  if [ "$level" = long ] || [ -n "$is_listing" ]; then
-    "$1"
-  else
-    "$1" &
-    lanes+=($!)
+# number_before WORD LINE: prints the N of 'N WORD' in the line, or 0.
+number_before() {
+  [[ $2 =~ ([0-9]+)\ $1 ]]
+  echo "${BASH_REMATCH[1]:-0}"
+}
+
+# run_step NAME TITLE COMMAND...: the command's last line has its numbers, as pytest prints them or as 'N passed, N failed'.
+# Otherwise it counts as one case, which is skipped if its last line begins with 'not checked'.
+run_step() {
+  local name=$1 title=$2 log=$LOGS/$1.log code last good=0 bad=0 skipped=0 result=ok elapsed user system TIMEFORMAT='%0R %0U %0S'
+  export PYTEST_ADDOPTS="${PYTEST_ADDOPTS:-} --junitxml=\"$LOGS/$name.xml\""
+  { time { (cd "$ROOT" && "${@:3}") >"$log" 2>&1 </dev/null; }; } 2>"$LOGS/$name.time"
+  code=$?
+  read -r elapsed user system < <(tail -n 1 "$LOGS/$name.time")
+
+  last=$(tail -n 1 "$log")
+  if [[ $last =~ [0-9]\ (passed|failed|skipped) ]]; then
+    good=$(number_before passed "$last")
+    bad=$(($(number_before failed "$last") + $(number_before error "$last")))
+    skipped=$(number_before skipped "$last")
+  elif [[ $last == "not checked"* ]]; then
+    skipped=1
+  elif [ $code -eq 0 ]; then
+    good=1
   fi
+
+  if [ $code -ne 0 ] || [ $bad -gt 0 ]; then
+    result=FAILED code=1 bad=$((bad > 0 ? bad : 1))
+  elif [ "$good" -eq 0 ]; then
+    result=skipped
+  fi
+  echo "$level $code $good $bad $skipped" >"$LOGS/$name.result"
+  printf '%-12s %-67s %-7s %7d s %7d s\n' "$name" "$title" "$result" "$elapsed" $((user + system))
+}
+
+# Waits for all steps that were started. Returns true if none has failed.
+wait_for_steps() {
+  local name
+  wait
+  for name in "${started[@]}"; do
+    grep -q "^$level 0 " "$LOGS/$name.result" || return 1
+  done
 }
 
 # when_idle COMMAND...: runs the command only while no other program needs the processor. It is for work that only computes: the
@@ -84,22 +110,27 @@ when_idle() (
   "$@"
 )
 
-# Waits for all lanes, prints the failures and the totals, and exits.
+# Waits for all steps, prints the failures and the totals, and exits. Only tests count as passed, but any case counts as failed.
 end_run() {
-  local name code good bad passed=0 failed=0 failed_steps=()
+  local name kind code good bad omitted failed=0 skipped=0 failed_steps=()
+  local -A passed=([tests]=0 [repeats]=0 [seeds]=0 [checks]=0)
   [ -z "$is_listing" ] || exit 0
-  [ ${#lanes[@]} -eq 0 ] || wait "${lanes[@]}"
-  [ -s "$STEPS_RUN" ] || fail "No step is called ${only[*]}. tests/run.sh --long --list shows the names."
-  while read -r name; do
-    read -r _ code good bad <"$LOGS/$name.result"
-    passed=$((passed + good)) failed=$((failed + bad))
+  wait
+  [ ${#started[@]} -gt 0 ] || fail "No step is called ${only[*]}. tests/run.sh --long --list shows the names."
+
+  for name in "${started[@]}"; do
+    read -r _ code good bad omitted <"$LOGS/$name.result"
+    kind=${kind_of[$name]}
+    passed[$kind]=$((${passed[$kind]} + good))
+    failed=$((failed + bad)) skipped=$((skipped + omitted))
     [ "$code" -eq 0 ] || failed_steps+=("$name")
-  done <"$STEPS_RUN"
+  done
+
   for name in "${failed_steps[@]}"; do
     echo "failed in $name (${LOGS#"$ROOT"/}/$name.log):"
     "$ROOT/tests/lib/failures.py" "$LOGS/$name.log" $((120 / ${#failed_steps[@]}))
   done
-  echo "in $SECONDS s"
-  echo "$passed passed, $failed failed"
+  echo "in $SECONDS s; not in the total: ${passed[repeats]} repeats, ${passed[seeds]} seeds, ${passed[checks]} checks, $skipped skipped"
+  echo "${passed[tests]} passed, $failed failed"
   exit $((failed > 0))
 }

@@ -195,7 +195,7 @@ class TarballTest(MuslTest):
         ctl.write_text(f'#!/bin/sh\nLD_LIBRARY_PATH="{self.directory}/sqlite" exec "{self.directory}/bin/dqlite-ctl" "$@"\n')
         ctl.chmod(0o755)
         self.environment["PATH"] = f"{PROGRAMS}:{os.environ['PATH']}"
-        self.output(sys.executable, REPOSITORY / "sql-tests/run.py", "--dqlite", self.directory / "lib/dqlite.so")
+        self.output(sys.executable, "-m", "pytest", REPOSITORY / "sql-tests", "-n4", f"--dqlite={self.directory}/lib/dqlite.so")
 
 
 class PackagesTest(MuslTest):

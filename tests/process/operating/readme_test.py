@@ -1,6 +1,6 @@
 """The commands of the README, and the steps from there to three machines, run as they are printed.
 
-sql-tests/run.py runs the tour, which is in the README's code blocks without a language.
+sql-tests/scripts_test.py runs the tour, which is in the README's code blocks without a language.
 """
 
 import re
