@@ -65,12 +65,28 @@ check_scripts() {
 # a shorter list of checks, which their folder's own file names: the sources that are compiled as one lie elsewhere.
 check_style() {
   local sources tests="^$ROOT/(build-tidy/)?tests/" code=0
+  install_missing clang-tidy
   configure build-tidy -DCMAKE_UNITY_BUILD_BATCH_SIZE=0 -DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON  # for the commands; nothing is built there
   sources=$(sed -n 's/^ *"file": "\(.*\)",*$/\1/p' build-tidy/compile_commands.json)
   grep -vE "$tests" <<<"$sources" | xargs -n 1 -P "$(nproc)" clang-tidy --quiet -p build-tidy || code=1
   grep -E "$tests" <<<"$sources" |
     xargs -n 1 -P "$(nproc)" clang-tidy --quiet --config-file=tests/.clang-tidy -p build-tidy || code=1
   return $code
+}
+
+check_workflow() {
+  if ! command -v micromamba >/dev/null; then
+    echo "not checked: actionlint is installed with micromamba, which is missing"
+    return
+  fi
+  [ -x build/actionlint/bin/actionlint ] ||
+    micromamba create --quiet --yes --override-channels --channel conda-forge actionlint --prefix "$ROOT/build/actionlint"
+  build/actionlint/bin/actionlint .github/workflows/*.yml
+}
+
+# with_product COMMAND...: builds the library and the commands first, so that a step can run alone in a fresh clone.
+with_product() {
+  build build dqlite dqlite_preload dqlite-run dqlite-ctl && "$@"
 }
 
 build_all() {
@@ -144,7 +160,7 @@ build_releases() {
 }
 
 count_costs() {
-  install_missing valgrind && build build dqlite measure test_vfs && build_releases && tests/bench/counts.py
+  build build dqlite measure test_vfs && build_releases && tests/bench/counts.py
 }
 
 released_tests() {
@@ -176,8 +192,10 @@ fi
 [ "${RANK[$level]}" -lt "${RANK[release]}" ] || export DQLITE_RELEASE=1
 
 if [ -z "$is_listing" ]; then
-  install_missing "${BUILD_PACKAGES[@]}" python3-pytest python3-pytest-xdist
-  [ "$level" = quick ] || install_missing "${CHECK_PACKAGES[@]}" "${PROCESS_PACKAGES[@]}"
+  # In one call, because on a system without apt it prints the command that installs them.
+  packages=("${BUILD_PACKAGES[@]}" valgrind python3-pytest python3-pytest-xdist)
+  [ "$level" = quick ] || packages+=("${CHECK_PACKAGES[@]}" "${PROCESS_PACKAGES[@]}")
+  install_missing "${packages[@]}"
 fi
 begin_run
 step build quick checks "the library and its tests, with warnings as errors" build_all
@@ -186,7 +204,10 @@ step counts quick checks "syncs, messages, instructions of a commit" count_costs
 wait_for_steps  # load would change the counts
 
 # The queue. The longest steps come first, so that no processor is idle at the end.
-step bare release repeats "the README's commands on a machine with nothing" tests/lib/bare_machine.sh
+step bare-12 release repeats "the README's commands and the packages on a bare Debian 12" tests/lib/bare_machine.sh bookworm
+step bare-13 release repeats "the README's commands and the packages on a bare Debian 13" tests/lib/bare_machine.sh trixie
+step vm-systemd release tests "the units and the manual's deployment under a real systemd" tests/vm/run systemd
+step vm-power release tests "power cuts on ext4, xfs and btrfs" tests/vm/run power
 step address release repeats "unit tests with the address and undefined behavior sanitizers" address
 if [ "$level" = long ]; then
   for folder in archive cluster files launcher operating processes security; do
@@ -197,8 +218,10 @@ else
 fi
 step thread ci repeats "thread sanitizer: ${thread_modules[*]}" thread
 step tidy ci checks "clang-tidy" when_idle check_style
-step languages release tests "nodes in PHP, Go, Ruby, Perl, Node.js and Bun" tests/integration/languages/run -n 2
-step servers release tests "gunicorn, PHP-FPM, Puma and Node.js under load and faults" tests/integration/servers/run
+step toolchain release checks "the example with the newest gcc, CMake and OpenSSL, without dpkg" tests/integration/toolchain/run
+step versions release repeats "the oldest supported and the newest SQLite" tests/integration/versions/run -n 3
+step languages release tests "nodes in PHP, Go, Ruby, Perl, Node.js and Bun" with_product tests/integration/languages/run -n 2
+step servers release tests "gunicorn, PHP-FPM, Puma and Node.js under load and faults" with_product tests/integration/servers/run
 step unit quick tests "unit tests" unit
 step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" when_idle tests/sim/run --seeds $sim_seeds
 step packages ci tests "the wheel, the npm package and the .deb, installed" tests/packages/run
@@ -210,6 +233,8 @@ step sql quick tests "scripts for the sqlite3 shell" tests/pytest sql-tests/scri
 step sql-settings quick repeats "those scripts in guests and on followers" tests/pytest sql-tests/scripts_test.py::test_other_setting -n 3
 step example full checks "examples/cluster.sh, twice in a row" example
 step format full checks "clang-format" when_idle check_format
+step workflow release checks "actionlint" check_workflow
+step runner quick tests "the scripts that install packages and run these steps" tests/pytest tests/lib
 step names quick checks "named tests and files exist; the words of the manual" when_idle check_names
 
 # A long run has one step at a time, so the order of its own steps does not matter.

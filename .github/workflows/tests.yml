@@ -1,0 +1,64 @@
+# Every change runs .ci/run. A version tag, a manual start and the weekly run add a job for each step of `tests/run.sh --release`.
+# The containers are privileged because tests create namespaces and mount file systems.
+name: Tests
+
+on:
+  push:
+    branches: [main]
+    tags: ['v*']
+  pull_request:
+  schedule:
+    - cron: '23 4 * * 1'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+env:
+  DEBIAN_FRONTEND: noninteractive
+
+jobs:
+  ci:
+    runs-on: ubuntu-24.04
+    container: {image: 'debian:12', options: --init --privileged --shm-size 4g}
+    timeout-minutes: 60
+    steps:
+      - run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/prepare
+      - run: bash .ci/run
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with: {name: logs-ci, path: build/test-logs}
+
+  release:
+    if: github.ref_type == 'tag' || github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [address, bare-12, bare-13, corpus, languages, packages, servers, toolchain, versions, vm-power, vm-systemd, workflow]
+    runs-on: ubuntu-24.04
+    container: {image: 'debian:12', options: --init --privileged --shm-size 4g}
+    timeout-minutes: 90
+    steps:
+      - run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/prepare
+      - run: tests/run.sh --release --only ${{ matrix.step }}
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with: {name: 'logs-${{ matrix.step }}', path: build/test-logs}
+
+  # The VFS depends on behavior that SQLite does not document; see vfs/sqlite/README.md.
+  sqlite-development:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    container: {image: 'debian:12', options: --init --privileged --shm-size 4g}
+    timeout-minutes: 60
+    steps:
+      - run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v4
+      - uses: actions/checkout@v4
+        with: {repository: sqlite/sqlite, path: build/sqlite-development}
+      - run: tests/run.sh --quick --only build
+      - run: tests/integration/versions/run build/sqlite-development
