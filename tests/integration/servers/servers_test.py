@@ -16,6 +16,7 @@ from processes import IS_LONG, PYTHON, ScratchTest
 from traffic import SCHEMA, UNUSED_TABLES, Traffic, send
 
 TIMEOUT_S = 150
+REQUEST_TIMEOUT_S = 60  # the nodes' timeout, and the applications' busy timeout
 LOAD_AFTER_FAULT_S = 0.6
 CALM_REQUESTS = 400  # before the first fault
 STALL_S = 1  # the shortest time for which a process must stall to lose its lease
@@ -61,13 +62,19 @@ def is_explained(request, faults):
     return request.code == NOT_COMMITTED and (is_late or any(fault.action == "stop" for fault in faults))
 
 
-def is_excused(request, calm):
-    """True if a failure that no fault explains may be due to a busy machine.
+def is_excused(request, calm, faults, slow_requests):
+    """True if a busy machine can cause this kind of failure, and the run shows the delay that it takes."""
+    duration = request.end - request.begin
+    if request.end <= calm.end and not calm.was_disturbed and duration < STALL_S:
+        return False
 
-    The faults follow each other without a pause, and a server may act on a signal much later. So only a request that
-    ended before the first one certainly has no fault near it.
-    """
-    return request.end > calm.end or calm.was_disturbed or request.end - request.begin >= STALL_S
+    if request.code is None:  # a server may act on a signal much later
+        return any(fault.action == "recycle" and fault.machine == request.machine and fault.begin <= request.end for fault in faults)
+
+    if request.code in (NOT_COMMITTED, SNAPSHOT_LOST):  # a lease expired, or the leader changed, during a stall
+        return any(slow.begin <= request.end and request.begin <= slow.end for slow in slow_requests)
+
+    return duration >= REQUEST_TIMEOUT_S
 
 
 class ServersTest(ScratchTest):
@@ -148,11 +155,12 @@ class ServersTest(ScratchTest):
 
     def check_failures(self, requests, calm, faults):
         causes = collections.defaultdict(list)
+        slow_requests = [each for each in requests if each.end - each.begin >= ELECTION_S]
         wrong = []
         for request in (each for each in requests if each.code != 0):
             near = [fault for fault in faults if fault.begin <= request.end and request.begin <= fault.end]
             causes[str(ERRORS.get(request.code, request.code)), f"{near[-1].action} {near[-1].target}" if near else "no fault"].append(request)
-            if request.code not in ERRORS or not (is_explained(request, near) or (not IS_LONG and is_excused(request, calm))):
+            if request.code not in ERRORS or not (is_explained(request, near) or (not IS_LONG and is_excused(request, calm, faults, slow_requests))):
                 wrong.append(request)
         print(f"\n  {len(requests)} requests, {len(faults)} faults, {'a' if calm.was_disturbed else 'no'} change of leader or host before them; "
               f"the slowest took {max(each.end - each.begin for each in requests):.1f} s")
