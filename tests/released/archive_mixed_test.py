@@ -1,7 +1,7 @@
 """An archive in a cluster with members of a released version."""
 
 from archiving import DAY, MINUTE, ArchiveTest
-from upgrade_test import NEWEST, SECOND, released
+from upgrade_test import NEWEST, SECOND, THIRD, released
 
 
 class MixedArchiveTest(ArchiveTest):
@@ -23,7 +23,12 @@ class MixedArchiveTest(ArchiveTest):
         self.assertEqual("", new.warning())
 
     def test_each_version_continues_and_restores_the_bases_and_pieces_of_the_other(self):
-        old = released(NEWEST)
+        self.check_both_ways(released(THIRD))
+
+    def test_the_newest_release_continues_and_restores_the_archive(self):
+        self.check_both_ways(released(NEWEST))
+
+    def check_both_ways(self, old):
         self.form(extensions={"n1": old, "n3": old})
         for leader in ("n1", "n2", "n3"):
             self.transfer(leader)

@@ -1,16 +1,18 @@
-"""The newest release and the present version agree on which databases exist, whichever of them creates and drops."""
+"""A release and the present version agree on which databases exist, whichever of them creates and drops."""
 
 from cluster import Cluster
 from processes import EXTENSION, ScratchTest, wait_until
-from upgrade_test import NAMES, NEWEST, released
+from upgrade_test import NAMES, NEWEST, THIRD, released
 
 
 class MixedDatabasesTest(ScratchTest):
     """`self.rows` has the only row of each database that exists. A name that is used again gets another row."""
 
+    RELEASE = THIRD
+
     def setUp(self):
         super().setUp()
-        self.old = released(NEWEST)
+        self.old = released(self.RELEASE)
         self.cluster = Cluster(self.directory)
         self.addCleanup(self.cluster.end)
         self.rows, self.round = {}, 0
@@ -96,12 +98,13 @@ class MixedDatabasesTest(ScratchTest):
         self.checkpoint("n1")
         self.open("n3", sender)
         self.lead("n3")
+        self.set_role("n1", "standby")  # after an election it would send the entries instead of a snapshot
         self.assertGreaterEqual(self.number("n3", "log_start"), missed)
         self.open("n2", receiver)
-        if receiver == EXTENSION:
+        if receiver == EXTENSION and self.RELEASE == THIRD:
             self.check_moved_aside("n2", "reused.db", "tenant-0.db")
         self.check()
-        self.assertGreaterEqual(self.number("n2", "log_start"), missed)
+        wait_until(lambda: self.number("n2", "log_start") >= missed, "the snapshot to replace the Raft log of n2")
         self.cluster.kill("n2")
         self.open("n2", sender)
         self.lead("n2")
@@ -147,3 +150,7 @@ class MixedDatabasesTest(ScratchTest):
 
     def test_killed_members_keep_the_creates_and_drops_of_a_downgrade(self):
         self.check_second_upgrade(NAMES, self.cluster.kill)
+
+
+class NewestMixedDatabasesTest(MixedDatabasesTest):
+    RELEASE = NEWEST

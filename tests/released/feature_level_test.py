@@ -5,7 +5,7 @@ import unittest
 
 from cluster import Cluster
 from processes import EXTENSION, ScratchTest, wait_until
-from upgrade_test import FIRST, NEWEST, SECOND, released
+from upgrade_test import FIRST, NEWEST, SECOND, THIRD, released
 
 AT_LEVEL_1 = (FIRST, SECOND)
 DROP = "SELECT dqlite_drop('tenant.db') > 0;"
@@ -84,7 +84,7 @@ class FeatureLevelTest(ScratchTest):
         self.assertEqual([], cluster.run("n3", "INSERT INTO t VALUES(8);"))
 
     def test_a_subdirectory_waits_for_the_last_upgrade_and_ends_downgrades(self):
-        cluster, old = self.cluster, released(NEWEST)
+        cluster, old = self.cluster, released(THIRD)
         self.form(old, EXTENSION, old)
 
         def create(name):
@@ -103,9 +103,19 @@ class FeatureLevelTest(ScratchTest):
         cluster.wait_answer("n3", "SELECT size > 0 FROM dqlite_databases WHERE name = 'acme/main.db';", ["1"])
         self.assertEqual("3", self.status("n3", "feature_level"))
         cluster.kill("n3")
-        self.check_directory_is_refused("n3", [NEWEST], 3)
+        self.check_directory_is_refused("n3", [THIRD], 3)
         self.assertEqual([], self.open("n4", old))
         self.assertIn("feature level 3; upgrade", str(cluster.run("n4", f"SELECT dqlite_join('{cluster.address('n1')}');")))
+
+    def test_the_newest_release_shares_subdirectories_and_allows_a_downgrade(self):
+        cluster, old = self.cluster, released(NEWEST)
+        self.form(old, EXTENSION, old)
+        self.assertEqual([], cluster.run("n2", ".open file:n2/app.db?vfs=dqlite&subdirectories=1\n.open file:n2/acme/main.db?vfs=dqlite\n"
+                                               "CREATE TABLE u AS SELECT 8 AS x;"))
+        self.restart("n2", old)
+        for name in ("n1", "n2"):
+            cluster.wait_answer(name, f".open file:{name}/acme/main.db?vfs=dqlite\nSELECT x FROM u;", ["8"])
+            self.assertEqual("3", self.status(name, "feature_level"))
 
     def test_an_older_node_cannot_join_and_joins_after_its_upgrade(self):
         cluster = self.cluster

@@ -3,12 +3,12 @@
 from cluster import Cluster
 from encrypted import make_key
 from processes import EXTENSION, ScratchTest
-from upgrade_test import NEWEST, released
+from upgrade_test import THIRD, released
 
 
 class ParametersTest(ScratchTest):
     def test_a_key_that_was_set_during_a_downgrade_is_remembered(self):
-        cluster, old = Cluster(self.directory), released(NEWEST)
+        cluster, old = Cluster(self.directory), released(THIRD)
         self.addCleanup(cluster.end)
         make_key(self.directory / "key")
 

@@ -6,7 +6,7 @@ import tempfile
 import unittest
 
 from processes import EXTENSION, ScratchTest
-from states import COUNT_ROWS, DATABASES, HERE, ROW, TENANTS, databases, facts, start, unpack, wait_until
+from states import COUNT_ROWS, DATABASES, HERE, MEMBERS, OPEN_PARAMETERS, ROW, TENANTS, databases, facts, start, unpack, wait_until
 
 
 class ReleasedTest(ScratchTest):
@@ -30,7 +30,7 @@ class ReleasedTest(ScratchTest):
         self.addCleanup(cluster.end)
         nodes = list(expected["addresses"])
         for node in nodes:
-            self.assertEqual([], cluster.open(node))
+            self.assertEqual([], cluster.open(node, OPEN_PARAMETERS.get(name, "")))
         leader = cluster.wait_leader(nodes)
         found = databases(cluster, leader)
         rows = found["app.db"][0]
@@ -38,6 +38,8 @@ class ReleasedTest(ScratchTest):
         self.assertEqual(dict.fromkeys(DATABASES, rows), {file: count for file, (count, _) in found.items()})
         if "checksums" in expected:
             self.assertEqual(expected["checksums"], {file: checksum for file, (_, checksum) in found.items()})
+        if "members" in expected:
+            cluster.wait_answer(leader, MEMBERS, expected["members"])
         for node in nodes:
             self.assertEqual(expected["facts"][node], facts(cluster, node))
             cluster.wait_answer(node, "SELECT name, value FROM dqlite_status "

@@ -1,19 +1,25 @@
-"""Replicas in a cluster whose leader runs a version without role=standby."""
+"""Replicas in a cluster whose leader runs a released version."""
 
 import re
 
 from processes import EXTENSION
 from replicas import ReplicasTest
-from upgrade_test import NEWEST, released
+from upgrade_test import NEWEST, THIRD, released
 
 
 class MixedReplicasTest(ReplicasTest):
-    def older_leader(self, parameters=""):
-        self.extension = released(NEWEST)
+    def older_leader(self, parameters="", commit=THIRD):
+        self.extension = released(commit)
         leader = self.open("n1", f"tls=n1.key&{parameters}")
         self.extension = EXTENSION
         leader.sql("CREATE TABLE IF NOT EXISTS t(x)")
         return leader
+
+    def test_the_newest_release_adds_a_replica(self):
+        leader = self.older_leader(commit=NEWEST)
+        self.add("r1", "role=standby&remove_after=1h")
+        self.expect_member(leader, "r1", "is_replica", 1)
+        self.expect_member(leader, "r1", "remove_after_ms", 3600000)
 
     def test_an_older_leader_is_not_asked_to_add_a_replica(self):
         leader = self.older_leader()

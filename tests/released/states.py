@@ -23,6 +23,9 @@ COUNT_ROWS = """SELECT CASE WHEN count(*) = ifnull(max(id), 0) AND total(word = 
                        THEN count(*) END FROM t;"""
 # What holds for a member as long as it lives.
 FACTS = ("node_id", "cluster_id", "listen", "role")
+MEMBERS = "SELECT id, role, is_replica, remove_after_ms FROM dqlite_cluster ORDER BY id;"
+# By state. These nodes remember the path of an archive that no longer exists.
+OPEN_PARAMETERS = {"alone_restored": "archive=off", "alone_provisional": "archive=off"}
 
 
 def start(root, extension, scratch):

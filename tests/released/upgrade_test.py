@@ -18,7 +18,8 @@ NAMES = ("n1", "n2", "n3")
 COMMITS = sorted(path.parent.name for path in HERE.glob("*/states.json"))
 FIRST = "ab23dff"  # has no guests, no writes on followers, no lists of machines and no TLS
 SECOND = "ea8df26"  # has no proposals, no drops and no archive
-NEWEST = "d088f451"
+THIRD = "d088f451"  # has no replicas and no subdirectories, and writes archives of format 1
+NEWEST = "c117ef97"
 
 
 def released(commit):

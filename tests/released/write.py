@@ -1,10 +1,10 @@
 #!/usr/bin/python3
 """Keeps what a release stores: writes directories of its nodes, in every state that a user may leave one in.
 
-    write.py COMMIT [EXTENSION [STATE...]]
+    write.py COMMIT EXTENSION [STATE...]
 
-COMMIT: the released commit, whose name the folder gets; EXTENSION: its dqlite.so, else built from the repository's
-history. released_test.py opens them with every later build. With STATE only those states are written, the folder may
+COMMIT: the released commit, whose name the folder gets; EXTENSION: its dqlite.so, with its dqlite-run beside it.
+released_test.py opens the directories with every later build. With STATE only those states are written, the folder may
 have any name, and no test builds that version.
 """
 
@@ -16,7 +16,7 @@ import sys
 import tempfile
 import time
 
-from states import HERE, ROW, TABLE, TENANTS, databases, facts, pack, start, unpack, wait_until
+from states import HERE, MEMBERS, OPEN_PARAMETERS, ROW, TABLE, TENANTS, databases, facts, pack, start, unpack, wait_until
 
 NAMES = ("n1", "n2", "n3")
 # A page for each row: less than a transaction may have in memory, and several entries of the log. The same bytes in each,
@@ -186,34 +186,74 @@ def three_with_subdirectories(cluster, addresses):
     return [20]
 
 
+def three_with_replica(cluster, addresses):
+    """n3 is a replica, and a fourth member was removed."""
+    begin(cluster, "n1", f"listen={addresses['n1']}&voters=1")
+    removed = addresses["n3"].replace(":9001", ":9002")
+    for name, address, role in (("n2", addresses["n2"], ""), ("n3", addresses["n3"], "&role=standby&remove_after=1h"), ("n4", removed, "&role=standby")):
+        assert not cluster.open(name, f"listen={address}&join={addresses['n1']}&voters=1{role}")
+    cluster.wait_answer("n1", f"SELECT dqlite_remove('{removed}');", ["3"])
+    write_rows(cluster, "n1", 1, 40)
+    kill_all(cluster)
+    return [40]
+
+
+def archive_and_lose(cluster):
+    """Returns the archive of another cluster, which has 20 rows."""
+    store = cluster.root / "store"
+    store.mkdir()
+    begin(cluster, "lost", f"archive={store}")
+    write_rows(cluster, "lost", 1, 20)
+    assert cluster.run("lost", "SELECT dqlite_archive_now() IS NOT NULL;") == ["1"]
+    cluster.quit("lost")
+    return store
+
+
+def alone_restored(cluster, _):
+    """Its first state came from an archive."""
+    assert not cluster.open("n1", f"archive={archive_and_lose(cluster)}&restore=latest")
+    assert not cluster.run("n1", "ATTACH 'file:n1/second.db?vfs=dqlite' AS second;")
+    write_rows(cluster, "n1", 21, 40)
+    kill_all(cluster)
+    return [40]
+
+
+def alone_provisional(cluster, _):
+    """dqlite-run has restored the databases, and its program has opened none of them."""
+    (cluster.root / "n1").mkdir()
+    subprocess.run([cluster.extension.with_name("dqlite-run"), "--database", "n1/app.db", "--archive", archive_and_lose(cluster),
+                    "--restore", "latest", "--", "true"], cwd=cluster.root, env=os.environ | cluster.environment, check=True)
+    assert (cluster.root / "n1" / "dqlite-node" / "provisional").exists()
+    return [20]
+
+
 STATES = (alone_ended, alone_killed, alone_adopted, alone_in_large, alone_in_checkpoint, three_ended, three_killed,
-          three_in_large, three_dropped, three_with_subdirectories)
+          three_in_large, three_dropped, three_with_subdirectories, three_with_replica, alone_restored, alone_provisional)
 
 
 def describe(archive, addresses, extension, scratch):
     """What the release itself finds there, in a copy."""
+    state = archive.name.split(".")[0]
     with tempfile.TemporaryDirectory(dir=scratch) as root:
         unpack(archive, root)
         cluster = start(root, extension, scratch)
         try:
             for name in addresses:
-                said = cluster.open(name)
+                said = cluster.open(name, OPEN_PARAMETERS.get(state, ""))
                 assert not said, said
             leader = cluster.wait_leader(list(addresses))
             found = {file: checksum for file, (_, checksum) in databases(cluster, leader).items()}
-            if archive.name.split(".")[0].endswith("in_large"):
+            if state.endswith("in_large"):
                 assert cluster.run(leader, "SELECT count(*) FROM large;") == ["0"], "killed too late: try again"
-            return {"checksums": found, "facts": {name: facts(cluster, name) for name in addresses}}
+            return {"checksums": found, "members": cluster.run(leader, MEMBERS), "facts": {name: facts(cluster, name) for name in addresses}}
         finally:
             cluster.end()
 
 
 def main():
-    commit = sys.argv[1]
-    if len(sys.argv) > 2:
-        extension = sys.argv[2]
-    else:
-        extension = subprocess.run([HERE / "build", commit], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+    if len(sys.argv) < 3:
+        sys.exit(__doc__)
+    commit, extension = sys.argv[1:3]
     folder = HERE / commit
     folder.mkdir(exist_ok=True)
     described, selected = {}, sys.argv[3:]
