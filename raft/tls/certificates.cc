@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <memory>
 #include <span>
 #include <string_view>
 
@@ -20,10 +21,22 @@ bool add_name_part(X509_NAME* name, int nid, const std::string& text) {
                                     static_cast<int>(text.size()), -1, 0) == 1;
 }
 
-bool name_as_cluster(X509_NAME* name, const Key& key) {
+using DistinguishedName = std::unique_ptr<X509_NAME, void (*)(X509_NAME*)>;
+
+// Returns null if `common_name` is empty or too long.
+DistinguishedName make_name(const std::string& common_name, const std::string& unit = "") {
+  DistinguishedName name(X509_NAME_new(), X509_NAME_free);
+  const bool is_whole = name &&
+                        (unit.empty() || add_name_part(name.get(), NID_organizationalUnitName, unit)) &&
+                        add_name_part(name.get(), NID_commonName, common_name);
+  if (!is_whole) name.reset();
+  return name;
+}
+
+DistinguishedName make_cluster_name(const Key& key) {
   const std::string fingerprint = fingerprint_of(key.get());
-  return !fingerprint.empty() &&
-         add_name_part(name, NID_commonName, std::string(kClusterPrefix) + fingerprint);
+  if (fingerprint.empty()) return {nullptr, X509_NAME_free};
+  return make_name(std::string(kClusterPrefix) + fingerprint);
 }
 
 bool add_extension(X509* certificate, int nid, const char* value) {
@@ -35,19 +48,32 @@ bool add_extension(X509* certificate, int nid, const char* value) {
   return is_added;
 }
 
-// Returns a certificate without subject, extensions and signature. Its serial number comes from its key, and
-// so differs from all others of the signer.
-Certificate begin_certificate(const Key& key, const Key& signer) {
+// Strict verifiers, such as Python from 3.13 on, require both identifiers (RFC 5280, 4.2.1.1 and 4.2.1.2).
+bool add_key_identifiers(X509* certificate, const Key& key, const Key& signer) {
+  static_assert(kFingerprintDigits == 16);
+  const std::string authority = "DER:300A8008" + fingerprint_of(signer.get());  // SEQUENCE { [0] 8 bytes }
+  return add_extension(certificate, NID_subject_key_identifier, fingerprint_of(key.get()).c_str()) &&
+         add_extension(certificate, NID_authority_key_identifier, authority.c_str());
+}
+
+// Returns a certificate without usages and signature. Its serial number comes from its key, and so differs
+// from all others of the signer.
+Certificate begin_certificate(const DistinguishedName& subject, const Key& key, const Key& signer) {
   Certificate made(X509_new());
-  X509* certificate = made.get();
+  const DistinguishedName issuer = make_cluster_name(signer);
   const std::string fingerprint = fingerprint_of(key.get());
-  const bool is_whole = made && !fingerprint.empty() && X509_set_version(certificate, X509_VERSION_3) == 1 &&
+  if (!made || !subject || !issuer || fingerprint.empty()) return nullptr;
+
+  X509* certificate = made.get();
+  const bool is_whole = X509_set_version(certificate, X509_VERSION_3) == 1 &&
                         ASN1_INTEGER_set_uint64(X509_get_serialNumber(certificate),
                                                 std::stoull(fingerprint, nullptr, 16)) == 1 &&
-                        name_as_cluster(X509_get_issuer_name(certificate), signer) &&
+                        X509_set_subject_name(certificate, subject.get()) == 1 &&
+                        X509_set_issuer_name(certificate, issuer.get()) == 1 &&
                         ASN1_TIME_set_string_X509(X509_getm_notBefore(certificate), "19700101000000Z") == 1 &&
                         ASN1_TIME_set_string_X509(X509_getm_notAfter(certificate), "99991231235959Z") == 1 &&
-                        X509_set_pubkey(certificate, key.get()) == 1;
+                        X509_set_pubkey(certificate, key.get()) == 1 &&
+                        add_key_identifiers(certificate, key, signer);
   return is_whole ? std::move(made) : nullptr;
 }
 
@@ -112,10 +138,9 @@ std::string fingerprint_of(const EVP_PKEY* key) {
 }
 
 Certificate make_cluster_certificate(const Key& cluster_key, const Key& signer) {
-  Certificate made = begin_certificate(cluster_key, signer);
+  Certificate made = begin_certificate(make_cluster_name(cluster_key), cluster_key, signer);
   X509* certificate = made.get();
-  const bool is_whole = made && name_as_cluster(X509_get_subject_name(certificate), cluster_key) &&
-                        add_extension(certificate, NID_basic_constraints, "critical,CA:TRUE") &&
+  const bool is_whole = made && add_extension(certificate, NID_basic_constraints, "critical,CA:TRUE") &&
                         add_extension(certificate, NID_key_usage, "critical,keyCertSign") &&
                         X509_sign(certificate, signer.get(), nullptr) > 0;
   return is_whole ? std::move(made) : nullptr;
@@ -123,19 +148,16 @@ Certificate make_cluster_certificate(const Key& cluster_key, const Key& signer) 
 
 Certificate make_holder_certificate(const Key& key, const std::string& name, Rights rights,
                                     const Key& cluster_key) {
-  Certificate made = begin_certificate(key, cluster_key);
+  const char* unit = rights == Rights::kReader ? kReadOnlyUnit : "";
+  Certificate made = begin_certificate(make_name(name, unit), key, cluster_key);
   if (!made) return nullptr;
   X509* certificate = made.get();
-  X509_NAME* subject = X509_get_subject_name(certificate);
   const char* usage = rights == Rights::kNode ? "serverAuth,clientAuth" : "clientAuth";
-  const bool is_whole =
-      (rights != Rights::kReader || add_name_part(subject, NID_organizationalUnitName, kReadOnlyUnit)) &&
-      add_name_part(subject, NID_commonName, name) &&
-      add_extension(certificate, NID_basic_constraints, "critical,CA:FALSE") &&
-      add_extension(certificate, NID_key_usage, "critical,digitalSignature") &&
-      add_extension(certificate, NID_ext_key_usage, usage) &&
-      add_extension(certificate, NID_subject_alt_name, "DNS:dqlite") &&
-      X509_sign(certificate, cluster_key.get(), nullptr) > 0;
+  const bool is_whole = add_extension(certificate, NID_basic_constraints, "critical,CA:FALSE") &&
+                        add_extension(certificate, NID_key_usage, "critical,digitalSignature") &&
+                        add_extension(certificate, NID_ext_key_usage, usage) &&
+                        add_extension(certificate, NID_subject_alt_name, "DNS:dqlite") &&
+                        X509_sign(certificate, cluster_key.get(), nullptr) > 0;
   return is_whole ? std::move(made) : nullptr;
 }
 

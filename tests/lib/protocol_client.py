@@ -56,7 +56,7 @@ def parameters(values):
 
 
 class Client:
-    def __init__(self, address, protocol=PROTOCOL, timeout=30.0, key=None):
+    def __init__(self, address, protocol=PROTOCOL, timeout=30.0, key=None, verify_flags=None):
         """`key`: a file from dqlite_client_key(), for TLS."""
         host, _, port = address.rpartition(":")
         self.socket = socket.create_connection((host, int(port)), timeout)
@@ -64,6 +64,8 @@ class Client:
         if key:
             context = ssl.create_default_context(cafile=key)
             context.load_cert_chain(key)
+            if verify_flags is not None:
+                context.verify_flags = verify_flags
             self.socket = context.wrap_socket(self.socket, server_hostname="dqlite")
         self.send(number(protocol))
 

@@ -27,8 +27,11 @@ Certificate unsigned_certificate(const std::string& name, const Wanted& wanted, 
   X509* certificate = made.get();
   X509_set_version(certificate, X509_VERSION_3);
   ASN1_INTEGER_set(X509_get_serialNumber(certificate), 1);
-  X509_NAME_add_entry_by_txt(X509_get_subject_name(certificate), "CN", MBSTRING_UTF8,
-                             reinterpret_cast<const uint8_t*>(name.c_str()), -1, -1, 0);
+  X509_NAME* subject = X509_NAME_new();
+  X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_UTF8, reinterpret_cast<const uint8_t*>(name.c_str()), -1,
+                             -1, 0);
+  X509_set_subject_name(certificate, subject);
+  X509_NAME_free(subject);
   X509_gmtime_adj(X509_getm_notBefore(certificate), wanted.begin);
   X509_gmtime_adj(X509_getm_notAfter(certificate), wanted.end);
   X509_set_pubkey(certificate, key.get());
