@@ -38,7 +38,7 @@ endif()
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 include(packaging/build_time.cmake)
-include(packaging/static/libraries.cmake)  # the targets uv, lz4, expat and openssl
+include(packaging/static/libraries.cmake)  # the targets uv, lz4, expat, openssl and cxx_runtime
 # xxHash is used as a header only (codec/checksum.cc). Before 0.8 its function returned other values.
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash>=0.8)
 pkg_check_modules(SQLITE REQUIRED IMPORTED_TARGET sqlite3>=3.35)  # only tests link it
@@ -92,17 +92,19 @@ dqlite_module(extension extension OBJECT vfs raft expat)
 target_compile_definitions(extension PRIVATE DQLITE_VERSION="${PROJECT_VERSION}")
 # The linker keeps the first copy of each template, so the objects that are fully optimized come before the cold ones.
 add_library(dqlite MODULE $<TARGET_OBJECTS:codec> $<TARGET_OBJECTS:vfs> $<TARGET_OBJECTS:raft>)
-target_link_libraries(dqlite PRIVATE extension)
+target_link_libraries(dqlite PRIVATE extension cxx_runtime)
 dqlite_runs_on_old_glibc(dqlite)
 set_target_properties(dqlite PROPERTIES PREFIX "" SUFFIX ".so" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 target_link_options(dqlite PRIVATE
   -Wl,--version-script=${CMAKE_SOURCE_DIR}/extension/exports.map -Wl,--no-undefined -Wl,-z,nodelete
   -Wl,--gc-sections)
+if(DQLITE_STATIC_RUNTIME)  # a shared libstdc++ would pass the blocks of this `new` to free()
+  target_sources(dqlite PRIVATE extension/operator_new.cc)
+endif()
 if(NOT DQLITE_SANITIZE)
-  target_sources(dqlite PRIVATE extension/operator_new.cc extension/small_footprint.cc)
+  target_sources(dqlite PRIVATE extension/small_footprint.cc)
   # gcc's reference to __cxa_pure_virtual is weak, and would be left to the host.
-  target_link_options(dqlite PRIVATE -static-libstdc++ -static-libgcc
-    $<$<CXX_COMPILER_ID:GNU>:-Wl,--undefined=__cxa_pure_virtual>)
+  target_link_options(dqlite PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wl,--undefined=__cxa_pure_virtual>)
   target_link_options(dqlite PRIVATE -Wl,-wrap,pthread_create)  # see extension/small_footprint.cc
 else()
   target_link_options(dqlite PRIVATE -Wl,--undefined-version -Wl,--unresolved-symbols=ignore-all)
@@ -140,14 +142,14 @@ target_include_directories(launcher_c PRIVATE ${CMAKE_SOURCE_DIR} ${SQLITE_INCLU
 # dqlite_command(NAME SOURCE...): a program that loads SQLite and the extension at run time.
 function(dqlite_command name)
   add_executable(${name} ${ARGN})
-  target_link_libraries(${name} PRIVATE base launcher_c Threads::Threads ${CMAKE_DL_LIBS})
+  target_link_libraries(${name} PRIVATE base launcher_c cxx_runtime Threads::Threads ${CMAKE_DL_LIBS})
   target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR} ${SQLITE_INCLUDE_DIRS})
   target_compile_definitions(${name} PRIVATE DQLITE_VERSION="${PROJECT_VERSION}"
     DQLITE_LIBRARY_FOLDER="${CMAKE_INSTALL_LIBDIR}")
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   dqlite_cold(${name})
   if(NOT DQLITE_SANITIZE)
-    target_link_options(${name} PRIVATE -static-libstdc++ -static-libgcc -Wl,--gc-sections)
+    target_link_options(${name} PRIVATE -Wl,--gc-sections)
     dqlite_runs_on_old_glibc(${name} DQLITE_PROGRAM)
   endif()
 endfunction()

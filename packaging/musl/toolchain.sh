@@ -44,9 +44,9 @@ END
   chmod +x "$MUSL/$1/bin/musl-$2"
 }
 
-# describe_library PROCESSOR NAME VERSION: for pkg-config.
+# describe_library PROCESSOR NAME VERSION [LIBS]: for pkg-config.
 describe_library() {
-  printf 'libdir=%s\nName: %s\nDescription: for musl\nVersion: %s\nCflags: -I%s\n' "$MUSL/$1/lib" "$2" "$3" "$MUSL/$1/include" \
+  printf 'libdir=%s\nName: %s\nDescription: for musl\nVersion: %s\nCflags: -I%s\nLibs: %s\n' "$MUSL/$1/lib" "$2" "$3" "$MUSL/$1/include" "${4:-}" \
     >"$MUSL/$1/lib/pkgconfig/$2.pc"
 }
 
@@ -80,10 +80,10 @@ compile_libraries() {
     cp uv/libuv_a.a liblz4.a openssl/lib{ssl,crypto}.a "$prefix/lib" &&
     cp -r "$sources"/libuv1/include/* "$sources/lz4/lib/lz4.h" openssl/include/openssl /usr/include/{xxhash,sqlite3,sqlite3ext}.h \
       "$prefix/include" || return 1
-  describe_library "$processor" libuv "$(source_version libuv1)"
-  describe_library "$processor" liblz4 "$(source_version lz4)"
-  describe_library "$processor" expat "$(source_version expat)"
-  describe_library "$processor" openssl "$(source_version openssl)"
+  describe_library "$processor" libuv "$(source_version libuv1)" -luv
+  describe_library "$processor" liblz4 "$(source_version lz4)" -llz4
+  describe_library "$processor" expat "$(source_version expat)" -lexpat
+  describe_library "$processor" openssl "$(source_version openssl)" "-lssl -lcrypto"
   for name in libxxhash sqlite3; do  # only their headers are used
     describe_library "$processor" "$name" "$(pkg-config --modversion "$name")"
   done

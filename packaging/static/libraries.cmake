@@ -1,56 +1,141 @@
-# The libraries that are linked into the extension: targets `uv`, `lz4`, `expat` and `openssl`.
+# The libraries that the extension uses: targets `uv`, `lz4`, `expat`, `openssl` and `cxx_runtime`.
 #
-# They are inside, with hidden symbols, so that the extension needs the C library alone and uses nothing that the application exports: a
-# program may have a libuv and an OpenSSL of its own, and Node.js has.
+# One rule serves all of them. A library is linked statically, with the archives that `pkg-config --static` names, if a trial link
+# succeeds. Its symbols are then hidden, so the extension uses nothing that the application exports: Node.js, for example, has its own
+# libuv and OpenSSL. Otherwise the shared library is used, and one line says what that costs.
 option(DQLITE_SHARED_LIBS "Link the system's shared libuv, lz4, expat and OpenSSL, for distributions" OFF)
+set(DQLITE_LINKED_DYNAMICALLY "" CACHE INTERNAL "The libraries that are not inside the extension; read by build.sh and by tests")
 
-pkg_check_modules(LIBUV REQUIRED IMPORTED_TARGET libuv)
-pkg_check_modules(LZ4 REQUIRED IMPORTED_TARGET liblz4)
-pkg_check_modules(EXPAT REQUIRED IMPORTED_TARGET expat)
-pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET openssl>=3.0)
-add_library(openssl INTERFACE)
-add_library(uv INTERFACE)
-add_library(lz4 INTERFACE)
-add_library(expat INTERFACE)
+set(DQLITE_STATIC_DIR ${CMAKE_BINARY_DIR}/static)
+file(CONFIGURE OUTPUT ${DQLITE_STATIC_DIR}/trial.map CONTENT "{ global: trial; local: *; };\n")
+add_library(libc_variables STATIC ${CMAKE_CURRENT_LIST_DIR}/libc_variables.cc)
+target_link_options(libc_variables INTERFACE -Wl,--undefined=dqlite_libc_stderr)  # CMake may list it before an archive that needs it
 
-# dqlite_find_archive(VARIABLE LIBRARY NAME...): a static library beside the shared one.
-function(dqlite_find_archive variable library)
-  find_library(${variable} NAMES ${ARGN} HINTS ${${library}_LIBRARY_DIRS} ${${library}_LIBDIR})
-  if(NOT ${variable})
-    message(FATAL_ERROR "There is no static ${ARGV2}: install it (Debian has it in the -dev package), or link the shared "
-      "libraries with -DDQLITE_SHARED_LIBS=ON")
+# dqlite_try_link(RESULT NAME ITEM...): sets RESULT to true if these archives and options link into a shared library. The result is not
+# cached, so an archive that is installed later is used after the next configuration.
+function(dqlite_try_link result name)
+  set(CMAKE_POSITION_INDEPENDENT_CODE OFF)  # it would add -fPIE
+  try_compile(links
+    SOURCES ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/libc_variables.cc
+    SOURCE_FROM_CONTENT trial.cc "extern \"C\" void trial() { throw 0; }\n"
+    COMPILE_DEFINITIONS -fPIC
+    LINK_OPTIONS -shared -Wl,--no-undefined -Wl,--version-script=${DQLITE_STATIC_DIR}/trial.map
+    LINK_LIBRARIES ${ARGN} Threads::Threads ${CMAKE_DL_LIBS}
+    NO_CACHE OUTPUT_VARIABLE output)
+  file(WRITE ${DQLITE_STATIC_DIR}/${name}.log "${output}")
+  set(${result} ${links} PARENT_SCOPE)
+endfunction()
+
+# dqlite_try_archives(RESULT NAME ARCHIVE [DEPENDENCY...]): a trial link of every object in ARCHIVE.
+function(dqlite_try_archives result name archive)
+  dqlite_try_link(links ${name} -Wl,--whole-archive ${archive} -Wl,--no-whole-archive ${ARGN})
+  set(${result} ${links} PARENT_SCOPE)
+endfunction()
+
+# dqlite_find_archives(RESULT PREFIX): sets RESULT to the archive of a pkg-config module and those of its dependencies, or to nothing.
+# The module's archive must be in the module's directory, because an archive elsewhere may not match the headers.
+function(dqlite_find_archives result prefix)
+  set(names ${${prefix}_STATIC_LIBRARIES})
+  list(REMOVE_ITEM names c dl m pthread rt)  # parts of the C library
+  set(archives "")
+  set(restriction NO_DEFAULT_PATH)
+  foreach(name IN LISTS names)
+    set(archive archive-NOTFOUND)
+    find_library(archive NAMES lib${name}_a.a lib${name}.a NAMES_PER_DIR
+      HINTS ${${prefix}_LIBDIR} ${${prefix}_STATIC_LIBRARY_DIRS} NO_CACHE ${restriction})
+    if(archive)
+      list(APPEND archives ${archive})
+    elseif(restriction)
+      break()
+    endif()
+    set(restriction "")
+  endforeach()
+  set(${result} "${archives}" PARENT_SCOPE)
+endfunction()
+
+# dqlite_rename_variables(RESULT ARCHIVE...): sets RESULT to copies of the archives that use the names of libc_variables.cc.
+function(dqlite_rename_variables result)
+  set(copies "")
+  foreach(archive IN LISTS ARGN)
+    cmake_path(GET archive FILENAME file)
+    set(copy ${DQLITE_STATIC_DIR}/${file})
+    execute_process(COMMAND ${CMAKE_OBJCOPY} --enable-deterministic-archives --redefine-sym environ=dqlite_libc_environ
+      --redefine-sym stderr=dqlite_libc_stderr --redefine-sym in6addr_any=dqlite_libc_in6addr_any ${archive} ${copy}.new
+      RESULT_VARIABLE failure ERROR_QUIET)
+    if(failure)
+      list(APPEND copies ${archive})
+      continue()
+    endif()
+
+    file(COPY_FILE ${copy}.new ${copy} ONLY_IF_DIFFERENT)
+    file(REMOVE ${copy}.new)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${archive})
+    list(APPEND copies ${copy})
+  endforeach()
+  set(${result} ${copies} PARENT_SCOPE)
+endfunction()
+
+# dqlite_report_dynamic(NAME CAUSE COST): tests/lib/setup.sh and from_source.sh show this line even if they hide the rest.
+function(dqlite_report_dynamic name cause cost)
+  set_property(CACHE DQLITE_LINKED_DYNAMICALLY PROPERTY VALUE ${DQLITE_LINKED_DYNAMICALLY} ${name})
+  if(NOT DQLITE_SANITIZE)
+    message(STATUS "${name} is linked dynamically: ${cause}; dqlite.so needs the shared library at run time, and ${cost}")
   endif()
 endfunction()
 
-# The thread sanitizer is told to ignore what libuv.so does with descriptors (tests/raft/node/thread_sanitizer.cc).
-if(DQLITE_SHARED_LIBS OR DQLITE_SANITIZE)
-  target_link_libraries(uv INTERFACE PkgConfig::LIBUV)
-  target_link_libraries(lz4 INTERFACE PkgConfig::LZ4)
-  target_link_libraries(expat INTERFACE PkgConfig::EXPAT)
-  target_link_libraries(openssl INTERFACE PkgConfig::OPENSSL)
+# dqlite_library(TARGET MODULE COST): defines the target for a pkg-config module.
+function(dqlite_library target module cost)
+  string(REGEX REPLACE ">=.*" "" name ${module})
+  string(TOUPPER ${name} prefix)
+  pkg_check_modules(${prefix} REQUIRED IMPORTED_TARGET ${module})
+  add_library(${target} INTERFACE)
+  dqlite_find_archives(archives ${prefix})
+
+  # The thread sanitizer is told to ignore what libuv.so does with descriptors (tests/raft/node/thread_sanitizer.cc).
+  if(DQLITE_SHARED_LIBS OR DQLITE_SANITIZE)
+    set(cause "DQLITE_SHARED_LIBS is on")
+  elseif(NOT archives)
+    set(cause "its static library is not installed")
+  else()
+    dqlite_try_archives(links ${name} ${archives})
+    if(NOT links)
+      dqlite_rename_variables(archives ${archives})
+      dqlite_try_archives(links ${name} ${archives})
+      list(APPEND archives libc_variables)
+    endif()
+    if(links)
+      target_include_directories(${target} INTERFACE ${${prefix}_INCLUDE_DIRS})
+      target_link_libraries(${target} INTERFACE ${archives} Threads::Threads ${CMAKE_DL_LIBS})
+      return()
+    endif()
+    set(cause "its static library does not link (see ${DQLITE_STATIC_DIR}/${name}.log)")
+  endif()
+
+  target_link_libraries(${target} INTERFACE PkgConfig::${prefix})
+  dqlite_report_dynamic(${name} "${cause}" "${cost}")
+endfunction()
+
+dqlite_library(uv libuv "does not work in programs that export their own libuv, such as Node.js")
+dqlite_library(lz4 liblz4 "may fail in programs that export their own lz4")
+dqlite_library(expat expat "may fail in programs that export their own expat")
+dqlite_library(openssl openssl>=3.0 "does not work in programs that export their own OpenSSL, such as Node.js")
+if("openssl" IN_LIST DQLITE_LINKED_DYNAMICALLY)
   set_source_files_properties(${CMAKE_SOURCE_DIR}/raft/tls/openssl.cc PROPERTIES COMPILE_DEFINITIONS DQLITE_SHARED_LIBS)
-else()
-  dqlite_find_archive(SSL_ARCHIVE OPENSSL libssl.a)
-  dqlite_find_archive(CRYPTO_ARCHIVE OPENSSL libcrypto.a)
-  target_include_directories(openssl INTERFACE ${OPENSSL_INCLUDE_DIRS})
-  target_link_libraries(openssl INTERFACE ${SSL_ARCHIVE} ${CRYPTO_ARCHIVE} Threads::Threads ${CMAKE_DL_LIBS})
-
-  dqlite_find_archive(LZ4_ARCHIVE LZ4 liblz4.a)
-  target_include_directories(lz4 INTERFACE ${LZ4_INCLUDE_DIRS})
-  target_link_libraries(lz4 INTERFACE ${LZ4_ARCHIVE})
-
-  dqlite_find_archive(EXPAT_ARCHIVE EXPAT libexpat.a)
-  target_include_directories(expat INTERFACE ${EXPAT_INCLUDE_DIRS})
-  target_link_libraries(expat INTERFACE ${EXPAT_ARCHIVE})
-
-  dqlite_find_archive(UV_ARCHIVE LIBUV libuv_a.a libuv.a)
-  set(UV_HIDDEN ${CMAKE_BINARY_DIR}/libuv_hidden.a)
-  execute_process(COMMAND ${CMAKE_OBJCOPY} --redefine-sym environ=dqlite_uv_environ --redefine-sym stderr=dqlite_uv_stderr
-    --redefine-sym in6addr_any=dqlite_uv_in6addr_any ${UV_ARCHIVE} ${UV_HIDDEN} COMMAND_ERROR_IS_FATAL ANY)
-  add_library(uv_symbols STATIC ${CMAKE_SOURCE_DIR}/packaging/static/libuv_symbols.cc)
-  target_include_directories(uv INTERFACE ${LIBUV_INCLUDE_DIRS})
-  target_link_libraries(uv INTERFACE ${UV_HIDDEN} uv_symbols Threads::Threads ${CMAKE_DL_LIBS})
 endif()
+
+add_library(cxx_runtime INTERFACE)
+if(NOT DQLITE_SANITIZE)
+  dqlite_try_link(DQLITE_STATIC_RUNTIME libstdc++ -static-libstdc++ -static-libgcc)
+endif()
+if(DQLITE_STATIC_RUNTIME)
+  target_link_options(cxx_runtime INTERFACE -static-libstdc++ -static-libgcc)
+else()
+  dqlite_report_dynamic(libstdc++ "its static library is missing or does not link (see ${DQLITE_STATIC_DIR}/libstdc++.log)"
+    "uses more memory after large transactions and more address space for threads")
+endif()
+
+# An installed binary still finds shared libraries that are outside the system's directories.
+set(CMAKE_INSTALL_RPATH_USE_LINK_PATH ON)
 
 # old_glibc.c compiles from glibc 2.35 on, and covers what was added up to 2.37. A build with another glibc needs that one.
 include(CheckCSourceCompiles)
@@ -61,7 +146,7 @@ check_c_source_compiles("#include <features.h>
 #endif
 int main(void) { return 0; }" DQLITE_KNOWS_GLIBC)
 cmake_dependent_option(DQLITE_OLD_GLIBC "Let the extension run from glibc 2.31 on" ON
-  "DQLITE_KNOWS_GLIBC;NOT DQLITE_SHARED_LIBS;NOT DQLITE_SANITIZE" OFF)
+  "DQLITE_KNOWS_GLIBC;NOT DQLITE_LINKED_DYNAMICALLY" OFF)
 
 # dqlite_runs_on_old_glibc(TARGET [DEFINITION...]): the target needs glibc 2.31. The definitions are of old_glibc.c.
 function(dqlite_runs_on_old_glibc target)
