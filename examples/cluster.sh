@@ -7,6 +7,7 @@ set -eu
 source "$(dirname "${BASH_SOURCE[0]}")/../tests/lib/setup.sh"
 
 packages=("${BUILD_PACKAGES[@]}")
+has_apt || packages=("${EXAMPLE_PACKAGES[@]}")  # the user must install these by hand, so ask for no more than is needed
 case ${1:-} in
   '') ;;
   --keep) packages+=(tmux) ;;

@@ -14,6 +14,8 @@ from cluster import EXTENSION, Cluster, ShellError  # noqa: E402
 from sqlite_shell import exit_on_signals  # noqa: E402
 
 UNICODE_DATA = pathlib.Path("/usr/share/unicode/UnicodeData.txt")
+if not UNICODE_DATA.exists():
+    UNICODE_DATA = pathlib.Path("/usr/share/unicode/ucd/UnicodeData.txt")  # on Fedora
 NODES = ("n1", "n2", "n3")
 COLUMNS = """code TEXT PRIMARY KEY, name TEXT, category TEXT, combining INT, bidi TEXT, decomposition TEXT, decimal TEXT,
  digit TEXT, numeric TEXT, mirrored TEXT, old_name TEXT, comment TEXT, upper TEXT, lower TEXT, title TEXT""".replace("\n", "")

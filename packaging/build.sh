@@ -71,6 +71,13 @@ configure_cross() {
     -DCPACK_DEBIAN_PACKAGE_ARCHITECTURE="${DEBIAN_NAME[$processor]}" -DBUILD_TESTING=OFF
 }
 
+# require_static DIRECTORY: a wheel or an npm package cannot declare shared libraries as its dependencies.
+require_static() {
+  local shared
+  shared=$(sed -n 's/^DQLITE_LINKED_DYNAMICALLY:INTERNAL=//p' "$ROOT/$1/CMakeCache.txt")
+  [ -z "$shared" ] || fail "Cannot make packages: $1 links ${shared//;/, } dynamically; install the static libraries, and delete that folder"
+}
+
 # tarball NAME PARENT FILE...
 tarball() {
   tar -C "$2" --sort=name --owner=0 --group=0 -czf "$stage/done/$1" "${@:3}"
@@ -87,9 +94,7 @@ packages_for() {
     configure_cross "$directory" "$processor"
   fi
   build "$directory" dqlite dqlite_preload dqlite-run dqlite-ctl
-  if [[ $(readelf -d "$ROOT/$directory/dqlite.so") == *libuv* ]]; then
-    fail "$directory is configured with DQLITE_SHARED_LIBS or DQLITE_SANITIZE, which packages cannot have: delete that folder"
-  fi
+  require_static "$directory"
   rm -f "$ROOT/$directory/install_manifest.txt"  # cpack writes it, and after `sudo cmake --install` it is root's
   quietly cmake --install "$ROOT/$directory" --component binaries --prefix "$binaries"
   quietly cpack --config "$ROOT/$directory/CPackConfig.cmake" -B "$stage/deb"
@@ -102,6 +107,7 @@ packages_for() {
 musl_packages_for() {
   local processor=$1 binaries=$stage/package/packaging/node/built/linux-${NODE_NAME[$1]}-musl tree=$stage/musl-$1
   install_musl "$processor" "$binaries"
+  require_static "build-musl-$processor"
   quietly "$PYTHON" "$ROOT/packaging/python/build_wheel.py" "$binaries" "$processor" "$stage/done"
   install -D -t "$tree/bin" "$binaries"/dqlite-{ctl,run}
   install -D -t "$tree/lib" "$binaries"/dqlite{,-preload}.so
@@ -129,6 +135,7 @@ esac
 [ -n "${NODE_NAME[$NATIVE]:-}" ] || fail "Packages are made on x86-64 and arm64, and this is $NATIVE: use cmake --install"
 folder=${1:-$ROOT/build/packages}
 
+has_apt || fail "Cannot make packages: this system has no apt; use Debian or Ubuntu, or cmake --install"
 check_version
 install_missing "${BUILD_PACKAGES[@]}" dpkg-dev file
 check_musl

@@ -17,21 +17,35 @@ show_progress() {
     case $line in
       \[*\]\ Building*) tell_terminal "${line%%]*}] compiling" ;;
       \[*\]\ Linking*) tell_terminal "${line%%]*}] linking" ;;
+      *" is linked dynamically: "*) tell_terminal "${line#-- }" ;;
     esac
   done
+}
+
+# Prints the command that installs the build's dependencies. Alpine has no bash, so tests/lib/other_systems.sh cannot be used.
+install_command() {
+  if command -v dnf >/dev/null; then
+    echo dnf install gcc-c++ libstdc++-static make cmake pkgconf-pkg-config libuv-devel lz4-devel expat-devel openssl-devel xxhash-devel sqlite-devel
+  elif command -v pacman >/dev/null; then
+    echo pacman -S --needed gcc make cmake pkgconf libuv lz4 expat openssl xxhash sqlite
+  elif command -v apk >/dev/null; then
+    echo apk add g++ make cmake pkgconf linux-headers libuv-dev libuv-static lz4-dev lz4-static expat-dev expat-static openssl-dev \
+      openssl-libs-static xxhash-dev sqlite-dev
+  else
+    echo apt-get install g++ make cmake pkg-config libuv1-dev liblz4-dev libexpat1-dev libssl-dev zlib1g-dev libzstd-dev libxxhash-dev libsqlite3-dev
+  fi
 }
 
 notice="building from source, which takes several minutes"
 echo "sqlite-quorum: $notice"
 tell_terminal "$notice"
-if ! cmake -S "$(dirname "$0")/.." -B "$1" -DBUILD_TESTING=OFF; then
-  echo "sqlite-quorum: cannot configure the build: a tool or library is missing. On Debian and Ubuntu, run:"
-  echo "  apt-get install g++ make cmake pkg-config libuv1-dev liblz4-dev libexpat1-dev libssl-dev libxxhash-dev libsqlite3-dev"
-  echo "On Alpine, run:"
-  echo "  apk add g++ make cmake pkgconf linux-headers libuv-dev libuv-static lz4-dev lz4-static expat-dev expat-static openssl-dev openssl-libs-static xxhash-dev sqlite-dev"
+rm -f "$1/configured" "$1/succeeded"  # sh has no pipefail
+{ cmake -S "$(dirname "$0")/.." -B "$1" -DBUILD_TESTING=OFF 2>&1 && touch "$1/configured"; } | show_progress
+if [ ! -e "$1/configured" ]; then
+  echo "sqlite-quorum: cannot configure the build: a tool or library is missing; install them with:"
+  echo "  $(install_command)"
   exit 1
 fi
-rm -f "$1/succeeded"  # sh has no pipefail
 { cmake --build "$1" --parallel "${CMAKE_BUILD_PARALLEL_LEVEL:-$(nproc)}" 2>&1 && touch "$1/succeeded"; } | show_progress
 [ -e "$1/succeeded" ] || exit 1
 cmake --install "$1" --component binaries --prefix "$2"

@@ -1,17 +1,21 @@
 # Sourced by tests/run.sh, examples/cluster.sh and others: installs packages, and builds.
 #
 #   source ".../tests/lib/setup.sh"
-#   install_missing "${BUILD_PACKAGES[@]}"     Debian packages; says nothing when all are there
+#   install_missing "${BUILD_PACKAGES[@]}"     by their names in Debian; says nothing when all are there
 #   build build                                configures and builds into $ROOT/build
 #
 # Works in any directory and without a terminal, as root or with sudo. A failure prints the reason and ends the script.
 
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 PYTHON=/usr/bin/python3  # of Debian: its sqlite3 module can load extensions
+[ -x $PYTHON ] || PYTHON=python3
+source "$ROOT/tests/lib/other_systems.sh"
 
-# Packages that build the extension and its unit tests, and run the example.
-BUILD_PACKAGES=(g++ cmake ninja-build pkg-config libuv1-dev liblz4-dev libexpat1-dev libssl-dev libxxhash-dev libsqlite3-dev
-  libcpputest-dev sqlite3 python3 unicode-data openssl)
+# Packages that build the extension and run the example. The static OpenSSL of Debian 13 needs zlib and zstd.
+EXAMPLE_PACKAGES=(g++ cmake ninja-build pkg-config libuv1-dev liblz4-dev libexpat1-dev libssl-dev zlib1g-dev libzstd-dev libxxhash-dev
+  libsqlite3-dev sqlite3 python3 unicode-data util-linux)
+# Packages that also build and run the unit tests.
+BUILD_PACKAGES=("${EXAMPLE_PACKAGES[@]}" libcpputest-dev openssl)
 # Packages for the other checks of tests/run.sh. Without the symbolizer of llvm no suppression by name matches.
 CHECK_PACKAGES=(clang clang-format clang-tidy libclang-rt-dev llvm lld flake8 mypy shellcheck git)
 # Packages for the networks, file systems and filters that the tests of real processes create, and for the manual's commands.
@@ -36,11 +40,18 @@ apt_install() {
     -o DPkg::Lock::Timeout=120 "$@" </dev/null
 }
 
-# install_missing PACKAGE...
+# True on Debian and its derivatives. Other systems may have dpkg as a tool, but it knows none of their packages.
+has_apt() {
+  command -v apt-get >/dev/null && dpkg-query -W dpkg >/dev/null 2>&1
+}
+
+# install_missing PACKAGE...: without apt it installs nothing, and prints the command that does.
 install_missing() {
-  local package missing=() log
-  command -v dpkg-query >/dev/null ||
-    fail "This is not a Debian system: please install the equivalents of: $*"
+  local package missing=() log lock
+  if ! has_apt; then
+    require_equivalents "$@"
+    return
+  fi
   for package in "$@"; do
     if ! dpkg-query -W -f='${db:Status-Status}\n' "$package" 2>/dev/null | grep -qx installed; then
       missing+=("$package")
@@ -51,6 +62,9 @@ install_missing() {
     fail "Neither root nor sudo here. Please run as root: apt-get install ${missing[*]}"
   echo "Installing Debian packages: ${missing[*]}"
   log=$(mktemp)
+  # Scripts that run at the same time take turns, because apt does not wait for the locks of its lists and downloads.
+  exec {lock}</etc/apt
+  flock "$lock"
   # The package lists are fetched only if the present ones are missing, or older than the archive.
   if ! apt_install "${missing[@]}" >"$log" 2>&1; then
     echo "Fetching the package lists (apt-get update)"
@@ -60,6 +74,8 @@ install_missing() {
       fail "apt-get could not install: ${missing[*]}"
     fi
   fi
+  flock --unlock "$lock"  # a service that apt has started may have inherited the descriptor
+  exec {lock}<&-
   rm -f "$log"
 }
 
@@ -68,26 +84,29 @@ unpack() (
   local directory=$ROOT/$1 archive output
   shift
   [ "$(cat "$directory/complete" 2>/dev/null)" != "$*" ] || return 0
+  has_apt || fail "Cannot download $*: these are Debian packages; run this on Debian"
   rm -rf "$directory"
   mkdir -p "$directory"
   cd "$directory" || exit
-  output=$({ apt-get download "$@" || { as_root apt-get update -q && apt-get download "$@"; }; } 2>&1 </dev/null) || fail "$output"
+  output=$({ apt-get download "$@" || { as_root flock /etc/apt apt-get update -q && apt-get download "$@"; }; } 2>&1 </dev/null) || fail "$output"
   for archive in ./*.deb; do dpkg-deb --extract "$archive" . || exit; done
   echo "$*" >complete
 )
 
-# configure DIRECTORY [cmake argument...]: configures a build below $ROOT; quiet unless it fails.
+# configure DIRECTORY [cmake argument...]: configures a build below $ROOT; quiet unless it fails or must use shared libraries.
 configure() {
   local output
   output=$(cmake -S "$ROOT" -B "$ROOT/$1" -G Ninja "${@:2}" 2>&1) || fail "$output"
+  sed -n '/ is linked dynamically: /s/^-- //p' <<<"$output"
 }
 
 # Configures build/ in the same way for users and for tests, so that nothing is compiled twice. Warnings are errors only with the
 # compiler that the project is tested with: a newer one must not stop a user's build.
 configure_default() {
-  local strict=OFF
+  local strict=OFF testing=OFF
   [ "$(${CXX:-c++} -dumpfullversion 2>/dev/null)" != 12.2.0 ] || strict=ON
-  configure build -DDQLITE_QUICK_BUILD=ON -DCMAKE_COMPILE_WARNING_AS_ERROR=$strict
+  ! pkg-config --exists cpputest || testing=ON
+  configure build -DBUILD_TESTING=$testing -DDQLITE_QUICK_BUILD=ON -DCMAKE_COMPILE_WARNING_AS_ERROR=$strict
 }
 
 # configure_sanitizer DIRECTORY address|thread [cmake argument...]: a build with clang, which also checks -Wthread-safety. Nobody
