@@ -4,6 +4,7 @@
 #include <random>
 
 #include "tests/vfs/sharing/machines.h"
+#include "tests/vfs/wal_writes.h"
 
 using namespace dqlite;
 using namespace dqlite::vfs;
@@ -65,7 +66,34 @@ class Script {
     }
   }
 
+  // Returns a transaction on the table t whose rows take up to two pages, so that a small cache spills.
+  std::string spilling_transaction(int page_size) {
+    std::string sql = "BEGIN; SAVEPOINT s;";
+    for (int steps = 1 + pick(10); steps > 0; steps--) sql += spilling_step(page_size) + ";";
+    return sql + (pick(6) == 0 ? "ROLLBACK" : "COMMIT");
+  }
+
  private:
+  std::string spilling_step(int page_size) {
+    const std::string size = std::to_string(pick(2 * page_size));
+    const std::string text = "printf('%*d', " + size + ", id + " + std::to_string(pick(1000000)) + ")";
+    const std::string some = " WHERE id % " + std::to_string(1 + pick(4)) + " = 0";
+    switch (pick(8)) {
+      case 0:
+        return "SAVEPOINT s";
+      case 1:
+      case 2:
+        return "ROLLBACK TO s";
+      case 3:
+        return "DELETE FROM t" + some;
+      case 4:
+      case 5:
+        return "UPDATE t SET x = " + text + some;
+      default:
+        return "WITH n(id) AS (VALUES(1) UNION ALL SELECT id + 1 FROM n WHERE id < 16) REPLACE INTO t SELECT id, " +
+               text + " FROM n" + some;
+    }
+  }
   int pick(int end) { return static_cast<int>(random_() % static_cast<uint64_t>(end)); }
   std::string table() { return "t" + std::to_string(pick(4)); }
   std::string index() { return "i" + std::to_string(pick(3)); }
@@ -148,7 +176,42 @@ TEST_GROUP(Differential) {
     follower.checkpoint();
     CHECK_TRUE(file_content(directory.path() + "/app.db") == file_content(elsewhere.path() + "/app.db"));
   }
+
+  // Each page size has its own database and seed. All but the first few frames of a transaction go to a spill file.
+  void run_spilling_transactions(WalWrites::Order order) {
+    for (int page_size = 512; page_size <= 65536; page_size *= 2) {
+      const TemporaryDirectory own;
+      const std::string size = std::to_string(page_size);
+      limits.memory_bytes = 8 * static_cast<size_t>(page_size);
+      TestNode node(own.path(), {}, limits);
+      Sql ours(node);
+      Sql stock("file:" + plain.path() + "/" + size);
+      for (Sql* sql : {&ours, &stock})
+        sql->run("PRAGMA page_size = " + size + "; PRAGMA synchronous = OFF; PRAGMA cache_size = 2;" +
+                 kSchema);
+      CHECK_EQUAL(size, ours.value("PRAGMA page_size"));
+
+      Sql reader(node);
+      WalWrites writes(ours.handle(), order);
+      Script script(page_size);
+      for (int i = 0; i < 25; i++) {
+        const std::string sql = script.spilling_transaction(page_size);
+        stock.run(sql);
+        ours.run(sql);
+        compare(reader, stock, "with pages of " + size + " bytes after " + sql);
+        if (i % 10 == 9) node.checkpoint();
+      }
+      CHECK_TRUE(writes.checksum_rewrites() > 0 && writes.reused_frames() > 0);
+    }
+  }
 };
+
+TEST(Differential, random_spills_and_savepoints_match_a_plain_file) {
+  run_spilling_transactions(WalWrites::Order::kUnchanged);
+}
+TEST(Differential, random_spills_and_savepoints_match_a_plain_file_if_pages_precede_headers) {
+  run_spilling_transactions(WalWrites::Order::kPageFirst);
+}
 
 TEST(Differential, V_D3_a_random_script_gives_what_stock_gives_1) {
   run_script(1, 120);

@@ -85,59 +85,105 @@ int PendingWrite::begin(WriteGrant grant, std::optional<DatabaseView> tip) {
   return SQLITE_OK;
 }
 
-// A new frame comes as two writes, its header and its page (wal.c, walWriteOneFrame). A page that changes again within
-// the transaction is written over its frame, without a header. Before it commits, SQLite may also write headers again,
-// with new checksums (walRewriteChecksums).
+// SQLite writes frames in three ways (wal.c, walFrames):
+//
+//   a header and a page   a new frame. After ROLLBACK TO, it replaces the frame with its number and all later frames
+//   a page alone          new content for a frame of this transaction
+//   a header alone        a new checksum, after the commit frame
+//
+// Up to SQLite 3.54 the header of a new frame comes first, and since 3.55 the page. The writes "page, header, page" to one
+// frame have a different meaning in each order. The first write of a transaction always begins a new frame, so it
+// determines the order for that transaction.
 int PendingWrite::write(const WalPosition& at, ByteView data, bool& is_complete) {
-  const auto number = static_cast<uint32_t>(at.frame);
-  const size_t size = data.size();
-  if (!is_open() || number <= view_.last_frame()) {
-    return handle_.fail(SQLITE_IOERR_WRITE, "unexpected WAL write outside a write transaction");
+  if (!is_open() || at.frame <= view_.last_frame())
+    return refuse_write("a frame outside a write transaction");
+
+  const size_t slot = at.frame - view_.last_frame() - 1;
+  const bool is_header = at.within == 0 && data.size() == kFrameHeaderBytes;
+  const bool is_page = at.within == kFrameHeaderBytes && data.size() == at.page_size;
+  if (!(is_header || is_page) || slot > frames_.size()) {
+    return refuse_write(std::to_string(data.size()) + " bytes at offset " + std::to_string(at.within) +
+                        " of frame " + std::to_string(at.frame));
   }
-  const size_t slot = number - view_.last_frame() - 1;
-  if (at.within == 0 && size == kFrameHeaderBytes) {
-    // Only the next write tells whether this is a new frame, whose page follows, or a header with new
-    // checksums.
-    transaction_.open_header = {number, codec::get_big_endian(data.data()),
-                                codec::get_big_endian(data.data() + 4)};
-    return SQLITE_OK;
+
+  const bool is_first_write = frames_.empty() && !transaction_.held_header && !transaction_.held_page;
+  if (is_first_write) transaction_.is_page_first = is_page;
+
+  if (is_page) return write_page({slot, Bytes(data.begin(), data.end())}, is_complete);
+  return write_header({slot, codec::get_big_endian(data.data()), codec::get_big_endian(data.data() + 4)},
+                      is_complete);
+}
+
+int PendingWrite::write_header(const FrameHeader& header, bool& is_complete) {
+  if (transaction_.is_page_first) {
+    std::optional<FramePage> page = std::exchange(transaction_.held_page, std::nullopt);
+    if (page && page->slot == header.slot) return append_frame(header, std::move(page->image), is_complete);
+    if (!page && is_checksum_rewrite(header)) return SQLITE_OK;
+  } else {
+    const std::optional<FrameHeader> previous = std::exchange(transaction_.held_header, header);
+    if (!previous || is_checksum_rewrite(*previous)) return SQLITE_OK;
   }
-  if (at.within != kFrameHeaderBytes || size != at.page_size || slot > frames_.size()) {
-    return handle_.fail(SQLITE_IOERR_WRITE,
-                        "unexpected WAL write (no known SQLite version does this): " + std::to_string(size) +
-                            " bytes at offset " + std::to_string(at.within) + " of frame " +
-                            std::to_string(number));
+  return refuse_write("a frame header without its page");
+}
+
+int PendingWrite::write_page(FramePage page, bool& is_complete) {
+  if (transaction_.is_page_first) {
+    std::optional<FramePage> previous = std::exchange(transaction_.held_page, std::move(page));
+    if (!previous) return SQLITE_OK;
+    return overwrite_frame(std::move(*previous));
   }
-  Bytes image(data.begin(), data.end());
-  const bool is_again = transaction_.open_header.number != number;
-  if (is_again && slot == frames_.size())
-    return handle_.fail(SQLITE_IOERR_WRITE, "unexpected WAL write: page data without a frame header");
-  const uint32_t page_number = is_again ? frames_[slot].number : transaction_.open_header.page_number;
-  view_.note_written(page_number);
-  if (page_number == 1) {
-    if (const Status plain = check_plain(image); !plain) {
-      // The message is kept for the whole process, because SQLCipher may run no further statement on this connection.
-      report_error(nullptr, SQLITE_IOERR_WRITE, plain.message());
-      return SQLITE_IOERR_WRITE;
-    }
-    codec::make_canonical_page1(image);
-  }
-  // The page has changed again after SQLite wrote it early, since its cache was full.
-  if (is_again) return result_of_write(frames_.replace(slot, std::move(image)));
-  if ((uint64_t{slot} + 1) * at.page_size > max_mb_ << 20) {
+
+  const std::optional<FrameHeader> header = std::exchange(transaction_.held_header, std::nullopt);
+  if (!header) return overwrite_frame(std::move(page));
+  if (header->slot != page.slot) return refuse_write("a frame header without its page");
+  return append_frame(*header, std::move(page.image), is_complete);
+}
+
+int PendingWrite::append_frame(const FrameHeader& header, Bytes image, bool& is_complete) {
+  if (const int rc = prepare_page(header.page_number, image); rc != SQLITE_OK) return rc;
+  if ((uint64_t{header.slot} + 1) * image.size() > max_mb_ << 20) {
     return handle_.fail(
         SQLITE_FULL,
         "transaction too large: it changes more than " + std::to_string(max_mb_) +
             " MB of pages, the limit set by max_transaction; split it into smaller transactions, or open "
             "the database with a higher limit");
   }
-  // After ROLLBACK TO, SQLite uses frame numbers again, for other pages.
-  frames_.cut(slot);
-  const Status status = frames_.append(page_number, std::move(image));
-  transaction_.page_count = transaction_.open_header.page_count;
-  transaction_.open_header = {};
-  is_complete = status && transaction_.page_count != 0;
+
+  frames_.cut(header.slot);
+  const Status status = frames_.append(header.page_number, std::move(image));
+  transaction_.page_count = header.page_count;
+  is_complete = status.is_ok() && header.page_count != 0;
   return result_of_write(status);
+}
+
+int PendingWrite::overwrite_frame(FramePage page) {
+  if (page.slot >= frames_.size()) return refuse_write("a page without its frame header");
+  if (const int rc = prepare_page(frames_[page.slot].number, page.image); rc != SQLITE_OK) return rc;
+  return result_of_write(frames_.replace(page.slot, std::move(page.image)));
+}
+
+// Notes that SQLite's cache has the page, and gives page 1 the form in which it is replicated.
+int PendingWrite::prepare_page(uint32_t page_number, Bytes& image) {
+  view_.note_written(page_number);
+  if (page_number != 1) return SQLITE_OK;
+
+  if (const Status plain = check_plain(image); !plain.is_ok()) {
+    // The message is kept for the whole process, because SQLCipher may run no further statement on this connection.
+    report_error(nullptr, SQLITE_IOERR_WRITE, plain.message());
+    return SQLITE_IOERR_WRITE;
+  }
+  codec::make_canonical_page1(image);
+  return SQLITE_OK;
+}
+
+bool PendingWrite::is_checksum_rewrite(const FrameHeader& header) const {
+  return transaction_.page_count != 0 && header.slot < frames_.size() &&
+         frames_[header.slot].number == header.page_number;
+}
+
+int PendingWrite::refuse_write(const std::string& pattern) {
+  return handle_.fail(SQLITE_IOERR_WRITE,
+                      "unexpected WAL write: " + unsupported_wal_access("wrote " + pattern));
 }
 
 // The node writes into the header of page 1, after which an encrypted page could not be decrypted.
@@ -159,7 +205,14 @@ int PendingWrite::result_of_write(const Status& status) {
 int PendingWrite::read(const WalPosition& at, std::span<uint8_t> out) {
   const size_t slot = at.frame - view_.last_frame() - 1;
   if (slot >= frames_.size()) return view_.fail_lost_frame();
-  return view_.copy_frame(frames_[slot], slot + 1 == frames_.size() ? transaction_.page_count : 0, at, out);
+
+  const uint32_t page_count = slot + 1 == frames_.size() ? transaction_.page_count : 0;
+  const std::optional<FramePage>& held = transaction_.held_page;
+  if (!held || held->slot != slot) return view_.copy_frame(frames_[slot], page_count, at, out);
+
+  // The next write stores the held page, because storing can fail, and SQLite may continue after a failed read.
+  const PageImage newest(frames_[slot].number, std::make_shared<const Bytes>(held->image));
+  return view_.copy_frame(newest, page_count, at, out);
 }
 
 void PendingWrite::unlock_write() {
@@ -236,10 +289,13 @@ void PendingWrite::finish_lease() {
 Status PendingWrite::verify_frames() const {
   Checks& checks = access_.node->checks();
   if (!DQLITE_CHECK(checks, is_sealed() && !is_committed_early())) return checks.failure();
-  if (view_.sealed_frames() == frames_.size() && transaction_.page_count != 0) return Status::ok();
-  return {Code::kNotCommitted, "transaction not committed: SQLite committed " +
-                                   std::to_string(view_.sealed_frames()) + " WAL frames but wrote " +
-                                   std::to_string(frames_.size())};
+  const bool ends_with_commit_frame = transaction_.page_count != 0 && !transaction_.held_page;
+  if (view_.sealed_frames() == frames_.size() && ends_with_commit_frame) return Status::ok();
+
+  const std::string pattern = "committed " + std::to_string(view_.sealed_frames()) +
+                              " WAL frames but wrote " + std::to_string(frames_.size()) +
+                              (ends_with_commit_frame ? "" : " and did not end with a commit frame");
+  return {Code::kNotCommitted, "transaction not committed: " + unsupported_wal_access(pattern)};
 }
 
 CommitPart PendingWrite::take_part() {

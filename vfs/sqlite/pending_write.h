@@ -95,7 +95,7 @@ class PendingWrite {
   // --- SQLite's calls, in their order ---
   void lock_read();
   int begin(WriteGrant grant, std::optional<DatabaseView> tip);
-  // Keeps a write to the WAL. Sets `is_complete` if that was the page of the commit frame.
+  // Keeps a write to the WAL. Sets `is_complete` if it completes the commit frame.
   int write(const WalPosition& at, ByteView data, bool& is_complete);
   int read(const WalPosition& at, std::span<uint8_t> out);
   void unlock_write();
@@ -132,11 +132,14 @@ class PendingWrite {
   void leak_inherited();
 
  private:
-  // A frame header that SQLite wrote. The page follows with the next xWrite.
   struct FrameHeader {
-    uint32_t number = 0;  // 0 if there is none
+    size_t slot = 0;  // position among the frames of the transaction
     uint32_t page_number = 0;
     uint32_t page_count = 0;
+  };
+  struct FramePage {
+    size_t slot = 0;
+    Bytes image{};
   };
   struct Transaction {
     WriteGrant grant{};
@@ -144,7 +147,9 @@ class PendingWrite {
     bool was_locked = false;
     bool has_conflict = false;
     bool is_confirmed = false;
-    FrameHeader open_header{};
+    bool is_page_first = false;  // true if SQLite writes the page of a new frame before its header
+    std::optional<FrameHeader> held_header{};  // the last write, if its page may follow
+    std::optional<FramePage> held_page{};      // the last write, if its header may follow
     uint32_t page_count = 0;     // size of the database in the commit frame; 0 if there was no such frame
     size_t proposed_frames = 0;  // that were moved to the CommitPart
     std::optional<CommitMark> early_mark{};
@@ -158,6 +163,13 @@ class PendingWrite {
   void committed(const CommitMark& mark);
   void abandon();
   void finish_lease();
+  int write_header(const FrameHeader& header, bool& is_complete);
+  int write_page(FramePage page, bool& is_complete);
+  int append_frame(const FrameHeader& header, Bytes image, bool& is_complete);
+  int overwrite_frame(FramePage page);
+  int prepare_page(uint32_t page_number, Bytes& image);
+  [[nodiscard]] bool is_checksum_rewrite(const FrameHeader& header) const;
+  int refuse_write(const std::string& pattern);
   [[nodiscard]] Status check_plain(ByteView page1) const;
   int result_of_write(const Status& status);
 

@@ -31,6 +31,9 @@ struct WalPosition {
   size_t within;
 };
 
+// Returns the cause and remedy for a use of the WAL that the VFS does not know. `action` is what SQLite did.
+std::string unsupported_wal_access(const std::string& action);
+
 class WalView {
  public:
   WalView(const DatabaseAccess& access, SqliteHandle& handle, int timeout_ms, uint64_t renumber_after)

@@ -75,13 +75,20 @@ struct Parts {
     begin_read();
     CHECK_EQUAL(SQLITE_OK, write.begin(acquire(), std::nullopt));
   }
-  // Writes the `count`th frame of the transaction. A `page_count` makes it the commit frame.
-  int write_frame(uint32_t count, uint32_t number, const Bytes& image, uint32_t page_count = 0) {
+  // These three write to the `count`th frame of the transaction. A `page_count` makes it the commit frame.
+  int write_header(uint32_t count, uint32_t number, uint32_t page_count = 0) {
     Bytes header(kFrameHeaderBytes);
     header[3] = static_cast<uint8_t>(number);
     header[7] = static_cast<uint8_t>(page_count);
-    const int rc = write.write(at(view.last_frame() + count, 0), header, is_complete);
-    return rc == SQLITE_OK ? write.write(at(view.last_frame() + count), image, is_complete) : rc;
+    return write.write(at(view.last_frame() + count, 0), header, is_complete);
+  }
+  int write_page(uint32_t count, const Bytes& image) {
+    return write.write(at(view.last_frame() + count), image, is_complete);
+  }
+  int write_frame(uint32_t count, uint32_t number, const Bytes& image, uint32_t page_count = 0) {
+    const int rc = is_page_first ? write_page(count, image) : write_header(count, number, page_count);
+    if (rc != SQLITE_OK) return rc;
+    return is_page_first ? write_header(count, number, page_count) : write_page(count, image);
   }
   // Changes the value on that page, in a commit frame.
   void update(uint32_t number, const char (&text)[4]) {
@@ -108,6 +115,7 @@ struct Parts {
   SnapshotUpgrade upgrade{access, handle, view, lock, write};
   WalIndexHeader* index = nullptr;
   bool is_complete = false;
+  bool is_page_first = false;  // the order of `write_frame`
 };
 
 // A node whose tables t and u have one row each, on pages 2 and 3.

@@ -1,6 +1,7 @@
 #include "vfs/sqlite/pending_write.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "codec/page.h"
 #include "tests/vfs/sqlite/parts_fixture.h"
@@ -13,33 +14,114 @@ TEST_GROUP_BASE(PendingWrite, ConnectionFixture) {
   using Phase = PendingWrite::Phase;
   const Bytes ones = Bytes(Parts::kPageSize, 1);
   const Bytes twos = Bytes(Parts::kPageSize, 2);
+
+  void in_both_orders(const std::function<void(Parts&)>& test) {
+    for (const bool is_page_first : {false, true}) {
+      Parts own(*node);
+      own.is_page_first = is_page_first;
+      own.begin_write();
+      test(own);
+    }
+  }
+  static Bytes stored(const Parts& own, size_t slot) {
+    Bytes page(Parts::kPageSize);
+    CHECK_TRUE(own.write.frames().at(slot).read(page).is_ok());
+    return page;
+  }
+  static void check_refused(Parts & own, int rc) {
+    CHECK_EQUAL(SQLITE_IOERR_WRITE, rc);
+    STRCMP_CONTAINS(sqlite3_libversion(), own.sql.message().c_str());
+  }
 };
 
 TEST(PendingWrite, frames_are_appended_overwritten_and_cut_as_sqlite_writes_them) {
+  in_both_orders([&](Parts& own) {
+    const uint32_t first = own.view.last_frame() + 1;
+    CHECK_EQUAL(SQLITE_OK, own.write_frame(1, 2, ones));
+    CHECK_EQUAL(SQLITE_OK, own.write_frame(2, 3, ones));
+    CHECK_EQUAL(SQLITE_OK, own.write.write(Parts::at(first), twos, own.is_complete));
+    Bytes page(Parts::kPageSize);
+    CHECK_EQUAL(SQLITE_OK, own.write.read(Parts::at(first), page));
+    CHECK(page == twos);
+    CHECK_EQUAL(2U, own.write.frames().size());
+    CHECK_FALSE(own.is_complete);
+    CHECK_EQUAL(SQLITE_OK, own.write_frame(1, 3, ones, 3));  // as after ROLLBACK TO
+    CHECK_TRUE(own.is_complete);
+    CHECK_EQUAL(1U, own.write.frames().size());
+    CHECK_EQUAL(3U, own.write.frames()[0].number);
+  });
+}
+
+TEST(PendingWrite, a_frame_that_was_just_overwritten_can_be_reused_as_the_commit_frame) {
+  in_both_orders([&](Parts& own) {
+    CHECK_EQUAL(SQLITE_OK, own.write_frame(1, 2, ones));
+    CHECK_EQUAL(SQLITE_OK, own.write_page(1, ones));
+    CHECK_EQUAL(SQLITE_OK, own.is_page_first ? own.write_page(1, twos) : own.write_header(1, 3, 3));
+    CHECK_FALSE(own.is_complete);
+    CHECK_EQUAL(SQLITE_OK, own.is_page_first ? own.write_header(1, 3, 3) : own.write_page(1, twos));
+    CHECK_TRUE(own.is_complete);
+    CHECK_EQUAL(3U, own.write.frames()[0].number);
+    CHECK(stored(own, 0) == twos);
+  });
+}
+
+TEST(PendingWrite, the_frame_of_page_1_can_be_reused_for_another_page) {
+  in_both_orders([&](Parts& own) {
+    CHECK_EQUAL(SQLITE_OK, own.write_frame(1, 1, own.page(1)));
+    CHECK_EQUAL(SQLITE_OK, own.write_frame(1, 2, twos));
+    CHECK(stored(own, 0) == twos);
+  });
+}
+
+TEST(PendingWrite, checksum_rewrites_change_no_frame_and_do_not_commit_again) {
+  in_both_orders([&](Parts& own) {
+    CHECK_EQUAL(SQLITE_OK, own.write_frame(1, 2, ones));
+    CHECK_EQUAL(SQLITE_OK, own.write_page(1, twos));
+    CHECK_EQUAL(SQLITE_OK, own.write_frame(2, 3, ones, 3));
+    own.is_complete = false;
+    CHECK_EQUAL(SQLITE_OK, own.write_header(1, 2));
+    CHECK_EQUAL(SQLITE_OK, own.write_header(2, 3, 3));
+    CHECK_FALSE(own.is_complete);
+    own.seal(2);
+    CHECK_TRUE(own.write.verify_frames().is_ok());
+    CHECK(stored(own, 0) == twos && stored(own, 1) == ones);
+  });
+}
+
+TEST(PendingWrite, unknown_write_patterns_fail_with_the_sqlite_version) {
+  in_both_orders([&](Parts& own) {
+    const Bytes whole_frame(kFrameHeaderBytes + Parts::kPageSize);
+    check_refused(own,
+                  own.write.write(Parts::at(own.view.last_frame() + 1, 0), whole_frame, own.is_complete));
+  });
+  in_both_orders([&](Parts& own) { check_refused(own, own.write_page(1, Bytes(Parts::kPageSize / 2))); });
+  for (const uint32_t count : {1, 2}) {  // the order changes at a reused frame, or at a new frame
+    in_both_orders([&](Parts& own) {
+      CHECK_EQUAL(SQLITE_OK, own.write_frame(1, 2, ones));
+      own.is_page_first = !own.is_page_first;
+      const int rc = own.write_frame(count, 3, twos);
+      check_refused(own, rc != SQLITE_OK ? rc : own.write_frame(count + 1, 4, twos, 4));
+    });
+  }
+}
+
+TEST(PendingWrite, a_commit_that_would_lose_the_last_write_is_refused) {
   Parts own(*node);
+  own.is_page_first = true;
   own.begin_write();
-  const uint32_t first = own.view.last_frame() + 1;
-  CHECK_EQUAL(SQLITE_OK, own.write_frame(1, 2, ones));
-  CHECK_EQUAL(SQLITE_OK, own.write_frame(2, 3, ones));
-  CHECK_EQUAL(SQLITE_OK, own.write.write(Parts::at(first), twos, own.is_complete));
-  Bytes page(Parts::kPageSize);
-  CHECK_EQUAL(SQLITE_OK, own.write.read(Parts::at(first), page));
-  CHECK(page == twos);
-  CHECK_EQUAL(2U, own.write.frames().size());
-  CHECK_FALSE(own.is_complete);
-  CHECK_EQUAL(SQLITE_OK, own.write_frame(1, 3, ones, 3));  // as after ROLLBACK TO
-  CHECK_TRUE(own.is_complete);
-  CHECK_EQUAL(1U, own.write.frames().size());
-  CHECK_EQUAL(3U, own.write.frames()[0].number);
+  own.update(2, "new");
+  CHECK_EQUAL(SQLITE_OK, own.write_page(1, twos));
+  own.seal();
+  STRCMP_CONTAINS(sqlite3_libversion(), own.write.verify_frames().message().c_str());
 }
 
 TEST(PendingWrite, a_frame_outside_a_transaction_after_a_gap_or_without_a_header_is_refused) {
   Parts own(*node);
   CHECK_EQUAL(SQLITE_IOERR_WRITE, own.write_frame(1, 2, ones));
   own.begin_write();
-  CHECK_EQUAL(SQLITE_IOERR_WRITE,
-              own.write.write(Parts::at(own.view.last_frame() + 1), ones, own.is_complete));
-  CHECK_EQUAL(SQLITE_IOERR_WRITE, own.write_frame(2, 2, ones));
+  check_refused(own, own.write_frame(2, 2, ones));
+  CHECK_EQUAL(SQLITE_OK, own.write_page(1, ones));  // its header may still follow
+  check_refused(own, own.write_page(1, ones));
   CHECK_TRUE(own.write.frames().empty());
 }
 
@@ -108,9 +190,9 @@ TEST(PendingWrite, an_encrypted_page_1_is_refused_also_if_it_begins_with_plain_t
     CHECK_TRUE(codec::has_plain_header(page) && !codec::has_cipher_trailer(page));
     std::fill(page.begin() + plain_bytes, page.end(), uint8_t{0xa7});
     CHECK_TRUE(codec::has_cipher_trailer(page));
-    Parts own(*node);
-    own.begin_write();
-    CHECK_EQUAL(SQLITE_IOERR_WRITE, own.write_frame(1, 1, page, 2));
-    CHECK_TRUE(own.write.frames().empty());
+    in_both_orders([&](Parts& own) {
+      CHECK_EQUAL(SQLITE_IOERR_WRITE, own.write_frame(1, 1, page, 2));
+      CHECK_TRUE(own.write.frames().empty());
+    });
   }
 }
