@@ -25,7 +25,7 @@ struct flock whole_file(short type) {
   return lock;
 }
 
-// Returns 0 if the file names nobody, because the owner has not written yet.
+// Returns 0 if the file names nobody, because the owner has not written yet or the disk is full.
 pid_t read_owner(int descriptor) {
   char text[24] = {};
   ssize_t got = pread(descriptor, text, sizeof(text) - 1, 0);
@@ -45,12 +45,16 @@ int open_or_create(const std::string& path) {
   return created >= 0 || errno != EEXIST ? created : base::open_file(path, O_RDWR);
 }
 
+// Overwrites before it truncates, because a full disk may not give a freed block back. The pid is only for messages, so a
+// node starts without it if even the overwrite needs space, as on btrfs.
 Status write_owner(int descriptor, const std::string& path) {
-  std::string text = std::to_string(getpid()) + "\n";
-  if (ftruncate(descriptor, 0) != 0) return failed("truncation", path);
-  if (pwrite(descriptor, text.data(), text.size(), 0) != static_cast<ssize_t>(text.size())) {
-    return failed("writing", path);
-  }
+  const auto is_disk_full = [] { return errno == ENOSPC || errno == EDQUOT; };
+  const std::string text = std::to_string(getpid()) + "\n";
+  const ssize_t written = pwrite(descriptor, text.data(), text.size(), 0);
+  if (written < 0 && !is_disk_full()) return failed("writing", path);
+
+  const off_t valid_bytes = written == std::ssize(text) ? written : 0;
+  if (ftruncate(descriptor, valid_bytes) != 0 && !is_disk_full()) return failed("truncation", path);
   return Status::ok();
 }
 
