@@ -16,12 +16,14 @@
 #include <cstring>
 #include <exception>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "codec/base/fork.h"
+#include "codec/base/journal.h"
 #include "codec/base/mutex.h"
 #include "codec/base/node_files.h"
 #include "codec/base/status.h"
@@ -66,11 +68,34 @@ std::string timestamp_of(std::chrono::system_clock::time_point time) {
   return text.data();
 }
 
+// Returns the device and inode of an open file, or zeros.
+std::pair<dev_t, ino_t> identity_of_stream(int descriptor) noexcept {
+  struct stat found {};
+  return ::fstat(descriptor, &found) == 0 ? std::pair(found.st_dev, found.st_ino) : std::pair<dev_t, ino_t>();
+}
+
+std::optional<std::pair<dev_t, ino_t>> find_journal() noexcept {
+  for (const int stream : {STDOUT_FILENO, STDERR_FILENO}) {
+    if (is_journal(stream)) return identity_of_stream(stream);
+  }
+  return std::nullopt;
+}
+
+// Found at load, because the application may change its environment while lines are written.
+const auto kJournalStream = find_journal();
+
+std::string priority_prefix(Level level, int facility = 0) {
+  const int priority = facility | kSyslogLevels[static_cast<size_t>(level)];
+  return std::string("<").append(std::to_string(priority)) + ">";
+}
+
 // Each line is a write of its own, so that those of other processes come only between lines. Returns 0 or an
 // errno.
 int write_lines(int descriptor, std::span<const EventLine> lines) {
+  const bool needs_priority = kJournalStream == identity_of_stream(descriptor);
   for (const EventLine& line : lines) {
-    const std::string text =
+    std::string text = needs_priority ? priority_prefix(line.level) : "";
+    text +=
         timestamp_of(line.time) + " " + kLevelNames[static_cast<size_t>(line.level)] + " " + line.text + "\n";
     for (std::string_view rest = text; !rest.empty();) {
       const ssize_t written = ::write(descriptor, rest.data(), rest.size());
@@ -85,8 +110,7 @@ int write_lines(int descriptor, std::span<const EventLine> lines) {
 int send_to_syslog(std::span<const EventLine> lines) {
   std::vector<std::string> messages;
   for (const EventLine& line : lines) {
-    const int priority = LOG_DAEMON | kSyslogLevels[static_cast<size_t>(line.level)];
-    messages.push_back(std::string("<").append(std::to_string(priority)) + ">dqlite: " + line.text);
+    messages.push_back(priority_prefix(line.level, LOG_DAEMON) + "dqlite: " + line.text);
   }
   const int socket = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   if (socket < 0) return errno;
@@ -113,12 +137,6 @@ void maybe_rotate(int descriptor, const std::string& path) {
     (void)::rename(path.c_str(), first.c_str());
   }
   ::flock(descriptor, LOCK_UN);  // a forked child may have the descriptor, too
-}
-
-// Returns the device and inode of an open file, or zeros.
-std::pair<dev_t, ino_t> identity_of_stream(int descriptor) noexcept {
-  struct stat found {};
-  return ::fstat(descriptor, &found) == 0 ? std::pair(found.st_dev, found.st_ino) : std::pair<dev_t, ino_t>();
 }
 
 const std::array kStreamsAtLoad = {identity_of_stream(STDIN_FILENO), identity_of_stream(STDOUT_FILENO),

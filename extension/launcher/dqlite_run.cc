@@ -14,6 +14,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/journal.h"
 #include "codec/base/status.h"
 #include "extension/launcher/check.h"
 #include "extension/launcher/installed_files.h"
@@ -55,7 +56,7 @@ constexpr const char* kHelp =
     "environment variable, such as DQLITE_DATABASE, DQLITE_LISTEN or DQLITE_JOIN.\n";
 
 int fail(int code, const std::string& message) {
-  std::cerr << "dqlite-run: " << message << "\n";
+  std::cerr << journal_prefix(LOG_ERR) << "dqlite-run: " << message << "\n";
   return code;
 }
 
@@ -85,7 +86,7 @@ Status preload(std::filesystem::path library) {
 }
 
 void warn(const std::string& message) {
-  std::cerr << "dqlite-run: warning: " << message << "\n";
+  std::cerr << journal_prefix(LOG_WARNING) << "dqlite-run: warning: " << message << "\n";
 }
 
 // Fails if the program would write to a plain file, unless that is allowed.

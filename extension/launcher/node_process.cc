@@ -26,12 +26,18 @@
 #include <thread>
 #include <vector>
 
+#include "codec/base/journal.h"
 #include "extension/launcher/installed_files.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
 namespace {
+
+// Uses one write, because the program shares standard error.
+void print_problem(int priority, const std::string& message) {
+  std::cerr << std::string(journal_prefix(priority)) + "dqlite-run: " + message + "\n";
+}
 
 // Closes all descriptors but standard error and `kept`. Otherwise whoever waits for the end of the program's output,
 // or has passed it a socket, would wait for this process, too.
@@ -309,7 +315,7 @@ Status detach(std::initializer_list<int> kept, const std::function<Status()>& wo
     ::setsid();  // Ctrl-C is for the program, which may continue
     if (const pid_t node = ::fork(); node != 0) ::_exit(node < 0 ? 1 : 0);
     give_up_descriptors(kept);
-    if (const Status ended = work(); !ended) std::cerr << "dqlite-run: " + ended.message() + "\n";
+    if (const Status ended = work(); !ended) print_problem(LOG_ERR, ended.message());
     // Exits with 0 even after a failure, because process 1 reaps this one and may mistake it for its own worker.
     std::exit(0);
   }
@@ -371,7 +377,7 @@ Status restore_first(const std::string& directory, const std::string& extension)
     const Status restored =
         start_briefly(directory, extension, "restore",
                       {"archive", "restore", "restore_from", "timeout", "commit_timeout", "log"});
-    if (!restored) std::cerr << "dqlite-run: " + restored.message() + "\n";
+    if (!restored) print_problem(LOG_ERR, restored.message());
     std::exit(restored ? 0 : 1);
   }
   int outcome = 1;
@@ -386,9 +392,9 @@ Status flush_after(pid_t program, const std::string& directory, const std::strin
   if (!has_node_file(directory, "door") || has_node_file(directory, "restoring")) return Status::ok();
   Status flushed = start_briefly(directory, extension, "flush", {"plaintext", "log"});
   if (flushed) return flushed;
-  std::cerr << "dqlite-run: the archive may lack the last transactions of " + directory + ": " +
-                   flushed.message() +
-                   "; keep that directory, and run its node until SELECT dqlite_archive_now() succeeds\n";
+  print_problem(LOG_ERR,
+                "the archive may lack the last transactions of " + directory + ": " + flushed.message() +
+                    "; keep that directory, and run its node until SELECT dqlite_archive_now() succeeds");
   ::_exit(0);  // exit() would wait for the store again
 }
 
@@ -427,5 +433,6 @@ Status run_node_around(const std::string& directory, const std::string& extensio
 
 // The extension looks this up by name (vfs/os/launcher.h). In a program, dqlite-preload.so defines it.
 extern "C" [[gnu::visibility("default")]] void dqlite_run_report(const char* message) {
-  if (dqlite::launcher::prints_warnings) std::cerr << "dqlite-run: warning: " + std::string(message) + "\n";
+  if (dqlite::launcher::prints_warnings)
+    dqlite::launcher::print_problem(LOG_WARNING, std::string("warning: ") + message);
 }

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "codec/base/journal.h"
+
 /* FNV-1a. Comparing hashes needs no lock, which a forked child could inherit. */
 static uint64_t hash_of(const char* text) {
   uint64_t hash = UINT64_C(14695981039346656037);
@@ -24,7 +26,8 @@ void report(const char* what, const char* format, ...) {
   if (__atomic_exchange_n(&previous, hash, __ATOMIC_RELAXED) == hash) return;
   /* dprintf() would allocate memory and take a lock. */
   char line[kMessageBytes + 128];
-  snprintf(line, sizeof line, "dqlite-run: %.64s in process %d: %s\n", what, (int)getpid(), reason);
+  const char* prefix = journal_prefix(strcmp(what, "warning") == 0 ? LOG_WARNING : LOG_ERR);
+  snprintf(line, sizeof line, "%sdqlite-run: %.64s in process %d: %s\n", prefix, what, (int)getpid(), reason);
   (void)!write(STDERR_FILENO, line, strlen(line));
 }
 
