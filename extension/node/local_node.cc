@@ -17,6 +17,7 @@
 #include "extension/node/backoff.h"
 #include "extension/node/changed_files.h"
 #include "extension/node/nested_nodes.h"
+#include "extension/node/network_file_system.h"
 #include "extension/node/node_condition.h"
 #include "extension/node/replica_parameters.h"
 #include "raft/recovery/member_files.h"
@@ -105,6 +106,11 @@ Result<bool> LocalNode::start(const vfs::OpenParameters& parameters, Start how) 
     DQLITE_TRY(vfs::mark_subdirectories(vfs::posix_files(), directory(), true));
   note_nested_node(directory(), is_new, !listen_address(parameters, (*file)->identity().listen).empty());
   DQLITE_TRY(start_locked(std::move(*file), parameters, how));
+
+  if (const std::string warning = network_file_system_warning(node_directory()); !warning.empty()) {
+    add_notice(warning);
+    if (how != Start::kTakeOver) vfs::report_warning_to_launcher(warning);
+  }
   return true;
 }
 

@@ -99,7 +99,11 @@ std::vector<std::string> names_without_holes(const std::string& folder, int& err
 Status DirectoryStore::check_root() const {
   struct stat found {};
   if (::stat(path_of(".").c_str(), &found) == 0) return Status::ok();
-  return {Code::kIo, file_failure("use the directory", root_, errno).message() + "; create or mount it"};
+
+  const int error = errno;
+  const Status failure = file_failure("use the directory", root_, error);
+  if (error == EACCES) return {Code::kIo, failure.message()};
+  return {Code::kIo, failure.message() + "; create or mount it"};
 }
 
 Status DirectoryStore::put(const std::string& name, ByteView bytes, const Cancel&) {

@@ -68,7 +68,9 @@ Result<std::unique_ptr<ObjectStore>> ObjectStore::open(const std::string& locati
                                                        std::chrono::milliseconds retry_time) {
   struct stat found {};
   if (!is_url(location) && ::stat(location.c_str(), &found) != 0) {
-    const Status failure = file_failure("open the archive", location, errno);
+    const int error = errno;
+    const Status failure = file_failure("open the archive", location, error);
+    if (error == EACCES) return Status(Code::kIo, failure.message());
     return Status(Code::kIo, failure.message() + "; it must be an existing directory, or a file of settings");
   }
   const bool is_file = !is_url(location) && !S_ISDIR(found.st_mode);

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <cerrno>
 #include <cstring>
@@ -11,9 +12,21 @@
 #include "vfs/link/held_descriptor.h"
 
 namespace dqlite::extension::archive {
+namespace {
+
+std::string remedy_for_denied_access() {
+  const uid_t user = ::geteuid();
+  if (user == 0)
+    return "run as the application's user (sudo -u USER), because root has no privileges on NFS with root_squash";
+  return "give access to uid " + std::to_string(user) + ", or run as a user who has it (sudo -u USER)";
+}
+
+}  // namespace
 
 Status file_failure(const char* action, const std::string& path, int error) {
-  return {base::code_of(error), std::string("cannot ") + action + " " + path + ": " + std::strerror(error)};
+  std::string message = std::string("cannot ") + action + " " + path + ": " + std::strerror(error);
+  if (error == EACCES) message += "; " + remedy_for_denied_access();
+  return {base::code_of(error), message};
 }
 
 // O_NONBLOCK: the open of a named pipe would wait for a writer.
