@@ -49,7 +49,7 @@ class UnitsTest(unittest.TestCase):
         self.check_units_lack("SystemCall|Restrict|LockPersonality|MemoryDeny|PrivateDevices|ProtectClock|ProtectHostname|ProtectKernel")
 
     def test_the_units_do_not_wait_for_the_archive(self):
-        self.check_units_lack(r"\w+Paths=|\w+MountsFor=|ProtectSystem=strict")
+        self.check_units_lack(r"\w+Paths=|\w+MountsFor=|ProtectSystem=strict|After=.*remote-fs")
 
 
 class ConfinedTest(SharingTest, DiskTest):
