@@ -10,6 +10,7 @@
 #include "extension/ctl/terminal.h"
 #include "extension/launcher/installed_files.h"
 #include "extension/node/json_text.h"
+#include "extension/sql/script_foreign_keys.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -160,7 +161,13 @@ Result<Table> SqlConnection::query_with_progress(const std::string& sql, const P
 }
 
 Status SqlConnection::run_script(const std::string& sql, const std::function<void(const Table&)>& take) {
+  extension::ScriptForeignKeys foreign_keys([this](const std::string& statement) -> Result<bool> {
+    DQLITE_TRY_VALUE(const Table result, query(statement));
+    return !result.rows.empty() && result.rows[0][0].text == "1";
+  });
+
   for (const char* rest = sql.c_str(); *rest != '\0';) {
+    DQLITE_TRY(foreign_keys.before_statement({rest, sql.c_str() + sql.size()}));
     // SQLite forgets an interrupt between two statements.
     DQLITE_TRY(check_not_stopped());
     DQLITE_TRY_VALUE(const Table table, run_first(rest, {}));

@@ -2,6 +2,7 @@
 
 #include <iostream>
 
+#include "codec/base/quoting.h"
 #include "codec/base/utf8.h"
 #include "extension/ctl/terminal.h"
 
@@ -176,8 +177,10 @@ constexpr Subcommand kSubcommands[] = {
      .summary = "run SQL and print the result",
      .details =
          "Reads standard input if STATEMENT is missing. The statements run on one connection, with --node on the leader,\n"
-         "until one fails. A transaction that is left open is rolled back. Foreign keys are enforced, unless the text\n"
-         "begins with PRAGMA foreign_keys = OFF. Only the first database of a cluster can be created in this way.\n\n"
+         "until one fails. A transaction that is left open is rolled back. Only the first database of a cluster can be\n"
+         "created in this way.\n\n"
+         "Foreign keys are enforced, except in DROP TABLE and ALTER TABLE, which change no rows of other tables.\n"
+         "PRAGMA foreign_keys = ON or OFF, outside a transaction, overrides this for all later statements.\n\n"
          "NULL is printed as -. A blob, or a text that contains NUL, is printed in hexadecimal. --json prints one array\n"
          "for each statement that returns rows, or [] if none does. The whole result is held in memory.\n\n"
          "With --node, ATTACH, VACUUM INTO, PRAGMA writable_schema and the functions that write files do not work, and\n"
@@ -204,7 +207,7 @@ Result<std::string> new_file_path(const std::string& typed, const std::string& w
   if (std::error_code ignored; path.has_filename() && !std::filesystem::is_directory(path, ignored))
     return path.string();
   return Status(Code::kRefused, refusal + typed + ": it is a directory; name a new file, such as " +
-                                    (path / example).string());
+                                    base::shell_word((path / example).string()));
 }
 
 void Invocation::report(const Table& result, const std::string& sentence) const {

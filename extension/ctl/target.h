@@ -52,7 +52,8 @@ class Target {
   // database if the chosen one is dropped meanwhile.
   Result<Table> query_any_database(const std::string& sql, const std::string& activity = "",
                                    Duration duration = Duration::kUsual);
-  // Runs the operator's statements with foreign keys enforced, and passes the result of each to `take`.
+  // Runs the operator's statements and passes the result of each to `take`. Foreign keys are enforced as
+  // extension/sql/script_foreign_keys.h describes.
   Status run_script(const std::string& sql, const std::function<void(const Table&)>& take);
 
   // The database's connection for a local node, and a connection to `:memory:` for a remote one.

@@ -148,6 +148,7 @@ Failure ClientDatabase::set_up() {
   sqlite3_db_config(handle_, SQLITE_DBCONFIG_DEFENSIVE, 1, nullptr);
   rights_ = {socket_.rights(), timeout_ms_};
   if (limit_rights(handle_, rights_) != SQLITE_OK) return failure_of(handle_);
+  if (register_foreign_key_switch(handle_) != SQLITE_OK) return failure_of(handle_);
   const auto progress = [](void* self) -> int {
     return static_cast<ClientDatabase*>(self)->may_continue() ? 0 : 1;
   };

@@ -114,6 +114,16 @@ int disable_function(sqlite3* handle, const char* name) {
   return rc;
 }
 
+void switch_foreign_keys(sqlite3_context* context, int, sqlite3_value** values) {
+  sqlite3* handle = sqlite3_context_db_handle(context);
+  sqlite3_db_config(handle, SQLITE_DBCONFIG_ENABLE_FKEY, sqlite3_value_int(values[0]), nullptr);
+
+  int has_violations = 0;
+  int highest = 0;
+  sqlite3_db_status(handle, SQLITE_DBSTATUS_DEFERRED_FKS, &has_violations, &highest, 0);
+  sqlite3_result_int(context, has_violations);
+}
+
 }  // namespace
 
 // The authorizer is not enough: SQLite does not ask it about the DEFAULT of a temporary table, nor about a table
@@ -130,6 +140,11 @@ int limit_rights(sqlite3* handle, ClientRights& client) {
 
 bool is_client_connection(const sqlite3* handle) {
   return handle == client_connection;
+}
+
+int register_foreign_key_switch(sqlite3* handle) {
+  return sqlite3_create_function_v2(handle, "dqlite_ctl_foreign_keys", 1, SQLITE_UTF8 | SQLITE_DIRECTONLY,
+                                    nullptr, switch_foreign_keys, nullptr, nullptr, nullptr);
 }
 
 }  // namespace dqlite::extension

@@ -95,6 +95,7 @@ int register_ctl_functions(sqlite3* handle) {
   if (!kIsCtlProcess) return SQLITE_OK;
   int rc = register_script_table(handle);
   if (rc == SQLITE_OK) rc = register_ctl_health_table(handle);
+  if (rc == SQLITE_OK) rc = register_foreign_key_switch(handle);
   const auto add = [&](const char* name, void (*function)(sqlite3_context*, int, sqlite3_value**)) {
     if (rc != SQLITE_OK) return;
     rc = sqlite3_create_function_v2(handle, name, -1, SQLITE_UTF8 | SQLITE_DIRECTONLY, nullptr, function,

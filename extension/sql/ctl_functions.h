@@ -11,7 +11,8 @@
 //   dqlite_ctl_health(node, ms)          the table dqlite_health, which waits `ms` for the node and then fails with
 //                                        SQLITE_BUSY
 //
-// script_table.h describes the table dqlite_ctl_script.
+// script_table.h describes the table dqlite_ctl_script, and extension/gateway/client_rights.h describes
+// dqlite_ctl_foreign_keys().
 #pragma once
 
 struct sqlite3;

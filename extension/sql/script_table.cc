@@ -10,6 +10,7 @@
 #include "extension/gateway/sql_text.h"
 #include "extension/sql/leader_database.h"
 #include "extension/sql/read_only_table.h"
+#include "extension/sql/script_foreign_keys.h"
 
 namespace dqlite::extension {
 namespace {
@@ -68,11 +69,14 @@ class ScriptCursor : public sqlite3_vtab_cursor {
     rest_ = script_;
     leader_ = std::make_unique<LeaderDatabase>(table().handle,
                                                std::chrono::milliseconds(sqlite3_value_int64(values[2])));
-    return run_statement(true);
+    is_connected_ = false;
+    foreign_keys_ =
+        std::make_unique<ScriptForeignKeys>([this](const std::string& sql) { return query_flag(sql); });
+    return run_statement();
   }
 
   int next() {
-    if (is_after_statement()) return run_statement(false);
+    if (is_after_statement()) return run_statement();
     if (++column_ < rows_.rows[row_].size()) return SQLITE_OK;
     column_ = 0;
     if (++row_ < rows_.rows.size() || rows_.is_last) return SQLITE_OK;
@@ -96,7 +100,7 @@ class ScriptCursor : public sqlite3_vtab_cursor {
   ScriptTable& table() { return *static_cast<ScriptTable*>(pVtab); }
   [[nodiscard]] bool is_after_statement() const { return row_ >= rows_.rows.size(); }
 
-  int run_statement(bool is_first) {
+  int run_statement() {
     std::string statement;
     while (is_blank(statement) && !rest_.empty()) {
       statement = first_statement(rest_);
@@ -104,15 +108,35 @@ class ScriptCursor : public sqlite3_vtab_cursor {
     }
     is_at_end_ = is_blank(statement);
     if (is_at_end_) {
-      const std::optional<RemoteFailure> failure = is_first ? std::nullopt : leader_->finish();
+      const std::optional<RemoteFailure> failure = is_connected_ ? leader_->finish() : std::nullopt;
       return failure ? table().fail(failure->code, failure->message) : SQLITE_OK;
     }
-    const codec::ClientRequest request{.type = codec::RequestType::kQuerySql, .schema = 1, .text = statement};
+
+    if (const Status ready = foreign_keys_->before_statement(statement); !ready.is_ok())
+      return table().fail(failure_code_, ready.message());
+
     ByteView answer;
-    const std::optional<RemoteFailure> failure =
-        is_first ? leader_->run(location_, request, codec::ResponseType::kRows, answer)
-                 : leader_->run_more(request, codec::ResponseType::kRows, answer);
+    const std::optional<RemoteFailure> failure = send(statement, answer);
     return take_rows(failure, answer);
+  }
+
+  std::optional<RemoteFailure> send(const std::string& statement, ByteView& answer) {
+    const codec::ClientRequest request{.type = codec::RequestType::kQuerySql, .schema = 1, .text = statement};
+    if (std::exchange(is_connected_, true))
+      return leader_->run_more(request, codec::ResponseType::kRows, answer);
+    return leader_->run(location_, request, codec::ResponseType::kRows, answer);
+  }
+
+  // See ScriptForeignKeys::Query.
+  Result<bool> query_flag(const std::string& statement) {
+    ByteView answer;
+    if (const std::optional<RemoteFailure> failure = send(statement, answer)) {
+      failure_code_ = failure->code;
+      return Status(Code::kRefused, failure->message);
+    }
+
+    DQLITE_TRY_VALUE(const codec::ClientRows result, codec::decode_rows(answer));
+    return !result.rows.empty() && !result.rows[0].empty() && result.rows[0][0].integer == 1;
   }
 
   int take_rows(const std::optional<RemoteFailure>& failure, ByteView message) {
@@ -128,6 +152,9 @@ class ScriptCursor : public sqlite3_vtab_cursor {
   std::string script_;
   std::string_view rest_;  // the statements that have not been sent
   std::unique_ptr<LeaderDatabase> leader_;
+  bool is_connected_ = false;
+  int failure_code_ = SQLITE_ERROR;  // of the last failure of query_flag()
+  std::unique_ptr<ScriptForeignKeys> foreign_keys_;
   codec::ClientRows rows_;  // those of the newest message
   size_t row_ = 0;
   size_t column_ = 0;
