@@ -4,6 +4,7 @@
 #include <iostream>
 #include <limits>
 
+#include "codec/base/quoting.h"
 #include "extension/archive/utc_time.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
@@ -26,7 +27,7 @@ Status check_archive_root(const std::string& archive) {
     const std::string parent = archive.substr(0, archive.rfind(parts[i]));
     return {Code::kRefused, "there is no archive in " + archive +
                                 ": it is within the folder of one cluster; did you mean --archive " +
-                                (parent.empty() ? "." : parent) + "?"};
+                                base::shell_word(parent.empty() ? "." : parent) + "?"};
   }
   return Status::ok();
 }
@@ -162,10 +163,10 @@ Status run_archive(const Invocation& invocation) {
   const std::string action = words.empty() ? "check" : vfs::lower_case(words[0]);
   const std::vector<std::string> actions = {"check", "list", "base", "prune", "choose"};
   if (std::ranges::count(actions, action) == 0)
-    return {Code::kInvalid,
-            "unknown action '" + one_line(words[0]) + "'; " +
-                (action.find('/') == std::string::npos ? suggestion(action, actions)
-                                                       : "did you mean --archive " + words[0] + "?")};
+    return {Code::kInvalid, "unknown action '" + one_line(words[0]) + "'; " +
+                                (action.find('/') == std::string::npos
+                                     ? suggestion(action, actions)
+                                     : "did you mean --archive " + base::shell_word(words[0]) + "?")};
   if (action == "prune") return prune_archive(invocation);
   if (words.size() > 1)
     return {Code::kInvalid, "wrong number of arguments: only 'archive prune' takes a cluster"};

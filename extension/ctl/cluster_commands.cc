@@ -100,7 +100,8 @@ Result<Table> change_member(Target& target, const std::string& function, const s
   const std::string nearest =
       function == "dqlite_remove" ? mistyped_name(member, addresses) : nearest_name(member, addresses);
   if (nearest.empty() || nearest == member || nearest == member + ":9001") return result;
-  return Status(result.status().code(), result.status().message() + "; did you mean " + nearest + "?");
+  return Status(result.status().code(),
+                result.status().message() + "; did you mean " + base::shell_word(nearest) + "?");
 }
 
 Result<std::string> typed_role(const Invocation& invocation) {
@@ -110,8 +111,8 @@ Result<std::string> typed_role(const Invocation& invocation) {
   if (std::ranges::count(roles, role) != 0) return role;
   const bool is_swapped = std::ranges::count(roles, vfs::lower_case(words[0])) != 0;
   return Status(Code::kInvalid, "unknown role '" + words[1] + "'; " +
-                                    (is_swapped ? "the member comes first: did you mean 'role " + words[1] +
-                                                      " " + words[0] + "'?"
+                                    (is_swapped ? "the member comes first: did you mean 'role " +
+                                                      base::shell_word(words[1]) + " " + words[0] + "'?"
                                                 : suggestion(role, roles)));
 }
 

@@ -59,7 +59,8 @@ Status drop_database(const Invocation& invocation) {
   const std::string nearest =
       names && std::ranges::count(*names, name) == 0 ? mistyped_name(name, *names) : "";
   return {result.status().code(),
-          result.status().message() + (nearest.empty() ? "" : "; did you mean " + nearest + "?")};
+          result.status().message() +
+              (nearest.empty() ? "" : "; did you mean " + base::shell_word(nearest) + "?")};
 }
 
 Status verify(const Invocation& invocation) {

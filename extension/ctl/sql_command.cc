@@ -2,6 +2,7 @@
 #include <iostream>
 #include <iterator>
 
+#include "codec/base/quoting.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
 #include "extension/ctl/wording.h"
@@ -20,8 +21,8 @@ Result<std::string> statements_of(const Invocation& invocation) {
   if (vfs::trimmed(text).empty()) return Status(Code::kInvalid, "no SQL statement was given");
   std::string sql(vfs::trimmed(text));
   if (is_argument && sql.ends_with(".sql") && sql.find(' ') == std::string::npos)
-    return Status(Code::kInvalid,
-                  "'" + sql + "' is a file name, not SQL; did you mean: dqlite-ctl sql < " + sql + "?");
+    return Status(Code::kInvalid, "'" + sql + "' is a file name, not SQL; did you mean: dqlite-ctl sql < " +
+                                      base::shell_word(sql) + "?");
   if (sql.starts_with('.'))
     return Status(
         Code::kInvalid,

@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <vector>
 
+#include "codec/base/quoting.h"
 #include "extension/ctl/contact.h"
 #include "extension/ctl/terminal.h"
 #include "extension/ctl/wording.h"
@@ -199,7 +200,7 @@ Status Target::check_name(Database which, bool& is_new) {
   const std::string nearest = nearest_name(name, *names);
   std::string advice =
       names->empty() ? "it has no databases yet." : "its databases are " + listed(*names, "and") + ".";
-  if (!nearest.empty()) advice = "did you mean " + nearest + "?";
+  if (!nearest.empty()) advice = "did you mean " + base::shell_word(nearest) + "?";
   return {Code::kNotFound, "the cluster has no database " + name +
                                ": it was dropped, or the name is mistyped; " + advice +
                                " To create it from a backup, copy the backup to " +

@@ -6,6 +6,7 @@
 #include <sstream>
 #include <string_view>
 
+#include "codec/base/quoting.h"
 #include "extension/launcher/command_line.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
@@ -49,11 +50,13 @@ std::string advice_on_option(const std::string& typed, const CommandSyntax& synt
 std::string advice_on_program(const Words& before, const Words& program, const CommandSyntax& syntax) {
   const std::string& word = program[0];
   if (word.find(' ') != std::string::npos)
-    return "; give the program and each argument as separate words, or use: -- sh -c '" + word + "'";
+    return "; give the program and each argument as separate words, or use: -- sh -c " +
+           base::shell_word(word);
   if (const std::string name = option_name_in(word, syntax); !name.empty()) {
     const size_t equals = word.find('=');
     return "; if it is an option, write " + option_text(name) +
-           (equals == std::string::npos ? "" : " " + word.substr(equals + 1)) + " before --";
+           (equals == std::string::npos ? "" : " " + base::shell_word(word.substr(equals + 1))) +
+           " before --";
   }
   if (before.empty() || before.back() == "--") return "";
   const bool is_joined = before.back().starts_with("--");
@@ -174,14 +177,14 @@ void warn_of_values(const CommandLine& line, const vfs::Settings& inherited, Opt
     if (!lacks_commas && value.find("://") == value.npos) continue;
     options.warnings.push_back(option_text(name) + " takes " +
                                (name == "join" ? "HOST:PORT,..." : "HOST:PORT") + "; did you mean " +
-                               option_text(name) + " " + tidy + "?");
+                               option_text(name) + " " + base::shell_word(tidy) + "?");
   }
   std::error_code failure;
   const std::string key = line.values.contains("tls") ? options.variables.at("DQLITE_TLS") : "";
   if (key.starts_with('/') && !std::filesystem::exists(key, failure) && !failure) {
     options.warnings.push_back(
         "--tls names a missing file; copy the cluster's key to it, or create the first key with: dqlite-ctl key " +
-        key);
+        base::shell_word(key));
   }
   const std::string directory = vfs::locate_database(vfs::without_links(options.database)).directory;
   if (line.values.contains("join") && !line.values.contains("listen") && !inherited.contains("listen") &&

@@ -19,6 +19,7 @@
 #include "codec/base/log_queue.h"
 #include "codec/base/memory_retry.h"
 #include "codec/base/node_files.h"
+#include "codec/base/quoting.h"
 #include "codec/base/thread.h"
 #include "extension/gateway/guest_session.h"
 #include "extension/node/backoff.h"
@@ -63,7 +64,8 @@ Result<std::string> canonical(const std::string& directory) {
   if (::realpath(directory.c_str(), resolved) != nullptr) return std::string(resolved);
   if (errno == ENOENT) {
     return Status(Code::kNotFound, "the directory " + directory +
-                                       " does not exist; create it first (mkdir -p " + directory + ")");
+                                       " does not exist; create it first (mkdir -p " +
+                                       base::shell_word(directory) + ")");
   }
   return Status(Code::kIo, "cannot access the directory " + directory + ": " + std::strerror(errno));
 }

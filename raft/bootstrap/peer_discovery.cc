@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/quoting.h"
 #include "raft/net/address.h"
 
 namespace dqlite::raft {
@@ -39,7 +40,8 @@ std::string AddressClaims::claim(const std::string& own_address) const {
 }
 
 std::string AddressClaims::refusal(const std::string& own_address, bool has_data) const {
-  const std::string remove = "SELECT dqlite_remove('" + own_address + "') on " + claimants_.front();
+  const std::string remove =
+      "SELECT dqlite_remove(" + base::sql_literal(own_address) + ") on " + claimants_.front();
   return claim(own_address) + ", but this node is new. If the member's disk was lost, " +
          (has_data ? "or only its dqlite-node directory, move the database file away and " : "") +
          "open the database with join=" + own_address + "," + listed(claimants_, ",") +
@@ -54,8 +56,8 @@ std::string AddressClaims::warning(const std::string& own_address) const {
          ", but this node belongs to another cluster. If this node replaced that member by "
          "mistake, data written here is missing from that cluster; save the data, empty this "
          "node's directory, and open the database with join=" +
-         own_address + "," + listed(claimants_, ",") + ". Otherwise, run SELECT dqlite_remove('" +
-         own_address + "') on " + claimants_.front();
+         own_address + "," + listed(claimants_, ",") + ". Otherwise, run SELECT dqlite_remove(" +
+         base::sql_literal(own_address) + ") on " + claimants_.front();
 }
 
 std::string AddressClaims::warning_of_recovered(const std::string& own_address) const {

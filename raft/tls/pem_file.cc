@@ -16,6 +16,7 @@
 
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
+#include "codec/base/quoting.h"
 #include "codec/base/status.h"
 #include "codec/bytes.h"
 
@@ -223,7 +224,7 @@ Result<PemFile> read_pem_file(const std::string& path, const std::string& advice
   Result<PemFile> file = parse_pem(path, text.bytes);
   if (file && !file->keys.empty() && (text.mode & S_IRWXO) != 0)
     return Status(Code::kRefused, "insecure permissions: every user of this machine can access " + path +
-                                      "; run chmod 640 " + path);
+                                      "; run chmod 640 " + base::shell_word(path));
   return file;
 }
 

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <system_error>
 
+#include "codec/base/quoting.h"
 #include "codec/base/status.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/settings.h"
@@ -92,8 +93,8 @@ inline Status check_directory_of(const std::filesystem::path& database) {
   std::error_code failure;
   if (std::filesystem::is_directory(directory, failure)) return Status::ok();
   if (failure == std::errc::no_such_file_or_directory) {
-    return {Code::kNotFound,
-            "the directory " + directory + " does not exist; create it first (mkdir -p " + directory + ")"};
+    return {Code::kNotFound, "the directory " + directory + " does not exist; create it first (mkdir -p " +
+                                 base::shell_word(directory) + ")"};
   }
   return {Code::kInvalid,
           "cannot use the directory " + directory + ": " + (failure ? failure.message() : "it is a file")};
