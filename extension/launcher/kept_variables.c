@@ -176,6 +176,17 @@ int is_named_database(const char* path) {
                                                                      : resolved && is_named_by(resolved, path));
 }
 
+int is_near_named_database(const char* path) {
+  const char* database = named_database();
+  char named[PATH_MAX];
+  if (!database || !realpath(database, named)) return 0;
+
+  struct stat found;
+  if (!is_directory(named, &found)) return is_same_node(named, path);
+  const size_t length = strlen(named);
+  return strncmp(path, named, length) == 0 && path[length] == '/';
+}
+
 /* --- restoring the variables --- */
 
 int is_meant_to_replicate(char* const* environment) {

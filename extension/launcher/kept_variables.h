@@ -13,13 +13,15 @@ void keep_variables(void);
 /* Returns the value that a variable DQLITE_* had at that time; null if it was not set or empty. */
 const char* kept_value(const char* name);
 
-/* The next two only decide when the extension is needed. Once loaded, it applies its own rules
+/* The next three only decide when the extension is needed. Once loaded, it applies its own rules
    (vfs/options/environment.h). */
 
 /* Returns DQLITE_DATABASE as the extension would read it now; null if it is empty. */
 const char* named_database(void);
 /* Returns 1 if DQLITE_DATABASE names the file `path`, or its directory. */
 int is_named_database(const char* path);
+/* Returns 1 if the file `path`, which has no links, is next to the named file or below the named directory. */
+int is_near_named_database(const char* path);
 
 /* The next three allocate nothing and take no lock, so they can be called between vfork() and exec(). */
 

@@ -1,9 +1,14 @@
 #include "extension/launcher/loaded_files.h"
 
 #include <dlfcn.h>
+#include <fcntl.h>
 #include <link.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/sendfile.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 /* The result is copied, and opened afterwards: dlopen() inside dl_iterate_phdr() takes two locks in the wrong order. */
 struct Search {
@@ -129,13 +134,19 @@ int resolves_identically(const char* name, const void* caller) {
 }
 #endif
 
-static int is_extension(struct dl_phdr_info* loaded, size_t size, void* data) {
-  (void)size;
-  (void)data;
-  const char* slash = strrchr(loaded->dlpi_name, '/');
-  return strcmp(slash ? slash + 1 : loaded->dlpi_name, "dqlite.so") == 0;
-}
+int duplicate_library(const char* library, char* path, size_t size) {
+  const int source = openat(AT_FDCWD, library, O_RDONLY | O_CLOEXEC);
+  if (source < 0) return 0;
 
-int is_extension_in_process(void) {
-  return dl_iterate_phdr(is_extension, NULL);
+  /* Older versions of glibc have no function for this call. */
+  const int copy = (int)syscall(SYS_memfd_create, "dqlite.so", MFD_CLOEXEC);
+  ssize_t sent = copy < 0 ? -1 : 1;
+  while (sent > 0) sent = sendfile(copy, source, NULL, INT_MAX);
+  close(source);
+
+  /* The descriptor stays open, because the dynamic linker would take another file with the same path for this one. */
+  snprintf(path, size, "/proc/self/fd/%d", copy);
+  if (sent == 0 && dlopen(path, RTLD_NOW | RTLD_LOCAL)) return 1;
+  if (copy >= 0) close(copy);
+  return 0;
 }

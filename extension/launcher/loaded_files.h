@@ -27,7 +27,8 @@ void* library_at(const void* address);
 void* find_in_libraries(const char* name, const void* except);
 /* Returns 1 if dlopen(name) finds the same file whether this library calls it or the code at `caller`. */
 int resolves_identically(const char* name, const void* caller);
-/* Returns 1 if a file named dqlite.so has been loaded, by anyone. */
-int is_extension_in_process(void);
+/* Loads a copy of `library` that has its own variables, and writes the path under which dlopen() finds it. Returns 0 if the
+   system does not allow that. */
+int duplicate_library(const char* library, char* path, size_t size);
 
 #endif

@@ -112,7 +112,7 @@ static void with_own_sqlite(struct Reachability* found, struct ElfFile* elf) {
   } else {
     conclude(found, kReachable, "can be reached: it contains %s%s", sqlite,
              contains_text(&elf->image, "multipleciphers")
-                 ? "; the replicated database must be the first file that it opens, and encryption keys then have no effect"
+                 ? "; the replicated database must be the first file that it opens, and cannot have an encryption key"
                  : "");
   }
 }

@@ -8,11 +8,25 @@
 
 #include "codec/base/journal.h"
 
+/* Without a limit, a program with a file for each customer would flood standard error. */
+enum { kMaxReportedFiles = 8 };
+
 /* FNV-1a. Comparing hashes needs no lock, which a forked child could inherit. */
 static uint64_t hash_of(const char* text) {
   uint64_t hash = UINT64_C(14695981039346656037);
   for (; *text; text++) hash = (hash ^ (unsigned char)*text) * UINT64_C(1099511628211);
   return hash;
+}
+
+int is_first_report_of(const char* path) {
+  static uint64_t reported[kMaxReportedFiles];
+  const uint64_t hash = hash_of(path);
+  for (int i = 0; i < kMaxReportedFiles; i++) {
+    uint64_t found = 0;
+    if (__atomic_compare_exchange_n(&reported[i], &found, hash, 0, __ATOMIC_RELAXED, __ATOMIC_RELAXED)) return 1;
+    if (found == hash) return 0;
+  }
+  return 0;
 }
 
 void report(const char* what, const char* format, ...) {

@@ -8,5 +8,7 @@ enum { kMessageBytes = 1024 };
 
 /* Prints what happened and why, unless the previous message had the same reason: a server may fail in each request. */
 void report(const char* what, const char* format, ...) __attribute__((format(printf, 2, 3)));
+/* Returns 1 once for each of the first few paths. */
+int is_first_report_of(const char* path);
 
 #endif

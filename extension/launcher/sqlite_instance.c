@@ -19,6 +19,23 @@ enum { kMostInstances = 8 };
 static struct SqliteInstance instances[kMostInstances];
 static _Atomic int instance_count;
 
+static pthread_mutex_t load_mutex = PTHREAD_MUTEX_INITIALIZER;
+static _Thread_local int is_loading; /* 1 while this thread holds load_mutex for a load */
+
+/* Null until a copy of the extension opens a replicated database. That copy sets it. */
+static const void* replicating_copy;
+
+static int is_replicating(void) {
+  return __atomic_load_n(&replicating_copy, __ATOMIC_SEQ_CST) != NULL;
+}
+
+/* The extension looks this up by name (vfs/os/launcher.h). `function` is any function of its SQLite. */
+EXPORTED const void** dqlite_run_report_load(const void* function) {
+  struct SqliteInstance* instance = instance_at(function);
+  if (instance) instance->has_extension = 1;
+  return &replicating_copy;
+}
+
 /* --- the loading VFS --- */
 
 /* SQLite reserves the space for a file before the extension is loaded, which needs about 200 bytes more than "unix". */
@@ -42,10 +59,19 @@ static int is_named(const char* name, const char* path) {
   return is_named_database(path) || is_named_database(name);
 }
 
+/* Waits for a load in progress, which may be replacing the cipher VFS through which the file is about to be opened. */
+static void note_other_database(struct SqliteInstance* instance) {
+  if (is_loading) return;
+  pthread_mutex_lock(&load_mutex);
+  instance->has_opened_other = 1;
+  pthread_mutex_unlock(&load_mutex);
+}
+
 /* SQLite calls this before it opens a database file. */
 static int resolve(struct SqliteInstance* instance, const char* name, int size, char* path) {
   const int code = instance->plain_vfs.xFullPathname(&instance->plain_vfs, name, size, path);
   if ((code & 0xff) != SQLITE_OK) return code;
+  if (!instance->has_opened_other && !is_named(name, path)) note_other_database(instance);
   if (!is_connected(instance) && !is_named(name, path)) return code;
   /* After any other obstacle than a failure, the caller may be the extension, so watch_open() decides. */
   load_extension_into(instance, kDuringOpen);
@@ -56,13 +82,12 @@ static int resolve(struct SqliteInstance* instance, const char* name, int size, 
 }
 
 /* A wrong path is the most common mistake. Once the extension is loaded, it reports those of its SQLite. */
-static void report_other_database(const char* path) {
-  static _Atomic int is_done;
+static void report_other_database(const struct SqliteInstance* instance, const char* path) {
   const char* database = named_database();
-  if (is_done || !database) return;
-  if (is_extension_in_process()) is_done = 1; /* it is never unloaded */
-  if (is_done || is_named_database(path)) return;
-  is_done = 1;
+  if (!database || instance->has_extension || is_named_database(path)) return;
+  if (is_replicating() && !is_near_named_database(path)) return;
+  if (!is_first_report_of(path)) return;
+
   report("warning", "%s is opened for writing but is not replicated: DQLITE_DATABASE or --database names %s", path,
          database);
 }
@@ -76,9 +101,8 @@ static int asks_for_plain_vfs(const struct SqliteInstance* instance, const char*
 static int open_file(struct SqliteInstance* instance, const char* name, sqlite3_file* file, int flags, int* out_flags) {
   const int is_database = name && (flags & SQLITE_OPEN_MAIN_DB);
   sqlite3_vfs* target = is_database && asks_for_plain_vfs(instance, name) ? &instance->plain_vfs : instance->target;
-  if (is_database && !instance->has_opened_other && !is_named_database(name)) instance->has_opened_other = 1;
   const int code = target->xOpen(target, name, file, flags, out_flags);
-  if (code == SQLITE_OK && is_database && (flags & SQLITE_OPEN_READWRITE)) report_other_database(name);
+  if (code == SQLITE_OK && is_database && (flags & SQLITE_OPEN_READWRITE)) report_other_database(instance, name);
   return code;
 }
 
@@ -175,21 +199,32 @@ static int opens_like_loading_vfs(const struct SqliteInstance* instance, const s
   return instance->loading_vfs && vfs->xOpen == instance->loading_vfs->xOpen;
 }
 
-/* The default VFS of SQLite3 Multiple Ciphers, and thus of libSQL, wraps each file, which the extension does not accept. It
-   changes nothing unless a database gets a key, so it can be bypassed while no other database may have one. */
-static int may_bypass_cipher_vfs(const struct SqliteInstance* instance, const sqlite3_vfs* vfs) {
-  return instance->loading_vfs && vfs->pAppData == instance->loading_vfs && !opens_like_loading_vfs(instance, vfs) &&
-         !instance->has_opened_other && strncmp(vfs->zName, "multipleciphers", strlen("multipleciphers")) == 0;
+/* Returns 1 for a VFS of SQLite3 Multiple Ciphers, which libSQL uses as well. */
+static int is_cipher_vfs(const sqlite3_vfs* vfs) {
+  return strncmp(vfs->zName, "multipleciphers", strlen("multipleciphers")) == 0;
 }
 
-/* Warns, because libSQL accepts a key and ignores it unless its VFS has the original xOpen. That holds for every database,
-   even if the original function has opened it. */
-static void bypass_cipher_vfs(const struct SqliteInstance* instance, sqlite3_vfs* vfs) {
-  __atomic_store_n(&vfs->xOpen, instance->loading_vfs->xOpen, __ATOMIC_RELEASE);
-  report("warning",
-         "encryption keys have no effect on any database of this process, because replication bypasses the VFS '%s'; if you "
-         "need encryption, encrypt the file system",
-         vfs->zName);
+/* A cipher VFS wraps each file, which the extension does not accept. It can be redirected only if it has opened no other
+   database, because it would ignore later keys for that database. */
+static int may_bypass_cipher_vfs(const struct SqliteInstance* instance, const sqlite3_vfs* vfs) {
+  return instance->loading_vfs && vfs->pAppData == instance->loading_vfs && !opens_like_loading_vfs(instance, vfs) &&
+         !instance->has_opened_other && is_cipher_vfs(vfs);
+}
+
+/* Returns a copy that is layered on the plain VFS, or null. The cipher recognizes its VFSs by their xOpen, and allocates each
+   with sqlite3_malloc(), with private fields after the public ones. Its other methods only forward their calls. */
+static sqlite3_vfs* copy_cipher_vfs(struct SqliteInstance* instance, sqlite3_vfs* cipher) {
+  const sqlite3_uint64 size = instance->routines->msize(cipher);
+  sqlite3_vfs* copy = instance->routines->malloc64(size);
+  if (!copy) return NULL;
+
+  memcpy(copy, cipher, size);
+  *copy = instance->plain_vfs;
+  copy->zName = "multipleciphers-dqlite-run"; /* see vfs/os/launcher.h */
+  copy->pAppData = &instance->plain_vfs;
+  copy->szOsFile = cipher->szOsFile - kExtraFileBytes;
+  copy->xOpen = cipher->xOpen;
+  return copy;
 }
 
 /* Returns 1 if the extension can be loaded below the default VFS. If it has once been layered on such a VFS, the calls would
@@ -289,6 +324,20 @@ static const sqlite3_api_routines* find_routines(const struct SqliteInstance* in
   return table.address ? (const sqlite3_api_routines*)bytes_at(&instance->image, table.address, 1) : NULL;
 }
 
+/* Returns the path of the library to load. If no duplicate can be made, the original refuses the load and gives the reason. */
+static const char* extension_for(struct SqliteInstance* instance) {
+  const char* original = kept_value("DQLITE_EXTENSION");
+  if (instance->duplicate_path[0]) return instance->duplicate_path;
+  if (!instance->routines || instance->state == kWithExtension || is_replicating()) return original;
+
+  int is_taken = 0;
+  for (int i = 0; i < instance_count; i++) is_taken |= instances[i].has_extension;
+  if (is_taken && duplicate_library(original, instance->duplicate_path, sizeof instance->duplicate_path))
+    return instance->duplicate_path;
+  instance->duplicate_path[0] = 0;
+  return original;
+}
+
 /* The extension reads the environment, which the program may have emptied. */
 static int load_with_variables(struct SqliteInstance* instance) {
   char** variables = environ;
@@ -300,7 +349,7 @@ static int load_with_variables(struct SqliteInstance* instance) {
   }
   const int is_restored = restore_variables(variables, room).added != NULL;
   if (is_restored) environ = room;
-  const int is_loaded = load_extension_with(instance->routines, kept_value("DQLITE_EXTENSION"), instance->failure,
+  const int is_loaded = load_extension_with(instance->routines, extension_for(instance), instance->failure,
                                             sizeof instance->failure);
   if (is_restored && environ == room) environ = variables;
   return is_loaded;
@@ -322,6 +371,32 @@ static enum InstanceState load_over_default(struct SqliteInstance* instance, enu
   return kWithExtension;
 }
 
+/* Connections have already chosen the cipher VFS, so it is redirected to the extension. The extension opens plain files through
+   a copy of it, so that their keys work (vfs/sqlite/cipher_vfs.h). The copy outlives sqlite3_shutdown(). */
+static enum InstanceState load_with_cipher(struct SqliteInstance* instance, sqlite3_vfs* cipher) {
+  const sqlite3_api_routines* sqlite = instance->routines;
+  sqlite3_vfs* copy = NULL;
+  if (!is_connected(instance)) copy = copy_cipher_vfs(instance, cipher);
+  if (!is_connected(instance) && !copy) {
+    snprintf(instance->failure, sizeof instance->failure, "out of memory");
+    return kFailed;
+  }
+
+  if (copy) sqlite->vfs_register(copy, 0);
+  register_plain_vfs(instance);
+  if (!load_with_variables(instance)) {
+    restore_name_of_loading_vfs(instance);
+    if (copy) sqlite->vfs_unregister(copy); /* otherwise sqlite3_shutdown() frees their common mutex twice */
+    return kFailed;
+  }
+
+  /* The loading VFS must not become the default even briefly, because it lacks the cipher's private fields. */
+  connect_loading_vfs(instance, kBeforeOpen);
+  if (is_connected(instance)) __atomic_store_n(&cipher->xOpen, instance->loading_vfs->xOpen, __ATOMIC_RELEASE);
+  sqlite->vfs_register(cipher, 1);
+  return kWithExtension;
+}
+
 static enum InstanceState load(struct SqliteInstance* instance, enum LoadMoment moment) {
   if (!instance->routines) instance->routines = find_routines(instance);
   const sqlite3_api_routines* sqlite = instance->routines;
@@ -330,9 +405,9 @@ static enum InstanceState load(struct SqliteInstance* instance, enum LoadMoment 
   sqlite3_vfs* chosen = sqlite ? sqlite->vfs_find(NULL) : NULL;
   if (!chosen || moment == kBeforeOpen || chosen == instance->loading_vfs) return load_over_default(instance, moment);
   if (!may_load_below(instance, chosen)) return instance->state;
+  if (!opens_like_loading_vfs(instance, chosen)) return load_with_cipher(instance, chosen);
   sqlite->vfs_register(instance->loading_vfs, 1);
   const enum InstanceState state = load_over_default(instance, moment);
-  if (state == kWithExtension && !opens_like_loading_vfs(instance, chosen)) bypass_cipher_vfs(instance, chosen);
   sqlite->vfs_register(chosen, 1);
   return state;
 }
@@ -352,6 +427,9 @@ static int needs_load(const struct SqliteInstance* instance) {
 static const char* why_not_loaded(struct SqliteInstance* instance) {
   if (instance->state == kLoadedByProgram)
     return "the program has loaded dqlite.so itself, but that is not the default VFS; open the database with vfs=dqlite";
+  if (instance->has_opened_other && is_cipher_vfs(instance->routines->vfs_find(NULL)))
+    return "the program has chosen another default VFS, which has already opened a file that may be encrypted; open the "
+           "replicated database first, or make the program load dqlite.so on a connection to :memory: before the open";
   if (instance->obstacle[0]) return instance->obstacle;
   snprintf(instance->obstacle, sizeof instance->obstacle,
            "%s, or make the program load the extension %s on a connection to :memory: before the open%s",
@@ -364,17 +442,15 @@ static const char* why_not_loaded(struct SqliteInstance* instance) {
 }
 
 const char* load_extension_into(struct SqliteInstance* instance, enum LoadMoment moment) {
-  static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
-  static _Thread_local int is_loading;
   if (is_loading) return "an automatic extension opens the database while dqlite.so is being loaded";
   const char* obstacle = NULL;
   if (needs_load(instance)) {
-    pthread_mutex_lock(&mutex);
+    pthread_mutex_lock(&load_mutex);
     is_loading = 1;
     if (needs_load(instance)) instance->state = load(instance, moment);
     if (needs_load(instance)) obstacle = why_not_loaded(instance);
     is_loading = 0;
-    pthread_mutex_unlock(&mutex);
+    pthread_mutex_unlock(&load_mutex);
   }
   return instance->state == kFailed ? instance->failure : obstacle;
 }

@@ -1,7 +1,8 @@
-/* The copies of SQLite in this process, and the loading of the extension into one of them.
+/* The copies of SQLite in this process, and the loading of the extension into them.
 
    Part of dqlite-preload.so; any thread. Instances are never removed, and their files stay loaded. The extension works
-   with one SQLite per process, so it refuses to be loaded into a second.
+   with one SQLite, and refuses to be loaded into a second. So until a replicated database is opened, each further SQLite
+   gets a duplicate of the library. The first to open a replicated database excludes the others (vfs/os/launcher.h).
 
    The loading VFS loads the extension when the program first opens the named database. It takes the place of SQLite's
    VFS "unix" before SQLite is initialized, so SQLite itself makes it the default. It forwards all calls: at first to a
@@ -11,8 +12,7 @@
    Another default VFS may be layered on the loading VFS. The extension is loaded below it if it is a copy, or the VFS of
    libSQL. Any other VFS might change what it writes, so the open is refused.
 
-   The extension is loaded this late because the program may have to configure SQLite first, and because the extension
-   works with only one SQLite, which must be the one that opens the database. */
+   The extension is loaded this late because the program may have to configure SQLite first. */
 #ifndef DQLITE_LAUNCHER_SQLITE_INSTANCE_H
 #define DQLITE_LAUNCHER_SQLITE_INSTANCE_H
 
@@ -31,12 +31,14 @@ struct SqliteInstance {
   sqlite3_vfs plain_vfs;       /* what "unix" was before */
   sqlite3_vfs* _Atomic target; /* where the loading VFS forwards its calls */
   _Atomic int
-      has_opened_other; /* 1 once the loading VFS has opened a database file that is not the named one */
+      has_opened_other; /* 1 once the loading VFS has resolved a database file that is not the named one */
 
+  _Atomic int has_extension; /* 1 once the launcher or the program has loaded it */
   _Atomic enum InstanceState state;
   /* These are written before the state leaves kWithoutExtension. */
   const sqlite3_api_routines* routines;
   const sqlite3_vfs* default_before_load;
+  char duplicate_path[32]; /* empty unless this SQLite has a duplicate of the extension */
   char failure[kMessageBytes];
 
   char obstacle

@@ -7,18 +7,54 @@
 namespace dqlite::vfs {
 namespace {
 
-void call_launcher(const char* function, const std::string& message) {
-  if (void* found = ::dlsym(RTLD_DEFAULT, function))
-    reinterpret_cast<void (*)(const char*)>(found)(message.c_str());
+// The launcher's variable that identifies the replicating copy of the extension, by the address of this pointer.
+const void** replicating_copy = nullptr;
+
+void* launcher_function(const char* name) {
+  void* found = ::dlsym(RTLD_DEFAULT, name);
   (void)::dlerror();
+  return found;
+}
+
+void call_launcher(const char* function, const std::string& message) {
+  if (void* found = launcher_function(function))
+    reinterpret_cast<void (*)(const char*)>(found)(message.c_str());
 }
 
 }  // namespace
 
 sqlite3_vfs* application_vfs() {
+  if (sqlite3_vfs* cipher = sqlite3_vfs_find("multipleciphers-dqlite-run")) return cipher;
+
   sqlite3_vfs* vfs = sqlite3_vfs_find(nullptr);
   const bool is_of_launcher = vfs != nullptr && std::string_view(vfs->zName) == "dqlite-run";
   return is_of_launcher ? sqlite3_vfs_find("unix") : vfs;
+}
+
+void report_load_to_launcher() {
+  const auto report =
+      reinterpret_cast<const void** (*)(const void*)>(launcher_function("dqlite_run_report_load"));
+  if (report != nullptr) replicating_copy = report(reinterpret_cast<const void*>(sqlite3_api->vfs_find));
+}
+
+Status claim_replication() {
+  if (replicating_copy == nullptr) return Status::ok();
+
+  const void* unclaimed = nullptr;
+  __atomic_compare_exchange_n(replicating_copy, &unclaimed, &replicating_copy, false, __ATOMIC_SEQ_CST,
+                              __ATOMIC_SEQ_CST);
+  if (!is_replication_claimed_elsewhere()) return Status::ok();
+  return {
+      Code::kRefused,
+      "this process has two copies of SQLite, and the other copy has already opened a replicated database; use the "
+      "same driver for all replicated databases"};
+}
+
+bool is_replication_claimed_elsewhere() {
+  if (replicating_copy == nullptr) return false;
+
+  const void* claimant = __atomic_load_n(replicating_copy, __ATOMIC_SEQ_CST);
+  return claimant != nullptr && claimant != &replicating_copy;
 }
 
 void report_warning_to_launcher(const std::string& message) {

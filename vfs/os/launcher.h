@@ -4,12 +4,23 @@
 
 #include <string>
 
+#include "codec/base/status.h"
 #include "vfs/os/sqlite_api.h"
 
 namespace dqlite::vfs {
 
-// Returns the default VFS. If that is the launcher's, which forwards to the extension, returns the one below it.
+// Returns the default VFS. If that is the launcher's, which forwards to the extension, returns the VFS for plain files:
+// the launcher's copy of a cipher VFS, or otherwise "unix".
 sqlite3_vfs* application_vfs();
+
+// Called once, when the extension is loaded.
+void report_load_to_launcher();
+
+// The launcher may load a copy of the extension into each SQLite of the process, but only one copy may use nodes. Called
+// before a node is opened. kRefused: another copy has called this first.
+Status claim_replication();
+// True if another copy has claimed replication.
+bool is_replication_claimed_elsewhere();
 
 void report_warning_to_launcher(const std::string& message);
 void report_failed_open_to_launcher(const std::string& message);

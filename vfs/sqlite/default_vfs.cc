@@ -10,6 +10,7 @@
 #include "vfs/options/open_request.h"
 #include "vfs/os/launcher.h"
 #include "vfs/os/sqlite_api.h"
+#include "vfs/sqlite/cipher_vfs.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/private_cache.h"
@@ -56,12 +57,13 @@ int size_for_first_write(const sqlite3_vfs& inner) {
 // `inner` has just opened `file` as `name`, which SQLite keeps until it closes the file.
 void on_first_write(const sqlite3_vfs& inner, sqlite3_file* file, const char* name,
                     void (*callback)(const char* name) noexcept) {
+  sqlite3_file* watched = below_cipher(inner, file);
   auto* watch = new (reinterpret_cast<char*>(file) + offset_of_watch(inner))
-      WriteWatch{{}, file->pMethods, name, callback};
-  std::memcpy(&watch->methods, file->pMethods, size_of_methods(file->pMethods->iVersion));
+      WriteWatch{{}, watched->pMethods, name, callback};
+  std::memcpy(&watch->methods, watched->pMethods, size_of_methods(watched->pMethods->iVersion));
   watch->methods.iVersion = std::min(watch->methods.iVersion, 3);
   watch->methods.xWrite = write_first;
-  file->pMethods = &watch->methods;
+  watched->pMethods = &watch->methods;
 }
 
 std::atomic<sqlite3_vfs*> former_default{nullptr};
@@ -111,10 +113,11 @@ int resolve_by_name(sqlite3_vfs*, const char* name, int size, char* out) {
   }
 }
 
-sqlite3_vfs make_default_vfs() {
+KeyableVfs make_default_vfs() {
   former_default = application_vfs();
   replicating_vfs = sqlite3_vfs_find("dqlite");
-  sqlite3_vfs made = *replicating_vfs;
+  KeyableVfs made{*replicating_vfs};
+  share_cipher_files(made);
   made.pNext = nullptr;
   made.szOsFile = std::max(made.szOsFile, size_for_first_write(*plain_vfs()));
   made.zName = "dqlite-environment";
@@ -127,7 +130,7 @@ sqlite3_vfs make_default_vfs() {
 
 int register_default_vfs() {
   if (!environment_names_databases()) return SQLITE_OK;
-  static sqlite3_vfs default_vfs = make_default_vfs();
+  static KeyableVfs default_vfs = make_default_vfs();
   // SQLite forgets which VFS is the default one when a program shuts it down and begins again.
   return sqlite3_vfs_find(nullptr) == &default_vfs ? SQLITE_OK : sqlite3_vfs_register(&default_vfs, 1);
 }

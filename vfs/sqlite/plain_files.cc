@@ -32,6 +32,11 @@ constexpr size_t kMostReportedFiles = 8;
 
 std::atomic<bool> has_opened_named{false};
 
+// True if any SQLite of this process has found the replicated database, so that its path is not a mistake.
+bool is_named_in_use() {
+  return has_opened_named || is_replication_claimed_elsewhere();
+}
+
 struct ReportedFiles {
   Mutex mutex;
   std::set<std::string> paths DQLITE_GUARDED_BY(mutex);
@@ -83,7 +88,7 @@ Status check_plain_open(const char* path, bool is_writable) {
   if (directory) return directory;
   const bool has_node = base::inode_at(node_directory_for(path)) != 0;
   // A program may remove the directory when it is done with the database, as tests do.
-  if (!has_node && (!is_writable || has_opened_named)) return Status::ok();
+  if (!has_node && (!is_writable || is_named_in_use())) return Status::ok();
   const std::string refusal =
       std::string(path) + " would not be replicated, because DQLITE_DATABASE is " + named_database().string();
   if (!has_node) return directory.in(refusal);
@@ -109,14 +114,14 @@ void report_plain_write(const char* path) noexcept {
     std::string file = path;
     if (file.ends_with("-wal")) file.resize(file.rfind('-'));
     const std::filesystem::path named = named_database();
-    if ((has_opened_named && !is_near(file, named)) || !is_first_report(file)) return;
+    if ((is_named_in_use() && !is_near(file, named)) || !is_first_report(file)) return;
     const std::string message =
         file + " is being written but is not replicated: DQLITE_DATABASE or --database names " +
         scope_of(named, file);
     base::queue_log(message);
     pass_on_log_lines();
     report_warning_to_launcher(message);
-    if (!has_opened_named) leave_note(node_directory_for(named), message);
+    if (!is_named_in_use()) leave_note(node_directory_for(named), message);
   } catch (const std::exception&) {
     // Memory has run out. The write itself may still succeed.
   }

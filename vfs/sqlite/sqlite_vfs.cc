@@ -17,6 +17,7 @@
 #include "vfs/options/path_values.h"
 #include "vfs/options/uri_parameters.h"
 #include "vfs/os/launcher.h"
+#include "vfs/sqlite/cipher_vfs.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/plain_files.h"
@@ -30,6 +31,7 @@ struct ConnectionFile {
   Connection* connection;           // a WAL file has that of its main file, and does not own it
   const char* wal_name;             // of a main file; SQLite opens the WAL with this very pointer
   bool wants_shared_cache = false;  // true if the application has asked for one
+  KeyProbe* key_probe = nullptr;    // null without a cipher VFS; owned like `connection`
 };
 
 // The `wal_name` of the main file that this thread has locked last; it is compared, never read. SQLite opens a WAL
@@ -42,6 +44,20 @@ NodeProvider* node_provider = nullptr;
 
 Connection& connection(sqlite3_file* file) {
   return *reinterpret_cast<ConnectionFile*>(file)->connection;
+}
+
+KeyProbe* key_probe_of(sqlite3_file* file) {
+  return reinterpret_cast<ConnectionFile*>(file)->key_probe;
+}
+
+// True, with a message for the application, if the database has been given an encryption key.
+bool refuse_cipher_key(sqlite3_file* file) {
+  if (key_probe_of(file) == nullptr) return false;
+
+  const Status checked = key_probe_of(file)->check();
+  if (checked.is_ok()) return false;
+  refuse_open(checked.message());
+  return true;
 }
 
 // Keeps exceptions out of SQLite. Out of memory becomes an extended code of SQLITE_IOERR, which ends a
@@ -86,6 +102,7 @@ int do_nothing(sqlite3_file*, Arguments...) {
 int main_close(sqlite3_file* file) {
   base::have_thread_data();
   expected_wal_name = nullptr;
+  delete key_probe_of(file);
   delete &connection(file);
   reinterpret_cast<ConnectionFile*>(file)->connection = nullptr;
   return SQLITE_OK;
@@ -117,6 +134,7 @@ int main_lock(sqlite3_file* file, int level) {
   return guarded([&] {
     if (level >= SQLITE_LOCK_EXCLUSIVE) return connection(file).refuse_exclusive();
     if (!reach_node(file)) return SQLITE_IOERR_LOCK;
+    if (refuse_cipher_key(file)) return SQLITE_CANTOPEN;
     if (level == SQLITE_LOCK_SHARED) expected_wal_name = reinterpret_cast<ConnectionFile*>(file)->wal_name;
     return SQLITE_OK;
   });
@@ -146,6 +164,9 @@ void warn_of_read_uncommitted(const ConnectionFile& file, char** pragma) {
 int main_file_control(sqlite3_file* file, int operation, void* argument) {
   if (operation == SQLITE_FCNTL_COMMIT_PHASETWO && !reach_node(file)) return SQLITE_IOERR_WRITE;
   return guarded([&] {
+    if (KeyProbe* probe = key_probe_of(file)) {
+      if (const int rc = probe->file_control(operation, argument); rc != SQLITE_NOTFOUND) return rc;
+    }
     if (operation == SQLITE_FCNTL_PRAGMA)
       warn_of_read_uncommitted(*reinterpret_cast<ConnectionFile*>(file), static_cast<char**>(argument));
     return connection(file).file_control(operation, argument);
@@ -226,7 +247,10 @@ int wal_read(sqlite3_file* file, void* out, int amount, sqlite3_int64 offset) {
 
 int wal_write(sqlite3_file* file, const void* data, int amount, sqlite3_int64 offset) {
   if (!reach_node(file)) return SQLITE_IOERR_WRITE;
-  return guarded([&] { return connection(file).wal_write(data, amount, offset); });
+  return guarded([&] {
+    if (refuse_cipher_key(file)) return SQLITE_IOERR_WRITE;  // the key was set after the first read
+    return connection(file).wal_write(data, amount, offset);
+  });
 }
 
 int wal_file_size(sqlite3_file*, sqlite3_int64* size) {
@@ -295,6 +319,8 @@ bool is_passed_on(const char* name) {
 // Opens a main database: starts its node if necessary, opens the database there, and joins or adopts as the
 // URI says.
 Status open_main(const char* name, sqlite3_file* file, int flags, int attempts = 3) {
+  DQLITE_TRY_VALUE(std::unique_ptr<KeyProbe> key_probe, KeyProbe::open(name));
+  DQLITE_TRY(claim_replication());
   note_replicated_open(name);
   const Path path = locate(name);
   DQLITE_TRY_VALUE(OpenRequest request, read_open_request(name, path, node_provider->runs(path.directory)));
@@ -323,20 +349,22 @@ Status open_main(const char* name, sqlite3_file* file, int flags, int attempts =
   request.parameters.parameter_error.clear();  // was logged
   request.parameters.is_parameter_error_severe = false;
   auto* opened = new Connection(file, node->owner, std::move(*access), options, std::move(request));
-  *reinterpret_cast<ConnectionFile*>(file) = {{&kMainMethods}, opened, sqlite3_filename_wal(name)};
+  *reinterpret_cast<ConnectionFile*>(file) = {
+      {&kMainMethods}, opened, sqlite3_filename_wal(name), false, key_probe.release()};
   return Status::ok();
 }
 
 // A VFS above this one could change pages, or keep the call that commits a transaction to itself.
 int open_wal(const char* name, sqlite3_file* file) {
   const bool is_expected = std::exchange(expected_wal_name, nullptr) == name;
-  Connection* owner = is_expected ? connection_of(sqlite3_database_file_object(name)) : nullptr;
+  sqlite3_file* main_file = is_expected ? sqlite3_database_file_object(name) : nullptr;
+  Connection* owner = connection_of(main_file);
   if (owner == nullptr) {
     return refuse_open(std::string(without_mark(name)) +
                        " belongs to a replicated database, which cannot be used through another VFS; open it "
                        "with vfs=dqlite");
   }
-  *reinterpret_cast<ConnectionFile*>(file) = {{&kWalMethods}, owner, nullptr};
+  *reinterpret_cast<ConnectionFile*>(file) = {{&kWalMethods}, owner, nullptr, false, key_probe_of(main_file)};
   return SQLITE_OK;
 }
 
@@ -432,7 +460,7 @@ Return pass_on(sqlite3_vfs*, Arguments... arguments) {
   return (app_vfs->*kMethod)(app_vfs, arguments...);
 }
 
-sqlite3_vfs dqlite_vfs = {};
+KeyableVfs dqlite_vfs = {};
 
 }  // namespace
 
@@ -445,6 +473,7 @@ Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool cre
 }
 
 Result<OpenedNode> open_node(const std::string& directory) {
+  DQLITE_TRY(claim_replication());
   const std::string path = directory + "/" + std::string(kNodeOnly);
   const auto free_name = [](const char* name) { sqlite3_free_filename(const_cast<char*>(name)); };
   const std::unique_ptr<const char, decltype(free_name)> name(
@@ -494,7 +523,10 @@ Connection* connection_of(sqlite3* handle, const char* schema) {
 }
 
 int register_vfs(NodeProvider& provider) {
+  adapt_cipher_vfs();
   if (sqlite3_vfs_find("dqlite") == &dqlite_vfs) return SQLITE_OK;
+  report_load_to_launcher();
+  share_cipher_files(dqlite_vfs);
   app_vfs = application_vfs();
   if (app_vfs == nullptr) return SQLITE_ERROR;
   node_provider = &provider;

@@ -44,13 +44,13 @@ class JavaScriptTest(JavaScriptRuntimes):
         self.add_module("better-sqlite3")
         self.check(self.node(), "notes_better_sqlite3.mjs")
 
-    def test_libsql_is_replicated_under_dqlite_run_with_a_warning_about_its_keys(self):
+    def test_libsql_is_replicated_under_dqlite_run(self):
         self.add_module("libsql")
         done = self.execute(RUN, "--database", "n1/app.db", "--", *self.node(), "-e",
-                            "const db = new (require('libsql'))('n1/app.db', { encryptionKey: 'key' }); "
+                            "const db = new (require('libsql'))('n1/app.db'); "
                             f"db.exec('CREATE TABLE t AS SELECT 7'); console.log(db.prepare(`{STATE}`).get().value)")
         self.assertEqual((0, "leader\n"), (done.returncode, done.stdout), done.stderr)
-        self.assertIn("encryption keys have no effect", done.stderr)
+        self.assertEqual("", done.stderr)
         self.assertEqual("7\n", self.launched("sqlite3", "n1/app.db", "SELECT * FROM t"))
 
     def test_better_sqlite3_makes_no_file_of_a_uri(self):

@@ -48,7 +48,7 @@ WRAPPER = """#include <sqlite3.h>
 static int open_wrapped(sqlite3_vfs* own, const char* name, sqlite3_file* file, int flags, int* out_flags) {
   sqlite3_vfs* inner = own->pAppData;
   const int code = inner->xOpen(inner, name, file, flags, out_flags);
-  if (code == SQLITE_OK && (flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL))) printf("wrapped %s\\n", name);
+  if (code == SQLITE_OK && (flags & SQLITE_OPEN_READWRITE) && (flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL))) printf("wrapped %s\\n", name);
   return code;
 }
 void run_step(const char* step);
@@ -147,12 +147,16 @@ class LinkedInTest(OwnSqliteTest):
     def test_a_copy_of_the_default_vfs_is_reached(self):
         self.assertEqual("leader\n" * 2, self.launched(self.program(), "copy", "default=copy", OPEN, "CREATE TABLE t(x)", STATE, OPEN, STATE))
 
-    def test_the_vfs_of_libsql_is_bypassed_with_a_warning(self):
+    def test_the_vfs_of_libsql_opens_only_plain_files(self):
         program = self.wrapped("multipleciphers-unix")
-        self.assertRegex(self.output(RUN, "--check", "--", program), "can be reached.*encryption keys then have no effect")
+        self.assertRegex(self.output(RUN, "--check", "--", program), "can be reached.*cannot have an encryption key")
         _, output, errors = self.run_launcher(program, OPEN, "CREATE TABLE t(x)", OPEN, STATE, "open=other.db", "SELECT 1")
-        self.assertEqual("leader\n1\n", output)
-        self.assertRegex(errors, r"\Adqlite-run: warning .*encryption keys have no effect on any database.*\n\Z")
+        self.assertEqual((f"leader\nwrapped {self.directory}/other.db\n1\n", ""), (output, errors))
+
+    def test_threads_may_make_the_first_open_through_the_vfs_of_libsql_at_once(self):
+        program = self.wrapped("multipleciphers-unix")
+        for _ in range(5):
+            self.assertEqual("replicated\n" * 8, self.launched(program, "race=n1/app.db"))
 
     def test_the_vfs_of_libsql_is_not_bypassed_once_another_database_may_have_a_key(self):
         _, output, errors = self.run_launcher(self.wrapped("multipleciphers-unix"), "open=other.db", OPEN)
@@ -206,6 +210,27 @@ print(sqlite.sqlite3_open(b'n1/app.db', ctypes.byref(db)), sqlite.sqlite3_exec(d
 first(b'open=:memory:'); second(OPEN); second(STATE); first(OPEN); first(b'open=other.db'); first(b'CREATE TABLE t(x); SELECT 1')""")
         self.assertEqual(f"new\n{CANNOT_OPEN}1\n", output)
         self.assertRegex(errors, r"\Adqlite-run: cannot open a database .*two copies of SQLite.*\n\Z")
+
+    def two_copies(self, *steps):
+        """Runs each step in the shared SQLite or in a module's own."""
+        self.module()
+        self.compile("shared.so", "-shared", "-fPIC", "-lsqlite3", source="own_sqlite.c")
+        return self.python(f"for name, step in {steps}: ctypes.CDLL(f'./{{name}}.so').run_step(step.encode())")[1:]
+
+    def test_the_first_sqlite_to_open_a_replicated_database_excludes_the_other(self):
+        output, errors = self.two_copies(
+            ("shared", "open=:memory:"), ("module", OPEN), ("module", "CREATE TABLE t AS SELECT 7"), ("module", "restart"), ("module", OPEN),
+            ("shared", "SELECT dqlite_version() > ''"), ("shared", OPEN), ("shared", "open=far.db"), ("shared", "CREATE TABLE t(x)"), ("module", STATE))
+        self.assertEqual(f"1\n{CANNOT_OPEN}leader\n", output)
+        self.assertRegex(errors, r"\Adqlite-run: cannot open a database .*two copies of SQLite.*\n\Z")
+        self.assertEqual("7\n", self.launched("sqlite3", "n1/app.db", "SELECT * FROM t"))
+
+    def test_plain_files_of_each_sqlite_are_reported(self):
+        for first, second in (("shared", "module"), ("module", "shared")):
+            def write(*files):
+                return [(second, step) for file in files for step in (f"open={file}", "PRAGMA user_version = 1")]
+            _, errors = self.two_copies((first, "open=:memory:"), *write("early.db"), (first, OPEN), *write("far.db", "n1/a.db", "n1/b.db", "n1/a.db"))
+            self.assertEqual(["early", "a", "b"], re.findall(r"(\w+)\.db is .* but is not replicated", errors), errors)
 
     def test_a_module_that_is_closed_and_opened_again_replicates(self):
         self.module()

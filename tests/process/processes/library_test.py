@@ -28,7 +28,8 @@ class LibraryTest(ScratchTest):
     def test_the_preloaded_library_exports_only_what_it_intercepts(self):
         opening = "dlmopen dlopen open64 sqlite3_open sqlite3_open16 sqlite3_open_v2"
         starting = "execl execle execlp execv execve execveat execvp execvpe fexecve popen posix_spawn posix_spawnp system"
-        self.assertEqual({"dqlite_run_report", "dqlite_run_report_failed_open"}, set(exports(PRELOAD)) - {*opening.split(), *starting.split()})
+        self.assertEqual({"dqlite_run_report", "dqlite_run_report_failed_open", "dqlite_run_report_load"},
+                         set(exports(PRELOAD)) - {*opening.split(), *starting.split()})
 
     def test_it_needs_the_c_library_alone(self):
         for file in BINARIES:
