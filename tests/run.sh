@@ -195,6 +195,7 @@ if [ -z "$is_listing" ]; then
   # In one call, because on a system without apt it prints the command that installs them.
   packages=("${BUILD_PACKAGES[@]}" valgrind python3-pytest python3-pytest-xdist)
   [ "$level" = quick ] || packages+=("${CHECK_PACKAGES[@]}" "${PROCESS_PACKAGES[@]}")
+  [ "$level" != long ] || packages+=("${SANITIZER_PACKAGES[@]}")
   install_missing "${packages[@]}"
 fi
 begin_run

@@ -107,7 +107,7 @@ wait_for_steps() {
 when_idle() (
   renice -n 19 "$BASHPID" >/dev/null
   chrt --idle --pid 0 "$BASHPID" 2>/dev/null
-  "$@"
+  GLIBC_TUNABLES=glibc.malloc.hugetlb=1 "$@"  # with huge pages, clang needs about 15 % less time
 )
 
 # Waits for all steps, prints the failures and the totals, and exits. Only tests count as passed, but any case counts as failed.
