@@ -39,6 +39,7 @@ git                   command:git            git                       git      
 iproute2              command:tc             iproute,iproute-tc        iproute2                    iproute2
 btrfs-progs           command:mkfs.btrfs     btrfs-progs               btrfs-progs                 btrfs-progs
 e2fsprogs             command:mkfs.ext4      e2fsprogs                 e2fsprogs                   e2fsprogs
+xfsprogs              command:mkfs.xfs       xfsprogs                  xfsprogs                    xfsprogs
 systemd               command:systemctl      systemd                   systemd                     -
 libseccomp2           load:libseccomp.so.2   libseccomp                libseccomp                  libseccomp
 python3-django        python:django          python3-django            python-django               py3-django

@@ -16,10 +16,12 @@ EXAMPLE_PACKAGES=(g++ cmake ninja-build pkg-config libuv1-dev liblz4-dev libexpa
   libsqlite3-dev sqlite3 python3 unicode-data util-linux)
 # Packages that also build and run the unit tests.
 BUILD_PACKAGES=("${EXAMPLE_PACKAGES[@]}" libcpputest-dev openssl)
-# Packages for the other checks of tests/run.sh. Without the symbolizer of llvm no suppression by name matches.
-CHECK_PACKAGES=(clang clang-format clang-tidy libclang-rt-dev llvm lld flake8 mypy shellcheck git)
+# Packages for the other checks of tests/run.sh.
+CHECK_PACKAGES=(clang-format flake8 mypy shellcheck git)
+# Packages for builds with a sanitizer. Without the symbolizer of llvm no suppression by name matches.
+SANITIZER_PACKAGES=(clang libclang-rt-dev llvm lld)
 # Packages for the networks, file systems and filters that the tests of real processes create, and for the manual's commands.
-PROCESS_PACKAGES=(iproute2 btrfs-progs systemd libseccomp2 python3-django gunicorn curl)
+PROCESS_PACKAGES=(iproute2 btrfs-progs e2fsprogs xfsprogs systemd libseccomp2 python3-django gunicorn curl)
 
 fail() {
   echo "$*" >&2
@@ -114,6 +116,7 @@ configure_default() {
 configure_sanitizer() {
   local flags="-O1 -g1"
   [ "$2" != address ] || flags+=" -fsanitize-address-outline-instrumentation"
+  install_missing "${SANITIZER_PACKAGES[@]}"
   configure "$1" -DDQLITE_SANITIZE="$2" -DCMAKE_CXX_COMPILER=clang++ -DCMAKE_BUILD_TYPE=Sanitizer "-DCMAKE_CXX_FLAGS_SANITIZER=$flags" \
     -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld -DCMAKE_UNITY_BUILD_BATCH_SIZE=64 -DCMAKE_COMPILE_WARNING_AS_ERROR=ON "${@:3}"
 }

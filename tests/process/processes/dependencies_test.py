@@ -42,6 +42,12 @@ class DependenciesTest(ScratchTest):
             self.assertEqual([SUDO + line], self.lines("examples/cluster.sh")[1:])
             (self.commands / manager).unlink()
 
+    def test_run_script_prints_one_command_for_all_steps(self):
+        self.add_command("dnf")
+        (self.directory / "cpputest.pc").unlink()
+        _, line = self.lines("tests/run.sh")
+        self.assertRegex(line, f"^{SUDO}dnf install ninja-build cpputest-devel .*valgrind")
+
     def test_unknown_system_gets_debian_names(self):
         self.assertIn("Debian packages: ninja-build", self.lines("examples/cluster.sh")[0])
 
