@@ -4,6 +4,7 @@ import pathlib
 import re
 import shutil
 import textwrap
+import types
 
 from cluster import EXTENSION, REPOSITORY
 
@@ -32,3 +33,9 @@ def add_python_module(directory: pathlib.Path) -> None:
     """Puts sqlite_quorum into the directory, with the library inside as in the wheel."""
     module = shutil.copytree(REPOSITORY / "packaging" / "python" / "sqlite_quorum", directory / "sqlite_quorum")
     (module / "dqlite.so").symlink_to(EXTENSION)
+
+
+def run_blocks(text: str, **variables: object) -> types.SimpleNamespace:
+    """Runs Python code of the manual, and returns what it has defined."""
+    exec(text, variables)
+    return types.SimpleNamespace(**variables)

@@ -49,6 +49,6 @@ class MixedArchiveTest(ArchiveTest):
             node.archive_now()
         self.check_whole()
         self.visitor = self.process("visitor", extension=old)
-        self.visitor.do("enter(':memory:')")
+        self.visitor.enter(":memory:")
         self.check_whole()
         self.assertEqual([(None,)], self.spans("drill_problem"))

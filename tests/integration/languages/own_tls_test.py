@@ -8,6 +8,7 @@ from cluster import EXTENSION, REPOSITORY, free_port
 from encrypted import EncryptedTest, fingerprint
 from launching import RUN
 from processes import C_SOURCES, IS_LONG, PYTHON
+from sharing import begin_writing
 
 PROGRAMS = REPOSITORY / "tests" / "integration" / "languages" / "unchanged"
 NODE = REPOSITORY / "build" / "javascript" / "node"
@@ -44,7 +45,7 @@ class OwnTlsTest(EncryptedTest):
 
     def check(self, *command):
         leader = self.found(self.uri("n1"))
-        leader.do(f"begin_writing({self.uri('n1')!r})")
+        leader.run(begin_writing, self.uri("n1"))
         ends = 40 if IS_LONG else 2
         for _ in range(ends):
             said = self.run_to_its_end([*command, "n2/app.db", WRITE], DQLITE_DATABASE="n2/app.db", DQLITE_TLS="n2.key", DQLITE_TIMEOUT="60s",

@@ -5,6 +5,7 @@ import errno
 import os
 import unittest
 
+import child
 from archiving import DAY, HANG, HOUR, MINUTE, READ, REMOVE, ArchiveTest, last_index, time_text
 from processes import IS_LONG
 
@@ -202,7 +203,7 @@ class DeletionTest(DaysTest):
         self.prepare_deletion()
         state, piece = self.states[0], next(path for path in self.objects("log") if last_index(path) >= self.states[0].index)
         self.faults("visitor").fail(READ, HANG, "*/log/*")
-        self.visitor.tell(f"query('SELECT dqlite_restore(?, ?, ?, ?)', 'old.db', {state.position!r}, {str(self.store)!r}, 'app.db')")
+        self.visitor.send(child.query, "SELECT dqlite_restore(?, ?, ?, ?)", "old.db", state.position, str(self.store), "app.db")
         self.wait(lambda: self.faults("visitor").hits, "the restore to read a piece")
         while piece.exists():
             self.pass_days(1)

@@ -1,40 +1,59 @@
 """The end of a node with an archive: its last transactions reach the store, or it says that they have not."""
 
+import ctypes
 import os
 import signal
 import sqlite3
 import subprocess
+import sys
 import threading
 import time
 
+from archiving import end_unarchived
+from calls import python_command
 from controlling import CTL
 from launching import RUN
-from processes import PYTHON, free_port, wait_until
+from processes import free_port, wait_until
 from s3_servers import MockHandler, MockServer
-from sharing import TIMEOUT_S, URI, SharingTest
+from sharing import TIMEOUT_S, URI, SharingTest, acknowledged_count, begin_writing, end_writing
 
 CONTAINER = ["unshare", *([] if os.getuid() == 0 else ["--user", "--map-root-user"]), "--pid", "--fork", "--kill-child"]
 ARCHIVED = URI + "&archive=settings"
 EMPTY_ARCHIVE = "^dqlite-run: warning( in process [0-9]+)?: restore=latest restores nothing.*$"  # and no other line
-# An unmodified program that commits its first argument, and then evaluates the second.
-JOB = """import os, signal, sqlite3, sys
+
+
 def commit(row):
     with sqlite3.connect(os.environ["DQLITE_DATABASE"], timeout=60) as db:
         db.execute("CREATE TABLE IF NOT EXISTS t(x)")
         db.execute("INSERT INTO t VALUES(?)", (row,))
+
+
 def pause():
-    print("ready", flush=True)
+    print("ready")
     os.read(0, 1)
-commit(sys.argv[1])
-exec(sys.argv[2])"""
-# A program with parameters in its own URI. It must be the host, commits a row, prints all rows, and runs no exit handler.
-JOB_WITH_URI = """import os, sqlite3, sys
-db = sqlite3.connect(f"file:{os.environ['DQLITE_DATABASE']}?vfs=dqlite&{sys.argv[1]}", uri=True, timeout=60, isolation_level=None)
-assert db.execute("SELECT value FROM dqlite_status WHERE name = 'host_process'").fetchone() == (os.getpid(),)
-db.execute("CREATE TABLE IF NOT EXISTS t(x)")
-db.execute("INSERT INTO t SELECT count(*) + 1 FROM t")
-print(*(x for x, in db.execute("SELECT x FROM t")), flush=True)
-os._exit(0)"""
+
+
+def commit_and_pause(row):
+    commit(row)
+    pause()
+
+
+def job(row, then, *arguments):
+    """Returns the command of an unmodified program that commits a row, and then calls a function."""
+    def program():
+        commit(row)
+        then(*arguments)
+    return python_command(program)
+
+
+def job_with_uri(parameters):
+    """A program with parameters in its own URI. It must be the host, commits a row, prints all rows, and runs no exit handler."""
+    db = sqlite3.connect(f"file:{os.environ['DQLITE_DATABASE']}?vfs=dqlite&{parameters}", uri=True, timeout=60, isolation_level=None)
+    assert db.execute("SELECT value FROM dqlite_status WHERE name = 'host_process'").fetchone() == (os.getpid(),)
+    db.execute("CREATE TABLE IF NOT EXISTS t(x)")
+    db.execute("INSERT INTO t SELECT count(*) + 1 FROM t")
+    print(*(x for x, in db.execute("SELECT x FROM t")))
+    os._exit(0)
 
 
 class SlowHandler(MockHandler):
@@ -140,10 +159,10 @@ class ExitTest(SlowStoreTest):
 
     def test_the_commits_of_a_thread_that_keeps_writing_are_archived(self):
         host = self.host()
-        host.do(f"begin_writing({URI!r})")
-        wait_until(lambda: host.do("len(acknowledged)"), "a commit", TIMEOUT_S)
+        host.run(begin_writing, URI)
+        wait_until(lambda: host.run(acknowledged_count), "a commit", TIMEOUT_S)
         host.sql("SELECT dqlite_stop()")
-        acknowledged, _ = host.do("end_writing()")
+        acknowledged, _ = host.run(end_writing)
         self.assertEqual(set(), set(acknowledged) - set(self.archived()))
 
     def test_a_store_that_refuses_is_reported_with_its_error_and_the_next_start_catches_up(self):
@@ -151,7 +170,7 @@ class ExitTest(SlowStoreTest):
         host = self.host()
         self.server.fault = "refuse"
         host.insert(2)
-        self.assertRegex(host.end_unarchived(), "transactions of .*/n1: .*403 AccessDenied.*keep that directory")
+        self.assertRegex(end_unarchived(host), "transactions of .*/n1: .*403 AccessDenied.*keep that directory")
         self.server.fault = None
         self.enter().end()
         self.assertEqual(["1", "2"], self.archived())
@@ -161,7 +180,7 @@ class ExitTest(SlowStoreTest):
         host = self.host()
         self.server.fault = "hang"
         host.insert(2)
-        self.assertRegex(host.end_unarchived(), "exit_wait=")
+        self.assertRegex(end_unarchived(host), "exit_wait=")
 
     def test_a_store_that_fails_is_not_reported_if_it_has_every_transaction(self):
         host = self.host()
@@ -182,19 +201,27 @@ class LauncherTest(SlowStoreTest):
         return process
 
     def test_each_job_on_an_empty_disk_has_the_rows_of_the_earlier_ones_however_they_end(self):
-        ends = (("pass", 0), ("os._exit(3)", 3), ("os.abort()", -signal.SIGABRT))
+        ends = ((lambda: None, 0), (lambda: os._exit(3), 3), (os.abort, -signal.SIGABRT))
         for number, (end, status) in enumerate(ends):
-            done = self.execute("prlimit", "--core=0", *self.line(PYTHON, "-c", JOB, str(number), end, disk=f"disk-{number}"))
+            done = self.execute("prlimit", "--core=0", *self.line(*job(str(number), end), disk=f"disk-{number}"))
             self.assertEqual(status, done.returncode)
             self.assertRegex(done.stderr, "^$" if number else EMPTY_ARCHIVE)
         self.assertEqual(["0", "1", "2"], self.archived())
 
     def test_a_signal_loses_nothing_whether_or_not_the_program_handles_it(self):
-        handler = "signal.signal(signal.SIGTERM, lambda *_: (commit('late'), os._exit(7)))"
-        for row, setup, number, status in (("a", "pass", signal.SIGTERM, -signal.SIGTERM),
-                                           ("b", "signal.signal(signal.SIGINT, signal.SIG_DFL)", signal.SIGINT, -signal.SIGINT),
-                                           ("c", handler, signal.SIGTERM, 7)):
-            process = self.begin(*self.line(PYTHON, "-c", JOB, row, f"{setup}; commit('{row}2'); pause()"))
+        def commit_and_exit(*_):
+            commit("late")
+            os._exit(7)
+
+        def wait_for_signal(row, number, handler):
+            if handler is not None:
+                signal.signal(number, handler)
+            commit_and_pause(row)
+
+        for row, handler, number, status in (("a", None, signal.SIGTERM, -signal.SIGTERM),
+                                             ("b", signal.SIG_DFL, signal.SIGINT, -signal.SIGINT),
+                                             ("c", commit_and_exit, signal.SIGTERM, 7)):
+            process = self.begin(*self.line(*job(row, wait_for_signal, f"{row}2", number, handler)))
             process.send_signal(number)
             self.assertEqual(status, process.wait(TIMEOUT_S))
             self.assertIn(f"{row}2", self.archived())
@@ -203,54 +230,76 @@ class LauncherTest(SlowStoreTest):
     def test_a_forking_server_in_a_container_loses_nothing(self):
         if self.execute(*CONTAINER, "true").returncode != 0:
             self.skipTest("process namespaces are not available")
+
         # The worker is still a guest when the container ends.
-        then = "os.wait() if os.fork() else (commit('worker'), print('ready', flush=True), os.kill(1, signal.SIGTERM), pause())"
-        container = self.begin(*CONTAINER, *self.line(PYTHON, "-c", JOB, "master", then))
+        def then():
+            if os.fork():
+                os.wait()
+                return
+            commit("worker")
+            print("ready")
+            os.kill(1, signal.SIGTERM)
+            pause()
+
+        container = self.begin(*CONTAINER, *self.line(*job("master", then)))
         self.assertEqual(128 + signal.SIGTERM, container.wait(TIMEOUT_S))
         self.assertEqual(["master", "worker"], self.archived())
 
     def test_the_node_outlives_a_program_whose_service_manager_signals_all_processes(self):
-        host = "sqlite3.connect('n1/app.db').execute('SELECT value FROM dqlite_status WHERE name = ?', ('host_process',)).fetchone()[0]"
-        then = f"os.kill(node := {host}, signal.SIGTERM); [commit(row) for row in range(100)]; os._exit(node != {host})"
+        def host():
+            return sqlite3.connect("n1/app.db").execute("SELECT value FROM dqlite_status WHERE name = 'host_process'").fetchone()[0]
+
+        def then():
+            node = host()
+            os.kill(node, signal.SIGTERM)
+            for row in range(100):
+                commit(row)
+            os._exit(node != host())
+
         # This waits for the node, too, which holds standard error.
-        done = self.execute("env", "NOTIFY_SOCKET=", *self.line(PYTHON, "-c", JOB, "first", then, options=("--restore", "latest", "--serve")))
+        done = self.execute("env", "NOTIFY_SOCKET=", *self.line(*job("first", then), options=("--restore", "latest", "--serve")))
         self.assertEqual(0, done.returncode)
         self.assertRegex(done.stderr, EMPTY_ARCHIVE[:-1] + "\n.* is running$")
         self.assertEqual(101, len(self.archived()))
 
     def test_nothing_is_lost_if_a_service_manager_signals_all_processes_of_a_program_that_hosts(self):
         # The manager adopts the orphan of dqlite-run, signals its two children, and waits for them.
-        manager = """import ctypes, os, signal, subprocess, sys
-ctypes.CDLL(None).prctl(36, 1, 0, 0, 0)  # PR_SET_CHILD_SUBREAPER
-program = subprocess.Popen(sys.argv[1:], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-program.stdout.readline()
-def is_child(pid):
-    try: return os.waitpid(pid, os.WNOHANG) == (0, 0)
-    except ChildProcessError: return False
-children = [int(name) for name in os.listdir("/proc") if name.isdigit() and is_child(int(name))]
-for child in children: os.kill(child, signal.SIGTERM)
-print(*sorted(os.waitpid(child, 0)[1] for child in children))"""
-        done = self.execute(PYTHON, "-c", manager, "env", "NOTIFY_SOCKET=", *self.line(PYTHON, "-c", JOB, "first", "commit('last'); pause()"))
+        def manager(*command):
+            ctypes.CDLL(None).prctl(36, 1, 0, 0, 0)  # PR_SET_CHILD_SUBREAPER
+            program = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+            program.stdout.readline()
+
+            def is_child(pid):
+                try:
+                    return os.waitpid(pid, os.WNOHANG) == (0, 0)
+                except ChildProcessError:
+                    return False
+            children = [int(name) for name in os.listdir("/proc") if name.isdigit() and is_child(int(name))]
+            for pid in children:
+                os.kill(pid, signal.SIGTERM)
+            print(*sorted(os.waitpid(pid, 0)[1] for pid in children))
+
+        done = self.execute(*python_command(manager, "env", "NOTIFY_SOCKET=", *self.line(*job("first", commit_and_pause, "last"))))
         self.assertEqual("0 15\n", done.stdout, done.stderr)
         self.assertEqual(["first", "last"], self.archived())
 
     def test_a_host_that_outlives_the_program_archives_its_transactions(self):
         self.host()
-        done = self.execute(*self.line(PYTHON, "-c", JOB, "guest", "os._exit(0)"))
+        done = self.execute(*self.line(*job("guest", os._exit, 0)))
         self.assertEqual((0, ""), (done.returncode, done.stderr))
         self.assertEqual(["1", "guest"], self.archived())
 
     def test_a_store_that_refuses_after_the_program_is_reported_once(self):
         self.host().end()
         self.server.fault = "refuse"
-        for end in ("os._exit(3)", "sys.exit(3)"):
-            done = self.execute(*self.line(PYTHON, "-c", JOB, "2", end))
+        for end in (os._exit, sys.exit):
+            done = self.execute(*self.line(*job("2", end, 3)))
             self.assertEqual(3, done.returncode)
             self.assertRegex(done.stderr, "^.*may lack the last transactions.*403 AccessDenied.*$")
 
     def run_with_uri(self, parameters, disk):
         self.server.delay_s = 0
-        done = self.execute(*self.line(PYTHON, "-c", JOB_WITH_URI, parameters, disk=disk))
+        done = self.execute(*self.line(*python_command(job_with_uri, parameters), disk=disk))
         self.assertEqual(0, done.returncode, done.stderr)
         self.assertNotIn("may lack", done.stderr)
         return done.stdout.split()
@@ -280,8 +329,11 @@ print(*sorted(os.waitpid(child, 0)[1] for child in children))"""
     def test_a_job_that_only_reads_writes_no_object_and_one_that_commits_writes_no_base(self):
         self.restore_only("n2")
         objects = set(self.server.objects)
-        reader = "import os, sqlite3; os._exit(*sqlite3.connect('n3/app.db', timeout=60).execute('SELECT x + 1 FROM t').fetchone())"
-        done = self.execute(*self.line(PYTHON, "-c", reader, disk="n3"))
+
+        def reader():
+            os._exit(*sqlite3.connect("n3/app.db", timeout=60).execute("SELECT x + 1 FROM t").fetchone())
+
+        done = self.execute(*self.line(*python_command(reader), disk="n3"))
         self.assertEqual((2, "", objects), (done.returncode, done.stderr, set(self.server.objects)))
         self.assertEqual(["1", "2"], self.run_with_uri("", "n3"))
         self.assertEqual(["1", "2"], self.archived())
@@ -294,7 +346,7 @@ print(*sorted(os.waitpid(child, 0)[1] for child in children))"""
         host.insert(2)
         host.end()
         options = "--restore", position, "--listen", f"127.0.0.1:{free_port()}"
-        done = self.execute(*self.line(PYTHON, "-c", JOB, "3", "os._exit(0)", disk="n2", options=options))
+        done = self.execute(*self.line(*job("3", os._exit, 0), disk="n2", options=options))
         self.assertEqual((0, ""), (done.returncode, done.stderr))
         self.assertEqual(["1", "3"], self.archived())
 
@@ -313,7 +365,7 @@ print(*sorted(os.waitpid(child, 0)[1] for child in children))"""
         self.stock("n2/app.db", "INSERT INTO t VALUES('plain')")
         later = time.time() + 10  # the times of a file system may be coarse
         os.utime(self.directory / "n2/app.db", (later, later))
-        done = self.execute(*self.line(PYTHON, "-c", JOB_WITH_URI, f"listen=127.0.0.1:{free_port()}", disk="n2"))
+        done = self.execute(*self.line(*python_command(job_with_uri, f"listen=127.0.0.1:{free_port()}"), disk="n2"))
         self.assertIn("move the file away", done.stderr)
         self.assertEqual(["1", "plain"], self.stock("n2/app.db", "SELECT x FROM t"))
 
@@ -398,6 +450,6 @@ class RepairTest(SlowStoreTest):
         self.server.is_write_only = True
         host = self.enter(ARCHIVED)
         for program in (host, self.enter()):
-            code, message = program.fails("sql('CREATE TABLE t(x)')")
+            code, message = program.fails("CREATE TABLE t(x)")
             self.assertNotEqual(sqlite3.SQLITE_BUSY, code & 0xff)
             self.assertIn("403 AccessDenied", message)

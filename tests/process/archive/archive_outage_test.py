@@ -3,9 +3,11 @@
 import errno
 import os
 import select
+import threading
 import unittest
 
-from archiving import AFTER_RENAME, ANY_CALL, CREATE, DAY, HANG, HOUR, MINUTE, NODES, RENAME, ArchiveTest
+import child
+from archiving import AFTER_RENAME, ANY_CALL, CREATE, DAY, HANG, HOUR, MINUTE, NODES, RENAME, ArchiveTest, end_unarchived
 from disks import DiskTest
 from processes import IS_LONG
 
@@ -42,7 +44,7 @@ class KillTest(ArchiveTest):
         victim = self.leader()
         watcher = self.open(victim)
         begin = watcher.status("commit_index")
-        self.nodes[victim].tell(f"sql({LARGE!r})")
+        self.nodes[victim].send(LARGE)
         while watcher.status("commit_index") < begin + 3 and not select.select([self.nodes[victim].process.stdout], [], [], 0.001)[0]:
             pass
         self.nodes[victim].kill()
@@ -121,14 +123,14 @@ class OutageTest(ArchiveTest):
         self.faults("n1").fail(ANY_CALL, HANG)
         self.write(node)
         self.wait(lambda: self.faults("n1").hits, "the request to hang")
-        node.do("threading.Timer(0.05, node.interrupt).start()")
+        node.run(lambda: threading.Timer(0.05, child.db.interrupt).start())
         self.assertIn("interrupt", node.attempt("SELECT dqlite_archive_now()")[1])
-        self.nodes.pop("n1").end_unarchived()
+        end_unarchived(self.nodes.pop("n1"))
         node = self.open("n1")
         self.write(node)
         guest = self.open("n1")
-        node.tell("sql('SELECT dqlite_stop()')")
-        node.end_unarchived()
+        node.send("SELECT dqlite_stop()")
+        end_unarchived(node)
         self.write(self.host_among(guest))
         self.faults("n1").heal()
         guest.archive_now()

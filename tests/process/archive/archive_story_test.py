@@ -8,7 +8,7 @@ from archiving import NODES
 from controlling import CTL
 from processes import Worker, WritersTest, wait_until
 from s3_servers import PROGRAMS, RealServer
-from sharing import EVALUATOR, TIMEOUT_S, Program
+from sharing import TIMEOUT_S
 
 ORDERS = 2000
 ALL_ORDERS = "SELECT group_concat(id || ' ' || item) FROM (SELECT * FROM orders ORDER BY id)"
@@ -37,16 +37,10 @@ class ArchiveStoryTest(WritersTest):
 
     def sql(self, name, *statements):
         """Runs statements in a guest of a node, and returns the values of the last. Each must bear a repetition."""
-        guest = Program(self.start(EVALUATOR))
-        guest.do(f"enter('file:{name}/app.db?vfs=dqlite&timeout=60s')")
-        for statement in statements:
-            def succeeds():
-                guest.tell(f"sql({statement!r})")
-                self.outcome = guest.outcome()
-                return self.outcome[0] == 0
-            wait_until(succeeds, statement, TIMEOUT_S)
+        guest = self.idle().enter(f"file:{name}/app.db?vfs=dqlite&timeout=60s")
+        results = [guest.insist(statement) for statement in statements]
         guest.end()
-        return self.outcome[1]
+        return results[-1]
 
     def ctl(self, *arguments):
         done = subprocess.run([CTL, *arguments, "--json"], cwd=self.directory, capture_output=True, text=True, stdin=subprocess.DEVNULL)

@@ -1,9 +1,12 @@
 """The archive while nothing fails: what is written and when, and what a restore gives."""
 
 import errno
+import os
 import subprocess
+import sys
 
-from archiving import ANY_CALL, DAY, HANG, HOUR, MINUTE, NODES, ArchiveTest, last_index, time_text
+from archiving import ANY_CALL, DAY, HANG, HOUR, MINUTE, NODES, ArchiveTest, end_unarchived, last_index, time_text
+from child import connect
 from processes import C_SOURCES, IS_LONG
 
 
@@ -71,7 +74,7 @@ class WritingTest(ArchiveTest):
                 self.write(node, 2_000_000)
                 node.sql("DELETE FROM t")
                 node.sql("SELECT dqlite_checkpoint()")
-            self.nodes.pop("n1").end_unarchived()
+            end_unarchived(self.nodes.pop("n1"))
             node = self.open("n1")
         last = self.write(node)
         self.faults("n1").heal()
@@ -102,13 +105,15 @@ class WritingTest(ArchiveTest):
         self.faults("n1").fail(ANY_CALL, HANG)
         self.write(node)
         self.wait(lambda: self.faults("n1").hits, "the request to hang")
-        self.assertEqual(0, node.do("os.waitpid(os.fork() or sys.exit(0), 0)[1]"))
+        self.assertEqual(0, node.run(lambda: os.waitpid(os.fork() or sys.exit(0), 0)[1]))
         self.assertEqual(1, self.faults("n1").hits)
         self.faults("n1").heal()
         self.write(node)
         uri = self.uri("n1")
-        child = f"os._exit(0 if connect({uri!r}).execute('SELECT dqlite_archive_now()').fetchone()[0] else 1)"
-        self.assertEqual(0, node.do(f"os.waitpid(os.fork() or {child}, 0)[1]"))
+
+        def archive_and_exit():
+            os._exit(0 if connect(uri).execute("SELECT dqlite_archive_now()").fetchone()[0] else 1)
+        self.assertEqual(0, node.run(lambda: os.waitpid(os.fork() or archive_and_exit(), 0)[1]))
         self.check_whole()
 
     def test_the_settings_are_read_again_when_they_change(self):

@@ -4,6 +4,7 @@ import json
 import shutil
 import subprocess
 
+import child
 from archiving import ANY_CALL, CREATE, DAY, HOUR, MINUTE, REMOVE, ArchiveTest, Faults, time_text
 from controlling import CTL
 from launching import RUN
@@ -21,9 +22,8 @@ class DescentTest(ArchiveTest):
     def refused_start(self, name, parameters, archive=True):
         (self.directory / name).mkdir(exist_ok=True)
         process = self.process(name)
-        process.tell(f"enter({self.uri(name, archive, parameters)!r})")
-        self.assertNotEqual(0, process.outcome()[0])
-        process.do("enter(':memory:')")
+        self.assertNotEqual(0, process.attempt(child.enter, self.uri(name, archive, parameters))[0])
+        process.enter(":memory:")
         reason, = process.sql("SELECT dqlite_last_error()")
         process.end()
         return reason

@@ -9,23 +9,28 @@ import shlex
 import signal
 import socket
 import socketserver
+import sqlite3
 import subprocess
 import threading
 import time
 
+import child
+from calls import python_command
 from controlling import CTL
 from launching import RUN
 from manual import section
-from processes import IS_LONG, PYTHON, ScratchTest, wait_until
+from nodes import Node
+from processes import IS_LONG, ScratchTest, wait_until
 from s3_servers import ID, PROGRAMS, SECRET, MockServer, RealServer
 from sharing import TIMEOUT_S
 
 DELAY_S = 0.15
-# An unmodified program. Each line of input is a statement, and each line of output its rows.
-APPLICATION = """import json, sqlite3, sys
-db = sqlite3.connect("app.db", isolation_level=None, timeout=60)
-for line in sys.stdin:
-    print(json.dumps(db.execute(line).fetchall()), flush=True)"""
+
+
+def application():
+    """An unmodified program, which does not load the extension."""
+    child.db = sqlite3.connect("app.db", isolation_level=None, timeout=60)
+    child.serve()
 
 
 def command_of_manual(program):
@@ -74,20 +79,16 @@ class DisposableContainerTest(ScratchTest):
         self.count += 1
         disk = self.directory / f"disk-{self.count}"
         disk.mkdir()
-        process = subprocess.Popen([RUN, *command_of_manual("dqlite-run")[:-1], PYTHON, "-c", APPLICATION], cwd=disk, env=self.environment,
+        process = subprocess.Popen([RUN, *command_of_manual("dqlite-run")[:-1], *python_command(application)], cwd=disk, env=self.environment,
                                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.addCleanup(self.end, process)
-        return process
-
-    def ask(self, container, statement):
-        container.stdin.write(statement + "\n")
-        container.stdin.flush()
-        return [row[0] for row in json.loads(container.stdout.readline())]
+        container = Node(process)
+        self.addCleanup(self.end, container)
+        return container
 
     def end(self, container):
-        container.stdin.close()
-        container.stdout.close()
-        return container.wait(TIMEOUT_S)
+        container.process.stdin.close()
+        container.process.stdout.close()
+        return container.process.wait(TIMEOUT_S)
 
     def kill(self, container):
         """Kills all processes on the container's disk. They are stopped first, so that none reacts to the end of another."""
@@ -108,38 +109,38 @@ class DisposableContainerTest(ScratchTest):
     def test_every_start_has_what_was_archived_and_an_accident_can_be_undone(self):
         rows, archive = [], command_of_manual("dqlite-ctl")[1:]
         old = self.container()
-        self.ask(old, "CREATE TABLE note(id INTEGER PRIMARY KEY, text)")
+        old.sql("CREATE TABLE note(id INTEGER PRIMARY KEY, text)")
         self.assertEqual(0, self.end(old))
         for number, end in enumerate(("exit", "terminate", "kill", "overlap") * (25 if IS_LONG else 1)):
             container = self.container()
-            self.assertEqual(rows, self.ask(container, "SELECT text FROM note WHERE text != 'may be lost'"))
+            self.assertEqual(rows, container.sql("SELECT text FROM note WHERE text != 'may be lost'"))
             rows.append(f"{end} {number}")
-            self.ask(container, f"INSERT INTO note(text) VALUES('{rows[-1]}')")
+            container.sql(f"INSERT INTO note(text) VALUES('{rows[-1]}')")
             if end in ("kill", "overlap"):
-                self.ask(container, "SELECT dqlite_archive_now()")
+                container.sql("SELECT dqlite_archive_now()")
             if end == "terminate":
-                container.terminate()
+                container.process.terminate()
             elif end == "kill":
-                self.ask(container, "INSERT INTO note(text) VALUES('may be lost')")
+                container.sql("INSERT INTO note(text) VALUES('may be lost')")
                 self.kill(container)
             elif end == "overlap":
                 successor = self.container()
                 rows.append(f"successor {number}")
-                self.ask(successor, f"INSERT INTO note(text) VALUES('{rows[-1]}')")
-                self.ask(container, "SELECT dqlite_checkpoint()")
-                self.ask(container, "SELECT dqlite_archive_now()")
+                successor.sql(f"INSERT INTO note(text) VALUES('{rows[-1]}')")
+                container.sql("SELECT dqlite_checkpoint()")
+                container.sql("SELECT dqlite_archive_now()")
                 self.assertEqual(0, self.end(successor))
             self.end(container)
 
         container = self.container()
-        self.ask(container, "DELETE FROM note")
-        self.ask(container, "INSERT INTO note(text) VALUES('has the id of a deleted row')")
+        container.sql("DELETE FROM note")
+        container.sql("INSERT INTO note(text) VALUES('has the id of a deleted row')")
         self.end(container)
         self.assertEqual(1, len(self.ctl("archive", *archive)))
         container = self.container()
         accident, = self.ctl("history", "--since", "1h", "--most", "deleted", *archive)
         self.ctl("restore", "--at", accident["before"], "--to", "before.db", *archive)
-        self.ask(container, f"ATTACH 'file:{self.directory}/before.db?vfs=unix' AS old")
-        self.ask(container, "INSERT OR IGNORE INTO note SELECT * FROM old.note")
-        self.assertEqual([1], self.ask(container, "SELECT * FROM old.note EXCEPT SELECT * FROM main.note"))
-        self.assertEqual(rows[1:], self.ask(container, "SELECT text FROM note WHERE id > 1 AND text != 'may be lost'"))
+        container.sql(f"ATTACH 'file:{self.directory}/before.db?vfs=unix' AS old")
+        container.sql("INSERT OR IGNORE INTO note SELECT * FROM old.note")
+        self.assertEqual([1], container.sql("SELECT * FROM old.note EXCEPT SELECT * FROM main.note"))
+        self.assertEqual(rows[1:], container.sql("SELECT text FROM note WHERE id > 1 AND text != 'may be lost'"))

@@ -1,63 +1,61 @@
 """New nodes beside the archive of a lost cluster: they restore all of its databases, or refuse to create a cluster."""
 
+import contextlib
 import itertools
-import json
 import os
 import shutil
 import signal
+import sqlite3
 import subprocess
 
+import child
+from child import connect
 from disks import DiskTest
 from launching import RUN
+from nodes import Node, ProcessExited
 from processes import C_SOURCES, IS_LONG, free_port, wait_until
 from s3_servers import MockServer
 
 NAMES = ("app.db", "large.db", "small-pages.db", "users.db")
 NOT_EMPTY = "cannot create an empty cluster"
 
-# Each line of input is a database's name and a statement. `-` is a connection without a node.
-NODE = """
-import json
-directory, parameters = sys.argv[1:]
-plain = connect(":memory:")
-kept = {"-": plain}
-def run(name, sql):
-    page_size = "&page_size=512" if name == "small-pages.db" else ""
-    node = kept.get(name) or connect(f"file:{directory}/{name}?vfs=dqlite&{parameters}{page_size}")
-    if name == "app.db": kept[name] = node
+
+def reply_to(sql, name, uri):
+    """Runs a statement in a database. Only app.db stays open, and the name `-` is a connection without a node."""
+    plain = connect(":memory:")
     try:
-        return node.execute(sql).fetchall()
-    finally:
-        if name not in kept: node.close()
-for line in sys.stdin:
-    name, sql = line.split(" ", 1)
-    try:
-        answer = {"rows": run(name, sql)}
+        if name == "-":
+            rows = plain.execute(sql).fetchall()
+        elif name == "app.db":
+            child.db = child.db or connect(uri)
+            rows = child.query(sql)
+        else:
+            with contextlib.closing(connect(uri)) as db:
+                rows = db.execute(sql).fetchall()
     except sqlite3.Error as error:
-        why = kept.get(name, plain).execute("SELECT dqlite_last_error()").fetchone()[0]
-        answer = {"error": f"{error}: {why}"}
-    print(json.dumps(answer), flush=True)
-"""
+        asked = child.db if name == "app.db" and child.db else plain
+        return {"error": f"{error}: {child.last_error(asked)}"}
+    return {"rows": [list(row) for row in rows]}
 
 
-class Node:
+class Machine(Node):
     """A process that opens its node with the first statement."""
 
     def __init__(self, test, name, parameters, prefix=()):
-        self.test, self.directory = test, test.directory / name
+        super().__init__(test.start(child.serve, prefix=[*test.inside, *prefix]))
+        self.test, self.directory, self.parameters = test, test.directory / name, parameters
         self.directory.mkdir(exist_ok=True)
-        self.process = test.start(NODE, self.directory, parameters, prefix=[*test.inside, *prefix])
 
     def tell(self, sql, database="app.db"):
-        self.process.stdin.write(f"{database} {sql}\n")
-        self.process.stdin.flush()
-
-    def answer(self):
-        return json.loads(self.process.stdout.readline() or '{"error": "the process has ended"}')
+        page_size = "&page_size=512" if database == "small-pages.db" else ""
+        self.send(reply_to, sql, database, f"file:{self.directory}/{database}?vfs=dqlite&{self.parameters}{page_size}")
 
     def ask(self, sql, database="app.db"):
         self.tell(sql, database)
-        return self.answer()
+        try:
+            return self.answer()
+        except ProcessExited as error:
+            return {"error": str(error)}
 
     def value(self, sql, database="app.db"):
         answer = self.ask(sql, database)
@@ -66,13 +64,6 @@ class Node:
 
     def error(self, sql, database="app.db"):
         return self.ask(sql, database).get("error", "no error")
-
-    def status(self, name):
-        return self.value(f"SELECT value FROM dqlite_status WHERE name = '{name}'")
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
 
     def leftovers(self):
         return [path.name for path in (self.directory / "dqlite-node").glob("restor*")]
@@ -105,17 +96,17 @@ class FoundingFromArchiveTest(DiskTest):
         node.value("SELECT dqlite_drop('dropped.db')")
         node.value("SELECT dqlite_archive_now()")
         self.before = self.backups(node)
-        self.cluster = node.status("cluster_id")
+        self.cluster_id = node.status("cluster_id")
 
     def lose_cluster(self):
-        node = Node(self, "old", self.archive)
+        node = Machine(self, "old", self.archive)
         self.fill(node)
         node.kill()
         shutil.rmtree(node.directory)
 
     def assert_restored(self, node):
         self.assertEqual(self.before, self.backups(node))
-        self.assertNotIn(node.status("cluster_id"), (None, self.cluster))
+        self.assertNotIn(node.status("cluster_id"), (None, self.cluster_id))
         self.assertFalse((node.directory / "dropped.db").exists())
         self.assertEqual([], node.leftovers())
 
@@ -128,7 +119,7 @@ class FoundingFromArchiveTest(DiskTest):
                 *([f"SIGNAL_IN_THREAD={thread}"] if thread else [])]
 
     def start_three(self, parameters, prefix=()):
-        nodes = [Node(self, f"n{i}", f"listen={address}&join={','.join(self.addresses)}&{self.archive}&{parameters}", prefix)
+        nodes = [Machine(self, f"n{i}", f"listen={address}&join={','.join(self.addresses)}&{self.archive}&{parameters}", prefix)
                  for i, address in enumerate(self.addresses)]
         for node in nodes:
             node.tell("SELECT 1")
@@ -184,11 +175,11 @@ class FoundingFromArchiveTest(DiskTest):
         self.before = self.backups(leader)
         for node in nodes:
             node.kill()
-        third = Node(self, "third", f"{self.archive}&restore=latest")
+        third = Machine(self, "third", f"{self.archive}&restore=latest")
         self.assert_restored(third)
         third.kill()  # it would replace the lost base if its first inspection came late
-        shutil.rmtree(self.store / self.cluster)
-        self.assertIn("no base leads to", Node(self, "fourth", f"{self.archive}&restore=latest").error("SELECT 1"))
+        shutil.rmtree(self.store / self.cluster_id)
+        self.assertIn("no base leads to", Machine(self, "fourth", f"{self.archive}&restore=latest").error("SELECT 1"))
 
     def test_a_founder_that_is_killed_at_any_step_restores_at_its_next_start(self):
         self.lose_cluster()
@@ -196,12 +187,12 @@ class FoundingFromArchiveTest(DiskTest):
         outcomes = set()
         for sync in itertools.count(1, 1 if IS_LONG else 9):
             name = f"killed-at-{sync}"
-            node = Node(self, name, f"{self.archive}&restore=latest", self.signalled(signal.SIGKILL, sync))
+            node = Machine(self, name, f"{self.archive}&restore=latest", self.signalled(signal.SIGKILL, sync))
             has_survived = "rows" in node.ask("SELECT 1")
             node.kill()
             progress = ("restoring" in node.leftovers(), (node.directory / "app.db").exists())
             outcomes.add(progress)
-            node = Node(self, name, self.archive, self.signalled(0, 0))
+            node = Machine(self, name, self.archive, self.signalled(0, 0))
             if any(progress):
                 self.assert_restored(node)
             else:
@@ -216,10 +207,10 @@ class FoundingFromArchiveTest(DiskTest):
     def test_no_way_of_founding_creates_an_empty_cluster(self):
         self.lose_cluster()
         address = f"127.0.0.1:{free_port()}"
-        node = Node(self, "n1", f"{self.archive}&listen={address}")
+        node = Machine(self, "n1", f"{self.archive}&listen={address}")
         for sql in ("CREATE TABLE t(x)", "SELECT dqlite_found()"):
             self.assertIn(NOT_EMPTY, node.error(sql), sql)
-        guest = Node(self, "n1", "")
+        guest = Machine(self, "n1", "")
         self.assertIn(NOT_EMPTY, guest.error("CREATE TABLE t(x)"))
         guest.kill()
         self.assertIn(NOT_EMPTY, node.error(f"SELECT dqlite_start('{node.directory}', 'found')", "-"))
@@ -228,11 +219,11 @@ class FoundingFromArchiveTest(DiskTest):
             done = subprocess.run([RUN, "--database", database], capture_output=True, text=True, stdin=subprocess.DEVNULL)
             self.assertIn(NOT_EMPTY, done.stderr)
 
-        node = Node(self, "n1", "restore=none")
+        node = Machine(self, "n1", "restore=none")
         node.value("CREATE TABLE fresh(x)")
         self.assertEqual("fresh", node.value("SELECT group_concat(name) FROM sqlite_schema"))
         # A node that was refused can still join.
-        other = Node(self, "n2", f"{self.archive}&listen=127.0.0.1:{free_port()}")
+        other = Machine(self, "n2", f"{self.archive}&listen=127.0.0.1:{free_port()}")
         self.assertIn(NOT_EMPTY, other.error("CREATE TABLE t(x)"))
         other.value(f"SELECT dqlite_join('{address}')")
         self.assertEqual(0, other.value("SELECT count(*) FROM fresh"))
@@ -245,42 +236,42 @@ class FoundingFromArchiveTest(DiskTest):
         for fault in ("hang", "refuse"):
             server.fault = fault
             for parameters in (archive, f"{archive}&restore=latest"):
-                node = Node(self, "n1", f"{parameters}&timeout=200ms")
+                node = Machine(self, "n1", f"{parameters}&timeout=200ms")
                 self.assertRegex(node.error("SELECT dqlite_found()"), "is known to be empty: .*restore=none")
                 node.process.stdin.close()
                 self.assertEqual(0, node.process.wait())
         server.fault = None
-        self.assertIn("it is empty", Node(self, "n2", f"{archive}&restore=2026-01-01").error("SELECT 1"))
-        self.assertIn("without an archive", Node(self, "n3", "restore=latest").error("SELECT 1"))
-        node = Node(self, "n1", "timeout=30s")
+        self.assertIn("it is empty", Machine(self, "n2", f"{archive}&restore=2026-01-01").error("SELECT 1"))
+        self.assertIn("without an archive", Machine(self, "n3", "restore=latest").error("SELECT 1"))
+        node = Machine(self, "n1", "timeout=30s")
         node.value("CREATE TABLE t(x)")
         node.kill()
         server.fault = "hang"
         for parameters in ("restore=latest", "restore=latest&archive=off"):
-            node = Node(self, "n1", parameters)
+            node = Machine(self, "n1", parameters)
             node.value("INSERT INTO t VALUES(1)")
             node.kill()
 
     def test_a_position_is_restored_in_all_databases_and_restore_may_stay_in_the_uri(self):
-        node = Node(self, "old", self.archive)
+        node = Machine(self, "old", self.archive)
         self.fill(node)
         position = node.value("SELECT dqlite_archive_now()")
         for name in (*NAMES, "later.db"):
             node.value("CREATE TABLE later(x)", name)
         node.value("SELECT dqlite_archive_now()")
         node.kill()
-        self.assertIn("cannot apply restore=yesterday", Node(self, "n0", f"{self.archive}&restore=yesterday").error("SELECT 1"))
+        self.assertIn("cannot apply restore=yesterday", Machine(self, "n0", f"{self.archive}&restore=yesterday").error("SELECT 1"))
         address = f"127.0.0.1:{free_port()}"
         parameters = f"{self.archive}&restore={position}"
-        node = Node(self, "n1", f"{parameters}&listen={address}")
+        node = Machine(self, "n1", f"{parameters}&listen={address}")
         self.assert_restored(node)
         self.assertFalse((node.directory / "later.db").exists())
         node.value("INSERT INTO t VALUES('new')")
         self.before = self.backups(node)
         node.kill()
-        node = Node(self, "n1", parameters)
+        node = Machine(self, "n1", parameters)
         self.assert_restored(node)
-        joiner = Node(self, "n2", f"{parameters}&listen=127.0.0.1:{free_port()}&join={address}")
+        joiner = Machine(self, "n2", f"{parameters}&listen=127.0.0.1:{free_port()}&join={address}")
         self.assert_restored(joiner)
         self.assertEqual(node.status("cluster_id"), joiner.status("cluster_id"))
 
@@ -289,7 +280,7 @@ class FoundingFromArchiveTest(DiskTest):
         (self.directory / "n1").mkdir()
         self.stock("n1/users.db", "CREATE TABLE mine(x)")
         content = (self.directory / "n1/users.db").read_bytes()
-        node = Node(self, "n1", f"{self.archive}&restore=latest")
+        node = Machine(self, "n1", f"{self.archive}&restore=latest")
         for name in ("app.db", "users.db"):
             self.assertIn("users.db exists", node.error("SELECT 1", name))
         self.assertEqual(content, (node.directory / "users.db").read_bytes())
@@ -298,23 +289,23 @@ class FoundingFromArchiveTest(DiskTest):
         # A file with data is no empty cluster.
         (self.directory / "n2").mkdir()
         (self.directory / "mine.db").rename(self.directory / "n2/app.db")
-        Node(self, "n2", self.archive).value("INSERT INTO mine VALUES(1)")
+        Machine(self, "n2", self.archive).value("INSERT INTO mine VALUES(1)")
 
     def test_an_open_waits_for_a_restore_that_outlasts_the_timeout_and_so_does_a_guest(self):
         self.lose_cluster()
         parameters = f"archive={self.store}&restore=latest&timeout=200ms"
-        node = Node(self, "n1", parameters, self.signalled(signal.SIGSTOP, 3, "dqlite-restore"))
+        node = Machine(self, "n1", parameters, self.signalled(signal.SIGSTOP, 3, "dqlite-restore"))
         node.tell("SELECT count(*) FROM t")
         os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
-        self.assertIn("error", Node(self, "n1", parameters).ask("SELECT count(*) FROM sqlite_schema"))  # after its timeout
-        guest = Node(self, "n1", self.archive)
+        self.assertIn("error", Machine(self, "n1", parameters).ask("SELECT count(*) FROM sqlite_schema"))  # after its timeout
+        guest = Machine(self, "n1", self.archive)
         guest.tell("SELECT count(*) FROM t", "users.db")
         node.process.send_signal(signal.SIGCONT)
         self.assertEqual([{"rows": [[2]]}] * 2, [node.answer(), guest.answer()])
 
     def test_connections_that_had_the_empty_database_open_see_the_restored_one(self):
         self.lose_cluster()
-        node, guest = Node(self, "n1", self.archive), Node(self, "n1", self.archive)
+        node, guest = Machine(self, "n1", self.archive), Machine(self, "n1", self.archive)
         for each in (node, guest):
             self.assertEqual(0, each.value("SELECT count(*) FROM sqlite_schema"))
         self.assertEqual(2, node.value("SELECT count(*) FROM t", "users.db?vfs=dqlite&restore=latest&ignored="))
@@ -327,7 +318,7 @@ class FoundingFromArchiveTest(DiskTest):
         (self.directory / "n1").mkdir()
         self.mount_all([f"mount -t tmpfs -o size=64m tmpfs {self.directory}/n1",
                         f"fallocate -l 65000k {self.directory}/n1/ballast"], "no tmpfs", as_user=True)
-        node = Node(self, "n1", f"{self.archive}&restore=latest")
+        node = Machine(self, "n1", f"{self.archive}&restore=latest")
         self.assertRegex(node.error("SELECT 1"), "cannot apply restore=latest.*(No space|full)")
         self.assertEqual(["restoring"], [path.name for path in self.path("n1/dqlite-node").glob("restor*")])
         self.path("n1/ballast").unlink()
@@ -338,10 +329,10 @@ class FoundingFromArchiveTest(DiskTest):
         names = [f"{number}.db" for number in range(databases)]
         without_syncs = self.signalled(0, 0)
         limited = ["prlimit", f"--nofile={descriptors}", *without_syncs]
-        node = Node(self, "old", self.archive, limited)
+        node = Machine(self, "old", self.archive, limited)
         for name in names:
             node.value(f"CREATE TABLE t AS SELECT '{name}' AS x", name)
         node.value("SELECT dqlite_archive_now()")
         node.kill()
-        node = Node(self, "n1", f"{self.archive}&restore=latest", limited)
+        node = Machine(self, "n1", f"{self.archive}&restore=latest", limited)
         self.assertEqual(names, [node.value("SELECT x FROM t", name) for name in names])

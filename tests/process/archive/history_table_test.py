@@ -4,22 +4,20 @@ import os
 import re
 import sqlite3
 
+import child
 from sharing import URI, SharingTest
+from tenants import run_in
 
 COUNTS = "name, inserted, updated, deleted"
 ALWAYS = "'2000-01-01'"
 
 
-def rows(program, query):
-    return program.do(f"node.execute({query!r}).fetchall()")
-
-
 def history(program, arguments, columns=COUNTS):
-    return rows(program, f"SELECT {columns} FROM dqlite_history({arguments})")
+    return program.query(f"SELECT {columns} FROM dqlite_history({arguments})")
 
 
 def error(program, query):
-    return program.fails(f"sql({query!r})")[1]
+    return program.fails(query)[1]
 
 
 def now(program):
@@ -42,7 +40,7 @@ class HistoryTableTest(SharingTest):
         host.sql("CREATE INDEX i ON t(x)")
         start = now(host)
         host.sql(fill(500, "i"))
-        host.do("node.executescript('BEGIN; UPDATE t SET x = -x WHERE x < 4; CREATE TABLE u AS SELECT 1; COMMIT') and None")
+        host.run(child.script, "BEGIN; UPDATE t SET x = -x WHERE x < 4; CREATE TABLE u AS SELECT 1; COMMIT")
         host.sql("DELETE FROM t")
         host.insert(1)
         host.sql("VACUUM")
@@ -51,12 +49,12 @@ class HistoryTableTest(SharingTest):
         self.assertEqual(expected, history(guest, start))
         self.assertEqual(expected, history(host, f"{start}, NULL, NULL, NULL"))
         self.assertEqual(expected, history(host, ALWAYS)[-6:])
-        (time, position, before), = rows(guest, f"SELECT time, position, before FROM dqlite_history({start}) ORDER BY deleted DESC LIMIT 1")
+        (time, position, before), = guest.query(f"SELECT time, position, before FROM dqlite_history({start}) ORDER BY deleted DESC LIMIT 1")
         self.assertRegex(time, r"^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d\d$")
         self.assertEqual([expected[4]], history(guest, f"'{before}', '{position}'"))
         self.assertEqual(expected[5:], history(guest, f"'{position}'"))
         self.assertEqual([], history(guest, "'latest'"))
-        self.assertEqual([(6,), (1,)], rows(guest, f"SELECT count(*) FROM (SELECT 1 AS n, {start} AS p UNION ALL SELECT 2, '{position}'),"
+        self.assertEqual([(6,), (1,)], guest.query(f"SELECT count(*) FROM (SELECT 1 AS n, {start} AS p UNION ALL SELECT 2, '{position}'),"
                                                    " dqlite_history(p) GROUP BY n"))
         guest.sql(f"SELECT dqlite_restore('{self.directory}/before.db', '{before}')")
         guest.sql(f"ATTACH '{self.directory}/before.db' AS old")
@@ -65,7 +63,7 @@ class HistoryTableTest(SharingTest):
     def test_a_transaction_in_fragments_is_one_row_and_leaves_no_file(self):
         scratch = self.directory / "scratch"
         scratch.mkdir()
-        host = self.found(self.uri, before=f"os.environ['SQLITE_TMPDIR'] = '{scratch}'\n")
+        host = self.found(self.uri, before=lambda: os.environ.update(SQLITE_TMPDIR=str(scratch)))
         start = now(host)
         host.sql(fill(100, "randomblob(100000)"))
         host.sql("UPDATE t SET x = randomblob(100000) WHERE rowid > 5")
@@ -75,12 +73,15 @@ class HistoryTableTest(SharingTest):
         self.assertGreater(second - first, 2)
 
         def scratch_files():
-            return host.do(f"[fd for fd in os.listdir('/proc/self/fd') if os.path.realpath('/proc/self/fd/' + fd).startswith('{scratch}')]")
+            return host.run(lambda: [fd for fd in os.listdir("/proc/self/fd") if os.path.realpath("/proc/self/fd/" + fd).startswith(str(scratch))])
 
-        host.do(f"globals().update(cursor=node.execute({f'SELECT * FROM dqlite_history({start})'!r}))")
+        def open_cursor():
+            child.kept.cursor = child.db.execute(f"SELECT * FROM dqlite_history({start})")
+
+        host.run(open_cursor)
         self.assertNotEqual([], scratch_files())
         self.assertEqual([], os.listdir(scratch))
-        host.do("cursor.close()")
+        host.run(lambda: child.kept.cursor.close())
         self.assertEqual([], scratch_files())
 
     def test_a_database_is_created_dropped_and_created_again(self):
@@ -88,8 +89,7 @@ class HistoryTableTest(SharingTest):
         start = now(host)
 
         def create(page_size, count):
-            script = f"PRAGMA page_size = {page_size}; CREATE TABLE t(x); {fill(count, 'i')}"
-            host.do(f"(lambda db: (db.executescript({script!r}), db.close())[1])(connect('file:n1/tenant.db?vfs=dqlite&timeout=60000'))")
+            host.run(run_in, "n1/tenant.db", f"PRAGMA page_size = {page_size}", "CREATE TABLE t(x)", fill(count, "i"))
 
         create(4096, 900)
         host.insert(1)
@@ -115,8 +115,8 @@ class HistoryTableTest(SharingTest):
         arguments = f"{start}, NULL, '{self.archive}'"
         self.assertEqual([("t", 0, 0, 29990)], history(reader, arguments))
         self.assertIn("archive", error(reader, f"SELECT * FROM dqlite_history({start})"))
-        reader.do("node.create_function('dqlite_progress', 2, lambda done, total: node.interrupt())")
-        self.assertEqual(sqlite3.SQLITE_INTERRUPT, reader.fails(f"sql({f'SELECT count(*) FROM dqlite_history({arguments})'!r})")[0])
+        reader.run(lambda: child.db.create_function("dqlite_progress", 2, lambda done, total: child.db.interrupt()))
+        self.assertEqual(sqlite3.SQLITE_INTERRUPT, reader.fails(f"SELECT count(*) FROM dqlite_history({arguments})")[0])
 
     def test_wrong_arguments_views_and_clients_are_refused(self):
         host = self.enter(self.uri + "&listen=127.0.0.1:0")

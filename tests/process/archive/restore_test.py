@@ -6,15 +6,18 @@ import socket
 import sqlite3
 import subprocess
 
+import child
+import s3_servers  # noqa: F401  (the import removes the cloud settings of this machine)
 from controlling import ControllingTest, Terminal
 from disks import DiskTest
 from manual import blocks
 from processes import EXTENSION, wait_until
-import s3_servers  # noqa: F401  (the import removes the cloud settings of this machine)
 from sharing import URI, SharingTest
 from web import WebTest, samples
 
 ROWS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {}) INSERT INTO t SELECT randomblob(1000) FROM n"
+
+progress_calls = []  # filled in the child process
 
 
 def count_rows(path):
@@ -41,12 +44,12 @@ class FunctionTest(ArchivingTest, WebTest):
     def test_a_restore_reports_its_progress_and_can_be_interrupted(self):
         self.found_with_archive().sql(ROWS.format(100))
         guest = self.enter()
-        guest.do("node.create_function('dqlite_progress', 2, lambda *numbers: acknowledged.append(numbers))")
+        guest.run(lambda: child.db.create_function("dqlite_progress", 2, lambda *numbers: progress_calls.append(numbers)))
         guest.sql("SELECT dqlite_restore('whole.db', 'latest')")
-        done, total = guest.do("acknowledged")[-1]
+        done, total = guest.run(lambda: progress_calls)[-1]
         self.assertTrue(100_000 < done <= total, (done, total))
-        guest.do("node.create_function('dqlite_progress', 2, lambda *_: node.interrupt())")
-        self.assertEqual(sqlite3.SQLITE_INTERRUPT, guest.fails("""sql("SELECT dqlite_restore('old.db', 'latest')")""")[0])
+        guest.run(lambda: child.db.create_function("dqlite_progress", 2, lambda *_: child.db.interrupt()))
+        self.assertEqual(sqlite3.SQLITE_INTERRUPT, guest.fails("SELECT dqlite_restore('old.db', 'latest')")[0])
         self.assert_no_file()
 
     def test_a_corrupt_archive_is_no_failure_of_the_node(self):
@@ -54,7 +57,7 @@ class FunctionTest(ArchivingTest, WebTest):
         subprocess.run(["cp", "-r", "archive", "copy"], cwd=self.directory, check=True)
         for path in self.directory.glob("copy/*/base/*"):
             path.write_bytes(path.read_bytes()[:-1])
-        self.assertEqual(sqlite3.SQLITE_ERROR, host.fails("""sql("SELECT dqlite_restore('old.db', 'latest', 'copy')")""")[0])
+        self.assertEqual(sqlite3.SQLITE_ERROR, host.fails("SELECT dqlite_restore('old.db', 'latest', 'copy')")[0])
         self.assert_no_file()
         host.insert(1)
 
@@ -62,7 +65,7 @@ class FunctionTest(ArchivingTest, WebTest):
         host = self.found_with_archive()
         (self.directory / "archive").rename(self.directory / "moved")
         host.insert(1)
-        self.assertIn("No such file", host.fails("sql('SELECT dqlite_archive_now()')")[1])
+        self.assertIn("No such file", host.fails("SELECT dqlite_archive_now()")[1])
         host.sql("SELECT dqlite_restore('old.db', 'latest', 'moved')")
         self.assertIn("the archive may lack the newest transactions", host.sql("SELECT dqlite_last_error()")[0])
         self.assertEqual(0, count_rows(self.directory / "old.db"))
@@ -75,7 +78,7 @@ class FunctionTest(ArchivingTest, WebTest):
             self.enter(URI + "&archive=s3://bucket/app", prefix=["env", "AWS_ACCESS_KEY_ID=a", "AWS_SECRET_ACCESS_KEY=b", endpoint])
             for variables in ([], ["AWS_ACCESS_KEY_ID=a", "AWS_SECRET_ACCESS_KEY=b"]):
                 guest = self.enter(prefix=["env", "-u", "AWS_ACCESS_KEY_ID", "-u", "AWS_SECRET_ACCESS_KEY", endpoint + "/other", *variables])
-                self.assertRegex(guest.fails("sql('SELECT * FROM dqlite_archive')")[1], "cannot read the archive of the node: .* AWS_ variables")
+                self.assertRegex(guest.fails("SELECT * FROM dqlite_archive")[1], "cannot read the archive of the node: .* AWS_ variables")
 
     def test_clients_cannot_reach_the_archive(self):
         host = self.found_with_archive(self.uri("n1", "archive=archive"))
@@ -85,9 +88,9 @@ class FunctionTest(ArchivingTest, WebTest):
                     "SELECT 1 FROM (SELECT 1 AS bytes) JOIN dqlite_archive USING (bytes)"):
             quoted = "'" + sql.replace("'", "''") + "'"
             for call in (f"SELECT * FROM dqlite_query({remote}, {quoted})", f"SELECT dqlite_exec({quoted})"):
-                self.assertRegex(host.fails(f"sql({call!r})")[1], "not authorized|prohibited", call)
+                self.assertRegex(host.fails(call)[1], "not authorized|prohibited", call)
         hidden = "CREATE TEMP TABLE d(x DEFAULT (dqlite_restore('old.db', 'latest', 'archive', 'app.db'))); INSERT INTO d DEFAULT VALUES"
-        self.assertIn("not authorized", host.fails(f"node.execute('SELECT dqlite_exec(?)', [{hidden!r}])")[1])
+        self.assertIn("not authorized", host.fails("SELECT dqlite_exec(?)", hidden)[1])
         self.assert_no_file()
 
     def test_status_metrics_and_page_show_the_archive_and_its_problem(self):
@@ -102,7 +105,7 @@ class FunctionTest(ArchivingTest, WebTest):
         self.assertIn(status["archive_base_time"], self.get("n1", "/")[1])
         hostile.rename(self.directory / "moved")
         host.insert(1)
-        host.fails("sql('SELECT dqlite_archive_now()')")
+        host.fails("SELECT dqlite_archive_now()")
         self.assertIn(hostile.name, wait_until(lambda: self.status("n1")["status"]["archive_problem"], "the problem"))
         wait_until(lambda: samples(self.get("n1", "/metrics")[1])["dqlite_archive_lag_seconds"] > 0, "the lag")
         self.assertEqual(1, samples(self.get("n1", "/metrics")[1])["dqlite_archive_problem"])
@@ -132,7 +135,7 @@ class FullDiskTest(ArchivingTest, DiskTest):
         host.sql("SELECT dqlite_archive_now()")
         other = self.enter(":memory:", prefix=self.inside)
         restore = f"SELECT dqlite_restore('{self.directory}/small/old.db', 'latest', '{self.directory}/archive')"
-        self.assertEqual(sqlite3.SQLITE_FULL, other.fails(f"sql({restore!r})")[0])
+        self.assertEqual(sqlite3.SQLITE_FULL, other.fails(restore)[0])
         self.assertEqual([], list(self.path("small").iterdir()))
 
 

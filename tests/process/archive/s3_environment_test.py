@@ -1,6 +1,7 @@
 """A bucket on a platform: its roles, profiles, authorities and proxies. Every server is a mock on loopback."""
 
 import json
+import os
 import re
 import urllib.parse
 
@@ -47,7 +48,7 @@ class PlatformTest(SharingTest):
         """By default, a request for any other host would end at the mock."""
         variables = {"HTTPS_PROXY": self.agent.url, "NO_PROXY": "127.0.0.1", "AWS_EC2_METADATA_SERVICE_ENDPOINT": self.agent.url + "/", **variables}
         self.store.received.clear()
-        return self.enter(uri, before=f"os.environ.update({variables!r})\n")
+        return self.enter(uri, before=lambda: os.environ.update(variables))
 
     def restore(self, archive="archive.conf", **variables):
         """Returns the ids and the tokens that the store has seen."""
@@ -57,7 +58,7 @@ class PlatformTest(SharingTest):
         return {(re.search("Credential=(.*?)/", each.headers["authorization"])[1], each.headers["x-amz-security-token"]) for each in self.store.received}
 
     def refusal(self, **variables):
-        message = self.process(**variables).fails("""sql("SELECT dqlite_restore('refused.db', 'latest', 'archive.conf')")""")[1]
+        message = self.process(**variables).fails("SELECT dqlite_restore('refused.db', 'latest', 'archive.conf')")[1]
         self.assertNotIn("hush", message)
         return message
 
@@ -80,7 +81,7 @@ class PlatformTest(SharingTest):
         node.sql("SELECT dqlite_archive_now()")
         self.store.intercept = lambda request: error(400, "ExpiredToken", "hush-id-2 hush-token-2 hush-secret")
         node.insert(3)
-        self.assertIn("ExpiredToken ([hidden] [hidden] [hidden]); check the credentials of the container", node.fails("sql('SELECT dqlite_archive_now()')")[1])
+        self.assertIn("ExpiredToken ([hidden] [hidden] [hidden]); check the credentials of the container", node.fails("SELECT dqlite_archive_now()")[1])
 
     def test_a_web_identity_is_exchanged_for_a_key(self):
         key = "".join(f"<{name}>{value}</{name}>" for name, value in {**temporary_key(1), "SessionToken": "hush-session"}.items())
@@ -139,7 +140,7 @@ class PlatformTest(SharingTest):
         self.store.intercept = lambda request: len(self.store.received) <= 4 and error(503, "SlowDown")
         self.restore()
         self.store.intercept = lambda request: len(self.store.received) <= 20 and error(503, "SlowDown")  # a minute of retries has more
-        self.assertIn("SlowDown", self.process(URI).fails("sql('SELECT dqlite_archive_now()')")[1])
+        self.assertIn("SlowDown", self.process(URI).fails("SELECT dqlite_archive_now()")[1])
 
     def test_the_providers_files_in_the_manual_are_valid(self):
         example, = blocks("archive-stores.md", "Settings", "ini")

@@ -6,7 +6,11 @@ import pathlib
 import shutil
 import signal
 import tempfile
+import threading
+import time
 
+import child
+from archiving import end_unarchived
 from encrypted import put
 from processes import free_port, wait_until
 from s3_servers import ID, SECRET, MockServer, RealServer, make_certificate, needs_real_servers
@@ -42,7 +46,7 @@ class BucketTest(SharingTest):
 
     def visitor(self, **variables):
         """Returns a process without a node."""
-        return self.enter(":memory:", before=f"os.environ.update({variables!r})\n")
+        return self.enter(":memory:", before=lambda: os.environ.update(variables))
 
     def restored(self, archive="settings", **variables):
         (self.directory / "old.db").unlink(missing_ok=True)
@@ -51,7 +55,7 @@ class BucketTest(SharingTest):
 
     def refusal(self, **changes):
         statement = f"SELECT dqlite_restore('refused.db', 'latest', '{self.configure('other', **changes)}')"
-        message = self.visitor().fails(f"sql({statement!r})")[1]
+        message = self.visitor().fails(statement)[1]
         self.assertFalse((self.directory / "refused.db").exists())
         self.check_no_secret(message)
         return message
@@ -106,7 +110,7 @@ class RealServerTests:
     def test_a_changed_secret_is_read_without_a_restart(self):
         self.begin()
         self.configure(secret="wrong-secret")
-        self.assertIn("SignatureDoesNotMatch", self.node.fails("sql('SELECT dqlite_archive_now()')")[1])
+        self.assertIn("SignatureDoesNotMatch", self.node.fails("SELECT dqlite_archive_now()")[1])
         self.node.insert(2)
         self.wait_for_problem("SignatureDoesNotMatch")
         self.configure()
@@ -171,12 +175,12 @@ class MockTest(BucketTest):
         for line, words in (("", "HTTP 403 AccessDenied (Refused:"), (SECRET, "expected name=value"), (f"{TOKEN}=", "unknown name")):
             put(self.directory / "settings", (self.server.settings(self.directory.name, key=KEY, token=TOKEN) + line).encode())
             self.node.insert(2)
-            shown.append(self.node.fails("sql('SELECT dqlite_archive_now()')")[1])
+            shown.append(self.node.fails("SELECT dqlite_archive_now()")[1])
             self.assertIn(words, shown[-1])
             self.wait_for_problem(words)
             shown += map(str, self.node.sql("SELECT value FROM dqlite_status"))
             shown += (fetch(address, path)[1] for path in ("/", "/status", "/metrics"))
-        shown.append(self.node.end_unarchived())
+        shown.append(end_unarchived(self.node))
         self.assertIn("AccessDenied", (self.directory / "events.log").read_text())
         self.check_no_secret("\n".join([*shown, (self.directory / "events.log").read_text()]))
         self.assertEqual([], [path for path in self.node_directory.rglob("*") if path.is_file() and SECRET.encode() in path.read_bytes()])
@@ -194,17 +198,17 @@ class MockTest(BucketTest):
 
     def test_a_store_that_hangs_holds_up_no_commit_no_interrupt_and_no_stop(self):
         self.begin("&log=events.log", exit_wait="200ms")
-        self.node.do("node.create_function('interrupt_soon', 0, lambda: threading.Timer(0.2, node.interrupt).start())")
+        self.node.run(lambda: child.db.create_function("interrupt_soon", 0, lambda: threading.Timer(0.2, child.db.interrupt).start()))
         self.server.fault = "hang"
         self.wait_for_request(lambda: self.node.insert(2))
         self.node.insert(3)
         for statement in ("SELECT dqlite_archive_now()", "SELECT dqlite_restore('never.db', 'latest', 'settings')"):
-            self.assertIn("interrupted", self.node.fails(f"sql({statement + ' WHERE interrupt_soon() IS NULL'!r})")[1])
-        self.node.tell("sql('SELECT dqlite_stop()')")
-        self.node.end_unarchived()
+            self.assertIn("interrupted", self.node.fails(statement + " WHERE interrupt_soon() IS NULL")[1])
+        self.node.send("SELECT dqlite_stop()")
+        end_unarchived(self.node)
         self.wait_for_request(lambda: setattr(self, "node", self.enter(URI + "&log=events.log")))
         self.node.insert(4)
-        self.node.end_unarchived()
+        end_unarchived(self.node)
         # No request was waited for.
         self.assertNotIn("timed out", (self.directory / "events.log").read_text().replace("timed out waiting for the store (exit_wait=", ""))
         self.server.fault = None
@@ -216,12 +220,12 @@ class MockTest(BucketTest):
         self.begin()
         self.server.fault = "hang"
         self.wait_for_request(lambda: self.node.insert(2))
-        child = self.node.do("os.fork() or (time.sleep(300), os._exit(0))")
-        self.addCleanup(os.kill, child, signal.SIGKILL)
+        pid = self.node.run(lambda: os.fork() or (time.sleep(300), os._exit(0)))
+        self.addCleanup(os.kill, pid, signal.SIGKILL)
         sockets = {f"socket:[{fields[9]}]" for fields in map(str.split, pathlib.Path("/proc/net/tcp").read_text().splitlines())
                    if fields[2].endswith(f":{self.server.server_port:04X}")}
         self.assertTrue(sockets & open_files(self.node.pid))
-        wait_until(lambda: not sockets & open_files(child), "the child to close the sockets", TIMEOUT_S)
+        wait_until(lambda: not sockets & open_files(pid), "the child to close the sockets", TIMEOUT_S)
 
     def test_a_server_may_have_only_tls_1_2(self):
         self.server = MockServer(make_certificate(self.directory / "certs"))

@@ -1,27 +1,36 @@
 """Nodes that bind to another address than the one at which they are reached, and nodes that start with their program."""
 
+import os
+import sqlite3
 import subprocess
+import sys
+import time
 
+from calls import python_command
+from child import connect, last_error
 from launching import RUN
-from processes import PYTHON, free_port, wait_until
+from processes import free_port, wait_until
 from web import TIMEOUT_S, WebTest
 
-# Runs the commands and opens the URIs among its arguments. Prints the address of each node, or why it was refused.
-ADDRESSES = """
-import subprocess
-for number, step in enumerate(sys.argv[1:]):
-    if step.startswith("ip "):
-        subprocess.run(step.split(), check=True)
-        continue
-    os.mkdir(f"g{number}")
-    try:
-        node = connect(f"file:g{number}/app.db?vfs=dqlite&timeout=60s&{step}")
-        node.execute("CREATE TABLE IF NOT EXISTS t(x)")
-        print(*node.execute("SELECT address FROM dqlite_cluster WHERE is_self").fetchone())
-    except sqlite3.OperationalError:
-        print(*connect(":memory:").execute("SELECT dqlite_last_error()").fetchone())
-"""
-LAZY = "import sqlite3, sys; sys.stdin.readline(); sqlite3.connect(sys.argv[1], isolation_level=None).execute('INSERT INTO t VALUES(1)')"
+
+def print_addresses(*steps):
+    """Runs the commands and opens the URIs among its arguments. Prints the address of each node, or why it was refused."""
+    for number, step in enumerate(steps):
+        if step.startswith("ip "):
+            subprocess.run(step.split(), check=True)
+            continue
+        os.mkdir(f"g{number}")
+        try:
+            node = connect(f"file:g{number}/app.db?vfs=dqlite&timeout=60s&{step}")
+            node.execute("CREATE TABLE IF NOT EXISTS t(x)")
+            print(*node.execute("SELECT address FROM dqlite_cluster WHERE is_self").fetchone())
+        except sqlite3.OperationalError:
+            print(last_error())
+
+
+def write_after_a_line(path):
+    sys.stdin.readline()
+    sqlite3.connect(path, isolation_level=None).execute("INSERT INTO t VALUES(1)")
 
 
 class AdvertiseTest(WebTest):
@@ -59,17 +68,18 @@ class AdvertiseTest(WebTest):
             self.assertIn(words, self.refusal(f"file:n1/app.db?vfs=dqlite&{parameters}"))
 
     def test_a_name_that_is_not_known_yet_is_waited_for(self):
-        said = self.in_own_network("""
-node = connect("file:n1/app.db?vfs=dqlite&timeout=100ms&listen=127.0.0.1&join=127.0.0.1,db2.invalid")
-while "cannot resolve" not in (warning := node.execute("SELECT coalesce(value, '') FROM dqlite_status WHERE name = 'warning'").fetchone()[0]):
-    time.sleep(0.05)
-print(warning)
-""")
+        def program():
+            node = connect("file:n1/app.db?vfs=dqlite&timeout=100ms&listen=127.0.0.1&join=127.0.0.1,db2.invalid")
+            while "cannot resolve" not in (warning := node.execute("SELECT coalesce(value, '') FROM dqlite_status WHERE name = 'warning'").fetchone()[0]):
+                time.sleep(0.05)
+            print(warning)
+
+        said = self.in_own_network(program)
         self.assertIn("waiting for db2.invalid:9001 (cannot resolve 'db2.invalid:9001'", said)
 
     def test_a_node_on_all_addresses_guesses_its_own_or_asks(self):
         said = self.in_own_network(
-            ADDRESSES, "listen=:9001", "listen=0.0.0.0:9002&advertise=192.0.2.1", "listen=:9003&join=192.0.2.1:9002",
+            print_addresses, "listen=:9001", "listen=0.0.0.0:9002&advertise=192.0.2.1", "listen=:9003&join=192.0.2.1:9002",
             "ip link add v0 type veth peer name v1", "ip link set v0 up", "ip link set v1 up", "ip address add 198.51.100.1/24 dev v0", "listen=0.0.0.0",
             "ip address add 203.0.113.1/24 dev v1", "listen=:9004", "ip route add default via 203.0.113.9", "listen=:9005").splitlines()
         self.assertEqual(6, len(said), said)
@@ -81,7 +91,8 @@ print(warning)
 class ServeTest(WebTest):
     def launch(self, name):
         """Starts a program that opens its database only when it gets a line."""
-        program = subprocess.Popen([RUN, "--serve", "--database", f"{name}/app.db", "--timeout", "60s", "--", PYTHON, "-c", LAZY, f"{name}/app.db"],
+        command = python_command(write_after_a_line, f"{name}/app.db")
+        program = subprocess.Popen([RUN, "--serve", "--database", f"{name}/app.db", "--timeout", "60s", "--", *command],
                                    cwd=self.directory, stdin=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         self.addCleanup(lambda: program.stderr.closed or (program.kill(), program.communicate()))
         return program

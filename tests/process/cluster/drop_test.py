@@ -4,6 +4,7 @@ import os
 
 from processes import wait_until
 from sharing import NOT_COMMITTED, TIMEOUT_S, SharingTest
+from tenants import run_in
 from three_nodes import NODES, ThreeNodesTest
 
 DROPPED = 14 | 40 << 8
@@ -15,8 +16,7 @@ def tenant_uri(node, name="tenant.db"):
 
 def in_tenant(program, node, *statements, name="tenant.db"):
     """Runs statements on a connection of their own, and returns the values of the last."""
-    return program.do(f"(lambda db: ([[row[0] for row in db.execute(each)] for each in {statements!r}][-1], db.close())[0])"
-                      f"(connect({tenant_uri(node, name)!r}, timeout=60))")
+    return program.run(run_in, f"{node}/{name}", *statements)
 
 
 def create(program, node, row, name="tenant.db"):
@@ -29,9 +29,9 @@ class DropAloneTest(SharingTest):
         for argument, message in (("NULL", "invalid argument"), ("''", "invalid argument"), ("7", "invalid argument"),
                                   ("'../n1/app.db'", "invalid argument"), ("'/app.db'", "invalid argument"),
                                   ("'App.db'", "no database of that name")):
-            self.assertIn(message, host.fails(f"sql({f'SELECT dqlite_drop({argument})'!r})")[1])
+            self.assertIn(message, host.fails(f"SELECT dqlite_drop({argument})")[1])
         host.sql("CREATE VIEW v AS SELECT dqlite_drop('app.db')")
-        self.assertIn("unsafe use", host.fails("sql('SELECT * FROM v')")[1])
+        self.assertIn("unsafe use", host.fails("SELECT * FROM v")[1])
         self.assertEqual([], host.rows())
         self.assertEqual(1, host.status("feature_level"))
 
@@ -40,8 +40,8 @@ class DropAloneTest(SharingTest):
         host.sql("BEGIN")
         host.insert(1)
         self.assertGreater(host.sql(f"SELECT dqlite_drop('{self.directory}/n1/app.db')")[0], 0)
-        self.assertEqual(NOT_COMMITTED, host.fails("sql('COMMIT')")[0])
-        code, message = host.fails("sql('SELECT * FROM t')")
+        self.assertEqual(NOT_COMMITTED, host.fails("COMMIT")[0])
+        code, message = host.fails("SELECT * FROM t")
         self.assertEqual(DROPPED, code)
         self.assertIn("app.db was dropped", message)
         host.kill()
@@ -85,16 +85,12 @@ class DropAloneTest(SharingTest):
 
     @staticmethod
     def open_files(program):
-        return program.do("[os.path.realpath('/proc/self/fd/' + each) for each in os.listdir('/proc/self/fd')]"
-                          " + open('/proc/self/maps').readlines()")
+        return program.run(lambda: [os.path.realpath("/proc/self/fd/" + each) for each in os.listdir("/proc/self/fd")] + open("/proc/self/maps").readlines())
 
 
 class DropInClusterTest(ThreeNodesTest):
     def wait_for_rows(self, name, rows):
-        def found():
-            self.hosts[name].tell(f"[row[0] for row in connect({tenant_uri(name)!r}).execute('SELECT x FROM t')]")
-            return self.hosts[name].outcome() == (0, rows)
-        wait_until(found, f"{rows} on {name}", TIMEOUT_S)
+        wait_until(lambda: self.hosts[name].attempt(run_in, f"{name}/tenant.db", "SELECT x FROM t") == (0, rows), f"{rows} on {name}", TIMEOUT_S)
 
     def test_a_guest_of_a_follower_drops_it_everywhere_and_uses_the_name_again(self):
         leader, (follower, _) = self.roles()
@@ -112,7 +108,7 @@ class DropInClusterTest(ThreeNodesTest):
             self.wait_for_rows(name, ["new"])
         for holder in holders:
             for statement in ("SELECT x FROM t", "INSERT INTO t VALUES('late')"):
-                code, message = self.attempt(holder, statement)
+                code, message = holder.attempt(statement)
                 self.assertEqual(DROPPED, code, message)
                 self.assertIn("tenant.db was dropped", message)
         self.assertEqual(["ok"], guest.sql("SELECT DISTINCT result FROM dqlite_verify"))
@@ -135,5 +131,5 @@ class DropInClusterTest(ThreeNodesTest):
         for name in others:
             self.hosts.pop(name).kill()
         hasty = self.enter(f"file:{leader}/app.db?vfs=dqlite&timeout=300")
-        self.assertIn("cannot drop app.db", self.attempt(hasty, "SELECT dqlite_drop('app.db')")[1])
+        self.assertIn("cannot drop app.db", hasty.attempt("SELECT dqlite_drop('app.db')")[1])
         self.assertEqual([], hasty.rows())

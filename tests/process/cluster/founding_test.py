@@ -1,33 +1,30 @@
 """New nodes with the same list of addresses become one cluster, in whatever order they start or come back."""
 
-import json
 import os
 import re
 import shutil
 import sqlite3
 
+import child
+from child import connect, last_error
 from disks import DiskTest
+from nodes import Node
 from processes import free_port, wait_until
 
+BUSY_S = 5
 NO_QUORUM = 5 | 40 << 8
 NOT_LEADER = 8 | 40 << 8
 VOTERS = "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'"
 
-NODE = """
-import json
-node = connect(sys.argv[1])
-print("up", flush=True)
-for line in sys.stdin:
+
+def answer_to(sql):
     try:
-        answer = {"rows": node.execute(line).fetchall()}
+        return {"rows": [list(row) for row in child.query(sql)]}
     except sqlite3.Error as error:
-        answer = {"code": error.sqlite_errorcode, "text": str(error),
-                  "why": node.execute("SELECT dqlite_last_error()").fetchone()[0]}
-    print(json.dumps(answer), flush=True)
-"""
+        return {"code": error.sqlite_errorcode, "text": str(error), "why": child.last_error(child.db)}
 
 
-class Machine:
+class Machine(Node):
     """A node whose process comes and goes, and the URI with which it is opened."""
 
     def __init__(self, test, name, address, parameters):
@@ -38,31 +35,22 @@ class Machine:
     def start(self):
         """Starts the process, and does not wait until the node is open."""
         (self.test.directory / self.name).mkdir(exist_ok=True)
-        self.process = self.test.start(NODE, f"file:{self.test.directory}/{self.name}/app.db?vfs=dqlite&listen={self.address}&{self.parameters}",
-                                       prefix=self.test.inside)
+        super().__init__(self.test.start(child.serve, prefix=self.test.inside))
+        self.send(child.enter, f"file:{self.test.directory}/{self.name}/app.db?vfs=dqlite&listen={self.address}&{self.parameters}", BUSY_S)
 
     def wait_open(self):
-        self.test.assertEqual("up\n", self.process.stdout.readline())
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
+        self.answer()
 
     def lose_disk(self):
         self.kill()
         shutil.rmtree(self.test.directory / self.name)
 
     def ask(self, sql):
-        self.process.stdin.write(sql + "\n")
-        self.process.stdin.flush()
-        return json.loads(self.process.stdout.readline())
+        return self.run(answer_to, sql)
 
     def value(self, sql):
         answer = self.ask(sql)
         return answer["rows"][0][0] if answer.get("rows") else None
-
-    def status(self, name):
-        return self.value(f"SELECT value FROM dqlite_status WHERE name = '{name}'")
 
 
 class FoundingTest(DiskTest):
@@ -106,18 +94,18 @@ class FoundingTest(DiskTest):
         machines = self.machines(extra="timeout=60s")
         for number, machine in enumerate(machines):
             machine.start()
-            machine.process.stdin.write(f"PRAGMA busy_timeout = 60000\nCREATE TABLE t{number}(x)\n{VOTERS}\n")
-            machine.process.stdin.flush()
+            for sql in ("PRAGMA busy_timeout = 60000", f"CREATE TABLE t{number}(x)", VOTERS):
+                machine.send(answer_to, sql)
         for machine in machines:
             machine.wait_open()
-            self.assertEqual([[[60000]], [], [[3]]], [json.loads(machine.process.stdout.readline()).get("rows") for _ in range(3)])
+            self.assertEqual([[[60000]], [], [[3]]], [machine.answer().get("rows") for _ in range(3)])
 
     def adopted(self):
         """Returns three machines with a list. The first one has adopted a file, and runs."""
         machines = self.machines(extra="timeout=300")
         (self.directory / "n1").mkdir()
         self.stock("n1/app.db", "CREATE TABLE t(x)")
-        self.program("connect(sys.argv[1])", f"file:n1/app.db?vfs=dqlite&listen={machines[0].address}")
+        self.program(connect, f"file:n1/app.db?vfs=dqlite&listen={machines[0].address}")
         self.start_all(machines[:1])
         return machines
 
@@ -221,10 +209,9 @@ class FoundingTest(DiskTest):
         self.assertEqual("joining", machines[0].status("state"))
         # A statement that waits gets its answer as soon as there is one.
         machines[0].ask("PRAGMA busy_timeout = 60000")
-        machines[0].process.stdin.write("SELECT x FROM t\n")
-        machines[0].process.stdin.flush()
+        machines[0].send(answer_to, "SELECT x FROM t")
         self.start_all(machines[1:])
-        self.assertEqual({"rows": [["there"]]}, json.loads(machines[0].process.stdout.readline()))
+        self.assertEqual({"rows": [["there"]]}, machines[0].answer())
 
     def test_the_same_line_brings_a_lost_machine_back(self):
         machines = self.machines()
@@ -286,12 +273,13 @@ class FoundingTest(DiskTest):
         self.assertIsNotNone(first.value("SELECT dqlite_checkpoint()"))
         first.kill()
         shutil.rmtree(self.directory / "n1" / "dqlite-node")
-        open_it = """
-try:
-    print(connect(sys.argv[1]).execute("SELECT x FROM t").fetchone()[0])
-except sqlite3.Error as error:
-    print(connect(":memory:").execute("SELECT dqlite_last_error()").fetchone()[0])
-"""
+
+        def open_it(uri):
+            try:
+                print(connect(uri).execute("SELECT x FROM t").fetchone()[0])
+            except sqlite3.Error:
+                print(last_error())
+
         uri = f"file:{self.directory}/n1/app.db?vfs=dqlite&listen={first.address}"
         self.assertIn("move the database file away", self.program(open_it, uri))
         wait_until(lambda: second.value(f"SELECT dqlite_remove('{first.address}')") == 2, "the lost member is removed", 60)

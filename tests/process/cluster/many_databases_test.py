@@ -3,6 +3,7 @@
 import os
 import pathlib
 
+from child import connect
 from processes import free_port, wait_until
 from sharing import SharingTest
 
@@ -22,8 +23,7 @@ class ManyDatabasesTest(SharingTest):
 
     def in_each(self, program, name, sql, count=COUNT):
         """Runs `sql` in every database, and returns the distinct results."""
-        return program.do(f"{{str(connect(f'file:{name}/{{i}}.db?vfs=dqlite', timeout=60).execute({sql!r}).fetchall())"
-                          f" for i in range({count})}}")
+        return program.run(lambda: {str(connect(f"file:{name}/{i}.db?vfs=dqlite", timeout=60).execute(sql).fetchall()) for i in range(count)})
 
     def test_they_are_written_copied_verified_and_reopened_and_idle_ones_have_no_descriptor(self):
         address = f"127.0.0.1:{free_port()}"

@@ -1,8 +1,12 @@
 """Members join, leave and hand leadership over while others write: nothing that was acknowledged is lost."""
 
+import sqlite3
 import threading
+import time
 
-from processes import TABLES, WritersTest, wait_until
+import child
+from child import connect
+from processes import WritersTest, create_tables, wait_until
 
 NAMES = ("n1", "n2", "n3")
 
@@ -15,20 +19,14 @@ class Members(WritersTest):
     def setUp(self):
         super().setUp()
         (self.directory / "control").mkdir()
-        self.control = self.start(TABLES + """
-print("up", flush=True)
-for line in sys.stdin:
-    try:
-        print("answer", *node.execute(line).fetchone(), flush=True)
-    except sqlite3.Error as error:
-        print("refused", error.sqlite_errorcode, error, flush=True)
-""", f"file:control/app.db?vfs=dqlite&timeout=20000&{self.roles}&listen={self.address('control')}")
-        self.assertEqual("up\n", self.control.stdout.readline())
+        self.control = self.idle()
+        self.control.run(create_tables, f"file:control/app.db?vfs=dqlite&timeout=20000&{self.roles}&listen={self.address('control')}")
 
     def ask(self, sql):
-        self.control.stdin.write(sql + "\n")
-        self.control.stdin.flush()
-        return self.control.stdout.readline().rstrip("\n")
+        code, result = self.control.attempt(child.query, sql)
+        if code != 0:
+            return f"refused {code} {result}"
+        return " ".join(map(str, ("answer", *result[0])))
 
     def begin(self, name, parameters=""):
         super().begin(name, f"&join={self.address('control')}&{self.roles}{parameters}")
@@ -87,17 +85,19 @@ class MembersTest(Members):
         self.begin_all()
         self.workers.pop("n1").kill()
         codes = set()
-        writer = self.start("""
-node = connect(sys.argv[1])
-print("up", flush=True)
-while True:
-    try:
-        node.execute("INSERT INTO t VALUES('x', 'y')")
-        print(0, flush=True)
-    except sqlite3.Error as error:
-        print(error.sqlite_errorcode, flush=True)
-        time.sleep(0.001)
-""", f"file:n1/app.db?vfs=dqlite&{self.roles}&listen={self.address('n1')}")
+
+        def program(uri):
+            node = connect(uri)
+            print("up")
+            while True:
+                try:
+                    node.execute("INSERT INTO t VALUES('x', 'y')")
+                    print(0)
+                except sqlite3.Error as error:
+                    print(error.sqlite_errorcode)
+                    time.sleep(0.001)
+
+        writer = self.start(program, f"file:n1/app.db?vfs=dqlite&{self.roles}&listen={self.address('n1')}")
         self.assertEqual("up\n", writer.stdout.readline())
 
         def read():

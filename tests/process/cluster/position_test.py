@@ -1,9 +1,15 @@
 """Positions, and the outcomes of COMMITs that were cut off. What a user types is in sql-tests: positions.test."""
 
 import collections
+import os
 import random
 import signal
+import sqlite3
+import threading
+import time
 
+import child
+from child import connect, refusal
 from processes import IS_LONG, free_port, wait_until
 from protocol_client import Client
 from sharing import LEADERSHIP_LOST, NOT_COMMITTED, TIMEOUT_S, URI, SharingTest
@@ -11,52 +17,6 @@ from three_nodes import NODES, ThreeNodesTest
 
 INTERRUPT = 9
 INSERT_NAME = "INSERT INTO t VALUES(dqlite_transaction()) RETURNING x"
-
-INTERRUPTED = """
-node = connect(sys.argv[1].replace("60000", "600000"))
-node.execute("CREATE TABLE IF NOT EXISTS t(x)")
-far = node.execute("SELECT dqlite_position()").fetchone()[0] + "00000"
-def interrupt():
-    while True:
-        time.sleep(0.05)
-        node.interrupt()
-threading.Thread(target=interrupt, daemon=True).start()
-print(refusal(node, f"SELECT dqlite_wait('{far}')")[0])
-os._exit(0)
-"""
-
-# Writes named transactions and asks about the newest names of all processes, which are often still open.
-STRESS = f"""
-import random
-told = os.open("told", os.O_WRONLY | os.O_APPEND)
-def tell(name, what):
-    os.write(told, f"{{name}} {{what}}\\n".encode())
-def ask():
-    node = connect(sys.argv[1], timeout=60)
-    while True:
-        time.sleep(random.random() * 0.03)
-        names = [line.split()[0] for line in open("told").readlines()[-4:] if line.endswith("\\n")]
-        try:
-            for name in names[-1:] + names[:1]: tell(name, node.execute("SELECT dqlite_outcome(?)", (name,)).fetchone()[0])
-        except sqlite3.Error:
-            pass
-threading.Thread(target=ask, daemon=True).start()
-node = connect(sys.argv[1], timeout=60)
-while True:
-    name = None
-    try:
-        node.execute("BEGIN IMMEDIATE")
-        (name,), = node.execute({INSERT_NAME!r}).fetchall()
-        tell(name, "unknown")
-        time.sleep(random.choice([0, 0, 0, 0.001, 0.01]))
-        end = random.choice(["COMMIT"] * 9 + ["ROLLBACK"])
-        node.execute(end)
-        tell(name, "committed" if end == "COMMIT" else "not committed")
-    except sqlite3.Error as error:
-        if name and error.sqlite_errorcode == {NOT_COMMITTED}: tell(name, "not committed")
-        node.rollback()
-    time.sleep(0.01)
-"""
 
 
 def outcome(program, name):
@@ -70,22 +30,73 @@ def open_named(program):
 
 
 def rows_at(position):
-    """Returns the expression that waits for a position, and reads without a pause."""
-    return f"""sql("SELECT dqlite_wait('{position}')") and sql("SELECT x FROM t")"""
+    """Waits for a position, and reads without a pause."""
+    child.sql("SELECT dqlite_wait(?)", position)
+    return child.sql("SELECT x FROM t")
+
+
+def interrupted_wait(uri):
+    node = connect(uri.replace("60000", "600000"))
+    node.execute("CREATE TABLE IF NOT EXISTS t(x)")
+    far = node.execute("SELECT dqlite_position()").fetchone()[0] + "00000"
+
+    def interrupt():
+        while True:
+            time.sleep(0.05)
+            node.interrupt()
+    threading.Thread(target=interrupt, daemon=True).start()
+    print(refusal(node, f"SELECT dqlite_wait('{far}')")[0])
+    os._exit(0)
+
+
+def stress(uri):
+    """Writes named transactions and asks about the newest names of all processes, which are often still open."""
+    told = os.open("told", os.O_WRONLY | os.O_APPEND)
+
+    def tell(name, what):
+        os.write(told, f"{name} {what}\n".encode())
+
+    def ask():
+        node = connect(uri, timeout=60)
+        while True:
+            time.sleep(random.random() * 0.03)
+            names = [line.split()[0] for line in open("told").readlines()[-4:] if line.endswith("\n")]
+            try:
+                for name in names[-1:] + names[:1]:
+                    tell(name, node.execute("SELECT dqlite_outcome(?)", (name,)).fetchone()[0])
+            except sqlite3.Error:
+                pass
+    threading.Thread(target=ask, daemon=True).start()
+    node = connect(uri, timeout=60)
+    while True:
+        name = None
+        try:
+            node.execute("BEGIN IMMEDIATE")
+            (name,), = node.execute(INSERT_NAME).fetchall()
+            tell(name, "unknown")
+            time.sleep(random.choice([0, 0, 0, 0.001, 0.01]))
+            end = random.choice(["COMMIT"] * 9 + ["ROLLBACK"])
+            node.execute(end)
+            tell(name, "committed" if end == "COMMIT" else "not committed")
+        except sqlite3.Error as error:
+            if name and error.sqlite_errorcode == NOT_COMMITTED:
+                tell(name, "not committed")
+            node.rollback()
+        time.sleep(0.01)
 
 
 class PositionsOnOneNode(SharingTest):
     def test_a_wait_can_be_interrupted_in_host_and_guest(self):
-        self.assertEqual(f"{INTERRUPT}\n", self.program(INTERRUPTED, URI))
+        self.assertEqual(f"{INTERRUPT}\n", self.program(interrupted_wait, URI))
         self.enter()
-        self.assertEqual(f"{INTERRUPT}\n", self.program(INTERRUPTED, URI))
+        self.assertEqual(f"{INTERRUPT}\n", self.program(interrupted_wait, URI))
 
     def test_a_guest_whose_name_was_asked_for_cannot_commit_under_the_next_host(self):
         host, guest = self.found(), self.enter()
         name = open_named(guest)
         self.assertEqual("not committed", outcome(host, name))
         host.kill()
-        self.assertEqual(NOT_COMMITTED, guest.fails("sql('COMMIT')")[0])
+        self.assertEqual(NOT_COMMITTED, guest.fails("COMMIT")[0])
         self.assertEqual([], guest.rows())
 
     def test_a_named_transaction_of_a_guest_outlives_its_host(self):
@@ -102,8 +113,7 @@ class PositionsOnOneNode(SharingTest):
             host.sql("WITH n(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM n LIMIT 1500) INSERT INTO t SELECT randomblob(4000) FROM n")
             if is_asked:
                 self.assertEqual("not committed", outcome(guest, name))
-            host.tell("sql('COMMIT')")
-            self.assertEqual(NOT_COMMITTED if is_asked else 0, host.outcome()[0])
+            self.assertEqual(NOT_COMMITTED if is_asked else 0, host.attempt("COMMIT")[0])
         self.assertEqual(("committed", [1501]), (outcome(guest, name), guest.sql("SELECT count(*) FROM t")))
 
     def test_what_the_log_has_dropped_is_unknown_after_a_restart(self):
@@ -135,17 +145,17 @@ class PositionsInACluster(ThreeNodesTest):
 
     def try_named(self, program):
         """Opens a transaction with a row, and returns its name; None if an election is in the way."""
-        code, names = self.attempt(program, "BEGIN IMMEDIATE")
+        code, names = program.attempt("BEGIN IMMEDIATE")
         if code == 0:
-            code, names = self.attempt(program, INSERT_NAME)
+            code, names = program.attempt(INSERT_NAME)
         if code == 0:
             return names[0]
-        self.attempt(program, "ROLLBACK")
+        program.attempt("ROLLBACK")
 
     def commit_named(self, program, end="COMMIT"):
         def attempt():
             name = self.try_named(program)
-            return name and self.attempt(program, end)[0] == 0 and name
+            return name and program.attempt(end)[0] == 0 and name
         return wait_until(attempt, end, TIMEOUT_S)
 
     def test_G71_a_read_on_the_leader_needs_no_position_to_see_the_commit_of_a_follower(self):
@@ -153,7 +163,7 @@ class PositionsInACluster(ThreeNodesTest):
         term = self.hosts[leader].status("term")
         missed = []
         for number in range(300):
-            self.insist(self.hosts[followers[number % 2]], f"INSERT INTO t VALUES({number})")
+            self.hosts[followers[number % 2]].insist(f"INSERT INTO t VALUES({number})")
             if self.hosts[leader].sql("SELECT max(x) FROM t") != [number] and self.hosts[leader].status("term") == term:
                 missed.append(number)
         self.assertEqual([], missed)
@@ -161,14 +171,14 @@ class PositionsInACluster(ThreeNodesTest):
     def cut_off(self, leader, followers):
         """Lets a COMMIT of the leader run out of time. Returns its name and code; the followers are left stopped."""
         host = self.hosts[leader]
-        host.do(f"enter({self.uri(leader, 300)!r})")
+        host.enter(self.uri(leader, 300))
         name = wait_until(lambda: self.try_named(host), "the write lock", TIMEOUT_S)
         for each in followers:
             self.hosts[each].stop()
-        code, _ = self.attempt(host, "COMMIT")
+        code, _ = host.attempt("COMMIT")
         if code == LEADERSHIP_LOST:
             self.assertEqual("unknown", outcome(host, name))
-        host.do(f"enter({self.uri(leader)!r})")
+        host.enter(self.uri(leader))
         return name, code
 
     def agreed_outcome(self, name):
@@ -183,7 +193,7 @@ class PositionsInACluster(ThreeNodesTest):
             for reader in programs:
                 name = self.commit_named(writer)
                 position, = writer.sql("SELECT dqlite_position()")
-                self.assertIn(name, reader.do(rows_at(position)))
+                self.assertIn(name, reader.run(rows_at, position))
 
     def test_a_node_that_was_down_waits_until_it_has_the_position(self):
         leader, (behind, _) = self.roles()
@@ -194,9 +204,9 @@ class PositionsInACluster(ThreeNodesTest):
         for host in others:
             host.stop()
         host = self.enter(self.uri(behind, 200))
-        self.assertIn("timed out waiting for position", host.fails(rows_at(position))[1])
-        host.do(f"enter({self.uri(behind)!r})")
-        host.tell(rows_at(position))
+        self.assertIn("timed out waiting for position", host.fails(rows_at, position)[1])
+        host.enter(self.uri(behind))
+        host.send(rows_at, position)
         for each in others:
             each.resume()
         self.assertIn(name, host.answer())
@@ -231,14 +241,14 @@ class PositionsInACluster(ThreeNodesTest):
         self.assertEqual("not committed", outcome(self.hosts[other], name))
         self.hosts.pop(leader).kill()
         self.hosts[writer].resume()
-        self.assertEqual(NOT_COMMITTED, self.attempt(self.hosts[writer], "COMMIT")[0])
+        self.assertEqual(NOT_COMMITTED, self.hosts[writer].attempt("COMMIT")[0])
         self.assertEqual("not committed", self.agreed_outcome(name))
 
     def test_outcomes_are_found_in_the_log_after_a_checkpoint_and_a_restart_of_all(self):
         names = [self.commit_named(host, end) for host in self.hosts.values() for end in ("COMMIT", "ROLLBACK")]
         self.assertEqual("not committed", outcome(self.hosts["n1"], names[1]))
         for host in self.hosts.values():
-            self.insist(host, "SELECT dqlite_checkpoint()")
+            host.insist("SELECT dqlite_checkpoint()")
         for host in self.hosts.values():
             host.kill()
         self.begin(*NODES)
@@ -258,7 +268,7 @@ class PositionsInACluster(ThreeNodesTest):
                 each.kill()
                 each.wait()
         (self.directory / "told").touch()
-        stressing = {name: [self.start(STRESS, self.uri(name))] for name in NODES}
+        stressing = {name: [self.start(stress, self.uri(name))] for name in NODES}
         for iteration in range(40 if IS_LONG else 4):
             wait_for_names()
             leader, followers = self.roles()
@@ -268,7 +278,7 @@ class PositionsInACluster(ThreeNodesTest):
             self.hosts[name].kill()
             self.begin(name)
             if name not in stressing:
-                stressing[name] = [self.start(STRESS, self.uri(name))]
+                stressing[name] = [self.start(stress, self.uri(name))]
             elif IS_LONG:
                 stressing[name][0].send_signal(signal.SIGSTOP)
                 wait_for_names()
@@ -282,7 +292,7 @@ class PositionsInACluster(ThreeNodesTest):
         for name in answers:
             if answers[name] == {"unknown"} or random.random() < 0.1:
                 answers[name].add(outcome(host, name))
-        self.insist(host, "INSERT INTO t VALUES('last')")
+        host.insist("INSERT INTO t VALUES('last')")
         rows = collections.Counter(host.rows())
         expected = {0: {"not committed"}, 1: {"committed"}}
         self.assertEqual({}, {name: said for name, said in answers.items() if said - {"unknown"} != expected.get(rows[name])})

@@ -4,12 +4,13 @@ import re
 import shutil
 import subprocess
 
+import child
 from controlling import CTL
 from encrypted import NAMES
 from manual import blocks
 from processes import IS_LONG, wait_until
 from replicas import ReplicasTest
-from sharing import TIMEOUT_S
+from sharing import TIMEOUT_S, begin_writing, end_writing
 
 
 class ReplicaTest(ReplicasTest):
@@ -21,8 +22,7 @@ class ReplicaTest(ReplicasTest):
         """Returns the process, and its role. On an overloaded machine a replica can be removed before its open returns."""
         self.prepare(name)
         replica, uri = self.idle(), self.uri(name) + f"&join={self.addresses['n1']}&role=standby&remove_after=3s"
-        replica.tell(f"enter({uri!r})")
-        code, message = replica.outcome()
+        code, message = replica.attempt(child.enter, uri)
         self.assertTrue(code == 0 or "removed" in message, message)
         return replica, "removed" if code else replica.status("role")
 
@@ -38,7 +38,7 @@ class ReplicaTest(ReplicasTest):
         # The short form has one voter, because an overloaded machine can cause elections, in which writes may fail.
         voters = list(self.form()) if IS_LONG else [self.founder()]
         for name, node in zip(NAMES, voters):
-            node.do(f"begin_writing({self.uri(name)!r})")
+            node.run(begin_writing, self.uri(name))
         running = []
         for number in range(20 if IS_LONG else 4):
             replica, role = self.add_expiring(f"r{number}")
@@ -50,7 +50,7 @@ class ReplicaTest(ReplicasTest):
         for replica in running:
             replica.kill()
         self.expect(voters[0], "SELECT role FROM dqlite_cluster", ["voter"] * len(voters))
-        outcomes = [node.do("end_writing()") for node in voters]
+        outcomes = [node.run(end_writing) for node in voters]
         self.assertEqual([[]] * len(voters), [errors for _, errors in outcomes])
         self.expect(voters[0], "SELECT x FROM t ORDER BY x", sorted(row for acknowledged, _ in outcomes for row in acknowledged))
 
@@ -100,7 +100,7 @@ class ReplicaTest(ReplicasTest):
     def test_a_replica_that_is_removed_before_its_first_entry_learns_it(self):
         leader, replica = self.founder(), self.idle()
         uri = self.uri("n2") + f"&join={self.addresses['n1']}&role=standby"
-        replica.tell(f"enter({uri!r})")
+        replica.send(child.enter, uri)
         while leader.sql("SELECT count(*) FROM dqlite_cluster") == [1]:
             pass
         replica.stop()
@@ -123,7 +123,7 @@ class ReplicaTest(ReplicasTest):
     def test_a_replica_creates_no_cluster_by_a_write_by_force_or_from_a_file(self):
         replica = self.open("n1", "role=standby")
         for sql in ("CREATE TABLE t(x)", "SELECT dqlite_found()"):
-            self.assertIn("role=standby", replica.fails(f"sql({sql!r})")[1])
+            self.assertIn("role=standby", replica.fails(sql)[1])
         self.assertEqual(["new0"], replica.sql("SELECT state || is_ready FROM dqlite_health"))
         replica.end()
         self.stock("n1/app.db", "CREATE TABLE t(x); INSERT INTO t VALUES(1)")
@@ -135,7 +135,7 @@ class ReplicaTest(ReplicasTest):
         nodes = {name: self.idle() for name in NAMES}
         for name, node in nodes.items():
             uri = self.uri(name) + f"&join={','.join(self.addresses.values())}" + ("" if name == "n2" else "&role=standby")
-            node.tell(f"enter({uri!r})")
+            node.send(child.enter, uri)
         for node in nodes.values():
             node.answer()
         self.expect(nodes["n1"], "CREATE TABLE IF NOT EXISTS t(x)", [])

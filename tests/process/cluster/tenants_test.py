@@ -2,24 +2,22 @@
 
 import os
 import shutil
+import time
 
 from processes import free_port, wait_until
 from sharing import TIMEOUT_S
-from tenants import ACME, FUNCTIONS, create, make_plain, rows, tree, use
+from tenants import ACME, create, make_plain, rows, tree, use, use_here
 from three_nodes import NODES, ThreeNodesTest
 
-# As an application does that copies its template only if the tenant has no file.
-READ_AT_ONCE = """
+
 def read_when_there(path):
-    while not os.path.exists(path): time.sleep(0.001)
-    return use(path, "SELECT x FROM t")
-"""
+    """As an application does that copies its template only if the tenant has no file."""
+    while not os.path.exists(path):
+        time.sleep(0.001)
+    return use_here(path, "SELECT x FROM t")
 
 
 class TenantsTest(ThreeNodesTest):
-    def idle(self, prefix=(), before=""):
-        return super().idle(prefix, FUNCTIONS + READ_AT_ONCE + before)
-
     def uri(self, name, timeout_ms=60000):
         return super().uri(name, timeout_ms) + "&subdirectories=1"
 
@@ -43,7 +41,7 @@ class TenantsTest(ThreeNodesTest):
             inner.parent.chmod(0o2775)
             names.append(f"of-{node}/{ACME}")
             self.create(node, names[-1])
-        self.insist(self.hosts[leader], "SELECT dqlite_checkpoint()")
+        self.hosts[leader].insist("SELECT dqlite_checkpoint()")
         (self.directory / "n4").mkdir()  # joins by a snapshot, and without the parameter
         self.hosts["n4"] = self.enter(f"file:n4/app.db?vfs=dqlite&timeout=60000&listen=127.0.0.1:{free_port()}&join={self.addresses[leader]}")
         for node in self.hosts:
@@ -54,7 +52,7 @@ class TenantsTest(ThreeNodesTest):
                 # Without a leader to ask, the file is private instead.
                 self.assertTrue(modes[:2] == [0o2775, 0o700] or self.terms() != terms, (node, name, list(map(oct, modes))))
         for name in names:
-            self.insist(self.hosts[follower], f"SELECT dqlite_drop(name) FROM dqlite_databases WHERE name = '{name}'")
+            self.hosts[follower].insist(f"SELECT dqlite_drop(name) FROM dqlite_databases WHERE name = '{name}'")
         wait_until(lambda: all(tree(self.directory / node) == ["app.db"] for node in self.hosts), "the directories to go", TIMEOUT_S)
 
     def test_a_copy_is_private_if_its_directory_is_more_open_than_that_of_the_original(self):
@@ -73,7 +71,7 @@ class TenantsTest(ThreeNodesTest):
         make_plain(self.directory / leader / ACME)
         writers = [self.enter(f"file:{follower}/{name}?vfs=dqlite&timeout=60000&idle=1h") for name in (ACME, "new")]
         for writer in writers:
-            self.insist(writer, "BEGIN IMMEDIATE")
+            writer.insist("BEGIN IMMEDIATE")
         self.assertEqual(["acme", ACME, "app.db"], tree(self.directory / leader))
         self.assertTrue("collides with the database new" in create(self.hosts[leader], f"{leader}/new/a.db") or self.terms() != terms)
 
@@ -81,7 +79,7 @@ class TenantsTest(ThreeNodesTest):
         leader, (member, _) = self.roles()
         self.create(leader, f"eu/{ACME}")
         self.wait_rows(member, f"eu/{ACME}")
-        self.insist(self.hosts[member], "SELECT dqlite_checkpoint()")
+        self.hosts[member].insist("SELECT dqlite_checkpoint()")
         self.hosts[member].kill()
         shutil.rmtree(self.directory / member / "eu")
         self.begin(member)
@@ -89,7 +87,7 @@ class TenantsTest(ThreeNodesTest):
 
     def test_a_file_a_link_or_a_node_in_the_way_troubles_only_that_database(self):
         leader, (member, other) = self.roles()
-        self.insist(self.hosts[leader], f"SELECT dqlite_role('{self.addresses[member]}', 'standby')")
+        self.hosts[leader].insist(f"SELECT dqlite_role('{self.addresses[member]}', 'standby')")
         here, outside = self.directory / member, self.directory / "outside"
         make_plain(outside / "a.db")
         (outside / "empty").touch()
@@ -107,12 +105,12 @@ class TenantsTest(ThreeNodesTest):
         for _ in range(2):
             for name in (ACME, *moved):
                 self.wait_rows(member, name)
-            self.insist(self.hosts[member], "INSERT INTO t VALUES(1)")
+            self.hosts[member].insist("INSERT INTO t VALUES(1)")
             self.assertEqual(blocked, self.hosts[member].sql("SELECT name FROM dqlite_databases WHERE state != 'ok'"))
             wait_until(lambda: "file is a file, but must be a directory" in (self.hosts[member].status("warning") or ""), "the warning", TIMEOUT_S)
             self.hosts[member].kill()
             self.begin(member)
-        self.insist(self.hosts[member], f"SELECT dqlite_drop(name) FROM dqlite_databases WHERE name = '{blocked.pop(2)}'")
+        self.hosts[member].insist(f"SELECT dqlite_drop(name) FROM dqlite_databases WHERE name = '{blocked.pop(2)}'")
         self.assertEqual((["a.db", "empty"], before.st_ctime_ns, b""), (tree(outside), (outside / "a.db").stat().st_ctime_ns, (outside / "empty").read_bytes()))
         self.assertEqual(("mine", 1), ((here / "file").read_text(), len(list(here.glob("free/directory.db.*/mine")))))
         for name in ("file", "link", "node/dqlite-node"):
@@ -127,7 +125,7 @@ class TenantsTest(ThreeNodesTest):
             make_plain(self.directory / adopter / name, megabytes=4)
             readers = {node: self.hosts[node] for node in NODES if node != adopter}
             for node, reader in readers.items():
-                reader.tell(f"read_when_there('{node}/{name}')")
+                reader.send(read_when_there, f"{node}/{name}")
             wait_until(lambda: rows(self.hosts[adopter], f"{adopter}/{name}") == ["plain"], "the adoption", TIMEOUT_S)
             found = [reader.answer() for reader in readers.values()]
             self.assertTrue(found == [["plain"]] * 2 or self.terms() != terms, found)  # an election interrupts the adoption

@@ -15,15 +15,15 @@ class TransferTest(ThreeNodesTest):
             return re.search(r"\b[1-9]\d* writers waiting", writer.status("database"))
         leader, others = self.roles()
         writer, asker = self.hosts[leader], self.enter(self.uri(leader if asks_on_leader else others[0]))
-        if self.attempt(writer, "BEGIN IMMEDIATE")[0] != 0:
+        if writer.attempt("BEGIN IMMEDIATE")[0] != 0:
             return False
-        self.attempt(writer, "INSERT INTO t VALUES(1)")
+        writer.attempt("INSERT INTO t VALUES(1)")
         term = writer.status("term")
-        asker.tell("sql('SELECT dqlite_transfer()')")
+        asker.send("SELECT dqlite_transfer()")
         wait_until(lambda: is_in_line() or writer.status("term") != term or select.select([asker.process.stdout], [], [], 0)[0],
                    "the transfer to wait or to happen", TIMEOUT_S)
         has_waited = is_in_line() and writer.status("term") == term
-        code, _ = self.attempt(writer, "COMMIT")
+        code, _ = writer.attempt("COMMIT")
         was_transferred = asker.outcome()[0] == 0
         asker.end()
         return has_waited and code == 0 and was_transferred
@@ -36,12 +36,12 @@ class TransferTest(ThreeNodesTest):
         def attempt():
             leader = self.roles()[0]
             host = self.hosts[leader]
-            host.do(f"enter({self.uri(leader, 5000)!r})")
-            if self.attempt(host, "BEGIN IMMEDIATE")[0] != 0:
+            host.enter(self.uri(leader, 5000))
+            if host.attempt("BEGIN IMMEDIATE")[0] != 0:
                 return False
-            self.attempt(host, "INSERT INTO t VALUES(1)")
+            host.attempt("INSERT INTO t VALUES(1)")
             has_led = host.status("state") == "leader"
-            was_transferred = self.attempt(host, "SELECT dqlite_transfer()")[0] == 0
-            code, message = self.attempt(host, "COMMIT")
+            was_transferred = host.attempt("SELECT dqlite_transfer()")[0] == 0
+            code, message = host.attempt("COMMIT")
             return has_led and was_transferred and code == NOT_COMMITTED and "transferred leadership" in message
         wait_until(attempt, "a transfer within a transaction", TIMEOUT_S)

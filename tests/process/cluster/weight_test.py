@@ -3,13 +3,14 @@
 from encrypted import NAMES, EncryptedTest
 from processes import wait_until
 from protocol_client import WEIGHT, Client, number
+from sharing import begin_writing, end_writing
 
 
 class WeightTest(EncryptedTest):
     def test_a_voter_whose_weight_is_lowered_comes_to_lead_and_no_transaction_fails(self):
         nodes = list(self.form("weight=5"))
         for name in NAMES:
-            self.nodes[name].do(f"begin_writing({self.uri(name, '')!r})")
+            self.nodes[name].run(begin_writing, self.uri(name, ""))
         chosen = next(name for name in reversed(NAMES) if self.nodes[name].status("state") == "follower")
         client = Client(self.addresses[chosen])
         self.addCleanup(client.close)
@@ -17,7 +18,7 @@ class WeightTest(EncryptedTest):
         wait_until(lambda: self.nodes[chosen].status("state") == "leader", "the lowest weight to lead")
         stored = []
         for node in nodes:
-            acknowledged, errors = node.do("end_writing()")
+            acknowledged, errors = node.run(end_writing)
             self.assertEqual([], errors)
             stored += acknowledged
         self.assertEqual(sorted(stored), sorted(self.nodes[chosen].rows()))

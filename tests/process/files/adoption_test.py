@@ -1,58 +1,48 @@
 """An existing SQLite file becomes a replicated database when it is opened, and a file that loses is kept aside."""
 
-import json
 import os
 import shutil
 import sqlite3
 
+import child
+from child import connect, last_error
+from nodes import Node
 from processes import ScratchTest, free_port, wait_until
 
-# Runs each line as Python. `node` is a connection to app.db, and `db(name)` opens a database beside it.
-PROGRAM = """
-import json
-def db(name, more=""):
-    return connect(f"file:{sys.argv[1]}/{name}?vfs=dqlite{more}")
-def one(connection, sql):
-    return connection.execute(sql).fetchone()[0]
-for line in sys.stdin:
-    try:
-        answer = eval(line)
-    except sqlite3.Error as error:
-        answer = f"{error}: {one(sqlite3.connect(':memory:'), 'SELECT dqlite_last_error()')}"
-    print(json.dumps(answer, default=lambda _: "ok"), flush=True)
-"""
 LARGE_ROWS = 6000  # more than a transaction keeps in memory
 
 
-class Program:
+def first_value(uri, sql):
+    """Returns the first value of a statement on a new connection, or the message of an error."""
+    try:
+        return connect(uri).execute(sql).fetchone()[0]
+    except sqlite3.Error as error:
+        return f"{error}: {last_error()}"
+
+
+class Program(Node):
     def __init__(self, test, name):
+        super().__init__(test.start(child.serve))
         self.directory = test.directory / name
         self.directory.mkdir(exist_ok=True)
-        self.process = test.start(PROGRAM, self.directory)
 
-    def tell(self, expression):
-        self.process.stdin.write(expression + "\n")
-        self.process.stdin.flush()
+    def uri(self, name, more=""):
+        return f"file:{self.directory}/{name}?vfs=dqlite{more}"
 
-    def answer(self):
-        return json.loads(self.process.stdout.readline())
-
-    def ask(self, expression):
-        self.tell(expression)
-        return self.answer()
+    def write(self, name, script):
+        """Runs a script, which must succeed, on a new connection."""
+        def write(uri):
+            connect(uri).executescript(script)
+        self.run(write, self.uri(name))
 
     def value(self, name, sql="SELECT group_concat(DISTINCT x) FROM t", more="&read=linearizable"):
-        return self.ask(f"one(db({name!r}, {more!r}), {sql!r})")
+        return self.run(first_value, self.uri(name, more), sql)
 
     def warning(self):
         return self.value("app.db", "SELECT value FROM dqlite_status WHERE name = 'warning'", "") or ""
 
     def files(self, name):
         return sorted(path.name for path in self.directory.glob(name + "*") if path.name != name + "-journal")
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
 
 
 def make(path, text, rows=1, before=""):
@@ -68,16 +58,16 @@ def make(path, text, rows=1, before=""):
 class AdoptionTest(ScratchTest):
     def open_node(self, program):
         address = self.addresses[int(program.directory.name[1]) - 1]
-        program.tell(f"(node := db('app.db', '&listen={address}&join={','.join(self.addresses)}&timeout=60s'))")
+        program.send(child.enter, program.uri("app.db", f"&listen={address}&join={','.join(self.addresses)}&timeout=60s"))
 
-    def cluster(self):
+    def form(self):
         """Returns the programs of three nodes, the leader first."""
         self.addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
         programs = [Program(self, name) for name in ("n1", "n2", "n3")]
         for program in programs:
             self.open_node(program)
-        self.assertEqual(["ok"] * 3, [program.answer() for program in programs])
-        wait_until(lambda: programs[0].ask("node.execute('CREATE TABLE IF NOT EXISTS t(x)')") == "ok", "a write")
+        self.assertEqual([(0, None)] * 3, [program.outcome() for program in programs])
+        programs[0].insist("CREATE TABLE IF NOT EXISTS t(x)")
         leader = self.addresses.index(programs[0].value("app.db", "SELECT dqlite_leader()"))
         return programs[leader:] + programs[:leader]
 
@@ -85,7 +75,7 @@ class AdoptionTest(ScratchTest):
         self.assertEqual([text] * len(programs), [program.value(name) for program in programs])
 
     def test_a_file_is_adopted_on_every_kind_of_node_and_keeps_its_mode(self):
-        programs = self.cluster()
+        programs = self.form()
         guest = Program(self, programs[2].directory.name)
         for number, program in enumerate([*programs[:2], guest]):
             name = f"new{number}.db"
@@ -99,22 +89,22 @@ class AdoptionTest(ScratchTest):
                 self.assertEqual(0o600, (each.directory / name).stat().st_mode & 0o777)
         path = programs[1].directory / "attached.db"
         make(path, "attached").close()
-        self.assertEqual("ok", programs[1].ask(f"node.execute(\"ATTACH 'file:{path}?vfs=dqlite' AS other\")"))
+        programs[1].sql(f"ATTACH 'file:{path}?vfs=dqlite' AS other")
         self.check_everywhere(programs, "attached.db", "attached")
 
     def test_a_template_is_adopted_over_an_empty_database_and_after_a_drop(self):
-        programs = self.cluster()
+        programs = self.form()
         make(self.directory / "template.db", "template").close()
         for name, program in (("host.db", programs[1]), ("guest.db", Program(self, programs[1].directory.name))):
             self.assertEqual(0, program.value(name, "SELECT count(*) FROM sqlite_schema"))
             for _ in range(2):
                 shutil.copyfile(self.directory / "template.db", program.directory / name)
                 self.check_everywhere([program, *programs], name, "template")
-                self.assertEqual("ok", program.ask(f"db('{name}').execute('UPDATE t SET x = 1')"))
+                program.write(name, "UPDATE t SET x = 1")
                 self.assertIsInstance(programs[1].value("app.db", f"SELECT dqlite_drop('{name}')"), int)
 
     def test_of_two_files_one_wins_and_an_identical_one_needs_no_warning(self):
-        programs = self.cluster()
+        programs = self.form()
         make(self.directory / "template.db", "same").close()
         for program in programs:
             shutil.copyfile(self.directory / "template.db", program.directory / "same.db")
@@ -124,7 +114,7 @@ class AdoptionTest(ScratchTest):
             self.assertEqual(["same.db"], program.files("same.db"))
             self.assertNotIn("same.db", program.warning())
         for program in programs:
-            program.tell("one(db('own.db'), 'SELECT x FROM t')")
+            program.send(first_value, program.uri("own.db"), "SELECT x FROM t")
         (winner,) = {program.answer() for program in programs}
         for program in programs:
             name = program.directory.name
@@ -141,13 +131,13 @@ class AdoptionTest(ScratchTest):
         programs = [Program(self, name) for name in ("n1", "n2", "n3")]
         for program in programs:
             self.open_node(program)
-        self.assertEqual(["ok"] * 3, [program.answer() for program in programs])
+        self.assertEqual([(0, None)] * 3, [program.outcome() for program in programs])
         self.check_everywhere(programs, "app.db", "app")
         self.check_everywhere(programs, "second.db", "second")
         self.check_everywhere([programs[1], programs[2]], "third.db", "third")
 
     def test_a_file_that_cannot_be_adopted_is_left_as_it_is(self):
-        leader, follower, other = self.cluster()
+        leader, follower, other = self.form()
         make(self.directory / "sound.db", "sound", 50, "PRAGMA journal_mode = wal").close()
         sound = (self.directory / "sound.db").read_bytes()
 
@@ -165,9 +155,9 @@ class AdoptionTest(ScratchTest):
         check("alone.db", sound, "&timeout=300", "cannot adopt")
 
     def test_an_adoption_that_is_killed_is_completed_by_the_next_open(self):
-        leader, follower, other = self.cluster()
+        leader, follower, other = self.form()
         make(follower.directory / "large.db", "large", LARGE_ROWS).close()
-        follower.tell("db('large.db')")
+        follower.send(child.enter, follower.uri("large.db"))
         wait_until(lambda: (other.directory / "large.db").exists(), "the CREATE")
         follower.kill()
         whole = "SELECT count(*) FROM t"
@@ -180,7 +170,7 @@ class AdoptionTest(ScratchTest):
         self.assertEqual(["large.db"], follower.files("large.db"))
 
     def test_stray_files_are_moved_aside_and_stop_nothing(self):
-        programs = leader, writer, other = self.cluster()
+        programs = leader, writer, other = self.form()
         held = []
         for program in (leader, other):
             directory = program.directory
@@ -194,7 +184,7 @@ class AdoptionTest(ScratchTest):
             (directory / "late.db").write_text("late")
         names = ("text.db", "folder.db", "wal.db", "locked.db", "empty.db", "late.db")
         for name in names:
-            self.assertEqual("ok", writer.ask(f"db('{name}').executescript('CREATE TABLE t(x); INSERT INTO t VALUES(1)')"))
+            writer.write(name, "CREATE TABLE t(x); INSERT INTO t VALUES(1)")
         for name in names:
             self.check_everywhere(programs, name, "1")
         for plain in held:
@@ -209,23 +199,23 @@ class AdoptionTest(ScratchTest):
         wait_until(lambda: "text.db" not in other.warning(), "the end of the warning")
 
     def test_a_name_that_is_too_long_for_an_adoption_is_refused_and_harms_no_member(self):
-        leader, follower, _ = self.cluster()
+        leader, follower, _ = self.form()
         for size in (231, 232, 239):
             name = str(size).ljust(size, "n")
             make(follower.directory / name, "template").close()
             self.assertIn("template" if size == 231 else "name is too long", follower.value(name))
             self.assertEqual([name], follower.files(name))
             self.assertEqual(size == 231, leader.value("app.db", f"SELECT count(*) FROM dqlite_databases WHERE name = '{name}'"))
-            self.assertEqual("ok", leader.ask(f"db('{name}').execute('CREATE TABLE u(x)')"))
+            leader.write(name, "CREATE TABLE u(x)")
             self.assertIsInstance(follower.value("app.db", f"SELECT dqlite_drop('{name}')"), int)
-        self.assertEqual("ok", follower.ask("node.execute('INSERT INTO t VALUES(1)')"))
+        follower.insert(1)
 
     def test_a_file_that_cannot_be_moved_affects_only_its_database(self):
-        leader, follower, _ = self.cluster()
+        leader, follower, _ = self.form()
         name = "n" * 241 + ".db"  # no room for the longer name
         (follower.directory / name).write_text("stray")
-        self.assertEqual("ok", leader.ask(f"db('{name}').execute('CREATE TABLE t(x)')"))
-        self.assertEqual("ok", follower.ask("node.execute('INSERT INTO t VALUES(1)')"))
+        leader.write(name, "CREATE TABLE t(x)")
+        follower.insert(1)
         self.check_everywhere([leader, follower], "app.db", "1")
         wait_until(lambda: name in follower.warning(), "the warning")
         kept = [path.read_bytes() for path in follower.directory.glob(name + "*")]

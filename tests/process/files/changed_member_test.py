@@ -1,10 +1,10 @@
 """A member whose file another program changed, replaced or deleted while the member was down."""
 
+import os
 import sqlite3
 
-from processes import ScratchTest, wait_until
-
 from cluster import Cluster
+from processes import ScratchTest, wait_until
 
 NAMES = ["n1", "n2", "n3"]
 WARNING = "SELECT value FROM dqlite_status WHERE name = 'warning';"
@@ -34,11 +34,13 @@ class ChangedMemberTest(ScratchTest):
         self.stock("other.db", "PRAGMA page_size = 512; CREATE TABLE t(id, x); INSERT INTO t VALUES(-1, 'foreign')")
 
         def crash_in(mode, end):
-            self.program(f"""
-plain = sqlite3.connect("n3/app.db", isolation_level=None)
-plain.executescript("PRAGMA journal_mode = {mode}; INSERT INTO t VALUES(-1, 'foreign'); PRAGMA cache_size = 1;"
-                    "BEGIN; INSERT INTO t VALUES(-2, zeroblob(500000)); {end}")
-os._exit(0)""")
+            def program():
+                plain = sqlite3.connect("n3/app.db", isolation_level=None)
+                plain.executescript(f"PRAGMA journal_mode = {mode}; INSERT INTO t VALUES(-1, 'foreign'); PRAGMA cache_size = 1;"
+                                    f"BEGIN; INSERT INTO t VALUES(-2, zeroblob(500000)); {end}")
+                os._exit(0)
+
+            self.program(program)
         changes = [lambda: self.stock(file, "INSERT INTO t VALUES(-1, 'foreign')"), lambda: (self.directory / "other.db").rename(file),
                    lambda: crash_in("wal", "ROLLBACK"), lambda: crash_in("delete", ""), file.unlink]
         rows = 1

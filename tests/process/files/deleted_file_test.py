@@ -1,49 +1,30 @@
 """A database file that is deleted is restored, or dropped with on_delete=drop, and stops no other database."""
 
 import contextlib
+import os
 import re
 import shutil
 import sqlite3
 import subprocess
 
+import child
+from calls import python_command
+from child import connect
 from controlling import CTL
 from launching import RUN, LaunchingTest
-from processes import PYTHON, wait_until
+from processes import PYTHON, SUPPORT, wait_until
+from tenants import run_in
 from web import TIMEOUT_S, WebTest
 
 TABLES = "SELECT name FROM sqlite_schema"
 DATABASES = "SELECT name FROM dqlite_databases"
-# Opens a database of the node, runs a statement, and closes the database.
-ONCE = """
-def once(path, text):
-    connection = connect(f"file:{path}?vfs=dqlite&timeout=60s")
-    try: return [row[0] for row in connection.execute(text)]
-    finally: connection.close()
-"""
-
-DJANGO = """
-import django, unittest
-from django.conf import settings
-settings.configure(INSTALLED_APPS=["django.contrib.contenttypes"],
-                   DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "n2/site.db", "TEST": {"NAME": "n2/test.db"}}})
-django.setup()
-from django.contrib.contenttypes.models import ContentType
-from django.db import connection
-name = connection.creation.create_test_db(verbosity=0)
-ContentType.objects.create(app_label="unique", model="row")
-print(*connection.cursor().execute("SELECT name FROM dqlite_databases").fetchall())
-connection.creation.destroy_test_db("n2/site.db", verbosity=0)
-"""
 
 
 class DeletedFileTest(WebTest):
     execute = LaunchingTest.execute
 
-    def enter(self, uri, **how):
-        return super().enter(uri, before=ONCE, **how)
-
     def once(self, program, path, text):
-        return program.do(f"once({path!r}, {text!r})")
+        return program.run(run_in, path, text)
 
     def alone(self, parameters=""):
         """Returns the host of a node with app.db, which it keeps open, and tenant.db."""
@@ -61,7 +42,7 @@ class DeletedFileTest(WebTest):
         host.insert(1)
         host.sql("SELECT dqlite_checkpoint()")
         self.wait_for("n1", "/ready", 200)
-        _, refusal = host.fails("once('n1/tenant.db', 'SELECT 1')")
+        _, refusal = host.fails(run_in, "n1/tenant.db", "SELECT 1")
         for text in (refusal, host.status("warning"), *host.sql("SELECT problem FROM dqlite_databases WHERE state = 'unavailable'")):
             self.assertRegex(text, r"tenant.db is missing; put it back.*dqlite_drop\('tenant.db'\)")
         self.assertFalse(self.file.exists())
@@ -80,7 +61,12 @@ class DeletedFileTest(WebTest):
 
     def test_the_log_keeps_the_transactions_of_a_missing_file(self):
         host = self.alone()
-        host.do("globals().update(kept=connect('file:n1/tenant.db?vfs=dqlite')) or kept.execute('INSERT INTO old VALUES(1)').fetchall()")
+
+        def write_and_keep_open():
+            child.kept.tenant = connect("file:n1/tenant.db?vfs=dqlite")
+            child.kept.tenant.execute("INSERT INTO old VALUES(1)")
+
+        host.run(write_and_keep_open)
         host.kill()
         self.file.rename(self.directory / "away.db")
         host = self.open("n1")
@@ -94,7 +80,7 @@ class DeletedFileTest(WebTest):
         self.alone().end()
         self.file.write_text("no database")
         host = self.open("n1")
-        host.fails("once('n1/tenant.db', 'SELECT 1')")
+        host.fails(run_in, "n1/tenant.db", "SELECT 1")
         host.sql("SELECT dqlite_drop('tenant.db')")
         self.assertEqual(["app.db"], host.sql(DATABASES))
         self.assertEqual("no database", self.file.read_text())
@@ -104,17 +90,23 @@ class DeletedFileTest(WebTest):
         for program, path in ((self.enter(self.uri("n1")), "n1/a.db"), (host, "n1/b.db")):
             self.once(program, path, "CREATE TABLE old(x)")
             self.once(program, path + ".tmp", "CREATE TABLE new(x)")
-            _, refusal = program.fails(f"os.rename('{path}.tmp', '{path}') or once('{path}', {TABLES!r})")
+            _, refusal = program.fails(lambda: os.rename(f"{path}.tmp", path) or run_in(path, TABLES))
             self.assertIn("another file has replaced", refusal)
 
     def test_by_default_the_file_is_restored_with_a_warning(self):
         host = self.alone()
-        program = "import os, sqlite3; os.remove('n1/tenant.db'); print(sqlite3.connect('n1/tenant.db').execute('SELECT * FROM old').fetchall())"
-        done = self.execute(RUN, "--database", "n1/", "--", PYTHON, "-c", program)
+
+        def program(opens_node_first):
+            if opens_node_first:
+                sqlite3.connect("n1/app.db")
+            os.remove("n1/tenant.db")
+            print(sqlite3.connect("n1/tenant.db").execute("SELECT * FROM old").fetchall())
+
+        done = self.execute(RUN, "--database", "n1/", "--", *python_command(program, False))
         self.assertEqual("[]\n", done.stdout, done.stderr)
         self.assertIn("dqlite_drop('tenant.db')", host.status("warning"))
         host.end()
-        as_host = self.execute(RUN, "--database", "n1/", "--", PYTHON, "-c", "import sqlite3; sqlite3.connect('n1/app.db'); " + program)
+        as_host = self.execute(RUN, "--database", "n1/", "--", *python_command(program, True))
         for run in (done, as_host):
             self.assertRegex(run.stderr, r"dqlite-run: warning.*tenant.db was deleted.*dqlite_drop\('tenant.db'\)")
 
@@ -124,7 +116,7 @@ class DeletedFileTest(WebTest):
         for program, path in ((leader, "n1/a.db"), (follower, "n2/b.db"), (guest, "n2/c.db")):
             for _ in range(2):
                 self.once(program, path, "CREATE TABLE old(x)")
-                self.assertEqual([], program.do(f"os.remove({path!r}) or once({path!r}, {TABLES!r})"))
+                self.assertEqual([], program.run(lambda: os.remove(path) or run_in(path, TABLES)))
         self.assertEqual(["app.db"], leader.sql(DATABASES))
 
     def test_every_member_keeps_a_copy_that_undoes_the_drop(self):
@@ -133,7 +125,7 @@ class DeletedFileTest(WebTest):
             self.once(follower, f"n2/{name}", "CREATE TABLE old(x)")
         leader.sql("SELECT dqlite_drop('ordered.db')")
         self.once(follower, "n2/tenant.db", "INSERT INTO old VALUES(1)")
-        self.assertEqual([], follower.do(f"os.remove('n2/tenant.db') or once('n2/tenant.db', {TABLES!r})"))
+        self.assertEqual([], follower.run(lambda: os.remove("n2/tenant.db") or run_in("n2/tenant.db", TABLES)))
         for name, node in zip(("n1", "n2", "n3"), nodes):
             wait_until(lambda: "to bring it back" in (node.status("warning") or "") and node.sql(DATABASES) == ["app.db"], "the drop")
             copy, = (self.directory / name / "dqlite-node" / "dropped").iterdir()
@@ -175,7 +167,7 @@ class DeletedFileTest(WebTest):
             host.kill()
         self.file.rename(self.directory / "away.db")
         host = self.open("n1")
-        self.assertIn("put it back", host.fails("once('n1/tenant.db', 'SELECT 1')")[1])
+        self.assertIn("put it back", host.fails(run_in, "n1/tenant.db", "SELECT 1")[1])
         self.assertEqual(["app.db", "tenant.db"], host.sql(DATABASES))
 
     def test_a_template_takes_the_place_of_a_deleted_database(self):
@@ -191,7 +183,7 @@ class DeletedFileTest(WebTest):
         self.once(host, "n1/last.db", "CREATE TABLE old(x)")
         self.file.unlink()
         wait_until(lambda: self.assertFalse(self.file.exists()) or "tenant.db" not in host.sql(DATABASES), "the drop", TIMEOUT_S)
-        host.do("os.remove('n1/last.db')")
+        host.run(os.remove, "n1/last.db")
         host.end()
         self.assertEqual(["app.db"], self.open("n1").sql(DATABASES))
 
@@ -201,7 +193,7 @@ class DeletedFileTest(WebTest):
         self.file.unlink()
         self.assertEqual(["old"], self.once(host, "n1/tenant.db", TABLES))
         self.assertIn("had it open", host.status("warning"))
-        guest.do("os.remove('n1/tenant.db') or node.close()")
+        guest.run(lambda: os.remove("n1/tenant.db") or child.db.close())
         self.assertEqual(["old"], self.once(host, "n1/tenant.db", TABLES))
 
     def test_the_file_is_restored_if_the_drop_fails(self):
@@ -211,17 +203,21 @@ class DeletedFileTest(WebTest):
         follower = self.enter("file:n2/app.db?vfs=dqlite&on_delete=drop&timeout=200")
         wait_until(lambda: "tenant.db" in follower.sql(DATABASES), "the database")
         self.nodes["n1"].kill()
-        follower.do("os.remove('n2/tenant.db') or connect('file:n2/tenant.db?vfs=dqlite&timeout=60s').close()")
+        follower.run(lambda: os.remove("n2/tenant.db") or connect("file:n2/tenant.db?vfs=dqlite&timeout=60s").close())
         self.assertIn("because the drop failed", follower.status("warning"))
         self.assertTrue((self.directory / "n2" / "tenant.db").exists())
 
     def test_a_directory_that_vanishes_drops_nothing(self):
         leader, first, second = self.form("on_delete=drop", voters=1)
         self.once(leader, "n1/tenant.db", "CREATE TABLE old(x)")
-        remove_all = "os.system('until rm -rf n2 2>/dev/null; do :; done')"  # the node may create a file meanwhile
-        for follower, removal in ((first, f"os.remove('n2/tenant.db') or {remove_all}"), (second, "os.rename('n3', 'moved')")):
+
+        def remove_all():
+            os.remove("n2/tenant.db")
+            os.system("until rm -rf n2 2>/dev/null; do :; done")  # the node may create a file meanwhile
+
+        for follower, removal in ((first, remove_all), (second, lambda: os.rename("n3", "moved"))):
             wait_until(lambda: "tenant.db" in follower.sql(DATABASES), "the database")
-            follower.do(removal)
+            follower.run(removal)
             follower.end()
         self.assertEqual(["app.db", "tenant.db"], leader.sql(DATABASES))
 
@@ -237,6 +233,6 @@ class DeletedFileTest(WebTest):
         leader.sql("CREATE TABLE t(x)")
         for _ in range(2):
             done = self.execute(RUN, "--database", "n2/", "--listen", self.addresses["n2"], "--join", self.addresses["n1"],
-                                "--on-delete", "drop", "--", PYTHON, "-c", DJANGO)
+                                "--on-delete", "drop", "--", PYTHON, SUPPORT / "django_test_database.py")
             self.assertEqual((0, "", "('app.db',) ('test.db',)\n"), (done.returncode, done.stderr, done.stdout))
             self.assertEqual(["app.db"], leader.sql(DATABASES))

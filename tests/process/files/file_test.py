@@ -2,20 +2,10 @@
 
 import os
 import shutil
-import subprocess
+import sqlite3
 
+from child import connect
 from processes import ScratchTest, free_port, wait_until
-
-NODE = """
-uri = sys.argv[1]
-node = connect(uri)
-for line in sys.stdin:
-    try:
-        print(*(value for row in node.execute(line) for value in row), flush=True)
-    except sqlite3.Error as error:
-        why, = node.execute("SELECT dqlite_last_error()").fetchone()
-        print("refused:", why or error, flush=True)
-"""
 
 
 class FileTest(ScratchTest):
@@ -25,28 +15,23 @@ class FileTest(ScratchTest):
         self.file = self.directory / "n1" / "app.db"
 
     def node(self, name="n1", parameters=""):
-        return self.start(NODE, f"file:{name}/app.db?vfs=dqlite{parameters}")
+        return self.idle().enter(f"file:{name}/app.db?vfs=dqlite{parameters}", busy_s=5)
 
     def ask(self, node, sql):
-        node.stdin.write(sql + "\n")
-        node.stdin.flush()
-        return node.stdout.readline().rstrip("\n")
-
-    def quit(self, node):
-        node.stdin.close()
-        self.assertEqual(0, node.wait(30), node.stdout.read())
-
-    def kill(self, node):
-        node.kill()
-        node.wait()
+        code, result = node.attempt(sql)
+        if code != 0:
+            return f"refused: {result}"
+        return " ".join(map(str, result))
 
     def refusal(self, name="n1"):
         """Returns why the node does not open."""
-        return self.program("""
-try: connect(sys.argv[1]).execute("SELECT 1")
-except sqlite3.Error:
-    print(*sqlite3.connect(":memory:").execute("SELECT dqlite_last_error()").fetchone())
-""", f"file:{name}/app.db?vfs=dqlite")
+        def program(uri):
+            try:
+                connect(uri).execute("SELECT 1")
+            except sqlite3.Error:
+                print(*sqlite3.connect(":memory:").execute("SELECT dqlite_last_error()").fetchone())
+
+        return self.program(program, f"file:{name}/app.db?vfs=dqlite")
 
     def filled(self, parameters=""):
         """Starts a node with one row in its file, and another one only in its log."""
@@ -68,7 +53,7 @@ except sqlite3.Error:
             count += 1
             return self.file.exists()
         wait_until(is_back, "the file")
-        self.kill(node)
+        node.kill()
         self.assertEqual(str(count), self.ask(self.node(), "SELECT count(*) FROM t"))
 
     def test_a_file_that_is_deleted_before_shutdown_is_restored_by_it(self):
@@ -77,7 +62,7 @@ except sqlite3.Error:
             node = self.filled()
             self.ask(node, sql)
             self.file.unlink()
-            self.quit(node)
+            node.exit()
             self.assertEqual(["2"], self.stock(self.file, "SELECT count(*) FROM t"))
             shutil.rmtree(self.directory / "n1")
             (self.directory / "n1").mkdir()
@@ -91,7 +76,7 @@ except sqlite3.Error:
         self.assertIn(f"another file has replaced this node's database at {self.file}", said)
         self.assertIn("another file has replaced", self.ask(node, "INSERT INTO t VALUES('x')"))
         count = self.ask(node, "SELECT count(*) FROM t")
-        self.quit(node)
+        node.exit()
         self.assertEqual(other, self.file.read_bytes())
         self.assertIn("another file has replaced", self.refusal())
         self.assertEqual(other, self.file.read_bytes())
@@ -104,7 +89,7 @@ except sqlite3.Error:
         shutil.copyfile(self.directory / "other.db", self.file)
         said = wait_until(lambda: self.ask(node, "INSERT INTO t VALUES('x')"), "a refusal")
         self.assertIn("another program overwrote", said)
-        self.quit(node)
+        node.exit()
         self.assertEqual((self.directory / "other.db").read_bytes(), self.file.read_bytes())
 
     def test_a_directory_that_is_moved_takes_no_commits_until_it_is_back(self):
@@ -115,11 +100,11 @@ except sqlite3.Error:
         (self.directory / "moved").rename(self.directory / "n1")
         wait_until(lambda: not self.ask(node, "INSERT INTO t VALUES('x')"), "a commit")
         count = self.ask(node, "SELECT count(*) FROM t")
-        self.kill(node)
+        node.kill()
         self.assertEqual(count, self.ask(self.node(), "SELECT count(*) FROM t"))
 
     def test_a_file_that_is_moved_and_linked_takes_its_node_along(self):
-        self.quit(self.filled())
+        self.filled().exit()
         (self.directory / "disk").mkdir()
         self.file.rename(self.directory / "disk" / "app.db")
         self.file.symlink_to(self.directory / "disk" / "app.db")
@@ -139,7 +124,7 @@ except sqlite3.Error:
         node = self.node(parameters=f"&listen=127.0.0.1:{free_port()}")
         self.ask(node, "CREATE TABLE t(x)")
         self.ask(node, "INSERT INTO t VALUES('old')")
-        self.quit(node)
+        node.exit()
         for change in ("UPDATE t SET x = 'new'", "PRAGMA journal_mode = wal; INSERT INTO t VALUES('more')", "VACUUM"):
             self.stock(self.file, change)
             rows = self.stock(self.file, "SELECT group_concat(x) FROM t")
@@ -147,7 +132,7 @@ except sqlite3.Error:
             self.assertEqual(rows, [self.ask(node, "SELECT group_concat(x) FROM t")])
             self.assertIn("plain SQLite wrote to", self.ask(node, "SELECT value FROM dqlite_status WHERE name = 'warning'"))
             self.ask(node, "INSERT INTO t VALUES('by the node')")
-            self.quit(node)
+            node.exit()
         node = self.node()
         count = self.ask(node, "SELECT count(*) FROM t")
         address = self.ask(node, "SELECT value FROM dqlite_status WHERE name = 'listen'")
@@ -156,22 +141,24 @@ except sqlite3.Error:
         wait_until(lambda: self.ask(joiner, "SELECT count(*) FROM t") == count, "the rows on another node")
         self.assertEqual("ok", self.ask(joiner, "PRAGMA integrity_check"))
         # A member of a larger cluster never takes over what the cluster does not have.
-        self.quit(joiner)
+        joiner.exit()
         self.stock("n2/app.db", "DELETE FROM t")
         self.assertEqual(count, self.ask(self.node("n2"), "SELECT count(*) FROM t"))
 
     def test_what_sqlite_wrote_is_refused_where_the_log_has_more_than_the_file_or_the_file_is_damaged(self):
-        self.kill(self.filled())
+        self.filled().kill()
         self.assertEqual([], self.stock(self.file, "INSERT INTO t VALUES('by SQLite')"))
         content = self.file.read_bytes()
         self.assertIn("is a transaction that had not been checkpointed", self.refusal())
         self.assertEqual(content, self.file.read_bytes())
 
     def test_a_file_in_wal_mode_whose_program_crashed_is_taken_over(self):
-        subprocess.run(["/usr/bin/python3", "-c", """
-import os, sqlite3, sys
-database = sqlite3.connect(sys.argv[1], isolation_level=None)
-for sql in ("PRAGMA journal_mode = wal", "CREATE TABLE t(x)", "INSERT INTO t VALUES('old')"): database.execute(sql)
-os._exit(0)""", self.file], check=True)
+        def program(path):
+            database = sqlite3.connect(path, isolation_level=None)
+            for sql in ("PRAGMA journal_mode = wal", "CREATE TABLE t(x)", "INSERT INTO t VALUES('old')"):
+                database.execute(sql)
+            os._exit(0)
+
+        self.program(program, self.file)
         self.assertTrue(os.path.exists(f"{self.file}-wal"))
         self.assertEqual("old", self.ask(self.node(), "SELECT x FROM t"))

@@ -1,25 +1,37 @@
 """The database file after the first COMMIT and after the last close, as programs that measure or copy it find it."""
 
+import os
+import shutil
 import sqlite3
+import time
 
+import child
 from archiving import compiled
+from child import connect
 from processes import C_SOURCES, free_port, wait_until
 from sharing import URI, SharingTest
+from tenants import run_in
 
-# Returns the rows of a copy that is taken right after the close.
-CLOSE_AND_COPY = "(node.close(), shutil.copy({!r}, 'copy.db'), sqlite3.connect('copy.db').execute('SELECT x FROM t').fetchall())[2]"
+
+def close_and_copy(path):
+    """Returns the rows of a copy that is taken right after the close."""
+    child.close()
+    shutil.copy(path, "copy.db")
+    return sqlite3.connect("copy.db").execute("SELECT x FROM t").fetchall()
+
+
+def size_after(sql, path):
+    child.sql(sql)
+    return os.path.getsize(path)
 
 
 class FileUpdateTest(SharingTest):
-    def enter(self, uri=URI, **how):
-        return super().enter(uri, before="import shutil\n", **how)
-
     def create_close_and_copy(self, program, path="n1/app.db"):
-        self.assertGreater(program.do(f"(sql('CREATE TABLE t(x)'), os.path.getsize({path!r}))[1]"), 0)
+        self.assertGreater(program.run(size_after, "CREATE TABLE t(x)", path), 0)
         program.insert(1)
-        self.assertEqual([(1,)], program.do(CLOSE_AND_COPY.format(path)))
+        self.assertEqual([(1,)], program.run(close_and_copy, path))
 
-    def cluster(self):
+    def form(self):
         """Returns the leader and a follower, both without a connection to app.db, and the follower's URI."""
         (self.directory / "n2").mkdir()
         address = f"127.0.0.1:{free_port()}"
@@ -31,7 +43,7 @@ class FileUpdateTest(SharingTest):
         self.create_close_and_copy(self.enter())
 
     def test_a_guest_of_a_follower_finds_them_too_and_the_leader_has_content(self):
-        _, _, uri = self.cluster()
+        _, _, uri = self.form()
         self.create_close_and_copy(self.enter(uri), "n2/app.db")
         wait_until(lambda: (self.directory / "n1" / "app.db").stat().st_size, "content on the leader")
 
@@ -40,30 +52,33 @@ class FileUpdateTest(SharingTest):
         self.create_close_and_copy(self.enter())
 
     def test_a_follower_has_content_when_it_shows_the_table_and_gets_what_the_leader_wrote_alone(self):
-        leader, follower, uri = self.cluster()
-        leader.do(f"enter({URI!r})")
-        follower.do(f"enter({uri + '&read=linearizable'!r})")
+        leader, follower, uri = self.form()
+        leader.enter(URI)
+        follower.enter(uri + "&read=linearizable")
         leader.sql("CREATE TABLE t(x)")
-        self.assertGreater(follower.do("(sql('SELECT x FROM t'), os.path.getsize('n2/app.db'))[1]"), 0)
+        self.assertGreater(follower.run(size_after, "SELECT x FROM t", "n2/app.db"), 0)
         leader.insert(1)
-        leader.do("node.close()")
+        leader.run(child.close)
         wait_until(lambda: self.stock("n2/app.db", "SELECT x FROM t") == ["1"], "the row in the follower's file")
 
     def test_only_the_last_writer_uses_the_allowance(self):
         host = self.found()
-        host.do(f"(other := connect({URI!r}), other.execute('INSERT INTO t VALUES(1)'), other.close())[2]")
+        host.run(run_in, "n1/app.db", "INSERT INTO t VALUES(1)")
         host.insert(2)
-        self.assertEqual([(1,), (2,)], host.do(CLOSE_AND_COPY.format("n1/app.db")))
+        self.assertEqual([(1,), (2,)], host.run(close_and_copy, "n1/app.db"))
 
     def test_a_connection_for_each_request_pays_for_one_checkpoint_a_second(self):
-        versions, seconds = self.program("""
-def request(sql):
-    node = connect(sys.argv[1]); node.execute(sql); node.close()
-    return os.stat("n1/app.db").st_mtime_ns
-begin = time.monotonic()
-request("CREATE TABLE t(x)")
-print(len({request("INSERT INTO t VALUES(1)") for _ in range(100)}), time.monotonic() - begin)
-""", URI).split()
+        def program(uri):
+            def request(sql):
+                node = connect(uri)
+                node.execute(sql)
+                node.close()
+                return os.stat("n1/app.db").st_mtime_ns
+            begin = time.monotonic()
+            request("CREATE TABLE t(x)")
+            print(len({request("INSERT INTO t VALUES(1)") for _ in range(100)}), time.monotonic() - begin)
+
+        versions, seconds = self.program(program, URI).split()
         # A checkpoint writes the file in up to three steps. The cluster may add one checkpoint a second.
         self.assertLessEqual(int(versions), 1 + 6 * (int(float(seconds)) + 1))
 
@@ -74,6 +89,6 @@ print(len({request("INSERT INTO t VALUES(1)") for _ in range(100)}), time.monoto
         reader.execute("BEGIN")
         self.assertEqual([], reader.execute("SELECT x FROM t").fetchall())
         host.insert(1)
-        self.assertEqual([], host.do(CLOSE_AND_COPY.format("n1/app.db")))
+        self.assertEqual([], host.run(close_and_copy, "n1/app.db"))
         reader.execute("COMMIT")
         wait_until(lambda: self.stock("n1/app.db", "SELECT x FROM t") == ["1"], "the row")

@@ -3,7 +3,7 @@
 import os
 import time
 
-from disks import DiskTest, Program
+from disks import DiskTest, DiskNode
 from processes import IS_LONG, free_port, wait_until
 
 MB = 1 << 20
@@ -37,13 +37,13 @@ class FullDiskTest(DiskTest):
         os.unlink(self.path(name + "/filler"))
 
     def node(self, name, parameters=""):
-        return Program(self, f"file:{self.directory}/{name}/app.db?vfs=dqlite&timeout=20000{parameters}")
+        return DiskNode(self, f"file:{self.directory}/{name}/app.db?vfs=dqlite&timeout=20000{parameters}")
 
     def fill_until_refused(self, node, name):
         """Fills the disk until a write is refused, and returns the code of the refusal."""
         for _ in range(100):
             self.fill(name)
-            said = node.ask("rows 1 200")
+            said = node.write_rows(1, 200)
             if said != "done":
                 return said.split()[0]
         self.fail("a full disk takes everything")
@@ -54,10 +54,10 @@ class FullDiskTest(DiskTest):
         node.ask("CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
         # Three times the size of the disk goes through the log, and nine times in the long run.
         for _ in range(150 if IS_LONG else 50):
-            said = node.ask("rows 1 200")
+            said = node.write_rows(1, 200)
             if said != "done":  # writes may be faster than checkpoints free space, but not for long
                 self.assertEqual("SQLITE_FULL", said.split()[0])
-                wait_until(lambda: node.ask("rows 1 200") == "done", "space that the log gives back")
+                wait_until(lambda: node.write_rows(1, 200) == "done", "space that the log gives back")
             if self.free("n1") < MB:
                 wait_until(lambda: self.free("n1") > MB, "space that the log gives back")
         self.assertEqual("200 ok", node.ask("SELECT count(*), (SELECT * FROM pragma_integrity_check) FROM t"))
@@ -66,7 +66,7 @@ class FullDiskTest(DiskTest):
         self.make_disks(n1=64)
         node = self.node("n1")
         node.ask("CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
-        self.assertEqual("done", node.ask("rows 1 200"))
+        self.assertEqual("done", node.write_rows(1, 200))
         self.assertEqual("SQLITE_FULL", self.fill_until_refused(node, "n1"))
         self.assertIn("no space is left for the Raft log", node.ask("SELECT dqlite_last_error()"))
         self.assertEqual("200", node.ask("SELECT count(*) FROM t"))
@@ -74,20 +74,20 @@ class FullDiskTest(DiskTest):
         wait_until(lambda: "no space is left" in node.ask("SELECT value FROM dqlite_status WHERE name = 'warning'"),
                    "a warning")
         self.empty("n1")
-        wait_until(lambda: node.ask("rows 201 201") == "done", "the node to recover")
+        wait_until(lambda: node.write_rows(201, 201) == "done", "the node to recover")
         self.assertEqual("201 ok", node.ask("SELECT count(*), (SELECT * FROM pragma_integrity_check) FROM t"))
 
     def test_a_node_that_is_killed_on_a_full_disk_starts_again(self):
         self.make_disks(n1=64)
         node = self.node("n1")
         node.ask("CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
-        self.assertEqual("done", node.ask("rows 1 200"))
+        self.assertEqual("done", node.write_rows(1, 200))
         self.fill_until_refused(node, "n1")
         node.kill()
         node = self.node("n1")
         self.assertEqual("200", node.ask("SELECT count(*) FROM t"))
         self.empty("n1")
-        wait_until(lambda: node.ask("rows 201 201") == "done", "the node to recover")
+        wait_until(lambda: node.write_rows(201, 201) == "done", "the node to recover")
         self.assertEqual("201 ok", node.ask("SELECT count(*), (SELECT * FROM pragma_integrity_check) FROM t"))
 
     def test_a_leader_with_a_full_disk_leaves_it_to_others(self):
@@ -99,7 +99,7 @@ class FullDiskTest(DiskTest):
         for name in ("n2", "n3"):
             nodes[name].ask(f"SELECT dqlite_join('127.0.0.1:{ports['n1']}')")
         wait_until(lambda: nodes["n1"].ask("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == "3", "voters")
-        self.assertEqual("done", nodes["n1"].ask("rows 1 50"))
+        self.assertEqual("done", nodes["n1"].write_rows(1, 50))
 
         def leader():
             said = nodes["n3"].ask("SELECT dqlite_leader()")
@@ -108,9 +108,9 @@ class FullDiskTest(DiskTest):
         while leader() == "n1":
             self.assertLess(time.monotonic(), deadline, "n1 leads on")
             self.fill("n1")
-            nodes["n1"].ask("rows 1 50")
+            nodes["n1"].write_rows(1, 50)
         wait_until(lambda: leader() not in (None, "n1"), "another leader")
-        wait_until(lambda: leader() and nodes[leader()].ask("rows 51 60") == "done", "the new leader to write")
+        wait_until(lambda: leader() and nodes[leader()].write_rows(51, 60) == "done", "the new leader to write")
         self.assertEqual("50", nodes["n1"].ask("SELECT count(*) FROM t WHERE id <= 50"))
         self.empty("n1")
         wait_until(lambda: nodes["n1"].ask("SELECT count(*) FROM t") == "60", "n1 to have what was written")

@@ -9,7 +9,7 @@ import pathlib
 import shutil
 import subprocess
 
-from disks import DiskTest, Program
+from disks import DiskTest, DiskNode
 from processes import AS_NOBODY, C_SOURCES, NOBODY, remove_while_running, wait_until
 
 MB = 1 << 20
@@ -21,12 +21,12 @@ class RefusingDiskTest(DiskTest):
         (self.directory / "n1").mkdir()
 
     def node(self, name="n1"):
-        return Program(self, f"file:{self.directory}/{name}/app.db?vfs=dqlite&timeout=3000")
+        return DiskNode(self, f"file:{self.directory}/{name}/app.db?vfs=dqlite&timeout=3000")
 
     def begin(self, name="n1"):
         node = self.node(name)
         self.assertEqual("", node.ask("CREATE TABLE t(id INTEGER PRIMARY KEY, x)"))
-        self.assertEqual("done", node.ask("rows 1 100"))
+        self.assertEqual("done", node.write_rows(1, 100))
         return node
 
     def as_nobody(self):
@@ -39,7 +39,7 @@ class RefusingDiskTest(DiskTest):
 
     def until_refused(self, node):
         for _ in range(100):
-            said = node.ask("rows 101 300")
+            said = node.write_rows(101, 300)
             if said != "done":
                 return said.split()[0]
         self.fail("nothing is refused")
@@ -56,7 +56,7 @@ class RefusingDiskTest(DiskTest):
             path.chmod(0)
         node = self.node()
         self.check_whole(node)
-        self.assertEqual("done", node.ask("rows 101 110"))
+        self.assertEqual("done", node.write_rows(101, 110))
 
     def test_without_permission_it_refuses_writes_until_there_is_some(self):
         self.as_nobody()
@@ -73,7 +73,7 @@ class RefusingDiskTest(DiskTest):
         wait_until(lambda: "Permission denied" in node.ask("SELECT value FROM dqlite_status WHERE name = 'warning'"), "a warning")
         for folder in reversed(folders):
             folder.chmod(0o700)
-        wait_until(lambda: node.ask("rows 301 301") == "done", "the node to recover")
+        wait_until(lambda: node.write_rows(301, 301) == "done", "the node to recover")
         wait_until(lambda: node.ask("SELECT dqlite_checkpoint() ->> 'index' > 0") == "1", "a checkpoint")
         self.check_whole(node)
 
@@ -89,7 +89,7 @@ class RefusingDiskTest(DiskTest):
             node = self.node()
             self.assertEqual("", node.ask("CREATE TABLE IF NOT EXISTS t(id INTEGER PRIMARY KEY, x)"))
             # The node creates log segments, a spill file and the files of a checkpoint.
-            self.assertEqual("done", node.ask("rows 1 500"))
+            self.assertEqual("done", node.write_rows(1, 500))
             self.assertEqual("1", node.ask("SELECT dqlite_checkpoint() ->> 'index' > 0"))
             node.process.stdin.close()
             node.process.wait(30)
@@ -99,7 +99,7 @@ class RefusingDiskTest(DiskTest):
     def test_a_directory_that_is_removed_takes_no_acknowledged_row_with_it(self):
         node = self.begin()
         remove_while_running(self.directory / "n1" / "dqlite-node")
-        said = node.ask("rows 101 101")
+        said = node.write_rows(101, 101)
         self.assertNotEqual("done", said)
         self.assertIn("was deleted", node.ask("SELECT dqlite_last_error()"))
         self.assertEqual("failed", node.ask("SELECT value FROM dqlite_status WHERE name = 'state'"))
@@ -128,21 +128,19 @@ class RefusingDiskTest(DiskTest):
         self.mount()
         node = self.begin("n1/d")
         pathlib.Path(f"/sys/fs/ext4/{os.path.basename(self.device)}/trigger_fs_error").write_text("1")
-        self.assertNotEqual("done", node.ask("rows 101 400"))
+        self.assertNotEqual("done", node.write_rows(101, 400))
         self.check_whole(node)
         rows = int(node.ask("SELECT count(*) FROM t"))
         self.assertEqual("failed", node.ask("SELECT value FROM dqlite_status WHERE name = 'state'"))
         node.kill()
-        refused = self.node("n1/d")
-        refused.process.wait(30)
-        self.assertIn("unable to open database file", refused.process.stdout.read())
+        self.assertRaisesRegex(AssertionError, "unable to open database file", self.node, "n1/d")
         # An operator would unmount the file system, check it and mount it again.
         self.unmount()
         subprocess.run(["fsck.ext4", "-fy", self.image], capture_output=True)
         self.mount()
         node = self.node("n1/d")
         self.assertGreaterEqual(int(node.ask("SELECT count(*) FROM t")), rows)
-        self.assertEqual("done", node.ask("rows 401 401"))
+        self.assertEqual("done", node.write_rows(401, 401))
         self.check_whole(node)
 
     def test_a_full_file_system_that_copies_what_is_changed(self):
@@ -170,7 +168,7 @@ class RefusingDiskTest(DiskTest):
         self.check_whole(node)
         self.assertEqual("leader", node.ask("SELECT value FROM dqlite_status WHERE name = 'state'"))
         filler.unlink()
-        wait_until(lambda: node.ask("rows 301 301") == "done", "the node to recover")
+        wait_until(lambda: node.write_rows(301, 301) == "done", "the node to recover")
         self.check_whole(node)
         node.kill()
 
@@ -185,6 +183,6 @@ class RefusingDiskTest(DiskTest):
         self.assertIn("Disk quota exceeded", node.ask("SELECT dqlite_last_error()"))
         self.check_whole(node)
         exceeded.unlink()
-        wait_until(lambda: node.ask("rows 301 301") == "done", "the node to recover")
+        wait_until(lambda: node.write_rows(301, 301) == "done", "the node to recover")
         wait_until(lambda: node.ask("SELECT dqlite_checkpoint() ->> 'index' > 0") == "1", "a checkpoint")
         self.check_whole(node)

@@ -6,16 +6,13 @@ import unittest
 
 from processes import NOBODY, free_port, wait_until
 from sharing import TIMEOUT_S, URI, SharingTest
-from tenants import ACME, FUNCTIONS, create, make_plain, rows, tree, use
+from tenants import ACME, create, make_plain, rows, tree, use
 
 WITH = URI + "&subdirectories=1"
 NAMES = "SELECT name FROM dqlite_databases"
 
 
 class SubdirectoriesTest(SharingTest):
-    def idle(self, prefix=(), before=""):
-        return super().idle(prefix, FUNCTIONS + before)
-
     def remove(self, path):
         """Renames the directory first, because the node may restore a file while the others are deleted."""
         shutil.rmtree((self.directory / path).rename(self.directory / "trash"))

@@ -1,27 +1,30 @@
 """Legal but unusual SQLite files, adopted by a new node or taken over by a node that is alone."""
 
 import shutil
+import sqlite3
 import subprocess
 
+from child import connect
 from processes import ScratchTest
 
 FILL = ("CREATE TABLE t(x); WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < 300) "
         "INSERT INTO t SELECT zeroblob(400) FROM s")
 CHECK = "SELECT count(*) FROM t; PRAGMA integrity_check"
-WRITE = """
-try:
-    node = connect("file:n1/app.db?vfs=dqlite")
-    node.execute("INSERT INTO t VALUES(zeroblob(200000))")
-    print(*node.execute("SELECT count(*) FROM t").fetchone(), *node.execute("PRAGMA integrity_check").fetchone())
-except sqlite3.Error:
-    print(*sqlite3.connect(":memory:").execute("SELECT dqlite_last_error()").fetchone())
-"""
 
 
 def with_header(content, counter, pages):
     """Returns the file with another change counter (None: the same), and another size in its header."""
     counter = content[24:28] if counter is None else counter.to_bytes(4, "big")
     return content[:24] + counter + pages.to_bytes(4, "big") + content[32:]
+
+
+def write_and_check():
+    try:
+        node = connect("file:n1/app.db?vfs=dqlite")
+        node.execute("INSERT INTO t VALUES(zeroblob(200000))")
+        print(*node.execute("SELECT count(*) FROM t").fetchone(), *node.execute("PRAGMA integrity_check").fetchone())
+    except sqlite3.Error:
+        print(*sqlite3.connect(":memory:").execute("SELECT dqlite_last_error()").fetchone())
 
 
 class UnusualFilesTest(ScratchTest):
@@ -36,7 +39,7 @@ class UnusualFilesTest(ScratchTest):
         shutil.rmtree(self.directory / "n1", ignore_errors=True)
         (self.directory / "n1").mkdir()
         if over_a_node:
-            self.program("connect('file:n1/app.db?vfs=dqlite').execute('CREATE TABLE old(x)')")
+            self.program(lambda: connect("file:n1/app.db?vfs=dqlite").execute("CREATE TABLE old(x)"))
         (self.directory / "n1" / "app.db").write_bytes(content)
 
     def test_what_stock_sqlite_reads_stays_whole(self):
@@ -57,7 +60,7 @@ class UnusualFilesTest(ScratchTest):
                 with self.subTest(what, over_a_node=over_a_node):
                     self.install(content, over_a_node)
                     self.assertEqual(["300", "ok"], self.stock("n1/app.db", CHECK))
-                    self.assertEqual("301 ok\n", self.program(WRITE))
+                    self.assertEqual("301 ok\n", self.program(write_and_check))
                     self.assertEqual(["301", "ok"], self.stock("n1/app.db", CHECK))
 
     def test_a_truncated_file_is_refused_and_left_as_it_is(self):
@@ -66,5 +69,5 @@ class UnusualFilesTest(ScratchTest):
             for over_a_node, reason in ((False, "it is truncated"), (True, "another program changed")):
                 with self.subTest(size=len(content), over_a_node=over_a_node):
                     self.install(content, over_a_node)
-                    self.assertIn(reason, self.program(WRITE))
+                    self.assertIn(reason, self.program(write_and_check))
                     self.assertEqual(content, (self.directory / "n1" / "app.db").read_bytes())

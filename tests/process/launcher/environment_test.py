@@ -1,9 +1,11 @@
 """DQLITE_DATABASE and the other variables: which files are replicated by their plain path, and with which parameters."""
 
 import os
+import sqlite3
 
+from child import connect
 from launching import RUN, STATE, LaunchingTest
-from processes import EXTENSION, PYTHON, free_port
+from processes import EXTENSION, free_port
 
 LOAD = f".load '{EXTENSION}'"
 DATABASES = "SELECT count(*) FROM dqlite_status WHERE name = 'database'"
@@ -14,8 +16,8 @@ class EnvironmentTest(LaunchingTest):
         """Returns the output of a shell that has loaded the extension itself."""
         return self.output("sqlite3", ":memory:", LOAD, *lines, DQLITE_DATABASE=database, **variables)
 
-    def python(self, text, **variables):
-        return self.output(*self.command(text, []), **variables)
+    def python(self, function, **variables):
+        return self.output(*self.command(function), **variables)
 
     def test_other_files_stay_plain(self):
         (self.directory / "other").mkdir()
@@ -71,8 +73,12 @@ class EnvironmentTest(LaunchingTest):
             self.assertIn("plain.db is being written but is not replicated", done.stderr)
 
     def test_the_file_of_a_program_that_was_killed_is_adopted(self):
-        self.output(PYTHON, "-c", "import os, sqlite3; plain = sqlite3.connect('n1/app.db')\n"
-                    "plain.executescript('PRAGMA journal_mode = wal; CREATE TABLE t AS SELECT 7'); os._exit(0)")
+        def program():
+            plain = sqlite3.connect("n1/app.db")
+            plain.executescript("PRAGMA journal_mode = wal; CREATE TABLE t AS SELECT 7")
+            os._exit(0)
+
+        self.python(program)
         self.assertEqual("7\nleader\n", self.shell(".open n1/app.db", "SELECT * FROM t", STATE))
 
     def test_what_plain_sqlite_wrote_between_two_runs_is_taken_over(self):
@@ -94,14 +100,17 @@ class EnvironmentTest(LaunchingTest):
         self.assertEqual(f"{address}\n", said)
 
     def test_a_later_load_may_name_the_database_but_not_another_one(self):
-        said = self.python("""
-connect(":memory:")
-os.environ["DQLITE_DATABASE"] = "n1/app.db"
-connect("n1/app.db")
-os.environ["DQLITE_DATABASE"] = "other.db"
-try: connect("other.db")
-except sqlite3.Error as error: print(error)
-""")
+        def program():
+            connect(":memory:")
+            os.environ["DQLITE_DATABASE"] = "n1/app.db"
+            connect("n1/app.db")
+            os.environ["DQLITE_DATABASE"] = "other.db"
+            try:
+                connect("other.db")
+            except sqlite3.Error as error:
+                print(error)
+
+        said = self.python(program)
         self.assertTrue(self.has_node("n1"))
         self.assertIn("when the extension was loaded earlier", said)
 
@@ -131,7 +140,7 @@ except sqlite3.Error as error: print(error)
                 self.assertEqual(f"{address}\n", said, (form, way))
 
     def test_a_program_may_take_its_path_from_the_same_untidy_variable(self):
-        self.python('connect(os.environ["DQLITE_DATABASE"]).execute("SELECT * FROM dqlite_status")', DQLITE_DATABASE="n1/app.db\r")
+        self.python(lambda: connect(os.environ["DQLITE_DATABASE"]).execute("SELECT * FROM dqlite_status"), DQLITE_DATABASE="n1/app.db\r")
 
     def test_a_wrong_variable_is_named(self):
         for name, value, words in (("DATABASE", "sqlite:///n1/app.db", "DQLITE_DATABASE: .* is a URL"),
@@ -139,10 +148,13 @@ except sqlite3.Error as error: print(error)
                                    ("DATABSE", "n1/app.db", "DQLITE_DATABSE; did you mean DQLITE_DATABASE"),
                                    ("JOIN", "[db1, db2]", r"\(DQLITE_JOIN\): .* expected host:port"),
                                    ("TLS", "missing.key", r"missing.key.*\(DQLITE_TLS\)")):
-            said = self.python("""
-try: connect("file:n1/app.db?vfs=dqlite")
-except sqlite3.Error as error: print(error if "DQLITE" in str(error) else connect(":memory:").execute("SELECT dqlite_last_error()").fetchone())
-""", **{f"DQLITE_{name}": value})
+            def program():
+                try:
+                    connect("file:n1/app.db?vfs=dqlite")
+                except sqlite3.Error as error:
+                    print(error if "DQLITE" in str(error) else connect(":memory:").execute("SELECT dqlite_last_error()").fetchone())
+
+            said = self.python(program, **{f"DQLITE_{name}": value})
             self.assertRegex(said, words)
 
     def test_a_log_level_opens_with_a_warning_and_makes_no_file(self):
@@ -156,21 +168,29 @@ except sqlite3.Error as error: print(error if "DQLITE" in str(error) else connec
     def test_a_uri_that_has_lost_its_vfs_is_refused(self):
         uris = ("app.db&vfs=dqlite", "app.db;vfs=dqlite", "app.db%3Flisten=db1", "a?b.db?vfs=dqlite", "app.db?_fk=1;vfs=dqlite",
                 "app.db?_fk=1&amp;vfs=dqlite", "app.db?listen=db1", "app.db?join=db1")
-        said = self.python(f"""
-for uri in {uris}:
-    try: connect("file:n1/" + uri); print(uri)
-    except sqlite3.Error as error: print("vfs=dqlite" in str(error) or "as a file name" in str(error))
-""")
+
+        def program():
+            for uri in uris:
+                try:
+                    connect("file:n1/" + uri)
+                    print(uri)
+                except sqlite3.Error as error:
+                    print("vfs=dqlite" in str(error) or "as a file name" in str(error))
+
+        said = self.python(program)
         self.assertEqual("True\n" * len(uris), said)
 
     def test_a_uri_that_arrives_as_a_plain_path_is_refused_and_leaves_no_file(self):
         for named in ("", "n1/app.db", "n1/"):
-            said = self.python("""
-node = connect("file:n1/app.db?vfs=dqlite")
-for attempt in (lambda: sqlite3.connect("n1/a.db?vfs=dqlite"), lambda: node.execute("ATTACH 'n1/b.db?mode=rwc&vfs=dqlite' AS b")):
-    try: attempt()
-    except sqlite3.Error as error: print(error, *node.execute("SELECT dqlite_last_error()").fetchone())
-""", DQLITE_DATABASE=named)
+            def program():
+                node = connect("file:n1/app.db?vfs=dqlite")
+                for attempt in (lambda: sqlite3.connect("n1/a.db?vfs=dqlite"), lambda: node.execute("ATTACH 'n1/b.db?mode=rwc&vfs=dqlite' AS b")):
+                    try:
+                        attempt()
+                    except sqlite3.Error as error:
+                        print(error, *node.execute("SELECT dqlite_last_error()").fetchone())
+
+            said = self.python(program, DQLITE_DATABASE=named)
             self.assertRegex(said, r"a\.db\S* was interpreted as a file name.*\n.*b\.db\S* was interpreted as a file name")
             self.assertEqual([], list(self.directory.rglob("*vfs=*")))
 

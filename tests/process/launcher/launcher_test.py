@@ -3,8 +3,10 @@
 import os
 import shutil
 import signal
+import sqlite3
 import subprocess
 
+from calls import python_command
 from launching import RUN, STATE, LaunchingTest
 from processes import EXTENSION, NOBODY, PYTHON, free_port, wait_until
 
@@ -189,10 +191,14 @@ class ProgramsTest(LaunchingTest):
         self.assertIn("DQLITE_DATABASE cannot be used in a program that is setuid", done.stderr)
 
     def test_the_reason_of_a_failed_open_is_printed_once(self):
-        done = self.execute(RUN, "--database", "n1/app.db", "--voters", "many", PYTHON, "-c", """import sqlite3
-for path in ("missing/other.db", "n1/app.db", "n1/app.db"):
-    try: sqlite3.connect(path)
-    except sqlite3.Error: print("refused")""")
+        def program():
+            for path in ("missing/other.db", "n1/app.db", "n1/app.db"):
+                try:
+                    sqlite3.connect(path)
+                except sqlite3.Error:
+                    print("refused")
+
+        done = self.execute(RUN, "--database", "n1/app.db", "--voters", "many", *python_command(program))
         self.assertEqual("refused\n" * 3, done.stdout)
         self.assertRegex(done.stderr, r"\Adqlite-run: .*voters=many on the command line \(--voters\): expected an integer.*\n\Z")
 

@@ -2,19 +2,27 @@
 
 import json
 import os
+import sqlite3
 import subprocess
 import urllib.request
 
+import child
+from calls import python_command
+from child import connect, last_error
 from launching import RUN, STATE, LaunchingTest
-from processes import C_SOURCES, EXTENSION, PYTHON, free_port
+from processes import C_SOURCES, EXTENSION, free_port
 
 WRITE = "CREATE TABLE t(x); INSERT INTO t VALUES(1)"
-# Prints what becomes of an open of each argument.
-ATTEMPTS = """
-for name in sys.argv[1:]:
-    try: sqlite3.connect(name, uri=True).close(); print("opened")
-    except sqlite3.Error: print("refused")
-"""
+
+
+def try_opens(*names):
+    """Prints what becomes of an open of each argument."""
+    for name in names:
+        try:
+            sqlite3.connect(name, uri=True).close()
+            print("opened")
+        except sqlite3.Error:
+            print("refused")
 
 
 class PlainFilesTest(LaunchingTest):
@@ -23,8 +31,8 @@ class PlainFilesTest(LaunchingTest):
         self.assertEqual(0, done.returncode, done.stderr)
         return done.stdout, done.stderr.replace(f"{self.directory}/", "")
 
-    def attempts(self, before, *names, **given):
-        return self.run_program(PYTHON, "-c", f"import os, sqlite3, sys\n{before}{ATTEMPTS}", *names, **given)
+    def attempts(self, *names, **given):
+        return self.run_program(*python_command(try_opens, *names), **given)
 
     def test_a_plain_file_that_is_written_is_reported_once(self):
         (self.directory / "n1" / "below").mkdir()
@@ -56,20 +64,23 @@ class PlainFilesTest(LaunchingTest):
         self.launched("sqlite3", "n1/app.db", STATE, ".open cache.db", WRITE)
 
     def test_other_files_are_refused_while_the_named_directory_is_missing(self):
-        said = self.output(*self.command("""
-connect(":memory:")
-try: connect("n1/app.db")
-except sqlite3.Error: print(*connect(":memory:").execute("SELECT dqlite_last_error()").fetchone())
-""", []), DQLITE_DATABASE="m1/app.db")
+        def program():
+            connect(":memory:")
+            try:
+                connect("n1/app.db")
+            except sqlite3.Error:
+                print(last_error())
+
+        said = self.output(*self.command(program), DQLITE_DATABASE="m1/app.db")
         self.assertRegex(said, "n1/app.db would not be replicated, because DQLITE_DATABASE is .*m1 does not exist")
         self.assertFalse(self.database.exists())
 
     def test_the_database_is_not_written_through_another_vfs(self):
         self.launched("sqlite3", "n1/app.db", STATE)
-        printed, said = self.attempts("", "file:n1/app.db?vfs=unix-excl", "file:n1/app.db?vfs=unix", "file:n1/app.db?vfs=unix&mode=ro")
+        printed, said = self.attempts("file:n1/app.db?vfs=unix-excl", "file:n1/app.db?vfs=unix", "file:n1/app.db?vfs=unix&mode=ro")
         self.assertEqual(["refused", "refused", "opened"], printed.split())
         self.assertIn("through the VFS 'unix-excl'", said)
-        printed, _ = self.attempts("", "file:n1/cache.db?vfs=unix-dotfile", "file:n1/cache.db?vfs=unix", database="n1/")
+        printed, _ = self.attempts("file:n1/cache.db?vfs=unix-dotfile", "file:n1/cache.db?vfs=unix", database="n1/")
         self.assertEqual(["refused", "opened"], printed.split())
 
     def test_an_attached_uri_that_has_lost_its_vfs_is_refused(self):
@@ -86,7 +97,7 @@ except sqlite3.Error: print(*connect(":memory:").execute("SELECT dqlite_last_err
         self.assertFalse(self.database.with_name("app.db-wal").exists())
 
     def test_the_database_is_refused_if_the_extension_cannot_be_loaded(self):
-        printed, said = self.run_program("env", "DQLITE_EXTENSION=/missing.so", PYTHON, "-c", "import sqlite3, sys" + ATTEMPTS, "n1/app.db", "other.db")
+        printed, said = self.run_program("env", "DQLITE_EXTENSION=/missing.so", *python_command(try_opens, "n1/app.db", "other.db"))
         self.assertEqual(["refused", "opened"], printed.split())
         self.assertRegex(said, r"cannot load .*/missing\.so")
 
@@ -94,8 +105,16 @@ except sqlite3.Error: print(*connect(":memory:").execute("SELECT dqlite_last_err
         if os.getuid() != 0:
             self.skipTest("only root can change the root directory")
         self.launched("sqlite3", "n1/app.db", STATE)
-        for before in ("", "sqlite3.connect(':memory:');", "kept = sqlite3.connect('n1/app.db');"):
-            printed, said = self.attempts(before + "os.chroot('n1'); os.chdir('/')", "/app.db")
+
+        def program(opened_before):
+            if opened_before:
+                child.db = sqlite3.connect(opened_before)
+            os.chroot("n1")
+            os.chdir("/")
+            try_opens("/app.db")
+
+        for before in (None, ":memory:", "n1/app.db"):
+            printed, said = self.run_program(*python_command(program, before))
             self.assertEqual("refused\n", printed, before)
             self.assertIn("would not be replicated", said)
 

@@ -3,16 +3,20 @@
 import os
 import signal
 import subprocess
+import sys
 
+from calls import python_command
 from launching import RUN, LaunchingTest
-from processes import PYTHON
 
 CONTAINER = ["unshare", *([] if os.getuid() == 0 else ["--user", "--map-root-user"]), "--pid", "--fork", "--kill-child"]
-WAITS_FOR_SIGNALS = """import signal, sys
-signal.pthread_sigmask(signal.SIG_BLOCK, wanted := {signal.SIGHUP, signal.SIGUSR2, signal.SIGTERM})
-print("ready")
-while (number := signal.sigwait(wanted)) != signal.SIGTERM: print(number)
-sys.exit(5)"""
+
+
+def wait_for_signals():
+    signal.pthread_sigmask(signal.SIG_BLOCK, wanted := {signal.SIGHUP, signal.SIGUSR2, signal.SIGTERM})
+    print("ready")
+    while (number := signal.sigwait(wanted)) != signal.SIGTERM:
+        print(number)
+    sys.exit(5)
 
 
 class ServingTest(LaunchingTest):
@@ -50,7 +54,7 @@ class ServingTest(LaunchingTest):
         self.assertEqual("2\n", self.execute(*self.line("sqlite3", "n1/app.db", sql, database="n1/")).stdout)
 
     def test_signals_reach_the_program_and_its_status_is_returned(self):
-        process = self.begin(*self.line(PYTHON, "-uc", WAITS_FOR_SIGNALS))
+        process = self.begin(*self.line(*python_command(wait_for_signals)))
         self.assertEqual("ready\n", process.stdout.readline())
         for number in (signal.SIGHUP, signal.SIGUSR2):
             process.send_signal(number)

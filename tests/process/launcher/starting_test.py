@@ -1,10 +1,12 @@
 """The preloaded library examines each program that is started, and must not disturb the process that starts it."""
 
+import fcntl
 import os
 import shutil
+import subprocess
 
+from calls import python_command
 from launching import RUN, LaunchingTest
-from processes import PYTHON
 
 # Starts the program that is named, from a thread that has the smallest stack and has been cancelled.
 THREAD = """#include <fcntl.h>
@@ -49,12 +51,14 @@ class StartingTest(LaunchingTest):
         self.assertIn("static executable", done.stderr)
 
     def test_the_parent_keeps_its_locks_on_a_file_among_the_arguments(self):
-        self.assertEqual("locked\n" * 2, self.launched(PYTHON, "-c", f"""import fcntl, os
-file = os.open("other.db", os.O_RDWR | os.O_CREAT, 0o777)
-fcntl.lockf(file, fcntl.LOCK_EX)
-for spawn in (os.posix_spawn, os.posix_spawnp):
-    os.waitpid(spawn("{self.static_tool()}", ["tool", "./other.db"], os.environ), 0)
-    print("locked" if "POSIX" in open(f"/proc/self/fdinfo/{{file}}").read() else "released")"""))
+        def program(tool):
+            file = os.open("other.db", os.O_RDWR | os.O_CREAT, 0o777)
+            fcntl.lockf(file, fcntl.LOCK_EX)
+            for spawn in (os.posix_spawn, os.posix_spawnp):
+                os.waitpid(spawn(tool, ["tool", "./other.db"], os.environ), 0)
+                print("locked" if "POSIX" in open(f"/proc/self/fdinfo/{file}").read() else "released")
+
+        self.assertEqual("locked\n" * 2, self.launched(*python_command(program, self.static_tool())))
 
     def test_an_odd_file_fails_as_without_the_library_and_leaves_nothing_open(self):
         content = (self.directory / self.static_tool()).read_bytes()
@@ -72,9 +76,14 @@ for spawn in (os.posix_spawn, os.posix_spawnp):
             if not path.is_symlink():
                 path.chmod(0o755)
         shutil.copy(self.directory / "tool", odd)
-        program = PYTHON, "-c", """import os, subprocess
-for name in sorted(os.listdir("odd")):
-    try: print(name, subprocess.call(["odd/" + name]))
-    except OSError as error: print(name, error.errno)
-print(len(os.listdir("/proc/self/fd")), "/odd/" in open("/proc/self/maps").read())"""
+
+        def start_each():
+            for name in sorted(os.listdir("odd")):
+                try:
+                    print(name, subprocess.call(["odd/" + name]))
+                except OSError as error:
+                    print(name, error.errno)
+            print(len(os.listdir("/proc/self/fd")), "/odd/" in open("/proc/self/maps").read())
+
+        program = python_command(start_each)
         self.assertEqual(self.output(*program), self.launched(*program))

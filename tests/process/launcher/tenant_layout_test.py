@@ -1,17 +1,21 @@
 """dqlite-run --subdirectories, with programs that know nothing of dqlite."""
 
+import contextlib
+import pathlib
+import sqlite3
 import subprocess
 
+import child
+from calls import python_command
 from launching import RUN, STATE, LaunchingTest
-from processes import PYTHON, free_port, wait_until
+from nodes import Node
+from processes import free_port, wait_until
 from sharing import TIMEOUT_S
 from tenants import ACME, make_plain, tree
 
-# Keeps each tenant in storage/TENANT/main.sqlite3, as Rails' tenant gem does. A request is a line with a tenant and a note.
-APPLICATION = """
-import contextlib, pathlib, sqlite3, sys
-for line in sys.stdin:
-    tenant, note = line.split()
+
+def add_note(tenant, note):
+    """Returns all notes of a tenant. Keeps them in storage/TENANT/main.sqlite3, as Rails' tenant gem does."""
     path = pathlib.Path("storage", tenant, "main.sqlite3")
     path.parent.mkdir(exist_ok=True)
     try:
@@ -20,10 +24,9 @@ for line in sys.stdin:
             db.execute("CREATE TABLE IF NOT EXISTS notes(text PRIMARY KEY)")
             with db:
                 db.execute("INSERT OR IGNORE INTO notes VALUES(?)", (note,))
-            print(*(text for text, in db.execute("SELECT text FROM notes ORDER BY 1")), flush=True)
-    except sqlite3.Error as error:
-        print("error:", error, flush=True)
-"""
+            return [text for text, in db.execute("SELECT text FROM notes ORDER BY 1")]
+    except sqlite3.Error:
+        return None  # the driver would load the extension to report the error
 
 
 class TenantLayoutTest(LaunchingTest):
@@ -53,21 +56,17 @@ class TenantLayoutTest(LaunchingTest):
         machines = {}
         for name, address in addresses.items():
             (self.directory / name / "storage").mkdir(parents=True)
-            machines[name] = self.enterContext(subprocess.Popen(
+            machines[name] = Node(self.enterContext(subprocess.Popen(
                 [RUN, "--database", "storage/", "--subdirectories", "--listen", address, "--join", ",".join(addresses.values()), "--timeout", "60s",
-                 "--", PYTHON, "-c", APPLICATION], cwd=self.directory / name, text=True, bufsize=1, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                stderr=subprocess.DEVNULL))
+                 "--", *python_command(child.serve)], cwd=self.directory / name, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                stderr=subprocess.DEVNULL)))
             self.addCleanup(machines[name].kill)
-            machines[name].stdin.write(f"shared {name}\n")
+            machines[name].send(add_note, "shared", name)
         for machine in machines.values():
-            machine.stdout.readline()
+            machine.answer()
 
         def request(name, tenant, note):
-            def attempt():
-                machines[name].stdin.write(f"{tenant} {note}\n")
-                answer = machines[name].stdout.readline()
-                return not answer.startswith("error:") and answer.split()
-            return wait_until(attempt, f"a request on {name}", TIMEOUT_S)
+            return wait_until(lambda: machines[name].run(add_note, tenant, note), f"a request on {name}", TIMEOUT_S)
 
         def ask(name, sql):
             return self.execute(RUN, "--database", f"{name}/storage/", "sqlite3", f"{name}/storage/shared/main.sqlite3", sql).stdout.strip()

@@ -15,6 +15,7 @@ from encrypted import NAMES, new_key, put
 from processes import free_port, wait_until
 from replicas import ReplicasTest
 from sharing import TIMEOUT_S
+from tenants import run_in
 from web import fetch
 
 TENANT = "-it's $HOME; a.db"
@@ -115,7 +116,7 @@ def make_the_only_voter_a_replica(test):
 def lose_a_database(test):
     node = test.open("n1")
     node.sql("CREATE TABLE t(x)")
-    node.do(f"connect('file:n1/' + {TENANT!r} + '?vfs=dqlite').execute('CREATE TABLE t(x)').connection.close()")
+    node.run(run_in, f"n1/{TENANT}", "CREATE TABLE t(x)")
     node.sql("SELECT dqlite_checkpoint()")
     test.nodes.pop("n1").end()
     (test.directory / "n1" / TENANT).unlink()
@@ -236,7 +237,7 @@ class AdviceTest(ReplicasTest):
         node = self.nodes[name]
         wait_until(lambda: self.run_ctl("status", *self.here(name), code=None).returncode == 0, "a healthy cluster", TIMEOUT_S)
         wait_until(lambda: not self.warning(name), "the end of the advice", TIMEOUT_S)
-        node.do(f"enter({self.uri(name)!r})")
+        node.enter(self.uri(name))
         node.sql("CREATE TABLE recovered(x)")
 
     def test_no_removal_is_advised_without_a_quorum(self):
@@ -305,8 +306,8 @@ class AdviceTest(ReplicasTest):
     def test_the_page_counts_many_databases_and_shows_the_troubled_and_the_largest(self):
         node = self.open("n1", "tls=n1.key&archive=.")
         node.sql("CREATE TABLE t(x)")
-        node.do("[connect(f'file:n1/t{i}.db?vfs=dqlite').execute(f'CREATE TABLE t AS SELECT zeroblob({i} * 5000)').connection.close()"
-                " for i in range(30)]")
+        for i in range(30):
+            node.run(run_in, f"n1/t{i}.db", f"CREATE TABLE t AS SELECT zeroblob({i} * 5000)")
         node.sql("SELECT dqlite_checkpoint()")
         (self.directory / "n1" / "t0.db").unlink()
         page = wait_until(lambda: "<strong>" in (page := self.page_html("n1")) and page, "the trouble", TIMEOUT_S)

@@ -3,12 +3,15 @@
 import contextlib
 import os
 import signal
+import sqlite3
 import subprocess
+import sys
 import urllib.request
 
-from processes import EXTENSION, ScratchTest, free_port, wait_until
+from child import connect
 from cluster import REPOSITORY, Cluster
-from manual import add_python_module, code_blocks
+from manual import add_python_module, code_blocks, run_blocks
+from processes import EXTENSION, ScratchTest, free_port, wait_until
 
 PAGE = "applications.md"
 REQUEST_TABLE, RUN_ONCE, DELETE_REQUESTS = code_blocks(PAGE, "Retrying")
@@ -21,34 +24,36 @@ COMMITS, TRIGGERS, CHANGES, DELETE_CHANGES = code_blocks(PAGE, "Noticing changes
 NODES = ("n1", "n2", "n3")
 WITH_LAUNCHER = {**os.environ, "PATH": f"{EXTENSION.parent}:{os.environ['PATH']}"}
 
-# Runs a request for each line of input. The first attempt waits for another line before its COMMIT. Prints each error code.
-CLIENT = RUN_ONCE + """
-class Reporting(sqlite3.Connection):
-    def __exit__(self, *exception):
-        try:
-            return super().__exit__(*exception)
-        except sqlite3.Error as error:
-            print(error.sqlite_errorcode)
-            raise
-
-connect(f"file:{sys.argv[1]}/app.db?vfs=dqlite&timeout=60s").execute("SELECT * FROM request")  # waits for the host
-db = connect(f"file:{sys.argv[1]}/app.db?vfs=dqlite&timeout=300ms", factory=Reporting)
-db.isolation_level = ""  # Python's default
-waited = set()
-for request in map(str.strip, sys.stdin):
-    def work(db):
-        db.execute("INSERT INTO effect VALUES(?)", [request])
-        if request not in waited:
-            waited.add(request)
-            print("before commit")
-            sys.stdin.readline()
-    run_once(db, request, work, timeout=100)
-    print("done")
-"""
-
 
 def tell(process, line):
     print(line, file=process.stdin, flush=True)
+
+
+def run_requests(name):
+    """Runs a request for each line of input. The first attempt waits for another line before its COMMIT. Prints each error code."""
+    run_once = run_blocks(RUN_ONCE).run_once
+
+    class Reporting(sqlite3.Connection):
+        def __exit__(self, *exception):
+            try:
+                return super().__exit__(*exception)
+            except sqlite3.Error as error:
+                print(error.sqlite_errorcode)
+                raise
+
+    connect(f"file:{name}/app.db?vfs=dqlite&timeout=60s").execute("SELECT * FROM request")  # waits for the host
+    db = connect(f"file:{name}/app.db?vfs=dqlite&timeout=300ms", factory=Reporting)
+    db.isolation_level = ""  # Python's default
+    waited = set()
+    for request in map(str.strip, sys.stdin):
+        def work(db):
+            db.execute("INSERT INTO effect VALUES(?)", [request])
+            if request not in waited:
+                waited.add(request)
+                print("before commit")
+                sys.stdin.readline()
+        run_once(db, request, work, timeout=100)
+        print("done")
 
 
 class ApplicationsOnOneMachineTest(ScratchTest):
@@ -57,15 +62,21 @@ class ApplicationsOnOneMachineTest(ScratchTest):
 
     def test_one_node_starts_empty_after_its_files_are_deleted(self):
         add_python_module(self.directory)
-        text = ONE_NODE + RUN_ONCE + f"""
-db.execute("PRAGMA busy_timeout = 60000")
-db.execute({REQUEST_TABLE!r})
-for request in "aab": run_once(db, request, lambda db: print(request))
-try: run_once(db, "c", lambda db: db.execute("DELETE FROM missing"), timeout=1000)
-except sqlite3.OperationalError as error: print(error, *db.execute("SELECT count(*) FROM request").fetchone())
-"""
+
+        def program():
+            recipe = run_blocks(ONE_NODE + RUN_ONCE)
+            db = recipe.db
+            db.execute("PRAGMA busy_timeout = 60000")
+            db.execute(REQUEST_TABLE)
+            for request in "aab":
+                recipe.run_once(db, request, lambda db: print(request))
+            try:
+                recipe.run_once(db, "c", lambda db: db.execute("DELETE FROM missing"), timeout=1000)
+            except sqlite3.OperationalError as error:
+                print(error, *db.execute("SELECT count(*) FROM request").fetchone())
+
         for _ in range(2):
-            self.assertEqual("a\nb\nno such table: missing 2\n", self.program(text))
+            self.assertEqual("a\nb\nno such table: missing 2\n", self.program(program))
             subprocess.run(["rm", "-r", "app.db", "dqlite-node"], cwd=self.directory, check=True)
 
     def test_three_nodes_form_a_cluster(self):
@@ -83,7 +94,11 @@ except sqlite3.OperationalError as error: print(error, *db.execute("SELECT count
             with contextlib.suppress(OSError), direct.open(f"http://127.0.0.1:{port}/ready", timeout=10):
                 return True
         wait_until(lambda: all(map(is_ready, ports.values())), "three ready nodes")
-        self.assertEqual("3\n", self.program('print(*connect(sys.argv[1]).execute("SELECT count(*) FROM dqlite_cluster").fetchone())',
+
+        def program(uri):
+            print(*connect(uri).execute("SELECT count(*) FROM dqlite_cluster").fetchone())
+
+        self.assertEqual("3\n", self.program(program,
                                              f"file:node{ports['port2']}/app.db?vfs=dqlite&timeout=60s"))
 
 
@@ -118,7 +133,7 @@ class ApplicationsTest(ScratchTest):
 
     def test_each_request_takes_effect_once_although_its_commit_fails(self):
         # The leader has the transaction in its Raft log, and usually commits it when the followers are back.
-        client = self.start(CLIENT, self.leader)
+        client = self.start(run_requests, self.leader)
         self.commit_with_unknown_outcome(client, "a", self.followers)
         for name in self.followers:
             self.cluster.shells[name].resume()
@@ -128,7 +143,7 @@ class ApplicationsTest(ScratchTest):
         # The leader is killed before it reads the transaction.
         leader = self.cluster.wait_leader(NODES)
         survivors = [name for name in NODES if name != leader]
-        client = self.start(CLIENT, survivors[0])
+        client = self.start(run_requests, survivors[0])
         self.commit_with_unknown_outcome(client, "b", [leader])
         self.cluster.kill(leader)
         self.read_until(client, "done")
@@ -153,7 +168,7 @@ class ApplicationsTest(ScratchTest):
 
     def test_an_idle_worker_needs_no_write_lock_and_a_job_is_taken_once(self):
         def take_job(name):
-            return self.program(f'{TAKE_JOB}print(take_job(connect("file:{name}/app.db?vfs=dqlite")))')
+            return self.program(lambda: print(run_blocks(TAKE_JOB).take_job(connect(f"file:{name}/app.db?vfs=dqlite"))))
 
         def wait_for_jobs(count):
             for name in self.followers:
@@ -169,7 +184,11 @@ class ApplicationsTest(ScratchTest):
 
     def test_a_consumer_gets_each_change_once_and_in_order(self):
         def consumer(name, last_id):
-            return self.start(f'{COMMITS}{CHANGES}for row in changes(connect("file:{name}/app.db?vfs=dqlite"), {last_id}): print(*row)')
+            def program():
+                for row in run_blocks(COMMITS + CHANGES).changes(connect(f"file:{name}/app.db?vfs=dqlite"), last_id):
+                    print(*row)
+
+            return self.start(program)
 
         first = consumer(self.followers[0], 0)
         for name, sql, expected in (("n1", "INSERT INTO note VALUES(7, 'a');", "1 insert 7\n"),

@@ -177,7 +177,7 @@ class ContactTest(ControllingTest):
         for call in ("dqlite_drop(''a.db'')", "DQLITE_DROP(''a.db'')", "dqlite_found()", "dqlite_remove(1)", "dqlite_role(1, ''spare'')", "dqlite_transfer()"):
             received.clear()
             sql = f"SELECT * FROM dqlite_query('{leader}/app.db', 'SELECT {call}')"
-            said = program.fails(f"sql({sql!r})")[1]
+            said = program.fails(sql)[1]
             self.assertEqual(1, len(received), call)
             self.assertIn("may or may not have taken effect", said)
 

@@ -1,64 +1,97 @@
 """A database for each tenant: `dqlite-ctl databases`, `backup --all`, and the recipes of docs/tenants.md."""
 
 import contextlib
+import itertools
 import json
 import os
 import re
 import sqlite3
 import subprocess
+import threading
+import time
 import unittest
 
+import child
+from child import connect
 from controlling import CTL, ControllingTest
 from disks import DiskTest
 from manual import blocks
 from processes import AS_NOBODY, IS_LONG, NOBODY, wait_until
 from sharing import TIMEOUT_S, URI
 
-HELPERS = """
-import itertools
+LARGE = "CREATE TABLE t AS SELECT 1 AS x, randomblob(3000000) AS body"
+
+# Each child process has its own copy.
+acknowledged, errors, is_writing = [], [], True
+
+
 def tenant(path):
     return connect(f"file:{path}?vfs=dqlite&timeout=60s", timeout=60)
-def run(path, script):
+
+
+def run_script(path, script):
     tenant(path).executescript(script).connection.close()
+
+
 def in_background(step):
-    "Calls step(0), step(1) and so on, until end_writing()."
-    global writer
+    """Calls step(0), step(1) and so on, until end_writing()."""
     def repeat():
-        for number in itertools.takewhile(lambda _: writes, itertools.count()):
+        for number in itertools.takewhile(lambda _: is_writing, itertools.count()):
             try:
                 step(number)
                 acknowledged.append(number)
             except sqlite3.Error as error:
                 errors.append(str(error))
             time.sleep(0.002)
-    writer = threading.Thread(target=repeat)
-    writer.start()
+    child.kept.writer = threading.Thread(target=repeat)
+    child.kept.writer.start()
+
+
+def end_writing():
+    global is_writing
+    is_writing = False
+    child.kept.writer.join()
+    return acknowledged
+
+
 def transaction(statements):
-    try: node.executescript(f"BEGIN; {statements}; COMMIT")
-    finally: node.rollback()
+    try:
+        child.db.executescript(f"BEGIN; {statements}; COMMIT")
+    finally:
+        child.db.rollback()
+
+
 def replace_tenant(directory, number):
-    "Keeps one or two tenants at all times."
-    run(f"{directory}/t{number + 1}.db", "CREATE TABLE t(x)")
-    sql(f"SELECT dqlite_drop('t{number}.db')")
+    """Keeps one or two tenants at all times."""
+    run_script(f"{directory}/t{number + 1}.db", "CREATE TABLE t(x)")
+    child.sql(f"SELECT dqlite_drop('t{number}.db')")
+
+
+def proceed():
+    return False
+
+
+def interrupt():
+    return True
+
+
 def back_up_with_pause():
-    "Answers when app.db is written, and continues after a line of input: 1 interrupts the backup."
+    """Answers when app.db is written, and waits for the command `proceed` or `interrupt`."""
     order = []
+
     def pause():
         if not order and os.path.exists("all.part/app.db"):
             print((0, "paused"))
-            order.append(int(input()))
+            order.append(child.run_call(input()))
         return any(order)
-    node.set_progress_handler(pause, 1)
-    try: return sql("SELECT dqlite_backup_all('all')")[0]
-    finally: node.set_progress_handler(None, 0)
-"""
-LARGE = "CREATE TABLE t AS SELECT 1 AS x, randomblob(3000000) AS body"
+    child.db.set_progress_handler(pause, 1)
+    try:
+        return child.sql("SELECT dqlite_backup_all('all')")[0]
+    finally:
+        child.db.set_progress_handler(None, 0)
 
 
 class TenantsTest(ControllingTest):
-    def idle(self, prefix=(), before=""):
-        return super().idle(prefix, HELPERS + before)
-
     def read(self, path, sql="SELECT x FROM t"):
         with contextlib.closing(sqlite3.connect(f"file:{self.directory / path}?mode=ro", uri=True)) as plain:
             self.assertEqual([("ok",)], plain.execute("PRAGMA integrity_check").fetchall())
@@ -75,8 +108,8 @@ class TenantsTest(ControllingTest):
 
     def wait_for_progress(self, *programs):
         for program in programs:
-            before = program.do("len(acknowledged)")
-            wait_until(lambda: program.do("len(acknowledged)") > before, "a commit", TIMEOUT_S)
+            before = program.run(lambda: len(acknowledged))
+            wait_until(lambda: program.run(lambda: len(acknowledged)) > before, "a commit", TIMEOUT_S)
 
 
 class OneNodeTest(TenantsTest):
@@ -86,10 +119,10 @@ class OneNodeTest(TenantsTest):
         for place in places:
             self.assertEqual([], self.ctl_json("databases", *place))
         self.assertIn("has no database", self.back_up(code=1))
-        self.assertIn("has no database", host.fails("""sql("SELECT dqlite_backup_all('all')")""")[1])
+        self.assertIn("has no database", host.fails("SELECT dqlite_backup_all('all')")[1])
         names = [" 'a' \"b\" é.db", "e\x1b[2J.db", "x.db", "x.db.part"]
         for name in names:
-            host.do(f"run({'n1/' + name!r}, 'CREATE TABLE t(x)')")
+            host.run(run_script, "n1/" + name, "CREATE TABLE t(x)")
         for place in places:
             self.assertEqual([{"name": name, "size": 8192, "state": "ok", "problem": None} for name in names], self.ctl_json("databases", *place))
             self.assertRegex(self.ctl("databases", *place), r"\ANAME +SIZE +STATE\n([^\x1b\n]+ 8 KB +ok\n){4}\Z")
@@ -107,7 +140,7 @@ class OneNodeTest(TenantsTest):
             self.assertIn(message, self.back_up(name, code=1))
         self.assertEqual(["mine.part"], [path.name for path in self.directory.glob("*.part")])
         host.sql("CREATE VIEW v AS SELECT dqlite_backup_all('all')")
-        self.assertIn("unsafe use", host.fails("sql('SELECT * FROM v')")[1])
+        self.assertIn("unsafe use", host.fails("SELECT * FROM v")[1])
 
     def test_a_path_stands_for_its_file_name_in_an_archive_without_folders(self):
         host = self.found(URI + "&archive=n3")
@@ -118,7 +151,7 @@ class OneNodeTest(TenantsTest):
 
     def test_an_unavailable_database_is_named(self):
         host = self.found()
-        host.do("run('n1/a.db', 'CREATE TABLE t(x)')")
+        host.run(run_script, "n1/a.db", "CREATE TABLE t(x)")
         host.end()
         (self.directory / "n1/a.db").unlink()
         self.enter()
@@ -129,7 +162,7 @@ class OneNodeTest(TenantsTest):
     def test_there_may_be_more_databases_than_descriptors(self):
         count, limit = (10000, 1024) if IS_LONG else (150, 128)
         limited = ["prlimit", f"--nofile={limit}"]
-        self.found(prefix=limited).do(f"any(run(f'n1/{{i}}.db', f'CREATE TABLE t AS SELECT {{i}} AS x') for i in range({count}))")
+        self.found(prefix=limited).run(lambda: any(run_script(f"n1/{i}.db", f"CREATE TABLE t AS SELECT {i} AS x") for i in range(count)))
         subprocess.run([*limited, CTL, "backup", "--all", "all", "--database", "n1"], cwd=self.directory, check=True, stdout=subprocess.DEVNULL)
         self.assertEqual([[i] for i in range(count)], [self.read(f"all/{i}.db") for i in range(count)])
         self.assertEqual(count + 1, len(self.ctl_json("databases", "--database", "n1")))
@@ -140,8 +173,8 @@ class OneNodeTest(TenantsTest):
         os.chown(self.directory / "n1", NOBODY, NOBODY)
         self.found()
         (self.directory / "n1/app.db").chmod(0o600)
-        guest = self.enter(prefix=AS_NOBODY, before="os.umask(0)\n")
-        self.assertIn("Permission denied", guest.fails("""sql("SELECT dqlite_backup_all('n2/all')")""")[1])
+        guest = self.enter(prefix=AS_NOBODY, before=lambda: os.umask(0))
+        self.assertIn("Permission denied", guest.fails("SELECT dqlite_backup_all('n2/all')")[1])
         self.assertEqual([], os.listdir(self.directory / "n2"))
         guest.sql("SELECT dqlite_backup_all('all')")
         found = [(self.directory / name).stat() for name in ("all", "all/app.db")]
@@ -150,7 +183,7 @@ class OneNodeTest(TenantsTest):
 
 class FullDestinationTest(TenantsTest, DiskTest):
     def test_a_full_disk_leaves_nothing(self):
-        self.found().do(f"run('n1/large.db', {LARGE!r})")
+        self.found().run(run_script, "n1/large.db", LARGE)
         self.mount_all([f"mount -t tmpfs -o size=1m tmpfs '{self.directory}/n2'"], "no user namespace with a file system of its own", as_user=True)
         done = subprocess.run([*self.inside, CTL, "backup", "--all", self.directory / "n2/all", "--database", self.directory / "n1"],
                               capture_output=True, text=True)
@@ -164,29 +197,29 @@ class PausedBackupTest(TenantsTest):
         super().setUp()
         self.host = self.found()
         for name in "bcd":
-            self.host.do(f"run('n1/{name}.db', {LARGE!r})")
+            self.host.run(run_script, f"n1/{name}.db", LARGE)
         self.host.sql("SELECT dqlite_checkpoint()")
         self.guest = self.enter(URI)
-        self.assertEqual("paused", self.guest.do("back_up_with_pause()"))
+        self.assertEqual("paused", self.guest.run(back_up_with_pause))
 
     def test_commits_checkpoints_and_drops_continue_and_are_not_in_the_backup(self):
-        self.host.do("run('n1/c.db', 'UPDATE t SET x = 2, body = NULL; VACUUM')")
+        self.host.run(run_script, "n1/c.db", "UPDATE t SET x = 2, body = NULL; VACUUM")
         self.host.sql("SELECT dqlite_drop('d.db')")
         for name in "de":
-            self.host.do(f"run('n1/{name}.db', 'CREATE TABLE t AS SELECT 2 AS x')")
+            self.host.run(run_script, f"n1/{name}.db", "CREATE TABLE t AS SELECT 2 AS x")
         self.host.sql("SELECT dqlite_checkpoint()")
-        self.assertEqual(4, json.loads(self.guest.do("0"))["databases"])
+        self.assertEqual(4, json.loads(self.guest.run(proceed))["databases"])
         self.assertEqual([[1]] * 3, [self.read(f"all/{name}.db") for name in "bcd"])
 
     def test_it_begins_again_if_the_host_is_killed(self):
         self.host.insert(2)
-        self.host.do("run('n1/d.db', 'UPDATE t SET x = 2')")
+        self.host.run(run_script, "n1/d.db", "UPDATE t SET x = 2")
         self.host.kill()
-        self.guest.do("0")
+        self.guest.run(proceed)
         self.assertEqual([[2], [2]], [self.read("all/app.db"), self.read("all/d.db")])
 
     def test_an_interrupt_leaves_nothing(self):
-        self.assertEqual(sqlite3.SQLITE_INTERRUPT, self.guest.fails("1")[0])
+        self.assertEqual(sqlite3.SQLITE_INTERRUPT, self.guest.fails(interrupt)[0])
         self.assertEqual([], self.leftovers())
 
     def test_a_kill_leaves_only_the_part(self):
@@ -197,14 +230,13 @@ class PausedBackupTest(TenantsTest):
 
     def test_a_directory_that_appears_meanwhile_is_not_replaced(self):
         (self.directory / "all").mkdir()
-        self.assertIn("File exists", self.guest.fails("0")[1])
+        self.assertIn("File exists", self.guest.fails(proceed)[1])
         self.assertEqual((["all"], []), (self.leftovers(), self.files("all")))
 
     def test_a_link_in_place_of_the_part_is_not_followed(self):
         (self.directory / "all.part").rename(self.directory / "moved")
         (self.directory / "all.part").symlink_to("n2")
-        self.guest.tell("0")
-        self.guest.outcome()
+        self.guest.attempt(proceed)
         self.assertEqual([], self.files("n2"))
 
 
@@ -220,7 +252,7 @@ class SubdirectoriesTest(TenantsTest):
         self.host.sql("SELECT dqlite_archive_now()")
         for name in self.NAMES:
             (self.directory / "n1" / name).parent.mkdir(parents=True, exist_ok=True)
-            self.host.do(f"""run('n1/{name}', "CREATE TABLE IF NOT EXISTS t(x); INSERT INTO t VALUES('{name}')")""")
+            self.host.run(run_script, f"n1/{name}", f"CREATE TABLE IF NOT EXISTS t(x); INSERT INTO t VALUES('{name}')")
         self.local, self.remote = ("--database", f"n1/{self.NAME}"), self.there("n1", f"/{self.NAME}")
 
     def test_the_subcommands_and_functions_take_a_name_with_folders(self):
@@ -251,11 +283,11 @@ class SubdirectoriesTest(TenantsTest):
             self.assertIn("directory of a node", self.ctl(*arguments, *self.local, code=1))
 
     def test_a_link_in_place_of_a_folder_of_the_backup_is_not_followed(self):
-        self.host.do(f"run('n1/b.db', {LARGE!r})")
-        self.assertEqual("paused", self.host.do("back_up_with_pause()"))
+        self.host.run(run_script, "n1/b.db", LARGE)
+        self.assertEqual("paused", self.host.run(back_up_with_pause))
         (self.directory / "all.part/eu").symlink_to("../n3")
         (self.directory / "n3/mine").touch()
-        self.assertIn("cannot write the backup", self.host.fails("0")[1])
+        self.assertIn("cannot write the backup", self.host.fails(proceed)[1])
         self.assertEqual(([], ["mine"]), (self.leftovers(), os.listdir(self.directory / "n3")))
 
     def test_a_dropped_tenant_is_restored_from_the_archive(self):
@@ -287,22 +319,21 @@ class ClusterTest(TenantsTest):
         return done.stdout
 
     def succeeds(self, name, sql):
-        self.nodes[name].tell(f"sql({sql!r})")
-        return self.nodes[name].outcome()[0] == 0
+        return self.nodes[name].attempt(sql)[0] == 0
 
     def catch_up(self, name):
         wait_until(lambda: self.succeeds(name, "INSERT INTO t VALUES(0)"), "a commit", TIMEOUT_S)
 
     def test_a_backup_is_at_one_position_during_transactions_creates_and_drops(self):
         for name in ("b", "t0", "z"):
-            self.nodes["n1"].do(f"run('n1/{name}.db', 'CREATE TABLE t AS SELECT 0 AS x')")
+            self.nodes["n1"].run(run_script, f"n1/{name}.db", "CREATE TABLE t AS SELECT 0 AS x")
         for name in self.nodes:
             self.catch_up(name)
         workers = [self.worker("n1/b.db"), self.worker("n2/b.db"), self.worker("n3/app.db")]
         for name, worker in zip(("n1", "n2"), workers):
             worker.sql(f"ATTACH 'file:{name}/z.db?vfs=dqlite' AS z")
-            worker.do("in_background(lambda _: transaction('UPDATE main.t SET x = x + 1; UPDATE z.t SET x = x + 1'))")
-        workers[2].do("in_background(lambda number: replace_tenant('n3', number))")
+            worker.run(in_background, lambda _: transaction("UPDATE main.t SET x = x + 1; UPDATE z.t SET x = x + 1"))
+        workers[2].run(in_background, lambda number: replace_tenant("n3", number))
         states = []
         for number in range(300 if IS_LONG else 9):
             self.wait_for_progress(*workers)
@@ -318,7 +349,7 @@ class ClusterTest(TenantsTest):
 
     def test_a_template_is_copied_and_the_tenant_is_renamed_while_all_machines_write(self):
         schema = """CREATE TABLE t(x); CREATE TABLE "a 'b"" c"(id INTEGER PRIMARY KEY AUTOINCREMENT); CREATE VIRTUAL TABLE words USING fts5(x)"""
-        self.nodes["n1"].do(f"run('n1/template.db', {schema!r})")
+        self.nodes["n1"].run(run_script, "n1/template.db", schema)
         for call in ("role('{n2}', 'voter')", "transfer('{n2}')", "role('{n1}', 'standby')"):
             wait_until(lambda: self.succeeds("n1", "SELECT dqlite_" + call.format(**self.addresses)), "n1 to follow", TIMEOUT_S)
         self.catch_up("n1")
@@ -327,14 +358,14 @@ class ClusterTest(TenantsTest):
         for name, table in (("n1", "t"), ("n2", "words"), ("n3", "t")):
             self.catch_up(name)
             workers[name] = self.worker(f"{name}/acme.db")
-            workers[name].do(f"""in_background(lambda number: transaction(f"SELECT count(*) FROM t; INSERT INTO {table} VALUES('{name} {{number}}')"))""")
+            workers[name].run(in_background, lambda number: transaction(f"SELECT count(*) FROM t; INSERT INTO {table} VALUES('{name} {number}')"))
         self.wait_for_progress(*workers.values())
         freeze, copy, drop = blocks("tenants.md", "Rename a tenant")
         self.follow(freeze + copy)
         for worker in workers.values():
-            wait_until(lambda: worker.do("any('renamed' in error or 'constraint' in error for error in errors)"), "a refused write", TIMEOUT_S)
+            wait_until(lambda: worker.run(lambda: any("renamed" in error or "constraint" in error for error in errors)), "a refused write", TIMEOUT_S)
         self.follow(freeze.splitlines()[0] + "\n" + drop)
-        acknowledged = {f"{name} {number}" for name, worker in workers.items() for number in worker.do("end_writing()[0]")}
+        acknowledged = {f"{name} {number}" for name, worker in workers.items() for number in worker.run(end_writing)}
         self.catch_up("n3")
         renamed = self.worker("n3/apex.db")
         self.assertEqual(set(), acknowledged - set(renamed.sql("SELECT x FROM t UNION SELECT x FROM words")))

@@ -7,6 +7,8 @@ import signal
 import struct
 import subprocess
 
+import child
+from child import connect
 from controlling import CTL, ControllingTest, Terminal
 from processes import free_port, wait_until
 
@@ -52,7 +54,7 @@ class ParityTest(ControllingTest):
         self.places = (self.here("n1"), self.there("n1", "/app.db"))
 
     def create(self, name):
-        self.host.do(f"connect('file:n1/' + ''.join('%%%02X' % byte for byte in {name!r}.encode()) + '?vfs=dqlite').execute('CREATE TABLE t(x)').fetchall()")
+        self.host.run(lambda: connect("file:n1/" + "".join("%%%02X" % byte for byte in name.encode()) + "?vfs=dqlite").execute("CREATE TABLE t(x)").fetchall())
 
     def test_scripts(self):
         for script, code, expected in SCRIPTS:
@@ -96,7 +98,7 @@ class ParityTest(ControllingTest):
         self.assertEqual([2, 2], self.host.rows())
 
     def test_the_functions_of_the_command_are_not_in_an_application(self):
-        self.assertIn("no such function", self.host.fails("sql('SELECT dqlite_ctl_probe()')")[1])
+        self.assertIn("no such function", self.host.fails("SELECT dqlite_ctl_probe()")[1])
 
     def test_what_needs_the_machine_says_so(self):
         for arguments, code in ((("found",), 2), (("recover",), 2), (("restore", "b.db"), 2), (("backup", "--all", "b"), 2),
@@ -107,7 +109,7 @@ class ParityTest(ControllingTest):
         chance = random.Random(1)
         reals = [1.0, 100.0, 1e15, 1e16, 1e-4, 1e-5, 5e-324, 2.0 ** -44, 1.7976931348623157e308, 1798400822.786073]
         reals += [struct.unpack("<d", struct.pack("<Q", chance.getrandbits(62)))[0] for _ in range(100)]
-        self.host.do(f"node.executemany('INSERT INTO t VALUES(?)', {[(real,) for real in reals]!r}).fetchall()")
+        self.host.run(lambda: child.db.executemany("INSERT INTO t VALUES(?)", [(real,) for real in reals]).fetchall())
         self.assertEqual([f'{{"x":{real!r}}}' for real in reals], self.host.sql("SELECT * FROM dqlite_query(NULL, 'SELECT x FROM t')"))
         for place in self.places:
             self.assertEqual(["x", *map(repr, reals)], self.ctl("sql", "SELECT x FROM t", *place).split())

@@ -9,6 +9,7 @@ import signal
 import sqlite3
 import subprocess
 
+from child import connect
 from controlling import CTL, ControllingTest, Terminal
 from processes import free_port, wait_until
 from sharing import TIMEOUT_S
@@ -30,7 +31,7 @@ class UsageTest(ControllingTest):
             self.assertEqual(1, done.returncode, (example, done.stderr))  # no node is running, but the usage is right
 
     def test_the_version_is_that_of_the_library(self):
-        version = self.program("print(connect(':memory:').execute('SELECT dqlite_version()').fetchone()[0])")
+        version = self.program(lambda: print(connect(":memory:").execute("SELECT dqlite_version()").fetchone()[0]))
         self.assertEqual(f"dqlite-ctl {version}", self.ctl("--version"))
 
     def test_wrong_usage_exits_with_2_and_changes_nothing(self):
@@ -194,7 +195,7 @@ class HealthyTest(ControllingTest):
         self.ctl("key", "web.pem", "--client", "web", *self.here("n1"))
         self.ctl("key", "report.pem", "--client", "report", "--read-only", *self.here("n1"))
         for name in ("a.db", "b.db"):
-            self.nodes["n1"].do(f"connect('file:n1/{name}?vfs=dqlite').execute('CREATE TABLE t(x)').fetchall()")
+            self.nodes["n1"].run(lambda: connect(f"file:n1/{name}?vfs=dqlite").execute("CREATE TABLE t(x)").fetchall())
         remote = ("--node", self.addresses["n2"], "--yes", "--tls")
         self.assertIn("add --yes", self.ctl("drop", "a.db", *self.here("n2"), code=2))
         self.assertIn("not authorized", self.ctl("drop", "a.db", *remote, "report.pem", code=1))

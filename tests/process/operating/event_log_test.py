@@ -1,19 +1,26 @@
 """The log for operators: where it goes, what it says, and that it stays small."""
 
+import ctypes
 import os
 import re
 import socket
+import sqlite3
 import subprocess
 
+from child import connect
 from processes import wait_until
+from sharing import thread_names
 from web import TIMEOUT_S, WebTest
 
 LINE = re.compile(r'\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z (info|warning|error) "([^"\\]|\\.)*"( \w+=("([^"\\]|\\.)*"|[^ "]+))*')
-REFUSED = """
-for number in range(int(sys.argv[2])):
-    try: connect(sys.argv[1].format(number))
-    except sqlite3.OperationalError: pass
-"""
+
+
+def refused_opens(uri, count):
+    for number in range(count):
+        try:
+            connect(uri.format(number))
+        except sqlite3.OperationalError:
+            pass
 
 
 class EventLogTest(WebTest):
@@ -29,12 +36,12 @@ class EventLogTest(WebTest):
     def test_without_a_log_nothing_is_written_and_no_thread_runs(self):
         node = self.open("n1")
         node.sql("CREATE TABLE t(x)")
-        node.fails("sql('SELECT dqlite_remove(77)')")
-        self.assertNotIn("dqlite-events\n", node.do("[open(f'/proc/self/task/{task}/comm').read() for task in os.listdir('/proc/self/task')]"))
+        node.fails("SELECT dqlite_remove(77)")
+        self.assertNotIn("dqlite-events\n", node.run(thread_names))
         node.end()
 
     def test_a_refused_open_says_why_on_standard_error_although_the_program_dies(self):
-        program = self.start("connect('file:missing/app.db?vfs=dqlite')", prefix=("env", "DQLITE_LOG=stderr"))
+        program = self.start(lambda: connect("file:missing/app.db?vfs=dqlite"), prefix=("env", "DQLITE_LOG=stderr"))
         self.assertRegex(program.stdout.read(), r'Z error "cannot open database" why=".*missing does not exist')
 
     def test_a_stream_that_is_close_on_exec_or_a_socket_gets_the_log(self):
@@ -42,18 +49,31 @@ class EventLogTest(WebTest):
         for log, stream in (("stderr", 2), ("stdout", 1)):
             ours, theirs = socket.socketpair()
             with ours, theirs:
-                command = self.command(f"os.set_inheritable({stream}, False)\n" + REFUSED, [f"file:n1/app.db?vfs=dqlite&log={log}&voters=x", 1])
+                def program(uri):
+                    os.set_inheritable(stream, False)
+                    refused_opens(uri, 1)
+
+                command = self.command(program, f"file:n1/app.db?vfs=dqlite&log={log}&voters=x")
                 subprocess.run(command, cwd=self.directory, check=True, **{log: theirs})
                 theirs.close()
                 self.assertIn(b"cannot open database", ours.recv(4096), log)
 
     def test_a_file_that_got_the_number_of_standard_error_gets_no_log(self):
-        self.program("connect(':memory:'); os.close(2); assert os.open('data', os.O_CREAT | os.O_WRONLY) == 2\n" + REFUSED,
-                     "file:n1/app.db?vfs=dqlite&log=stderr&voters=x", 1)
+        def program(uri):
+            connect(":memory:")
+            os.close(2)
+            assert os.open("data", os.O_CREAT | os.O_WRONLY) == 2
+            refused_opens(uri, 1)
+
+        self.program(program, "file:n1/app.db?vfs=dqlite&log=stderr&voters=x")
         self.assertEqual("", (self.directory / "data").read_text())
 
     def test_a_line_that_is_repeated_is_counted_and_text_stays_text(self):
-        self.program(REFUSED + "connect('file:n1/app.db?vfs=dqlite')", 'file:n1/app.db?vfs=dqlite&log=a.log&voters=x%0A"%1B[2J', 100)
+        def program(uri):
+            refused_opens(uri, 100)
+            connect("file:n1/app.db?vfs=dqlite")
+
+        self.program(program, 'file:n1/app.db?vfs=dqlite&log=a.log&voters=x%0A"%1B[2J')
         first, last = (line for line in self.lines("a.log") if "cannot open database" in line)
         self.assertIn(r'voters=x\n\"' + "\ufffd[2J", first)
         self.assertIn(" repeated=99", last)
@@ -62,8 +82,8 @@ class EventLogTest(WebTest):
         for round_ in range(3):
             with open(self.directory / "a.log", "a") as log:
                 log.truncate(10 << 20)
-            self.program(REFUSED, f"file:n1/app.db?vfs=dqlite&log=a.log&voters=round{round_}", 1)
-        self.program(REFUSED, "file:n1/app.db?vfs=dqlite&log=a.log&voters=last", 1)
+            self.program(refused_opens, f"file:n1/app.db?vfs=dqlite&log=a.log&voters=round{round_}", 1)
+        self.program(refused_opens, "file:n1/app.db?vfs=dqlite&log=a.log&voters=last", 1)
         logs = {path.name: re.findall(r"voters=(\w+)", path.read_text()) for path in self.directory.glob("a.log*")}
         self.assertEqual({"a.log": ["last"], "a.log.1": ["round2"], "a.log.2": ["round1"]}, logs)
 
@@ -73,15 +93,17 @@ class EventLogTest(WebTest):
         wait_until(lambda: "cannot write the event log to" in (node.status("warning") or ""), "the warning", TIMEOUT_S)
 
     def test_nothing_that_is_printed_reaches_a_file_of_a_daemons_node(self):
-        self.program("""
-node = connect("file:n1/app.db?vfs=dqlite&timeout=60s&log=stderr")
-os.closerange(0, 3)
-node.execute("CREATE TABLE t(x)")
-for row in range(20):
-    node.execute("INSERT INTO t VALUES(?)", (row,))
-    for stream in (1, 2): ctypes.CDLL(None).write(stream, b"a stray line", 12)
-os._exit(0)
-""")
+        def program():
+            node = connect("file:n1/app.db?vfs=dqlite&timeout=60s&log=stderr")
+            os.closerange(0, 3)
+            node.execute("CREATE TABLE t(x)")
+            for row in range(20):
+                node.execute("INSERT INTO t VALUES(?)", (row,))
+                for stream in (1, 2):
+                    ctypes.CDLL(None).write(stream, b"a stray line", 12)
+            os._exit(0)
+
+        self.program(program)
         self.assertEqual([], [path for path in self.node_directory.rglob("*") if path.is_file() and re.search(b"stray|info", path.read_bytes())])
         self.assertEqual(list(range(20)), self.enter().rows())
 
@@ -99,11 +121,14 @@ os._exit(0)
         own_devices = ["unshare", "-U", "-r", "-m", "sh", "-c", 'mount -t tmpfs none /dev && exec "$@"', "sh"]
         if subprocess.run([*own_devices, "true"], capture_output=True).returncode != 0:
             self.skipTest("no mount namespace can be made here")
-        program = self.start("""
-import socket
-system = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-system.bind("/dev/log")
-""" + REFUSED + "print(system.recv(1000).decode())", "file:n1/app.db?vfs=dqlite&log=syslog&voters=x", 1, prefix=own_devices)
+
+        def program(uri):
+            system = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+            system.bind("/dev/log")
+            refused_opens(uri, 1)
+            print(system.recv(1000).decode())
+
+        program = self.start(program, "file:n1/app.db?vfs=dqlite&log=syslog&voters=x", prefix=own_devices)
         self.assertRegex(program.stdout.read(), r'^<27>dqlite: "cannot open database" why="voters=x')
 
     def test_joins_elections_and_losses_are_told_with_their_reasons(self):
@@ -128,7 +153,7 @@ system.bind("/dev/log")
         plain.sql("BEGIN")
         plain.rows()
         host.insert(1)
-        host.tell("sql('SELECT dqlite_checkpoint()')")
+        host.send("SELECT dqlite_checkpoint()")
         self.wait_for_line("n1.log", f'warning ".*app.db is locked by process {plain.pid}.*the checkpoint waits')
         plain.end()
         host.answer()

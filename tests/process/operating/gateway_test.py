@@ -1,12 +1,17 @@
 """Clients that speak the protocol of Canonical's dqlite to a node, some of which misbehave."""
 
+import ctypes
 import os
 import random
 import socket
+import sqlite3
 import struct
 import subprocess
+import sys
 import threading
+import time
 
+from child import connect, refusal
 from cluster import Cluster, wait_until
 from processes import C_SOURCES, EXTENSION, ScratchTest, free_port
 from protocol_client import (ADD, ASSIGN, CLIENT, CLUSTER, DESCRIBE, DUMP, EMPTY, EXEC, EXEC_SQL, FILES, FINALIZE,
@@ -77,7 +82,7 @@ class GatewayTest(OneNode):
     def test_an_application_opens_a_database_that_a_client_has_only_read(self):
         client = self.client("new.db")
         self.assertEqual([[0]], client.query("SELECT count(*) FROM sqlite_schema"))
-        self.program("connect('file:n1/new.db?vfs=dqlite').execute('CREATE TABLE n AS SELECT 7 AS x')")  # a guest
+        self.program(lambda: connect("file:n1/new.db?vfs=dqlite").execute("CREATE TABLE n AS SELECT 7 AS x"))  # a guest
         self.assertEqual([[7]], client.query("SELECT x FROM n"))
 
     def test_the_first_word_is_the_protocol(self):
@@ -447,89 +452,100 @@ class LimitsTest(OneNode):
 class ApplicationTest(ScratchTest):
     def test_an_application_with_single_threaded_sqlite_serves_no_clients_and_says_so(self):
         (self.directory / "n1").mkdir()
-        said = self.program('''
-ctypes.CDLL("libsqlite3.so.0").sqlite3_shutdown()
-assert ctypes.CDLL("libsqlite3.so.0").sqlite3_config(1) == 0  # SQLITE_CONFIG_SINGLETHREAD
-node = connect(sys.argv[1])
-node.execute("CREATE TABLE t(x)")
-import socket, struct
-host, port = sys.argv[2].split(":")
-client = socket.create_connection((host, int(port)))
-client.sendall(struct.pack("<Q", 1))
-answer = b""
-while part := client.recv(1000): answer += part
-print(answer[16:].rstrip(b"\\0").decode())
-print(node.execute("SELECT value FROM dqlite_status WHERE name = 'clients_problem'").fetchone()[0])
-''', f"file:n1/app.db?vfs=dqlite&listen={(address := f'127.0.0.1:{free_port()}')}", address)
+
+        def program(uri, address):
+            ctypes.CDLL("libsqlite3.so.0").sqlite3_shutdown()
+            assert ctypes.CDLL("libsqlite3.so.0").sqlite3_config(1) == 0  # SQLITE_CONFIG_SINGLETHREAD
+            node = connect(uri)
+            node.execute("CREATE TABLE t(x)")
+            host, port = address.split(":")
+            client = socket.create_connection((host, int(port)))
+            client.sendall(struct.pack("<Q", 1))
+            answer = b""
+            while part := client.recv(1000):
+                answer += part
+            print(answer[16:].rstrip(b"\0").decode())
+            print(node.execute("SELECT value FROM dqlite_status WHERE name = 'clients_problem'").fetchone()[0])
+
+        said = self.program(program, f"file:n1/app.db?vfs=dqlite&listen={(address := f'127.0.0.1:{free_port()}')}", address)
         self.assertEqual("cannot serve clients: the SQLite library in this process is single-threaded\n" * 2, said)
 
-    def omitting(self, text, *arguments):
-        """Runs `text` after loading dqlite with the routines missing that SQLITE_OMIT_ options leave out."""
+    def omitting(self, function, *arguments):
+        """Runs `function(load, *arguments)`. `load()` loads dqlite without the routines that SQLITE_OMIT_ options leave out."""
         library = self.directory / "omitting.so"
         subprocess.run(["cc", "-shared", "-fPIC", "-o", library, C_SOURCES / "omitting.c"], check=True)
         (self.directory / "n1").mkdir()
-        return self.program("""
-os.environ["DQLITE_OMITTING"] = sys.argv[2]
-loader = sqlite3.connect(":memory:")
-loader.enable_load_extension(True)
-def load(): loader.load_extension(sys.argv[1])
-""" + text, library, EXTENSION, *arguments)
+
+        def program():
+            os.environ["DQLITE_OMITTING"] = str(EXTENSION)
+            loader = sqlite3.connect(":memory:")
+            loader.enable_load_extension(True)
+            function(lambda: loader.load_extension(str(library)), *arguments)
+
+        return self.program(program)
 
     def test_an_application_whose_sqlite_omits_features_has_a_node_without_clients(self):
         address = f"127.0.0.1:{free_port()}"
-        said = self.omitting("""
-load()
-node = sqlite3.connect(f"file:n1/app.db?vfs=dqlite&listen={sys.argv[3]}", uri=True, isolation_level=None)
-node.execute("CREATE TABLE t(x)")
-node.execute("ATTACH 'file:n1/other.db?vfs=dqlite' AS other")
-node.execute("CREATE TABLE other.u(x)")
-node.execute("BEGIN")
-node.executemany("INSERT INTO t VALUES(?)", [(bytes(5000),)] * 1000)
-node.execute("INSERT INTO u VALUES(1)")
-node.execute("COMMIT")
-node.execute("VACUUM")
-node.execute("PRAGMA wal_checkpoint")
-node.execute("SELECT dqlite_backup('copy.db')")
-print(sqlite3.connect("copy.db").execute("SELECT count(*) FROM t").fetchone())
-print(node.execute("SELECT count(*) > 0 FROM dqlite_verify, dqlite_cluster").fetchone())
-import socket, struct
-host, port = sys.argv[3].split(":")
-client = socket.create_connection((host, int(port)))
-client.sendall(struct.pack("<Q", 1))
-answer = b""
-while part := client.recv(1000): answer += part
-print(answer[16:].rstrip(b"\\0").decode())
-""", address)
+
+        def program(load, address):
+            load()
+            node = sqlite3.connect(f"file:n1/app.db?vfs=dqlite&listen={address}", uri=True, isolation_level=None)
+            node.execute("CREATE TABLE t(x)")
+            node.execute("ATTACH 'file:n1/other.db?vfs=dqlite' AS other")
+            node.execute("CREATE TABLE other.u(x)")
+            node.execute("BEGIN")
+            node.executemany("INSERT INTO t VALUES(?)", [(bytes(5000),)] * 1000)
+            node.execute("INSERT INTO u VALUES(1)")
+            node.execute("COMMIT")
+            node.execute("VACUUM")
+            node.execute("PRAGMA wal_checkpoint")
+            node.execute("SELECT dqlite_backup('copy.db')")
+            print(sqlite3.connect("copy.db").execute("SELECT count(*) FROM t").fetchone())
+            print(node.execute("SELECT count(*) > 0 FROM dqlite_verify, dqlite_cluster").fetchone())
+            host, port = address.split(":")
+            client = socket.create_connection((host, int(port)))
+            client.sendall(struct.pack("<Q", 1))
+            answer = b""
+            while part := client.recv(1000):
+                answer += part
+            print(answer[16:].rstrip(b"\0").decode())
+
+        said = self.omitting(program, address)
         self.assertEqual(["(1000,)", "(1,)", "cannot serve clients: the SQLite library in this process was built with "
                           "SQLITE_OMIT_AUTHORIZATION SQLITE_OMIT_PROGRESS_CALLBACK SQLITE_OMIT_DECLTYPE"], said.splitlines())
 
     def test_loading_reports_that_the_applications_sqlite_omits_virtual_tables(self):
-        said = self.omitting("""
-os.environ["DQLITE_OMITTING_TABLES"] = "1"
-try: load()
-except sqlite3.Error as error: print(error)
-""")
+        def program(load):
+            os.environ["DQLITE_OMITTING_TABLES"] = "1"
+            try:
+                load()
+            except sqlite3.Error as error:
+                print(error)
+
+        said = self.omitting(program)
         self.assertIn("dqlite requires virtual tables, but the SQLite library in this process was built with SQLITE_OMIT_VIRTUALTABLE", said)
 
     def test_a_fork_while_clients_are_at_work_leaves_sqlite_usable_in_the_child(self):
         (self.directory / "n1").mkdir()
         port = free_port()
-        host = self.start("""
-node = connect(sys.argv[1])
-node.execute("CREATE TABLE t(x)")
-print("up", flush=True)
-sys.stdin.readline()
-for round in range(100):
-    child = os.fork()
-    if child == 0:
-        own = sqlite3.connect(":memory:")
-        own.execute("CREATE TABLE t(x)")
-        own.execute("INSERT INTO t VALUES(randomblob(100000))")
-        os._exit(0)
-    assert os.waitpid(child, 0)[1] == 0
-print("forked", flush=True)
-sys.stdin.readline()
-""", f"file:n1/app.db?vfs=dqlite&listen=127.0.0.1:{port}")
+
+        def program(uri):
+            node = connect(uri)
+            node.execute("CREATE TABLE t(x)")
+            print("up")
+            sys.stdin.readline()
+            for round in range(100):
+                child = os.fork()
+                if child == 0:
+                    own = sqlite3.connect(":memory:")
+                    own.execute("CREATE TABLE t(x)")
+                    own.execute("INSERT INTO t VALUES(randomblob(100000))")
+                    os._exit(0)
+                assert os.waitpid(child, 0)[1] == 0
+            print("forked")
+            sys.stdin.readline()
+
+        host = self.start(program, f"file:n1/app.db?vfs=dqlite&listen=127.0.0.1:{port}")
         self.assertEqual("up\n", host.stdout.readline())
         is_done = threading.Event()
 
@@ -733,14 +749,17 @@ class RetriedTest(Retried):
 
     def test_dqlite_exec_without_a_majority(self):
         (self.directory / "n4").mkdir()
-        node = self.start("""
-node = connect(sys.argv[1])
-while node.execute("SELECT value FROM dqlite_status WHERE name = 'state'").fetchall() != [("follower",)]: time.sleep(0.02)
-node.execute("SELECT * FROM t").fetchall()  # waits for the data: the join may outlast the open
-print("up", flush=True)
-sys.stdin.readline()
-print(*refusal(node, "SELECT dqlite_exec('INSERT INTO t VALUES(1)')"), flush=True)
-""", f"file:n4/app.db?vfs=dqlite&listen=127.0.0.1:{free_port()}&join={self.addresses[0]}{self.PARAMETERS}")
+
+        def program(uri):
+            node = connect(uri)
+            while node.execute("SELECT value FROM dqlite_status WHERE name = 'state'").fetchall() != [("follower",)]:
+                time.sleep(0.02)
+            node.execute("SELECT * FROM t").fetchall()  # waits for the data: the join may outlast the open
+            print("up")
+            sys.stdin.readline()
+            print(*refusal(node, "SELECT dqlite_exec('INSERT INTO t VALUES(1)')"))
+
+        node = self.start(program, f"file:n4/app.db?vfs=dqlite&listen=127.0.0.1:{free_port()}&join={self.addresses[0]}{self.PARAMETERS}")
         self.assertEqual("up\n", node.stdout.readline())
         self.stop_followers()
         node.stdin.write("now\n")

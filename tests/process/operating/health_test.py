@@ -1,20 +1,24 @@
 """A node that cannot serve says so wherever it is asked, a leader hands over, and the others keep writing."""
 
+import ctypes
 import html
 import json
 import re
+import resource
 import shutil
+import sqlite3
 import subprocess
+import time
 import typing
 import unittest
 
+from child import connect
 from encrypted import NAMES, make_folder, make_key, put
 from processes import C_SOURCES, IS_LONG, free_port, wait_until
 from web import TIMEOUT_S, WebTest, fetch, samples
 
 LEADER, FOLLOWER = "leader", "follower"
 NOT_LEADER = 8 | 40 << 8
-WITH_FAULTS = "import ctypes\nfaults = ctypes.CDLL(None)\n"
 
 
 class Condition(typing.NamedTuple):
@@ -26,18 +30,27 @@ class Condition(typing.NamedTuple):
     row: str = "1"  # what the other nodes insert meanwhile
 
 
+def fault_variable(name):
+    """Returns a variable of faults.c, which the calling process has preloaded."""
+    return ctypes.c_int.in_dll(ctypes.CDLL(None), name)
+
+
+def end_connections(port, is_inbound):
+    ctypes.CDLL(None).end_connections(port, is_inbound)
+
+
 def switch(name, value=1):
     return lambda test, node: test.set_fault(node, name, value)
 
 
 def stop_calling(test, node):
     test.set_fault(node, "cannot_call", 1)
-    test.nodes[node].do(f"faults.end_connections({test.port(node)}, 0)")
+    test.nodes[node].run(end_connections, test.port(node), 0)
 
 
 def stop_answering(test, node):
     test.set_fault(node, "closed_port", test.port(node))
-    test.nodes[node].do(f"faults.end_connections({test.port(node)}, 1)")
+    test.nodes[node].run(end_connections, test.port(node), 1)
 
 
 def replace_file(test, node):
@@ -51,12 +64,21 @@ def remove_file(test, node):
 
 def refuse_guests(test, node):
     """Shared memory is a file to this limit. A guest that never takes over tries to open the database again and again."""
-    test.nodes[node].do("resource.setrlimit(resource.RLIMIT_FSIZE, (400000, resource.RLIM_INFINITY))")
-    test.start("while True:\n  try: connect(sys.argv[1]); break\n  except sqlite3.Error: time.sleep(0.1)", test.uri(node) + "&may_host=0")
+    test.nodes[node].run(resource.setrlimit, resource.RLIMIT_FSIZE, (400000, resource.RLIM_INFINITY))
+
+    def guest(uri):
+        while True:
+            try:
+                connect(uri)
+                break
+            except sqlite3.Error:
+                time.sleep(0.1)
+
+    test.start(guest, test.uri(node) + "&may_host=0")
 
 
 def serve_guests(test, node):
-    test.nodes[node].do("resource.setrlimit(resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY,) * 2)")
+    test.nodes[node].run(resource.setrlimit, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY,) * 2)
 
 
 CONDITIONS = {
@@ -87,7 +109,7 @@ class HealthTest(WebTest):
         return int(self.addresses[name].partition(":")[2])
 
     def set_fault(self, name, variable, value):
-        self.nodes[name].do(f"setattr(ctypes.c_int.in_dll(faults, {variable!r}), 'value', {value})")
+        self.nodes[name].run(lambda: setattr(fault_variable(variable), "value", value))
 
     def form_with_faults(self, keys, has_http_port):
         library = self.directory / "faults.so"
@@ -101,13 +123,12 @@ class HealthTest(WebTest):
             if has_http_port:
                 self.http[name] = f"127.0.0.1:{free_port()}"
                 uri += f"&http={self.http[name]}"
-            self.nodes[name] = self.enter(uri, prefix=["env", f"LD_PRELOAD={library}"], before=WITH_FAULTS)
+            self.nodes[name] = self.enter(uri, prefix=["env", f"LD_PRELOAD={library}"])
             self.nodes[name].sql("CREATE TABLE IF NOT EXISTS t(x)")
         wait_until(lambda: self.nodes["n3"].sql("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == [3], "the voters")
 
     def writes(self, name, row="1"):
-        self.nodes[name].tell(f"sql('INSERT INTO t VALUES({row})')")
-        return self.nodes[name].outcome()[0] == 0
+        return self.nodes[name].attempt(f"INSERT INTO t VALUES({row})")[0] == 0
 
     def view(self, name, cause):
         """Returns what each interface says about the node. A text is given as whether it names the cause."""
@@ -168,7 +189,7 @@ class HealthTest(WebTest):
         replace_file(self, follower)
         self.wait_for(follower, "/ready", 503, "another file has replaced")
         for program in (self.nodes[follower], guest):
-            code, message = program.fails("sql('INSERT INTO t VALUES(1)')")
+            code, message = program.fails("INSERT INTO t VALUES(1)")
             self.assertEqual(NOT_LEADER, code)
             for text in (message, program.status("warning")):
                 self.assertIn("another file has replaced", text)
@@ -202,7 +223,7 @@ class HealthTest(WebTest):
         self.set_fault("n3", "skips_pauses", 1)
         self.set_fault("n3", "memory_is_full", 1)
         # The thread gives up after a thousand attempts, and then finds no memory for its report either.
-        wait_until(lambda: self.nodes["n3"].do("ctypes.c_int.in_dll(faults, 'refused_allocations').value") > 10000, "many attempts", TIMEOUT_S)
+        wait_until(lambda: self.nodes["n3"].run(lambda: fault_variable("refused_allocations").value) > 10000, "many attempts", TIMEOUT_S)
         self.set_fault("n3", "memory_is_full", 0)
         self.wait_for("n3", "/health", 503, "bad_alloc")
         self.assertEqual([], self.nodes["n3"].rows())

@@ -1,14 +1,17 @@
 """What a node answers over HTTP, and what it does with requests that are slow, many or malformed."""
 
 import json
+import os
 import re
 import resource
 import socket
 import subprocess
 import time
 
+import child
 from encrypted import NAMES
 from processes import IS_LONG, REPOSITORY, free_port, wait_until
+from sharing import thread_names
 from web import TIMEOUT_S, WebTest, fetch, samples
 
 HOSTILE = '<script>alert("a\\b")</script>'
@@ -25,11 +28,11 @@ class ChecksTest(WebTest):
         self.assertEqual((503, "this node is the leader\n"), self.get("n1", "/replica"))
         node.sql("SELECT dqlite_stop()")
         self.assertEqual(0, self.get("n1", "/health")[0])
-        self.assertNotIn("dqlite-http\n", node.do("[open(f'/proc/self/task/{task}/comm').read() for task in os.listdir('/proc/self/task')]"))
+        self.assertNotIn("dqlite-http\n", node.run(thread_names))
 
     def test_a_node_that_waits_for_others_is_live_and_not_ready(self):
         uri = self.uri("n1", "join=" + ",".join(self.addresses.values())).replace("timeout=60s", "timeout=100ms")
-        self.idle().tell(f"enter({uri!r})")
+        self.idle().send(child.enter, uri)
         # Asked without a pause, since the moment between listening and joining is short.
         deadline, text = time.monotonic() + TIMEOUT_S, ""
         while f"{self.addresses['n2']} (connection refused)" not in text:
@@ -73,7 +76,7 @@ class ChecksTest(WebTest):
         for path in ("/ready", "/replica"):
             self.wait_for(spare, path, 503)
         wait_until(lambda: self.nodes[spare].status("role") == "spare", "the role", TIMEOUT_S)
-        self.assertIn("it is a spare and stores no data", self.nodes[spare].fails("sql('SELECT dqlite_position()')")[1])
+        self.assertIn("it is a spare and stores no data", self.nodes[spare].fails("SELECT dqlite_position()")[1])
         # After a restart it knows no leader, which is no reason for an alarm.
         self.nodes[spare].end()
         self.assertEqual("leaderless", self.open(spare).status("state"))
@@ -94,7 +97,7 @@ class ReportsTest(WebTest):
         self.assertEqual([node.status("database")], status["status"]["database"])
         member, = status["cluster"]
         self.assertEqual(node.sql("SELECT name FROM pragma_table_info('dqlite_cluster')"), list(member))
-        self.assertEqual(node.do("node.execute('SELECT * FROM dqlite_cluster').fetchone()"), tuple(member.values()))
+        self.assertEqual(node.query("SELECT * FROM dqlite_cluster")[0], tuple(member.values()))
         self.assertEqual("https://db1.example/?a=1", member["url"])
 
     def test_every_member_learns_the_url_of_the_others_and_each_remembers_its_own(self):
@@ -112,7 +115,7 @@ class ReportsTest(WebTest):
         for program in (node, guest, guest):
             program.insert(1)
         node.sql("SELECT dqlite_checkpoint()")
-        node.fails("sql('SELECT dqlite_remove(77)')")
+        node.fails("SELECT dqlite_remove(77)")
         after = samples(self.get("n1", "/metrics")[1])
 
         def growth(name):
@@ -177,7 +180,7 @@ class PortsTest(WebTest):
         own = f"127.0.0.1:{free_port()}"
         node = self.enter(f"file:n1/app.db?vfs=dqlite&http={own}")
         self.assertEqual(200, fetch(own, "/")[0])
-        node.do("os.fork() or (open('forked', 'w'), time.sleep(5), os._exit(0))")
+        node.run(lambda: os.fork() or (open("forked", "w"), time.sleep(5), os._exit(0)))
         wait_until((self.directory / "forked").exists, "the child", TIMEOUT_S)
         node.kill()
         self.enter(f"file:n1/app.db?vfs=dqlite&http={own}")

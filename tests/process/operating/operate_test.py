@@ -2,10 +2,12 @@
 
 import re
 import shutil
+import sqlite3
 
+from child import connect
 from controlling import ControllingTest
 from encrypted import NAMES
-from manual import blocks
+from manual import blocks, run_blocks
 from processes import wait_until
 
 
@@ -49,7 +51,8 @@ class OperateTest(ControllingTest):
         self.follow("Restore")
         self.wait_for_notes()
         self.nodes["n1"].sql("DELETE FROM note")
-        self.program("db = connect('file:n1/app.db?vfs=dqlite')\n" + blocks("operate.md", "Restore", "python")[0].replace("/backup/", ""))
+        recipe = blocks("operate.md", "Restore", "python")[0].replace("/backup/", "")
+        self.program(lambda: run_blocks(recipe, sqlite3=sqlite3, db=connect("file:n1/app.db?vfs=dqlite")))
         self.wait_for_notes()
         self.assertIn("the node is ready", self.follow("Restart a machine"))
         self.replace("n2")

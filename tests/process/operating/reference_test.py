@@ -3,8 +3,9 @@
 import re
 import sys
 
-from processes import ScratchTest, free_port
+from child import connect
 from cluster import REPOSITORY
+from processes import ScratchTest, free_port
 from web import WebTest, fetch
 
 sys.path.append(str(REPOSITORY / "tests" / "released"))
@@ -51,11 +52,13 @@ class ReferenceTest(ScratchTest):
         (self.directory / "n1").mkdir()
 
     def lines(self, sql: str) -> list[str]:
-        return self.program(f"""
-node = connect("file:n1/app.db?vfs=dqlite")
-node.execute("CREATE TABLE IF NOT EXISTS t(x)")
-for row in node.execute({sql!r}): print(*row)
-""").splitlines()
+        def program():
+            node = connect("file:n1/app.db?vfs=dqlite")
+            node.execute("CREATE TABLE IF NOT EXISTS t(x)")
+            for row in node.execute(sql):
+                print(*row)
+
+        return self.program(program).splitlines()
 
     def test_the_functions_are_those_of_the_extension(self):
         found = self.lines("SELECT name, narg FROM pragma_function_list WHERE name LIKE 'dqlite%' "
@@ -93,7 +96,7 @@ class MetricsTest(WebTest):
         address = f"127.0.0.1:{free_port()}"
         node = self.open("n1", f"tls=n1.key&http={address}&archive=store")
         node.sql("CREATE TABLE t(x)")
-        node.fails("sql('SELECT dqlite_remove(77)')")  # dqlite_errors_total has no sample before the first error
+        node.fails("SELECT dqlite_remove(77)")  # dqlite_errors_total has no sample before the first error
         served = {}
         for name, kind, samples in re.findall(r"^# TYPE (\w+) (\w+)\n((?:\w.*\n)*)", fetch(address, "/metrics")[1], re.M):
             self.assertTrue(samples, f"{name} has no sample, so its labels are unknown")

@@ -1,8 +1,11 @@
 """Processes with a limit of their address space."""
 
+import mmap
+import os
 import pathlib
 import re
 
+from child import connect
 from encrypted import make_key
 from processes import free_port, wait_until
 from sharing import URI, SharingTest
@@ -45,7 +48,7 @@ class AddressSpaceTest(SharingTest):
         host = self.take_over_under(1000)
         # Python and the library take up to 40 MB. A second arena of malloc would add 64 MB.
         wait_until(lambda: size_of(host) <= 170 * MB, "the host to free the last host's memory")
-        self.assertEqual(800 * MB, host.do(f"len(__import__('mmap').mmap(-1, {800 * MB}))"))
+        self.assertEqual(800 * MB, host.run(lambda: len(mmap.mmap(-1, 800 * MB))))
 
     def test_processes_without_room_for_the_shared_memory_exchange_pages_by_message(self):
         for host_prefix, guest_prefix in ((limited(60), ()), ((), limited(60))):
@@ -64,6 +67,9 @@ class AddressSpaceTest(SharingTest):
 
     def test_a_forked_child_of_a_limited_host_starts_threads_of_its_own(self):
         host = self.found(prefix=limited(200))
-        child = f"connect({URI!r}).execute('INSERT INTO t VALUES(1)') and os._exit(0)"
-        self.assertEqual(0, host.do(f"os.waitpid(os.fork() or {child}, 0)[1]"))
+
+        def write_and_exit():
+            connect(URI).execute("INSERT INTO t VALUES(1)")
+            os._exit(0)
+        self.assertEqual(0, host.run(lambda: os.waitpid(os.fork() or write_and_exit(), 0)[1]))
         self.assertEqual([1], host.rows())

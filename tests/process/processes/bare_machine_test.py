@@ -1,7 +1,10 @@
 """Machines without files that most machines have, and addresses that only the machine itself can reach."""
 
 import shutil
+import sqlite3
+import sys
 
+from child import connect, last_error
 from disks import DiskTest
 from processes import free_port
 
@@ -14,17 +17,21 @@ class BareMachineTest(DiskTest):
         self.mount_all([f"mount --bind '{self.directory}/nothing' /etc/{file}" for file in ("hosts", "resolv.conf", "nsswitch.conf")],
                        "no file can be hidden", as_user=True)
         first, second = free_port(), free_port()
-        leader = self.start("""
-node = connect(sys.argv[1])
-node.execute("CREATE TABLE t(x)").execute("INSERT INTO t VALUES('there')")
-print("up", flush=True)
-sys.stdin.readline()
-""", f"file:{self.directory}/n1/app.db?vfs=dqlite&listen=localhost:{first}", prefix=self.inside)
+
+        def found(uri):
+            node = connect(uri)
+            node.execute("CREATE TABLE t(x)").execute("INSERT INTO t VALUES('there')")
+            print("up")
+            sys.stdin.readline()
+
+        leader = self.start(found, f"file:{self.directory}/n1/app.db?vfs=dqlite&listen=localhost:{first}", prefix=self.inside)
         self.assertEqual("up\n", leader.stdout.readline())
-        joiner = self.start("""
-node = connect(sys.argv[1])
-print(node.execute("SELECT x FROM t").fetchone()[0], flush=True)
-""", f"file:{self.directory}/n2/app.db?vfs=dqlite&listen=localhost:{second}&join=localhost:{first}", prefix=self.inside)
+
+        def join(uri):
+            node = connect(uri)
+            print(node.execute("SELECT x FROM t").fetchone()[0])
+
+        joiner = self.start(join, f"file:{self.directory}/n2/app.db?vfs=dqlite&listen=localhost:{second}&join=localhost:{first}", prefix=self.inside)
         self.assertEqual("there\n", joiner.stdout.readline())
 
     def test_an_address_that_other_machines_cannot_reach_is_refused_with_one_that_they_can(self):
@@ -33,10 +40,14 @@ print(node.execute("SELECT x FROM t").fetchone()[0], flush=True)
         (self.directory / "n1").mkdir()
         network = " && ".join(["ip link set lo up", "ip link add cable type veth peer name plug", "ip link set plug up",
                                "ip addr add 10.99.0.2/24 dev cable", "ip link set cable up"])
-        node = self.start("""
-try: connect(sys.argv[1])
-except sqlite3.Error: print(connect(":memory:").execute("SELECT dqlite_last_error()").fetchone()[0])
-""", "file:n1/app.db?vfs=dqlite&listen=127.0.0.1:9001&join=10.99.0.1",
+
+        def program(uri):
+            try:
+                connect(uri)
+            except sqlite3.Error:
+                print(last_error())
+
+        node = self.start(program, "file:n1/app.db?vfs=dqlite&listen=127.0.0.1:9001&join=10.99.0.1",
                           prefix=["unshare", "-U", "-r", "-n", "sh", "-c", f'{network} || echo "no network"; exec "$@"', "sh"])
         said = node.stdout.read()
         if "no network" in said or "unshare" in said:

@@ -1,11 +1,25 @@
 """How a process exits: cleanly, inside a statement, while COMMIT waits, and by a signal."""
 
+import ctypes
+import os
 import selectors
 import signal
+import sys
+import threading
+import time
 
+import child
+from child import connect
 from processes import ScratchTest, free_port
 
 TIMEOUT_S = 20  # seconds; the promise is 2, but a loaded machine may need more
+
+
+def write_as_leader():
+    while not child.sql("SELECT 1 FROM dqlite_cluster WHERE is_self AND is_leader"):
+        time.sleep(0.01)
+    child.sql("INSERT INTO t VALUES('by the next leader')")
+    return "leader"
 
 
 class ExitTest(ScratchTest):
@@ -15,95 +29,102 @@ class ExitTest(ScratchTest):
             (self.directory / name).mkdir()
 
     def member(self, name, port, join):
-        """Starts a process whose node becomes a voter. It ends when it reads a line."""
-        process = self.start("""
-node = connect(sys.argv[1])
-print(node.execute("SELECT dqlite_role(id, 'voter') FROM dqlite_cluster WHERE is_self").fetchone()[0], flush=True)
-for line in sys.stdin:
-    if line == "leader\\n":
-        while not node.execute("SELECT count(*) FROM dqlite_cluster WHERE is_self AND is_leader").fetchone()[0]:
-            time.sleep(0.01)
-        node.execute("INSERT INTO t VALUES('by the next leader')")
-        print("leader", flush=True)
-    else:
-        break
-""", f"file:{name}/app.db?vfs=dqlite&listen=127.0.0.1:{port}&join=127.0.0.1:{join}")
-        self.assertEqual("voter\n", process.stdout.readline())
-        return process
+        """Starts a process whose node becomes a voter."""
+        node = self.idle().enter(f"file:{name}/app.db?vfs=dqlite&listen=127.0.0.1:{port}&join=127.0.0.1:{join}", busy_s=5)
+        self.assertEqual(["voter"], node.sql("SELECT dqlite_role(id, 'voter') FROM dqlite_cluster WHERE is_self"))
+        return node
 
     def test_a_clean_exit_leaves_every_row_in_the_file(self):
-        self.program("""
-node = connect("file:n1/app.db?vfs=dqlite")
-node.execute("CREATE TABLE t(x)")
-for x in range(100): node.execute("INSERT INTO t VALUES(?)", (x,))
-""")
+        def program():
+            node = connect("file:n1/app.db?vfs=dqlite")
+            node.execute("CREATE TABLE t(x)")
+            for x in range(100):
+                node.execute("INSERT INTO t VALUES(?)", (x,))
+
+        self.program(program)
         self.assertEqual(["100", "delete"], self.stock("n1/app.db", "SELECT count(*) FROM t; PRAGMA journal_mode"))
 
     def test_a_node_that_was_stopped_keeps_neither_threads_nor_the_files_of_its_log(self):
-        self.assertEqual("ended\n", self.program("""
-node = connect("file:n1/app.db?vfs=dqlite")
-node.execute("CREATE TABLE t(x)")
-def names(folder, read):
-    for entry in os.listdir(folder):
-        try: yield read(f"{folder}/{entry}")
-        except (FileNotFoundError, ProcessLookupError): pass  # it has ended since the listing
-def threads(): return list(names("/proc/self/task", lambda task: open(f"{task}/comm").read().strip()))
-def files(): return list(names("/proc/self/fd", os.readlink))
-def kept(): return [name for name in threads() + files() if name.startswith("dqlite-") or "/log-" in name or "/spare-" in name]
-assert len(kept()) >= 5, kept()
-node.execute("SELECT dqlite_stop()").fetchall()
-deadline = time.monotonic() + 30
-while kept() and time.monotonic() < deadline: time.sleep(0.01)
-print(*kept() or ["ended"])
-assert node.execute("SELECT count(*) FROM t").fetchall() == [(0,)]
-"""))
+        def program():
+            node = connect("file:n1/app.db?vfs=dqlite")
+            node.execute("CREATE TABLE t(x)")
+
+            def names(folder, read):
+                for entry in os.listdir(folder):
+                    try:
+                        yield read(f"{folder}/{entry}")
+                    except (FileNotFoundError, ProcessLookupError):
+                        pass  # it has ended since the listing
+
+            def threads():
+                return list(names("/proc/self/task", lambda task: open(f"{task}/comm").read().strip()))
+
+            def files():
+                return list(names("/proc/self/fd", os.readlink))
+
+            def kept():
+                return [name for name in threads() + files() if name.startswith("dqlite-") or "/log-" in name or "/spare-" in name]
+            assert len(kept()) >= 5, kept()
+            node.execute("SELECT dqlite_stop()").fetchall()
+            deadline = time.monotonic() + 30
+            while kept() and time.monotonic() < deadline:
+                time.sleep(0.01)
+            print(*kept() or ["ended"])
+            assert node.execute("SELECT count(*) FROM t").fetchall() == [(0,)]
+
+        self.assertEqual("ended\n", self.program(program))
 
     def test_exit_from_inside_a_statement_does_not_block(self):
-        self.program("""
-node = connect("file:n1/app.db?vfs=dqlite")
-node.execute("CREATE TABLE t(x)")
-node.execute("INSERT INTO t VALUES(1)")
-node.create_function("leave", 0, lambda: ctypes.CDLL(None).exit(3))
-node.execute("INSERT INTO t SELECT leave() FROM t")
-""", code=3, timeout=TIMEOUT_S)
+        def program():
+            node = connect("file:n1/app.db?vfs=dqlite")
+            node.execute("CREATE TABLE t(x)")
+            node.execute("INSERT INTO t VALUES(1)")
+            node.create_function("leave", 0, lambda: ctypes.CDLL(None).exit(3))
+            node.execute("INSERT INTO t SELECT leave() FROM t")
+
+        self.program(program, code=3, timeout=TIMEOUT_S)
         self.assertEqual(["1", "ok"], self.stock("n1/app.db", "SELECT count(*) FROM t; PRAGMA integrity_check"))
 
     def test_exit_in_one_thread_while_others_write_loses_no_acknowledged_row(self):
-        said = self.program("""
-uri = "file:n1/app.db?vfs=dqlite"
-connect(uri).execute("CREATE TABLE t(x)")
-def write(number):
-    node = connect(uri)
-    for x in range(10**9):
-        node.execute("INSERT INTO t VALUES(?)", (f"{number}-{x}",))
-        os.write(1, f"{number}-{x}\\n".encode())
-for number in range(4): threading.Thread(target=write, args=(number,), daemon=True).start()
-time.sleep(0.5)
-ctypes.CDLL(None).exit(0)
-""", timeout=TIMEOUT_S)
+        def program():
+            uri = "file:n1/app.db?vfs=dqlite"
+            connect(uri).execute("CREATE TABLE t(x)")
+
+            def write(number):
+                node = connect(uri)
+                for x in range(10**9):
+                    node.execute("INSERT INTO t VALUES(?)", (f"{number}-{x}",))
+                    os.write(1, f"{number}-{x}\n".encode())
+            for number in range(4):
+                threading.Thread(target=write, args=(number,), daemon=True).start()
+            time.sleep(0.5)
+            ctypes.CDLL(None).exit(0)
+
+        said = self.program(program, timeout=TIMEOUT_S)
         rows = set(self.stock("n1/app.db", "SELECT x FROM t"))
         self.assertGreater(len(rows), 0)
         self.assertEqual(set(), set(said.split()) - rows)
 
     def test_exit_does_not_hang_while_a_commit_waits_for_a_majority(self):
         ports = [free_port() for _ in range(2)]
-        first = self.start("""
-uri = sys.argv[1]
-node = connect(uri)
-node.execute("CREATE TABLE t(x)")
-print("up", flush=True)
-sys.stdin.readline()
-def write():
-    os.write(1, b"writing\\n")
-    node.execute("INSERT INTO t VALUES(1)")
-threading.Thread(target=write, daemon=True).start()
-sys.stdin.readline()
-ctypes.CDLL(None).exit(0)
-""", f"file:n1/app.db?vfs=dqlite&listen=127.0.0.1:{ports[0]}&timeout=60000")
+
+        def program(uri):
+            node = connect(uri)
+            node.execute("CREATE TABLE t(x)")
+            print("up")
+            sys.stdin.readline()
+
+            def write():
+                os.write(1, b"writing\n")
+                node.execute("INSERT INTO t VALUES(1)")
+            threading.Thread(target=write, daemon=True).start()
+            sys.stdin.readline()
+            ctypes.CDLL(None).exit(0)
+
+        first = self.start(program, f"file:n1/app.db?vfs=dqlite&listen=127.0.0.1:{ports[0]}&timeout=60000")
         self.assertEqual("up\n", first.stdout.readline())
         second = self.member("n2", ports[1], ports[0])
         second.kill()
-        second.wait()
         first.stdin.write("now\n")
         first.stdin.flush()
         self.assertEqual("writing\n", first.stdout.readline())
@@ -113,12 +134,14 @@ ctypes.CDLL(None).exit(0)
 
     def test_a_leader_that_exits_cleanly_hands_over_to_a_node_that_can_write(self):
         ports = [free_port() for _ in range(3)]
-        first = self.start("""
-node = connect(sys.argv[1])
-node.execute("CREATE TABLE t(x)")
-print("up", flush=True)
-sys.stdin.readline()
-""", f"file:n1/app.db?vfs=dqlite&listen=127.0.0.1:{ports[0]}")
+
+        def program(uri):
+            node = connect(uri)
+            node.execute("CREATE TABLE t(x)")
+            print("up")
+            sys.stdin.readline()
+
+        first = self.start(program, f"file:n1/app.db?vfs=dqlite&listen=127.0.0.1:{ports[0]}")
         self.assertEqual("up\n", first.stdout.readline())
         second = self.member("n2", ports[1], ports[0])
         third = self.member("n3", ports[2], ports[0])
@@ -127,28 +150,27 @@ sys.stdin.readline()
         self.assertEqual(0, first.wait(TIMEOUT_S))
         # One of the two leads and says so, and can write.
         with selectors.DefaultSelector() as selector:
-            for process in (second, third):
-                process.stdin.write("leader\n")
-                process.stdin.flush()
-                selector.register(process.stdout, selectors.EVENT_READ)
+            for node in (second, third):
+                node.send(write_as_leader)
+                selector.register(node.process.stdout, selectors.EVENT_READ, node)
             ready = selector.select(TIMEOUT_S)
             self.assertTrue(ready, "nobody leads after the leader exited cleanly")
-            self.assertEqual("leader\n", ready[0][0].fileobj.readline())
+            self.assertEqual("leader", ready[0][0].data.answer())
 
     def test_ctrl_c_reaches_the_program_and_not_the_node(self):
         # A background job of a shell inherits SIGINT as ignored, and Python then installs no handler.
-        process = self.start("""
-import signal
-signal.signal(signal.SIGINT, signal.default_int_handler)
-node = connect("file:n1/app.db?vfs=dqlite")
-node.execute("CREATE TABLE t(x)")
-try:
-    print("up", flush=True)
-    time.sleep(600)
-except KeyboardInterrupt:
-    node.execute("INSERT INTO t VALUES('after the signal')")
-    print("interrupted", flush=True)
-""")
+        def program():
+            signal.signal(signal.SIGINT, signal.default_int_handler)
+            node = connect("file:n1/app.db?vfs=dqlite")
+            node.execute("CREATE TABLE t(x)")
+            try:
+                print("up")
+                time.sleep(600)
+            except KeyboardInterrupt:
+                node.execute("INSERT INTO t VALUES('after the signal')")
+                print("interrupted")
+
+        process = self.start(program)
         self.assertEqual("up\n", process.stdout.readline())
         process.send_signal(signal.SIGINT)
         self.assertEqual("interrupted\n", process.stdout.readline())
@@ -157,18 +179,22 @@ except KeyboardInterrupt:
 
     def test_the_next_process_waits_for_its_predecessor_to_exit(self):
         uri = f"file:n1/app.db?vfs=dqlite&listen=127.0.0.1:{free_port()}&timeout=60000"
-        old = self.start("""
-node = connect(sys.argv[1])
-node.execute("CREATE TABLE t(x)")
-print("up", flush=True)
-sys.stdin.readline()
-""", uri)
+
+        def predecessor(uri):
+            node = connect(uri)
+            node.execute("CREATE TABLE t(x)")
+            print("up")
+            sys.stdin.readline()
+
+        old = self.start(predecessor, uri)
         self.assertEqual("up\n", old.stdout.readline())
-        new = self.start("""
-print("opens", flush=True)
-node = connect(sys.argv[1])
-print(node.execute("SELECT count(*) FROM t").fetchall(), flush=True)
-""", uri)
+
+        def successor(uri):
+            print("opens")
+            node = connect(uri)
+            print(node.execute("SELECT count(*) FROM t").fetchall())
+
+        new = self.start(successor, uri)
         self.assertEqual("opens\n", new.stdout.readline())
         old.stdin.write("\n")
         old.stdin.flush()

@@ -7,7 +7,9 @@ import os
 import pathlib
 import signal
 import subprocess
+import threading
 
+from child import connect, refusal
 from cluster import Cluster
 from processes import ScratchTest, wait_until
 
@@ -97,28 +99,32 @@ class GuestCallsTest(Guests):
 
     def test_long_calls_end_by_an_interrupt(self):
         self.add_member().hold()
-        said = self.program("""
-node = connect("file:n1/app.db?vfs=dqlite&timeout=10min")
-node.create_function("soon", 0, lambda: threading.Timer(0.1, node.interrupt).start())
-for sql in ("SELECT count(*) FROM dqlite_verify",
-            "SELECT dqlite_exec('WITH c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) INSERT INTO t SELECT max(x) FROM c')",
-            "SELECT dqlite_serve()"):
-    print(*refusal(node, f"SELECT soon(), ({sql})"))
-node.create_function("at_once", 0, node.interrupt)
-print(*refusal(node, "SELECT at_once(), dqlite_serve()"))
-print(node.execute("INSERT INTO t VALUES(1) RETURNING rowid").fetchall())
-""")
+
+        def program():
+            node = connect("file:n1/app.db?vfs=dqlite&timeout=10min")
+            node.create_function("soon", 0, lambda: threading.Timer(0.1, node.interrupt).start())
+            for sql in ("SELECT count(*) FROM dqlite_verify",
+                        "SELECT dqlite_exec('WITH c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) INSERT INTO t SELECT max(x) FROM c')",
+                        "SELECT dqlite_serve()"):
+                print(*refusal(node, f"SELECT soon(), ({sql})"))
+            node.create_function("at_once", 0, node.interrupt)
+            print(*refusal(node, "SELECT at_once(), dqlite_serve()"))
+            print(node.execute("INSERT INTO t VALUES(1) RETURNING rowid").fetchall())
+
+        said = self.program(program)
         self.assertEqual("9 interrupted\n" * 4 + "[(1,)]\n", said)
 
     def test_sql_on_a_leading_node_continues_when_its_host_is_killed(self):
         self.host.run(ROWS)
-        said = self.program("""
-node = connect("file:n1/app.db?vfs=dqlite")
-rows = node.execute("SELECT c1 FROM dqlite_query(NULL, 'SELECT a.x FROM t a, t b')")
-rows.fetchone()
-os.kill(int(sys.argv[1]), 9)
-print(1 + sum(1 for _ in rows), *node.execute("SELECT dqlite_exec('DELETE FROM t')").fetchone())
-""", self.host.pid)
+
+        def program(host_pid):
+            node = connect("file:n1/app.db?vfs=dqlite")
+            rows = node.execute("SELECT c1 FROM dqlite_query(NULL, 'SELECT a.x FROM t a, t b')")
+            rows.fetchone()
+            os.kill(host_pid, 9)
+            print(1 + sum(1 for _ in rows), *node.execute("SELECT dqlite_exec('DELETE FROM t')").fetchone())
+
+        said = self.program(program, self.host.pid)
         self.assertEqual("10000 100\n", said)
 
     def test_G40_a_guest_writes_its_backup_itself(self):
@@ -133,13 +139,15 @@ print(1 + sum(1 for _ in rows), *node.execute("SELECT dqlite_exec('DELETE FROM t
 
     def test_backups_of_a_guest_are_whole_beside_commits_and_checkpoints(self):
         self.host.run(ROWS * 5 + "CREATE TABLE total AS SELECT sum(length(x)) AS n FROM t;")
-        writer = self.start("""
-node = connect("file:n1/app.db?vfs=dqlite")
-for iteration in range(10 ** 9):
-    node.executescript("BEGIN IMMEDIATE; UPDATE t SET x = randomblob(abs(random() % 9000)) WHERE random() % 20 = 0;"
-                       "UPDATE total SET n = (SELECT sum(length(x)) FROM t); COMMIT;" + "SELECT dqlite_checkpoint();" * (iteration % 2))
-    print(flush=True)
-""")
+
+        def program():
+            node = connect("file:n1/app.db?vfs=dqlite")
+            for iteration in range(10 ** 9):
+                node.executescript("BEGIN IMMEDIATE; UPDATE t SET x = randomblob(abs(random() % 9000)) WHERE random() % 20 = 0;"
+                                   "UPDATE total SET n = (SELECT sum(length(x)) FROM t); COMMIT;" + "SELECT dqlite_checkpoint();" * (iteration % 2))
+                print()
+
+        writer = self.start(program)
         guest = self.enter("guest")
         for number in range(10):
             self.assertEqual("\n", writer.stdout.readline())
@@ -170,25 +178,26 @@ class ServeTest(Guests):
         self.assertEqual(["100"], self.enter("later").run("SELECT count(*) FROM t;"))
 
     def test_the_program_keeps_its_own_handling_of_signals(self):
-        program = self.start("""
-import signal
-node = connect("file:n1/app.db?vfs=dqlite")
-signal.signal(signal.SIGINT, lambda *_: print("handled"))
-print(node.execute("SELECT dqlite_serve()").fetchall())
-signal.raise_signal(signal.SIGINT)
-signal.raise_signal(signal.SIGTERM)
-""")
+        def program():
+            node = connect("file:n1/app.db?vfs=dqlite")
+            signal.signal(signal.SIGINT, lambda *_: print("handled"))
+            print(node.execute("SELECT dqlite_serve()").fetchall())
+            signal.raise_signal(signal.SIGINT)
+            signal.raise_signal(signal.SIGTERM)
+
+        program = self.start(program)
         wait_until(lambda: catches_sigterm(program.pid), "dqlite_serve() to begin")
         os.kill(program.pid, signal.SIGINT)
         self.assertEqual("handled\n[(None,)]\nhandled\n", program.stdout.read())
         self.assertEqual(-signal.SIGTERM, program.wait(60))
 
     def test_it_returns_when_its_process_leaves_the_node(self):
-        said = self.program("""
-node, other = connect("file:n1/app.db?vfs=dqlite"), connect("file:n1/app.db?vfs=dqlite")
-threading.Timer(0.1, other.execute, ["SELECT dqlite_stop()"]).start()
-print(node.execute("SELECT dqlite_serve()").fetchall())
-""")
+        def program():
+            node, other = connect("file:n1/app.db?vfs=dqlite"), connect("file:n1/app.db?vfs=dqlite")
+            threading.Timer(0.1, other.execute, ["SELECT dqlite_stop()"]).start()
+            print(node.execute("SELECT dqlite_serve()").fetchall())
+
+        said = self.program(program)
         self.assertEqual("[(None,)]\n", said)
 
     def test_it_is_refused_to_clients_and_within_a_transaction(self):

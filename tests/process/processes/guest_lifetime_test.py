@@ -3,7 +3,12 @@
 import os
 import pathlib
 import random
+import resource
+import sqlite3
+import threading
 
+import child
+from child import connect
 from processes import IS_LONG, free_port, wait_until
 from sharing import SharingTest
 
@@ -11,64 +16,9 @@ DROPPED = 14 | 40 << 8
 DATABASES = 10000 if IS_LONG else 100
 DROPS = 300 if IS_LONG else 15
 
-HELPERS = """
-def uri_of(name, node="n1"):
-    return f"file:{node}/{name}?vfs=dqlite&timeout=60000"
-def use(name, *statements):
-    own = connect(uri_of(name), timeout=60)
-    rows = [own.execute(each).fetchall() for each in statements][-1]
-    own.close()
-    return rows
-def error_of(connection, statement):
-    try: return connection.execute(statement).fetchall()
-    except sqlite3.Error as error: return error.sqlite_errorcode
-def in_child(connection, statement):
-    reader, writer = os.pipe()
-    if os.fork() == 0:
-        os.write(writer, repr(error_of(connection, statement)).encode())
-        os._exit(0)
-    os.wait()
-    return os.read(reader, 1000).decode()
-
-# The first writer of a database chooses its tag, and all others copy it.
+# Each child process has its own copy.
+connections = {}
 commits, faults, works = 0, [], True
-def work(node, seed):
-    import random
-    global commits
-    choices = random.Random(seed)
-    while works:
-        own, tags, is_dropped = connect(uri_of("x.db", node), timeout=60), set(), False
-        for _ in range(choices.randrange(1, 30)):
-            try:
-                writes = not tags or choices.random() < 0.5
-                own.execute("BEGIN IMMEDIATE" if writes else "BEGIN")
-                if writes:
-                    own.execute("CREATE TABLE IF NOT EXISTS t(tag)")
-                    own.execute("INSERT INTO t VALUES(coalesce((SELECT tag FROM t), random()))")
-                seen = {tag for tag, in own.execute("SELECT tag FROM t")}
-                own.execute("COMMIT")
-                tags |= seen
-                commits += writes
-                if len(tags) != 1 or is_dropped: faults.append((tags, is_dropped))
-            except sqlite3.Error as error:
-                is_dropped |= error.sqlite_errorcode == 14 | 40 << 8
-                if error.sqlite_errorcode not in (14 | 40 << 8, 10 | 42 << 8):
-                    faults.append((error.sqlite_errorcode, error_of(own, "SELECT dqlite_last_error()")))
-                if own.in_transaction: own.execute("ROLLBACK")
-        own.close()
-def guarded_work(*arguments):
-    try: work(*arguments)
-    except sqlite3.Error as error: faults.append((repr(error), error_of(connect(":memory:"), "SELECT dqlite_last_error()")))
-def begin_work(node, seed):
-    global worker
-    worker = threading.Thread(target=guarded_work, args=(node, seed))
-    worker.start()
-def end_work():
-    global works
-    works = False
-    worker.join()
-    return faults
-"""
 
 
 def shared_mappings(program):
@@ -86,16 +36,87 @@ def descriptors_of(program, *parts):
     return count
 
 
-class GuestLifetime(SharingTest):
-    def idle(self, prefix=(), before=""):
-        return super().idle(prefix, HELPERS + before)
+def uri_of(name, node="n1"):
+    return f"file:{node}/{name}?vfs=dqlite&timeout=60000"
 
+
+def use(name, *statements):
+    own = connect(uri_of(name), timeout=60)
+    rows = [own.execute(each).fetchall() for each in statements][-1]
+    own.close()
+    return rows
+
+
+def error_of(connection, statement):
+    try:
+        return connection.execute(statement).fetchall()
+    except sqlite3.Error as error:
+        return error.sqlite_errorcode
+
+
+def in_child(connection, statement):
+    reader, writer = os.pipe()
+    if os.fork() == 0:
+        os.write(writer, repr(error_of(connection, statement)).encode())
+        os._exit(0)
+    os.wait()
+    return os.read(reader, 1000).decode()
+
+
+def work(node, seed):
+    """The first writer of a database chooses its tag, and all others copy it."""
+    global commits
+    choices = random.Random(seed)
+    while works:
+        own, tags, is_dropped = connect(uri_of("x.db", node), timeout=60), set(), False
+        for _ in range(choices.randrange(1, 30)):
+            try:
+                writes = not tags or choices.random() < 0.5
+                own.execute("BEGIN IMMEDIATE" if writes else "BEGIN")
+                if writes:
+                    own.execute("CREATE TABLE IF NOT EXISTS t(tag)")
+                    own.execute("INSERT INTO t VALUES(coalesce((SELECT tag FROM t), random()))")
+                seen = {tag for tag, in own.execute("SELECT tag FROM t")}
+                own.execute("COMMIT")
+                tags |= seen
+                commits += writes
+                if len(tags) != 1 or is_dropped:
+                    faults.append((tags, is_dropped))
+            except sqlite3.Error as error:
+                is_dropped |= error.sqlite_errorcode == 14 | 40 << 8
+                if error.sqlite_errorcode not in (14 | 40 << 8, 10 | 42 << 8):
+                    faults.append((error.sqlite_errorcode, error_of(own, "SELECT dqlite_last_error()")))
+                if own.in_transaction:
+                    own.execute("ROLLBACK")
+        own.close()
+
+
+def guarded_work(*arguments):
+    try:
+        work(*arguments)
+    except sqlite3.Error as error:
+        faults.append((repr(error), error_of(connect(":memory:"), "SELECT dqlite_last_error()")))
+
+
+def begin_work(node, seed):
+    child.kept.worker = threading.Thread(target=guarded_work, args=(node, seed))
+    child.kept.worker.start()
+
+
+def end_work():
+    global works
+    works = False
+    child.kept.worker.join()
+    return faults
+
+
+class GuestLifetime(SharingTest):
     def test_a_guest_uses_more_databases_than_it_has_descriptors(self):
         host, guest = self.found(), self.enter()
-        guest.do("resource.setrlimit(resource.RLIMIT_NOFILE, (64, 64))")
-        host.do("resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))")
+        guest.run(resource.setrlimit, resource.RLIMIT_NOFILE, (64, 64))
+        host.run(resource.setrlimit, resource.RLIMIT_NOFILE, (256, 256))
         for number in range(DATABASES):
-            self.assertEqual([(number,)], guest.do(f"use('{number}.db', 'CREATE TABLE t AS SELECT {number}', 'SELECT * FROM t')"))
+            self.assertEqual([(number,)], guest.run(use, f"{number}.db", f"CREATE TABLE t AS SELECT {number}", "SELECT * FROM t"))
         # The host spends an eighth of its descriptors on recent databases, each of which takes three mappings.
         self.assertLess(max(shared_mappings(guest), shared_mappings(host)), 50 + 3 * 256 // 8)
         wait_until(lambda: max(shared_mappings(guest), shared_mappings(host)) < 50, "the recent databases to expire")
@@ -104,24 +125,24 @@ class GuestLifetime(SharingTest):
 
     def test_an_old_connection_is_refused_in_a_forked_child_and_after_a_take_over(self):
         host, guest = self.found(), self.enter()
-        create = "use('x.db', 'CREATE TABLE t AS SELECT 1', 'SELECT * FROM t')"
-        host.do(create)
+        create = use, "x.db", "CREATE TABLE t AS SELECT 1", "SELECT * FROM t"
+        host.run(*create)
         for name in ("first", "second"):
-            guest.do(f"globals().update({name}=connect(uri_of('x.db')))")
-            self.assertEqual([(1,)], guest.do(f"error_of({name}, 'SELECT * FROM t')"))
+            guest.run(lambda: connections.update({name: connect(uri_of("x.db"))}))
+            self.assertEqual([(1,)], guest.run(lambda: error_of(connections[name], "SELECT * FROM t")))
         host.sql("SELECT dqlite_drop('x.db')")
-        self.assertEqual([(1,)], guest.do(create))
-        self.assertEqual(str(DROPPED), guest.do("in_child(first, 'SELECT * FROM t')"))
-        self.assertEqual(DROPPED, guest.do("error_of(first, 'SELECT * FROM t')"))
+        self.assertEqual([(1,)], guest.run(*create))
+        self.assertEqual(str(DROPPED), guest.run(lambda: in_child(connections["first"], "SELECT * FROM t")))
+        self.assertEqual(DROPPED, guest.run(lambda: error_of(connections["first"], "SELECT * FROM t")))
         host.kill()
         self.host_among(guest)
         for name in ("first", "second"):
-            self.assertEqual(DROPPED, guest.do(f"error_of({name}, 'INSERT INTO t VALUES(2)')"))
-        self.assertEqual([(1,)], guest.do("use('x.db', 'SELECT * FROM t')"))
+            self.assertEqual(DROPPED, guest.run(lambda: error_of(connections[name], "INSERT INTO t VALUES(2)")))
+        self.assertEqual([(1,)], guest.run(use, "x.db", "SELECT * FROM t"))
 
     def test_a_take_over_does_not_bring_a_dropped_file_back(self):
         host, guest = self.found(), self.enter()
-        guest.do("use('x.db', 'CREATE TABLE t(x)')")
+        guest.run(use, "x.db", "CREATE TABLE t(x)")
         guest.sql("SELECT dqlite_drop('x.db')")
         host.kill()
         self.host_among(guest).insert(1)
@@ -142,14 +163,14 @@ class GuestLifetime(SharingTest):
             return [(shared_mappings(each), descriptors_of(each, "memfd", "x.db", "(deleted)")) for each in programs]
         before = kept()
         for number, program in enumerate(programs):
-            program.do(f"begin_work('n{1 + number // 2}', {seed + number})")
+            program.run(begin_work, f"n{1 + number // 2}", seed + number)
         for _ in range(DROPS):
             writer = choices.choice(programs)
-            commits = writer.do("commits")
-            wait_until(lambda: writer.do(f"faults or commits > {commits} + 1"), "commits to the new database")
-            self.assertEqual([], writer.do("faults"))
+            earlier = writer.run(lambda: commits)
+            wait_until(lambda: writer.run(lambda: faults or commits > earlier + 1), "commits to the new database")
+            self.assertEqual([], writer.run(lambda: faults))
             choices.choice(programs).sql("SELECT dqlite_drop('x.db')")
-        self.assertEqual([[]] * 4, [program.do("end_work()") for program in programs])
+        self.assertEqual([[]] * 4, [program.run(end_work) for program in programs])
         for program in programs:  # also removes a database that was opened there and never written
-            program.do("error_of(node, \"SELECT dqlite_drop('x.db')\")")
+            program.run(lambda: error_of(child.db, "SELECT dqlite_drop('x.db')"))
         wait_until(lambda: kept() == before, "descriptors and mappings to be freed")

@@ -1,10 +1,14 @@
 """The shared library as another process sees it: what it exports, needs, prints and leaves alone."""
 
+import ctypes
 import os
 import re
+import sqlite3
 import subprocess
 import sysconfig
+import threading
 
+from child import connect, last_error
 from cluster import REPOSITORY
 from processes import EXTENSION, ScratchTest, free_port
 
@@ -82,44 +86,53 @@ class LibraryTest(ScratchTest):
 
     def test_threads_begin_with_the_first_open_block_signals_and_close_their_files_on_exec(self):
         (self.directory / "n1").mkdir()
-        said = self.program("""
-def tasks(): return set(os.listdir("/proc/self/task"))
-before = tasks()
-connect(":memory:")
-print(len(tasks() - before))
-files = set(os.listdir("/proc/self/fd"))
-node = connect("file:n1/app.db?vfs=dqlite")
-node.execute("CREATE TABLE t(x)")
-own = tasks() - before
-print(len(own) > 0)
-def field(path, name):
-    return next(line.split()[1] for line in open(path) if line.startswith(name))
-catchable = (1 << 64) - 1 & ~(1 << 8 | 1 << 18) & ~(3 << 31)  # all but SIGKILL, SIGSTOP and the two of libc
-print([task for task in own if ~int(field(f"/proc/self/task/{task}/status", "SigBlk:"), 16) & catchable])
-print([os.readlink(f"/proc/self/fd/{fd}") for fd in set(os.listdir("/proc/self/fd")) - files
-       if os.path.exists(f"/proc/self/fdinfo/{fd}")
-       and not int(field(f"/proc/self/fdinfo/{fd}", "flags:"), 8) & os.O_CLOEXEC])
-""")
+
+        def program():
+            def tasks():
+                return set(os.listdir("/proc/self/task"))
+            before = tasks()
+            connect(":memory:")
+            print(len(tasks() - before))
+            files = set(os.listdir("/proc/self/fd"))
+            node = connect("file:n1/app.db?vfs=dqlite")
+            node.execute("CREATE TABLE t(x)")
+            own = tasks() - before
+            print(len(own) > 0)
+
+            def field(path, name):
+                return next(line.split()[1] for line in open(path) if line.startswith(name))
+            catchable = (1 << 64) - 1 & ~(1 << 8 | 1 << 18) & ~(3 << 31)  # all but SIGKILL, SIGSTOP and the two of libc
+            print([task for task in own if ~int(field(f"/proc/self/task/{task}/status", "SigBlk:"), 16) & catchable])
+            print([os.readlink(f"/proc/self/fd/{fd}") for fd in set(os.listdir("/proc/self/fd")) - files
+                   if os.path.exists(f"/proc/self/fdinfo/{fd}")
+                   and not int(field(f"/proc/self/fdinfo/{fd}", "flags:"), 8) & os.O_CLOEXEC])
+
+        said = self.program(program)
         self.assertEqual("0\nTrue\n[]\n[]\n", said)
 
     def test_threads_may_open_an_existing_file_at_once(self):
-        said = self.program("""
-def open_it(uri, barrier, said):
-    barrier.wait()
-    try: said.append(connect(uri).execute("SELECT count(*) FROM t").fetchone()[0])
-    except sqlite3.Error: said.append(connect(":memory:").execute("SELECT dqlite_last_error()").fetchone()[0])
-for name in ("n1", "n2", "n3", "n4", "n5"):
-    os.mkdir(name)
-    stock = sqlite3.connect(name + "/app.db", isolation_level=None)
-    stock.execute("CREATE TABLE t(x)")
-    stock.execute("INSERT INTO t VALUES(randomblob(20000000))")  # its adoption takes a while
-    stock.close()
-    barrier, said = threading.Barrier(2), []
-    both = [threading.Thread(target=open_it, args=(f"file:{name}/app.db?vfs=dqlite", barrier, said)) for _ in range(2)]
-    for thread in both: thread.start()
-    for thread in both: thread.join()
-    print(said)
-""")
+        def program():
+            def open_it(uri, barrier, said):
+                barrier.wait()
+                try:
+                    said.append(connect(uri).execute("SELECT count(*) FROM t").fetchone()[0])
+                except sqlite3.Error:
+                    said.append(last_error())
+            for name in ("n1", "n2", "n3", "n4", "n5"):
+                os.mkdir(name)
+                stock = sqlite3.connect(name + "/app.db", isolation_level=None)
+                stock.execute("CREATE TABLE t(x)")
+                stock.execute("INSERT INTO t VALUES(randomblob(20000000))")  # its adoption takes a while
+                stock.close()
+                barrier, said = threading.Barrier(2), []
+                both = [threading.Thread(target=open_it, args=(f"file:{name}/app.db?vfs=dqlite", barrier, said)) for _ in range(2)]
+                for thread in both:
+                    thread.start()
+                for thread in both:
+                    thread.join()
+                print(said)
+
+        said = self.program(program)
         self.assertEqual("[1, 1]\n" * 5, said)
 
     def test_it_prints_nothing(self):
@@ -139,81 +152,102 @@ SELECT dqlite_stop();
     def test_a_file_may_be_named_in_every_way_that_sqlite_takes(self):
         (self.directory / "n1").mkdir()
         (self.directory / "link").symlink_to("n1")
-        said = self.program("""
-here = os.getcwd()
-connect("file:n1/a%3Fb.db?vfs=dqlite").execute("CREATE TABLE t(x)")
-for name in ("file:./n1/a%3Fb.db", "file:n1//a%3fb.db", "file:link/a%3Fb.db", f"file://{here}/n1/a%3Fb.db",
-             f"file://localhost{here}/n1/a%3Fb.db", "file:n%31/a%3Fb.db"):
-    connect(name + "?vfs=dqlite&&_fk=1&#fragment").execute("INSERT INTO t VALUES(?)", (name,))
-os.chdir("n1")
-node = connect("file:a%3Fb.db?vfs=%64qlite")
-print(node.execute("SELECT count(*) FROM t").fetchone()[0], sorted(os.listdir(".")))
-print(node.execute("SELECT count(*) FROM dqlite_status WHERE name = 'database'").fetchone()[0])
-""")
+
+        def program():
+            here = os.getcwd()
+            connect("file:n1/a%3Fb.db?vfs=dqlite").execute("CREATE TABLE t(x)")
+            for name in ("file:./n1/a%3Fb.db", "file:n1//a%3fb.db", "file:link/a%3Fb.db", f"file://{here}/n1/a%3Fb.db",
+                         f"file://localhost{here}/n1/a%3Fb.db", "file:n%31/a%3Fb.db"):
+                connect(name + "?vfs=dqlite&&_fk=1&#fragment").execute("INSERT INTO t VALUES(?)", (name,))
+            os.chdir("n1")
+            node = connect("file:a%3Fb.db?vfs=%64qlite")
+            print(node.execute("SELECT count(*) FROM t").fetchone()[0], sorted(os.listdir(".")))
+            print(node.execute("SELECT count(*) FROM dqlite_status WHERE name = 'database'").fetchone()[0])
+
+        said = self.program(program)
         self.assertEqual("6 ['a?b.db', 'dqlite-node']\n1\n", said)
 
     def test_a_uri_where_none_is_expected_does_not_become_a_plain_file_unnoticed(self):
         """Debian's SQLite always accepts URIs, which is rare elsewhere."""
-        said = self.program("""
-library = ctypes.CDLL("libsqlite3.so.0")
-SQLITE_CONFIG_URI = 17
-if library.sqlite3_shutdown() or library.sqlite3_config(SQLITE_CONFIG_URI, 0): raise SystemExit("not possible")
-connect(":memory:")
-name = "file:app.db?vfs=dqlite&listen=127.0.0.1:9001"
-for _ in range(2):
-    try: sqlite3.connect(name)
-    except sqlite3.Error as error: print("uri=True" in str(error))
-stock = sqlite3.connect("plain")
-stock.execute("CREATE TABLE t(x)")
-os.rename("plain", name)
-print(sqlite3.connect(name).execute("SELECT count(*) FROM t").fetchone()[0])
-""")
+        def program():
+            library = ctypes.CDLL("libsqlite3.so.0")
+            SQLITE_CONFIG_URI = 17
+            if library.sqlite3_shutdown() or library.sqlite3_config(SQLITE_CONFIG_URI, 0):
+                raise SystemExit("not possible")
+            connect(":memory:")
+            name = "file:app.db?vfs=dqlite&listen=127.0.0.1:9001"
+            for _ in range(2):
+                try:
+                    sqlite3.connect(name)
+                except sqlite3.Error as error:
+                    print("uri=True" in str(error))
+            stock = sqlite3.connect("plain")
+            stock.execute("CREATE TABLE t(x)")
+            os.rename("plain", name)
+            print(sqlite3.connect(name).execute("SELECT count(*) FROM t").fetchone()[0])
+
+        said = self.program(program)
         self.assertEqual("True\nTrue\n0\n", said)
 
     def test_a_misspelt_vfs_does_not_give_a_plain_file_unnoticed(self):
-        said = self.program("""
-for parameter in ("VFS=dqlite", "vsf=dqlite", "%20vfs=DQLITE", "name=dqlite", "vsf=other"):
-    try: connect("file:app.db?" + parameter); print("plain")
-    except sqlite3.Error as error: print(str(error).rpartition("; ")[2].partition(" (")[0])
-""")
+        def program():
+            for parameter in ("VFS=dqlite", "vsf=dqlite", "%20vfs=DQLITE", "name=dqlite", "vsf=other"):
+                try:
+                    connect("file:app.db?" + parameter)
+                    print("plain")
+                except sqlite3.Error as error:
+                    print(str(error).rpartition("; ")[2].partition(" (")[0])
+
+        said = self.program(program)
         self.assertEqual(3 * ["add vfs=dqlite"] + 2 * ["plain"], said.splitlines())
 
     def test_an_sqlite_that_hands_over_no_routines_is_refused(self):
-        self.assertEqual("1\n", self.program(f"print(ctypes.CDLL({str(EXTENSION)!r}).sqlite3_dqlite_init(None, None, None))"))
+        self.assertEqual("1\n", self.program(lambda: print(ctypes.CDLL(str(EXTENSION)).sqlite3_dqlite_init(None, None, None))))
 
     def test_a_connection_may_be_opened_and_closed_per_request(self):
         (self.directory / "n1").mkdir()
-        said = self.program("""
-uri = "file:n1/app.db?vfs=dqlite"
-connect(uri).execute("CREATE TABLE t(x)")
-def count(folder): return len(os.listdir("/proc/self/" + folder))
-for request in range(20):
-    node = connect(uri); node.execute("INSERT INTO t VALUES(?)", (request,)); node.close()
-threads, files = count("task"), count("fd")
-for request in range(200):
-    node = connect(uri); node.execute("INSERT INTO t VALUES(?)", (request,)); node.close()
-print(count("task") - threads, count("fd") - files)
-print(connect(uri).execute("SELECT count(*) FROM t").fetchone())
-""")
+
+        def program():
+            uri = "file:n1/app.db?vfs=dqlite"
+            connect(uri).execute("CREATE TABLE t(x)")
+
+            def count(folder):
+                return len(os.listdir("/proc/self/" + folder))
+            for request in range(20):
+                node = connect(uri)
+                node.execute("INSERT INTO t VALUES(?)", (request,))
+                node.close()
+            threads, files = count("task"), count("fd")
+            for request in range(200):
+                node = connect(uri)
+                node.execute("INSERT INTO t VALUES(?)", (request,))
+                node.close()
+            print(count("task") - threads, count("fd") - files)
+            print(connect(uri).execute("SELECT count(*) FROM t").fetchone())
+
+        said = self.program(program)
         self.assertEqual("0 0\n(220,)\n", said)
 
     def test_a_large_transaction_does_not_make_the_heaps_of_the_process_keep_more(self):
         """The C library's threshold for this rises when a large block is freed that came from the system
         (mallopt(3), M_MMAP_THRESHOLD)."""
         (self.directory / "n1").mkdir()
-        said = self.program("""
-c = ctypes.CDLL(None)
-c.malloc.restype = ctypes.c_void_p
-def come_from_the_system():  # blocks of 140000 bytes, once gaps are filled: each has pages of its own, with a header before it
-    blocks = [c.malloc(ctypes.c_size_t(140000)) for _ in range(500)]
-    return {block % 4096 for block in blocks[-10:]} == {16}
-node = connect("file:n1/app.db?vfs=dqlite")
-node.execute("CREATE TABLE t(x)")
-print(come_from_the_system())
-for _ in range(3):
-    node.execute("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 50000)"
-                 " INSERT INTO t SELECT randomblob(100) FROM n")
-node.execute("SELECT dqlite_checkpoint()").fetchall()
-print(come_from_the_system())
-""")
+
+        def program():
+            c = ctypes.CDLL(None)
+            c.malloc.restype = ctypes.c_void_p
+
+            def come_from_the_system():  # blocks of 140000 bytes, once gaps are filled: each has pages of its own, with a header before it
+                blocks = [c.malloc(ctypes.c_size_t(140000)) for _ in range(500)]
+                return {block % 4096 for block in blocks[-10:]} == {16}
+            node = connect("file:n1/app.db?vfs=dqlite")
+            node.execute("CREATE TABLE t(x)")
+            print(come_from_the_system())
+            for _ in range(3):
+                node.execute("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 50000)"
+                             " INSERT INTO t SELECT randomblob(100) FROM n")
+            node.execute("SELECT dqlite_checkpoint()").fetchall()
+            print(come_from_the_system())
+
+        said = self.program(program)
         self.assertEqual("True\nTrue\n", said)

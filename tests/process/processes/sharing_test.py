@@ -2,12 +2,15 @@
 
 import fcntl
 import os
+import pathlib
+import resource
 import shutil
 import subprocess
 import unittest
 
+import child
 from processes import AS_NOBODY, IS_LONG, NOBODY, free_port, wait_until
-from sharing import NOT_COMMITTED, URI, SharingTest
+from sharing import NOT_COMMITTED, URI, SharingTest, begin_writing, end_writing
 
 HASTY = URI.replace("60000", "200")
 
@@ -15,9 +18,9 @@ HASTY = URI.replace("60000", "200")
 class ComingIn(SharingTest):
     def test_G1_eight_processes_open_a_new_node_at_once(self):
         programs = [self.idle() for _ in range(8)]
-        for step in ("0", f"enter({URI!r})", "sql('CREATE TABLE IF NOT EXISTS t(x)')", "sql('INSERT INTO t VALUES(1)')"):
+        for step in ([os.getpid], [child.enter, URI], ["CREATE TABLE IF NOT EXISTS t(x)"], ["INSERT INTO t VALUES(1)"]):
             for each in programs:
-                each.tell(step)
+                each.send(*step)
             for each in programs:
                 each.answer()
         self.assertEqual([[1] * 8] * 8, [each.rows() for each in programs])
@@ -46,13 +49,13 @@ class ComingIn(SharingTest):
         (self.node_directory / "door").mkdir(parents=True)
         host = self.found()
         self.assertIn("other processes cannot use this node", str(host.sql("SELECT value FROM dqlite_status")))
-        self.assertIn(f"in use by pid {host.pid}", self.idle().fails(f"enter({HASTY!r})")[1])
+        self.assertIn(f"in use by pid {host.pid}", self.idle().fails(child.enter, HASTY)[1])
 
     @unittest.skipUnless(os.geteuid() == 0, "needs root")
     def test_G34_the_owner_comes_in_and_takes_over_after_root(self):
         self.give_to_nobody()
         os.chown(self.directory / "n1", NOBODY, NOBODY)
-        root = self.found(before="os.umask(0o277)")
+        root = self.found(before=lambda: os.umask(0o277))
         owner = self.enter(prefix=AS_NOBODY)
         owner.insert(1)
         root.kill()
@@ -71,39 +74,40 @@ class ComingIn(SharingTest):
     def test_G43_a_guest_leaves_files_alone_that_got_the_numbers_of_its_sockets(self):
         host, guest = self.found(), self.enter()
         guest.insert(1)
-        guest.do("(other := os.open('other', os.O_CREAT | os.O_RDWR))")
-        numbers = guest.do("[os.dup2(other, n) for n in range(3, 64) if __import__('pathlib').Path(f'/proc/self/fd/{n}').is_socket()]")
+        other = guest.run(os.open, "other", os.O_CREAT | os.O_RDWR)
+        numbers = guest.run(lambda: [os.dup2(other, n) for n in range(3, 64) if pathlib.Path(f"/proc/self/fd/{n}").is_socket()])
         guest.insert(2)
         self.assertEqual([1, 2], host.rows())
-        self.assertEqual({True}, guest.do(f"{{os.path.sameopenfile(other, n) for n in {numbers}}}"))
+        self.assertEqual({True}, guest.run(lambda: {os.path.sameopenfile(other, n) for n in numbers}))
         self.assertEqual(b"", (self.directory / "other").read_bytes())
 
     def test_G44_a_host_without_descriptors_says_so_and_recovers(self):
-        host = self.found(before="""
-def use_up():
-    resource.setrlimit(resource.RLIMIT_NOFILE, (64, 256))
-    try:
-        while True: os.dup(0)
-    except OSError: pass
-""")
+        def use_up():
+            resource.setrlimit(resource.RLIMIT_NOFILE, (64, 256))
+            try:
+                while True:
+                    os.dup(0)
+            except OSError:
+                pass
+
+        host = self.found()
         host.sql("SELECT dqlite_checkpoint()")
 
         def is_told():  # the node may have had a file open for a moment
-            host.do("use_up()")
+            host.run(use_up)
             guest = self.idle()
-            guest.tell(f"enter({URI!r})")
-            return f"process {host.pid}, which runs the node, has no file descriptor left" in str(guest.outcome())
+            return f"process {host.pid}, which runs the node, has no file descriptor left" in str(guest.attempt(child.enter, URI))
         wait_until(is_told, "the refusal")
-        host.do("resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))")
+        host.run(resource.setrlimit, resource.RLIMIT_NOFILE, (256, 256))
         self.enter().insert(1)
         self.assertEqual([1], host.rows())
 
     def test_G55_another_address_is_refused_until_the_node_has_stopped(self):
         host, other = self.found(), self.idle()
-        opening = f"enter('{URI}&listen=127.0.0.1:{free_port()}')"
-        self.assertIn(f"running in process {host.pid} without a network address; stop all programs that use the node", other.fails(opening)[1])
+        uri = f"{URI}&listen=127.0.0.1:{free_port()}"
+        self.assertIn(f"running in process {host.pid} without a network address; stop all programs that use the node", other.fails(child.enter, uri)[1])
         host.end()
-        other.do(opening)
+        other.enter(uri)
         self.assertEqual("host", other.status("process"))
 
     def test_G62_a_holder_of_the_lock_that_does_not_answer_is_named(self):
@@ -111,7 +115,7 @@ def use_up():
         with open(self.node_directory / "lock", "w") as lock:
             fcntl.lockf(lock, fcntl.LOCK_EX)
             print(os.getpid(), file=lock, flush=True)
-            self.assertRegex(self.idle().fails(f"enter({HASTY!r})")[1], f"in use by pid {os.getpid()}; .* must be on a local file system")
+            self.assertRegex(self.idle().fails(child.enter, HASTY)[1], f"in use by pid {os.getpid()}; .* must be on a local file system")
 
     def test_G33_the_host_of_a_removed_directory_leaves_the_guest_socket_of_the_next_node(self):
         old = self.found()
@@ -129,13 +133,13 @@ class StoppedAndKilled(SharingTest):
         guest.insert(1)
         guest.sql("SELECT dqlite_checkpoint()")
         host.stop()
-        guest.do(f"enter({HASTY!r}, 0.5)")
+        guest.enter(HASTY, 0.5)
         self.assertEqual([1], guest.rows())
         named = f"process {host.pid}, which runs the node of .*, is suspended"
-        self.assertRegex(guest.fails("sql('INSERT INTO t VALUES(2)')")[1], named)
-        self.assertRegex(self.idle().fails(f"enter({HASTY!r})")[1], named)
+        self.assertRegex(guest.fails("INSERT INTO t VALUES(2)")[1], named)
+        self.assertRegex(self.idle().fails(child.enter, HASTY)[1], named)
         host.resume()
-        guest.do(f"enter({URI!r})")
+        guest.enter(URI)
         guest.insert(3)
         self.assertEqual([1, 3], host.rows())
 
@@ -146,7 +150,7 @@ class StoppedAndKilled(SharingTest):
         guest.stop()
         host.insert(2)
         guest.resume()
-        self.assertEqual(NOT_COMMITTED, guest.fails("sql('COMMIT')")[0])
+        self.assertEqual(NOT_COMMITTED, guest.fails("COMMIT")[0])
         guest.insert(3)
         self.assertEqual([2, 3], host.rows())
 
@@ -168,7 +172,7 @@ class Leadership(SharingTest):
             (self.directory / name).mkdir()
             uri = f"{URI.replace('n1', name)}&listen=127.0.0.1:{free_port()}&join={first}"
             follower = self.enter(uri)
-        follower.do(f"begin_writing({uri!r})")
+        follower.run(begin_writing, uri)
         wait_until(lambda: follower.status("state") == "leader", "leadership to follow the writes", 250)
-        acknowledged, errors = follower.do("end_writing()")
+        acknowledged, errors = follower.run(end_writing)
         self.assertEqual(([], acknowledged), (errors, follower.rows()))

@@ -1,100 +1,120 @@
 """A process briefly runs out of file descriptors, threads or memory: its node waits, refuses or goes
 on, and never stops."""
 
-import json
 import os
+import resource
 import socket
+import sqlite3
+import threading
 
+import child
+from child import connect
 from processes import AS_NOBODY, ScratchTest, free_port, wait_until
 
-# Runs every line of input as Python, and prints the value of `result`.
-NODE = """
-import json, resource
-taken = []
+
+taken = []  # descriptors of the child process
+
+
 def take_all():
     while True:
-        try: taken.append(os.open("/dev/null", os.O_RDONLY))
-        except OSError: return
+        try:
+            taken.append(os.open("/dev/null", os.O_RDONLY))
+        except OSError:
+            return
+
+
 def give_back():
-    while taken: os.close(taken.pop())
+    while taken:
+        os.close(taken.pop())
+
+
 def sql(text):
-    try: return node.execute(text).fetchall()
-    except sqlite3.Error as error: return f"{error} ({error.sqlite_errorcode})"
-for line in sys.stdin:
-    result = None
-    exec(json.loads(line))
-    print(json.dumps(result), flush=True)
-"""
+    try:
+        return [list(row) for row in child.query(text)]
+    except sqlite3.Error as error:
+        return f"{error} ({error.sqlite_errorcode})"
+
+
+def take_all_but(count):
+    take_all()
+    for _ in range(count):
+        os.close(taken.pop())
+
+
+def begin_taking():
+    def take():
+        while child.kept.is_taking:
+            take_all()
+    child.kept.is_taking = True
+    child.kept.taker = threading.Thread(target=take)
+    child.kept.taker.start()
+
+
+def end_taking():
+    child.kept.is_taking = False
+    child.kept.taker.join()
+
+
+def open_error(uri):
+    try:
+        sqlite3.connect(uri, uri=True)
+    except sqlite3.Error as error:
+        return str(error)
+
+
+def limit_memory():
+    size = int(open("/proc/self/statm").read().split()[0]) * resource.getpagesize()
+    resource.setrlimit(resource.RLIMIT_AS, (size + 100000, resource.RLIM_INFINITY))
 
 
 class ShortageTest(ScratchTest):
     def node(self, name, parameters="", prefix=("prlimit", "--nofile=128")):
         (self.directory / name).mkdir(exist_ok=True)
         os.chmod(self.directory / name, 0o777)
-        process = self.start(NODE, prefix=prefix)
+        process = self.idle(prefix)
         process.uri = f"file:{self.directory}/{name}/app.db?vfs=dqlite&timeout=20000{parameters}"
         return process
 
-    def run_in(self, process, code):
-        process.stdin.write(json.dumps(code) + "\n")
-        process.stdin.flush()
-        said = process.stdout.readline()
-        try:
-            return json.loads(said)
-        except ValueError:
-            process.stdin.close()
-            self.fail(f"no result of {code}, but: {said}{process.stdout.read()}")
-
     def open(self, process):
-        self.run_in(process, f"node = connect({process.uri!r})")
+        process.enter(process.uri, busy_s=5)
 
     def sql(self, process, text):
-        return self.run_in(process, f"result = sql({text!r})")
-
-    def status(self, process, name):
-        return self.sql(process, f"SELECT value FROM dqlite_status WHERE name = '{name}'")[0][0]
+        return process.run(sql, text)
 
     def test_a_node_keeps_running_when_its_process_has_no_descriptor_left(self):
         node = self.node("n1")
         self.open(node)
         self.assertEqual([], self.sql(node, "CREATE TABLE t(x)"))
-        self.run_in(node, "take_all()")
+        node.run(take_all)
         # The rows fill more than one log segment, and cause a checkpoint.
-        said = self.run_in(node, "result = [sql('INSERT INTO t VALUES(randomblob(1000000))') for _ in range(20)]")
+        said = node.run(lambda: [sql("INSERT INTO t VALUES(randomblob(1000000))") for _ in range(20)])
         self.assertLessEqual({str(each) for each in said}, {"[]", "database or disk is full (13)"})
         self.assertEqual(said.count([]), self.sql(node, "SELECT count(*) FROM t")[0][0])
-        self.run_in(node, "give_back()")
+        node.run(give_back)
         wait_until(lambda: self.sql(node, "INSERT INTO t VALUES('after')") == [], "the node to recover")
-        self.assertEqual("leader", self.status(node, "state"))
+        self.assertEqual("leader", node.status("state"))
 
     def test_a_listener_for_which_no_descriptor_is_left_does_not_hold_up_the_node(self):
         node = self.node("n1", f"&listen=127.0.0.1:{(port := free_port())}")
         self.open(node)
         self.assertEqual([], self.sql(node, "CREATE TABLE t(x)"))
         # Another thread takes each descriptor that the node frees, before the node itself can use it.
-        self.run_in(node, """
-is_taking = True
-def take():
-    while is_taking: take_all()
-thief = threading.Thread(target=take)
-thief.start()""")
+        node.run(begin_taking)
         waiting = [socket.create_connection(("127.0.0.1", port)) for _ in range(20)]
-        self.run_in(node, "is_taking = False; thief.join()")
+        node.run(end_taking)
         self.assertEqual([], self.sql(node, "INSERT INTO t VALUES(1)"))
-        self.run_in(node, "give_back()")
+        node.run(give_back)
         for each in waiting:
             each.close()
 
     def test_an_open_with_few_descriptors_left_says_so_and_works_later(self):
         node = self.node("n1", f"&listen=127.0.0.1:{free_port()}")
-        self.run_in(node, "connect(':memory:')")  # loads the extension
+        node.run(lambda: connect(":memory:").close())  # loads the extension
         for left in (0, 3, 8):
-            self.run_in(node, f"take_all(); [os.close(taken.pop()) for _ in range({left})]")
-            said = self.run_in(node, f"""
-try: sqlite3.connect({node.uri!r}, uri=True)
-except sqlite3.Error as error: result = str(error)""")
+            node.run(take_all_but, left)
+            said = node.run(open_error, node.uri)
             self.assertEqual("unable to open database file", said)
-        self.run_in(node, "give_back()")
+        node.run(give_back)
         self.open(node)
         self.assertEqual([], self.sql(node, "CREATE TABLE t(x)"))
 
@@ -113,21 +133,21 @@ except sqlite3.Error as error: result = str(error)""")
             self.open(node)
         wait_until(lambda: self.sql(leader, "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == [[3]], "voters")
         for node in followers:
-            self.run_in(node, "take_all()")
+            node.run(take_all)
         self.assertEqual([], self.attach(leader, "second"))
         self.assertEqual([], self.sql(leader, "CREATE TABLE second.t(x)"))
         self.assertEqual([], self.sql(leader, "INSERT INTO second.t VALUES(1)"))
         for node in followers:
-            self.run_in(node, "give_back()")
+            node.run(give_back)
             self.assertEqual([], self.attach(node, "second"))
             wait_until(lambda: self.sql(node, "SELECT count(*) FROM second.t") == [[1]], "what was written meanwhile")
-            self.assertEqual("follower", self.status(node, "state"))
+            self.assertEqual("follower", node.status("state"))
         # A leader without descriptors does not ask the others to create the database.
-        self.run_in(leader, "take_all()")
+        leader.run(take_all)
         self.assertEqual([], self.attach(leader, "third"))
         self.assertEqual("database or disk is full (13)", self.sql(leader, "CREATE TABLE third.t(x)"))
         self.assertIn("too many open files", self.sql(leader, "SELECT dqlite_last_error()")[0][0])
-        self.run_in(leader, "give_back()")
+        leader.run(give_back)
         self.assertEqual([], self.sql(leader, "CREATE TABLE third.t(x)"))
 
     def test_a_member_without_memory_for_a_moment_follows_again(self):
@@ -137,14 +157,12 @@ except sqlite3.Error as error: result = str(error)""")
         self.open(leader)
         self.assertEqual([], self.sql(leader, "CREATE TABLE t(x)"))
         self.open(follower)
-        self.run_in(follower, """
-size = int(open("/proc/self/statm").read().split()[0]) * resource.getpagesize()
-resource.setrlimit(resource.RLIMIT_AS, (size + 100000, resource.RLIM_INFINITY))""")
+        follower.run(limit_memory)
         for _ in range(5):
             self.assertEqual([], self.sql(leader, "INSERT INTO t VALUES(randomblob(900000))"))
-        self.run_in(follower, "resource.setrlimit(resource.RLIMIT_AS, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))")
+        follower.run(resource.setrlimit, resource.RLIMIT_AS, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
         wait_until(lambda: self.sql(follower, "SELECT count(*) FROM t") == [[5]], "what was written meanwhile")
-        self.assertEqual("follower", self.status(follower, "state"))
+        self.assertEqual("follower", follower.status("state"))
 
     def test_a_name_that_cannot_be_looked_up_for_want_of_a_thread(self):
         if os.geteuid() != 0:
@@ -155,8 +173,10 @@ resource.setrlimit(resource.RLIMIT_AS, (size + 100000, resource.RLIM_INFINITY))"
             self.open(node)
         self.assertEqual([], self.sql(first, "CREATE TABLE t(x)"))
         address = first.uri.partition("listen=")[2]
-        self.run_in(second, f"original, node = node, connect({second.uri.replace('timeout=20000', 'timeout=2000')!r})")
-        self.run_in(second, "limit = resource.getrlimit(resource.RLIMIT_NPROC); resource.setrlimit(resource.RLIMIT_NPROC, (1, limit[1]))")
+        second.enter(second.uri.replace("timeout=20000", "timeout=2000"), busy_s=5)
+        limit = second.run(resource.getrlimit, resource.RLIMIT_NPROC)
+        second.run(resource.setrlimit, resource.RLIMIT_NPROC, (1, limit[1]))
         self.assertIn("(", self.sql(second, "SELECT dqlite_join('localhost:1')"))
-        self.run_in(second, "resource.setrlimit(resource.RLIMIT_NPROC, limit); node = original")
+        second.run(resource.setrlimit, resource.RLIMIT_NPROC, limit)
+        self.open(second)
         self.assertEqual([[address]], self.sql(second, f"SELECT dqlite_join('{address}')"))

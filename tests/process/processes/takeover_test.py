@@ -1,5 +1,6 @@
 """The process that runs a node exits, and another process of the machine takes over."""
 
+import ctypes
 import fcntl
 import os
 import shutil
@@ -8,8 +9,10 @@ import struct
 import subprocess
 import time
 
-from processes import IS_LONG, free_port, wait_until
-from sharing import NOT_COMMITTED, TIMEOUT_S, SNAPSHOT_LOST, URI, Program, SharingTest
+import child
+from nodes import Node
+from processes import IS_LONG, PYTHON, free_port, wait_until
+from sharing import NOT_COMMITTED, SNAPSHOT_LOST, TIMEOUT_S, URI, SharingTest, acknowledged_count, begin_writing, end_writing
 
 ROUNDS = 100 if IS_LONG else 5
 FILL = "WITH n(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM n LIMIT 200) INSERT INTO t SELECT printf('%.3000c', 'a') FROM n"
@@ -19,15 +22,26 @@ FLOCK = struct.Struct("hhqqi4x")
 SERVING, NICE = 0, 3  # extension::Rank
 
 
+def make_sqlite_single_threaded():
+    library = ctypes.CDLL("libsqlite3.so.0")
+    assert library.sqlite3_shutdown() == library.sqlite3_config(1) == 0
+
+
+def answer_and_serve():
+    """Answers the command that has replaced the previous program of this process."""
+    print((0, None))
+    child.serve()
+
+
 class TakingOver(SharingTest):
     def change_hosts_under_load(self, end):
         """Returns the errors of all writers, after checking that the rows are the acknowledged ones."""
         def writing(program):
-            program.do(f"begin_writing({URI!r})")
+            program.run(begin_writing, URI)
             return program
 
         def finish(program):
-            rows, failures = program.do("end_writing()")
+            rows, failures = program.run(end_writing)
             acknowledged.extend(rows)
             errors.extend(failures)
         acknowledged, errors = [], []
@@ -38,7 +52,7 @@ class TakingOver(SharingTest):
             end(host)
             programs.remove(host)
             programs.append(writing(self.enter()))
-            wait_until(lambda: programs[-1].do("len(acknowledged)") >= 5, "rows under the next host")
+            wait_until(lambda: programs[-1].run(acknowledged_count) >= 5, "rows under the next host")
         for each in programs:
             finish(each)
         self.assertEqual(sorted(acknowledged), sorted(programs[0].rows()), errors)
@@ -56,7 +70,7 @@ class TakingOver(SharingTest):
         self.assertEqual([], [error for error in errors if error[0] not in excused])
 
     def test_killed_hosts_lose_and_double_nothing(self):
-        self.assertEqual([], [error for error in self.change_hosts_under_load(Program.kill) if error[0] != NOT_COMMITTED])
+        self.assertEqual([], [error for error in self.change_hosts_under_load(Node.kill) if error[0] != NOT_COMMITTED])
 
     def test_hosts_that_live_for_a_moment_still_make_checkpoints(self):
         hosts = [self.found()]
@@ -125,7 +139,7 @@ class TakingOver(SharingTest):
 
     def test_G37_a_guest_whose_sqlite_has_one_thread_takes_over_and_serves_no_clients(self):
         host = self.found(f"{URI}&listen=127.0.0.1:{free_port()}")
-        guest = self.enter(before="library = ctypes.CDLL('libsqlite3.so.0'); assert library.sqlite3_shutdown() == library.sqlite3_config(1) == 0")
+        guest = self.enter(before=make_sqlite_single_threaded)
         host.kill()
         guest.insert(1)
         self.host_among(guest)
@@ -145,9 +159,9 @@ class TakingOver(SharingTest):
     def test_G61_a_host_that_replaces_itself_comes_in_again(self):
         host, guest = self.found(), self.enter()
         host.insert(1)
-        host.do("os.execv(sys.executable, [*sys.orig_argv[:3], 'print((0, 0))\\n' + sys.orig_argv[3]])")
+        host.run(os.execv, PYTHON, self.command(answer_and_serve))
         guest.insert(2)
-        host.do(f"enter({URI!r})")
+        host.enter(URI)
         self.assertEqual(([1, 2], "guest"), (host.rows(), host.status("process")))
 
     def test_a_process_becomes_a_guest_although_the_lock_file_was_deleted(self):
@@ -226,7 +240,7 @@ class Unable(SharingTest):
         shutil.rmtree(self.node_directory)
         guest.resume()
         self.wait_for_fault(guest, "was deleted or replaced")
-        self.assertIn("was deleted or replaced", guest.fails("sql('INSERT INTO t VALUES(1)')")[1])
+        self.assertIn("was deleted or replaced", guest.fails("INSERT INTO t VALUES(1)")[1])
         guest.end()
         self.assertFalse(self.node_directory.exists())
 
@@ -273,7 +287,7 @@ class Ending(SharingTest):
         host.sql("SELECT dqlite_stop()")
         guest.sql(CHANGE)
         guest.sql("SELECT dqlite_checkpoint()")
-        self.assertEqual(SNAPSHOT_LOST, host.fails(f"sql({LETTERS!r})")[0])
+        self.assertEqual(SNAPSHOT_LOST, host.fails(LETTERS)[0])
         host.end()
         self.assertEqual(["b"], self.stock("n1/app.db", LETTERS))
         self.assertEqual(["b"], self.enter().sql(LETTERS))
@@ -281,8 +295,8 @@ class Ending(SharingTest):
     def test_a_guest_that_has_stopped_does_not_take_over(self):
         host, guest = self.found(), self.enter()
         guest.sql("SELECT dqlite_stop()")
-        self.assertIn("dqlite_stop()", guest.fails("sql('INSERT INTO t VALUES(1)')")[1])
-        self.assertIn("dqlite_stop()", guest.fails(f"enter({URI!r})")[1])
+        self.assertIn("dqlite_stop()", guest.fails("INSERT INTO t VALUES(1)")[1])
+        self.assertIn("dqlite_stop()", guest.fails(child.enter, URI)[1])
         host.insert(2)
         host.end()
         self.assertEqual("host", self.enter().status("process"))

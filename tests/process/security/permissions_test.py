@@ -5,6 +5,7 @@ import shutil
 import socket
 import unittest
 
+import child
 from processes import free_port, wait_until
 from sharing import TIMEOUT_S, URI, SharingTest
 
@@ -37,17 +38,17 @@ class SharedByGroup(SharingTest):
 
     def user(self, user, is_member=True, umask=0o077):
         groups = ["--groups", str(GROUP)] if is_member else ["--clear-groups"]
-        return self.idle(prefix=["setpriv", "--reuid", str(user), "--regid", str(user), *groups], before=f"os.umask({umask})\n")
+        return self.idle(prefix=["setpriv", "--reuid", str(user), "--regid", str(user), *groups], before=lambda: os.umask(umask))
 
     def opened_by(self, user, **how):
         program = self.user(user, **how)
-        program.do(f"enter({URI!r})")
+        program.enter(URI)
         return program
 
     def check_kept_out(self, user, **how):
         program = self.user(user, **how)
-        self.assertIn(f"user {user} cannot write", program.fails(f"enter({URI!r})")[1])
-        self.assertFalse(program.do("any(os.access('n1/dqlite-node', wanted) for wanted in (os.R_OK, os.W_OK, os.X_OK))"))
+        self.assertIn(f"user {user} cannot write", program.fails(child.enter, URI)[1])
+        self.assertFalse(program.run(lambda: any(os.access("n1/dqlite-node", wanted) for wanted in (os.R_OK, os.W_OK, os.X_OK))))
 
     def require_access_control_lists(self):
         try:
@@ -90,7 +91,7 @@ class SharedByGroup(SharingTest):
         self.lay_out(DEPLOY, 0o775, 0o664)
         self.check_alternating_hosts(DEPLOY)
         outsider = self.idle(prefix=["setpriv", "--reuid", str(OTHER_USER), "--regid", str(DEPLOY), "--clear-groups"])
-        self.assertFalse(outsider.do("os.access('n1/dqlite-node', os.X_OK)"))
+        self.assertFalse(outsider.run(lambda: os.access("n1/dqlite-node", os.X_OK)))
 
     def test_an_owner_who_is_not_in_the_group(self):
         self.require_access_control_lists()
@@ -107,7 +108,7 @@ class SharedByGroup(SharingTest):
         create(self.database.with_name("secret.db"), 0o600, DEPLOY, GROUP)
         self.opened_by(DEPLOY).sql("ATTACH 'file:n1/secret.db?vfs=dqlite' AS secret")
         self.assertEqual(0o700, mode_of(self.node_directory))
-        self.assertIn("had write permission on all", self.user(SERVER).fails(f"enter({URI!r})")[1])
+        self.assertIn("had write permission on all", self.user(SERVER).fails(child.enter, URI)[1])
 
     def test_a_host_that_cannot_close_the_node_warns(self):
         self.lay_out(DEPLOY, 0o2775, 0o664)
@@ -131,7 +132,9 @@ class SharedByGroup(SharingTest):
     def test_a_host_that_drops_root_keeps_running(self):
         self.lay_out(0, 0o2775, 0o664)
         host = self.found()
-        host.do(f"os.setgroups([{GROUP}]), os.setgid({SERVER}), os.setuid({SERVER})")
+        host.run(os.setgroups, [GROUP])
+        host.run(os.setgid, SERVER)
+        host.run(os.setuid, SERVER)
         host.sql("INSERT INTO t VALUES(randomblob(20000000))")
         host.sql("SELECT dqlite_checkpoint()")
         self.assertEqual([20000000], self.opened_by(DEPLOY).sql("SELECT length(x) FROM t"))
@@ -140,7 +143,7 @@ class SharedByGroup(SharingTest):
         self.lay_out(0, 0o2775, 0o664)
         with socket.create_server(("127.0.0.1", 0)) as taken:
             uri = f"{URI}&listen=127.0.0.1:{taken.getsockname()[1]}"
-            self.user(0).fails(f"enter({uri!r})")
+            self.user(0).fails(child.enter, uri)
         self.assertTrue(self.node_directory.exists())
         self.opened_by(SERVER).sql("CREATE TABLE t(x)")
 
@@ -149,7 +152,7 @@ class SharedByGroup(SharingTest):
         log = self.database.with_name("events.log")
         for count, user in enumerate((DEPLOY, SERVER), 1):
             program = self.user(user, umask=0o022)
-            program.do(f"enter({URI + '&log=n1/events.log'!r})")
+            program.enter(URI + "&log=n1/events.log")
             program.end()
             self.assertEqual(count, log.read_text().count("node started"))
 

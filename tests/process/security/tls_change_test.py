@@ -7,7 +7,7 @@ import time
 from encrypted import NAMES, EncryptedTest, fingerprint, new_key, put
 from processes import IS_LONG, wait_until
 from protocol_client import Client
-from sharing import LEADERSHIP_LOST, NOT_COMMITTED
+from sharing import LEADERSHIP_LOST, NOT_COMMITTED, acknowledged_count, begin_writing, end_writing
 
 
 class ChangeTest(EncryptedTest):
@@ -18,17 +18,17 @@ class ChangeTest(EncryptedTest):
         self.acknowledged, self.errors = [], []
 
     def begin_writing(self, name):
-        self.nodes[name].do(f"begin_writing('file:{name}/app.db?vfs=dqlite')")
+        self.nodes[name].run(begin_writing, f"file:{name}/app.db?vfs=dqlite")
 
     def end_writing(self, name):
-        acknowledged, errors = self.nodes[name].do("end_writing()")
+        acknowledged, errors = self.nodes[name].run(end_writing)
         self.acknowledged += acknowledged
         self.errors += errors
 
     def wait_for_writes(self):
         for node in self.nodes.values():
-            before = node.do("len(acknowledged)")
-            wait_until(lambda: node.do("len(acknowledged)") > before + 20, "more rows")
+            before = node.run(acknowledged_count)
+            wait_until(lambda: node.run(acknowledged_count) > before + 20, "more rows")
 
     def check_rows(self):
         for name in NAMES:
@@ -65,8 +65,9 @@ class ChangeTest(EncryptedTest):
             self.replace_key(order)
         self.check_rows()
         # A machine that is busy with other work may cause an election by itself.
-        if IS_LONG or first.status("term") == term:
-            self.assertEqual(([], term), (self.errors, first.status("term")))
+        if not IS_LONG and first.status("term") != term:
+            self.skipTest("an election disturbed the test")
+        self.assertEqual(([], term), (self.errors, first.status("term")))
 
     def test_k15_a_bad_file_is_a_warning_until_a_good_one_is_there(self):
         _, second, _ = self.form()

@@ -1,38 +1,44 @@
 """Encrypted clusters as an operator and a client see them."""
 
+import ctypes
 import os
 import socket
 import ssl
 import subprocess
+import threading
 import time
 
+import child
+from child import connect
 from encrypted import EncryptedTest, fingerprint, make_folder, make_key, new_key, put
 from launching import RUN
 from processes import IS_LONG, wait_until
 from protocol_client import (ADD, ASSIGN, CLUSTER, DESCRIBE, DUMP, LEADER, REMOVE, TRANSFER, WEIGHT, Client, Failure, number,
                              text)
+from sharing import thread_names
 
-# Three nodes and a client use every kind of connection. Prints what a listener on the network has seen of that.
-OVERHEARD = """
-import socket
-ear, heard = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(3)), bytearray()
-def listen():
-    while b"the end" not in heard[-100:]: heard.extend(ear.recv(1 << 17))
-listener = threading.Thread(target=listen)
-listener.start()
-nodes = []
-for name in "123":
-    os.makedirs(sys.argv[1] + name)
-    join = "&join=127.0.0.1:9001" if nodes else ""
-    nodes.append(connect(f"file:{sys.argv[1]}{name}/app.db?vfs=dqlite&timeout=60s&listen=127.0.0.1:900{name}{join}&{sys.argv[2]}"))
-    nodes[-1].execute("CREATE TABLE IF NOT EXISTS t(x)")
-    nodes[-1].execute("INSERT INTO t VALUES('a page of ' || ?)", (name,))
-nodes[2].execute("SELECT dqlite_exec('DELETE FROM t')").fetchall()
-cluster, = nodes[0].execute("SELECT value FROM dqlite_status WHERE name = 'cluster_id'").fetchone()
-socket.socket(socket.AF_INET, socket.SOCK_DGRAM).sendto(b"the end", ("127.0.0.1", 9))
-listener.join()
-print(*(secret.encode() in heard for secret in ("a page of 3", "DELETE FROM", "127.0.0.1:9002", cluster)))
-"""
+
+def print_overheard(folder, parameters):
+    """Three nodes and a client use every kind of connection. Prints what a listener on the network has seen of that."""
+    ear, heard = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(3)), bytearray()
+
+    def listen():
+        while b"the end" not in heard[-100:]:
+            heard.extend(ear.recv(1 << 17))
+    listener = threading.Thread(target=listen)
+    listener.start()
+    nodes = []
+    for name in "123":
+        os.makedirs(folder + name)
+        join = "&join=127.0.0.1:9001" if nodes else ""
+        nodes.append(connect(f"file:{folder}{name}/app.db?vfs=dqlite&timeout=60s&listen=127.0.0.1:900{name}{join}&{parameters}"))
+        nodes[-1].execute("CREATE TABLE IF NOT EXISTS t(x)")
+        nodes[-1].execute("INSERT INTO t VALUES('a page of ' || ?)", (name,))
+    nodes[2].execute("SELECT dqlite_exec('DELETE FROM t')").fetchall()
+    cluster, = nodes[0].execute("SELECT value FROM dqlite_status WHERE name = 'cluster_id'").fetchone()
+    socket.socket(socket.AF_INET, socket.SOCK_DGRAM).sendto(b"the end", ("127.0.0.1", 9))
+    listener.join()
+    print(*(secret.encode() in heard for secret in ("a page of 3", "DELETE FROM", "127.0.0.1:9002", cluster)))
 
 
 class NodesTest(EncryptedTest):
@@ -49,13 +55,13 @@ class NodesTest(EncryptedTest):
         self.assertEqual(["ok"], first.sql("SELECT DISTINCT result FROM dqlite_verify"))
 
     def test_k11_a_listener_learns_no_page_statement_address_or_cluster_id(self):
-        self.assertEqual("True True True True\n", self.in_own_network(OVERHEARD, "plain", ""))
-        self.assertEqual("False False False False\n", self.in_own_network(OVERHEARD, "secret", "tls=n1.key"))
+        self.assertEqual("True True True True\n", self.in_own_network(print_overheard, "plain", ""))
+        self.assertEqual("False False False False\n", self.in_own_network(print_overheard, "secret", "tls=n1.key"))
 
     def test_one_list_founds_an_encrypted_cluster(self):
         programs = {name: self.idle() for name in self.addresses}
         for name, program in programs.items():
-            program.tell(f"enter({self.uri(name) + '&join=' + ','.join(self.addresses.values())!r})")
+            program.send(child.enter, self.uri(name) + "&join=" + ",".join(self.addresses.values()))
         for program in programs.values():
             program.answer()
         self.assertEqual(1, len({program.status("cluster_id") for program in programs.values()}))
@@ -96,14 +102,14 @@ class NodesTest(EncryptedTest):
         why = f"has the key {fingerprint(self.key)}, but this node has {other}; all nodes must use the same key file"
 
         def is_told(program, statement):
-            wait_until(lambda: why in program.fails(f"sql({statement!r})")[1], f"the cause in the error of {statement}")
+            wait_until(lambda: why in program.fails(statement)[1], f"the cause in the error of {statement}")
         host, guest = self.idle(), self.idle()
         for program in (host, guest):
-            program.do("enter('file:n3/app.db?vfs=dqlite&timeout=200&tls=other.key', busy_s=0)")
+            program.enter("file:n3/app.db?vfs=dqlite&timeout=200&tls=other.key", busy_s=0)
             for statement in ("INSERT INTO t VALUES(1)", "SELECT dqlite_exec('DELETE FROM t')", "SELECT dqlite_checkpoint()",
                               "SELECT dqlite_remove(2)"):
                 is_told(program, statement)
-        guest.do("enter('file:n3/app.db?vfs=dqlite&timeout=200&read=linearizable', busy_s=0)")
+        guest.enter("file:n3/app.db?vfs=dqlite&timeout=200&read=linearizable", busy_s=0)
         is_told(guest, "SELECT x FROM t")
 
     def test_k14_a_key_that_cannot_be_used_leaves_no_node_behind(self):
@@ -120,13 +126,13 @@ class NodesTest(EncryptedTest):
         host.sql("CREATE TABLE t(x)")
         runs = f"in the URI, but the node of {self.directory}/n1 is already running in"
         self.assertIn(f"tls={self.directory}/n2.key {runs} this process with the key {self.directory}/n1.key; stop the process to change tls=",
-                      host.fails(f"connect({self.uri('n1', 'tls=n2.key')!r})")[1])
+                      host.fails(connect, self.uri("n1", "tls=n2.key"))[1])
         self.assertIn(f"tls=off {runs} process {host.pid} with", self.refusal(self.uri("n1", "tls=off")))
         self.assertEqual("on", self.enter(self.uri("n1", "tls=./n1/../n1.key")).status("encryption"))
 
     def test_k25_a_node_that_is_led_to_itself_is_refused(self):
         port = self.addresses["n1"].partition(":")[2]
-        self.assertIn("own address", self.open("n1").fails(f"sql(\"SELECT dqlite_join('localhost:{port}')\")")[1])
+        self.assertIn("own address", self.open("n1").fails(f"SELECT dqlite_join('localhost:{port}')")[1])
 
     def remove_checked_parameters(self):
         for name in ("settings", "settings.copy"):
@@ -149,7 +155,7 @@ class NodesTest(EncryptedTest):
         parameters, elsewhere = self.node_directory / "parameters", f"file:{self.directory}/n1/app.db?vfs=dqlite"
         self.remove_checked_parameters()
         parameters.write_text("later=kept\n" + parameters.read_text())
-        node = self.enter(elsewhere, before="os.chdir('/')\n")
+        node = self.enter(elsewhere, before=lambda: os.chdir("/"))
         self.assertEqual("on", node.status("encryption"))
         node.end()
         (self.directory / "n1.key").unlink()
@@ -165,16 +171,17 @@ class NodesTest(EncryptedTest):
         self.assertIn("parameters is corrupt", self.refusal(elsewhere))
 
     def test_k33_without_a_key_a_node_on_a_network_says_so_once(self):
-        said = self.in_own_network("""
-log = ctypes.CFUNCTYPE(None, ctypes.c_void_p, ctypes.c_int, ctypes.c_char_p)(lambda _, code, line: print(line.decode()))
-library = ctypes.CDLL("libsqlite3.so.0")
-library.sqlite3_shutdown(), library.sqlite3_config(16, log, None)
-for name, parameters in (("n1", "192.0.2.1"), ("n1", "192.0.2.1"), ("n2", "127.0.0.1"), ("n3", "192.0.2.1:9003&tls=n3.key")):
-    node = connect(f"file:{name}/app.db?vfs=dqlite&listen={parameters}")
-    node.execute("CREATE TABLE IF NOT EXISTS t(x)")
-    assert node.execute("SELECT value FROM dqlite_status WHERE name = 'warning'").fetchone() == (None,)
-os._exit(0)
-""")
+        def program():
+            log = ctypes.CFUNCTYPE(None, ctypes.c_void_p, ctypes.c_int, ctypes.c_char_p)(lambda _, code, line: print(line.decode()))
+            library = ctypes.CDLL("libsqlite3.so.0")
+            library.sqlite3_shutdown(), library.sqlite3_config(16, log, None)
+            for name, parameters in (("n1", "192.0.2.1"), ("n1", "192.0.2.1"), ("n2", "127.0.0.1"), ("n3", "192.0.2.1:9003&tls=n3.key")):
+                node = connect(f"file:{name}/app.db?vfs=dqlite&listen={parameters}")
+                node.execute("CREATE TABLE IF NOT EXISTS t(x)")
+                assert node.execute("SELECT value FROM dqlite_status WHERE name = 'warning'").fetchone() == (None,)
+            os._exit(0)
+
+        said = self.in_own_network(program)
         self.assertEqual("dqlite: encryption is off: anyone who can reach 192.0.2.1:9001 can join, read and write; set tls= to prevent this\n", said)
 
     def test_k5_a_node_with_an_expired_certificate_serves_reads_and_rejoins_with_a_new_one(self):
@@ -220,15 +227,18 @@ os._exit(0)
     def test_a_forked_child_takes_an_encrypted_node_over(self):
         self.form()
         self.nodes["n2"].end()
-        said = self.program("""
-node = connect(sys.argv[1], timeout=60)
-node.execute("INSERT INTO t VALUES(1)")
-parent_has_ended, pipe = os.pipe()
-if os.fork(): os._exit(0)
-os.close(pipe), os.read(parent_has_ended, 1)
-node.execute("INSERT INTO t VALUES(2)")
-print(node.execute("SELECT dqlite_exec('DELETE FROM t')").fetchall())
-""", self.uri("n2"))
+
+        def program(uri):
+            node = connect(uri, timeout=60)
+            node.execute("INSERT INTO t VALUES(1)")
+            parent_has_ended, pipe = os.pipe()
+            if os.fork():
+                os._exit(0)
+            os.close(pipe), os.read(parent_has_ended, 1)
+            node.execute("INSERT INTO t VALUES(2)")
+            print(node.execute("SELECT dqlite_exec('DELETE FROM t')").fetchall())
+
+        said = self.program(program, self.uri("n2"))
         self.assertEqual("[(2,)]\n", said)
 
     def test_dqlite_run_takes_a_relative_path(self):
@@ -257,7 +267,7 @@ class ClientsTest(EncryptedTest):
 
     def outsider(self):
         program = self.idle()
-        program.do("enter(':memory:')")
+        program.enter(":memory:")
         return program
 
     def test_k29_a_clients_key_has_the_databases_and_not_the_members(self):
@@ -301,13 +311,13 @@ class ClientsTest(EncryptedTest):
     def test_misplaced_arguments_make_no_key_and_no_database(self):
         for sql, words in (("dqlite_client_key('a.pem', 'read')", "a client name and"), ("dqlite_client_key('web1', '/tmp/a.pem')", "a client name and"),
                            (f"* FROM dqlite_query('{self.address}/app.db?tsl=a.pem', 'SELECT 1')", "the only parameter allowed after an address")):
-            self.assertIn(words, self.leader.fails(f"sql({'SELECT ' + sql!r})")[1])
+            self.assertIn(words, self.leader.fails("SELECT " + sql)[1])
 
     def test_k29_a_clients_key_cannot_acquire_a_lease(self):
         lease_client = Client(self.address, int.from_bytes(b"dqshare\0", "little"), key=self.client_key("web1"))
         self.addCleanup(lease_client.close)
         self.assertRaises((EOFError, ConnectionError), lease_client.receive)
-        tasks = self.leader.do("[open(f'/proc/self/task/{task}/comm').read() for task in os.listdir('/proc/self/task')]")
+        tasks = self.leader.run(thread_names)
         self.assertNotIn("dqlite-standin\n", tasks)
 
     def test_k30_a_client_of_the_wrong_kind_is_told_at_once(self):
@@ -315,7 +325,7 @@ class ClientsTest(EncryptedTest):
                          self.failure(self.client(None).ask, LEADER, number(0)))
         self.open("n2", "").sql("CREATE TABLE t(x)")
         self.assertRaisesRegex(ssl.SSLError, "WRONG_VERSION_NUMBER", Client, self.addresses["n2"], key=self.client_key("web1"))
-        self.assertIn("this node does not use TLS", self.nodes["n2"].fails("sql(\"SELECT dqlite_client_key('a', 'a')\")")[1])
+        self.assertIn("this node does not use TLS", self.nodes["n2"].fails("SELECT dqlite_client_key('a', 'a')")[1])
 
     def test_k31_sql_functions_reach_the_leader_with_the_nodes_key_or_a_named_one(self):
         follower, outsider, key = self.open("n2", joins=True), self.outsider(), self.client_key("web1")
@@ -329,12 +339,12 @@ class ClientsTest(EncryptedTest):
         put(self.directory / "other.key", new_key())
         for program, suffix, words in ((outsider, "", "create a client key"), (follower, "?tls=off", "create a client key"),
                                        (outsider, "?tls=other.key", "has the key"), (outsider, "?tls=none.pem", "No such file")):
-            self.assertIn(words, program.fails(f"sql({count.format(suffix)!r})")[1])
+            self.assertIn(words, program.fails(count.format(suffix))[1])
 
     def test_k31_a_key_that_is_replaced_between_two_queries_is_read_again(self):
         outsider, query = self.outsider(), f"SELECT c1 FROM dqlite_query('{self.address}/app.db?tls=own.key', 'SELECT 7')"
         put(self.directory / "own.key", new_key())
-        self.assertIn("has the key", outsider.fails(f"sql({query!r})")[1])
+        self.assertIn("has the key", outsider.fails(query)[1])
         put(self.directory / "own.key", (self.directory / "n1.key").read_bytes())
         self.assertEqual([7], outsider.sql(query))
 
@@ -343,8 +353,8 @@ class ClientsTest(EncryptedTest):
             outsider = self.outsider()
             query = f"SELECT * FROM dqlite_query('127.0.0.1:{silent.getsockname()[1]}/app.db?tls=n1.key', 'SELECT 1')"
             os.mkfifo(self.directory / "go")
-            outsider.do("threading.Thread(target=lambda: (open('go').read(), node.interrupt())).start()")
-            outsider.tell(f"sql({query!r})")
+            outsider.run(lambda: threading.Thread(target=lambda: (open("go").read(), child.db.interrupt())).start())
+            outsider.send(query)
             with silent.accept()[0] as connection:
                 self.assertEqual(b"\x16", connection.recv(1))
                 (self.directory / "go").write_text("")

@@ -3,33 +3,44 @@
 import contextlib
 import os
 import resource
+import select
 import socket
 import ssl
 import statistics
+import sys
 import time
 import unittest
 
+import child
 from encrypted import EncryptedTest, make_folder
 from processes import IS_LONG, wait_until
 
-# Shows a wrong certificate as fast as it can, until its input ends or a minute is over. It does so at the lowest
-# priority, because a real peer would run on another machine.
-WRONG_CERTIFICATES = """
-import select, socket, ssl
-os.nice(19)
-context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-context.load_cert_chain("wrong/tls.crt", "wrong/tls.key")
-end, refused = time.monotonic() + 60, 0
-while time.monotonic() < end and not select.select([sys.stdin], [], [], 0)[0]:
-    try:
-        with context.wrap_socket(socket.create_connection(("127.0.0.1", int(sys.argv[1])), 10, ("127.0.0.2", 0))) as connection:
-            connection.recv(1)
-    except OSError:
-        refused += 1
-        if refused == 5: print("refused")
-"""
-TIMED_COMMITS = "[(began := time.perf_counter(), sql('INSERT INTO t VALUES(1)'), time.perf_counter() - began)[2] for _ in range({})]"
+
+def show_wrong_certificates(port):
+    """Shows a wrong certificate as fast as it can, until its input ends or a minute is over. It does so at the lowest
+    priority, because a real peer would run on another machine."""
+    os.nice(19)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.load_cert_chain("wrong/tls.crt", "wrong/tls.key")
+    end, refused = time.monotonic() + 60, 0
+    while time.monotonic() < end and not select.select([sys.stdin], [], [], 0)[0]:
+        try:
+            with context.wrap_socket(socket.create_connection(("127.0.0.1", port), 10, ("127.0.0.2", 0))) as connection:
+                connection.recv(1)
+        except OSError:
+            refused += 1
+            if refused == 5:
+                print("refused")
+
+
+def time_commits(count):
+    durations = []
+    for _ in range(count):
+        began = time.perf_counter()
+        child.sql("INSERT INTO t VALUES(1)")
+        durations.append(time.perf_counter() - began)
+    return durations
 
 
 class UnauthenticatedPeersTest(EncryptedTest):
@@ -60,7 +71,7 @@ class UnauthenticatedPeersTest(EncryptedTest):
     @contextlib.contextmanager
     def wrong_certificates(self):
         make_folder(self.directory / "wrong")
-        processes = [self.start(WRONG_CERTIFICATES, self.port) for _ in range(2)]
+        processes = [self.start(show_wrong_certificates, self.port) for _ in range(2)]
         for process in processes:
             self.assertEqual("refused\n", process.stdout.readline())
         yield
@@ -74,7 +85,7 @@ class UnauthenticatedPeersTest(EncryptedTest):
         self.assertIn(2, self.leader.rows())
 
     def p99(self):
-        return statistics.quantiles(self.leader.do(TIMED_COMMITS.format(2000)), n=100)[98]
+        return statistics.quantiles(self.leader.run(time_commits, 2000), n=100)[98]
 
     def check_latency(self, peers):
         """Compares COMMITs with and without these peers, alternately. A member connects meanwhile."""

@@ -14,19 +14,16 @@ import subprocess
 import tempfile
 import time
 
+import child
+from nodes import Node
 from processes import C_SOURCES, EXTENSION, free_port, wait_until
-from sharing import EVALUATOR, TIMEOUT_S, Program, SharingTest
+from sharing import TIMEOUT_S, SharingTest
 
 NODES = ("n1", "n2", "n3")
 MINUTE, HOUR, DAY = 60, 3600, 86400
 LIST, READ, CREATE, RENAME, AFTER_RENAME, REMOVE = 1, 2, 4, 8, 16, 32
 ANY_CALL = LIST | READ | CREATE | RENAME | REMOVE
 HANG = 0
-
-QUERY = """
-def query(text, *values):
-    return node.execute(text, values).fetchall()
-"""
 
 # A backup. `index` is that of its last transaction, and `time` is a moment at which it was the newest state.
 State = collections.namedtuple("State", "position index time database content")
@@ -77,23 +74,14 @@ class Faults(ctypes.Structure):
         self.calls = 0
 
 
-class Node(Program):
-    def query(self, text, *values):
-        return self.do(f"query({text!r}, *{values!r})")
+def end_unarchived(host):
+    """Ends a host whose store fails, and returns its warning."""
+    output = host.exit()
+    assert "the archive may lack" in output, output
+    return output
 
-    def attempt(self, text, *values):
-        """Returns the error code, or 0, and the message or the rows."""
-        self.tell(f"query({text!r}, *{values!r})")
-        return self.outcome()
 
-    def insist(self, text, *values):
-        """Retries a statement until it succeeds, because a busy machine can cause an election at any time."""
-        deadline = time.monotonic() + TIMEOUT_S
-        while (outcome := self.attempt(text, *values))[0] != 0:
-            assert time.monotonic() < deadline, (text, outcome)
-            time.sleep(0.02)
-        return outcome[1]
-
+class ArchivingNode(Node):
     def attach(self, name, schema):
         self.query(f"ATTACH ? AS {schema}", f"file:{self.status('directory')}/{name}?vfs=dqlite&timeout=60000")
 
@@ -145,7 +133,7 @@ class ArchiveTest(SharingTest):
         """Starts a process that has opened nothing yet."""
         self.faults(machine)
         self.extension = extension
-        return Node(self.start(QUERY + EVALUATOR, prefix=[*prefix, *Faults.prefix(self.directory / f"{machine}.faults", *self.PRELOADED)]))
+        return ArchivingNode(self.start(child.serve, prefix=[*prefix, *Faults.prefix(self.directory / f"{machine}.faults", *self.PRELOADED)]))
 
     def uri(self, name, archive=True, parameters=""):
         """`archive` is a value of that parameter, True for the file of settings, or None."""
@@ -156,7 +144,7 @@ class ArchiveTest(SharingTest):
         """Starts a process that opens a node: its host, or a guest if it has a host."""
         (self.directory / name).mkdir(exist_ok=True)
         node = self.process(name, **how)
-        node.do(f"enter({self.uri(name, archive, parameters)!r})")
+        node.enter(self.uri(name, archive, parameters))
         self.nodes.setdefault(name, node)
         return node
 
@@ -268,7 +256,7 @@ class ArchiveTest(SharingTest):
     def visitor(self):
         """A process on a machine that has only the archive."""
         visitor = self.process("visitor")
-        visitor.do("enter(':memory:')")
+        visitor.enter(":memory:")
         return visitor
 
     def try_restore(self, at, database="app.db", archive=None):
@@ -280,7 +268,7 @@ class ArchiveTest(SharingTest):
         content = None if code else (folder / "a.db").read_bytes()
         shutil.rmtree(folder)
         if not code:
-            self.assertEqual({"position", "time", "checksum"}, set(json.loads(said[0][0])))
+            self.assertEqual({"position", "time", "checksum"}, set(json.loads(said[0])))
         return content, said if code else None
 
     def check_restore(self, state, at=None, archive=None):

@@ -42,6 +42,14 @@ def sql(text, *values):
     return [row[0] for row in query(text, *values)]
 
 
+def script(text):
+    db.executescript(text)
+
+
+def close():
+    db.close()
+
+
 def status(name):
     return sql(f"SELECT value FROM dqlite_status WHERE name = '{name}'")[0]
 

@@ -1,45 +1,41 @@
 """Helpers for tests of disks: a program that runs SQL, and file systems that are unmounted after the test."""
 
 import pathlib
+import sqlite3
 import subprocess
 
+import child
+from nodes import Node
 from processes import ScratchTest
 
-# Prints one line for each line of input: the result code of every INSERT, or the answer.
-WRITER = """
-node = connect(sys.argv[1])
-for line in sys.stdin:
-    word, _, rest = line.strip().partition(" ")
-    try:
-        if word == "rows":  # of 20 kB each, FIRST to LAST; stops at the first that is refused
-            first, last = map(int, rest.split())
-            result = "done"
-            for row in range(first, last + 1):
-                try: node.execute("INSERT OR REPLACE INTO t VALUES(?, randomblob(20000))", (row,))
-                except sqlite3.Error as error:
-                    result = error.sqlite_errorname if error.sqlite_errorcode < 256 else str(error.sqlite_errorcode)
-                    result += f" at {row}"
-                    break
-            print(result, flush=True)
-        else:
-            print(*[value for row in node.execute(line) for value in row], flush=True)
-    except sqlite3.Error as error:
-        print("error", error.sqlite_errorcode, error, flush=True)
-"""
+
+def insert_rows(first, last):
+    for row in range(first, last + 1):
+        try:
+            child.sql("INSERT OR REPLACE INTO t VALUES(?, randomblob(20000))", row)
+        except sqlite3.Error as error:
+            code = error.sqlite_errorname if error.sqlite_errorcode < 256 else error.sqlite_errorcode
+            return f"{code} at {row}"
+    return "done"
 
 
-class Program:
+class DiskNode(Node):
+    """A node that sees the file systems of a test."""
+
     def __init__(self, test, uri):
-        self.process = test.start(WRITER, uri, prefix=test.inside)
+        super().__init__(test.start(child.serve, prefix=test.inside))
+        self.enter(uri, busy_s=5)
 
-    def ask(self, line):
-        self.process.stdin.write(line + "\n")
-        self.process.stdin.flush()
-        return self.process.stdout.readline().strip()
+    def write_rows(self, first, last):
+        """Writes rows of 20 kB. Returns "done", or the error code and the number of the first row that is refused."""
+        return self.run(insert_rows, first, last)
 
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
+    def ask(self, text):
+        """Returns all values as one line, or the error code."""
+        code, rows = self.attempt(child.query, text)
+        if code != 0:
+            return f"error {code}"
+        return " ".join(str(value) for row in rows for value in row)
 
 
 class DiskTest(ScratchTest):

@@ -6,6 +6,7 @@ import random
 import subprocess
 import threading
 
+import child
 from processes import free_port, wait_until
 from sharing import SharingTest
 
@@ -104,7 +105,7 @@ class EncryptedTest(SharingTest):
     def refusal(self, uri):
         """Returns the message with which the open is refused."""
         program = self.idle()
-        _, message = program.fails(f"enter({uri!r})")
+        _, message = program.fails(child.enter, uri)
         program.end()
         return message.removeprefix("unable to open database file: ")
 

@@ -27,8 +27,12 @@ from cluster import free_port, wait_until
 TIMEOUT_S = 100
 
 
+class ProcessExited(AssertionError):
+    """The process exited instead of answering."""
+
+
 class Node:
-    """A host or a guest of a node. `process` runs `child.serve`, with its standard error in its standard output."""
+    """A host or a guest of a node. `process` runs `child.serve`, with text pipes."""
 
     def __init__(self, process):
         self.process, self.pid = process, process.pid
@@ -45,6 +49,9 @@ class Node:
     def outcome(self):
         """Returns 0 and the result, or the extended error code and the message followed by dqlite_last_error()."""
         line = self.process.stdout.readline()
+        if not line:
+            raise ProcessExited(f"process {self.pid} exited with status {self.process.wait()}")
+
         try:
             code, result = ast.literal_eval(line)
         except (SyntaxError, TypeError, ValueError):
@@ -109,7 +116,8 @@ class Node:
     # The process
 
     def is_alive(self):
-        return self.process.poll() is None
+        """True until the test has waited for the exit, so that a crash fails the next command and causes no restart."""
+        return self.process.returncode is None
 
     def exit(self):
         """Lets the process exit, which must succeed. Returns what it printed meanwhile."""

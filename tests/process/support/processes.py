@@ -29,18 +29,18 @@ IS_LONG = bool(os.environ.get("DQLITE_LONG"))
 NOBODY = 65534
 AS_NOBODY = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups"]  # command prefix
 
-# Opens a node and creates the tables to which worker.py writes.
-TABLES = """
-node = connect(sys.argv[1])
-node.execute("ATTACH ? AS second", (sys.argv[1].replace("app.db", "second.db"),))
-node.execute("CREATE TABLE main.t(row TEXT, body TEXT)")
-node.execute("CREATE TABLE second.t(row TEXT)")
-"""
-
 
 def remove_while_running(directory):
     """Removes the directory of a running node, which may create a file in it meanwhile."""
     wait_until(lambda: shutil.rmtree(directory, ignore_errors=True) or not directory.exists(), "the directory to be removed")
+
+
+def create_tables(uri):
+    """Opens a node and creates the tables to which worker.py writes."""
+    child.enter(uri, busy_s=5)
+    child.sql("ATTACH ? AS second", uri.replace("app.db", "second.db"))
+    child.sql("CREATE TABLE main.t(row TEXT, body TEXT)")
+    child.sql("CREATE TABLE second.t(row TEXT)")
 
 
 class Worker:
@@ -146,25 +146,20 @@ class ScratchTest(unittest.TestCase):
         self.extension = shutil.copy(self.extension, self.directory / "dqlite.so")
         os.chown(self.directory, NOBODY, NOBODY)
 
-    def command(self, text, arguments):
-        """Returns the command that runs `text` as a Python program with `connect(uri)`. Its output is not buffered,
-        since a forked child would print the buffer again."""
-        if callable(text):
-            return python_command(text, *arguments, extension=self.extension)
-        prologue = (SUPPORT / "prologue.py").read_text().replace("EXTENSION", repr(str(self.extension.with_suffix(""))))
-        return [PYTHON, "-u", "-c", prologue + text, *map(str, arguments)]
+    def command(self, function, *arguments):
+        return python_command(function, *arguments, extension=self.extension)
 
-    def program(self, text, *arguments, timeout=60, code=0):
-        """Runs `text` as a Python program with `connect(uri)`, and returns its output. It must exit with `code`."""
-        done = subprocess.run(self.command(text, arguments), cwd=self.directory, timeout=timeout,
+    def program(self, function, *arguments, timeout=60, code=0):
+        """Runs `function(*arguments)` as a program (see calls.py), and returns its output. It must exit with `code`."""
+        done = subprocess.run(self.command(function, *arguments), cwd=self.directory, timeout=timeout,
                               capture_output=True, text=True, stdin=subprocess.DEVNULL)
         self.assertEqual(code, done.returncode, f"{done.stdout}\n{done.stderr}")
         return done.stdout
 
-    def start(self, text, *arguments, prefix=()):
+    def start(self, function, *arguments, prefix=()):
         """Starts such a program, and returns its Popen. It is killed at the end of the test. `prefix` is put
         before the command."""
-        process = subprocess.Popen([*prefix, *self.command(text, arguments)], cwd=self.directory, text=True,
+        process = subprocess.Popen([*prefix, *self.command(function, *arguments)], cwd=self.directory, text=True,
                                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
         def end():
@@ -175,13 +170,16 @@ class ScratchTest(unittest.TestCase):
         self.addCleanup(end)
         return process
 
-    def idle(self, prefix=()):
-        """Returns a process that has opened no database yet."""
-        return Node(self.start(child.serve, prefix=prefix))
+    def idle(self, prefix=(), before=None):
+        """Returns a process that has run the function `before`, and has not loaded the extension yet."""
+        node = Node(self.start(child.serve, prefix=prefix))
+        if before:
+            node.run(before)
+        return node
 
     @functools.cached_property
     def cluster(self):
-        return NodeCluster(self.directory, lambda prefix: ScratchTest.idle(self, prefix))
+        return NodeCluster(self.directory, self.idle)
 
     def stock(self, path, sql):
         """Runs SQL in stock sqlite3, and returns the lines of its output."""
@@ -206,7 +204,7 @@ class WritersTest(ScratchTest):
     def found(self, name):
         """Founds a cluster with the tables of worker.py. Its node then ends."""
         (self.directory / name).mkdir()
-        self.program(TABLES, f"file:{name}/app.db?vfs=dqlite&listen={self.address(name)}")
+        self.program(create_tables, f"file:{name}/app.db?vfs=dqlite&listen={self.address(name)}")
 
     def begin(self, name, parameters=None):
         """Starts a worker. Without `parameters`, n1 opens its node and all others join n1."""

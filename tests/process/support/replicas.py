@@ -2,8 +2,9 @@
 
 from controlling import ControllingTest
 from encrypted import put
+from nodes import Node
 from processes import free_port, wait_until
-from sharing import TIMEOUT_S, Program
+from sharing import TIMEOUT_S
 
 
 class ReplicasTest(ControllingTest):
@@ -12,18 +13,18 @@ class ReplicasTest(ControllingTest):
         (self.directory / name).mkdir(exist_ok=True)
         put(self.directory / f"{name}.key", self.key)
 
-    def add(self, name: str, parameters: str = "") -> Program:
+    def add(self, name: str, parameters: str = "") -> Node:
         self.prepare(name)
         return self.open(name, f"tls={name}.key&{parameters}", joins=True)
 
-    def expect(self, node: Program, sql: str, rows: list) -> None:
-        wait_until(lambda: node.tell(f"sql({sql!r})") or node.outcome() == (0, rows), f"{rows} from {sql}", TIMEOUT_S)
+    def expect(self, node: Node, sql: str, rows: list) -> None:
+        wait_until(lambda: node.attempt(sql) == (0, rows), f"{rows} from {sql}", TIMEOUT_S)
 
-    def expect_member(self, node: Program, name: str, column: str, *values: object) -> None:
+    def expect_member(self, node: Node, name: str, column: str, *values: object) -> None:
         self.expect(node, f"SELECT {column} FROM dqlite_cluster WHERE address = '{self.addresses[name]}'", list(values))
 
-    def expect_voters(self, node: Program, count: int) -> None:
+    def expect_voters(self, node: Node, count: int) -> None:
         self.expect(node, "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'", [count])
 
-    def expect_warning(self, node: Program, text: str) -> None:
+    def expect_warning(self, node: Node, text: str) -> None:
         wait_until(lambda: text in (node.status("warning") or ""), f"the warning '{text}'", TIMEOUT_S)

@@ -4,26 +4,33 @@ import contextlib
 import os
 import sqlite3
 
+from child import connect, last_error
+
 ACME = "acme/main.sqlite3"
 
-FUNCTIONS = """
-def use(path, *statements):
+
+def run_in(path, *statements):
+    """Runs statements on a new connection of the calling process, and returns the values of the last."""
+    with contextlib.closing(connect(f"file:{path}?vfs=dqlite&timeout=60s", timeout=60)) as db:
+        return [[row[0] for row in db.execute(each)] for each in statements][-1]
+
+
+def use_here(path, *statements):
     try:
         db = connect(f"file:{path}{'&' if '?' in path else '?'}vfs=dqlite&timeout=60000", timeout=60)
     except sqlite3.Error:
-        return connect(":memory:").execute("SELECT dqlite_last_error()").fetchone()[0]
+        return last_error()
     try:
         return [[row[0] for row in db.execute(each)] for each in statements][-1]
     except sqlite3.Error as error:
-        return f"{error}: {db.execute('SELECT dqlite_last_error()').fetchone()[0]}"
+        return f"{error}: {last_error(db)}"
     finally:
         db.close()
-"""
 
 
 def use(program, path, *statements):
     """Runs statements on a connection of their own. Returns the values of the last, or the message of an error."""
-    return program.do(f"use({path!r}, *{statements!r})")
+    return program.run(use_here, path, *statements)
 
 
 def create(program, path, row=1):

@@ -1,5 +1,6 @@
 """Helpers for tests with three nodes, whose processes evaluate what a test tells them."""
 
+import child
 from processes import free_port, wait_until
 from sharing import TIMEOUT_S, SharingTest
 
@@ -19,7 +20,7 @@ class ThreeNodesTest(SharingTest):
         wait_until(lambda: all(host.sql("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == [3] for host in self.hosts.values()),
                    "three voters", TIMEOUT_S)
         for host in self.hosts.values():
-            self.insist(host, "CREATE TABLE IF NOT EXISTS t(x)")
+            host.insist("CREATE TABLE IF NOT EXISTS t(x)")
 
     def uri(self, name, timeout_ms=60000):
         return f"file:{name}/app.db?vfs=dqlite&listen={self.addresses[name]}&join={','.join(self.addresses.values())}&timeout={timeout_ms}"
@@ -28,7 +29,7 @@ class ThreeNodesTest(SharingTest):
         """Starts hosts, all at once: each may wait for the others."""
         for name in names:
             self.hosts[name] = self.idle()
-            self.hosts[name].tell(f"enter({self.uri(name)!r})")
+            self.hosts[name].send(child.enter, self.uri(name))
         for name in names:
             self.hosts[name].answer()
 
@@ -38,13 +39,3 @@ class ThreeNodesTest(SharingTest):
             return next((name for name, host in self.hosts.items() if host.status("state") == "leader"), None)
         name = wait_until(leader, "a leader", TIMEOUT_S)
         return name, [other for other in NODES if other != name]
-
-    @staticmethod
-    def attempt(program, sql):
-        """Returns the error code, or 0, and the message or the values."""
-        program.tell(f"sql({sql!r})")
-        return program.outcome()
-
-    def insist(self, program, sql):
-        """Retries a statement until it succeeds, because a busy machine can cause an election at any time."""
-        wait_until(lambda: self.attempt(program, sql)[0] == 0, sql, TIMEOUT_S)
