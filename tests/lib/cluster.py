@@ -110,6 +110,10 @@ class Cluster:
     def kill(self, name):
         self.shells.pop(name).kill()
 
+    def status(self, name, row):
+        """Returns a value of dqlite_status as the shell prints it."""
+        return "".join(self.run(name, f"SELECT value FROM dqlite_status WHERE name = '{row}';"))
+
     def leads(self, name):
         return self.run(name, "SELECT count(*) FROM dqlite_cluster WHERE is_self AND is_leader;") == ["1"]
 

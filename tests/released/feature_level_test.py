@@ -37,16 +37,13 @@ class FeatureLevelTest(ScratchTest):
         self.assertEqual([], self.open(name, extension))
         self.cluster.wait_answer(name, "SELECT x FROM t;", ["7"])
 
-    def status(self, name, row):
-        return "".join(self.cluster.run(name, f"SELECT value FROM dqlite_status WHERE name = '{row}';"))
-
     def wait_level_2(self, name):
-        wait_until(lambda: self.status(name, "feature_level") == "2", f"{name} to reach feature level 2")
+        wait_until(lambda: self.cluster.status(name, "feature_level") == "2", f"{name} to reach feature level 2")
 
     def check_drop_names(self, asked, older):
         said = str(self.cluster.run(asked, DROP))
         self.assertIn(f"({self.cluster.address(older)}) runs an older version; upgrade", said)
-        self.assertEqual("1", self.status(asked, "feature_level"))
+        self.assertEqual("1", self.cluster.status(asked, "feature_level"))
 
     def hashes(self, name):
         """The lock holds only the pid of the process that took it last."""
@@ -101,7 +98,7 @@ class FeatureLevelTest(ScratchTest):
             self.restart(name, EXTENSION)
         wait_until(lambda: "already exists" in create("n1"), "the creation")
         cluster.wait_answer("n3", "SELECT size > 0 FROM dqlite_databases WHERE name = 'acme/main.db';", ["1"])
-        self.assertEqual("3", self.status("n3", "feature_level"))
+        self.assertEqual("3", self.cluster.status("n3", "feature_level"))
         cluster.kill("n3")
         self.check_directory_is_refused("n3", [THIRD], 3)
         self.assertEqual([], self.open("n4", old))
@@ -128,9 +125,9 @@ class FeatureLevelTest(ScratchTest):
             cluster.quit("n2")
         self.assertEqual(["1"], cluster.run("n1", "SELECT count(*) FROM dqlite_cluster;"))
         # The entry that raised the level has left the Raft log, so the node gets the level with a snapshot.
-        dropped_at = int(self.status("n1", "last_index"))
+        dropped_at = int(self.cluster.status("n1", "last_index"))
         wait_until(lambda: cluster.run("n1", "UPDATE t SET x = 8; UPDATE t SET x = 7; SELECT dqlite_checkpoint();")
-                   and int(self.status("n1", "log_start")) >= dropped_at, "the compaction")
+                   and int(self.cluster.status("n1", "log_start")) >= dropped_at, "the compaction")
         self.assertEqual([], self.open("n2", EXTENSION, "n1"))
         cluster.wait_answer("n2", "SELECT x FROM t;", ["7"])
         for name in ("n2", "n1"):
@@ -147,7 +144,7 @@ class FeatureLevelTest(ScratchTest):
             for name in ("n3", "n1"):
                 wait_until(lambda: "does not support the cluster's feature level 2; upgrade"
                            in str(cluster.run(name, "SELECT problem FROM dqlite_cluster;")), f"{name} to give the reason")
-            self.assertEqual("", self.status("n3", "fault"))
+            self.assertEqual("", self.cluster.status("n3", "fault"))
             self.assertEqual(["7"], cluster.run("n3", "SELECT x FROM t;"))
             cluster.quit("n3")
         self.assertEqual([], self.open("n3", EXTENSION))

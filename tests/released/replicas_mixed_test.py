@@ -2,12 +2,12 @@
 
 import re
 
+from controlling import ControllingTest
 from processes import EXTENSION
-from replicas import ReplicasTest
 from upgrade_test import NEWEST, THIRD, released
 
 
-class MixedReplicasTest(ReplicasTest):
+class MixedReplicasTest(ControllingTest):
     def older_leader(self, parameters="", commit=THIRD):
         self.extension = released(commit)
         leader = self.open("n1", f"tls=n1.key&{parameters}")
@@ -35,8 +35,8 @@ class MixedReplicasTest(ReplicasTest):
         leader = self.older_leader("voters=5")
         self.add("n2")
         self.add("n3")
-        self.expect(replica, "DELETE FROM t", [])
-        self.expect(leader, "SELECT role FROM dqlite_cluster", ["voter", "standby", "voter", "voter"])
+        self.expect_rows(replica, "DELETE FROM t", [])
+        self.expect_rows(leader, "SELECT role FROM dqlite_cluster", ["voter", "standby", "voter", "voter"])
         self.expect_member(self.nodes["n3"], "r1", "remove_after_ms", 3600000)
 
     def test_a_standby_says_how_to_become_a_replica_under_an_older_leader(self):

@@ -2,14 +2,15 @@
 
 import urllib.parse
 
-from web import WebTest
+from clusters import ClusterTest
+
 
 SCRIPT = '<script>alert("a\\b")</script>'
 DATABASE = '<img src=x onerror=alert(1)>"\\\n.db'
 LONG_URL = "https://db.example/" + "w" * 40
 
 
-class HostileTest(WebTest):
+class HostileTest(ClusterTest):
     def uri(self, name, parameters=None):
         return super().uri(name, parameters).replace("app.db", urllib.parse.quote(DATABASE))
 

@@ -13,8 +13,9 @@ import subprocess
 from cluster import EXTENSION, REPOSITORY, free_port, wait_until
 from encrypted import new_key, put
 from manual import blocks
+from nodes import TIMEOUT_S
 from processes import ScratchTest
-from web import TIMEOUT_S, fetch
+from web import fetch
 
 EXAMPLES = REPOSITORY / "examples" / "deploy"
 APPLICATION = REPOSITORY / "examples" / "web"

@@ -9,9 +9,9 @@ import subprocess
 import unittest
 
 from cluster import REPOSITORY, wait_until
-from processes import IS_LONG
 from hostile import LONG_URL, SCRIPT, HostileTest
-from web import TIMEOUT_S
+from nodes import TIMEOUT_S
+from processes import IS_LONG
 
 FACTS = """document.readyState == "complete" && document.querySelector("footer") && {
   text: document.body.innerText, width: document.documentElement.scrollWidth, bars: document.querySelectorAll("svg path[d^=M]").length,

@@ -5,7 +5,8 @@ import subprocess
 import time
 
 from cluster import EXTENSION, REPOSITORY, free_port
-from encrypted import EncryptedTest, fingerprint
+from clusters import TLS, ClusterTest
+from encrypted import fingerprint
 from launching import RUN
 from processes import C_SOURCES, IS_LONG, PYTHON
 from sharing import begin_writing
@@ -23,7 +24,8 @@ require('node:crypto').generateKeyPairSync('ed25519');
 """
 
 
-class OwnTlsTest(EncryptedTest):
+class OwnTlsTest(ClusterTest):
+    PARAMETERS = TLS
     LONGEST_S = 900 if IS_LONG else 300
 
     def node_js(self):

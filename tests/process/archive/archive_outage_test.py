@@ -8,7 +8,6 @@ import unittest
 
 import child
 from archiving import AFTER_RENAME, ANY_CALL, CREATE, DAY, HANG, HOUR, MINUTE, NODES, RENAME, ArchiveTest, end_unarchived
-from disks import DiskTest
 from processes import IS_LONG
 
 LARGE = "INSERT INTO t SELECT randomblob(100000) FROM (WITH s(i) AS (SELECT 1 UNION SELECT i + 1 FROM s WHERE i < 120) SELECT i FROM s)"
@@ -194,7 +193,7 @@ class OutageTest(ArchiveTest):
         self.check_right_or_refused(by="time")
 
 
-class GapTest(ArchiveTest, DiskTest):
+class GapTest(ArchiveTest):
     """The node has a small disk, of which the held log may take only a part."""
 
     def setUp(self):

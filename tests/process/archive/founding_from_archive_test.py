@@ -10,10 +10,9 @@ import subprocess
 
 import child
 from child import connect
-from disks import DiskTest
 from launching import RUN
 from nodes import Node, ProcessExited
-from processes import C_SOURCES, IS_LONG, free_port, wait_until
+from processes import C_SOURCES, IS_LONG, ScratchTest, free_port, wait_until
 from s3_servers import MockServer
 
 NAMES = ("app.db", "large.db", "small-pages.db", "users.db")
@@ -75,7 +74,7 @@ def pages_of(path):
     return content[:24] + content[28:92] + content[96:]
 
 
-class FoundingFromArchiveTest(DiskTest):
+class FoundingFromArchiveTest(ScratchTest):
     def setUp(self):
         super().setUp()
         self.store = self.directory / "store"

@@ -8,12 +8,12 @@ import subprocess
 
 import child
 import s3_servers  # noqa: F401  (the import removes the cloud settings of this machine)
+from clusters import ClusterTest
 from controlling import ControllingTest, Terminal
-from disks import DiskTest
 from manual import blocks
 from processes import EXTENSION, wait_until
 from sharing import URI, SharingTest
-from web import WebTest, samples
+from web import samples
 
 ROWS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {}) INSERT INTO t SELECT randomblob(1000) FROM n"
 
@@ -40,7 +40,7 @@ class ArchivingTest(SharingTest):
         self.assertEqual([], list(self.directory.glob("old.db*")))
 
 
-class FunctionTest(ArchivingTest, WebTest):
+class FunctionTest(ArchivingTest, ClusterTest):
     def test_a_restore_reports_its_progress_and_can_be_interrupted(self):
         self.found_with_archive().sql(ROWS.format(100))
         guest = self.enter()
@@ -98,7 +98,7 @@ class FunctionTest(ArchivingTest, WebTest):
         hostile.mkdir()
         host = self.found_with_archive(self.uri("n1", f"archive={hostile.name}"))
         wait_until(lambda: host.status("archive_base_time"), "the base")
-        status, metrics = self.status("n1")["status"], samples(self.get("n1", "/metrics")[1])
+        status, metrics = self.status_json("n1")["status"], samples(self.get("n1", "/metrics")[1])
         self.assertEqual((0, None), (status["archive_lag_ms"], status["archive_problem"]))
         self.assertEqual([status["archive_index"], 0, 0], [metrics[f"dqlite_archive_{name}"] for name in ("index", "lag_seconds", "problem")])
         self.assertAlmostEqual(host.sql(f"SELECT unixepoch('{status['archive_base_time']}')")[0], metrics["dqlite_archive_base_time_seconds"], delta=1)
@@ -106,7 +106,7 @@ class FunctionTest(ArchivingTest, WebTest):
         hostile.rename(self.directory / "moved")
         host.insert(1)
         host.fails("SELECT dqlite_archive_now()")
-        self.assertIn(hostile.name, wait_until(lambda: self.status("n1")["status"]["archive_problem"], "the problem"))
+        self.assertIn(hostile.name, wait_until(lambda: self.status_json("n1")["status"]["archive_problem"], "the problem"))
         wait_until(lambda: samples(self.get("n1", "/metrics")[1])["dqlite_archive_lag_seconds"] > 0, "the lag")
         self.assertEqual(1, samples(self.get("n1", "/metrics")[1])["dqlite_archive_problem"])
         page = self.wait_for("n1", "/", 200, "No such file")
@@ -126,7 +126,7 @@ class FunctionTest(ArchivingTest, WebTest):
         self.assertEqual((2, False), (refused.returncode, "hidden" in refused.stderr))
 
 
-class FullDiskTest(ArchivingTest, DiskTest):
+class FullDiskTest(ArchivingTest):
     def test_a_full_disk_leaves_no_file(self):
         (self.directory / "small").mkdir()
         self.mount_all([f"mount -t tmpfs -o size=64k none '{self.directory}/small'"], "no small disk can be made", as_user=True)

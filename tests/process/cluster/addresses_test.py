@@ -8,9 +8,10 @@ import time
 
 from calls import python_command
 from child import connect, last_error
+from clusters import ClusterTest
 from launching import RUN
+from nodes import TIMEOUT_S
 from processes import free_port, wait_until
-from web import TIMEOUT_S, WebTest
 
 
 def print_addresses(*steps):
@@ -33,7 +34,7 @@ def write_after_a_line(path):
     sqlite3.connect(path, isolation_level=None).execute("INSERT INTO t VALUES(1)")
 
 
-class AdvertiseTest(WebTest):
+class AdvertiseTest(ClusterTest):
     def test_the_others_are_told_the_advertised_address_also_after_a_restart(self):
         port = self.addresses["n1"].split(":")[1]
         first = self.open("n1", "advertise=localhost")
@@ -88,7 +89,7 @@ class AdvertiseTest(WebTest):
         self.assertEqual(["192.0.2.1:9002", "192.0.2.1:9003", "198.51.100.1:9001", "203.0.113.1:9005"], said[1:4] + said[5:])
 
 
-class ServeTest(WebTest):
+class ServeTest(ClusterTest):
     def launch(self, name):
         """Starts a program that opens its database only when it gets a line."""
         command = python_command(write_after_a_line, f"{name}/app.db")

@@ -2,10 +2,10 @@
 
 import os
 
+from nodes import NODES
 from processes import wait_until
 from sharing import NOT_COMMITTED, TIMEOUT_S, SharingTest
 from tenants import run_in
-from three_nodes import NODES, ThreeNodesTest
 
 DROPPED = 14 | 40 << 8
 
@@ -88,13 +88,17 @@ class DropAloneTest(SharingTest):
         return program.run(lambda: [os.path.realpath("/proc/self/fd/" + each) for each in os.listdir("/proc/self/fd")] + open("/proc/self/maps").readlines())
 
 
-class DropInClusterTest(ThreeNodesTest):
+class DropInClusterTest(SharingTest):
+    def setUp(self):
+        super().setUp()
+        self.cluster.form()
+
     def wait_for_rows(self, name, rows):
-        wait_until(lambda: self.hosts[name].attempt(run_in, f"{name}/tenant.db", "SELECT x FROM t") == (0, rows), f"{rows} on {name}", TIMEOUT_S)
+        wait_until(lambda: self.cluster.node(name).attempt(run_in, f"{name}/tenant.db", "SELECT x FROM t") == (0, rows), f"{rows} on {name}", TIMEOUT_S)
 
     def test_a_guest_of_a_follower_drops_it_everywhere_and_uses_the_name_again(self):
-        leader, (follower, _) = self.roles()
-        create(self.hosts[leader], leader, "old")
+        leader, (follower, _) = self.cluster.roles()
+        create(self.cluster.node(leader), leader, "old")
         for name in NODES:
             self.wait_for_rows(name, ["old"])
         holders = [self.enter(tenant_uri(name)) for name in (leader, follower)]
@@ -114,22 +118,22 @@ class DropInClusterTest(ThreeNodesTest):
         self.assertEqual(["ok"], guest.sql("SELECT DISTINCT result FROM dqlite_verify"))
 
     def test_a_member_that_was_away_removes_it(self):
-        leader, (away, _) = self.roles()
+        leader, (away, _) = self.cluster.roles()
         for name in ("tenant.db", "job.db"):
-            create(self.hosts[leader], leader, "old", name)
+            create(self.cluster.node(leader), leader, "old", name)
         wait_until((self.directory / away / "job.db").exists, "the copy", TIMEOUT_S)
-        self.hosts.pop(away).kill()
+        self.cluster.node(away).kill()
         for name in ("tenant.db", "job.db"):
-            self.hosts[leader].sql(f"SELECT dqlite_drop('{name}')")
-        create(self.hosts[leader], leader, "new")
-        self.begin(away)
+            self.cluster.node(leader).sql(f"SELECT dqlite_drop('{name}')")
+        create(self.cluster.node(leader), leader, "new")
+        self.cluster.start(away)
         self.wait_for_rows(away, ["new"])
         self.assertFalse((self.directory / away / "job.db").exists())
 
     def test_without_a_majority_nothing_is_dropped(self):
-        leader, others = self.roles()
+        leader, others = self.cluster.roles()
         for name in others:
-            self.hosts.pop(name).kill()
+            self.cluster.node(name).kill()
         hasty = self.enter(f"file:{leader}/app.db?vfs=dqlite&timeout=300")
         self.assertIn("cannot drop app.db", hasty.attempt("SELECT dqlite_drop('app.db')")[1])
         self.assertEqual([], hasty.rows())

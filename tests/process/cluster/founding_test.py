@@ -7,9 +7,8 @@ import sqlite3
 
 import child
 from child import connect, last_error
-from disks import DiskTest
 from nodes import Node
-from processes import free_port, wait_until
+from processes import ScratchTest, free_port, wait_until
 
 BUSY_S = 5
 NO_QUORUM = 5 | 40 << 8
@@ -53,7 +52,7 @@ class Machine(Node):
         return answer["rows"][0][0] if answer.get("rows") else None
 
 
-class FoundingTest(DiskTest):
+class FoundingTest(ScratchTest):
     def machines(self, count=3, extra="timeout=2000&grace=1000"):
         """Returns machines that have the same list of addresses, each in another order."""
         addresses = [f"127.0.0.1:{free_port()}" for _ in range(count)]

@@ -10,10 +10,10 @@ import time
 
 import child
 from child import connect, refusal
+from nodes import NODES
 from processes import IS_LONG, free_port, wait_until
 from protocol_client import Client
 from sharing import LEADERSHIP_LOST, NOT_COMMITTED, TIMEOUT_S, URI, SharingTest
-from three_nodes import NODES, ThreeNodesTest
 
 INTERRUPT = 9
 INSERT_NAME = "INSERT INTO t VALUES(dqlite_transaction()) RETURNING x"
@@ -140,8 +140,12 @@ class PositionsOnOneNode(SharingTest):
             self.assertEqual([[1, "committed"]], client.query("SELECT dqlite_wait(?), dqlite_outcome(?)", position, name))
 
 
-class PositionsInACluster(ThreeNodesTest):
+class PositionsInACluster(SharingTest):
     LONGEST_S = 1200 if IS_LONG else 300
+
+    def setUp(self):
+        super().setUp()
+        self.cluster.form()
 
     def try_named(self, program):
         """Opens a transaction with a row, and returns its name; None if an election is in the way."""
@@ -159,36 +163,36 @@ class PositionsInACluster(ThreeNodesTest):
         return wait_until(attempt, end, TIMEOUT_S)
 
     def test_G71_a_read_on_the_leader_needs_no_position_to_see_the_commit_of_a_follower(self):
-        leader, followers = self.roles()
-        term = self.hosts[leader].status("term")
+        leader, followers = self.cluster.roles()
+        term = self.cluster.node(leader).status("term")
         missed = []
         for number in range(300):
-            self.hosts[followers[number % 2]].insist(f"INSERT INTO t VALUES({number})")
-            if self.hosts[leader].sql("SELECT max(x) FROM t") != [number] and self.hosts[leader].status("term") == term:
+            self.cluster.node(followers[number % 2]).insist(f"INSERT INTO t VALUES({number})")
+            if self.cluster.node(leader).sql("SELECT max(x) FROM t") != [number] and self.cluster.node(leader).status("term") == term:
                 missed.append(number)
         self.assertEqual([], missed)
 
     def cut_off(self, leader, followers):
         """Lets a COMMIT of the leader run out of time. Returns its name and code; the followers are left stopped."""
-        host = self.hosts[leader]
-        host.enter(self.uri(leader, 300))
+        host = self.cluster.node(leader)
+        host.enter(self.cluster.uri(leader, timeout="300ms"))
         name = wait_until(lambda: self.try_named(host), "the write lock", TIMEOUT_S)
         for each in followers:
-            self.hosts[each].stop()
+            self.cluster.node(each).stop()
         code, _ = host.attempt("COMMIT")
         if code == LEADERSHIP_LOST:
             self.assertEqual("unknown", outcome(host, name))
-        host.enter(self.uri(leader))
+        host.enter(self.cluster.uri(leader))
         return name, code
 
     def agreed_outcome(self, name):
         """Returns what all nodes say, after checking it against their rows."""
-        (answer, rows), = {(outcome(host, name), host.rows().count(name)) for host in self.hosts.values()}
+        (answer, rows), = {(outcome(host, name), host.rows().count(name)) for host in self.cluster.running().values()}
         self.assertIn((answer, rows), [("committed", 1), ("not committed", 0)])
         return answer
 
     def test_every_process_reads_what_any_other_has_written(self):
-        programs = [*self.hosts.values(), *(self.enter(self.uri(name)) for name in NODES)]
+        programs = [*self.cluster.running().values(), *(self.cluster.guest(name) for name in NODES)]
         for writer in programs:
             for reader in programs:
                 name = self.commit_named(writer)
@@ -196,16 +200,16 @@ class PositionsInACluster(ThreeNodesTest):
                 self.assertIn(name, reader.run(rows_at, position))
 
     def test_a_node_that_was_down_waits_until_it_has_the_position(self):
-        leader, (behind, _) = self.roles()
-        self.hosts[behind].kill()
-        name = self.commit_named(self.hosts[leader])
-        position, = self.hosts[leader].sql("SELECT dqlite_position()")
-        others = [host for each, host in self.hosts.items() if each != behind]
+        leader, (behind, _) = self.cluster.roles()
+        self.cluster.node(behind).kill()
+        name = self.commit_named(self.cluster.node(leader))
+        position, = self.cluster.node(leader).sql("SELECT dqlite_position()")
+        others = [host for each, host in self.cluster.running().items() if each != behind]
         for host in others:
             host.stop()
-        host = self.enter(self.uri(behind, 200))
+        host = self.enter(self.cluster.uri(behind, timeout="200ms"))
         self.assertIn("timed out waiting for position", host.fails(rows_at, position)[1])
-        host.enter(self.uri(behind))
+        host.enter(self.cluster.uri(behind))
         host.send(rows_at, position)
         for each in others:
             each.resume()
@@ -213,45 +217,45 @@ class PositionsInACluster(ThreeNodesTest):
 
     def test_a_commit_that_was_cut_off_is_committed_when_a_follower_comes_back(self):
         def attempt():
-            leader, followers = self.roles()
+            leader, followers = self.cluster.roles()
             name, code = self.cut_off(leader, followers)
-            self.hosts[followers[0]].resume()
-            outcome(self.hosts[followers[0]], name)
-            self.hosts[followers[1]].resume()
+            self.cluster.node(followers[0]).resume()
+            outcome(self.cluster.node(followers[0]), name)
+            self.cluster.node(followers[1]).resume()
             return (self.agreed_outcome(name), code) == ("committed", LEADERSHIP_LOST)
         wait_until(attempt, "a COMMIT that is cut off and committed", TIMEOUT_S)
 
     def test_a_commit_that_only_a_killed_leader_has_is_not_committed(self):
         def attempt():
-            leader, followers = self.roles()
+            leader, followers = self.cluster.roles()
             name, code = self.cut_off(leader, followers)
-            for host in self.hosts.values():  # the followers lose what waits in their sockets
+            for host in self.cluster.running().values():  # the followers lose what waits in their sockets
                 host.kill()
-            self.begin(*followers)
-            before = outcome(self.hosts[followers[0]], name)
-            self.begin(leader)
+            self.cluster.start(*followers)
+            before = outcome(self.cluster.node(followers[0]), name)
+            self.cluster.start(leader)
             self.assertEqual(before, self.agreed_outcome(name))
             return (before, code) == ("not committed", LEADERSHIP_LOST)
         wait_until(attempt, "a COMMIT that is cut off and lost", TIMEOUT_S)
 
     def test_a_follower_does_not_retry_a_commit_that_was_reported_as_not_committed(self):
-        leader, (writer, other) = self.roles()
-        name = open_named(self.hosts[writer])
-        self.hosts[writer].stop()
-        self.assertEqual("not committed", outcome(self.hosts[other], name))
-        self.hosts.pop(leader).kill()
-        self.hosts[writer].resume()
-        self.assertEqual(NOT_COMMITTED, self.hosts[writer].attempt("COMMIT")[0])
+        leader, (writer, other) = self.cluster.roles()
+        name = open_named(self.cluster.node(writer))
+        self.cluster.node(writer).stop()
+        self.assertEqual("not committed", outcome(self.cluster.node(other), name))
+        self.cluster.node(leader).kill()
+        self.cluster.node(writer).resume()
+        self.assertEqual(NOT_COMMITTED, self.cluster.node(writer).attempt("COMMIT")[0])
         self.assertEqual("not committed", self.agreed_outcome(name))
 
     def test_outcomes_are_found_in_the_log_after_a_checkpoint_and_a_restart_of_all(self):
-        names = [self.commit_named(host, end) for host in self.hosts.values() for end in ("COMMIT", "ROLLBACK")]
-        self.assertEqual("not committed", outcome(self.hosts["n1"], names[1]))
-        for host in self.hosts.values():
+        names = [self.commit_named(host, end) for host in self.cluster.running().values() for end in ("COMMIT", "ROLLBACK")]
+        self.assertEqual("not committed", outcome(self.cluster.node("n1"), names[1]))
+        for host in self.cluster.running().values():
             host.insist("SELECT dqlite_checkpoint()")
-        for host in self.hosts.values():
+        for host in self.cluster.running().values():
             host.kill()
-        self.begin(*NODES)
+        self.cluster.start(*NODES)
         self.assertEqual(["committed", "not committed"] * 3, [self.agreed_outcome(name) for name in names])
 
     def test_every_outcome_agrees_with_the_rows_while_processes_are_killed_and_stopped(self):
@@ -268,17 +272,17 @@ class PositionsInACluster(ThreeNodesTest):
                 each.kill()
                 each.wait()
         (self.directory / "told").touch()
-        stressing = {name: [self.start(stress, self.uri(name))] for name in NODES}
+        stressing = {name: [self.start(stress, self.cluster.uri(name))] for name in NODES}
         for iteration in range(40 if IS_LONG else 4):
             wait_for_names()
-            leader, followers = self.roles()
+            leader, followers = self.cluster.roles()
             name = leader if iteration % 2 == 0 else random.choice(followers)
             if iteration % 4 < 2:  # the whole machine; else its guest takes over
                 end_all(stressing.pop(name))
-            self.hosts[name].kill()
-            self.begin(name)
+            self.cluster.node(name).kill()
+            self.cluster.start(name)
             if name not in stressing:
-                stressing[name] = [self.start(stress, self.uri(name))]
+                stressing[name] = [self.start(stress, self.cluster.uri(name))]
             elif IS_LONG:
                 stressing[name][0].send_signal(signal.SIGSTOP)
                 wait_for_names()
@@ -288,7 +292,7 @@ class PositionsInACluster(ThreeNodesTest):
         answers = collections.defaultdict(set)
         for name, answer in told():
             answers[name].add(answer)
-        host = self.hosts["n1"]
+        host = self.cluster.node("n1")
         for name in answers:
             if answers[name] == {"unknown"} or random.random() < 0.1:
                 answers[name].add(outcome(host, name))

@@ -23,23 +23,20 @@ class RecoverTest(ScratchTest):
             cluster.open(name, f"listen={cluster.address(name)}&join={cluster.address('n1')}")
         cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
 
-    def status(self, node, name):
-        return self.cluster.run(node, f"SELECT value FROM dqlite_status WHERE name = '{name}';")
-
     def test_the_survivor_of_three_continues_with_every_acknowledged_row(self):
         cluster = self.cluster
         self.begin_three()
         for row in range(ROWS):
             leader = cluster.write(cluster.shells, f"REPLACE INTO t VALUES({row}, 'word {row}');")
         # n3 must have the entries, but need not know that they are committed.
-        last, = self.status(leader, "last_index")
+        last = self.cluster.status(leader, "last_index")
         cluster.wait_answer("n3", f"SELECT value >= {last} FROM dqlite_status WHERE name = 'last_index';", ["1"])
         cluster.kill("n1")
         cluster.kill("n2")
-        before = self.status("n3", "cluster_id")
+        before = self.cluster.status("n3", "cluster_id")
         report = "\n".join(cluster.run("n3", "SELECT dqlite_recover('force');"))
         self.assertIn("is now a single-node cluster", report)
-        self.assertNotEqual(before, self.status("n3", "cluster_id"))
+        self.assertNotEqual(before, self.cluster.status("n3", "cluster_id"))
         self.assertEqual([str(ROWS)], cluster.run("n3", "SELECT count(*) FROM t;"))
         self.assertEqual([], cluster.run("n3", "INSERT INTO t VALUES(1000, 'alone');"))
         # A new node can join. An old one is refused until its directory is empty.
@@ -96,11 +93,11 @@ class RecoverTest(ScratchTest):
         cluster.kill("n1")
         cluster.kill("n2")
         cluster.run("n3", "SELECT dqlite_recover('force');")
-        identity = self.status("n3", "cluster_id")
+        identity = self.cluster.status("n3", "cluster_id")
         cluster.kill("n3")
         cluster.reopen("n3")
         cluster.wait_leader(["n3"])
-        self.assertEqual(identity, self.status("n3", "cluster_id"))
+        self.assertEqual(identity, self.cluster.status("n3", "cluster_id"))
         self.assertEqual([], cluster.run("n3", "INSERT INTO t VALUES(2, 'two');"))
 
     def test_a_damaged_single_node_recovers_with_the_entries_before_the_damage(self):
@@ -118,7 +115,7 @@ class RecoverTest(ScratchTest):
         content[at] ^= 0xff
         segment.write_bytes(content)
         cluster.reopen("n1")
-        self.assertEqual(["failed"], self.status("n1", "state"))
+        self.assertEqual("failed", self.cluster.status("n1", "state"))
         left = cluster.run("n1", "SELECT count(*) FROM t;")
         report = "\n".join(cluster.run("n1", "SELECT dqlite_recover('force');"))
         self.assertIn("are affected", report)

@@ -5,15 +5,14 @@ import shutil
 import subprocess
 
 import child
-from controlling import CTL
-from encrypted import NAMES
+from clusters import NAMES
+from controlling import CTL, ControllingTest
 from manual import blocks
 from processes import IS_LONG, wait_until
-from replicas import ReplicasTest
 from sharing import TIMEOUT_S, begin_writing, end_writing
 
 
-class ReplicaTest(ReplicasTest):
+class ReplicaTest(ControllingTest):
     def founder(self):
         self.open("n1").sql("CREATE TABLE t(x)")
         return self.nodes["n1"]
@@ -49,10 +48,10 @@ class ReplicaTest(ReplicasTest):
         running.pop().stop()
         for replica in running:
             replica.kill()
-        self.expect(voters[0], "SELECT role FROM dqlite_cluster", ["voter"] * len(voters))
+        self.expect_rows(voters[0], "SELECT role FROM dqlite_cluster", ["voter"] * len(voters))
         outcomes = [node.run(end_writing) for node in voters]
         self.assertEqual([[]] * len(voters), [errors for _, errors in outcomes])
-        self.expect(voters[0], "SELECT x FROM t ORDER BY x", sorted(row for acknowledged, _ in outcomes for row in acknowledged))
+        self.expect_rows(voters[0], "SELECT x FROM t ORDER BY x", sorted(row for acknowledged, _ in outcomes for row in acknowledged))
 
     def test_the_parameters_outlast_a_takeover_and_a_restart_and_an_operator_overrules_them(self):
         leader = self.founder()
@@ -61,7 +60,7 @@ class ReplicaTest(ReplicasTest):
         self.expect_warning(guest, "already running with another value")
         host.kill()
         self.host_among(guest)
-        self.expect(guest, "INSERT OR REPLACE INTO t(rowid, x) VALUES(1, 1)", [])
+        self.expect_rows(guest, "INSERT OR REPLACE INTO t(rowid, x) VALUES(1, 1)", [])
         self.expect_member(guest, "n2", "remove_after_ms", 3600000)
         guest.end()
         replica = self.open("n2", "remove_after=off")
@@ -69,7 +68,7 @@ class ReplicaTest(ReplicasTest):
         leader.sql(f"SELECT dqlite_role('{self.addresses['n2']}', 'voter')")
         replica.end()
         replica = self.add("n2", "role=standby&remove_after=1s")
-        self.expect(replica, "DELETE FROM t", [])
+        self.expect_rows(replica, "DELETE FROM t", [])
         self.expect_member(replica, "n2", "role || is_replica || ifnull(remove_after_ms, '')", "voter0")
         self.assertNotIn("role=", replica.status("warning") or "")
 
@@ -77,7 +76,7 @@ class ReplicaTest(ReplicasTest):
         leader = self.founder()
         self.add("n2", "role=standby").kill()
         replica = self.open("n2", "tls=n2.key&remove_after=3s")
-        self.expect(leader, "SELECT id FROM dqlite_cluster WHERE is_replica AND remove_after_ms IS NULL", [])
+        self.expect_rows(leader, "SELECT id FROM dqlite_cluster WHERE is_replica AND remove_after_ms IS NULL", [])
         replica.kill()
         self.expect_member(leader, "n2", "role")
         with subprocess.Popen([CTL.with_name("dqlite-run"), "--database", "n2/"], cwd=self.directory, stderr=subprocess.PIPE, text=True) as service:
@@ -104,7 +103,7 @@ class ReplicaTest(ReplicasTest):
         while leader.sql("SELECT count(*) FROM dqlite_cluster") == [1]:
             pass
         replica.stop()
-        self.expect(leader, "SELECT 1 FROM dqlite_cluster WHERE CASE WHEN NOT is_self THEN dqlite_remove(id) END", [])
+        self.expect_rows(leader, "SELECT 1 FROM dqlite_cluster WHERE CASE WHEN NOT is_self THEN dqlite_remove(id) END", [])
         leader.kill()  # a running leader may still send the entry of the removal
         self.open("n1")
         replica.resume()
@@ -118,7 +117,7 @@ class ReplicaTest(ReplicasTest):
         self.open("n1", "tls=n1.key&grace=1s").sql("CREATE TABLE t(x)")
         self.add("n2", "role=standby").kill()
         shutil.rmtree(self.directory / "n2")
-        self.expect(self.add("n2", "role=standby"), "SELECT is_replica FROM dqlite_cluster", [0, 1])
+        self.expect_rows(self.add("n2", "role=standby"), "SELECT is_replica FROM dqlite_cluster", [0, 1])
 
     def test_a_replica_creates_no_cluster_by_a_write_by_force_or_from_a_file(self):
         replica = self.open("n1", "role=standby")
@@ -138,8 +137,8 @@ class ReplicaTest(ReplicasTest):
             node.send(child.enter, uri)
         for node in nodes.values():
             node.answer()
-        self.expect(nodes["n1"], "CREATE TABLE IF NOT EXISTS t(x)", [])
-        self.expect(nodes["n2"], "SELECT is_self || is_replica FROM dqlite_cluster", ["10", "01", "01"])
+        self.expect_rows(nodes["n1"], "CREATE TABLE IF NOT EXISTS t(x)", [])
+        self.expect_rows(nodes["n2"], "SELECT is_self || is_replica FROM dqlite_cluster", ["10", "01", "01"])
 
     def test_parameters_without_effect_are_reported(self):
         node = self.open("n1", "remove_after=1h")
@@ -174,7 +173,7 @@ class ReplicaTest(ReplicasTest):
         self.founder().insert(1)
         standby = self.add("n2")
         self.expect_warning(standby, "one disk")
-        self.expect(standby, "SELECT x FROM t", [1])
+        self.expect_rows(standby, "SELECT x FROM t", [1])
         self.nodes["n1"].kill()
         standby.end()
         self.assertEqual(0, self.run_from_manual("n2", recover).wait())
@@ -185,5 +184,5 @@ class ReplicaTest(ReplicasTest):
         self.run_from_manual("n3", third)
         self.expect_voters(survivor, 3)
         self.nodes["n2"].kill()
-        self.expect(survivor, "INSERT OR REPLACE INTO t(rowid, x) VALUES(3, 3)", [])
+        self.expect_rows(survivor, "INSERT OR REPLACE INTO t(rowid, x) VALUES(3, 3)", [])
         self.assertEqual([1, 2, 3], survivor.rows())

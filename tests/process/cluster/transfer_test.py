@@ -4,17 +4,20 @@ import re
 import select
 
 from processes import wait_until
-from sharing import NOT_COMMITTED, TIMEOUT_S
-from three_nodes import ThreeNodesTest
+from sharing import NOT_COMMITTED, TIMEOUT_S, SharingTest
 
 
-class TransferTest(ThreeNodesTest):
+class TransferTest(SharingTest):
+    def setUp(self):
+        super().setUp()
+        self.cluster.form()
+
     def transfer_beside_a_writer(self, asks_on_leader):
         """True if the transfer was queued behind an open transaction of the leader, which was then committed."""
         def is_in_line():
             return re.search(r"\b[1-9]\d* writers waiting", writer.status("database"))
-        leader, others = self.roles()
-        writer, asker = self.hosts[leader], self.enter(self.uri(leader if asks_on_leader else others[0]))
+        leader, others = self.cluster.roles()
+        writer, asker = self.cluster.node(leader), self.enter(self.cluster.uri(leader if asks_on_leader else others[0]))
         if writer.attempt("BEGIN IMMEDIATE")[0] != 0:
             return False
         writer.attempt("INSERT INTO t VALUES(1)")
@@ -34,9 +37,9 @@ class TransferTest(ThreeNodesTest):
 
     def test_a_transfer_does_not_wait_for_ever_for_its_own_connection(self):
         def attempt():
-            leader = self.roles()[0]
-            host = self.hosts[leader]
-            host.enter(self.uri(leader, 5000))
+            leader = self.cluster.roles()[0]
+            host = self.cluster.node(leader)
+            host.enter(self.cluster.uri(leader, timeout="5000ms"))
             if host.attempt("BEGIN IMMEDIATE")[0] != 0:
                 return False
             host.attempt("INSERT INTO t VALUES(1)")

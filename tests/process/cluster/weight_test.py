@@ -1,12 +1,14 @@
 """The voter with the lowest weight becomes the leader."""
 
-from encrypted import NAMES, EncryptedTest
+from clusters import NAMES, TLS, ClusterTest
 from processes import wait_until
 from protocol_client import WEIGHT, Client, number
 from sharing import begin_writing, end_writing
 
 
-class WeightTest(EncryptedTest):
+class WeightTest(ClusterTest):
+    PARAMETERS = TLS
+
     def test_a_voter_whose_weight_is_lowered_comes_to_lead_and_no_transaction_fails(self):
         nodes = list(self.form("weight=5"))
         for name in NAMES:

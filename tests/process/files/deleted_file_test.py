@@ -10,17 +10,18 @@ import subprocess
 import child
 from calls import python_command
 from child import connect
+from clusters import ClusterTest
 from controlling import CTL
 from launching import RUN, LaunchingTest
+from nodes import TIMEOUT_S
 from processes import PYTHON, SUPPORT, wait_until
 from tenants import run_in
-from web import TIMEOUT_S, WebTest
 
 TABLES = "SELECT name FROM sqlite_schema"
 DATABASES = "SELECT name FROM dqlite_databases"
 
 
-class DeletedFileTest(WebTest):
+class DeletedFileTest(ClusterTest):
     execute = LaunchingTest.execute
 
     def once(self, program, path, text):

@@ -3,13 +3,13 @@
 import os
 import time
 
-from disks import DiskTest, DiskNode
-from processes import IS_LONG, free_port, wait_until
+from disks import DiskNode
+from processes import IS_LONG, ScratchTest, free_port, wait_until
 
 MB = 1 << 20
 
 
-class FullDiskTest(DiskTest):
+class FullDiskTest(ScratchTest):
     """Every small disk is a tmpfs."""
 
     def make_disks(self, **megabytes):

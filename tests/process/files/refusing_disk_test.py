@@ -9,13 +9,13 @@ import pathlib
 import shutil
 import subprocess
 
-from disks import DiskTest, DiskNode
-from processes import AS_NOBODY, C_SOURCES, NOBODY, remove_while_running, wait_until
+from disks import DiskNode
+from processes import AS_NOBODY, C_SOURCES, NOBODY, ScratchTest, remove_while_running, wait_until
 
 MB = 1 << 20
 
 
-class RefusingDiskTest(DiskTest):
+class RefusingDiskTest(ScratchTest):
     def setUp(self):
         super().setUp()
         (self.directory / "n1").mkdir()

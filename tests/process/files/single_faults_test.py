@@ -127,9 +127,6 @@ class FaultCluster(Cluster):
     def insist(self, name, sql, *expected):
         self.wait(lambda: self.run(name, sql) == list(expected), f"{name}> {sql}")
 
-    def status(self, name, row):
-        return "".join(self.run(name, f"SELECT value FROM dqlite_status WHERE name = '{row}';"))
-
     def uri(self, name, database):
         """The cases rely on the parameters that each node remembers."""
         uri = f"file:{name}/{database}?vfs=dqlite&log={name}.log"

@@ -10,10 +10,10 @@ import shutil
 import subprocess
 import typing
 
-from controlling import CTL
-from encrypted import NAMES, new_key, put
+from clusters import NAMES
+from controlling import CTL, ControllingTest
+from encrypted import new_key, put
 from processes import free_port, wait_until
-from replicas import ReplicasTest
 from sharing import TIMEOUT_S
 from tenants import run_in
 from web import fetch
@@ -62,7 +62,7 @@ def write_the_mark(test):
     for sql, rows in ((f"CREATE TABLE marked AS SELECT x'{MARK.hex()}'", 1), *(("INSERT INTO marked VALUES(0)", rows) for rows in (2, 3))):
         test.nodes["n1"].sql(sql)
         for node in test.nodes.values():
-            test.expect(node, "SELECT count(*) FROM marked", [rows])
+            test.expect_rows(node, "SELECT count(*) FROM marked", [rows])
 
 
 def corrupt_the_majority_of_the_logs(test):
@@ -160,7 +160,7 @@ STATES = [
 ]
 
 
-class AdviceTest(ReplicasTest):
+class AdviceTest(ControllingTest):
     def setUp(self):
         super().setUp()
         self.pages = collections.defaultdict(lambda: f"127.0.0.1:{free_port()}")
@@ -172,11 +172,11 @@ class AdviceTest(ReplicasTest):
         self.form()
         self.nodes["n1"].insert(1)
         for node in self.nodes.values():
-            self.expect(node, "SELECT x FROM t", [1])
+            self.expect_rows(node, "SELECT x FROM t", [1])
 
     def add_two(self):
         self.open("n1").sql("CREATE TABLE t(x)")
-        self.expect(self.add("n2"), "SELECT count(*) FROM t", [0])
+        self.expect_rows(self.add("n2"), "SELECT count(*) FROM t", [0])
 
     def open_without_leader(self, name, parameters=None):
         """Starts a node whose open would wait for a leader in vain."""
@@ -290,7 +290,7 @@ class AdviceTest(ReplicasTest):
             self.prepare(old)
             self.open(old, f"tls={old}.key&join={self.addresses[name]}")
             if old == "n1":
-                self.expect(self.nodes["n2"], f"SELECT problem LIKE '%cluster id mismatch%' FROM dqlite_cluster WHERE address = '{self.addresses[old]}'", [1])
+                self.expect_member(self.nodes["n2"], old, "problem LIKE '%cluster id mismatch%'", 1)
         self.expect_voters(self.nodes[name], 3)
         wait_until(lambda: "warning" not in self.ctl("status", *self.there(name), code=None), "the end of the warnings", TIMEOUT_S)
 

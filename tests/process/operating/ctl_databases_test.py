@@ -14,7 +14,6 @@ import unittest
 import child
 from child import connect
 from controlling import CTL, ControllingTest
-from disks import DiskTest
 from manual import blocks
 from processes import AS_NOBODY, IS_LONG, NOBODY, wait_until
 from sharing import TIMEOUT_S, URI
@@ -181,7 +180,7 @@ class OneNodeTest(TenantsTest):
         self.assertEqual([(NOBODY, 0o700), (NOBODY, 0o600)], [(each.st_uid, each.st_mode & 0o7777) for each in found])
 
 
-class FullDestinationTest(TenantsTest, DiskTest):
+class FullDestinationTest(TenantsTest):
     def test_a_full_disk_leaves_nothing(self):
         self.found().run(run_script, "n1/large.db", LARGE)
         self.mount_all([f"mount -t tmpfs -o size=1m tmpfs '{self.directory}/n2'"], "no user namespace with a file system of its own", as_user=True)

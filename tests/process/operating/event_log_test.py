@@ -8,9 +8,10 @@ import sqlite3
 import subprocess
 
 from child import connect
+from clusters import ClusterTest
+from nodes import TIMEOUT_S
 from processes import wait_until
 from sharing import thread_names
-from web import TIMEOUT_S, WebTest
 
 LINE = re.compile(r'\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z (info|warning|error) "([^"\\]|\\.)*"( \w+=("([^"\\]|\\.)*"|[^ "]+))*')
 
@@ -23,7 +24,7 @@ def refused_opens(uri, count):
             pass
 
 
-class EventLogTest(WebTest):
+class EventLogTest(ClusterTest):
     def lines(self, name):
         path = self.directory / name
         lines = path.read_text().split("\n")[:-1] if path.exists() else []

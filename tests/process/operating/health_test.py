@@ -13,9 +13,11 @@ import typing
 import unittest
 
 from child import connect
-from encrypted import NAMES, make_folder, make_key, put
+from clusters import NAMES, ClusterTest
+from encrypted import make_folder, make_key, put
+from nodes import TIMEOUT_S
 from processes import C_SOURCES, IS_LONG, free_port, wait_until
-from web import TIMEOUT_S, WebTest, fetch, samples
+from web import fetch, samples
 
 LEADER, FOLLOWER = "leader", "follower"
 NOT_LEADER = 8 | 40 << 8
@@ -97,7 +99,7 @@ CONDITIONS = {
 }
 
 
-class HealthTest(WebTest):
+class HealthTest(ClusterTest):
     def setUp(self):
         super().setUp()
         self.http = dict(self.addresses)

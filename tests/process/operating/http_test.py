@@ -9,15 +9,16 @@ import subprocess
 import time
 
 import child
-from encrypted import NAMES
+from clusters import NAMES, ClusterTest
+from nodes import TIMEOUT_S
 from processes import IS_LONG, REPOSITORY, free_port, wait_until
 from sharing import thread_names
-from web import TIMEOUT_S, WebTest, fetch, samples
+from web import fetch, samples
 
 HOSTILE = '<script>alert("a\\b")</script>'
 
 
-class ChecksTest(WebTest):
+class ChecksTest(ClusterTest):
     def test_a_node_alone_from_new_to_stopped(self):
         node = self.open("n1")
         self.assertEqual([(200, "new\n")] * 2, [self.get("n1", path) for path in ("/health", "/ready")])
@@ -86,11 +87,11 @@ class ChecksTest(WebTest):
         wait_until(lambda: 'class="bad"' not in self.wait_for(spare, "/", 200), "a page without troubles", TIMEOUT_S)
 
 
-class ReportsTest(WebTest):
+class ReportsTest(ClusterTest):
     def test_the_status_has_what_the_two_tables_have(self):
         node = self.open("n1", "url=https://db1.example/?a=1")
         node.sql("CREATE TABLE t(x)")
-        status = self.status("n1")
+        status = self.status_json("n1")
         self.assertEqual(set(node.sql("SELECT name FROM dqlite_status")) - {"process", "host_changes"}, set(status["status"]))
         for name in ("state", "term", "cluster_id", "commit_index", "fault", "advertise"):
             self.assertEqual(node.status(name), status["status"][name])
@@ -138,7 +139,7 @@ class ReportsTest(WebTest):
     def test_what_users_have_typed_stays_text(self):
         node = self.enter(self.uri("n1", f"failure_domain={HOSTILE}%FF&url=javascript:{HOSTILE}").replace("app.db", "<b>\"%0A.db"))
         node.sql("CREATE TABLE t(x)")
-        self.assertEqual(HOSTILE + "\ufffd", self.status("n1")["cluster"][0]["failure_domain"])
+        self.assertEqual(HOSTILE + "\ufffd", self.status_json("n1")["cluster"][0]["failure_domain"])
         metrics = self.get("n1", "/metrics")[1]
         self.assertIn(f"failure_domain={json.dumps(HOSTILE)[:-1]}\ufffd\"}} 1\n", metrics)
         self.assertIn('dqlite_wal_bytes{database="<b>\\"\\n.db"}', metrics)
@@ -158,7 +159,7 @@ class ReportsTest(WebTest):
         wait_until(lambda: self.nodes[leader].insert(1) or self.get(leader, "/")[1].count('<path d="M') == 2, "bars in both plots", TIMEOUT_S)
 
 
-class PortsTest(WebTest):
+class PortsTest(ClusterTest):
     def test_http_moves_to_a_port_of_its_own_is_closed_and_comes_back(self):
         own = f"127.0.0.1:{free_port()}"
         for parameters, answers in ((f"http={own}", (0, 200)), ("", (0, 200)), ("http=off", (0, 0)), ("", (0, 0)), ("http=on", (200, 0))):
@@ -200,7 +201,7 @@ class PortsTest(WebTest):
         self.assertEqual((404, []), (status, [path for path in re.findall(r"/\w*", text) if f"`{path}`" not in manual]))
 
 
-class RequestsTest(WebTest):
+class RequestsTest(ClusterTest):
     def connect(self, address):
         host, port = address.split(":")
         connection = socket.create_connection((host, int(port)), TIMEOUT_S)

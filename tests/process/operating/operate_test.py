@@ -5,8 +5,8 @@ import shutil
 import sqlite3
 
 from child import connect
+from clusters import NAMES
 from controlling import ControllingTest
-from encrypted import NAMES
 from manual import blocks, run_blocks
 from processes import wait_until
 

@@ -5,8 +5,9 @@ import sys
 
 from child import connect
 from cluster import REPOSITORY
+from clusters import ClusterTest
 from processes import ScratchTest, free_port
-from web import WebTest, fetch
+from web import fetch
 
 sys.path.append(str(REPOSITORY / "tests" / "released"))
 from interface import parameters  # noqa: E402
@@ -90,7 +91,7 @@ class ReferenceTest(ScratchTest):
         self.assertEqual(defined, {(code, name) for code, name in documented if code > 255})
 
 
-class MetricsTest(WebTest):
+class MetricsTest(ClusterTest):
     def test_the_metrics_are_those_of_a_node_with_tls_and_an_archive(self):
         (self.directory / "store").mkdir()
         address = f"127.0.0.1:{free_port()}"

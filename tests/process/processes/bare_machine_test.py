@@ -5,11 +5,10 @@ import sqlite3
 import sys
 
 from child import connect, last_error
-from disks import DiskTest
-from processes import free_port
+from processes import ScratchTest, free_port
 
 
-class BareMachineTest(DiskTest):
+class BareMachineTest(ScratchTest):
     def test_localhost_has_an_address_without_etc_hosts(self):
         (self.directory / "nothing").touch()
         for name in ("n1", "n2"):

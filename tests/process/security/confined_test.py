@@ -8,7 +8,6 @@ import shutil
 import subprocess
 import unittest
 
-from disks import DiskTest
 from encrypted import make_key
 from manual import blocks
 from processes import AS_NOBODY, NOBODY, PYTHON, REPOSITORY, SUPPORT, free_port, wait_until
@@ -52,7 +51,7 @@ class UnitsTest(unittest.TestCase):
         self.check_units_lack(r"\w+Paths=|\w+MountsFor=|ProtectSystem=strict|After=.*remote-fs")
 
 
-class ConfinedTest(SharingTest, DiskTest):
+class ConfinedTest(SharingTest):
     def rules_of_the_manual(self):
         if not shutil.which("systemd-analyze"):
             self.skipTest("systemd is not installed")

@@ -2,8 +2,9 @@
 
 import shutil
 
+from clusters import NAMES
 from controlling import ControllingTest
-from encrypted import NAMES, fingerprint, put
+from encrypted import fingerprint, put
 from manual import blocks
 
 

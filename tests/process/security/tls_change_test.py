@@ -4,13 +4,15 @@ import itertools
 import random
 import time
 
-from encrypted import NAMES, EncryptedTest, fingerprint, new_key, put
+from clusters import NAMES, TLS, ClusterTest
+from encrypted import fingerprint, new_key, put
 from processes import IS_LONG, wait_until
 from protocol_client import Client
 from sharing import LEADERSHIP_LOST, NOT_COMMITTED, acknowledged_count, begin_writing, end_writing
 
 
-class ChangeTest(EncryptedTest):
+class ChangeTest(ClusterTest):
+    PARAMETERS = TLS
     LONGEST_S = 900
 
     def setUp(self):

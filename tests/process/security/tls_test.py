@@ -10,7 +10,8 @@ import time
 
 import child
 from child import connect
-from encrypted import EncryptedTest, fingerprint, make_folder, make_key, new_key, put
+from clusters import TLS, ClusterTest
+from encrypted import fingerprint, make_folder, make_key, new_key, put
 from launching import RUN
 from processes import IS_LONG, wait_until
 from protocol_client import (ADD, ASSIGN, CLUSTER, DESCRIBE, DUMP, LEADER, REMOVE, TRANSFER, WEIGHT, Client, Failure, number,
@@ -41,7 +42,9 @@ def print_overheard(folder, parameters):
     print(*(secret.encode() in heard for secret in ("a page of 3", "DELETE FROM", "127.0.0.1:9002", cluster)))
 
 
-class NodesTest(EncryptedTest):
+class NodesTest(ClusterTest):
+    PARAMETERS = TLS
+
     def test_k11_the_main_job_with_a_leader_that_is_killed_and_catches_up(self):
         first, second, third = self.form()
         self.wait_for_keys(fingerprint(self.key))
@@ -248,7 +251,9 @@ class NodesTest(EncryptedTest):
         self.assertEqual((fingerprint(self.key) + "\n", ""), (done.stdout, done.stderr))
 
 
-class ClientsTest(EncryptedTest):
+class ClientsTest(ClusterTest):
+    PARAMETERS = TLS
+
     def setUp(self):
         super().setUp()
         self.leader = self.open("n1")

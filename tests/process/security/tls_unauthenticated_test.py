@@ -12,7 +12,8 @@ import time
 import unittest
 
 import child
-from encrypted import EncryptedTest, make_folder
+from clusters import TLS, ClusterTest
+from encrypted import make_folder
 from processes import IS_LONG, wait_until
 
 
@@ -43,7 +44,9 @@ def time_commits(count):
     return durations
 
 
-class UnauthenticatedPeersTest(EncryptedTest):
+class UnauthenticatedPeersTest(ClusterTest):
+    PARAMETERS = TLS
+
     def setUp(self):
         super().setUp()
         # A busy machine causes elections, too. Only the long run has it to itself.

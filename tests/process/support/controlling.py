@@ -7,7 +7,7 @@ import re
 import signal
 import subprocess
 
-from encrypted import EncryptedTest
+from clusters import TLS, ClusterTest
 from processes import EXTENSION
 
 CTL = EXTENSION.with_name("dqlite-ctl")
@@ -49,7 +49,9 @@ class Terminal:
         return os.waitstatus_to_exitcode(status)
 
 
-class ControllingTest(EncryptedTest):
+class ControllingTest(ClusterTest):
+    PARAMETERS = TLS
+
     def here(self, name):
         return "--database", f"{name}/app.db"
 

@@ -1,12 +1,9 @@
-"""Helpers for tests of disks: a program that runs SQL, and file systems that are unmounted after the test."""
+"""A node for the tests of disks that are full or refuse writes."""
 
-import pathlib
 import sqlite3
-import subprocess
 
 import child
 from nodes import Node
-from processes import ScratchTest
 
 
 def insert_rows(first, last):
@@ -36,31 +33,3 @@ class DiskNode(Node):
         if code != 0:
             return f"error {code}"
         return " ".join(str(value) for row in rows for value in row)
-
-
-class DiskTest(ScratchTest):
-    def setUp(self):
-        super().setUp()
-        self.inside = []  # command prefix that runs a program where the test's file systems are mounted
-
-    def mount_all(self, commands, why_not, as_user=False):
-        """Runs mount commands in a mount namespace of their own. `as_user` adds a user namespace, so that root is
-        not needed. If this is impossible, the test is skipped with the reason `why_not`."""
-        options = ["-U", "-m"] if as_user else ["-m"]
-        script = " && ".join([*commands, "echo up", "exec cat"])
-        self.holder = subprocess.Popen(["unshare", *options, *(["-r"] if as_user else []), "sh", "-c", script],
-                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-        self.addCleanup(self.unmount, self.holder)
-        if self.holder.stdout.readline() != "up\n":
-            self.skipTest(f"{why_not}: {self.holder.stderr.read().strip()}")
-        self.inside = ["nsenter", "-t", str(self.holder.pid), *options, *(["--preserve-credentials"] if as_user else [])]
-
-    def unmount(self, holder=None):
-        """Unmounts all file systems. Programs that use them must have ended."""
-        holder = holder or self.holder
-        holder.kill()
-        holder.communicate()
-
-    def path(self, name):
-        """Returns the path of a file in the namespace, as seen from outside."""
-        return pathlib.Path(f"/proc/{self.holder.pid}/root{self.directory}/{name}")

@@ -1,17 +1,10 @@
-"""Helpers for tests of encrypted clusters: keys and certificates as `openssl` makes them, and nodes that use them."""
+"""Helpers for tests of encrypted clusters: keys and certificates as `openssl` makes them."""
 
 import contextlib
 import hashlib
 import random
 import subprocess
 import threading
-
-import child
-from processes import free_port, wait_until
-from sharing import SharingTest
-
-NAMES = ("n1", "n2", "n3")
-OWN_NETWORK = ["unshare", "-U", "-r", "-n", "sh", "-c", 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec "$@"', "sh"]
 
 
 def openssl(*arguments, **options):
@@ -73,54 +66,3 @@ def changing_keys(paths, seed):
     finally:
         done.set()
         changer.join()
-
-
-class EncryptedTest(SharingTest):
-    """Each node has its own copy of one key, in NAME.key."""
-
-    PARAMETERS = "tls={}.key"  # of a URI for which a test names none
-
-    def setUp(self):
-        super().setUp()
-        self.key = new_key()
-        self.addresses = {name: f"127.0.0.1:{free_port()}" for name in NAMES}
-        self.nodes = {}
-        for name in NAMES:
-            (self.directory / name).mkdir(exist_ok=True)
-            put(self.directory / f"{name}.key", self.key)
-
-    def uri(self, name, parameters=None):
-        parameters = self.PARAMETERS.format(name) if parameters is None else parameters
-        return f"file:{name}/app.db?vfs=dqlite&timeout=60s&listen={self.addresses[name]}&{parameters}"
-
-    def open(self, name, parameters=None, joins=False):
-        self.nodes[name] = self.enter(self.uri(name, parameters) + (f"&join={self.addresses['n1']}" if joins else ""))
-        return self.nodes[name]
-
-    def in_own_network(self, program, *arguments):
-        if subprocess.run([*OWN_NETWORK, "true"], capture_output=True).returncode != 0:
-            self.skipTest("no network namespace can be made here")
-        return self.start(program, *arguments, prefix=OWN_NETWORK).stdout.read()
-
-    def refusal(self, uri):
-        """Returns the message with which the open is refused."""
-        program = self.idle()
-        _, message = program.fails(child.enter, uri)
-        program.end()
-        return message.removeprefix("unable to open database file: ")
-
-    def form(self, parameters=None, voters=3):
-        """Starts three nodes with the table t. {} in `parameters` is the name of the node."""
-        for name in NAMES:
-            node = self.open(name, (self.PARAMETERS if parameters is None else parameters).format(name) + f"&voters={voters}", joins=name != "n1")
-            node.sql("CREATE TABLE IF NOT EXISTS t(x)")
-        wait_until(lambda: node.sql("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == [voters], "the voters")
-        return self.nodes.values()
-
-    def client_key(self, name, *rights):
-        self.nodes["n1"].sql(f"SELECT dqlite_client_key({', '.join(map(repr, (f'{name}.pem', name, *rights)))})")
-        return self.directory / f"{name}.pem"
-
-    def wait_for_keys(self, key):
-        """Waits until every node sees this key at every member."""
-        wait_until(lambda: all(node.sql("SELECT key FROM dqlite_cluster") == [key] * 3 for node in self.nodes.values()), f"the key {key}")

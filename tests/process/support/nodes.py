@@ -24,6 +24,7 @@ import calls
 import child
 from cluster import free_port, wait_until
 
+NODES = ("n1", "n2", "n3")
 TIMEOUT_S = 100
 
 
@@ -151,21 +152,40 @@ class NodeCluster:
         self.addresses = collections.defaultdict(lambda: f"127.0.0.1:{free_port()}")
         self.nodes = {}  # by name: the process that was started last
         self._new_process = new_process
+        self._shared_parameters = ""  # set by `form`
 
-    def uri(self, name, parameters=""):
-        return f"file:{name}/app.db?vfs=dqlite&timeout=60s&listen={self.addresses[name]}&{parameters}".rstrip("&")
+    def uri(self, name, parameters="", timeout="60s"):
+        parts = f"file:{name}/app.db?vfs=dqlite&timeout={timeout}&listen={self.addresses[name]}", self._shared_parameters, parameters
+        return "&".join(filter(None, parts))
 
     def node(self, name, parameters="", prefix=()):
-        """Returns the process of a node, and starts it unless it is running. n1 founds the cluster with its first
-        write, and the other nodes join n1. `prefix` is put before the command."""
-        if name in self.nodes and self.nodes[name].is_alive():
-            return self.nodes[name]
-
-        if name != "n1":
-            parameters = f"join={self.addresses['n1']}&{parameters}"
-        (self.directory / name).mkdir(exist_ok=True)
-        self.nodes[name] = self._new_process(prefix).enter(self.uri(name, parameters))
+        """Returns the process of a node, and starts it unless it is running. Without `form`, n1 founds the cluster
+        with its first write, and the other nodes join n1. `prefix` is put before the command."""
+        if name not in self.running():
+            self.start(name, parameters=parameters, prefix=prefix)
         return self.nodes[name]
+
+    def start(self, *names, parameters="", prefix=()):
+        """Starts nodes at the same time, because each may wait for the others."""
+        for name in names:
+            uri = self.uri(name, parameters)
+            if name != "n1" and "&join=" not in uri:
+                uri += f"&join={self.addresses['n1']}"
+            (self.directory / name).mkdir(exist_ok=True)
+            self.nodes[name] = self._new_process(prefix)
+            self.nodes[name].send(child.enter, uri)
+
+        for name in names:
+            self.nodes[name].answer()
+
+    def form(self, *parameters):
+        """Starts three voters with one list of addresses, and creates the table t."""
+        join = ",".join(self.addresses[name] for name in NODES)
+        self._shared_parameters = "&".join([f"join={join}", *parameters])
+        self.start(*NODES)
+        self.wait_for_voters(len(NODES))
+        for node in self.nodes.values():
+            node.insist("CREATE TABLE IF NOT EXISTS t(x)")
 
     def guest(self, name, prefix=()):
         """Returns another process of a running node."""
@@ -177,6 +197,11 @@ class NodeCluster:
     def leader(self):
         """Waits until a node reports that it is the leader, and returns its name."""
         return wait_until(lambda: [name for name, node in self.running().items() if node.status("state") == "leader"], "a leader", TIMEOUT_S)[0]
+
+    def roles(self):
+        """Returns the name of the leader, and a list of the other names."""
+        leader = self.leader()
+        return leader, [name for name in self.nodes if name != leader]
 
     def wait_for_voters(self, count):
         voters = "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'"

@@ -130,6 +130,7 @@ class ScratchTest(unittest.TestCase):
 
     LONGEST_S = 300
     extension = EXTENSION  # the library that its programs load
+    inside = ()  # command prefix that runs a program where the test's file systems are mounted
 
     def setUp(self):
         def give_up(*_):
@@ -185,6 +186,30 @@ class ScratchTest(unittest.TestCase):
         """Runs SQL in stock sqlite3, and returns the lines of its output."""
         done = subprocess.run(["sqlite3", self.directory / path, sql], capture_output=True, text=True, timeout=60)
         return (done.stdout + done.stderr).splitlines()
+
+    # File systems
+
+    def mount_all(self, commands, why_not, as_user=False):
+        """Runs mount commands in a mount namespace of their own. `as_user` adds a user namespace, so that root is
+        not needed. If this is impossible, the test is skipped with the reason `why_not`."""
+        options = ["-U", "-m"] if as_user else ["-m"]
+        script = " && ".join([*commands, "echo up", "exec cat"])
+        self.holder = subprocess.Popen(["unshare", *options, *(["-r"] if as_user else []), "sh", "-c", script],
+                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        self.addCleanup(self.unmount, self.holder)
+        if self.holder.stdout.readline() != "up\n":
+            self.skipTest(f"{why_not}: {self.holder.stderr.read().strip()}")
+        self.inside = ["nsenter", "-t", str(self.holder.pid), *options, *(["--preserve-credentials"] if as_user else [])]
+
+    def unmount(self, holder=None):
+        """Unmounts all file systems. Programs that use them must have ended."""
+        holder = holder or self.holder
+        holder.kill()
+        holder.communicate()
+
+    def path(self, name):
+        """Returns the path of a file in the namespace, as seen from outside."""
+        return pathlib.Path(f"/proc/{self.holder.pid}/root{self.directory}/{name}")
 
 
 class WritersTest(ScratchTest):
