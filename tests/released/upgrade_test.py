@@ -261,7 +261,7 @@ class UpgradeTest(WritersTest):
         watcher.start()
         try:
             for name in reversed(NAMES):  # the one that leads is the last
-                self.assertEqual(0, self.workers[name].quit(), self.workers[name].errors())
+                self.assertEqual(0, self.workers[name].quit(), name)
                 self.extension = extension
                 self.begin(name, parameters)
                 self.wait_for_progress(100)
@@ -273,7 +273,7 @@ class UpgradeTest(WritersTest):
     def check(self):
         super().check()
         for worker in self.workers.values():
-            worker.tell("go")
+            worker.go()
 
     def test_k13_tls_is_turned_on_with_the_upgrade_and_off_with_the_downgrade(self):
         self.extension = old = released(FIRST)

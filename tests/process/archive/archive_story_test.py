@@ -6,9 +6,9 @@ import subprocess
 
 from archiving import NODES
 from controlling import CTL
-from processes import Worker, WritersTest, wait_until
+from processes import WritersTest, wait_until
 from s3_servers import PROGRAMS, RealServer
-from sharing import TIMEOUT_S
+from worker import Worker
 
 ORDERS = 2000
 ALL_ORDERS = "SELECT group_concat(id || ' ' || item) FROM (SELECT * FROM orders ORDER BY id)"
@@ -33,7 +33,7 @@ class ArchiveStoryTest(WritersTest):
             self.workers[name] = Worker(self.directory, name, self.ports[name], parameters)
             self.all_workers.append(self.workers[name])
         for name in names:
-            self.workers[name].wait_for("up", TIMEOUT_S)
+            self.workers[name].answer()
 
     def sql(self, name, *statements):
         """Runs statements in a guest of a node, and returns the values of the last. Each must bear a repetition."""
@@ -62,7 +62,7 @@ class ArchiveStoryTest(WritersTest):
         name = next(name for name in NODES if self.address(name) == address)
         self.workers[name].kill()
         self.start_nodes(name)
-        self.workers[name].tell("go")
+        self.workers[name].go()
         self.wait_for_progress()
 
     def test_deleted_rows_come_back_and_so_does_a_lost_cluster(self):
@@ -73,7 +73,7 @@ class ArchiveStoryTest(WritersTest):
                           f"WITH s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < {ORDERS}) REPLACE INTO orders SELECT i, random() FROM s",
                           "SELECT dqlite_archive_now()", ALL_ORDERS)
         for worker in self.workers.values():
-            worker.tell("go")
+            worker.go()
         self.wait_for_progress()
         self.kill_leader()
         backups = [self.back_up("n2", "first.db")]
@@ -110,7 +110,7 @@ class ArchiveStoryTest(WritersTest):
         for worker in self.all_workers:  # later transactions may be lost
             worker.acknowledged &= rows
         for worker in self.workers.values():
-            worker.tell("go")
+            worker.go()
         self.wait_for_progress()
         self.check()
         position, content = self.back_up("n3", "last.db")

@@ -33,12 +33,12 @@ class CrashTest(WritersTest):
             self.wait_for_progress()
         self.check()
         for name in NAMES:
-            self.workers[name].tell("go")
+            self.workers[name].go()
         self.wait_for_progress()
         count = self.check()
         print(f", {count} rows) ", end="", flush=True)
         for name in reversed(NAMES):
-            self.assertEqual(0, self.workers[name].quit(), self.workers[name].errors())
+            self.assertEqual(0, self.workers[name].quit(), name)
         for name in NAMES:
             self.assertEqual([str(count), "ok"],
                              self.stock(f"{name}/app.db", "SELECT count(*) FROM t; PRAGMA integrity_check"), name)

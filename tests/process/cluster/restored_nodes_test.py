@@ -31,7 +31,7 @@ class RestoredNodesTest(WritersTest):
         for name in NAMES:
             rows = self.check()
             for worker in self.workers.values():
-                worker.tell("go")
+                worker.go()
             self.wait_for_progress()
             with self.workers[name].held():
                 shutil.copytree(self.directory / name, self.directory / f"backup-{name}", ignore=shutil.ignore_patterns("door"))

@@ -1,29 +1,24 @@
 """Helpers for the tests of real processes: worker processes, scratch directories, and Python programs like a user's."""
 
 import collections
-import contextlib
 import functools
-import itertools
-import json
 import os
 import pathlib
-import queue
 import shutil
 import signal
 import subprocess
 import sys
 import tempfile
-import threading
-import time
 import unittest
 
 SUPPORT = pathlib.Path(__file__).resolve().parent
 C_SOURCES = SUPPORT / "c"  # programs, and libraries to preload, that tests compile
 sys.path.insert(0, str(SUPPORT.parents[1] / "lib"))
 import child  # noqa: E402
-from calls import PYTHON, python_command  # noqa: E402
+from calls import PYTHON, python_command  # noqa: E402, F401
 from cluster import EXTENSION, REPOSITORY, free_port, wait_until  # noqa: E402, F401
 from nodes import Node, NodeCluster  # noqa: E402
+from worker import Worker  # noqa: E402
 
 IS_LONG = bool(os.environ.get("DQLITE_LONG"))
 NOBODY = 65534
@@ -41,88 +36,6 @@ def create_tables(uri):
     child.sql("ATTACH ? AS second", uri.replace("app.db", "second.db"))
     child.sql("CREATE TABLE main.t(row TEXT, body TEXT)")
     child.sql("CREATE TABLE second.t(row TEXT)")
-
-
-class Worker:
-    """A worker.py process and its output. `tried`, `acknowledged` and `refused` are sets of ids."""
-
-    _generations = itertools.count(1)  # process ids come again in a long test
-
-    def __init__(self, directory, name, port, parameters="", extension=EXTENSION):
-        (directory / name).mkdir(exist_ok=True)
-        uri = f"file:{directory}/{name}/app.db?vfs=dqlite&listen=127.0.0.1:{port}{parameters}"
-        self.name = name
-        self.tried, self.acknowledged, self.refused = set(), set(), set()
-        self._answers = queue.Queue()
-        self._errors = tempfile.TemporaryFile()
-        self._process = subprocess.Popen([PYTHON, SUPPORT / "worker.py", extension.with_suffix(""), uri, f"{name}-{next(self._generations)}"],
-                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._errors, text=True)
-        self._reader = threading.Thread(target=self._read, daemon=True)
-        self._reader.start()
-
-    def tell(self, command):
-        self._process.stdin.write(command + "\n")
-        self._process.stdin.flush()
-
-    def wait_for(self, word, timeout=30.0):
-        """Waits for a line that begins with `word`, and returns the rest of it."""
-        deadline = time.monotonic() + timeout
-        while True:
-            try:
-                line = self._answers.get(timeout=max(0.0, deadline - time.monotonic()))
-            except queue.Empty:
-                raise AssertionError(f"{self.name} did not say '{word}' within {timeout:.0f} s; "
-                                     f"standard error: {self.errors()}") from None
-            if line is None:
-                raise AssertionError(f"{self.name} ended; standard error: {self.errors()}")
-            if line.partition(" ")[0] == word:
-                return line.partition(" ")[2]
-
-    def report(self):
-        self.tell("report")
-        return json.loads(self.wait_for("report"))
-
-    def voters(self):
-        self.tell("voters")
-        return int(self.wait_for("voters"))
-
-    def kill(self):
-        self._process.kill()
-        self._process.wait()
-        self._reader.join()  # all output is counted now
-
-    @contextlib.contextmanager
-    def held(self):
-        """Stops the process, so that a copy of its files shows them at one moment."""
-        self._process.send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, self._process.pid, os.WSTOPPED)
-        try:
-            yield
-        finally:
-            self._process.send_signal(signal.SIGCONT)
-
-    def quit(self, timeout=30.0):
-        self.tell("quit")
-        code = self._process.wait(timeout)
-        self._reader.join()
-        return code
-
-    def is_alive(self):
-        return self._process.poll() is None
-
-    def errors(self):
-        self._errors.seek(0)
-        return self._errors.read().decode()
-
-    def _read(self):
-        kinds = {"try": self.tried, "ok": self.acknowledged, "no": self.refused}
-        for line in self._process.stdout:
-            word, _, rest = line.rstrip("\n").partition(" ")
-            if word in kinds:
-                kinds[word].add(rest)
-            else:
-                self._answers.put(line.rstrip("\n"))
-        self._answers.put(None)
 
 
 class ScratchTest(unittest.TestCase):
@@ -238,8 +151,8 @@ class WritersTest(ScratchTest):
         worker = Worker(self.directory, name, self.ports[name], parameters, self.extension)
         self.workers[name] = worker
         self.all_workers.append(worker)
-        worker.wait_for("up")
-        worker.tell("go")
+        worker.answer()
+        worker.go()
 
     def wait_until_all_vote(self):
         """Members get their votes some time after they have joined. Before, the cluster stops with its founder."""

@@ -1,98 +1,98 @@
-"""A process that is a node and writes. The tests of real processes start several, and kill them.
+"""A node that writes without a pause. The tests of real processes start several, and kill them.
 
-    worker.py EXTENSION URI NAME
-
-NAME begins the ids of its rows, so no other process of the test may have it. Two threads write rows with
-ids of their own. Each row is a transaction over two databases. The process prints one line for each event:
+Two threads write rows with unique ids. Each row is a transaction over two databases. The process reports each event
+as a line on a pipe:
 
     try ID    a transaction with this id has begun, and may take effect from now on
     ok ID     COMMIT returned without an error
     no ID     the transaction certainly had no effect; the id will be tried again
+    paused -  both threads have paused for a report
 
 If the outcome is unknown, the thread finds it out in the documented way before it continues: it runs BEGIN
 IMMEDIATE, checks for the id, writes it if it is missing, and commits.
-
-Commands on standard input: `report` stops the writers and answers `report JSON`, `go` lets them write again,
-`voters` answers `voters NUMBER`, and `quit` makes the process exit cleanly.
 """
 
+import contextlib
 import hashlib
-import json
+import itertools
+import os
 import sqlite3
-import sys
+import subprocess
 import threading
 import time
 
+import child
+from calls import python_command
+from cluster import EXTENSION
+from nodes import Node
+
 LEADERSHIP_LOST = 10 | 41 << 8
 
-say_lock = threading.Lock()
-running = threading.Event()
-idle = [threading.Event(), threading.Event()]
+
+# In the process of the node
+
+def record(event, row):
+    os.write(child.kept.events, f"{event} {row}\n".encode())
 
 
-def say(text):
-    with say_lock:
-        sys.stdout.write(text + "\n")
-        sys.stdout.flush()
-
-
-def connect(extension, uri):
-    # The extension is loaded through another connection, since the first open of the node needs the VFS.
-    loader = sqlite3.connect(":memory:")
-    loader.enable_load_extension(True)
-    loader.load_extension(extension)
-    connection = sqlite3.connect(uri, uri=True, isolation_level=None, check_same_thread=False)
+def open_both(uri):
+    connection = child.connect(uri)
     connection.execute("ATTACH ? AS second", (uri.replace("app.db", "second.db"),))
     return connection
 
 
-class Writer(threading.Thread):
-    def __init__(self, extension, uri, name, number):
-        super().__init__(daemon=True)
-        self.extension, self.uri, self.number = extension, uri, number
-        self.prefix = f"{name}-{number}"
-        self.count = 0
-
-    def run(self):
-        connection = connect(self.extension, self.uri)
-        unknown = None
-        while True:
-            if not running.is_set():
-                idle[self.number].set()
-                running.wait()
-            idle[self.number].clear()
-            row = unknown or f"{self.prefix}-{self.count}"
-            if not unknown:
-                self.count += 1
-            unknown = self.write(connection, row, is_unknown=row == unknown)
-
-    def write(self, connection, row, is_unknown):
-        """Tries until the row is committed, or its outcome is unknown. Returns the row in the latter case."""
-        say(f"try {row}")
-        while running.is_set():
-            try:
-                connection.execute("BEGIN IMMEDIATE")
-                # The check is made only after an unknown outcome: otherwise a row that was wrongly reported as missing
-                # must appear twice.
-                if not is_unknown or not connection.execute("SELECT 1 FROM t WHERE row = ?", (row,)).fetchone():
-                    connection.execute("INSERT INTO main.t VALUES(?, randomblob(100))", (row,))
-                    connection.execute("INSERT INTO second.t VALUES(?)", (row,))
-                connection.execute("COMMIT")
-                say(f"ok {row}")
-                return None
-            except sqlite3.OperationalError as error:
-                if connection.in_transaction:
-                    connection.execute("ROLLBACK")
-                if error.sqlite_errorcode == LEADERSHIP_LOST:
-                    return row
-                time.sleep(0.02)  # nobody leads, or the leader takes no writes from here
-        if is_unknown:
-            return row
-        say(f"no {row}")
-        return None
+def write(connection, row, is_unknown):
+    """Tries until the row is committed, or its outcome is unknown. Returns the row in the latter case."""
+    record("try", row)
+    while child.kept.running.is_set():
+        try:
+            connection.execute("BEGIN IMMEDIATE")
+            # The check is made only after an unknown outcome: otherwise a row that was wrongly reported as missing
+            # must appear twice.
+            if not is_unknown or not connection.execute("SELECT 1 FROM t WHERE row = ?", (row,)).fetchone():
+                connection.execute("INSERT INTO main.t VALUES(?, randomblob(100))", (row,))
+                connection.execute("INSERT INTO second.t VALUES(?)", (row,))
+            connection.execute("COMMIT")
+            record("ok", row)
+            return None
+        except sqlite3.OperationalError as error:
+            if connection.in_transaction:
+                connection.execute("ROLLBACK")
+            if error.sqlite_errorcode == LEADERSHIP_LOST:
+                return row
+            time.sleep(0.02)  # nobody leads, or the leader takes no writes from here
+    if is_unknown:
+        return row
+    record("no", row)
+    return None
 
 
-def report(connection):
+def write_rows(uri, prefix, idle):
+    connection = open_both(uri)
+    numbers, unknown = itertools.count(), None
+    while True:
+        if not child.kept.running.is_set():
+            idle.set()
+            child.kept.running.wait()
+        idle.clear()
+        row = unknown or f"{prefix}-{next(numbers)}"
+        unknown = write(connection, row, is_unknown=row == unknown)
+
+
+def start_writers(uri, prefix, events):
+    child.db = open_both(uri)
+    child.kept.events, child.kept.running, child.kept.idle = events, threading.Event(), [threading.Event(), threading.Event()]
+    for number, idle in enumerate(child.kept.idle):
+        threading.Thread(target=write_rows, args=(uri, f"{prefix}-{number}", idle), daemon=True).start()
+
+
+def pause_and_report():
+    child.kept.running.clear()
+    for idle in child.kept.idle:
+        idle.wait()
+    record("paused", "-")
+
+    connection = child.db
     digest = hashlib.sha256()
     rows = []
     connection.execute("BEGIN")
@@ -103,30 +103,70 @@ def report(connection):
     connection.execute("COMMIT")
     problems = [line for name in ("main", "second")
                 for line, in connection.execute(f"PRAGMA {name}.integrity_check") if line != "ok"]
-    say("report " + json.dumps({"rows": rows, "digest": digest.hexdigest(), "problems": problems,
-                                "same_in_both": sorted(rows) == sorted(second)}))
+    return {"rows": rows, "digest": digest.hexdigest(), "problems": problems, "same_in_both": sorted(rows) == sorted(second)}
 
 
-def main():
-    extension, uri, name = sys.argv[1:]
-    connection = connect(extension, uri)
-    for number in (0, 1):
-        Writer(extension, uri, name, number).start()
-    say("up")
-    for line in sys.stdin:
-        command = line.strip()
-        if command == "go":
-            running.set()
-        elif command == "report":
-            running.clear()
-            for event in idle:
-                event.wait()
-            report(connection)
-        elif command == "voters":
-            count, = connection.execute("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'").fetchone()
-            say(f"voters {count}")
-        elif command == "quit":
-            return
+# In the process of the test
 
+class Worker(Node):
+    """The first `answer` waits until the node is open. `tried`, `acknowledged` and `refused` are sets of ids."""
 
-main()
+    _generations = itertools.count(1)  # process ids come again in a long test
+
+    def __init__(self, directory, name, port, parameters="", extension=EXTENSION):
+        (directory / name).mkdir(exist_ok=True)
+        self.name = name
+        self.tried, self.acknowledged, self.refused = set(), set(), set()
+        self._pauses = threading.Semaphore(0)
+
+        read_end, write_end = os.pipe()
+        super().__init__(subprocess.Popen(python_command(child.serve, extension=extension), pass_fds=[write_end],
+                                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+        os.close(write_end)
+        self._reader = threading.Thread(target=self._read_events, args=(read_end,), daemon=True)
+        self._reader.start()
+
+        uri = f"file:{directory}/{name}/app.db?vfs=dqlite&listen=127.0.0.1:{port}{parameters}"
+        self.send(start_writers, uri, f"{name}-{next(self._generations)}", write_end)
+
+    def go(self):
+        self.run(lambda: child.kept.running.set())
+
+    def report(self):
+        """Pauses the writers until the next `go`, and describes the content of the databases."""
+        report = self.run(pause_and_report)
+        self._pauses.acquire()  # all earlier events are counted now
+        return report
+
+    def voters(self):
+        return self.sql("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'")[0]
+
+    def kill(self):
+        super().kill()
+        self._reader.join()  # all events are counted now
+
+    def quit(self, timeout=30.0):
+        """Lets the process exit, and returns its exit status."""
+        self.process.stdin.close()
+        code = self.process.wait(timeout)
+        self._reader.join()
+        return code
+
+    @contextlib.contextmanager
+    def held(self):
+        """Stops the process, so that a copy of its files shows them at one moment."""
+        self.stop()
+        try:
+            yield
+        finally:
+            self.resume()
+
+    def _read_events(self, descriptor):
+        ids = {"try": self.tried, "ok": self.acknowledged, "no": self.refused}
+        with open(descriptor) as events:
+            for line in events:
+                event, row = line.split()
+                if event == "paused":
+                    self._pauses.release()
+                else:
+                    ids[event].add(row)
