@@ -65,8 +65,11 @@ class ScratchTest(unittest.TestCase):
 
     def program(self, function, *arguments, timeout=60, code=0):
         """Runs `function(*arguments)` as a program (see calls.py), and returns its output. It must exit with `code`."""
-        done = subprocess.run(self.command(function, *arguments), cwd=self.directory, timeout=timeout,
-                              capture_output=True, text=True, stdin=subprocess.DEVNULL)
+        try:
+            done = subprocess.run(self.command(function, *arguments), cwd=self.directory, timeout=timeout,
+                                  capture_output=True, text=True, stdin=subprocess.DEVNULL)
+        except subprocess.TimeoutExpired as error:  # its message would quote the whole encoded program
+            raise TimeoutError(f"the program timed out after {timeout} s: {error.stdout}, {error.stderr}") from None
         self.assertEqual(code, done.returncode, f"{done.stdout}\n{done.stderr}")
         return done.stdout
 
