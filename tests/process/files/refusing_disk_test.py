@@ -9,6 +9,7 @@ import pathlib
 import shutil
 import subprocess
 
+import child
 from disks import DiskNode
 from processes import AS_NOBODY, C_SOURCES, NOBODY, ScratchTest, remove_while_running, wait_until
 
@@ -20,8 +21,11 @@ class RefusingDiskTest(ScratchTest):
         super().setUp()
         (self.directory / "n1").mkdir()
 
+    def uri(self, name):
+        return f"file:{self.directory}/{name}/app.db?vfs=dqlite&timeout=3000"
+
     def node(self, name="n1"):
-        return DiskNode(self, f"file:{self.directory}/{name}/app.db?vfs=dqlite&timeout=3000")
+        return DiskNode(self, self.uri(name))
 
     def begin(self, name="n1"):
         node = self.node(name)
@@ -133,7 +137,9 @@ class RefusingDiskTest(ScratchTest):
         rows = int(node.ask("SELECT count(*) FROM t"))
         self.assertEqual("failed", node.ask("SELECT value FROM dqlite_status WHERE name = 'state'"))
         node.kill()
-        self.assertRaisesRegex(AssertionError, "unable to open database file", self.node, "n1/d")
+        refused = self.idle(self.inside)
+        self.assertIn("unable to open database file", refused.fails(child.enter, self.uri("n1/d"))[1])
+        refused.exit()
         # An operator would unmount the file system, check it and mount it again.
         self.unmount()
         subprocess.run(["fsck.ext4", "-fy", self.image], capture_output=True)
