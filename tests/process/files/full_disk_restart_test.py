@@ -4,11 +4,10 @@ import os
 import shutil
 import subprocess
 
-from disks import DiskTest
-from processes import AS_NOBODY, NOBODY
+from processes import AS_NOBODY, NOBODY, ScratchTest
 
 
-class FullDiskRestartTest(DiskTest):
+class FullDiskRestartTest(ScratchTest):
     def mount_disk(self, megabytes, *mkfs):
         if os.geteuid() != 0 or not shutil.which(mkfs[0]):
             self.skipTest(f"needs root and {mkfs[0]}")
