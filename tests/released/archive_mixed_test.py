@@ -19,7 +19,7 @@ class MixedArchiveTest(ArchiveTest):
         # A transaction without a time mark has the time of its piece, so a restore by time errs towards the past.
         for number, state in enumerate(self.states):
             self.assertNotIn(self.try_restore(state.time)[0], [later.content for later in self.states[number + 1:]])
-        self.assertEqual([("ok",)], new.insist("SELECT DISTINCT result FROM dqlite_verify"))
+        self.assertEqual(["ok"], new.insist("SELECT DISTINCT result FROM dqlite_verify"))
         self.assertEqual("", new.warning())
 
     def test_each_version_continues_and_restores_the_bases_and_pieces_of_the_other(self):

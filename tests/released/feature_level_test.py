@@ -112,7 +112,7 @@ class FeatureLevelTest(ScratchTest):
         self.restart("n2", old)
         for name in ("n1", "n2"):
             cluster.wait_answer(name, f".open file:{name}/acme/main.db?vfs=dqlite\nSELECT x FROM u;", ["8"])
-            self.assertEqual("3", self.status(name, "feature_level"))
+            self.assertEqual("3", self.cluster.status(name, "feature_level"))
 
     def test_an_older_node_cannot_join_and_joins_after_its_upgrade(self):
         cluster = self.cluster
