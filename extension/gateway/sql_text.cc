@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <initializer_list>
 
+#include "extension/gateway/sql_words.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/sqlite_handle.h"
 
@@ -40,30 +41,21 @@ size_t next_semicolon(std::string_view sql, size_t at) {
 }
 
 // Semicolons within a trigger end no statement. If SQLite cannot tell (SQLITE_OMIT_COMPLETE), every one does.
-bool ends_statement(const std::string& sql, size_t semicolon) {
-  return vfs::lacks_complete() || sqlite3_complete(sql.substr(0, semicolon + 1).c_str()) != 0;
+bool ends_statement(std::string_view sql, size_t semicolon) {
+  return vfs::lacks_complete() || sqlite3_complete(std::string(sql.substr(0, semicolon + 1)).c_str()) != 0;
 }
 
 }  // namespace
 
 bool is_blank(std::string_view sql) {
-  constexpr std::string_view kSpaces = " \t\r\n\f\v;";
-  constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";  // a space to SQLite
-  while (!sql.empty()) {
-    if (sql.starts_with("--") || sql.starts_with("/*")) {
-      const std::string_view closing = sql.front() == '-' ? "\n" : "*/";
-      const size_t end = sql.find(closing, 2);
-      if (end == std::string_view::npos) return true;
-      sql.remove_prefix(end + closing.size());
-    } else if (sql.starts_with(kByteOrderMark)) {
-      sql.remove_prefix(kByteOrderMark.size());
-    } else if (kSpaces.find(sql.front()) != std::string_view::npos) {
-      sql.remove_prefix(1);
-    } else {
-      return false;
-    }
-  }
-  return true;
+  return SqlWords(sql).skip_empty_statements();
+}
+
+std::string_view first_statement(std::string_view sql) {
+  size_t end = next_semicolon(sql, 0);
+  while (end != std::string_view::npos && !ends_statement(sql, end)) end = next_semicolon(sql, end + 1);
+  if (end == std::string_view::npos) return sql;
+  return sql.substr(0, end + 1);
 }
 
 bool may_write(const std::string& sql) {
@@ -76,9 +68,7 @@ bool may_write(const std::string& sql) {
 }
 
 bool has_several_statements(const std::string& sql) {
-  size_t end = next_semicolon(sql, 0);
-  while (end != std::string::npos && !ends_statement(sql, end)) end = next_semicolon(sql, end + 1);
-  return end != std::string::npos && !is_blank(std::string_view(sql).substr(end));
+  return !is_blank(std::string_view(sql).substr(first_statement(sql).size()));
 }
 
 bool may_leave_transaction(const std::string& sql) {

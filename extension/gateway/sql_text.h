@@ -10,6 +10,8 @@ namespace dqlite::extension {
 
 // Returns true if the text has only spaces, comments and semicolons.
 bool is_blank(std::string_view sql);
+// Returns the first statement, with its semicolon if it has one.
+std::string_view first_statement(std::string_view sql);
 // Returns false only if the text certainly changes nothing, and may run twice.
 bool may_write(const std::string& sql);
 bool has_several_statements(const std::string& sql);

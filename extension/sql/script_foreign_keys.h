@@ -8,8 +8,6 @@
 // object. After a failure, the next statement must not run.
 #pragma once
 
-#include <algorithm>
-#include <cctype>
 #include <functional>
 #include <string>
 #include <string_view>
@@ -17,90 +15,9 @@
 
 #include "codec/base/quoting.h"
 #include "codec/base/status.h"
+#include "extension/gateway/sql_words.h"
 
 namespace dqlite::extension {
-
-// Reads the words at the beginning of an SQL statement.
-class SqlWords {
- public:
-  explicit SqlWords(std::string_view sql) : rest_(sql) {}
-
-  // Returns the next word or punctuation mark in lower case and without quotes. Returns an empty text at the end.
-  std::string next() {
-    skip_blanks();
-    if (rest_.empty()) return "";
-
-    const bool is_quoted = std::string_view("'\"`[").find(rest_.front()) != std::string_view::npos;
-    std::string word = is_quoted ? take_quoted() : take_bare();
-    for (char& c : word) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-    return word;
-  }
-
-  // True if `word` is next. It is then consumed.
-  bool accept(std::string_view word) {
-    SqlWords ahead = *this;
-    if (ahead.next() != word) return false;
-    *this = ahead;
-    return true;
-  }
-
-  // Returns the next name, without its schema.
-  std::string next_name() {
-    const std::string first = next();
-    return accept(".") ? next() : first;
-  }
-
- private:
-  bool skip(std::string_view prefix) {
-    if (!rest_.starts_with(prefix)) return false;
-    rest_.remove_prefix(prefix.size());
-    return true;
-  }
-
-  // Returns the text before `end`, and consumes both.
-  std::string_view take_until(std::string_view end) {
-    const std::string_view text = rest_.substr(0, rest_.find(end));
-    rest_.remove_prefix(text.size());
-    skip(end);
-    return text;
-  }
-
-  void skip_blanks() {
-    constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";  // a space to SQLite
-    while (true) {
-      rest_.remove_prefix(std::min(rest_.find_first_not_of(" \t\r\n\f\v"), rest_.size()));
-      if (skip("--")) {
-        take_until("\n");
-      } else if (skip("/*")) {
-        take_until("*/");
-      } else if (!skip(kByteOrderMark)) {
-        return;
-      }
-    }
-  }
-
-  std::string take_quoted() {
-    if (skip("[")) return std::string(take_until("]"));
-
-    const std::string_view quote = rest_.substr(0, 1);
-    skip(quote);
-    std::string word(take_until(quote));
-    while (skip(quote)) word.append(quote).append(take_until(quote));
-    return word;
-  }
-
-  std::string take_bare() {
-    const auto is_in_name = [](unsigned char c) {
-      return std::isalnum(c) != 0 || c == '_' || c == '$' || c >= 0x80;
-    };
-    const auto length = static_cast<size_t>(std::ranges::find_if_not(rest_, is_in_name) - rest_.begin());
-    std::string word(rest_.substr(0, std::max<size_t>(length, 1)));
-    rest_.remove_prefix(word.size());
-    return word;
-  }
-
-  std::string_view rest_;
-};
 
 class ScriptForeignKeys {
  public:
@@ -115,8 +32,8 @@ class ScriptForeignKeys {
     if (resume_sql_ != nullptr) DQLITE_TRY(query_(std::exchange(resume_sql_, nullptr)));
 
     SqlWords words(sql);
-    std::string verb = words.next();
-    while (verb == ";") verb = words.next();
+    words.skip_empty_statements();
+    const std::string verb = words.next();
 
     if (verb == "pragma" && words.next_name() == "foreign_keys" && (words.accept("=") || words.accept("("))) {
       DQLITE_TRY_VALUE(is_set_by_script_, turn_off_by_pragma());

@@ -15,25 +15,6 @@
 namespace dqlite::extension {
 namespace {
 
-// Returns the first statement of `script`, with its semicolon. Literals, names and comments are skipped, so that SQLite is
-// asked only about the semicolons that may be within a trigger.
-std::string first_statement(std::string_view script) {
-  constexpr std::pair<std::string_view, std::string_view> kEnclosures[] = {
-      {"'", "'"}, {"\"", "\""}, {"`", "`"}, {"[", "]"}, {"--", "\n"}, {"/*", "*/"}};
-  for (size_t at = 0; (at = script.find_first_of(";'\"`[-/", at)) != std::string_view::npos; at++) {
-    if (script[at] == ';') {
-      std::string statement(script.substr(0, at + 1));
-      if (vfs::lacks_complete() || sqlite3_complete(statement.c_str()) != 0) return statement;
-    }
-    for (const auto& [opening, closing] : kEnclosures) {
-      if (!script.substr(at).starts_with(opening)) continue;
-      at = std::min(script.find(closing, at + opening.size()), script.size()) + closing.size() - 1;
-      break;
-    }
-  }
-  return std::string(script);
-}
-
 struct ScriptTable : ReadOnlyTable {
   static constexpr int kFirstArgument = 3;
   static constexpr int kArguments = 3;
