@@ -5,7 +5,7 @@
 // files go to the application's VFS unless the node has them already [V-C1]. Temporary files, `:memory:`,
 // super-journals and all other names are the application's.
 //
-// SQLite calls the VFS on the application's threads. vfs/sqlite/README.md has a table of what each call does.
+// SQLite calls the VFS on the application's threads. vfs/sqlite/README.md lists the assumptions about SQLite.
 #pragma once
 
 #include <functional>
