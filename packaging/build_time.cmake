@@ -16,6 +16,9 @@ set(DQLITE_COLD_DIRECTORIES
   extension/node extension/process extension/sharing extension/sql
   raft/bootstrap raft/membership raft/net raft/recovery raft/tls
   vfs/link vfs/options vfs/replica)
+if(NOT DQLITE_QUICK_BUILD AND NOT DQLITE_SANITIZE)
+  set(DQLITE_COLD_DIRECTORIES "")  # fewer units compile faster
+endif()
 set(DQLITE_COLD_OPTIONS $<$<CONFIG:Release,RelWithDebInfo>:-Og>
   $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)  # it is wrong about std::optional at this level
 
