@@ -1,6 +1,7 @@
 """One program in each language: a node that joins, reads, writes, and exits cleanly."""
 
 import os
+import pathlib
 import subprocess
 
 from cluster import EXTENSION, REPOSITORY, Cluster
@@ -66,25 +67,7 @@ class LanguagesTest(LaunchingTest):
                            DJANGO_SETTINGS_MODULE="django_settings",
                            DQLITE_DATABASE=f"{self.directory}/n2/app.db", DQLITE_TIMEOUT="60s",
                            DQLITE_LISTEN=self.cluster.address("n2"), DQLITE_JOIN=self.cluster.address("n1"))
-        said = subprocess.run([RUN, "--", "/usr/bin/python3", "-c", """
-import django, django_settings, os, sqlite3
-django_settings.MIDDLEWARE, django_settings.ROOT_URLCONF = ["django_middleware.Balanced"], "__main__"
-django_settings.ALLOWED_HOSTS = ["testserver"]
-django.setup()
-from django.db import connection
-from django.http import HttpResponse
-from django.test import Client
-from django.urls import path
-def write(request):
-    with connection.cursor() as cursor: cursor.execute("INSERT INTO note(text) VALUES('from Django')")
-    return HttpResponse()
-urlpatterns = [path("", write)]
-while (status := Client().get("/").status_code) == 503: pass  # as a balancer does, while the node catches up
-print(status)
-other = sqlite3.connect(os.environ["DQLITE_DATABASE"], timeout=60)
-other.execute("BEGIN IMMEDIATE")
-connection.cursor().execute("PRAGMA busy_timeout = 1")
-print(Client().get("/").status_code)
-"""], env=environment, capture_output=True, text=True, timeout=120)
+        said = subprocess.run([RUN, "--", "/usr/bin/python3", pathlib.Path(__file__).with_name("django_balanced.py")],
+                              env=environment, capture_output=True, text=True, timeout=120)
         self.assertEqual("200\n503\n", said.stdout, said.stderr)
         self.cluster.wait_answer("n1", "SELECT count(*) FROM note WHERE text = 'from Django';", ["1"])

@@ -123,7 +123,11 @@ class ProgramsTest(LaunchingTest):
         self.assertEqual("0\n", self.launched("sh", "-c", "grep -cE 'libsqlite3|dqlite.so' /proc/self/maps || true"))
 
     def test_a_program_makes_its_files_as_it_asks(self):
-        self.launched(PYTHON, "-c", "import os; os.umask(0); os.open('file', os.O_CREAT, 0o641)")
+        def program():
+            os.umask(0)
+            os.open("file", os.O_CREAT, 0o641)
+
+        self.launched(*python_command(program))
         self.assertEqual(0o641, (self.directory / "file").stat().st_mode & 0o777)
 
     def test_a_child_in_another_directory_replicates_too(self):
