@@ -44,5 +44,6 @@ class MixedReplicasTest(ControllingTest):
         self.add("n2").end()
         standby = self.add("n2", "role=standby")
         self.expect_warning(standby, "older version ignores it")
-        standby.sql(re.search(r"SELECT dqlite_role\(.*?\)", standby.status("warning"))[0])
+        arguments = re.search(r"dqlite-ctl (role \S+ standby)", standby.status("warning"))[1].split()
+        self.ctl(*arguments, *self.here("n2"))
         self.expect_member(standby, "n2", "is_replica", 1)
