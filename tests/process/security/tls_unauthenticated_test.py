@@ -4,6 +4,7 @@ import contextlib
 import os
 import resource
 import select
+import signal
 import socket
 import ssl
 import statistics
@@ -110,20 +111,25 @@ class UnauthenticatedPeersTest(ClusterTest):
         with self.wrong_certificates():
             self.check_member_reconnects()
 
-    def test_k19_failed_handshakes_are_rate_limited(self):
-        """The address gets 20 ms, and then 4 ms per second. A busy machine can only lower the count."""
-        seconds, min_handshake_ms = 3, 0.2
-        make_folder(self.directory / "wrong")
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-        context.load_cert_chain(self.directory / "wrong/tls.crt", self.directory / "wrong/tls.key")
+    def test_k19_unauthenticated_handshakes_are_rate_limited(self):
+        """A handshake from a member's address overtakes those that have used up their time. Otherwise, it would be the last."""
+        hello = ssl.MemoryBIO()
+        with self.assertRaises(ssl.SSLWantReadError):
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), hello, server_hostname="node").do_handshake()
+        hello = hello.read()
 
-        end, handshakes = time.monotonic() + seconds, 0
-        while time.monotonic() < end:
-            with self.connect() as plain, contextlib.suppress(ssl.SSLError, ConnectionError), context.wrap_socket(plain) as connection:
-                self.assertEqual(b"", connection.recv(1))
-            handshakes += 1
-        self.assertLessEqual(handshakes, (20 + 4 * seconds) / min_handshake_ms)
+        answers = self.enterContext(select.epoll())  # reports sockets in the order in which they became readable
+        os.kill(self.leader.pid, signal.SIGSTOP)
+        unknown = [self.enterContext(self.connect()) for _ in range(120)]
+        member = self.enterContext(socket.create_connection(("127.0.0.1", self.port), 60))
+        for connection in (*unknown, member):
+            connection.sendall(hello)
+            answers.register(connection, select.EPOLLIN | select.EPOLLONESHOT)
+        os.kill(self.leader.pid, signal.SIGCONT)
+
+        self.assertNotEqual(b"", member.recv(1, socket.MSG_PEEK))
+        order = [descriptor for descriptor, _ in answers.poll()]
+        self.assertLess(order.index(member.fileno()), len(unknown) - 10)
 
     @unittest.skipUnless(IS_LONG, "measures latency, which needs an idle machine and DQLITE_LONG=1")
     def test_k17_silent_connections_do_not_delay_commits(self):
