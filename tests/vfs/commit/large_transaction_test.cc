@@ -180,14 +180,16 @@ TEST_GROUP_BASE(LargeCheckpoint, TEST_GROUP_CppUTestGroupLargeTransaction) {
 };
 
 TEST(LargeCheckpoint, waits_for_a_reader_that_would_need_too_many_old_pages) {
+  // The node's own request for a checkpoint of the setup may still be pending. If it is served as the INSERT
+  // ends, an old page is kept for that statement, and then pinned by the reader.
+  node->databases().checkpointer().stop();
   Sql sql(*node);
   sql.run("INSERT INTO t VALUES(1000, 'a frame')");
   Sql reader(*node);
   reader.run("BEGIN; SELECT count(*) FROM t");
   sql.run(kUpdateAll);
   CHECK_TRUE(checkpoint().status().code() == Code::kBusy);
-  // The node's own thread may have checkpointed the one page of the INSERT meanwhile.
-  CHECK_TRUE(node->database().versions().kept_bytes() <= 4096);
+  LONGS_EQUAL(0, node->database().versions().kept_bytes());
   reader.run("COMMIT");
   CHECK_TRUE(checkpoint().is_ok());
 }
