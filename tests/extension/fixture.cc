@@ -51,6 +51,7 @@ std::string http(const std::string& address, const std::string& line) {
     if (size > 0) response.append(bytes, static_cast<size_t>(size));
   }
   ::close(*socket);
+  if (size > 0) return "timed out waiting for the end of the response";
   return response;
 }
 

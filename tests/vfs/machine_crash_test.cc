@@ -118,7 +118,7 @@ class Workload {
     is_over = true;
     beside.join();
   }
-  // Asks for a checkpoint. Errors are ignored: only a stopped machine causes them.
+  // Waits for a checkpoint, or until the machine stops.
   void checkpoint() {
     if (disk_.is_off()) return;
     const Deadline end = std::chrono::steady_clock::now() + std::chrono::seconds(20);
@@ -127,6 +127,7 @@ class Workload {
       const Deadline soon = std::chrono::steady_clock::now() + std::chrono::milliseconds(2);
       if (node_.databases().checkpointer().wait(*asked, soon)) return;
     }
+    CHECK_TEXT(disk_.is_off(), "the checkpoint failed or timed out although the machine is running");
   }
 
   TestNode& node_;

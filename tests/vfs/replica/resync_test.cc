@@ -34,6 +34,7 @@ TEST_GROUP(Resync) {
   std::function<bool(std::string_view)> step;
   std::atomic<bool> holds_checkpoint{false};
   std::atomic<bool> has_verifier_read{false};
+  std::atomic<bool> has_hold_timed_out{false};
   std::unique_ptr<TestNode> node;    // gets the leader's log in `catch_up`
   std::unique_ptr<TestNode> leader;  // writes that log
 
@@ -94,7 +95,7 @@ TEST_GROUP(Resync) {
       std::lock_guard lock(step_mutex);
       if (!holds_checkpoint || !is_thread("dqlite-ckpt") || node->cluster().corruption().empty()) return;
     }
-    (void)comes_true([this] { return has_verifier_read || !holds_checkpoint; });
+    if (!comes_true([this] { return has_verifier_read || !holds_checkpoint; })) has_hold_timed_out = true;
     holds_checkpoint = false;
   }
   // Runs `action` before each call of the node's database files, until it returns true.
@@ -124,6 +125,7 @@ TEST_GROUP(Resync) {
       return was_interleaved() && file_content(file_path()) == expected && is_served();
     };
     CHECK_TEXT(comes_true(is_healed), when.c_str());
+    CHECK_FALSE_TEXT(has_hold_timed_out, when.c_str());
     STRCMP_EQUAL("", node->cluster().difference().c_str());
     check_whole();
   }
