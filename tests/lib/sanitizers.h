@@ -12,3 +12,15 @@
 #define DQLITE_ADDRESS_SANITIZER 1
 #endif
 #endif
+
+#ifdef DQLITE_ADDRESS_SANITIZER
+inline constexpr bool kHasAddressSanitizer = true;
+#else
+inline constexpr bool kHasAddressSanitizer = false;
+#endif
+
+#ifdef DQLITE_THREAD_SANITIZER
+inline constexpr bool kHasSanitizer = true;
+#else
+inline constexpr bool kHasSanitizer = kHasAddressSanitizer;
+#endif

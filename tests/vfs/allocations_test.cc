@@ -1,7 +1,6 @@
 // Counts the allocations of a transaction on the application's thread, without those of SQLite. A count shows
 // a slower path on any machine. The limits leave some room; a change that raises one says why.
 
-#include "tests/lib/sanitizers.h"
 #include "tests/vfs/failing_new.h"
 #include "tests/vfs/fixture.h"
 
@@ -15,6 +14,7 @@ TEST_GROUP(Allocations) {
   std::unique_ptr<Sql> sql;
 
   void setup() override {
+    require_own_new();
     node = std::make_unique<TestNode>(directory.path());
     sql = std::make_unique<Sql>(*node);
     sql->run("CREATE TABLE t(id INTEGER PRIMARY KEY, x); INSERT INTO t(x) VALUES(1)");
@@ -53,8 +53,6 @@ TEST(Allocations, a_read_of_what_has_not_changed_makes_none) {
 TEST(Allocations, a_commit_of_one_row_makes_few) {
   constexpr int kLimit = 32;
   int count = allocations("INSERT INTO t(x) VALUES(randomblob(100))");
-#if !defined(DQLITE_THREAD_SANITIZER) && !defined(DQLITE_ADDRESS_SANITIZER)
   CHECK_TRUE(count > 0);
-#endif
   CHECK_TRUE_TEXT(count <= kLimit, std::to_string(count).c_str());
 }

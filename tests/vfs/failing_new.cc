@@ -4,6 +4,9 @@
 
 #include <cstdlib>
 
+#include "tests/lib/sanitizers.h"
+#include "tests/lib/skip.h"
+
 namespace dqlite::vfs::test {
 namespace {
 
@@ -12,6 +15,10 @@ thread_local int allocations_left = -1;
 thread_local bool failed = false;
 
 }  // namespace
+
+void require_own_new() {
+  skip_if(kHasSanitizer, "the sanitizer has its own operator new");
+}
 
 bool new_has_failed() {
   return failed;

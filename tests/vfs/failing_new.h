@@ -3,6 +3,8 @@
 
 namespace dqlite::vfs::test {
 
+// Skips the current test if allocations can neither be counted nor fail.
+void require_own_new();
 // Makes one allocation of this thread throw std::bad_alloc, after `count` more that succeed. A
 // negative count: none.
 void fail_new_after(int count);

@@ -16,6 +16,7 @@ TEST_GROUP(OutOfMemory) {
   int rows = 0;
 
   void setup() override {
+    require_own_new();
     node = std::make_unique<TestNode>(directory.path());
     Sql sql(*node);
     sql.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x)");

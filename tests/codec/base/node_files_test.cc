@@ -14,6 +14,7 @@
 
 #include "codec/base/descriptors.h"
 #include "tests/lib/sanitizers.h"
+#include "tests/lib/skip.h"
 #include "tests/lib/temporary_directory.h"
 
 // CppUTest comes last, since it redefines `new`.
@@ -42,15 +43,15 @@ TEST_GROUP(NodeFiles) {
   int create(const std::string& name) {
     return base::create_file(path(name), O_RDWR, 0600);
   }
-  // Gives the directory to another user, as for a service, while this process is root. False if it is not
-  // root.
-  bool give_directory_away() {
-    return ::geteuid() == 0 && ::chown(directory.path().c_str(), kSomebody, kSomebody) == 0;
+  // Gives the directory to another user, as for a service.
+  void give_directory_away() {
+    skip_if(::geteuid() != 0 || ::chown(directory.path().c_str(), kSomebody, kSomebody) != 0,
+            "only root can give a directory to another user");
   }
 };
 
 TEST(NodeFiles, what_root_makes_belongs_to_the_owner_of_the_directory) {
-  if (!give_directory_away()) return;
+  give_directory_away();
   base::close_file(create("file"));
   CHECK_EQUAL(0, base::make_directory(path("sub"), 0700));
   base::close_file(create("sub/file"));
@@ -78,9 +79,9 @@ TEST(NodeFiles, a_link_at_the_path_of_a_new_file_does_not_change_the_owner_of_it
   CHECK_FALSE(std::filesystem::exists(secret + "-missing"));
 }
 
-TEST(NodeFiles, the_umask_of_root_takes_nothing_from_the_owner) {
-  if (::geteuid() != 0) return;
-  const mode_t before = ::umask(0777);
+TEST(NodeFiles, the_umask_takes_nothing_from_the_owner) {
+  // Only root can open a directory that it may not read.
+  const mode_t before = ::umask(::geteuid() == 0 ? 0777 : 0277);
   const int descriptor = create("file");
   const int made = base::make_directory(path("sub"), 0700);
   ::umask(before);
@@ -101,9 +102,8 @@ TEST(NodeFiles, a_directory_stays_open_until_another_has_its_name) {
   CHECK_TRUE(base::open_directory(path("sub")) != sub);
 }
 
-// UndefinedBehaviorSanitizer needs descriptors itself.
-#ifndef DQLITE_ADDRESS_SANITIZER
 TEST(NodeFiles, a_few_descriptors_are_left_while_the_process_has_none) {
+  skip_if(kHasAddressSanitizer, "UndefinedBehaviorSanitizer needs descriptors itself");
   base::fill_reserve();
   const int lowest = ::open("/dev/null", O_RDONLY);
   ::close(lowest);
@@ -133,4 +133,3 @@ TEST(NodeFiles, a_few_descriptors_are_left_while_the_process_has_none) {
   for (const int descriptor : ours) base::close_file(descriptor);
   base::fill_reserve();
 }
-#endif

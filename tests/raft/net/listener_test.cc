@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "tests/lib/sanitizers.h"
+#include "tests/lib/skip.h"
 
 // CppUTest comes last, since it redefines `new`.
 #include <CppUTest/TestHarness.h>
@@ -54,9 +55,8 @@ TEST_GROUP(Listener) {
   }
 };
 
-// UndefinedBehaviorSanitizer needs descriptors itself.
-#ifndef DQLITE_ADDRESS_SANITIZER
 TEST(Listener, without_a_descriptor_it_pauses_and_continues_with_the_next_tick) {
+  skip_if(kHasAddressSanitizer, "UndefinedBehaviorSanitizer needs descriptors itself");
   Listener listener(context, [this](int descriptor) { arrived.push_back(descriptor); });
   Address bound;
   sockaddr_storage any{};
@@ -85,4 +85,3 @@ TEST(Listener, without_a_descriptor_it_pauses_and_continues_with_the_next_tick) 
   listener.close();
   for (const int client : clients) ::close(client);
 }
-#endif

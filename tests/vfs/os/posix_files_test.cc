@@ -7,6 +7,7 @@
 #include <filesystem>
 
 #include "tests/lib/sanitizers.h"
+#include "tests/lib/skip.h"
 #include "tests/vfs/stock_sqlite.h"
 #include "vfs/os/files.h"
 
@@ -187,9 +188,8 @@ TEST(PosixFiles, descriptors_do_not_survive_exec) {
   CHECK_EQUAL(2, ours);
 }
 
-// UndefinedBehaviorSanitizer needs descriptors itself.
-#ifndef DQLITE_ADDRESS_SANITIZER
 TEST(PosixFiles, a_new_file_for_which_no_descriptor_is_left_finds_no_space) {
+  skip_if(kHasAddressSanitizer, "UndefinedBehaviorSanitizer needs descriptors itself");
   struct rlimit before {};
   ::getrlimit(RLIMIT_NOFILE, &before);
   struct rlimit none = before;
@@ -201,4 +201,3 @@ TEST(PosixFiles, a_new_file_for_which_no_descriptor_is_left_finds_no_space) {
   STRCMP_CONTAINS("errno 24", created.status().message().c_str());
   CHECK_TRUE(files.create_new(path).is_ok());
 }
-#endif

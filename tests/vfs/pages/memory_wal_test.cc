@@ -153,6 +153,7 @@ TEST(MemoryWal, a_page_is_its_newest_frame_else_the_files) {
 }
 
 TEST(MemoryWal, a_large_transaction_takes_its_place_with_few_allocations) {
+  require_own_new();
   // The allocations are made with the database's mutex held.
   constexpr uint32_t kPages = 50000;
   constexpr int kMore = 1000000;

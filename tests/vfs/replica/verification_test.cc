@@ -10,7 +10,6 @@
 #include <thread>
 
 #include "codec/checksum.h"
-#include "tests/lib/sanitizers.h"
 #include "tests/vfs/failing_new.h"
 #include "tests/vfs/fixture.h"
 #include "vfs/access/local_snapshot.h"
@@ -238,14 +237,8 @@ TEST(Verification, who_has_no_memory_for_an_answer_keeps_no_other_from_it) {
   LONGS_EQUAL(2, answers);
 }
 
-// Sanitizers have an operator new of their own, which never fails.
-#if defined(DQLITE_THREAD_SANITIZER) || defined(DQLITE_ADDRESS_SANITIZER)
-constexpr bool kNewCanFail = false;
-#else
-constexpr bool kNewCanFail = true;
-#endif
-
 TEST(Verification, a_checkpoint_that_has_no_memory_for_a_page_makes_no_difference) {
+  require_own_new();
   bool has_failed = false;
   int failures = 0;
   for (int granted = 0; granted < 200; granted++) {
@@ -274,5 +267,5 @@ TEST(Verification, a_checkpoint_that_has_no_memory_for_a_page_makes_no_differenc
     failures++;
   }
   CHECK_FALSE(has_failed);
-  CHECK(failures > 0 || !kNewCanFail);
+  CHECK(failures > 0);
 }

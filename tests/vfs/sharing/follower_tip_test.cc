@@ -106,6 +106,7 @@ long counter_in_file() {
 
 // Memory runs out at each allocation of a COMMIT that has another writer behind it.
 void exhaust_commit(const std::function<void()>& prepare) {
+  require_own_new();
   bool has_failed = true;
   for (int granted = 0; has_failed; granted++) {
     set_counter(10);
@@ -449,6 +450,7 @@ TEST(FollowerTip, a_lack_of_memory_in_the_retry_of_a_proposal_gives_true_answers
 }
 
 TEST(FollowerTip, a_lack_of_memory_while_the_tip_is_adopted_leaves_a_tip_that_the_log_commits) {
+  require_own_new();
   const std::shared_ptr<HostWriter> owned = follower.node().access().writer(copy());
   HostWriter& access = *owned;
   RoundWriter own(host, false);

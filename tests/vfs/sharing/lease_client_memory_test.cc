@@ -12,6 +12,7 @@ TEST_GROUP_BASE(LeaseClientMemory,
                 HostAndGuest){// `prepare` runs before each attempt.
                               void exhaust(const Process& process, const std::string& text,
                                            const std::function<void()>& prepare){Session sql(process);
+require_own_new();
 bool has_failed = true;
 for (int granted = 0; has_failed; granted++) {
   prepare();
