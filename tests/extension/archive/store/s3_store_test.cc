@@ -82,11 +82,18 @@ class ScriptedS3 {
     for (int socket = -1; (socket = ::accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC)) >= 0;
          ::close(socket)) {
       connections++;
-      std::string head;
-      for (char c = 0; ::recv(socket, &c, 1, 0) == 1;) {
-        if (!(head += c).ends_with("\r\n\r\n")) continue;
-        if (!script_(socket, requests++)) break;
-        head.clear();
+      serve_connection(socket);
+    }
+  }
+  void serve_connection(int socket) {
+    constexpr std::string_view kEndOfHead = "\r\n\r\n";
+    std::string received;
+    char bytes[4096];
+    for (ssize_t size = 0; (size = ::recv(socket, bytes, sizeof(bytes), 0)) > 0;) {
+      received.append(bytes, static_cast<size_t>(size));
+      for (size_t end = 0; (end = received.find(kEndOfHead)) != std::string::npos;) {
+        if (!script_(socket, requests++)) return;
+        received.erase(0, end + kEndOfHead.size());
       }
     }
   }
@@ -238,13 +245,17 @@ TEST(S3Store, a_listing_follows_its_tokens_and_skips_what_was_not_asked_for) {
   STRCMP_EQUAL("b/1 e ", server.listed("a").c_str());
 }
 
-TEST(S3Store, a_looping_or_endless_listing_is_an_error) {
+TEST(S3Store, a_looping_listing_is_an_error) {
   ScriptedS3 looping([](int socket, int number) {
     return ScriptedS3::page(socket, "app/" + std::to_string(number % 3), std::to_string(number));
   });
   STRCMP_CONTAINS("repeats a page", looping.listed().c_str());
-  if (std::getenv("DQLITE_LONG") == nullptr) return;
-  ScriptedS3 endless(
-      [](int socket, int number) { return ScriptedS3::page(socket, std::to_string(number), "t"); });
+}
+
+TEST(S3Store, an_endless_listing_is_an_error) {
+  constexpr int kPages = 21'000;  // above the limit; without a limit the test fails instead of hanging
+  ScriptedS3 endless([](int socket, int number) {
+    return ScriptedS3::page(socket, std::to_string(number), number < kPages ? "t" : "");
+  });
   STRCMP_CONTAINS("the listing is too long", endless.listed().c_str());
 }
