@@ -56,6 +56,12 @@ TEST(ArchiveObject, every_changed_bit_every_cut_and_another_name_are_corrupt) {
   CHECK(content_of(object, "a/c").status().code() == Code::kCorrupt);
 }
 
+TEST(ArchiveObject, content_above_the_limit_is_refused_before_it_is_decompressed) {
+  const Bytes object = stored(Bytes(1000));
+  CHECK(decode_archive_object("a/b", object, 1000).is_ok());
+  CHECK(decode_archive_object("a/b", object, 999).status().code() == Code::kCorrupt);
+}
+
 TEST(ArchiveObject, a_later_version_is_unsupported_and_a_false_size_is_corrupt) {
   CHECK(code_with(4, 2) == Code::kUnsupported);
   CHECK(code_with(4, 0) == Code::kCorrupt);

@@ -7,13 +7,16 @@ belong here.
 
 import collections
 
-Mutation = collections.namedtuple("Mutation", "name file edits")
+Mutation = collections.namedtuple("Mutation", "name file edits process_test")
 ALL = []
 
 
-def mutation(name, file, *texts):
-    """texts: what is there, what takes its place, and again."""
-    ALL.append(Mutation(name, file, list(zip(texts[::2], texts[1::2]))))
+def mutation(name, file, *texts, process_test=None):
+    """texts: what is there, what takes its place, and again.
+
+    process_test: the name of a test in tests/process, which is run instead of the unit tests.
+    """
+    ALL.append(Mutation(name, file, list(zip(texts[::2], texts[1::2])), process_test))
 
 
 # --- directories that were set back ---
@@ -555,3 +558,59 @@ mutation("followers learn of a commit that the leader has not applied", PROPOSAL
 # --- subdirectories ---
 mutation("a subdirectory is not made durable", "vfs/file/database_file_path.cc", "!are_parents_durable && end", "false && end")
 mutation("a renamed subdirectory keeps a hot journal", "vfs/file/database_file_checkpoint.cc", "    DQLITE_TRY(journal->truncate(0));\n", "")
+
+# --- limits of resources ---
+mutation("unauthenticated handshakes have no rate limit", "raft/net/unauthenticated_limits.cc",
+         "return share.spent < share.time_per_tick;", "return true;",
+         process_test="test_k19_unauthenticated_handshakes_are_rate_limited")
+mutation("database files keep their descriptors", "vfs/os/descriptor_cache.cc", "return files_.size() > kFewFiles ? open_.size() : 0;", "return 0;",
+         process_test="test_more_databases_than_descriptors")
+
+# --- codec: checksums and bounds ---
+ARCHIVE_OBJECT = "codec/archive_object.cc"
+mutation("the hash of a page ignores its number", "codec/checksum.cc", "checksum(page, page_number)", "checksum(page, 0)")
+mutation("a page counts as zeros despite its last byte", "codec/checksum.cc", "page.size() - 1) == 0", "page.size() - 1 - (page.size() > 1)) == 0")
+mutation("the checksum of an archived object is not verified", ARCHIVE_OBJECT, "if (Reader(stored.last(", "if (false && Reader(stored.last(")
+mutation("an archived object may expand to any size", ARCHIVE_OBJECT, " || object.header.content_bytes > most_bytes", "")
+mutation("an archived object may be shorter than its header says", ARCHIVE_OBJECT, "size != static_cast<int>(content.size())", "size < 0")
+mutation("a transaction may write beyond the end of its database", "codec/command.cc", " || page.page_number > page_count", "")
+mutation("a changed range may end one byte after its page", "codec/page_diff.cc", "length > page.size() - at)", "length > page.size() - at + 1)")
+
+# --- codec: permissions of files ---
+NODE_FILES = "codec/base/node_files.cc"
+mutation("the umask removes permissions of a file's owner", NODE_FILES, "if (missing != 0)", "if (false)")
+mutation("permissions are granted through a hard link", NODE_FILES, " &&\n          found.st_nlink == 1)", ")")
+
+# --- extension: the archive ---
+OBJECT_STORE = "extension/archive/store/object_store.cc"
+EXPIRY = "extension/archive/expiry.cc"
+mutation("all encrypted objects have one salt", OBJECT_STORE, "    std::memcpy(&salt[i], &random, sizeof(uint64_t));\n", "")
+mutation("an encrypted archive accepts a plain object", OBJECT_STORE,
+         "fingerprint == 0) {\n", "fingerprint == 0) {\n    return codec::archive_object_content(object);\n")
+mutation("a listing may have any number of pages", "extension/archive/store/s3_store.cc", " && seen_pages.size() < kMostListingPages", "")
+mutation("a restore does not verify the pages of a transaction", "extension/archive/database_image.cc",
+         "if (checksum_ == change.checksum_after)", "if (true)")
+mutation("a restored file is not verified", "extension/archive/database_image.cc", "if (checksum == checksum_)", "if (true)")
+mutation("the base of the oldest retained states expires", EXPIRY, "    bases_.insert(key_of(line.listed(*head)));\n", "")
+mutation("old pieces expire although a retained base needs them", EXPIRY, " && !pieces_.contains(key_of({listing.cluster, piece}))", "")
+
+# --- extension: the rights of clients ---
+CLIENT_RIGHTS = "extension/gateway/client_rights.cc"
+mutation("a client may attach any file", CLIENT_RIGHTS, "first != nullptr && *first == '\\0' ? SQLITE_OK : SQLITE_DENY", "SQLITE_OK")
+mutation("a read-only key may drop a database", CLIENT_RIGHTS, "return rights != Rights::kReader;", "return true;",
+         process_test="test_drop_asks_first_and_needs_the_right_to_write")
+mutation("a read-only key may write", "extension/gateway/client_database.cc", "socket_.rights() == raft::tls::Rights::kReader;", "false;",
+         process_test="test_a_client_key_has_only_its_rights")
+
+# --- extension: founding a cluster, and deleting data ---
+mutation("a new cluster commits before its voters have joined", "extension/node/founding_gate.cc",
+         "if (held_term_ == 0 || required_voters() > 1) return;", "if (held_term_ == 0) return;",
+         process_test="test_after_an_adoption_no_process_commits_before_all_vote")
+mutation("an empty cluster is founded beside an archive with data", "extension/node/founding_restore.cc",
+         "if (!*has_own && may_be_empty) {", "if (wanted.at.empty() || (!*has_own && may_be_empty)) {",
+         process_test="test_no_way_of_founding_creates_an_empty_cluster")
+mutation("a restore is undone after a later start has committed", "extension/node/provisional_restore.cc", "is_next_start && may_join", "may_join",
+         process_test="test_a_restore_is_not_undone_after_another_start_even_if_that_left_its_marker")
+mutation("deleting a member's directory drops its databases in the cluster", "extension/node/deleted_files.cc",
+         'if (!has_directory_() || base::inode_at(databases_.paths().node_directory + "/identity") == 0)', "if (false)",
+         process_test="test_a_database_that_is_deleted_after_the_identity_is_not_dropped")
