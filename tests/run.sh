@@ -52,10 +52,10 @@ check_names() {
     tests/lib/word_budgets.py && ! grep -rnE 'std::[a-z_]*mutex' codec raft vfs extension --exclude=mutex.h
 }
 
-# Python and shell: the examples are type-checked, too. prologue.py is the beginning of programs that tests put together.
+# Python and shell: the examples are type-checked, too.
 check_scripts() {
   { find . -path './build*' -prune -o -name '*.py' -print && files_with '^#!.*python'; } | sort -u |
-    xargs flake8 --max-line-length 160 --per-file-ignores "tests/process/support/prologue.py:E,F" &&
+    xargs flake8 --max-line-length 160 &&
     mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/{references,layers,message_texts,word_budgets}.py &&
     mypy --cache-dir build/mypy --strict packaging/python/build_wheel.py packaging/python/sqlite_quorum &&
     files_with '^#!(/usr)?/bin/(env )?(ba)?sh' | xargs shellcheck -S warning -x
