@@ -181,7 +181,7 @@ rounds=10 sanitized_seeds=100 sim_seeds=600
 export DQLITE_SEEDS=600
 # Only the long run has these under the sanitizers; `unit` has them always. They move hundreds of megabytes, repeat one path
 # many times, or have nothing to do with threads.
-slow_for_address="LargeCheckpoint SimSeeds.every_seed_is_safe_and_then_live_and_everything_happens"
+slow_for_address="LargeCheckpoint S3Store.an_endless_listing_is_an_error SimSeeds.every_seed_is_safe_and_then_live_and_everything_happens"
 slow_for_thread="LargeCheckpoint MachineCrash Differential"
 thread_modules=(vfs raft)
 if [ "$level" = long ]; then
