@@ -71,7 +71,7 @@ class Demonstration:
         self.cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])
 
     def import_lines(self):
-        said = self.ask(f".separator ;\n.import {UNICODE_DATA} character\n.separator |")
+        said = self.ask(f".separator ';'\n.import {UNICODE_DATA} character\n.separator |")
         expect(said, [], ".import")
         expect(self.ask("SELECT count(*) FROM character;"), [str(len(self.lines))], "rows")
 
