@@ -95,7 +95,6 @@ packages_for() {
   fi
   build "$directory" dqlite dqlite_preload dqlite-run dqlite-ctl
   require_static "$directory"
-  rm -f "$ROOT/$directory/install_manifest.txt"  # cpack writes it, and after `sudo cmake --install` it is root's
   quietly cmake --install "$ROOT/$directory" --component binaries --prefix "$binaries"
   quietly cpack --config "$ROOT/$directory/CPackConfig.cmake" -B "$stage/deb"
   mv "$stage"/deb/*.deb "$stage/done"
@@ -138,6 +137,9 @@ folder=${1:-$ROOT/build/packages}
 has_apt || fail "Cannot make packages: this system has no apt; use Debian or Ubuntu, or cmake --install"
 check_version
 install_missing "${BUILD_PACKAGES[@]}" dpkg-dev file
+# Runs take turns, because they share their build directories.
+exec {lock}<"$ROOT/packaging"
+flock "$lock"
 check_musl
 check_openssl
 stage=$(mktemp -d)

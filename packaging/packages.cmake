@@ -4,6 +4,8 @@
 if(NOT DQLITE_SHARED_LIBS AND NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
   install(CODE "set(CMAKE_INSTALL_DO_STRIP ON)" ALL_COMPONENTS)
 endif()
+# Each installation writes this list. After `sudo cmake --install` it is root's, and the build's owner could not overwrite it.
+install(CODE "file(REMOVE [[${CMAKE_BINARY_DIR}/install_manifest.txt]])")
 install(TARGETS dqlite dqlite_preload LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR})
 install(TARGETS dqlite-run dqlite-ctl RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 # `--component binaries` puts all four into one folder, as the wheel and the npm package have them.
