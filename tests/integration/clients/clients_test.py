@@ -40,6 +40,14 @@ class ClientsTest(ScratchTest):
     def shell(self, command):
         return self.command("dqlite", *self.shell_options, "-s", ",".join(self.addresses), "app.db", command)
 
+    def shell_rows(self, query):
+        """Returns the rows as version 1 of the shell prints them. Version 2 prints tabs, and a heading for each statement."""
+        output = self.shell(query)
+        if "\t" not in output:
+            return output
+        heading, *lines = (re.sub("\t+", "|", line.strip()) for line in output.splitlines())
+        return "\n".join(line for line in lines if line != heading)
+
     def members(self):
         """Returns {address: role} as the shell lists the members."""
         return dict(line.split("|")[1:] for line in self.shell(".cluster").splitlines())
@@ -48,8 +56,8 @@ class ClientsTest(ScratchTest):
 class ShellTest(ClientsTest):
     def test_sql(self):
         self.assertEqual("", self.shell("INSERT INTO t(x) VALUES('from the shell')"))
-        self.assertEqual("1|from the shell", self.shell("SELECT * FROM t"))
-        self.assertEqual("1\n2", self.shell("SELECT 1; SELECT 2;"))
+        self.assertEqual("1|from the shell", self.shell_rows("SELECT * FROM t"))
+        self.assertEqual("1\n2", self.shell_rows("SELECT 1 AS n; SELECT 2 AS n;"))
         self.assertEqual(["1|from the shell"], self.cluster.run("n1", "SELECT * FROM t;"))
 
     def test_the_leader_and_the_members(self):

@@ -5,6 +5,7 @@ import os
 import pathlib
 import re
 
+from build_settings import require_static
 from child import connect
 from encrypted import make_key
 from processes import free_port, wait_until
@@ -14,6 +15,7 @@ MB = 1 << 20
 
 
 def limited(megabytes):
+    require_static("libstdc++")  # the shared library starts threads with the default stack size
     return ["prlimit", f"--as={megabytes * MB}"]
 
 

@@ -9,6 +9,7 @@ import sysconfig
 import threading
 
 from child import connect, last_error
+from build_settings import require_static, runs_on_old_glibc
 from cluster import REPOSITORY
 from processes import EXTENSION, ScratchTest, free_port
 
@@ -36,6 +37,7 @@ class LibraryTest(ScratchTest):
                          set(exports(PRELOAD)) - {*opening.split(), *starting.split()})
 
     def test_it_needs_the_c_library_alone(self):
+        require_static()
         for file in BINARIES:
             needed = set(re.findall(r"([\w+-]+)\.so\b", output("ldd", file)))
             self.assertIn("libc", needed)
@@ -48,11 +50,14 @@ class LibraryTest(ScratchTest):
         self.assertEqual({("raft/tls", ".cc")}, {(str(path.parent), path.suffix) for path in including})
 
     def test_it_takes_no_symbol_from_the_application(self):
-        """The exceptions are weak hooks of gcc, for profiling and transactional memory."""
+        """The exceptions are weak hooks of gcc, for profiling and transactional memory, and of zstd, for tracing."""
+        require_static()
         imports = output("nm", "-D", "--undefined-only", "--just-symbols", EXTENSION).split()
-        self.assertEqual([], [name for name in imports if not re.search("@GLIBC_|^(__gmon_start__|_ITM_|_ZGTt)", name)])
+        self.assertEqual([], [name for name in imports if not re.search("@GLIBC_|^(__gmon_start__|_ITM_|_ZGTt|ZSTD_trace_)", name)])
 
     def test_it_runs_from_glibc_2_31_on(self):
+        if not runs_on_old_glibc():
+            self.skipTest("needs a static build with glibc 2.35 to 2.37, as on Debian 12")
         for file in BINARIES:
             self.assertLessEqual(max(map(int, re.findall(r"GLIBC_2\.([0-9]+)", output("objdump", "-T", file)))), 31, file)
 
@@ -70,8 +75,9 @@ class LibraryTest(ScratchTest):
         output("cmake", "--install", EXTENSION.parent, env=dict(os.environ, DESTDIR=str(root)))
         installed = list(root.rglob("dqlite.so"))
         self.assertEqual(1, len(installed))
-        # The system's loader searches this folder, so `.load dqlite` needs no path.
-        self.assertEqual(root / "usr/lib" / sysconfig.get_config_var("MULTIARCH"), installed[0].parent)
+        # The system's loader searches these folders, so `.load dqlite` needs no path.
+        folders = ["lib", "lib/" + sysconfig.get_config_var("MULTIARCH") if os.path.exists("/etc/debian_version") else "lib64"]
+        self.assertIn(str(installed[0].parent.relative_to(root / "usr")), folders)
         said = output("sqlite3", ":memory:", ".load dqlite", "SELECT dqlite_version()",
                       env=dict(os.environ, LD_LIBRARY_PATH=str(installed[0].parent)))
         self.assertRegex(said, r"^\d+\.\d+\.\d+\n$")
@@ -231,6 +237,7 @@ SELECT dqlite_stop();
     def test_a_large_transaction_does_not_make_the_heaps_of_the_process_keep_more(self):
         """The C library's threshold for this rises when a large block is freed that came from the system
         (mallopt(3), M_MMAP_THRESHOLD)."""
+        require_static("libstdc++")
         (self.directory / "n1").mkdir()
 
         def program():

@@ -49,7 +49,7 @@ class NodesTest(ClusterTest):
         first, second, third = self.form()
         self.wait_for_keys(fingerprint(self.key))
         self.assertEqual(["on", fingerprint(self.key), None], [second.status(name) for name in ("encryption", "key", "warning")])
-        self.assertRegex(second.status("tls_library"), r"^OpenSSL 3\.")
+        self.assertRegex(second.status("tls_library"), r"^OpenSSL [3-9]\.")
         first.kill()
         second.insert("randomblob(3000000)")
         third.insert(2)
@@ -195,7 +195,9 @@ class NodesTest(ClusterTest):
         first, _, third = self.form("tls={}-tls")
         third.insert(1)
         third.end()
-        make_folder(self.directory / "n3-tls", authority, days=-1)
+        make_folder(self.directory / "n3-tls", authority, days=0)  # OpenSSL 3.5 refuses a negative number
+        expiry = time.time()
+        wait_until(lambda: time.time() > expiry + 1.1, "the certificate to expire")
         first.insert(2)
         third = self.enter("file:n3/app.db?vfs=dqlite&timeout=500")
         ended = r" expired on \d{4}-\d\d-\d\d \d\d:\d\d UTC; replace it with a new certificate \(no restart is needed\)$"

@@ -5,6 +5,7 @@
 #include <dlfcn.h>
 #include <netdb.h>
 #include <stdio.h>
+#include <stdio_ext.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,6 +14,8 @@ typedef int (*lookup)(const char*, const char*, const struct addrinfo*, struct a
 int getaddrinfo(const char* name, const char* service, const struct addrinfo* hints, struct addrinfo** result) {
   lookup real = (lookup)dlsym(RTLD_NEXT, "getaddrinfo");
   FILE* hosts = name != NULL && strstr(name, ".test") != NULL ? fopen(getenv("HOSTS"), "re") : NULL;
+  /* As in glibc's resolver. A newer glibc's exit() waits for the lock of a stream that is being read. */
+  if (hosts != NULL) __fsetlocking(hosts, FSETLOCKING_BYCALLER);
   char line[500];
   *result = NULL;
   while (hosts != NULL && fgets(line, sizeof(line), hosts) != NULL) {
