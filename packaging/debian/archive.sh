@@ -2,10 +2,10 @@
 # Sourced after tests/lib/setup.sh: gets Debian's packages of any release and processor, from the archive that apt uses here.
 # Nothing is installed, and apt's own lists stay as they are.
 
-# debian_archive: prints the address of the archive; fails if apt has none of Debian 12.
+# debian_archive [RELEASE]: prints the address of the archive; fails if apt has none of that release, by default Debian 12.
 debian_archive() {
   apt-get indextargets --no-release-info --format '$(REPO_URI) $(RELEASE) $(COMPONENT)' 'Created-By: Packages' 2>/dev/null |
-    awk '$2 == "bookworm" && $3 == "main" && !found { print $1; found = 1 } END { exit !found }'
+    awk -v release="${1:-bookworm}" '$2 == release && $3 == "main" && !found { print $1; found = 1 } END { exit !found }'
 }
 
 # private_apt FOLDER ARCHITECTURE: gets the lists that FOLDER/sources.list names, for `apt-get -c FOLDER/apt.conf`.
@@ -28,7 +28,7 @@ END
 unpack_packages() {
   local folder=$1 release=$2 architecture=$3 state=$1/apt archive file output
   shift 3
-  archive=$(debian_archive) || return 1
+  archive=$(debian_archive bookworm) || return 1
   mkdir -p "$state"
   echo "deb [arch=$architecture target=Packages] $archive $release main" >"$state/sources.list"
   private_apt "$state" "$architecture" || return 1

@@ -16,7 +16,7 @@ make_root() {
   local folder=$1 release=$2 archive output
   [ "$(id -u)" -eq 0 ] || impossible "only root can make a root directory"
   unshare --mount --pid --fork true 2>/dev/null || impossible "no namespaces can be made here"
-  archive=$(debian_archive) || impossible "apt has no archive of Debian 12 here"
+  archive=$(debian_archive bookworm || debian_archive trixie) || impossible "apt has no archive of Debian 12 or 13 here"
   install_missing debootstrap >&2
   mkdir -p "$folder"
   chmod 755 "$folder"  # users other than root live there, too

@@ -1,11 +1,13 @@
 """The .deb, installed into an empty folder: this machine may have an installation of its own."""
 
 import os
+import re
 import shlex
 import shutil
 import sysconfig
 
-from installed import VERSION, InstalledTest, debian_package, long_run, unchanged
+from build_settings import runs_on_old_glibc
+from installed import VERSION, InstalledTest, debian_package, long_run, python_package, unchanged
 from processes import free_port
 
 
@@ -17,11 +19,16 @@ class DebianTest(InstalledTest):
         (database / "info").mkdir(parents=True)
         for name in ("status", "info/format"):  # dpkg checks the dependencies against the packages of this machine
             shutil.copy(f"/var/lib/dpkg/{name}", database / name)
-        self.output("dpkg", f"--root={self.directory}", f"--log={os.devnull}", "--force-not-root,bad-path", "--no-triggers",
+        # If cpack computes the dependencies, as on Debian 13, it adds a script that runs ldconfig.
+        (self.directory / "ldconfig").symlink_to("/bin/true")
+        self.environment["PATH"] = f"{self.directory}:{os.environ['PATH']}"
+        self.output("dpkg", f"--root={self.directory}", f"--log={os.devnull}", "--force-not-root,bad-path,script-chrootless", "--no-triggers",
                     "--path-include=*", "--install", debian_package())
 
     def test_main_job(self):
-        self.assertEqual("libc6 (>= 2.31), libsqlite3-0 (>= 3.35)\n", self.output("dpkg-deb", "--field", debian_package(), "Depends"))
+        depends = self.output("dpkg-deb", "--field", debian_package(), "Depends").strip()
+        glibc = "2.31" if runs_on_old_glibc() else "2." + re.findall(r"manylinux_2_(\d+)", python_package().name)[0]
+        self.assertCountEqual([f"libc6 (>= {glibc})", "libsqlite3-0 (>= 3.35)"], depends.split(", "))
         self.check_main_job(unchanged(self.usr / "bin/dqlite-run"))
         self.check_ctl(self.usr / "bin/dqlite-ctl")
         for command in ("dqlite-run", "dqlite-ctl"):

@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import unittest
 
+from build_settings import runs_on_old_glibc
 from cluster import REPOSITORY
 from processes import PYTHON, ScratchTest, free_port, wait_until
 
@@ -17,11 +18,17 @@ PACKAGES = REPOSITORY / "build" / "test-packages"
 TOOLS = REPOSITORY / "build" / "package-tools" / "node_modules"
 NODE = TOOLS / ".bin" / "node" if (TOOLS / "node").exists() else REPOSITORY / "build" / "javascript" / "node" / "bin" / "node"
 VERSION = re.search(r"project\(dqlite VERSION ([0-9.]+)", (REPOSITORY / "CMakeLists.txt").read_text())[1]
-WHEEL = PACKAGES / f"sqlite_quorum-{VERSION}-py3-none-manylinux_2_31_{platform.machine()}.whl"
 NPM_PACKAGE = PACKAGES / f"sqlite-quorum-{VERSION}.tgz"
 TIMEOUT_S = 100
 
 long_run = unittest.skipUnless(os.environ.get("DQLITE_LONG") == "1", "belongs to tests/run.sh --long")
+release_run = unittest.skipUnless(os.environ.get("DQLITE_RELEASE") or os.environ.get("DQLITE_LONG"), "belongs to tests/run.sh --release")
+
+
+def python_package():
+    glibc_minor = 31 if runs_on_old_glibc() else "*"
+    package, = PACKAGES.glob(f"sqlite_quorum-{VERSION}-py3-none-manylinux_2_{glibc_minor}_{platform.machine()}.whl")
+    return package
 
 
 def debian_package():

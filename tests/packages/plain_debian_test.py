@@ -6,8 +6,9 @@ import subprocess
 import tempfile
 import unittest
 
+from build_settings import runs_on_old_glibc
 from cluster import REPOSITORY
-from installed import NODE, NPM_PACKAGE, TOOLS, VERSION, WHEEL, InstalledTest, debian_package, long_run, unchanged, with_module
+from installed import NODE, NPM_PACKAGE, TOOLS, VERSION, InstalledTest, debian_package, long_run, python_package, release_run, unchanged, with_module
 
 DEBIAN_ROOT = REPOSITORY / "tests/lib/debian_root.sh"
 IMPOSSIBLE = 77
@@ -20,6 +21,8 @@ class RootTest(InstalledTest):
 
     @classmethod
     def setUpClass(cls):
+        if not runs_on_old_glibc():
+            raise unittest.SkipTest("packages for other Debian releases are made on Debian 12")
         cls.original = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         cls.made = subprocess.run([DEBIAN_ROOT, "make", cls.original, cls.RELEASE], capture_output=True, text=True)
 
@@ -47,9 +50,8 @@ class RootTest(InstalledTest):
         self.check_main_job(with_module(*node, "--no-warnings", "node.mjs"))
 
 
-@long_run
-class Debian12Test(RootTest):
-    RELEASE = "bookworm"
+class EachPackage:
+    """The tests for each supported release."""
 
     def test_the_debian_package(self):
         self.apt_get("install", self.bring(debian_package()))
@@ -63,11 +65,22 @@ class Debian12Test(RootTest):
     def test_the_wheel(self):
         self.apt_get("install", "python3-venv")
         self.output(*self.inside, "python3", "-m", "venv", "venv")
-        self.output(*self.inside, "venv/bin/pip", "install", "--no-index", self.bring(WHEEL))
+        self.output(*self.inside, "venv/bin/pip", "install", "--no-index", self.bring(python_package()))
         self.check_main_job(with_module(*self.inside, "venv/bin/python", "node.py"))
 
+    @long_run
     def test_the_npm_package(self):
         self.check_npm_package()
+
+
+@long_run
+class Debian12Test(EachPackage, RootTest):
+    RELEASE = "bookworm"
+
+
+@release_run
+class Debian13Test(EachPackage, RootTest):
+    RELEASE = "trixie"
 
 
 @long_run

@@ -58,7 +58,7 @@ class SourceTest(InstalledTest):
         self.output("cmake", "-G", "Ninja", "-S", self.source, "-B", "build", "-DDQLITE_SHARED_LIBS=ON", "-DBUILD_TESTING=OFF")
         self.output("cmake", "--build", "build", "--target", "package")
         package, = self.directory.glob("build/*.deb")
-        depends = {each.split()[0] for each in self.output("dpkg-deb", "--field", package, "Depends").split(",")}
+        depends = {each.split()[0].removesuffix("t64") for each in self.output("dpkg-deb", "--field", package, "Depends").split(",")}
         self.assertEqual({"libc6", "libexpat1", "liblz4-1", "libsqlite3-0", "libssl3", "libuv1"}, depends)
         self.output("cmake", "--install", "build", "--prefix", "prefix")
         self.check_main_job(unchanged("prefix/bin/dqlite-run"))

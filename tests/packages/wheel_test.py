@@ -4,14 +4,14 @@ import re
 import zipfile
 
 from cluster import REPOSITORY
-from installed import HERE, TIMEOUT_S, WHEEL, InstalledTest, Machine, long_run, with_module
+from installed import HERE, TIMEOUT_S, InstalledTest, Machine, long_run, python_package, with_module
 from manual import code_blocks
 from processes import PYTHON, free_port, wait_until
 
 
 class WheelTest(InstalledTest):
     def test_main_job(self):
-        self.pip_install(WHEEL)
+        self.pip_install(python_package())
         self.check_main_job(with_module(PYTHON, "node.py"))
         self.check_launcher("site/bin/dqlite-run")
         self.check_ctl("site/bin/dqlite-ctl")
@@ -19,7 +19,7 @@ class WheelTest(InstalledTest):
             self.check_completion(f"site/share/bash-completion/completions/{command}", "site/bin/dqlite-ctl")
 
     def test_the_lines_in_the_readme_write_to_a_new_cluster(self):
-        self.pip_install(WHEEL)
+        self.pip_install(python_package())
         self.environment["DQLITE_TIMEOUT"] = f"{TIMEOUT_S}s"
         lines, = re.findall(r"^```python\n(.*?)^```", (REPOSITORY / "README.md").read_text(), re.M | re.S)
         addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
@@ -35,7 +35,7 @@ class WheelTest(InstalledTest):
         wait_until(lambda: all(other.run("SELECT text FROM note") == [["hello"]] for other in others), "the row", TIMEOUT_S)
 
     def test_the_first_machine_of_a_new_cluster_names_the_missing_ones(self):
-        self.pip_install(WHEEL)
+        self.pip_install(python_package())
         own, *missing = (f"127.0.0.1:{free_port()}" for _ in range(3))
         said = self.output(PYTHON, "-c", f"""import sqlite_quorum, sys
 sys.stderr = sys.stdout
@@ -43,7 +43,7 @@ for _ in range(2): sqlite_quorum.connect("app.db", listen={own!r}, join={[own, *
         self.assertEqual([1, 1], [said.count(address) for address in missing], said)
 
     def test_the_recipes_of_the_manual_and_the_web_example(self):
-        self.pip_install(WHEEL)
+        self.pip_install(python_package())
         self.environment.update(DQLITE_DATABASE=str(self.directory / "app.db"), DQLITE_TIMEOUT="60s", LD_LIBRARY_PATH="")
         query = "SELECT value FROM dqlite_status WHERE name = 'process'"
         python, = code_blocks("frameworks.md", "Python")
@@ -59,14 +59,14 @@ for _ in range(2): sqlite_quorum.connect("app.db", listen={own!r}, join={[own, *
 
     @long_run
     def test_types(self):
-        self.pip_install(WHEEL)
+        self.pip_install(python_package())
         said = self.output("mypy", "--strict", "-c", "import sqlite_quorum; reveal_type(sqlite_quorum.connect('a', join=['b'], weight=1))")
         self.assertRegex(said, r'Revealed type is "sqlite3\..*Connection"')
 
 
 class ModuleTest(InstalledTest):
     def python(self, text, *arguments):
-        with zipfile.ZipFile(WHEEL) as wheel:
+        with zipfile.ZipFile(python_package()) as wheel:
             wheel.extractall(self.directory)
         return self.output(PYTHON, "-c", "import os, sqlite3, sys, sqlite_quorum\n" + text, *arguments)
 
