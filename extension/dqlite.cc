@@ -3,6 +3,7 @@
 // Loading starts no thread and opens no file: the first open with vfs=dqlite does. The library stays until
 // the process exits, since nodes outlive the connection that loaded it. Loading it again, also by SQL's
 // load_extension(), only reads the environment anew (vfs/options/environment.h).
+#include <dlfcn.h>
 #include <unistd.h>
 
 #include <new>
@@ -124,6 +125,18 @@ const char* wrong_c_library() {
 #endif
 }
 
+// Returns the entry point of the copy of this library that another SQLite has loaded (vfs/os/launcher.h), or null.
+sqlite3_loadext_entry entry_point_in(const sqlite3_api_routines& api) {
+  const sqlite3_vfs* registered = api.vfs_find("dqlite");
+  Dl_info file{};
+  if (registered == nullptr || ::dladdr(reinterpret_cast<void*>(registered->xOpen), &file) == 0)
+    return nullptr;
+
+  void* library = ::dlopen(file.dli_fname, RTLD_NOW | RTLD_NOLOAD);
+  if (library == nullptr) return nullptr;
+  return reinterpret_cast<sqlite3_loadext_entry>(::dlsym(library, "sqlite3_dqlite_init"));
+}
+
 int load(sqlite3* handle, char** error_message, const sqlite3_api_routines* api) {
   const auto refuse = [&](const std::string& message) {
     if (error_message != nullptr) *error_message = api->mprintf("%s", message.c_str());
@@ -131,6 +144,7 @@ int load(sqlite3* handle, char** error_message, const sqlite3_api_routines* api)
   };
   if (const std::string obstacle = obstacle_in(*api); !obstacle.empty()) return refuse(obstacle);
   if (sqlite3_api != nullptr && sqlite3_api->vfs_find != api->vfs_find) {
+    if (const auto entry_point = entry_point_in(*api)) return entry_point(handle, error_message, api);
     return refuse(
         "this process has two copies of SQLite, and dqlite is already loaded into the other copy; use the "
         "same driver for all replicated databases");

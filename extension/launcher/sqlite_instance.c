@@ -59,11 +59,14 @@ static int is_named(const char* name, const char* path) {
   return is_named_database(path) || is_named_database(name);
 }
 
-/* Waits for a load in progress, which may be replacing the cipher VFS through which the file is about to be opened. */
+/* Waits if another thread is redirecting the cipher VFS, through which the file is about to be opened. A forked child does
+   not wait, because it lacks that thread. */
 static void note_other_database(struct SqliteInstance* instance) {
   if (is_loading) return;
-  pthread_mutex_lock(&load_mutex);
   instance->has_opened_other = 1;
+  if (instance->cipher_load_pid != getpid()) return;
+
+  pthread_mutex_lock(&load_mutex);
   pthread_mutex_unlock(&load_mutex);
 }
 
@@ -71,7 +74,7 @@ static void note_other_database(struct SqliteInstance* instance) {
 static int resolve(struct SqliteInstance* instance, const char* name, int size, char* path) {
   const int code = instance->plain_vfs.xFullPathname(&instance->plain_vfs, name, size, path);
   if ((code & 0xff) != SQLITE_OK) return code;
-  if (!instance->has_opened_other && !is_named(name, path)) note_other_database(instance);
+  if ((!instance->has_opened_other || instance->cipher_load_pid) && !is_named(name, path)) note_other_database(instance);
   if (!is_connected(instance) && !is_named(name, path)) return code;
   /* After any other obstacle than a failure, the caller may be the extension, so watch_open() decides. */
   load_extension_into(instance, kDuringOpen);
@@ -405,7 +408,14 @@ static enum InstanceState load(struct SqliteInstance* instance, enum LoadMoment 
   sqlite3_vfs* chosen = sqlite ? sqlite->vfs_find(NULL) : NULL;
   if (!chosen || moment == kBeforeOpen || chosen == instance->loading_vfs) return load_over_default(instance, moment);
   if (!may_load_below(instance, chosen)) return instance->state;
-  if (!opens_like_loading_vfs(instance, chosen)) return load_with_cipher(instance, chosen);
+  if (!opens_like_loading_vfs(instance, chosen)) {
+    /* note_other_database() uses these two fields in the opposite order, so at least one thread notices the other. */
+    instance->cipher_load_pid = getpid();
+    const enum InstanceState state = instance->has_opened_other ? instance->state : load_with_cipher(instance, chosen);
+    instance->cipher_load_pid = 0;
+    return state;
+  }
+
   sqlite->vfs_register(instance->loading_vfs, 1);
   const enum InstanceState state = load_over_default(instance, moment);
   sqlite->vfs_register(chosen, 1);

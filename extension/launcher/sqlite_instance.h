@@ -32,6 +32,7 @@ struct SqliteInstance {
   sqlite3_vfs* _Atomic target; /* where the loading VFS forwards its calls */
   _Atomic int
       has_opened_other; /* 1 once the loading VFS has resolved a database file that is not the named one */
+  _Atomic int cipher_load_pid; /* the process that is redirecting the cipher VFS now, or 0 */
 
   _Atomic int has_extension; /* 1 once the launcher or the program has loaded it */
   _Atomic enum InstanceState state;

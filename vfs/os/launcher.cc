@@ -4,11 +4,17 @@
 
 #include <string_view>
 
+#include "codec/base/fork.h"
+#include "codec/base/mutex.h"
+
 namespace dqlite::vfs {
 namespace {
 
 // The launcher's variable that identifies the replicating copy of the extension, by the address of this pointer.
 const void** replicating_copy = nullptr;
+
+Mutex claim_mutex;
+uint64_t claim_count DQLITE_GUARDED_BY(claim_mutex) = 0;
 
 void* launcher_function(const char* name) {
   void* found = ::dlsym(RTLD_DEFAULT, name);
@@ -40,14 +46,27 @@ void report_load_to_launcher() {
 Status claim_replication() {
   if (replicating_copy == nullptr) return Status::ok();
 
+  const base::NoFork no_fork;
+  const MutexLock lock(claim_mutex);
   const void* unclaimed = nullptr;
   __atomic_compare_exchange_n(replicating_copy, &unclaimed, &replicating_copy, false, __ATOMIC_SEQ_CST,
                               __ATOMIC_SEQ_CST);
-  if (!is_replication_claimed_elsewhere()) return Status::ok();
+  if (!is_replication_claimed_elsewhere()) {
+    claim_count++;
+    return Status::ok();
+  }
   return {
       Code::kRefused,
       "this process has two copies of SQLite, and the other copy has already opened a replicated database; use the "
       "same driver for all replicated databases"};
+}
+
+void release_replication() {
+  if (replicating_copy == nullptr) return;
+
+  const base::NoFork no_fork;
+  const MutexLock lock(claim_mutex);
+  if (--claim_count == 0) __atomic_store_n(replicating_copy, nullptr, __ATOMIC_SEQ_CST);
 }
 
 bool is_replication_claimed_elsewhere() {

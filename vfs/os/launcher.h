@@ -19,6 +19,8 @@ void report_load_to_launcher();
 // The launcher may load a copy of the extension into each SQLite of the process, but only one copy may use nodes. Called
 // before a node is opened. kRefused: another copy has called this first.
 Status claim_replication();
+// Undoes one successful claim, after an open that has left no node in this process.
+void release_replication();
 // True if another copy has claimed replication.
 bool is_replication_claimed_elsewhere();
 

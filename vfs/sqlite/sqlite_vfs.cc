@@ -320,7 +320,6 @@ bool is_passed_on(const char* name) {
 // URI says.
 Status open_main(const char* name, sqlite3_file* file, int flags, int attempts = 3) {
   DQLITE_TRY_VALUE(std::unique_ptr<KeyProbe> key_probe, KeyProbe::open(name));
-  DQLITE_TRY(claim_replication());
   note_replicated_open(name);
   const Path path = locate(name);
   DQLITE_TRY_VALUE(OpenRequest request, read_open_request(name, path, node_provider->runs(path.directory)));
@@ -354,6 +353,13 @@ Status open_main(const char* name, sqlite3_file* file, int flags, int attempts =
   return Status::ok();
 }
 
+Status claim_and_open_main(const char* name, sqlite3_file* file, int flags) {
+  DQLITE_TRY(claim_replication());
+  Status opened = open_main(name, file, flags);
+  if (!opened && node_provider->find(locate(name).directory) == nullptr) release_replication();
+  return opened;
+}
+
 // A VFS above this one could change pages, or keep the call that commits a transaction to itself.
 int open_wal(const char* name, sqlite3_file* file) {
   const bool is_expected = std::exchange(expected_wal_name, nullptr) == name;
@@ -380,7 +386,7 @@ int open_file(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, int
     const bool wants_shared_cache = take_shared_cache_request();
     // xFullPathname cannot tell that a file is plain. Its next open finds the cache only under the marked name.
     if (!is_plain || !wants_shared_cache) remove_mark(name);
-    const Status status = is_plain ? check_plain_uri(name) : open_main(name, file, flags);
+    const Status status = is_plain ? check_plain_uri(name) : claim_and_open_main(name, file, flags);
     if (!status) return refuse_open(status.message());
     if (is_plain) return app_vfs->xOpen(app_vfs, name, file, flags, out_flags);
     reinterpret_cast<ConnectionFile*>(file)->wants_shared_cache = wants_shared_cache;

@@ -225,6 +225,20 @@ first(b'open=:memory:'); second(OPEN); second(STATE); first(OPEN); first(b'open=
         self.assertRegex(errors, r"\Adqlite-run: cannot open a database .*two copies of SQLite.*\n\Z")
         self.assertEqual("7\n", self.launched("sqlite3", "n1/app.db", "SELECT * FROM t"))
 
+    def test_a_failed_open_does_not_exclude_the_other_sqlite(self):
+        output, _ = self.two_copies(("shared", "open=file:n1/app.db?mode=ro"), ("module", OPEN), ("module", STATE),
+                                    ("module", "open=file:missing/app.db?vfs=dqlite"), ("shared", OPEN))
+        self.assertEqual(f"{CANNOT_OPEN}new\n{CANNOT_OPEN * 2}", output)
+
+    def test_a_sqlite_with_a_duplicate_of_the_extension_may_load_the_original(self):
+        self.assertEqual(("1\n", ""), self.two_copies(
+            ("shared", "open=:memory:"), ("module", "open=:memory:"), ("module", "ATTACH 'n1/app.db' AS app"), ("module", f"load={EXTENSION}"),
+            ("module", "SELECT dqlite_version() > ''")))
+
+    def test_a_plain_open_does_not_wait_for_the_load_into_another_sqlite(self):
+        program = self.compile("opening", "-lsqlite3", source="open_during_load.c")
+        self.assertEqual((0, "child\nthread\n"), self.run_launcher(program, self.module())[:2])
+
     def test_plain_files_of_each_sqlite_are_reported(self):
         for first, second in (("shared", "module"), ("module", "shared")):
             def write(*files):
