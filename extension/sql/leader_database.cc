@@ -231,7 +231,8 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
   Status opened =
       node_->ask({.type = RequestType::kOpen, .text = target_.database}, ResponseType::kDatabase).status();
   if (opened && script_timeout_) {
-    const std::string setting = "PRAGMA busy_timeout = " + std::to_string(script_timeout_->count());
+    const std::string setting =
+        script_settings_ + "PRAGMA busy_timeout = " + std::to_string(script_timeout_->count());
     opened = node_->ask({.type = RequestType::kExecSql, .text = setting}, ResponseType::kResult).status();
   }
   // A statement there may wait for the write lock, and then for a majority. A connection without a node has no

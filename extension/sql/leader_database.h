@@ -54,6 +54,9 @@ class LeaderDatabase {
   explicit LeaderDatabase(sqlite3* handle, std::optional<std::chrono::milliseconds> script_timeout = {})
       : handle_(handle), probe_(handle), script_timeout_(script_timeout) {}
 
+  // Adds a PRAGMA that `run` sends before the first statement of a script, in every attempt.
+  void add_script_setting(const std::string& sql) { script_settings_ += sql + ";"; }
+
   // Runs `request` on the leader, and on the next leader if that one does not lead any more. `answer` is the
   // body of the first message.
   //
@@ -102,6 +105,7 @@ class LeaderDatabase {
   sqlite3* handle_;
   InterruptProbe probe_;
   const std::optional<std::chrono::milliseconds> script_timeout_;
+  std::string script_settings_;
   bool was_interrupted_ = false;
   std::optional<ConnectionNode> own_;  // unset if this connection has no node
   Target target_;

@@ -1,13 +1,15 @@
 // Switches the enforcement of foreign keys between the statements of a script of `dqlite-ctl sql`.
 //
 // With enforcement, DROP TABLE first deletes all rows, and that cascades. SQLite's usual way to change a column (new table,
-// copy, DROP, RENAME) would then empty the child tables. So enforcement is suspended for DROP TABLE and ALTER TABLE, unless
-// the script has set PRAGMA foreign_keys. That pragma has no effect within a transaction, so it does not count there.
+// copy, DROP, RENAME) would then empty the child tables. So enforcement is suspended for DROP TABLE and RENAME TO, unless
+// the script has set PRAGMA foreign_keys outside a transaction. SQLite ignores that pragma within a transaction. There, this
+// class applies OFF itself, and ON only undoes such an OFF.
 //
 // dqlite-ctl uses this class for a local node, and the library uses it for the leader (script_table.h). One thread uses an
 // object. After a failure, the next statement must not run.
 #pragma once
 
+#include <cstdlib>
 #include <functional>
 #include <string>
 #include <string_view>
@@ -22,6 +24,7 @@ namespace dqlite::extension {
 class ScriptForeignKeys {
  public:
   // Runs one statement on the script's connection, which enforces foreign keys at first. Returns true if the result is 1.
+  // Before the script's first statement, it gets only a setting and its result is ignored, so both can be retried together.
   using Query = std::function<Result<bool>(const std::string& sql)>;
 
   explicit ScriptForeignKeys(Query query) : query_(std::move(query)) {}
@@ -29,70 +32,110 @@ class ScriptForeignKeys {
   // Called before each statement is compiled. `sql` begins with that statement.
   Status before_statement(std::string_view sql) {
     if (is_set_by_script_) return Status::ok();
-    if (resume_sql_ != nullptr) DQLITE_TRY(query_(std::exchange(resume_sql_, nullptr)));
+    statement_count_++;
+    DQLITE_TRY(resume());
 
     SqlWords words(sql);
     words.skip_empty_statements();
     const std::string verb = words.next();
 
-    if (verb == "pragma" && words.next_name() == "foreign_keys" && (words.accept("=") || words.accept("("))) {
-      DQLITE_TRY_VALUE(is_set_by_script_, turn_off_by_pragma());
-      return Status::ok();
-    }
+    if (verb == "pragma" && words.next_name() == "foreign_keys" && (words.accept("=") || words.accept("(")))
+      return apply_pragma(means_on(words));
 
-    if ((verb != "drop" && verb != "alter") || !words.accept("table")) return Status::ok();
+    if (is_turned_off_ || (verb != "drop" && verb != "alter") || !words.accept("table")) return Status::ok();
     if (SqlWords ahead = words; ahead.accept("if") && ahead.accept("exists")) words = ahead;
-    return suspend(verb == "drop", words.next_name());
+    const std::string table = words.next_name();
+    if (verb == "alter" && !(words.accept("rename") && words.accept("to"))) return Status::ok();
+    return suspend(verb == "drop", table);
   }
 
  private:
-  Status suspend(bool is_drop, const std::string& table) {
-    const Result<bool> has_violations = query_("SELECT dqlite_ctl_foreign_keys(0)");
-    if (has_violations.status().message().find("no such function") != std::string::npos)
-      return suspend_on_old_leader(is_drop, table);
-    DQLITE_TRY(has_violations);
-    resume_sql_ = "SELECT dqlite_ctl_foreign_keys(1)";
-    if (!is_drop || !*has_violations) return Status::ok();
+  enum class Switched { kWithoutViolations, kWithViolations, kNotOnOldLeader };
 
-    // Dropping a child table resolves its deferred violations, but SQLite counts that only with enforcement.
-    DQLITE_TRY_VALUE(const bool is_parent, may_be_parent(table));
-    if (is_parent) return Status::ok();
-    return query_(std::exchange(resume_sql_, nullptr)).status();
+  static constexpr const char* kSelectCascades =
+      "SELECT 1 FROM main.sqlite_master AS child, pragma_foreign_key_list(child.name, 'main') AS reference "
+      "WHERE on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')";
+
+  static bool means_on(SqlWords words) {
+    words.accept("+");
+    const std::string value = words.next();
+    return value == "on" || value == "yes" || value == "true" || std::strtol(value.c_str(), nullptr, 0) > 0;
   }
 
-  Status suspend_on_old_leader(bool is_drop, const std::string& table) {
-    DQLITE_TRY_VALUE(const bool is_off, turn_off_by_pragma());
-    if (is_off) resume_sql_ = "PRAGMA foreign_keys = ON";
-    if (is_off || !is_drop) return Status::ok();
+  static Status refuse_on_old_leader(const std::string& action) {
+    return {Code::kRefused,
+            "cannot " + action +
+                " in a transaction: the leader runs an older version, which could change rows of "
+                "child tables; begin the script with PRAGMA foreign_keys = OFF, or use --database"};
+  }
 
-    DQLITE_TRY_VALUE(const bool is_parent, may_be_parent(table));
-    if (!is_parent) return Status::ok();
-    return {
-        Code::kRefused,
-        "cannot drop the table " + table +
-            " in a transaction: the leader runs an older version, which could delete the rows that refer to "
-            "the table; begin the script with PRAGMA foreign_keys = OFF, or use --database"};
+  Status apply_pragma(bool is_on) {
+    // turn_off_by_pragma() detects a transaction only with enforcement.
+    if (std::exchange(is_turned_off_, false)) DQLITE_TRY(query_("SELECT dqlite_ctl_foreign_keys(1)"));
+    DQLITE_TRY_VALUE(is_set_by_script_, turn_off_by_pragma());
+    if (is_set_by_script_ || is_on) return Status::ok();
+
+    DQLITE_TRY_VALUE(const Switched switched, turn_off_by_function());
+    is_turned_off_ = switched != Switched::kNotOnOldLeader;
+    if (is_turned_off_) return Status::ok();
+
+    DQLITE_TRY_VALUE(const bool has_actions, query_(std::string(kSelectCascades) + " LIMIT 1"));
+    return has_actions ? refuse_on_old_leader("turn off foreign keys") : Status::ok();
+  }
+
+  Status suspend(bool is_drop, const std::string& table) {
+    DQLITE_TRY_VALUE(const bool is_off, turn_off_by_pragma());
+    if (is_off) {
+      resume_sql_ = "PRAGMA foreign_keys = ON";
+      return Status::ok();
+    }
+
+    DQLITE_TRY_VALUE(const Switched switched, turn_off_by_function());
+    if (switched != Switched::kNotOnOldLeader) resume_sql_ = "SELECT dqlite_ctl_foreign_keys(1)";
+    if (!is_drop || switched == Switched::kWithoutViolations) return Status::ok();
+
+    DQLITE_TRY_VALUE(const bool cascades, may_cascade(table));
+    if (switched == Switched::kNotOnOldLeader)
+      return cascades ? refuse_on_old_leader("drop the table " + table) : Status::ok();
+
+    // Dropping a child table resolves its deferred violations, but SQLite counts that only with enforcement.
+    DQLITE_TRY_VALUE(const bool is_child, query_("SELECT 1 FROM pragma_foreign_key_list(" +
+                                                 base::sql_literal(table) + ") LIMIT 1"));
+    return is_child && !cascades ? resume() : Status::ok();
+  }
+
+  Status resume() {
+    return resume_sql_ == nullptr ? Status::ok() : query_(std::exchange(resume_sql_, nullptr)).status();
   }
 
   // Returns false within a transaction.
   Result<bool> turn_off_by_pragma() {
     DQLITE_TRY(query_("PRAGMA foreign_keys = OFF"));
+    if (statement_count_ == 1) return true;
     DQLITE_TRY_VALUE(const bool is_on, query_("PRAGMA foreign_keys"));
     return !is_on;
   }
 
-  // True if another table refers to `table`, or if `table` may be in another database than the main one.
-  Result<bool> may_be_parent(const std::string& table) {
+  Result<Switched> turn_off_by_function() {
+    const Result<bool> has_violations = query_("SELECT dqlite_ctl_foreign_keys(0)");
+    if (has_violations.status().message().find("no such function") != std::string::npos)
+      return Switched::kNotOnOldLeader;
+    DQLITE_TRY(has_violations);
+    return *has_violations ? Switched::kWithViolations : Switched::kWithoutViolations;
+  }
+
+  // True if a DELETE from `table` may change another table, or if `table` may be in another database than the main one.
+  Result<bool> may_cascade(const std::string& table) {
     const std::string name = base::sql_literal(table) + " COLLATE NOCASE";
-    return query_(
-        "SELECT 1 FROM main.sqlite_master AS child, pragma_foreign_key_list(child.name, 'main') AS reference "
-        "WHERE reference.\"table\" = " +
-        name + " AND child.name <> " + name + " UNION SELECT 1 FROM sqlite_temp_master WHERE name = " + name +
-        " UNION SELECT 1 FROM pragma_database_list WHERE seq > 1");
+    return query_(std::string(kSelectCascades) + " AND reference.\"table\" = " + name +
+                  " AND child.name <> " + name + " UNION SELECT 1 FROM sqlite_temp_master WHERE name = " +
+                  name + " UNION SELECT 1 FROM pragma_database_list WHERE seq > 1");
   }
 
   Query query_;
-  bool is_set_by_script_ = false;
+  size_t statement_count_ = 0;
+  bool is_set_by_script_ = false;     // true after the pragma outside a transaction
+  bool is_turned_off_ = false;        // true after OFF within a transaction
   const char* resume_sql_ = nullptr;  // null unless enforcement is suspended
 };
 

@@ -110,6 +110,11 @@ class ScriptCursor : public sqlite3_vtab_cursor {
 
   // See ScriptForeignKeys::Query.
   Result<bool> query_flag(const std::string& statement) {
+    if (!is_connected_) {
+      leader_->add_script_setting(statement);
+      return false;
+    }
+
     ByteView answer;
     if (const std::optional<RemoteFailure> failure = send(statement, answer)) {
       failure_code_ = failure->code;

@@ -16,9 +16,10 @@ class ReleasedLeaderTest(LaunchingTest):
                     "INSERT INTO p VALUES(1), (2); INSERT INTO c VALUES(1), (2);")
         command = (CTL, "sql", "--node", f"{cluster.address('n1')}/app.db")
 
-        refused = self.execute(*command, 'BEGIN; DROP TABLE IF EXISTS main."P"; COMMIT')
-        self.assertEqual(1, refused.returncode)
-        self.assertIn("PRAGMA foreign_keys = OFF", refused.stderr)
+        for script in ('DROP TABLE IF EXISTS main."P"', "PRAGMA foreign_keys = OFF; DELETE FROM p"):
+            refused = self.execute(*command, f"BEGIN; {script}; COMMIT")
+            self.assertEqual(1, refused.returncode)
+            self.assertIn("begin the script with PRAGMA foreign_keys = OFF", refused.stderr)
 
         self.output(*command, "BEGIN; DROP TABLE other; COMMIT; DROP TABLE p;"
                     "CREATE TABLE p(id INTEGER PRIMARY KEY); INSERT INTO p VALUES(1), (2); DELETE FROM p WHERE id = 1")

@@ -1,11 +1,17 @@
 """In `dqlite-ctl sql`, DELETE cascades, and DROP TABLE deletes rows of other tables only if the script has set the pragma."""
 
+import struct
+from unittest import mock
+
 from controlling import ControllingTest
+from processes import free_port
+from proxy import Accepted, Proxy
 
 FAMILY = """PRAGMA foreign_keys = OFF; BEGIN; DROP TABLE IF EXISTS p; DROP TABLE IF EXISTS c;
 CREATE TABLE p(id INTEGER PRIMARY KEY); CREATE TABLE c(p REFERENCES p {}); INSERT INTO p VALUES(1), (2), (3); INSERT INTO c SELECT id FROM p; COMMIT"""
 REBUILD = "CREATE TABLE new(id INTEGER PRIMARY KEY, x); INSERT INTO new(id) SELECT id FROM p; DROP TABLE p; ALTER TABLE new RENAME TO p;"
 DEFERRED = "DEFERRABLE INITIALLY DEFERRED"
+NOT_LEADER = struct.pack("<IIQ16s", 3, 0, 10 | 40 << 8, b"not leader")  # a failure in the client protocol
 
 
 class ScriptForeignKeysTest(ControllingTest):
@@ -43,7 +49,7 @@ class ScriptForeignKeysTest(ControllingTest):
         self.assert_children([2, 3], f"{REBUILD} PRAGMA foreign_keys = ON; DELETE FROM p WHERE id = 1")
 
     def test_pragma_without_effect_does_not_count(self):
-        for start in ("BEGIN; PRAGMA foreign_keys = OFF;", "BEGIN; PRAGMA foreign_keys = ON;", "PRAGMA foreign_keys; BEGIN;",
+        for start in ("BEGIN; PRAGMA foreign_keys = ON;", "PRAGMA foreign_keys; BEGIN;",
                       "BEGIN; PRAGMA defer_foreign_keys = ON;", "-- PRAGMA foreign_keys = ON\nBEGIN;"):
             self.assert_children([2, 3], f"{start} {REBUILD} DELETE FROM p WHERE id = 1; COMMIT")
 
@@ -56,3 +62,44 @@ class ScriptForeignKeysTest(ControllingTest):
         orphan = f"BEGIN; INSERT INTO c VALUES(4); {REBUILD}"
         self.assert_children([1, 2, 3, 4], f"{orphan} INSERT INTO p(id) VALUES(4); COMMIT", f"ON DELETE CASCADE {DEFERRED}")
         self.assert_children([1, 2, 3], f"{orphan} COMMIT", DEFERRED, code=1)
+        self.assert_children([1, 2, 3, 4], f"{orphan} INSERT INTO p(id) VALUES(4); COMMIT", DEFERRED)
+
+    def test_drop_of_a_child_that_is_also_a_parent_resolves_its_violations(self):
+        self.assert_children([2, 3], f"CREATE TABLE d(id INTEGER PRIMARY KEY, p REFERENCES p {DEFERRED}); CREATE TABLE e(d REFERENCES d);"
+                             "INSERT INTO d VALUES(1, 1); BEGIN; DELETE FROM p WHERE id = 1; DROP TABLE d; DROP TABLE e; COMMIT")
+
+    def test_new_column_cannot_violate_its_reference(self):
+        for form in ("{}", "BEGIN; {}; COMMIT"):
+            self.assert_children([1, 2, 3], form.format("ALTER TABLE c ADD COLUMN q REFERENCES p DEFAULT 99"), code=1)
+
+    def test_off_within_a_transaction_lasts_until_on(self):
+        refill = "CREATE TEMP TABLE kept AS SELECT * FROM p; DELETE FROM p; INSERT INTO p SELECT * FROM kept;"
+        self.assert_children([1, 2, 3], f"BEGIN; PRAGMA foreign_keys = OFF; {REBUILD} {refill} COMMIT; DELETE FROM p")
+        for off, on in (("OFF", "ON"), ("0", "1"), ("'no'", "true")):
+            self.assert_children([2, 3], f"BEGIN; PRAGMA foreign_keys = {off}; {refill} PRAGMA foreign_keys = {on};"
+                                 f"{REBUILD} DELETE FROM p WHERE id = 1; COMMIT")
+
+
+class LeaderChangeTest(ControllingTest):
+    def test_first_statement_is_retried_without_enforcement(self):
+        port = free_port()
+        proxy = Proxy(port, 0)
+        self.addCleanup(proxy.end)
+        host = self.enter(f"file:{self.directory}/n1/app.db?vfs=dqlite&listen=127.0.0.1:{port}&advertise=127.0.0.1:{proxy.port}")
+        host.sql("CREATE TABLE t(x)")
+        place = ("--node", f"127.0.0.1:{proxy.port}/app.db")
+        forward, to_refuse = Accepted.data_received, []
+
+        def refuse_once(end, data):
+            if to_refuse and to_refuse[0] in data:
+                to_refuse.clear()
+                end.transport.write(NOT_LEADER)
+            else:
+                forward(end, data)
+
+        with mock.patch.object(Accepted, "data_received", refuse_once):
+            for statement in ("DROP TABLE p", "ALTER TABLE p RENAME TO q", "PRAGMA foreign_keys = 0"):
+                self.ctl("sql", *place, input=FAMILY.format("ON DELETE CASCADE"))
+                to_refuse.append(statement.encode())
+                self.ctl("sql", *place, input=statement)
+                self.assertEqual(([], [1, 2, 3]), (to_refuse, host.sql("SELECT p FROM c")))
