@@ -114,11 +114,18 @@ Status ClusterBootstrap::await_leader(Deadline deadline) {
 
 Status ClusterBootstrap::found_without_missing(Deadline deadline) {
   if (gate_.is_closed()) return gate_.open();
+
+  if (node_.node_state() == NodeState::kNew) {
+    Status founded = found_by_force(deadline);
+    if (founded.is_ok()) return gate_.open();
+    // A node that has just started may have begun its join meanwhile.
+    if (node_.node_state() != NodeState::kJoining) return founded;
+  }
+
   // The founding continues after a time-out, and must not end at a closed gate then.
-  DQLITE_TRY(node_.node_state() == NodeState::kJoining ? gate_.open() : Status::ok());
-  const Status founded = node_.node_state() == NodeState::kNew ? found_by_force(deadline)
-                                                               : node_.found_without_missing(deadline);
-  return founded ? gate_.open() : founded;
+  if (node_.node_state() == NodeState::kJoining) DQLITE_TRY(gate_.open());
+  DQLITE_TRY(node_.found_without_missing(deadline));
+  return gate_.open();
 }
 
 Status ClusterBootstrap::begin_join(const raft::net::Addresses& addresses) {

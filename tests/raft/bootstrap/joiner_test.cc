@@ -121,6 +121,16 @@ TEST(Joiner, concurrent_callers_found_one_cluster_and_a_join_is_refused_meanwhil
   CHECK(member && member->node_id != 0 && member->cluster_id == file->identity().cluster_id);
 }
 
+TEST(Joiner, founding_is_refused_only_after_the_join_is_visible) {
+  join({target->address});
+  const StatusCompletion founding = bootstrap();
+  FAILS_WITH(Code::kTimeout, "no answer", answer_of(founding));
+
+  run_reader();
+  CHECK(shared.node_state.load() == NodeState::kJoining);
+  FAILS_WITH(Code::kRefused, "join the cluster at 127.0.0.1:", answer_of(founding));
+}
+
 TEST(Joiner, a_founding_that_fails_at_its_first_step_leaves_the_node_new) {
   const StatusCompletion completion = bootstrap();
   disk.fail_call(1, Code::kFull);
@@ -132,6 +142,7 @@ TEST(Joiner, a_founding_that_fails_at_its_first_step_leaves_the_node_new) {
 TEST(Joiner, an_accepted_node_becomes_a_member_and_links_to_the_leader) {
   target->answer = {net::JoinCode::kMember, "", 4, {7, 7}, 2, 9, ""};
   const IndexCompletion completion = join({target->address});
+  run_reader();
   FAILS_WITH(Code::kRefused, "cannot create a cluster", answer_of(bootstrap()));
   const Result<Index> commit = run_until_answered(completion);
   WORKS(commit.status());
