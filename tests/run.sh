@@ -219,7 +219,7 @@ else
 fi
 step thread ci repeats "thread sanitizer: ${thread_modules[*]}" thread
 step tidy ci checks "clang-tidy" when_idle check_style
-step toolchain release checks "the example with the newest gcc, CMake and OpenSSL, without dpkg" tests/integration/toolchain/run
+step toolchain release tests "the example with the newest gcc, CMake and OpenSSL, without dpkg" tests/integration/toolchain/run
 step versions release repeats "the oldest supported and the newest SQLite" tests/integration/versions/run -n 3
 step languages release tests "nodes in PHP, Go, Ruby, Perl, Node.js and Bun" with_product tests/integration/languages/run -n 2
 step servers release tests "gunicorn, PHP-FPM, Puma and Node.js under load and faults" with_product tests/integration/servers/run
@@ -235,7 +235,7 @@ step sql-settings quick repeats "those scripts in guests and on followers" tests
 step example full checks "examples/cluster.sh, twice in a row" example
 step format full checks "clang-format" when_idle check_format
 step workflow release checks "actionlint" check_workflow
-step runner quick tests "the scripts that install packages and run these steps" tests/pytest tests/lib
+step runner quick tests "the queue and the totals of this script" tests/pytest tests/lib
 step names quick checks "named tests and files exist; the words of the manual" when_idle check_names
 
 # A long run has one step at a time, so the order of its own steps does not matter.
