@@ -2,15 +2,17 @@
 
 #include <netinet/in.h>
 #include <poll.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <future>
+#include <map>
 #include <optional>
 #include <system_error>
 
+#include "codec/base/descriptors.h"
+#include "codec/base/fork.h"
 #include "codec/base/socket_stream.h"
 #include "raft/net/address.h"
 
@@ -46,17 +48,12 @@ Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point dead
 class Race {
  public:
   Race(std::string name, Addresses addresses) : name_(std::move(name)), addresses_(std::move(addresses)) {}
-  ~Race() {
-    for (const pollfd& runner : runners_) ::close(runner.fd);
-  }
-  Race(const Race&) = delete;
-  Race& operator=(const Race&) = delete;
 
-  Result<int> run(Clock::time_point deadline, const Cancel& is_cancelled);
+  Result<vfs::HeldDescriptor> run(Clock::time_point deadline, const Cancel& is_cancelled);
 
  private:
   void start_next();
-  std::optional<int> winner();
+  std::optional<vfs::HeldDescriptor> winner();
   void drop(size_t runner, int error);
 
   const std::string name_;
@@ -64,17 +61,23 @@ class Race {
   size_t next_ = 0;
   Clock::time_point next_at_;
   std::vector<pollfd> runners_;
+  std::map<int, vfs::HeldDescriptor> sockets_;  // owns the descriptors of `runners_`
   int last_error_ = 0;
 };
 
 void Race::start_next() {
   const sockaddr_storage& address = addresses_[next_++];
   next_at_ = Clock::now() + kHeadStart;
-  const int descriptor = ::socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+
+  const base::NoFork no_fork;
+  const int descriptor = base::above_standard_streams(
+      ::socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   if (descriptor < 0) {
     last_error_ = errno;
     return;
   }
+
+  sockets_.emplace(descriptor, vfs::HeldDescriptor(descriptor));
   runners_.push_back({descriptor, POLLOUT, 0});
   const socklen_t size = address.ss_family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in);
   const int rc = ::connect(descriptor, reinterpret_cast<const sockaddr*>(&address), size);
@@ -83,27 +86,23 @@ void Race::start_next() {
 
 void Race::drop(size_t runner, int error) {
   last_error_ = error;
-  ::close(runners_[runner].fd);
+  sockets_.erase(runners_[runner].fd);
   runners_.erase(runners_.begin() + static_cast<ptrdiff_t>(runner));
 }
 
-std::optional<int> Race::winner() {
+std::optional<vfs::HeldDescriptor> Race::winner() {
   for (size_t i = runners_.size(); i-- > 0;) {
     if (runners_[i].revents == 0) continue;
     int error = 0;
     socklen_t size = sizeof(error);
     ::getsockopt(runners_[i].fd, SOL_SOCKET, SO_ERROR, &error, &size);
-    if (error == 0) {
-      const int descriptor = runners_[i].fd;
-      runners_.erase(runners_.begin() + static_cast<ptrdiff_t>(i));
-      return descriptor;
-    }
+    if (error == 0) return std::move(sockets_.at(runners_[i].fd));
     drop(i, error);
   }
   return std::nullopt;
 }
 
-Result<int> Race::run(Clock::time_point deadline, const Cancel& is_cancelled) {
+Result<vfs::HeldDescriptor> Race::run(Clock::time_point deadline, const Cancel& is_cancelled) {
   while (true) {
     const Clock::time_point now = Clock::now();
     if (now >= deadline) return Status(Code::kTimeout, "timed out connecting to " + name_);
@@ -118,7 +117,7 @@ Result<int> Race::run(Clock::time_point deadline, const Cancel& is_cancelled) {
     if (next_ < addresses_.size()) until = std::min(until, next_at_);
     const auto wait = std::chrono::ceil<milliseconds>(until - now);
     if (::poll(runners_.data(), runners_.size(), static_cast<int>(wait.count())) > 0) {
-      if (const std::optional<int> descriptor = winner()) return *descriptor;
+      if (std::optional<vfs::HeldDescriptor> socket = winner()) return std::move(*socket);
     }
     if (is_cancelled()) return interrupted();
   }
@@ -126,15 +125,16 @@ Result<int> Race::run(Clock::time_point deadline, const Cancel& is_cancelled) {
 
 }  // namespace
 
-Result<int> connect_to(const std::string& address, Clock::time_point deadline, const Cancel& is_cancelled) {
+Result<vfs::HeldDescriptor> connect_to(const std::string& address, Clock::time_point deadline,
+                                       const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const std::string whole, raft::net::complete_address(address));
   const Result<raft::net::Address> host = raft::net::parse_address(whole);
   DQLITE_TRY_VALUE(Addresses addresses, look_up(*host, deadline, is_cancelled));
   return connect_to_any(whole, std::move(addresses), deadline, is_cancelled);
 }
 
-Result<int> connect_to_any(const std::string& name, std::vector<sockaddr_storage> addresses,
-                           Clock::time_point deadline, const Cancel& is_cancelled) {
+Result<vfs::HeldDescriptor> connect_to_any(const std::string& name, std::vector<sockaddr_storage> addresses,
+                                           Clock::time_point deadline, const Cancel& is_cancelled) {
   return Race(name, std::move(addresses)).run(deadline, is_cancelled);
 }
 

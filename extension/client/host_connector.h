@@ -14,18 +14,20 @@
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "codec/base/worker.h"
+#include "vfs/link/held_descriptor.h"
 
 namespace dqlite::extension {
 
 // A wait checks for its cancellation at this interval.
 constexpr std::chrono::milliseconds kCancelInterval{100};
 
-// Returns a non-blocking socket, which the caller must close. kInvalid: there is no such host. kNoQuorum: no
+// Returns a non-blocking socket, which no forked child keeps. kInvalid: there is no such host. kNoQuorum: no
 // address accepts. kTimeout: nobody had answered by the deadline.
-Result<int> connect_to(const std::string& address, Clock::time_point deadline, const Cancel& is_cancelled);
+Result<vfs::HeldDescriptor> connect_to(const std::string& address, Clock::time_point deadline,
+                                       const Cancel& is_cancelled);
 // Connects to the host `name` at one of `addresses`, of which there must be at least one.
-Result<int> connect_to_any(const std::string& name, std::vector<sockaddr_storage> addresses,
-                           Clock::time_point deadline, const Cancel& is_cancelled);
+Result<vfs::HeldDescriptor> connect_to_any(const std::string& name, std::vector<sockaddr_storage> addresses,
+                                           Clock::time_point deadline, const Cancel& is_cancelled);
 // Waits for the `events` of poll() on a socket to the host `name`. kTimeout: the deadline came first.
 Status wait_or_cancel(int socket, short events, const std::string& name, Deadline deadline,
                       const Cancel& is_cancelled);

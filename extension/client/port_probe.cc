@@ -2,7 +2,6 @@
 
 #include <poll.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include <array>
 #include <string_view>
@@ -15,17 +14,16 @@ PortOwner probe_port(const std::string& address, Deadline deadline, const Cancel
   // The version of the client protocol, and a LEADER request. Its unused body has the empty line at which an HTTP server
   // answers.
   constexpr std::string_view kRequest("\1\0\0\0\0\0\0\0\1\0\0\0\0\0\0\0\r\n\r\n\0\0\0\0", 24);
-  const Result<int> socket = connect_to(address, deadline, is_cancelled);
+  const Result<vfs::HeldDescriptor> socket = connect_to(address, deadline, is_cancelled);
   if (socket.status().code() == Code::kInvalid) return PortOwner::kInvalid;
   if (!socket) return socket.status().code() == Code::kNoQuorum ? PortOwner::kNobody : PortOwner::kSilent;
   PortOwner owner = PortOwner::kSilent;
-  if (::send(*socket, kRequest.data(), kRequest.size(), MSG_NOSIGNAL) < 0 ||
-      wait_or_cancel(*socket, POLLIN, address, deadline, is_cancelled)) {
+  if (::send(socket->number(), kRequest.data(), kRequest.size(), MSG_NOSIGNAL) < 0 ||
+      wait_or_cancel(socket->number(), POLLIN, address, deadline, is_cancelled)) {
     std::array<char, 5> head{};
-    (void)::recv(*socket, head.data(), head.size(), 0);
+    (void)::recv(socket->number(), head.data(), head.size(), 0);
     owner = std::string_view(head.data(), head.size()) == "HTTP/" ? PortOwner::kHttp : PortOwner::kOther;
   }
-  ::close(*socket);
   return owner;
 }
 

@@ -31,23 +31,13 @@ Result<RemoteNode> RemoteNode::over(OpenedSocket socket, const std::string& name
   return node;
 }
 
-RemoteNode::RemoteNode(RemoteNode&& other) noexcept
-    : descriptor_(std::exchange(other.descriptor_, -1)),
-      stream_(std::move(other.stream_)),
-      process_(other.process_),
-      name_(std::move(other.name_)),
-      timeout_(other.timeout_),
-      is_cancelled_(std::move(other.is_cancelled_)) {}
-
-// A child that was forked meanwhile also has the socket, so closing it would not end the connection.
+// A child that was just forked may still have the socket, so closing it would not end the connection.
 RemoteNode::~RemoteNode() {
-  if (descriptor_ < 0) return;
-  ::shutdown(own_descriptor(), SHUT_RDWR);
-  ::close(descriptor_);
+  if (descriptor_.is_ours()) ::shutdown(own_descriptor(), SHUT_RDWR);
 }
 
 Status RemoteNode::wait_for(short events) {
-  return wait_or_cancel(descriptor_, events, name_, Clock::now() + timeout_, is_cancelled_);
+  return wait_or_cancel(descriptor_.number(), events, name_, Clock::now() + timeout_, is_cancelled_);
 }
 
 // A node that refuses this side's key has taken nothing. If this side stops trusting the node's key, the node may

@@ -24,7 +24,7 @@ class RemoteNode {
   // Takes ownership of a socket that is connected already.
   static Result<RemoteNode> over(OpenedSocket socket, const std::string& name, Clock::duration timeout,
                                  Cancel is_cancelled = {});
-  RemoteNode(RemoteNode&& other) noexcept;
+  RemoteNode(RemoteNode&& other) noexcept = default;
   RemoteNode& operator=(RemoteNode&&) = delete;
   ~RemoteNode();
 
@@ -45,7 +45,7 @@ class RemoteNode {
 
  private:
   RemoteNode(OpenedSocket socket, std::string name, Clock::duration timeout, Cancel is_cancelled)
-      : descriptor_(socket.descriptor),
+      : descriptor_(std::move(socket.descriptor)),
         stream_(std::move(socket.stream)),
         name_(std::move(name)),
         timeout_(timeout),
@@ -57,9 +57,9 @@ class RemoteNode {
   Status wait_for(short events);
   [[nodiscard]] Status lost(int error) const;
   // Negative in a forked child: the connection is its parent's [G18].
-  [[nodiscard]] int own_descriptor() const { return process_ == ::getpid() ? descriptor_ : -1; }
+  [[nodiscard]] int own_descriptor() const { return process_ == ::getpid() ? descriptor_.number() : -1; }
 
-  int descriptor_ = -1;
+  vfs::HeldDescriptor descriptor_;
   base::SocketStream stream_;
   pid_t process_ = ::getpid();
   std::string name_;

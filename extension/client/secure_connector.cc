@@ -17,20 +17,13 @@ namespace {
 
 using raft::tls::SecureChannel;
 
-// One attempt at a connection. Closes its socket unless that is taken.
+// The TLS handshake on a connected socket.
 class Attempt {
  public:
-  Attempt(const std::string& address, Deadline deadline, const Cancel& is_cancelled)
-      : address_(address), deadline_(deadline), is_cancelled_(is_cancelled) {}
-  ~Attempt() {
-    if (socket_ >= 0) ::close(socket_);
-  }
-  Attempt(const Attempt&) = delete;
-  Attempt& operator=(const Attempt&) = delete;
+  Attempt(int socket, const std::string& address, Deadline deadline, const Cancel& is_cancelled)
+      : address_(address), deadline_(deadline), is_cancelled_(is_cancelled), socket_(socket) {}
 
-  Status connect();
   Status shake_hands(SecureChannel& channel);
-  int take_socket() { return std::exchange(socket_, -1); }
 
  private:
   Status send_output(SecureChannel& channel);
@@ -42,16 +35,8 @@ class Attempt {
   const std::string& address_;
   const Deadline deadline_;
   const Cancel& is_cancelled_;
-  int socket_ = -1;
+  const int socket_;
 };
-
-Status Attempt::connect() {
-  DQLITE_TRY_VALUE(const int socket, connect_to(address_, deadline_, is_cancelled_));
-  socket_ = socket;
-  const int yes = 1;
-  ::setsockopt(socket_, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
-  return Status::ok();
-}
 
 // After a failure the output is the alert that tells the node why.
 Status Attempt::shake_hands(SecureChannel& channel) {
@@ -93,12 +78,14 @@ Status Attempt::receive_input(SecureChannel& channel) {
 
 Result<OpenedSocket> connect_securely(const std::string& address, const raft::tls::Security& security,
                                       Deadline deadline, const Cancel& is_cancelled) {
-  Attempt attempt(address, deadline, is_cancelled);
-  DQLITE_TRY(attempt.connect());
-  if (!security.keyring) return OpenedSocket{attempt.take_socket()};
+  DQLITE_TRY_VALUE(vfs::HeldDescriptor socket, connect_to(address, deadline, is_cancelled));
+  const int yes = 1;
+  ::setsockopt(socket.number(), IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
+  if (!security.keyring) return OpenedSocket{std::move(socket)};
+
   auto channel = std::make_unique<SecureChannel>(security.keyring, SecureChannel::Side::kConnector, address);
-  const Status shaken = attempt.shake_hands(*channel);
-  if (shaken) return OpenedSocket{attempt.take_socket(), base::SocketStream(std::move(channel))};
+  const Status shaken = Attempt(socket.number(), address, deadline, is_cancelled).shake_hands(*channel);
+  if (shaken) return OpenedSocket{std::move(socket), base::SocketStream(std::move(channel))};
   if (!channel->other_lacks_tls() || !security.allows_plaintext) return shaken;
   return connect_securely(address, {}, deadline, is_cancelled);
 }

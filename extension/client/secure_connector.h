@@ -14,7 +14,7 @@
 namespace dqlite::extension {
 
 struct OpenedSocket {
-  int descriptor = -1;  // does not block, and is the caller's to close
+  vfs::HeldDescriptor descriptor;  // does not block
   base::SocketStream stream{};
 };
 

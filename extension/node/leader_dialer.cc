@@ -22,8 +22,8 @@ Result<LeaseSocket> connect_for_leases(const std::string& address,
   try {
     Result<OpenedSocket> socket = connect_securely(address, security, Clock::now() + kDialTime, {});
     if (!socket) return Status(Code::kNoQuorum, "the leader is unreachable: " + socket.status().message());
-    tune_for_leases(socket->descriptor);
-    return LeaseSocket{vfs::HeldDescriptor(socket->descriptor), std::move(socket->stream)};
+    tune_for_leases(socket->descriptor.number());
+    return LeaseSocket{std::move(socket->descriptor), std::move(socket->stream)};
   } catch (const std::exception&) {
     return Status(Code::kFull, "out of memory");
   }

@@ -35,8 +35,8 @@ Result<LeaderConnection> connect_here(const ConnectionNode& own, Clock::time_poi
                                              ? server->gateway().connect_own()
                                              : session->start(own.connection->node().directory(),
                                                               own.connection->options().timeout_ms));
-  DQLITE_TRY_VALUE(RemoteNode node,
-                   RemoteNode::over({descriptor}, "this node", deadline - Clock::now(), is_cancelled));
+  DQLITE_TRY_VALUE(RemoteNode node, RemoteNode::over({vfs::HeldDescriptor(descriptor)}, "this node",
+                                                     deadline - Clock::now(), is_cancelled));
   return LeaderConnection{std::move(session), std::move(node), true};
 }
 

@@ -40,17 +40,16 @@ void load_extension() {
 }
 
 std::string http(const std::string& address, const std::string& line) {
-  const Result<int> socket = connect_to(address, test_deadline(), {});
+  const Result<vfs::HeldDescriptor> socket = connect_to(address, test_deadline(), {});
   if (!socket) return message_of(socket);
   const std::string request = line + " HTTP/1.1\r\n\r\n";
   std::string response;
   char bytes[4096];
-  ssize_t size = ::send(*socket, request.data(), request.size(), MSG_NOSIGNAL);
-  while (size > 0 && base::wait_for_socket(*socket, POLLIN, test_deadline())) {
-    size = ::recv(*socket, bytes, sizeof(bytes), 0);
+  ssize_t size = ::send(socket->number(), request.data(), request.size(), MSG_NOSIGNAL);
+  while (size > 0 && base::wait_for_socket(socket->number(), POLLIN, test_deadline())) {
+    size = ::recv(socket->number(), bytes, sizeof(bytes), 0);
     if (size > 0) response.append(bytes, static_cast<size_t>(size));
   }
-  ::close(*socket);
   if (size > 0) return "timed out waiting for the end of the response";
   return response;
 }

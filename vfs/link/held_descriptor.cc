@@ -41,6 +41,8 @@ HeldDescriptor::~HeldDescriptor() {
 }
 
 bool HeldDescriptor::is_ours() const {
+  if (slot_ == nullptr) return false;
+
   struct stat file {};
   return ::fstat(number(), &file) == 0 && file.st_dev == device_ && file.st_ino == inode_;
 }

@@ -179,7 +179,7 @@ void ResponseParser::begin_body() {
 class HttpConnection {
  public:
   // Takes over a connected, non-blocking socket.
-  explicit HttpConnection(int socket);
+  explicit HttpConnection(vfs::HeldDescriptor socket);
 
   // Encrypts all later exchanges.
   void use_tls(raft::tls::HttpsChannel tls) { tls_ = std::move(tls); }
@@ -207,11 +207,11 @@ class HttpConnection {
   Deadline reusable_until_;
 };
 
-HttpConnection::HttpConnection(int socket) : socket_(socket) {
+HttpConnection::HttpConnection(vfs::HeldDescriptor socket) : socket_(std::move(socket)) {
   const int yes = 1;
-  ::setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
+  ::setsockopt(socket_.number(), IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
   // Otherwise the kernel takes megabytes at once, and a slow upload looks like a silent server.
-  ::setsockopt(socket, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kWireBytes, sizeof(kWireBytes));
+  ::setsockopt(socket_.number(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kWireBytes, sizeof(kWireBytes));
 }
 
 Status HttpConnection::exchange(std::string_view head, ByteView body, ResponseParser& parser,
@@ -340,8 +340,8 @@ Result<std::unique_ptr<HttpConnection>> HttpClient::connect(const Cancel& is_can
 
 Result<std::unique_ptr<HttpConnection>> HttpClient::dial(const raft::net::Address& server,
                                                          const Cancel& is_cancelled) const {
-  const Result<int> socket = connect_to(server.text(), Clock::now() + timeout_, is_cancelled);
-  if (socket) return std::make_unique<HttpConnection>(base::above_standard_streams(*socket));
+  Result<vfs::HeldDescriptor> socket = connect_to(server.text(), Clock::now() + timeout_, is_cancelled);
+  if (socket) return std::make_unique<HttpConnection>(std::move(*socket));
   // A name that has no address may have one again.
   if (socket.status().code() == Code::kInvalid) return Status(Code::kNoQuorum, socket.status().message());
   return socket.status();

@@ -5,6 +5,8 @@
 
 // clang-format off
 #include <arpa/inet.h>
+#include <fcntl.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <vector>
@@ -66,15 +68,15 @@ TEST_GROUP(HostConnector) {
   }
   // Checks that a connection to `addresses` ends at `port`.
   void reaches(const Port& port, std::vector<sockaddr_storage> addresses) {
-    const Result<int> connected = connect_to_any("db1:9001", std::move(addresses), Clock::now() + kLong, {});
+    const Result<vfs::HeldDescriptor> connected =
+        connect_to_any("db1:9001", std::move(addresses), Clock::now() + kLong, {});
     CHECK_TEXT(connected.is_ok(), connected.status().message().c_str());
-    sockets.push_back(*connected);
     sockaddr_in peer{};
     socklen_t size = sizeof(peer);
-    CHECK(getpeername(*connected, reinterpret_cast<sockaddr*>(&peer), &size) == 0);
+    CHECK(getpeername(connected->number(), reinterpret_cast<sockaddr*>(&peer), &size) == 0);
     LONGS_EQUAL(reinterpret_cast<const sockaddr_in&>(port.address).sin_port, peer.sin_port);
   }
-  void fails(Code code, const char* message, const Result<int>& result) {
+  void fails(Code code, const char* message, const Result<vfs::HeldDescriptor>& result) {
     CHECK(!result);
     LONGS_EQUAL(static_cast<int>(code), static_cast<int>(result.status().code()));
     STRCMP_CONTAINS(message, result.status().message().c_str());
@@ -110,11 +112,35 @@ TEST(HostConnector, stops_when_the_caller_cancels) {
         connect_to_any("db1:9001", {silent()}, Clock::now() + kLong, [] { return true; }));
 }
 
+TEST(HostConnector, a_forked_child_closes_a_socket_that_is_still_connecting) {
+  const sockaddr_storage address = silent();
+  const int next_descriptor = dup(sockets.front());
+  close(next_descriptor);
+
+  bool is_open_in_parent = false;
+  int child_status = -1;
+  const auto fork_and_cancel = [&] {
+    is_open_in_parent = fcntl(next_descriptor, F_GETFD) >= 0;
+    const pid_t child = fork();
+    if (child == 0) {
+      vfs::HeldDescriptor::close_all_after_fork();
+      _exit(fcntl(next_descriptor, F_GETFD) >= 0 ? 1 : 0);
+    }
+    waitpid(child, &child_status, 0);
+    return true;
+  };
+
+  fails(Code::kBusy, "interrupted",
+        connect_to_any("db1:9001", {address}, Clock::now() + kLong, fork_and_cancel));
+  CHECK(is_open_in_parent);
+  LONGS_EQUAL(0, child_status);
+}
+
 TEST(HostConnector, an_address_is_taken_as_people_write_it) {
   const Port port = listening();
   const uint16_t number = ntohs(reinterpret_cast<const sockaddr_in&>(port.address).sin_port);
-  const Result<int> connected = connect_to("127.0.0.1:" + std::to_string(number), Clock::now() + kLong, {});
+  const Result<vfs::HeldDescriptor> connected =
+      connect_to("127.0.0.1:" + std::to_string(number), Clock::now() + kLong, {});
   CHECK(connected.is_ok());
-  sockets.push_back(*connected);
   fails(Code::kInvalid, "a port without a host", connect_to(":9001", Clock::now() + kLong, {}));
 }
