@@ -4,7 +4,7 @@
 #
 #   packaging/build.sh [--native | --quick | --musl] [FOLDER]
 #
-#   --native   for this machine's processor and glibc alone; this also runs on Ubuntu and on later Debians
+#   --native   for this machine's processor and glibc alone; this also runs on Debian 13
 #   --quick    like --native, but from the quick build in build/, which is less optimized; for tests
 #   --musl     for this machine's processor and musl alone
 #   FOLDER     build/packages; packages of an earlier run in it are replaced
