@@ -1,6 +1,10 @@
-"""The options that the tests add to pytest."""
+"""The options that the tests add to pytest, and their cleanup after a signal."""
 
 import os
+import signal
+import unittest
+
+import pytest
 
 
 def pytest_addoption(parser):
@@ -9,3 +13,14 @@ def pytest_addoption(parser):
 
 def pytest_configure(config):
     os.environ["DQLITE_CRASH_ROUNDS"] = str(config.getoption("rounds"))
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+
+
+@pytest.fixture(autouse=True)
+def clean_up_after_interrupt(request):
+    """unittest skips the cleanups of an interrupted test, which would leave its servers running."""
+    test = request.instance
+    yield
+    if isinstance(test, unittest.TestCase):
+        test.doCleanups()

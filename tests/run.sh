@@ -76,7 +76,7 @@ check_style() {
 
 check_workflow() {
   if ! command -v micromamba >/dev/null; then
-    echo "not checked: actionlint is installed with micromamba, which is missing"
+    echo "not checked: micromamba is missing, so actionlint cannot be installed"
     return
   fi
   [ -x build/actionlint/bin/actionlint ] ||

@@ -45,6 +45,8 @@ jobs:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/prepare
       - run: tests/run.sh --release --only ${{ matrix.step }}
+      - name: Fail if the step was skipped
+        run: awk '{ exit ($3 == 0) }' build/test-logs/${{ matrix.step }}.result
       - uses: actions/upload-artifact@v4
         if: always()
         with: {name: 'logs-${{ matrix.step }}', path: build/test-logs}

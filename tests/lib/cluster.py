@@ -10,7 +10,6 @@ import os
 import pathlib
 import random
 import socket
-import tempfile
 import time
 
 from sqlite_shell import Shell, ShellError
@@ -30,8 +29,8 @@ SELECT name || ': ' || value FROM dqlite_status WHERE value IS NOT NULL AND (nam
 
 @functools.cache
 def _port_locks():
-    """Returns a descriptor of the file in which a lock on byte N reserves port N."""
-    return os.open(f"{tempfile.gettempdir()}/dqlite-test-ports-{os.getuid()}", os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600)
+    """Returns a descriptor on which a lock of byte N reserves port N. All users and all of the tests' root directories share this device."""
+    return os.open("/dev/full", os.O_WRONLY)
 
 
 def free_port():

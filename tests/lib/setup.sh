@@ -98,7 +98,8 @@ unpack() (
 # configure DIRECTORY [cmake argument...]: configures a build below $ROOT; quiet unless it fails or must use shared libraries.
 configure() {
   local output
-  output=$(cmake -S "$ROOT" -B "$ROOT/$1" -G Ninja "${@:2}" 2>&1) || fail "$output"
+  mkdir -p "$ROOT/$1"
+  output=$(flock "$ROOT/$1" cmake -S "$ROOT" -B "$ROOT/$1" -G Ninja "${@:2}" 2>&1) || fail "$output"
   sed -n '/ is linked dynamically: /s/^-- //p' <<<"$output"
 }
 

@@ -1,7 +1,6 @@
 """The first drop and the first name in a subdirectory raise the feature level. Older versions prevent that, and are refused afterwards."""
 
 import hashlib
-import unittest
 
 from cluster import Cluster
 from processes import EXTENSION, ScratchTest, wait_until
@@ -151,7 +150,3 @@ class FeatureLevelTest(ScratchTest):
         self.wait_level_2("n3")
         wait_until(lambda: not (self.directory / "n3" / "tenant.db").exists(), "n3 to remove the file")
         self.assertEqual([], cluster.run("n3", "INSERT INTO t VALUES(8);"))
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -3,7 +3,6 @@
 import json
 import socket
 import tempfile
-import unittest
 
 from processes import EXTENSION, ScratchTest
 from states import COUNT_ROWS, DATABASES, HERE, MEMBERS, OPEN_PARAMETERS, ROW, TENANTS, databases, facts, start, unpack, wait_until
@@ -72,6 +71,3 @@ def add_test(commit, name, expected):
 for states in sorted(HERE.glob("*/*states.json")):
     for state, described in json.loads(states.read_text()).items():
         add_test(states.parent.name, state, described)
-
-if __name__ == "__main__":
-    unittest.main()
