@@ -71,6 +71,11 @@ def is_excused(request, calm, faults, slow_requests):
     if request.code is None:  # a server may act on a signal much later
         return any(fault.action == "recycle" and fault.machine == request.machine and fault.begin <= request.end for fault in faults)
 
+    # An interrupted COMMIT has priority only during the grace period of vfs/lock/failover_grace.h, which a busy process can miss.
+    failovers = [fault for fault in faults if (fault.action, fault.target) == ("kill", "leader")]
+    if request.code == NOT_COMMITTED and any(fault.begin <= request.end and request.begin <= fault.end for fault in failovers):
+        return True
+
     if request.code in (NOT_COMMITTED, SNAPSHOT_LOST):  # a lease expired, or the leader changed, during a stall
         return any(slow.begin <= request.end and request.begin <= slow.end for slow in slow_requests)
 
