@@ -18,11 +18,6 @@ VERSION=$(sed -n 's/^project(dqlite VERSION \([0-9.]*\).*/\1/p' "$ROOT/CMakeList
 NATIVE=$(uname -m)
 declare -A DEBIAN_NAME=([x86_64]=amd64 [aarch64]=arm64) NODE_NAME=([x86_64]=x64 [aarch64]=arm64)
 
-quietly() {
-  local output
-  output=$("$@" 2>&1) || fail "$1 failed: $output"
-}
-
 check_version() {
   local tag
   grep -qF "\"version\": \"$VERSION\"" "$ROOT/package.json" ||

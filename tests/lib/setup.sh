@@ -28,6 +28,12 @@ fail() {
   exit 1
 }
 
+# quietly COMMAND...: shows the output only if the command fails.
+quietly() {
+  local output
+  output=$("$@" 2>&1) || fail "$1 failed: $output"
+}
+
 as_root() {
   if [ "$(id -u)" -eq 0 ]; then
     "$@"

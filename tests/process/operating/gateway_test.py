@@ -22,6 +22,17 @@ from protocol_client import (ADD, ASSIGN, CLIENT, CLUSTER, DESCRIBE, DUMP, EMPTY
 ENDLESS = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x+1 FROM c) SELECT "
 
 
+def handshake_refusal(address):
+    """Returns the message with which a node refuses a new client."""
+    host, port = address.split(":")
+    client = socket.create_connection((host, int(port)))
+    client.sendall(struct.pack("<Q", 1))
+    answer = b""
+    while part := client.recv(1000):
+        answer += part
+    return answer[16:].rstrip(b"\0").decode()
+
+
 class OneNode(ScratchTest):
     PARAMETERS = ""
 
@@ -458,13 +469,7 @@ class ApplicationTest(ScratchTest):
             assert ctypes.CDLL("libsqlite3.so.0").sqlite3_config(1) == 0  # SQLITE_CONFIG_SINGLETHREAD
             node = connect(uri)
             node.execute("CREATE TABLE t(x)")
-            host, port = address.split(":")
-            client = socket.create_connection((host, int(port)))
-            client.sendall(struct.pack("<Q", 1))
-            answer = b""
-            while part := client.recv(1000):
-                answer += part
-            print(answer[16:].rstrip(b"\0").decode())
+            print(handshake_refusal(address))
             print(node.execute("SELECT value FROM dqlite_status WHERE name = 'clients_problem'").fetchone()[0])
 
         said = self.program(program, f"file:n1/app.db?vfs=dqlite&listen={(address := f'127.0.0.1:{free_port()}')}", address)
@@ -502,13 +507,7 @@ class ApplicationTest(ScratchTest):
             node.execute("SELECT dqlite_backup('copy.db')")
             print(sqlite3.connect("copy.db").execute("SELECT count(*) FROM t").fetchone())
             print(node.execute("SELECT count(*) > 0 FROM dqlite_verify, dqlite_cluster").fetchone())
-            host, port = address.split(":")
-            client = socket.create_connection((host, int(port)))
-            client.sendall(struct.pack("<Q", 1))
-            answer = b""
-            while part := client.recv(1000):
-                answer += part
-            print(answer[16:].rstrip(b"\0").decode())
+            print(handshake_refusal(address))
 
         said = self.omitting(program, address)
         self.assertEqual(["(1000,)", "(1,)", "cannot serve clients: the SQLite library in this process was built with "
