@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <initializer_list>
 
-#include "extension/gateway/sql_words.h"
+#include "codec/base/sql_words.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/sqlite_handle.h"
 
@@ -48,7 +48,7 @@ bool ends_statement(std::string_view sql, size_t semicolon) {
 }  // namespace
 
 bool is_blank(std::string_view sql) {
-  return SqlWords(sql).skip_empty_statements();
+  return base::SqlWords(sql).skip_empty_statements();
 }
 
 std::string_view first_statement(std::string_view sql) {

@@ -16,8 +16,8 @@
 #include <utility>
 
 #include "codec/base/quoting.h"
+#include "codec/base/sql_words.h"
 #include "codec/base/status.h"
-#include "extension/gateway/sql_words.h"
 
 namespace dqlite::extension {
 
@@ -35,7 +35,7 @@ class ScriptForeignKeys {
     statement_count_++;
     DQLITE_TRY(resume());
 
-    SqlWords words(sql);
+    base::SqlWords words(sql);
     words.skip_empty_statements();
     const std::string verb = words.next();
 
@@ -43,7 +43,7 @@ class ScriptForeignKeys {
       return apply_pragma(means_on(words));
 
     if (is_turned_off_ || (verb != "drop" && verb != "alter") || !words.accept("table")) return Status::ok();
-    if (SqlWords ahead = words; ahead.accept("if") && ahead.accept("exists")) words = ahead;
+    if (base::SqlWords ahead = words; ahead.accept("if") && ahead.accept("exists")) words = ahead;
     const std::string table = words.next_name();
     if (verb == "alter" && !(words.accept("rename") && words.accept("to"))) return Status::ok();
     return suspend(verb == "drop", table);
@@ -56,7 +56,7 @@ class ScriptForeignKeys {
       "SELECT 1 FROM main.sqlite_master AS child, pragma_foreign_key_list(child.name, 'main') AS reference "
       "WHERE on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')";
 
-  static bool means_on(SqlWords words) {
+  static bool means_on(base::SqlWords words) {
     words.accept("+");
     const std::string value = words.next();
     return value == "on" || value == "yes" || value == "true" || std::strtol(value.c_str(), nullptr, 0) > 0;

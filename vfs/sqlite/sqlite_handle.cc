@@ -4,6 +4,7 @@
 #include <cctype>
 #include <utility>
 
+#include "codec/base/sql_words.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::vfs {
@@ -16,25 +17,11 @@ sqlite3_stmt* next_running(sqlite3* handle, sqlite3_stmt* statement) {
 }
 
 std::string first_word(const char* sql) {
-  std::string_view text = sql == nullptr ? "" : sql;
-  for (;;) {
-    size_t begin = text.find_first_not_of(" \t\r\n\f;");
-    if (begin == std::string_view::npos) return "";
-    text.remove_prefix(begin);
-    if (text.starts_with("--")) {
-      text.remove_prefix(std::min(text.find('\n'), text.size()));
-    } else if (text.starts_with("/*")) {
-      size_t end = text.find("*/");
-      text.remove_prefix(end == std::string_view::npos ? text.size() : end + 2);
-    } else {
-      break;
-    }
-  }
-  std::string word;
-  for (char c : text) {
-    if (std::isalpha(static_cast<unsigned char>(c)) == 0) break;
-    word += static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
-  }
+  base::SqlWords words(sql == nullptr ? "" : sql);
+  words.skip_empty_statements();
+
+  std::string word = words.next();
+  for (char& c : word) c = static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
   return word;
 }
 

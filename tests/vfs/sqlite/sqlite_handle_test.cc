@@ -27,6 +27,8 @@ TEST_GROUP(SqliteHandle) {
 
 TEST(SqliteHandle, the_first_word_skips_blanks_and_comments) {
   STRCMP_EQUAL("SELECT", first_word(" ;-- a\n/* b */ select*from t").c_str());
+  STRCMP_EQUAL("VACUUM", first_word("\xEF\xBB\xBFvacuum").c_str());
+  STRCMP_EQUAL("END", first_word("/*/ begin */ end").c_str());
   STRCMP_EQUAL("", first_word("/* open").c_str());
   STRCMP_EQUAL("", first_word(nullptr).c_str());
 }

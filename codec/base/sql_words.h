@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-namespace dqlite::extension {
+namespace dqlite::base {
 
 class SqlWords {
  public:
@@ -96,4 +96,4 @@ class SqlWords {
   std::string_view rest_;
 };
 
-}  // namespace dqlite::extension
+}  // namespace dqlite::base
