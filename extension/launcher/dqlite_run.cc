@@ -18,6 +18,7 @@
 #include "codec/base/status.h"
 #include "extension/launcher/check.h"
 #include "extension/launcher/installed_files.h"
+#include "extension/launcher/node_calls.h"
 #include "extension/launcher/node_process.h"
 #include "extension/launcher/run_options.h"
 #include "vfs/options/parameter_names.h"

@@ -26,18 +26,15 @@
 #include <thread>
 #include <vector>
 
-#include "codec/base/journal.h"
+#include "extension/launcher/first_restore.h"
 #include "extension/launcher/installed_files.h"
+#include "extension/launcher/messages.h"
+#include "extension/launcher/node_calls.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
 namespace {
-
-// Uses one write, because the program shares standard error.
-void print_problem(int priority, const std::string& message) {
-  std::cerr << std::string(journal_prefix(priority)) + "dqlite-run: " + message + "\n";
-}
 
 // Closes all descriptors but standard error and `kept`. Otherwise whoever waits for the end of the program's output,
 // or has passed it a socket, would wait for this process, too.
@@ -127,10 +124,6 @@ bool is_asked_to_end() {
   return sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1;
 }
 
-Status cannot_supervise() {
-  return {Code::kFull, std::string("cannot start a second process: ") + std::strerror(errno)};
-}
-
 // False if a service manager has started this process. It must be able to address the program itself, and it waits
 // for all processes of the service anyway.
 bool needs_supervisor() {
@@ -179,7 +172,6 @@ constexpr std::string_view kSqliteHeader = "SQLite format 3";
 std::string& open_failure = *new std::string;
 std::atomic<bool> has_failed{false};
 std::atomic<bool> has_program_ended{false};
-bool prints_warnings = true;
 
 // Blocks the signals that end the node, so that sigwait() gets them. One that is ignored, as under nohup,
 // stays so.
@@ -193,21 +185,6 @@ sigset_t block_ending_signals() {
   }
   pthread_sigmask(SIG_BLOCK, &ends, nullptr);
   return ends;
-}
-
-// Returns the first column of the last row, or an empty text. Unset if the statement fails.
-std::optional<std::string> run_sql(void* library, void* handle, const std::string& sql) {
-  using Row = int(void* value, int count, char** columns, char** names);
-  using Execute = int(void* handle, const char* sql, Row* row, void* value, char** error);
-  Row* const keep_first = [](void* value, int count, char** columns, char**) {
-    if (count > 0 && columns[0] != nullptr) *static_cast<std::string*>(value) = columns[0];
-    return 0;
-  };
-  const auto execute = reinterpret_cast<Execute*>(::dlsym(library, "sqlite3_exec"));
-  std::string value;
-  if (execute == nullptr || execute(handle, sql.c_str(), keep_first, &value, nullptr) != 0)
-    return std::nullopt;
-  return value;
 }
 
 // A new node that joins nobody founds a cluster with its first write, and serves no client before. There is
@@ -227,13 +204,6 @@ bool has_plain_database(const std::filesystem::path& directory) {
         return entry.is_regular_file(ignored) &&
                std::ifstream(entry.path()).read(header.data(), std::ssize(header)) && header == kSqliteHeader;
       });
-}
-
-bool start_directory(void* library, void* handle, const std::string& directory, const std::string& action) {
-  std::string sql = "SELECT dqlite_start('";
-  for (const char c : directory) sql.append(c == '\'' ? 2 : 1, c);
-  sql += action.empty() ? "')" : "', '" + action + "')";
-  return run_sql(library, handle, sql).has_value();
 }
 
 // Starts the node. A failure goes to `open_failure`, and ends the wait for a signal.
@@ -325,66 +295,7 @@ Status detach(std::initializer_list<int> kept, const std::function<Status()>& wo
   return Status::ok();
 }
 
-Status program_not_started() {
-  return {Code::kRefused, "the program was not started because the node failed to start"};
-}
-
 // --- before and after a program that runs the node itself ---
-
-// True if the name of a file of the node begins with `prefix`. extension/node/README.md lists the files.
-bool has_node_file(const std::filesystem::path& directory, std::string_view prefix) {
-  std::error_code ignored;
-  return std::ranges::any_of(
-      std::filesystem::directory_iterator(directory / "dqlite-node", ignored),
-      [prefix](const auto& entry) { return entry.path().filename().string().starts_with(prefix); });
-}
-
-// Calls dqlite_start() with only the parameters `kept`, because the program's URI may override the others, and the node
-// remembers those. It does not remember clients=0.
-Status start_briefly(const std::string& directory, const std::string& extension, const std::string& action,
-                     std::initializer_list<std::string_view> kept) {
-  for (const std::string_view name : vfs::kParameterNames) {
-    if (std::ranges::count(kept, name) == 0) ::setenv(vfs::variable_of(name).c_str(), "", 1);
-  }
-  ::setenv("DQLITE_CLIENTS", "0", 1);
-  prints_warnings = false;  // the program prints them
-  DQLITE_TRY_VALUE(void* const library, load_system_sqlite(extension));
-  const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
-  void* handle = nullptr;
-  if (open(":memory:", &handle) == 0 && start_directory(library, handle, directory, action))
-    return Status::ok();
-  return {Code::kRefused, run_sql(library, handle, "SELECT dqlite_last_error()").value_or("out of memory")};
-}
-
-// A node with join= gets its databases from the other members, or restores them only if it is to create their cluster.
-bool needs_restore(const std::string& directory) {
-  vfs::Settings settings = vfs::settings_in(environ);
-  const std::string at = vfs::lower_case(settings["restore"]);
-  if (settings.contains("join") || at == "none" || (at.empty() && !names_archive("restore_from")))
-    return false;
-  return !has_node_file(directory, "db-") || has_node_file(directory, "restoring");
-}
-
-// No database is opened, because a program may take a missing file as the sign of its first start.
-Status restore_first(const std::string& directory, const std::string& extension) {
-  const auto first_action = std::signal(SIGCHLD, SIG_DFL);  // while it is ignored, no exit status is kept
-  const pid_t parent = ::getpid();
-  const pid_t child = ::fork();
-  if (child < 0) return cannot_supervise();
-  if (child == 0) {
-    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (::getppid() != parent) ::_exit(1);
-    const Status restored =
-        start_briefly(directory, extension, "restore",
-                      {"archive", "restore", "restore_from", "timeout", "commit_timeout", "log"});
-    if (!restored) print_problem(LOG_ERR, restored.message());
-    std::exit(restored ? 0 : 1);
-  }
-  int outcome = 1;
-  ::waitpid(child, &outcome, 0);
-  std::signal(SIGCHLD, first_action);
-  return outcome == 0 ? Status::ok() : program_not_started();
-}
 
 // The last process of a node removes the guest socket after it has waited for the archive.
 Status flush_after(pid_t program, const std::string& directory, const std::string& extension) {
@@ -399,11 +310,6 @@ Status flush_after(pid_t program, const std::string& directory, const std::strin
 }
 
 }  // namespace
-
-bool names_archive(const char* parameter) {
-  const std::string location = vfs::settings_in(environ)[parameter];
-  return !location.empty() && !vfs::means_off(vfs::lower_case(location));
-}
 
 Status run_node(const std::string& database, const std::string& extension) {
   return serve(database, extension, 0, -1);
@@ -430,9 +336,3 @@ Status run_node_around(const std::string& directory, const std::string& extensio
 }
 
 }  // namespace dqlite::launcher
-
-// The extension looks this up by name (vfs/os/launcher.h). In a program, dqlite-preload.so defines it.
-extern "C" [[gnu::visibility("default")]] void dqlite_run_report(const char* message) {
-  if (dqlite::launcher::prints_warnings)
-    dqlite::launcher::print_problem(LOG_WARNING, std::string("warning: ") + message);
-}

@@ -23,7 +23,5 @@ Status run_node_beside(const std::string& database, const std::string& extension
 // the program ends without stopping it. Each is done by a process that runs the node for a moment. Returns like
 // `run_node_beside`.
 Status run_node_around(const std::string& directory, const std::string& extension);
-// True if the variable of this parameter names an archive.
-bool names_archive(const char* parameter);
 
 }  // namespace dqlite::launcher

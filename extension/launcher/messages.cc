@@ -1,0 +1,37 @@
+#include "extension/launcher/messages.h"
+
+#include <cerrno>
+#include <cstring>
+#include <iostream>
+
+namespace dqlite::launcher {
+namespace {
+
+bool prints_warnings = true;
+
+}  // namespace
+
+// Uses one write, because the program shares standard error.
+void print_problem(int priority, const std::string& message) {
+  std::cerr << std::string(journal_prefix(priority)) + "dqlite-run: " + message + "\n";
+}
+
+void silence_node_warnings() {
+  prints_warnings = false;
+}
+
+Status cannot_supervise() {
+  return {Code::kFull, std::string("cannot start a second process: ") + std::strerror(errno)};
+}
+
+Status program_not_started() {
+  return {Code::kRefused, "the program was not started because the node failed to start"};
+}
+
+}  // namespace dqlite::launcher
+
+// The extension looks this up by name (vfs/os/launcher.h). In a program, dqlite-preload.so defines it.
+extern "C" [[gnu::visibility("default")]] void dqlite_run_report(const char* message) {
+  if (dqlite::launcher::prints_warnings)
+    dqlite::launcher::print_problem(LOG_WARNING, std::string("warning: ") + message);
+}

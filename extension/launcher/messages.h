@@ -1,0 +1,20 @@
+// The messages of dqlite-run on standard error, including the warnings of a node that it runs. Any thread.
+#pragma once
+
+#include <string>
+
+#include "codec/base/journal.h"
+#include "codec/base/status.h"
+
+namespace dqlite::launcher {
+
+// `priority` is LOG_ERR or another level of syslog.
+void print_problem(int priority, const std::string& message);
+// Discards the warnings of the extension in this process. Must be called before the extension is loaded.
+void silence_node_warnings();
+
+// Returns the error for a failed fork() or pipe(), with errno as its cause.
+Status cannot_supervise();
+Status program_not_started();
+
+}  // namespace dqlite::launcher
