@@ -1,0 +1,20 @@
+// Notices a database file that is mounted by itself, as by `docker run -v ./app.db:/data/app.db`.
+//
+// Such a file outlives its container, but the Raft log beside it does not, and the newest commits are only there. It also cannot
+// be renamed. Any thread; no file is opened for reading or writing, so the POSIX locks of this process are kept.
+#pragma once
+
+#include <string>
+
+#include "codec/base/status.h"
+
+namespace dqlite::vfs {
+
+// `path` is absolute and has no links. False if there is no such file, or if the system cannot tell.
+bool is_mount_point(const std::string& path);
+// Returns kRefused, with the right mount, if the file is a mount point.
+Status check_not_mounted(const std::string& path);
+// Returns the warning for a mount point that is replicated already.
+std::string mounted_file_warning(const std::string& path);
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,230 @@
+#include "vfs/sqlite/unreplicated_files.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <array>
+#include <climits>
+#include <map>
+#include <string_view>
+#include <utility>
+
+#include "codec/checksum.h"
+#include "codec/command.h"
+#include "codec/page.h"
+#include "vfs/file/file_header.h"
+#include "vfs/file/move_aside.h"
+#include "vfs/options/environment.h"
+#include "vfs/options/open_request.h"
+#include "vfs/options/parameter_names.h"
+#include "vfs/replica/stray_files.h"
+
+namespace dqlite::vfs {
+namespace {
+
+// Each plain file has a note of its own, because any process may write one without a lock. The note contains the name.
+constexpr std::string_view kPlainNotePrefix = "stays-plain-";
+
+constexpr std::array kDatabaseEndings = {".db", ".db3", ".sqlite", ".sqlite3", ".s3db"};
+constexpr std::array<std::string_view, 9> kCopyExtensions = {"aside",  "changed", "part", "tmp",    "bak",
+                                                             "backup", "old",     "orig", "corrupt"};
+constexpr std::array kSkippedDirectoryEndings = {".part", "-litestream", "/.snapshot", "/.snapshots",
+                                                 "/.zfs", "/.git",       "/lost+found"};
+
+bool ends_with_any(std::string_view name, const auto& endings) {
+  return std::ranges::any_of(endings, [name](const char* ending) { return name.ends_with(ending); });
+}
+
+bool is_named_like_database(const std::string& name) {
+  return ends_with_any(lower_case(name), kDatabaseEndings);
+}
+
+// True for app.db~, app.db.bak and app.db.aside-1, but not for acme.partners or acme.old.db.
+bool is_named_like_copy(const std::string& name) {
+  if (is_named_like_database(name)) return false;
+
+  const std::string file = lower_case(split_path(name).name);
+  for (size_t dot = file.find('.'); dot != std::string::npos; dot = file.find('.', dot + 1)) {
+    const size_t end = file.find_first_not_of("abcdefghijklmnopqrstuvwxyz", dot + 1);
+    if (std::ranges::count(kCopyExtensions, file.substr(dot + 1, end - dot - 1)) != 0) return true;
+  }
+  return file.ends_with('~');
+}
+
+std::string plain_note_path(const std::string& directory, const std::string& name) {
+  const uint64_t hash = codec::checksum(Bytes(name.begin(), name.end()));
+  return directory + "/dqlite-node/" + std::string(kPlainNotePrefix) + std::to_string(hash);
+}
+
+bool has_plain_note(const std::string& directory, const std::string& name) {
+  return posix_files().path_info(plain_note_path(directory, name)).is_ok();
+}
+
+uint64_t size_or_zero(const std::string& path) {
+  const Result<FileInfo> info = posix_files().path_info(path);
+  return info.is_ok() ? info->size_bytes : 0;
+}
+
+// Fails unless the file is a readable SQLite database. The root of the schema follows the header of the file
+// (fileformat2.html, "B-tree Pages").
+Result<bool> has_schema_rows(const std::string& path) {
+  constexpr uint8_t kTableLeafPage = 13;
+  DQLITE_TRY_VALUE(const std::shared_ptr<DataFile> file, posix_files().open_database(path, false));
+  DQLITE_TRY_VALUE(const FileHeader header, read_file_header(*file));
+  if (!header.is_sqlite) return Status::unexplained(Code::kCorrupt);
+
+  std::array<uint8_t, 5> root{};  // type, first free block, number of cells
+  DQLITE_TRY(file->read(kFileHeaderSize, root));
+  return root[0] != kTableLeafPage || root[3] != 0 || root[4] != 0;
+}
+
+// Returns the size of the file with its -wal, or 0 if it has no data. `is_expected`: its name says that it is a database.
+uint64_t size_of_data(const std::string& path, bool is_expected) {
+  constexpr uint64_t kWalHeaderBytes = 32;
+  const uint64_t size = size_or_zero(path);
+  // The size rules out nearly all other files, such as uploads, without an open.
+  if (size == 0 || (!is_expected && size % codec::kMinPageSize != 0)) return 0;
+
+  const uint64_t wal_size = size_or_zero(path + "-wal");
+  if (wal_size > kWalHeaderBytes) return size + wal_size;
+
+  const Result<bool> has_rows = has_schema_rows(path);
+  if (!has_rows.is_ok()) return is_expected ? size : 0;
+  return *has_rows || size_or_zero(path + "-journal") != 0 ? size : 0;
+}
+
+IsRecorded read_stored_catalog(const std::string& directory) {
+  const Result<std::vector<CatalogChange>> changes =
+      CatalogFile(posix_files(), directory + "/dqlite-node").read();
+  std::map<uint64_t, std::string> names_by_id;  // the change that removes a database has no name
+  if (changes.is_ok()) {
+    for (const CatalogChange& change : *changes) names_by_id[change.database] = change.name;
+  }
+
+  std::set<std::string> names;
+  for (const auto& [id, name] : names_by_id) names.insert(name);
+  return [names = std::move(names)](const std::string& name) { return names.contains(name); };
+}
+
+class FileSearch {
+ public:
+  FileSearch(const Selection& selection, IsRecorded is_recorded, Deadline deadline)
+      : selection_(selection), is_recorded_(std::move(is_recorded)), deadline_(deadline) {}
+
+  std::vector<UnreplicatedFile> run() {
+    for (const std::string& name : selection_.names) {
+      if (!is_recorded_(name)) add_if_data(name, path_of(name), true);
+      add_if_data(name, candidate_path(path_of(name)), true);
+    }
+
+    if (selection_.scope != Selection::Scope::kNames) prefixes_.emplace_back();
+    while (!prefixes_.empty() && Clock::now() < deadline_) {
+      const std::string prefix = std::move(prefixes_.back());
+      prefixes_.pop_back();
+      search_directory(prefix);
+    }
+
+    std::vector<UnreplicatedFile> files;
+    files.reserve(found_.size());
+    for (auto& [name, file] : found_) files.push_back(std::move(file));
+    return files;
+  }
+
+ private:
+  [[nodiscard]] std::string path_of(const std::string& name) const {
+    return selection_.directory + "/" + name;
+  }
+
+  void search_directory(const std::string& prefix) {
+    const Result<std::vector<std::string>> entries = posix_files().list(path_of(prefix));
+    if (!entries.is_ok()) return;
+    if (!prefix.empty() && std::ranges::count(*entries, kNodeOnly) != 0) return;
+
+    for (const std::string& entry : *entries) {
+      if (Clock::now() >= deadline_) return;
+      if (entry != kNodeOnly && !is_recorded_(prefix + entry)) examine(prefix + entry);
+    }
+  }
+
+  void examine(const std::string& name) {
+    const std::string path = path_of(name);
+    const Result<uint32_t> mode = posix_files().mode_at(path);
+    if (!mode.is_ok()) return;
+
+    const bool descends = selection_.scope == Selection::Scope::kSubdirectories;
+    if (S_ISDIR(*mode) && descends && !ends_with_any(path, kSkippedDirectoryEndings))
+      prefixes_.push_back(name + "/");
+    if (!S_ISREG(*mode) || ends_with_any(name, kSideFiles)) return;
+
+    const std::string candidate_suffix = candidate_path("");
+    if (name.ends_with(candidate_suffix)) {
+      add_if_data(name.substr(0, name.size() - candidate_suffix.size()), path, true);
+    } else if (!is_named_like_copy(name) && !has_plain_note(selection_.directory, name)) {
+      add_if_data(name, path, is_named_like_database(name));
+    }
+  }
+
+  void add_if_data(const std::string& name, const std::string& path, bool is_expected) {
+    if (found_.contains(name)) return;
+    if (const uint64_t size = size_of_data(path, is_expected); size != 0) found_[name] = {name, path, size};
+  }
+
+  const Selection& selection_;
+  const IsRecorded is_recorded_;
+  const Deadline deadline_;
+  std::vector<std::string> prefixes_;  // the directories that are still to be searched, such as "acme/"
+  std::map<std::string, UnreplicatedFile> found_;
+};
+
+}  // namespace
+
+Selection selection_of(const std::string& directory, const std::string& opened, bool has_subdirectories) {
+  Selection selection{directory};
+  if (codec::is_database_name(opened)) selection.names.insert(opened);
+
+  const bool descends = has_subdirectories || includes_subdirectories(directory);
+  if (!environment_names_databases()) {
+    if (descends) selection.scope = Selection::Scope::kSubdirectories;
+    return selection;
+  }
+
+  if (const std::filesystem::path named = named_database(); named.has_filename()) {
+    const std::string name = locate_database(named).name;
+    if (environment_names(directory + "/" + name)) selection.names.insert(name);
+  } else if (environment_names(directory + "/any")) {
+    const bool names_subdirectories = descends || environment_names(directory + "/dqlite-node/any");
+    selection.scope = names_subdirectories ? Selection::Scope::kSubdirectories : Selection::Scope::kDirectory;
+  }
+  return selection;
+}
+
+std::vector<UnreplicatedFile> find_unreplicated_files(const Selection& selection, IsRecorded is_recorded,
+                                                      Deadline deadline) {
+  if (!is_recorded) is_recorded = read_stored_catalog(selection.directory);
+  return FileSearch(selection, std::move(is_recorded), deadline).run();
+}
+
+void note_plain_file(const std::string& path) {
+  const Path file = locate_database(path);
+  const Result<std::shared_ptr<DataFile>> note =
+      posix_files().create_new(plain_note_path(file.directory, file.name));
+  if (note.is_ok()) (void)(*note)->write(0, Bytes(file.name.begin(), file.name.end()));
+}
+
+void prune_plain_notes(const std::string& directory) {
+  Files& files = posix_files();
+  const std::string prefix = directory + "/dqlite-node/";
+  const Result<std::vector<std::string>> entries = files.list(prefix);
+  if (!entries.is_ok()) return;
+
+  for (const std::string& entry : *entries) {
+    if (!entry.starts_with(kPlainNotePrefix)) continue;
+    const Result<Bytes> name = base::read_whole_file(files, prefix + entry, PATH_MAX);
+    if (!name.is_ok()) continue;
+
+    const Status found = files.path_info(directory + "/" + std::string(name->begin(), name->end())).status();
+    if (found.code() == Code::kNotFound) (void)files.remove(prefix + entry);
+  }
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,54 @@
+// Finds the existing SQLite files that a node is meant to replicate, and has not adopted yet.
+//
+// A file counts if it has a table, or a -wal or -journal with content. A file that is corrupt or unreadable counts if it is
+// named like a database. In a selected directory, these do not count: links, copies such as app.db.bak and app.db.aside-1,
+// the files of another node, and files that a program has opened with vfs=unix.
+//
+// A search changes no file, needs no node, does not call SQLite, and keeps the POSIX locks of this process [V-C6]. Any thread;
+// calls block on the disk.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "codec/base/clock.h"
+
+namespace dqlite::vfs {
+
+// Which files of a node's directory are meant to be replicated.
+struct Selection {
+  enum class Scope : uint8_t { kNames, kDirectory, kSubdirectories };
+
+  std::string directory;
+  Scope scope = Scope::kNames;
+  std::set<std::string> names{};  // relative to the directory; selected whatever the scope is
+};
+
+// Returns what DQLITE_DATABASE and `subdirectories` select for the node of `directory`. `opened` is the name of a database
+// that a program opens through this VFS, or kNodeOnly, or empty. `has_subdirectories` is true if its URI has subdirectories=1.
+Selection selection_of(const std::string& directory, const std::string& opened = "",
+                       bool has_subdirectories = false);
+
+struct UnreplicatedFile {
+  std::string name;  // of the database
+  std::string path;  // of its content, which is the candidate after an interrupted adoption (adopter.h)
+  uint64_t size_bytes = 0;  // with the -wal
+};
+
+// True if the node has a checkpoint record of the database with this name.
+using IsRecorded = std::function<bool(const std::string& name)>;
+
+// Returns the files in the order of their names. Without `is_recorded`, the catalog in dqlite-node decides, if there is one.
+// A directory that cannot be listed is skipped. At `deadline` the search ends with what it has found.
+std::vector<UnreplicatedFile> find_unreplicated_files(const Selection& selection, IsRecorded is_recorded = {},
+                                                      Deadline deadline = Deadline::max());
+
+// Remembers that a program wants the file at `path` to stay plain. Does nothing without a node. Best effort.
+void note_plain_file(const std::string& path);
+// Removes those notes whose files are gone.
+void prune_plain_notes(const std::string& directory);
+
+}  // namespace dqlite::vfs
