@@ -45,13 +45,13 @@ bool wait_for_socket(int socket, short events, Deadline deadline) {
 }
 
 std::string SocketStream::reason_of(int error) const {
-  return failure_ ? std::strerror(error) : failure_.message();
+  return failure_.is_ok() ? std::strerror(error) : failure_.message();
 }
 
 bool SocketStream::has_input() {
   if (cipher_ == nullptr) return false;
-  if (failure_) failure_ = cipher_->check_peer();
-  return taken_ < plain_.size() || !failure_;
+  if (failure_.is_ok()) failure_ = cipher_->check_peer();
+  return taken_ < plain_.size() || !failure_.is_ok();
 }
 
 bool SocketStream::wait_for_input(int socket, Deadline deadline) {
@@ -66,7 +66,7 @@ bool SocketStream::wait_for_input(int socket, Deadline deadline) {
 
 ssize_t SocketStream::receive(int socket, std::span<uint8_t> out, int flags) {
   if (cipher_ == nullptr) return ::recv(socket, out.data(), out.size(), flags);
-  if (taken_ == plain_.size() && failure_) {
+  if (taken_ == plain_.size() && failure_.is_ok()) {
     uint8_t wire[kReceivedAtOnce];
     const ssize_t size = ::recv(socket, wire, sizeof(wire), flags);
     if (size <= 0) return size;
@@ -76,7 +76,7 @@ ssize_t SocketStream::receive(int socket, std::span<uint8_t> out, int flags) {
   }
   const size_t count = std::min(out.size(), plain_.size() - taken_);
   if (count == 0) {
-    errno = failure_ ? EAGAIN : EPROTO;
+    errno = failure_.is_ok() ? EAGAIN : EPROTO;
     return -1;
   }
   std::copy_n(plain_.data() + taken_, count, out.data());
@@ -90,8 +90,8 @@ int SocketStream::send(int socket, std::span<const uint8_t> bytes, const std::fu
   while (!bytes.empty()) {
     const size_t part = std::min(bytes.size(), kEncryptedAtOnce);
     wire.clear();
-    if (failure_) failure_ = cipher_->encrypt(bytes.first(part), wire);
-    if (!failure_) return EPROTO;
+    if (failure_.is_ok()) failure_ = cipher_->encrypt(bytes.first(part), wire);
+    if (!failure_.is_ok()) return EPROTO;
     if (const int error = send_all(socket, wire, wait); error != 0) return error;
     bytes = bytes.subspan(part);
   }

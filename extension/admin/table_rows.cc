@@ -211,7 +211,7 @@ Result<SqlRows> verify_copies(LocalNode& node, const CommandCall& call) {
   for (const Asked& asked : all) {
     for (const vfs::CopyFinding& finding : asked.findings)
       rows.push_back(row_of_finding(asked.member, finding));
-    if (asked.failure) continue;
+    if (asked.failure.is_ok()) continue;
     rows.push_back({static_cast<int64_t>(asked.member.id), asked.member.address, nullptr, nullptr, nullptr,
                     nullptr, std::string("no answer"), asked.failure.message()});
   }

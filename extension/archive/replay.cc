@@ -413,10 +413,10 @@ Result<std::unique_ptr<Replay>> Replay::begin(ObjectStore& objects, RestorePlan 
       continue;
     }
     if (!is_damage(loaded.status()) || !state->options.may_use_older_base) return loaded.status();
-    if (first_failure) first_failure = loaded.status();
+    if (first_failure.is_ok()) first_failure = loaded.status();
   }
-  return first_failure ? Status(Code::kNotFound, "the archive has no base that leads to this state")
-                       : first_failure;
+  return first_failure.is_ok() ? Status(Code::kNotFound, "the archive has no base that leads to this state")
+                               : first_failure;
 }
 
 Place Replay::place() const {

@@ -71,7 +71,7 @@ Status Attempt::receive_input(SecureChannel& channel) {
   if (size > 0) return channel.decrypt({wire, static_cast<size_t>(size)}, plain);
   // A proxy whose node is down closes the connection, too. So a later attempt may succeed.
   const Status refusal = channel.end_of_input();
-  return refusal ? lost("it closed the connection") : Status(Code::kNoQuorum, refusal.message());
+  return refusal.is_ok() ? lost("it closed the connection") : Status(Code::kNoQuorum, refusal.message());
 }
 
 }  // namespace

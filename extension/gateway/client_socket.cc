@@ -124,7 +124,7 @@ ClientSocket::Interest ClientSocket::poll_interest() {
   if (is_stuck_) return Interest::kGone;
   pollfd polled{descriptor_, POLLIN | POLLRDHUP, 0};
   if (stream_.has_input() || ::poll(&polled, 1, 0) > 0) {
-    if ((polled.revents & ~POLLIN) != 0 || !stream_.failure()) return Interest::kGone;
+    if ((polled.revents & ~POLLIN) != 0 || !stream_.failure().is_ok()) return Interest::kGone;
     if (buffered() < codec::kMessageHeaderSize) {
       std::copy(buffer_.begin() + static_cast<ptrdiff_t>(begin_),
                 buffer_.begin() + static_cast<ptrdiff_t>(end_), buffer_.begin());

@@ -69,18 +69,18 @@ void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) con
   for (const vfs::SharedDatabase& database : examined) {
     vfs::FileWatcher& watcher = database->file_watcher();
     const Status fault = database->is_quarantined() ? database->availability() : watcher.lasting_error();
-    const bool is_everywhere = !fault && databases.repairer().is_missing_everywhere(*database);
-    if (!fault)
+    const bool is_everywhere = !fault.is_ok() && databases.repairer().is_missing_everywhere(*database);
+    if (!fault.is_ok())
       faults.push_back(
           fault.message() +
           (is_everywhere ? "; no reachable member has a copy, so put its file back on the member that lost it"
                          : ""));
-    if (!fault && !is_everywhere) has_own_fault = true;
+    if (!fault.is_ok() && !is_everywhere) has_own_fault = true;
     const bool is_only_copy_lost = facts.status.members.size() == 1 && database->is_quarantined() &&
                                    database->versions().file().state() != vfs::FileState::kForbidden;
     if ((is_everywhere || is_only_copy_lost) && facts.lost_databases.size() < kMostLostDatabases)
       facts.lost_databases.push_back(database->name());
-    if (fault && !facts.has_sound_database) facts.has_sound_database = database->id() != 0;
+    if (fault.is_ok() && !facts.has_sound_database) facts.has_sound_database = database->id() != 0;
     if (std::string wait = database->long_wait(now); !wait.empty()) warnings.push_back(std::move(wait));
     if (std::string notice = watcher.notice(); !notice.empty()) warnings.push_back(std::move(notice));
   }

@@ -146,7 +146,7 @@ Status MemberClient::late(const Ask& ask) const {
             "timed out waiting for the membership change to commit: it may still take effect; "
             "check dqlite_cluster, and retry if necessary"};
   }
-  if (ask.last_refusal) {
+  if (ask.last_refusal.is_ok()) {
     return {Code::kNoQuorum,
             "no leader is known: a majority of the cluster's voters (a quorum) must be running "
             "and reachable"};

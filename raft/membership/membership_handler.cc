@@ -108,7 +108,7 @@ void MembershipHandler::demote_second_voter() {
 
 void MembershipHandler::transfer(const Asker& asker, NodeId target) {
   if (target == core_.self()) return succeed(asker, 0);
-  if (Status refusal = check_target(target); !refusal) return refuse(asker, refusal);
+  if (Status refusal = check_target(target); !refusal.is_ok()) return refuse(asker, refusal);
   if (transfer_runs_ && transfer_target_ != target) {
     return refuse(asker, {Code::kBusy, "a leadership transfer is already in progress"});
   }
@@ -174,7 +174,7 @@ void MembershipHandler::hand_over() {
 
 void MembershipHandler::raise_feature_level(const Asker& asker, uint32_t level) {
   if (level > core_.configuration().feature_level) {
-    if (Status refusal = levels_.check_all(level); !refusal) return refuse(asker, refusal);
+    if (Status refusal = levels_.check_all(level); !refusal.is_ok()) return refuse(asker, refusal);
   }
   const Result<Index> raised = core_.raise_feature_level(level);
   if (!raised) return refuse(asker, raised.status());
@@ -188,14 +188,14 @@ void MembershipHandler::change(const Asker& asker, NodeId id, const MemberChange
   const bool loses_vote =
       core_.configuration().is_voter(id) && (removes || wanted.role != MemberRole::kVoter);
   if (removes && id == core_.self()) {
-    if (Status refusal = promote_successor(); !refusal) return refuse(asker, refusal);
+    if (Status refusal = promote_successor(); !refusal.is_ok()) return refuse(asker, refusal);
   }
   if (loses_vote) {
-    if (Status refusal = check_majority_without(id); !refusal) return refuse(asker, refusal);
+    if (Status refusal = check_majority_without(id); !refusal.is_ok()) return refuse(asker, refusal);
     if (!core_.majority_answers_without(id))
       return refuse(asker, {Code::kBusy, "checking whether the other voters are reachable"});
     if (id == core_.self()) {
-      if (Status refusal = hand_over_first(); !refusal) return refuse(asker, refusal);
+      if (Status refusal = hand_over_first(); !refusal.is_ok()) return refuse(asker, refusal);
     }
   }
   const Result<Index> changed =

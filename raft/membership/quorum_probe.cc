@@ -26,7 +26,7 @@ void QuorumProbe::tick() {
   // A leader may not have noticed yet that it has lost the others.
   if (core_.role() == Role::kLeader && core_.configuration().voter_count() > 1 && !is_over)
     refusal = Status::ok();
-  if (!refusal || is_over) return finish(refusal);
+  if (!refusal.is_ok() || is_over) return finish(refusal);
   if (ticks_ % election_ticks_ == 0) wake_all();
 }
 
@@ -38,7 +38,7 @@ bool QuorumProbe::answers(const Member& member) const {
   if (member.id == core_.self()) return !core_.is_vote_suspended();
   const Status refusal = network_.link_refusal(member.id);
   // A new node at the address of a member answers kNoQuorum, and is not that member any more.
-  const bool refuses = !refusal && refusal.code() != Code::kNoQuorum;
+  const bool refuses = !refusal.is_ok() && refusal.code() != Code::kNoQuorum;
   return refuses || network_.answers(member.id) || handshake_.is_heard(member);
 }
 

@@ -105,7 +105,7 @@ void Connection::resolve(const Address& address, unsigned choice) {
     began_ms_ = uv_now(context_.loop);
     sockaddr_storage localhost;
     if (closing_) return release();
-    if (failure) {
+    if (failure.is_ok()) {
       unsigned count = 0;
       for (const addrinfo* each = found; each != nullptr; each = each->ai_next) count++;
       const addrinfo* chosen = found;
@@ -216,7 +216,7 @@ size_t Connection::read_size(size_t most) {
 
 void Connection::input_ended(int code) {
   if (code != UV_EOF) return fail({Code::kIo, peer_text_ + ": " + uv_strerror(code)});
-  if (const Status refusal = channel_ ? channel_->end_of_input() : Status::ok(); !refusal)
+  if (const Status refusal = channel_ ? channel_->end_of_input() : Status::ok(); !refusal.is_ok())
     return fail_handshake(refusal);
   fail({Code::kIo, peer_text_ + ": connection closed by peer"});
 }

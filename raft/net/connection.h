@@ -163,7 +163,7 @@ class Connection {
 
 // True if a connection has failed although the other end runs and can be reached.
 inline bool is_refusal(const Status& failure) {
-  return !failure && failure.code() != Code::kIo && failure.code() != Code::kTimeout;
+  return !failure.is_ok() && failure.code() != Code::kIo && failure.code() != Code::kTimeout;
 }
 
 }  // namespace dqlite::raft::net

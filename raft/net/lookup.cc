@@ -22,7 +22,7 @@ Status Lookup::begin(uv_loop_t* loop, const Address& name) {
                  [asker = std::weak_ptr<Done>(done_), name](const Status& failure, const addrinfo* found) {
                    const std::shared_ptr<Done> done = asker.lock();
                    if (done == nullptr) return;
-                   if (!failure) return (*done)(failure);
+                   if (!failure.is_ok()) return (*done)(failure);
                    const std::vector<Address> addresses = numeric_addresses(found, name.port);
                    if (!addresses.empty()) return (*done)(addresses);
                    (*done)(Status(Code::kIo, "cannot resolve '" + name.text() + "': no address found"));

@@ -100,7 +100,7 @@ struct Refusal {
   Status reason;
   static void fields(auto& m, auto& each) {
     each(StatusCode(m.reason), StatusText(m.reason));
-    each.require(!m.reason);
+    each.require(!m.reason.is_ok());
   }
 };
 

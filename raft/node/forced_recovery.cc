@@ -36,7 +36,7 @@ void ForcedRecovery::begin(bool force, const NewClusterCompletion& completion) {
 
 void ForcedRecovery::members_probed(bool force, const Status& probed, const std::vector<Survivor>& survivors,
                                     const NewClusterCompletion& completion) {
-  if (is_leaving_ || !shared_.ended()) return completion->complete(probed ? refusal() : probed);
+  if (is_leaving_ || !shared_.ended().is_ok()) return completion->complete(probed ? refusal() : probed);
   NewClusterPlan plan = member_.new_cluster_plan();
   plan.survivors = survivors;
   Status allowed = probed ? check_best_survivor(plan) : probed;
@@ -63,7 +63,7 @@ void ForcedRecovery::members_probed(bool force, const Status& probed, const std:
 
 void ForcedRecovery::decided(const NewClusterPlan& plan, const Result<Identity>& identity,
                              const NewClusterCompletion& completion) {
-  if (const Status ended = shared_.ended(); !ended) return completion->complete(ended);
+  if (const Status ended = shared_.ended(); !ended.is_ok()) return completion->complete(ended);
   if (!identity) {
     const Status reason = identity.status().in("making this node a single-node cluster");
     completion->complete(reason);

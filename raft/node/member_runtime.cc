@@ -236,7 +236,8 @@ std::vector<Member> MemberRuntime::reachable_members() const {
   const net::Network& network = services_.network;
   std::vector<Member> members;
   for (const NodeId id : network.peers()) {
-    if (network.answers(id) || !network.link_refusal(id)) members.push_back({id, 0, network.address_of(id)});
+    if (network.answers(id) || !network.link_refusal(id).is_ok())
+      members.push_back({id, 0, network.address_of(id)});
   }
   return members;
 }

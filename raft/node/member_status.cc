@@ -35,7 +35,7 @@ void CatchUp::begin(const MemberFiles& files) {
   stored_admission_ = files.recovered.commit;
   shared_.caught_up.store(false);
   // A member's id is the index of the entry that added it. A damaged log may end before that entry.
-  const bool has_all_that_is_left = !files.failed && files.may_force_new_cluster;
+  const bool has_all_that_is_left = !files.failed.is_ok() && files.may_force_new_cluster;
   shared_.admitted_at.store(files.held >= core_.self() || has_all_that_is_left ? 0 : core_.self());
   track_admission();
 }
@@ -247,7 +247,7 @@ std::string MemberRuntime::own_trouble() const {
 std::string MemberRuntime::problem_of(const Member& member) const {
   if (member.id == core_.self() && !own_trouble().empty()) return own_trouble();
   const Status refused = services_.network.link_refusal(member.id);
-  if (!refused) return refused.message();
+  if (!refused.is_ok()) return refused.message();
   if (member.role != MemberRole::kStandby || member.pinned || member.promote) return {};
   const Configuration& configuration = core_.configuration();
   if (configuration.voter_count() != 1 || services_.options.roles.voters <= 2 ||
@@ -307,7 +307,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
     member.version = services_.handshake.version_of(peer.member);
     member.problem = problem_of(peer.member);
     member.replica = replicas_.settings_of(peer.member);
-    member.is_refused = !services_.network.link_refusal(peer.member.id);
+    member.is_refused = !services_.network.link_refusal(peer.member.id).is_ok();
     const uint64_t silent_ms = core_.role() == Role::kLeader
                                    ? role_manager_.silent_ms(peer.member.id)
                                    : silence_.silent_ticks(peer.member.id) * tick_ms;

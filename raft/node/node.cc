@@ -50,7 +50,7 @@ class CompletionAnswer final : public PendingAnswer {
   std::optional<Result<Bytes>> wait(Deadline deadline) override {
     std::optional<Result<Bytes>> answer = completion_->wait(deadline);
     // A loop that died by an exception completes nothing.
-    if (!answer && !shared_.ended()) answer = Result<Bytes>(shared_.ended());
+    if (!answer && !shared_.ended().is_ok()) answer = Result<Bytes>(shared_.ended());
     return answer;
   }
 
@@ -214,7 +214,7 @@ class RealNode final : public Node {
   // Status of a call that comes after the end of the loop.
   [[nodiscard]] Status ended() const {
     const Status reason = shared_.ended();
-    return reason ? refusal_of_stopped() : reason;
+    return reason.is_ok() ? refusal_of_stopped() : reason;
   }
 
   const NodeOptions options_;
@@ -247,7 +247,7 @@ Status RealNode::start() {
   if (!opened) return opened;
   Status replayed = shared_.wait([this] { return shared_.applied.load() >= replay_to_; }, Deadline::max(),
                                  "the Raft log to be replayed");
-  return failed_ || !replayed ? replayed : show_as_failed();
+  return failed_.is_ok() || !replayed ? replayed : show_as_failed();
 }
 
 // Shows a damaged node as failed. Opening it succeeds, so that what is readable can be read.
@@ -293,7 +293,7 @@ Status RealNode::begin_as_what_it_is() {
   if (identity.node_id != 0) {
     DQLITE_TRY_VALUE(MemberFiles files, open_member_files(file_->disk(), options_, *file_, state_machine_));
     failed_ = files.failed;
-    if (!failed_ && files.may_force_new_cluster) failed_plan_ = plan_for(files.identity, files);
+    if (!failed_.is_ok() && files.may_force_new_cluster) failed_plan_ = plan_for(files.identity, files);
     if (files.log == nullptr) {
       driver_.joiner().begin_as_failed();
       return Status::ok();
@@ -400,7 +400,7 @@ Status RealNode::raise_feature_level(uint32_t level, Deadline deadline) {
 
 // Waits beyond the deadline if it must, since the caller has to know the decision.
 Result<std::string> RealNode::recover(bool force, Deadline deadline) {
-  if (!failed_) return recover_failed(force);
+  if (!failed_.is_ok()) return recover_failed(force);
   const auto completion = call_on_loop<Result<NewClusterAnswer>>(&Driver::recover, force);
   const Deadline timeout = std::max(deadline, Clock::now() + kDecision);
   DQLITE_TRY_VALUE(NewClusterAnswer answer,
@@ -560,7 +560,7 @@ NodeStatus RealNode::recent_status() const {
       status.node_state == NodeState::kRemoved ? refusal_of_removed().message() : shared_.warning();
   if (!warning.empty()) status.warning += (status.warning.empty() ? "" : "; ") + warning;
   const Status reason = shared_.ended();
-  if (!reason) status.fault = reason.message();
+  if (!reason.is_ok()) status.fault = reason.message();
   return status;
 }
 

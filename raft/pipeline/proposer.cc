@@ -103,7 +103,8 @@ void Forwarder::try_waiting() {
   for (uint64_t id : late) {
     const Command& command = commands_.at(id);
     const bool is_open = command.proposed || command.sent_to != 0;
-    const std::string reason = command.last_refusal ? "no leader is known" : command.last_refusal.message();
+    const std::string reason =
+        command.last_refusal.is_ok() ? "no leader is known" : command.last_refusal.message();
     finish(id, is_open ? Status(Code::kUnknown,
                                 "timed out waiting for the leader: the command may or may not take effect")
                        : Status(Code::kNoQuorum, "timed out proposing the command: " + reason));

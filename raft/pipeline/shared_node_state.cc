@@ -15,13 +15,13 @@ Status SharedNodeState::wait(const std::function<bool()>& condition, Deadline de
   {
     MutexLock lock(mutex_);
     while (true) {
-      if (!ended_) {
+      if (!ended_.is_ok()) {
         result = ended_;
         break;
       }
       if (condition()) break;
       if (!condition_.wait_until(mutex_, deadline) && !condition()) {
-        result = ended_ ? Status(Code::kTimeout, "timed out waiting for " + what) : ended_;
+        result = ended_.is_ok() ? Status(Code::kTimeout, "timed out waiting for " + what) : ended_;
         break;
       }
     }
@@ -34,7 +34,7 @@ void SharedNodeState::end(NodeState final_state, const Status& reason) {
   MutexLock lock(mutex_);
   leader_term.store(0);
   node_state.store(final_state);
-  if (ended_) ended_ = reason;
+  if (ended_.is_ok()) ended_ = reason;
   condition_.notify_all();
 }
 

@@ -185,9 +185,9 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, Id
   Result<MemberFiles> files =
       open_member_files(disk, options, file.identity(), file.knows_peers(), state_machine);
   // An identity that was replaced by an older copy may lack the level of the log.
-  if (files && files->failed)
+  if (files && files->failed.is_ok())
     DQLITE_TRY(file.raise_feature_level(newest_configuration(files->recovered).feature_level));
-  if (!files || !files->failed || !file.was_copied()) return files;
+  if (!files || !files->failed.is_ok() || !file.was_copied()) return files;
   return settle_copy(disk, options, file, state_machine, std::move(*files));
 }
 
@@ -205,7 +205,7 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
   if (opened->log == nullptr) return files;
   const EntryId durable = state_machine.durable_point();
   const Index start_before = opened->log->start().last.index;
-  if (files.failed) {
+  if (files.failed.is_ok()) {
     DQLITE_TRY(repair_interrupted_install(disk, options, *opened->log, durable));
   }
   if (opened->log->start().last.index != start_before) {
@@ -239,7 +239,7 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
   if (opened->is_alone) files.recovered.commit = files.recovered.last_index;
   // Term and vote are kept in memory alone if the log cannot be written: this member says nothing that
   // depends on them.
-  if (!files.failed) files.recovered.hard_state = {opened->vote_suspended_below, 0};
+  if (!files.failed.is_ok()) files.recovered.hard_state = {opened->vote_suspended_below, 0};
   files.applied = replay_behind(*files.log, durable, is_damaged);
   return files;
 }

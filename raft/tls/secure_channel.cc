@@ -89,7 +89,7 @@ int judge_in_handshake(X509_STORE_CTX* shown, void*) {
     channel.failure_ = channel.judge(*channel.credentials_, X509_STORE_CTX_get0_cert(shown),
                                      X509_STORE_CTX_get0_untrusted(shown),
                                      channel.options_.now.value_or(std::time(nullptr)));
-    if (channel.failure_) return 1;
+    if (channel.failure_.is_ok()) return 1;
     X509_STORE_CTX_set_error(shown, X509_V_ERR_CERT_REJECTED);
   } catch (const std::bad_alloc&) {
     X509_STORE_CTX_set_error(shown, X509_V_ERR_OUT_OF_MEM);
@@ -137,7 +137,7 @@ Status SecureChannel::judge(const Credentials& credentials, X509* certificate, S
 }
 
 Status SecureChannel::check_peer() {
-  if (!failure_ || !is_established_ || generation_ == keyring_->generation()) return failure_;
+  if (!failure_.is_ok() || !is_established_ || generation_ == keyring_->generation()) return failure_;
   const OpenSslScope scope;
   generation_ = keyring_->generation();
   failure_ = judge(*keyring_->current(), SSL_get0_peer_certificate(ssl_.get()),
@@ -157,7 +157,7 @@ bool SecureChannel::is_outdated() const {
 Status SecureChannel::outcome_of(int result) {
   const int error = SSL_get_error(ssl_.get(), result);
   if (error == SSL_ERROR_NONE || error == SSL_ERROR_WANT_READ) return Status::ok();
-  if (!failure_) return failure_;  // of `judge_in_handshake`
+  if (!failure_.is_ok()) return failure_;  // of `judge_in_handshake`
   if (error == SSL_ERROR_ZERO_RETURN) return {Code::kIo, other_ + ": connection closed by peer"};
   if (is_refusal(ERR_GET_REASON(ERR_peek_last_error()) - SSL_AD_REASON_OFFSET)) {
     return {Code::kRefused, other_ + " does not accept the key " + credentials_->fingerprint() + " of " +
@@ -173,7 +173,7 @@ Status SecureChannel::lacks_tls(const std::string& reason) {
 }
 
 Status SecureChannel::end_of_input() {
-  if (!failure_ || has_heard_ || side_ == Side::kAcceptor) return failure_;
+  if (!failure_.is_ok() || has_heard_ || side_ == Side::kAcceptor) return failure_;
   return lacks_tls(
       " closed the connection during the TLS handshake: it is down, or its version does "
       "not support tls=");

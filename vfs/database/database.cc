@@ -201,7 +201,7 @@ Status Database::check_page(uint32_t page_number) {
   if (is_dropped_) return Status::ok();
   DatabaseFile& file = versions_.file();
   // Whatever is read after a failure may come from the kernel's cache, and not from the disk.
-  if (!file.failure()) return {Code::kPoisoned, file.failure().message()};
+  if (!file.failure().is_ok()) return {Code::kPoisoned, file.failure().message()};
   if (Status checked = file_watcher_.check_now(); checked.code() == Code::kCorrupt) return checked;
   Bytes page(file.record().page_size);
   return file.read(page_number, page);

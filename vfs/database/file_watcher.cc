@@ -176,9 +176,9 @@ void FileWatcher::stop() {
 }
 
 void FileWatcher::set_error(Status error, bool is_restoring) {
-  if (!error && error.message() != error_.message()) base::queue_log(error.message());
+  if (!error.is_ok() && error.message() != error_.message()) base::queue_log(error.message());
   error_ = std::move(error);
-  has_error_ = !error_;
+  has_error_ = !error_.is_ok();
   is_restoring_ = is_restoring;
   if (!is_restoring) restore_ended_.notify_all();
 }

@@ -76,7 +76,7 @@ Result<uint64_t> DatabaseFile::compute_checksum() {
 
 Status DatabaseFile::establish(const CheckpointRecord& record) {
   State& state = *state_;
-  if (!state.failure) return state.failure;
+  if (!state.failure.is_ok()) return state.failure;
   Status done = state.adopt(record);
   // Half an adoption is undone by the next open.
   if (!done && done.code() != Code::kInvalid && done.code() != Code::kBusy) state.failure = done;
@@ -163,7 +163,7 @@ Status DatabaseFile::State::read(uint32_t page_number, std::span<uint8_t> out, P
       count = page_count;
       from = file.get();  // only a file without pages is ever closed
     }
-    if (!fault) return fault;
+    if (!fault.is_ok()) return fault;
     if (page_number == 0 || (size != 0 && out.size() != size)) {
       return {Code::kInvalid, "invalid read of page " + std::to_string(page_number) + " of " + path +
                                   " into a buffer of " + std::to_string(out.size()) +

@@ -191,7 +191,7 @@ Status DatabaseFile::State::check_adopted(const CheckpointRecord& first) {
 Status DatabaseFile::take(const CheckpointRecord& next, const std::string& path, std::vector<uint64_t> hashes,
                           Deadline deadline, const std::function<void()>& before_copy) {
   State& state = *state_;
-  if (!state.failure) return state.failure;
+  if (!state.failure.is_ok()) return state.failure;
   DQLITE_TRY(state.check_next(next));
   if (state.record.page_count != 0) return cannot_take(state.path, "it is not empty");
   if (state.file->is_open_elsewhere()) return cannot_take(state.path, "it is open elsewhere");

@@ -47,7 +47,7 @@ Result<CheckpointCost> DatabaseFile::checkpoint(const CheckpointRecord& next,
                                                 const std::vector<PageImage>& pages, Deadline deadline,
                                                 const std::function<void()>& before_copy) {
   State& state = *state_;
-  if (!state.failure) return state.failure;
+  if (!state.failure.is_ok()) return state.failure;
   DQLITE_TRY(state.check_next(next));
   DQLITE_TRY(state.check_pages(next, pages));
   NewPages changed;
@@ -75,7 +75,7 @@ Result<CheckpointCost> DatabaseFile::checkpoint(const CheckpointRecord& next,
 Result<CheckpointCost> DatabaseFile::replace(const CheckpointRecord& next, const PageSource& source,
                                              Deadline deadline, const std::function<void()>& before_copy) {
   State& state = *state_;
-  if (!state.failure) return state.failure;
+  if (!state.failure.is_ok()) return state.failure;
   DQLITE_TRY(state.check_next(next));
   DQLITE_TRY_VALUE(auto changed, state.compare_all(next, source));
   changed.before_copy = before_copy;
@@ -126,7 +126,7 @@ uint64_t DatabaseFile::expected_hash(uint32_t page_number) const {
 
 Status DatabaseFile::repair(const std::vector<PageImage>& pages) {
   State& state = *state_;
-  if (!state.failure) return state.failure;
+  if (!state.failure.is_ok()) return state.failure;
   if (state.file_state == FileState::kAwaitingCopy) DQLITE_TRY(state.end_loss(pages));
   const CheckpointRecord& record = state.record;
   for (const PageImage& page : pages) {
@@ -156,7 +156,7 @@ Status DatabaseFile::repair(const std::vector<PageImage>& pages) {
 
 Status DatabaseFile::begin_replacing() {
   State& state = *state_;
-  if (!state.failure) return state.failure;
+  if (!state.failure.is_ok()) return state.failure;
   DQLITE_TRY(state.begin_repair());
   state.is_replacing = true;
   return state.set_size(uint64_t{state.record.page_count} * state.record.page_size);

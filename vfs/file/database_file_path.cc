@@ -123,7 +123,7 @@ Result<bool> DatabaseFile::State::ensure_path() {
 // checkpoint that failed on the way the header has the new stamp beside the old record. No other program did
 // that, and the failure itself is reported elsewhere.
 Status DatabaseFile::State::check_kept() {
-  if (!failure || file_state == FileState::kAwaitingCopy) return Status::ok();
+  if (!failure.is_ok() || file_state == FileState::kAwaitingCopy) return Status::ok();
   const Result<FileHeader> header = read_file_header(*file);
   const uint64_t size = uint64_t{record.page_count} * record.page_size;
   if (!header || !is_overwritten(*header, size, codec::stamp_of(record.index))) {
@@ -144,7 +144,7 @@ Status DatabaseFile::State::check_kept() {
 // Copies the file as of its checkpoint through the open descriptor. Whoever reads a page later, here or
 // there, compares it with its sum. `restamps`: the copy gets the header of the checkpoint, whatever the file has.
 Status DatabaseFile::State::save_copy(bool restamps) {
-  if (!failure) return failure;  // it may hold a mixture
+  if (!failure.is_ok()) return failure;  // it may hold a mixture
   const std::string unfinished = records->copy_path() + ".new";
   DQLITE_TRY_VALUE(auto copy, files.open(unfinished, true));
   DQLITE_TRY(file->copy_owner_to(unfinished));
@@ -187,7 +187,7 @@ Status DatabaseFile::State::restore_copy() {
   auto info = file->info();
   if (info) (void)records->write_end(slot, record, *info);
   failure = sync_name();
-  if (failure) failure = files.sync_directory(node_directory);
+  if (failure.is_ok()) failure = files.sync_directory(node_directory);
   return failure;
 }
 

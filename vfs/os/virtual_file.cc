@@ -249,7 +249,7 @@ Result<size_t> VirtualFile::read(uint64_t offset, std::span<uint8_t> out) {
   if (offset == 0 && out.size() <= std::tuple_size_v<decltype(Remembered::header)>) {
     const Use use(*this, Use::kIfOpen);
     if (use) return use->read(offset, out);
-    if (!use.failure()) return use.failure();
+    if (!use.failure().is_ok()) return use.failure();
     const MutexLock lock(mutex_);
     if (is_as_remembered()) {
       const size_t size = std::min(out.size(), remembered_.header_size);
@@ -269,7 +269,7 @@ Result<size_t> VirtualFile::read(uint64_t offset, std::span<uint8_t> out) {
 Result<FileInfo> VirtualFile::info() {
   const Use use(*this, Use::kIfOpen);
   if (use) return use->info();
-  if (!use.failure()) return use.failure();
+  if (!use.failure().is_ok()) return use.failure();
   const MutexLock lock(mutex_);
   if (is_as_remembered()) return remembered_.info;
   const Status opened = ensure_open();

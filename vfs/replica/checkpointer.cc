@@ -180,7 +180,7 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested, bool follows_
   databases_.repairer().maybe_read_again(corrupt_pages);
   report.duration_us = std::chrono::duration_cast<std::chrono::microseconds>(Clock::now() - begin).count();
   if (report.pages > 0 || follows_updates) replicator_.checkpoint_done();
-  if (!failure) return failure;
+  if (!failure.is_ok()) return failure;
   return report;
 }
 
@@ -346,7 +346,7 @@ Result<CheckpointReport> Checkpointer::wait(uint64_t index, Deadline deadline) {
   if (worker_.is_stopping())
     return Status(Code::kBusy, "checkpoint not completed on this node: the node is shutting down");
   return Status(Code::kTimeout, "timed out waiting for the checkpoint to complete on this node" +
-                                    (last_failure_ ? std::string() : ": " + last_failure_.message()));
+                                    (last_failure_.is_ok() ? std::string() : ": " + last_failure_.message()));
 }
 
 void Checkpointer::try_all(uint64_t index, Deadline deadline) {

@@ -586,7 +586,7 @@ Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline,
   while (report.status().code() == Code::kTimeout && Clock::now() < deadline) {
     may_wait = may_wait && busy_handler();
     // A reader in the way may be of this process, and need what the application keeps locked during this call.
-    if (!may_wait && !checkpointer_->last_failure()) break;
+    if (!may_wait && !checkpointer_->last_failure().is_ok()) break;
     report = checkpointer_->wait(index, may_wait ? Clock::now() : std::min(deadline, Clock::now() + kWatch));
   }
   return report;
@@ -599,10 +599,10 @@ Status DatabaseSet::checkpoint_locally(Deadline deadline) {
   for (const SharedDatabase& database : databases()) {
     Status checked = database->file_watcher().restore_at_exit();
     if (checked && database->is_quarantined()) checked = database->availability();
-    if (path_error) path_error = std::move(checked);
+    if (path_error.is_ok()) path_error = std::move(checked);
   }
   uint64_t bound = checkpoint_bound();
-  if (!path_error) {
+  if (!path_error.is_ok()) {
     checkpointer_->try_all(bound, deadline);
     return path_error;
   }

@@ -154,9 +154,10 @@ void Repairer::report_corruption() {
         database->versions().file().path() +
         " is unavailable on this node while it is fetched again from another member: " +
         difference.reason.message() +
-        (difference.obstacle ? ""
-                             : "; the last attempt failed (" + difference.obstacle.message() +
-                                   "); if no member can provide it, restart the node or call dqlite_drop()"));
+        (difference.obstacle.is_ok()
+             ? ""
+             : "; the last attempt failed (" + difference.obstacle.message() +
+                   "); if no member can provide it, restart the node or call dqlite_drop()"));
     return;
   }
   if (pages_.empty()) {
@@ -273,7 +274,7 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
   // After a failed write or sync, nothing else on that disk can be trusted either. A node that has neither another
   // member nor another database loses nothing by stopping, and a restart rebuilds its copy from the log.
   const bool has_nothing_else = resynced.code() == Code::kRefused && databases_.databases().size() == 1;
-  if (has_nothing_else || !database.versions().file().failure()) {
+  if (has_nothing_else || !database.versions().file().failure().is_ok()) {
     const Status reason(Code::kCorrupt,
                         difference.reason.message() +
                             "; the database cannot be fetched from another member: " + resynced.message());

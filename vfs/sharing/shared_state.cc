@@ -79,7 +79,7 @@ bool SharedState::wait_timed_out() {
 }
 
 Status SharedState::availability() {
-  if (!unreadable_) return std::exchange(unreadable_, {});
+  if (!unreadable_.is_ok()) return std::exchange(unreadable_, {});
   if (is_unchanged()) return Status::ok();
   const bool is_served = newest_state().is_served;
   if (database_->is_dropped()) return dropped_error(database_->name());
