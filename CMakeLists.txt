@@ -154,7 +154,7 @@ function(dqlite_command name)
   endif()
 endfunction()
 
-file(GLOB launcher_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/launcher/*.cc)
+file(GLOB_RECURSE launcher_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/launcher/*.cc)
 list(FILTER launcher_sources EXCLUDE REGEX "/open_plan\\.cc$")
 dqlite_command(dqlite-run ${launcher_sources} vfs/options/similar_names.cc)
 # The part of `dqlite-run --check` that runs in the extension.

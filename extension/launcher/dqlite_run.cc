@@ -1,8 +1,8 @@
 // dqlite-run: starts a program, whose databases are then replicated without a change in it; or runs a node alone.
 //
 // It sets the variables of vfs/options/environment.h, lets the dynamic linker load dqlite-preload.so into the program
-// and its children, and becomes the program. With --serve or an archive it stays the program's parent instead
-// (node_process.h).
+// and its children, and becomes the program. With --serve or an archive it starts a supervisor first
+// (supervisor/README.md).
 #include <unistd.h>
 
 #include <cerrno>
@@ -17,10 +17,13 @@
 #include "codec/base/journal.h"
 #include "codec/base/status.h"
 #include "extension/launcher/check.h"
+#include "extension/launcher/first_restore.h"
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/node_calls.h"
 #include "extension/launcher/node_process.h"
 #include "extension/launcher/run_options.h"
+#include "extension/launcher/supervisor/process_setup.h"
+#include "extension/launcher/supervisor/supervisor.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
@@ -103,15 +106,22 @@ Status admit(const Reachability& found) {
 
 // An archive needs a process that outlives the program, which a signal or _exit() may end at any time.
 Status start_node_processes(const Options& options, const std::string& extension, Reach reach) {
-  if (options.serves) return launcher::run_node_beside(options.database, extension);
   const bool may_host = !vfs::means_off(vfs::lower_case(vfs::settings_in(environ)["may_host"]));
-  if (!launcher::names_archive("archive") || !may_host || reach == kUnreachable) return Status::ok();
-  const Status found = launcher::open_system_sqlite().status();
-  if (found)
-    return launcher::run_node_around(vfs::locate_database(vfs::without_links(options.database)).directory,
-                                     extension);
-  warn("the last transactions are archived only if the program calls exit(): " + found.message());
-  return Status::ok();
+  const bool archives = launcher::names_archive("archive") && may_host && reach != kUnreachable;
+  if (!options.serves && !archives) return Status::ok();
+
+  const std::string directory = vfs::locate_database(vfs::without_links(options.database)).directory;
+  const launcher::NodeTask task{options.database, directory, extension, options.serves};
+  if (options.serves) return launcher::start_supervisor(task, Status::ok);
+
+  if (const Status found = launcher::open_system_sqlite().status(); !found.is_ok()) {
+    warn("the last transactions are archived only if the program calls exit(): " + found.message());
+    return Status::ok();
+  }
+  return launcher::start_supervisor(task, [&] {
+    if (!launcher::needs_restore(directory)) return Status::ok();
+    return launcher::restore_first(directory, extension);
+  });
 }
 
 // Returns only if the program cannot be run.
@@ -170,6 +180,8 @@ int run(const std::vector<std::string>& words) {
   const std::string& extension = *found;
   export_settings(*options, extension);
   if (options->program.empty()) {
+    launcher::fill_standard_streams();
+    launcher::warn_if_hidden_behind_shell();
     const Status ended = launcher::run_node(options->database, extension);
     return ended ? 0 : fail(1, ended.message());
   }

@@ -3,7 +3,7 @@
 
 A folder may include itself, the folders before it in its module, and the modules that its module uses. Admin commands run
 on threads that must not call SQLite, so extension/admin must not include SQLite's API, not even through another header.
-In extension/launcher, the units (a header and the source of the same name) must not include each other in a circle.
+In extension/launcher and its subfolder, the units (a header and the source of the same name) must not include each other in a circle.
 """
 
 import functools
@@ -32,6 +32,11 @@ def allowed_for(folder: str) -> set[str]:
     return {*own, *(part for used in USES[module] for part in FOLDERS[used])}
 
 
+def folder_of(name: str) -> str:
+    """The supervisor is a part of the launcher, whose units `circle_in` checks."""
+    return name.rpartition("/")[0].removesuffix("/supervisor")
+
+
 def includes(path: pathlib.Path) -> list[str]:
     return re.findall(r'^\s*#\s*include\s+["<]([^">]+)[">]', path.read_text(), re.MULTILINE)
 
@@ -44,11 +49,11 @@ def reaches_sqlite(name: str) -> bool:
 
 
 def violations(path: pathlib.Path) -> list[str]:
-    folder = str(path.parent)
+    folder = folder_of(str(path))
     if folder not in FOLDERS[path.parts[0]]:
         return [f"{path}: {folder} is missing from the order of {__file__}"]
     own = [name for name in includes(path) if re.match(r"(\.\.?|codec|raft|vfs|extension|tests)/", name)]
-    found = [f"{path} must not include {name}" for name in own if name.rpartition("/")[0] not in allowed_for(folder)]
+    found = [f"{path} must not include {name}" for name in own if folder_of(name) not in allowed_for(folder)]
     if folder == "extension/admin":
         found += [f"{path} must not include SQLite's API, but {name} does" for name in includes(path) if reaches_sqlite(name)]
     return found
@@ -57,7 +62,7 @@ def violations(path: pathlib.Path) -> list[str]:
 def circle_in(folder: str) -> list[str]:
     """Returns a message if the units of `folder` include each other in a circle."""
     uses: dict[str, set[str]] = {}
-    for path in sorted(pathlib.Path(folder).glob("*.[ch]*")):
+    for path in sorted(pathlib.Path(folder).rglob("*.[ch]*")):
         used = {pathlib.Path(name).stem for name in includes(path) if name.startswith(folder + "/")}
         uses.setdefault(path.stem, set()).update(used - {path.stem})
     try:

@@ -45,6 +45,7 @@ libseccomp2           load:libseccomp.so.2   libseccomp                libseccom
 python3-django        python:django          python3-django            python-django               py3-django
 gunicorn              command:gunicorn       python3-gunicorn          gunicorn                    py3-gunicorn
 curl                  command:curl           curl                      curl                        curl
+tini                  command:tini           tini                      -                           tini
 '
 
 # is_provided PROBE: true if this machine has what the probe looks for.

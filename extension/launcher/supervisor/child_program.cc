@@ -1,0 +1,165 @@
+#include "extension/launcher/supervisor/child_program.h"
+
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <utility>
+
+#include "extension/launcher/supervisor/process_setup.h"
+
+namespace dqlite::launcher {
+namespace {
+
+constexpr int kEndingPollMs = 100;
+// The time between SIGTERM and SIGKILL for a program whose node keeps failing.
+constexpr std::chrono::seconds kFailedProgramTimeout{10};
+// Shells report a program that a signal has ended with this plus its number.
+constexpr int kSignalExitBase = 128;
+
+Sender sender_of(const signalfd_siginfo& signal) {
+  if (signal.ssi_code > 0) return Sender::kKernel;
+  return static_cast<pid_t>(signal.ssi_pid) == ::getpid() ? Sender::kSupervisor : Sender::kProcess;
+}
+
+bool is_continued() {
+  sigset_t pending;
+  ::sigpending(&pending);
+  return sigismember(&pending, SIGCONT) == 1;
+}
+
+}  // namespace
+
+ChildProgram::ChildProgram(pid_t pid, std::span<const ProcessInfo> lineage,
+                           std::vector<ProcessInfo> inherited)
+    : pid_(pid),
+      ends_container_(is_main_process_of_container(lineage)),
+      terminal_(pid, lineage.size() > 1 && is_shell(lineage[1].command)),
+      leftovers_(pid, std::move(inherited)) {}
+
+void ChildProgram::handle_signal(const signalfd_siginfo& signal) {
+  const int number = static_cast<int>(signal.ssi_signo);
+  if (terminal_.is_relay(static_cast<pid_t>(signal.ssi_pid))) {
+    last_routes_[number] = Route::kProgramGroup;  // the terminal has delivered it
+    return;
+  }
+
+  switch (route_signal(number, sender_of(signal))) {
+    case Route::kDrop:
+      return;
+    case Route::kProgram:
+      return signal_program(number);
+    case Route::kProgramGroup:
+      return signal_group(number);
+    case Route::kReturnTerminal:
+      return handle_stop_of_caller();
+  }
+}
+
+void ChildProgram::signal_program(int signal) {
+  if (exited_at_) return;
+
+  last_routes_[signal] = Route::kProgram;
+  if (asks_to_end(signal)) end_request_ = signal;
+  ::kill(pid_, signal);
+}
+
+void ChildProgram::signal_group(int signal) {
+  if (signal == SIGTSTP || signal == SIGCONT) is_stop_requested_ = signal == SIGTSTP;
+  if (signal == SIGCONT) terminal_.offer_to_program();
+
+  last_routes_[signal] = Route::kProgramGroup;
+  ::kill(-pid_, signal);
+}
+
+void ChildProgram::handle_child(pid_t child, int status) {
+  if (exited_at_) return;
+
+  if (WIFSTOPPED(status)) {
+    if (child == pid_ || terminal_.is_relay(child)) handle_stop(WSTOPSIG(status));
+  } else if (child == pid_) {
+    status_ = status;
+    exited_at_ = Clock::now();
+    terminal_.return_to_caller();
+    terminal_.end_relay();
+  }
+}
+
+void ChildProgram::handle_stop(int signal) {
+  if (is_continued()) return;  // the loop is about to forward SIGCONT
+
+  switch (react_to_stop(signal, terminal_.foreground(), is_stop_requested_)) {
+    case StopAction::kIgnore:
+      return;
+    case StopAction::kGiveTerminal:
+      terminal_.give_to_program();
+      return signal_group(SIGCONT);
+    case StopAction::kStopSupervisor:
+      return stop_with_program(::getpid(), SIGTSTP);
+    case StopAction::kStopCallerGroup:
+      return stop_with_program(0, signal == SIGSTOP ? SIGTSTP : signal);
+  }
+}
+
+void ChildProgram::handle_stop_of_caller() {
+  if (terminal_.foreground() == Foreground::kOtherJob) return signal_group(SIGTSTP);
+
+  terminal_.return_to_caller();
+  ::kill(0, SIGCONT);
+}
+
+void ChildProgram::stop_with_program(pid_t target, int signal) {
+  ::kill(target, signal);
+  deliver_pending(signal);
+  if (is_continued()) return;
+
+  // Linux has discarded the signal, because no shell could continue this process. Ctrl-Z must then have no effect.
+  const Foreground foreground = terminal_.foreground();
+  if (foreground == Foreground::kProgram || foreground == Foreground::kCaller) signal_group(SIGCONT);
+}
+
+void ChildProgram::end_as_failed() {
+  if (exited_at_) return;
+
+  kill_at_ = Clock::now() + kFailedProgramTimeout;
+  if (end_request_ != SIGTERM) signal_program(SIGTERM);
+}
+
+bool ChildProgram::has_ended(pid_t node) {
+  if (exited_at_) return leftovers_.advance(describe_end(), Clock::now() - *exited_at_, node);
+
+  if (kill_at_ && Clock::now() >= *kill_at_) signal_group(SIGKILL);
+  return false;
+}
+
+ProgramEnd ChildProgram::describe_end() const {
+  const auto fatal = last_routes_.find(WIFSIGNALED(status_) ? WTERMSIG(status_) : 0);
+  if (fatal == last_routes_.end()) {
+    const bool was_handled = end_request_ != 0 || last_routes_.contains(SIGINT);
+    return {.signal = end_request_, .was_handled = was_handled, .ends_container = ends_container_};
+  }
+
+  const auto [signal, route] = *fatal;
+  return {.signal = signal,
+          .has_reached_group = route == Route::kProgramGroup,
+          .ends_container = ends_container_};
+}
+
+Program::Wait ChildProgram::next_wait() const {
+  if (exited_at_ || kill_at_) return {.timeout_ms = kEndingPollMs};
+  return {};
+}
+
+void ChildProgram::exit_like_program() const {
+  if (kill_at_) ::_exit(1);
+  if (WIFEXITED(status_)) ::_exit(WEXITSTATUS(status_));
+
+  const int signal = WTERMSIG(status_);
+  ::prctl(PR_SET_DUMPABLE, 0);  // the program's core dump must not be overwritten
+  std::signal(signal, SIG_DFL);
+  ::raise(signal);
+  deliver_pending(signal);
+  ::_exit(kSignalExitBase + signal);  // process 1 cannot kill itself
+}
+
+}  // namespace dqlite::launcher

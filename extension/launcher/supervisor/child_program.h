@@ -1,0 +1,54 @@
+// A program that is the supervisor's child, and leads a process group. The supervisor stands in for it: it forwards
+// signals, stops when job control stops the program, and exits as the program did.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "extension/launcher/supervisor/leftovers.h"
+#include "extension/launcher/supervisor/program.h"
+#include "extension/launcher/supervisor/rules.h"
+#include "extension/launcher/supervisor/terminal.h"
+
+namespace dqlite::launcher {
+
+class ChildProgram : public Program {
+ public:
+  // `lineage` and `inherited` are own_lineage() and own_children() from before the fork.
+  ChildProgram(pid_t pid, std::span<const ProcessInfo> lineage, std::vector<ProcessInfo> inherited);
+
+  [[nodiscard]] int terminal_descriptor() const { return terminal_.descriptor(); }
+
+  void handle_signal(const signalfd_siginfo& signal) override;
+  void handle_child(pid_t child, int status) override;
+  void end_as_failed() override;
+  bool has_ended(pid_t node) override;
+  [[nodiscard]] Wait next_wait() const override;
+
+  [[noreturn]] void exit_like_program() const;
+
+ private:
+  [[nodiscard]] ProgramEnd describe_end() const;
+  void signal_program(int signal);
+  void signal_group(int signal);
+  void handle_stop(int signal);
+  void handle_stop_of_caller();
+  void stop_with_program(pid_t target, int signal);
+
+  const pid_t pid_;
+  const bool ends_container_;
+  Terminal terminal_;
+  Leftovers leftovers_;
+
+  std::map<int, Route> last_routes_;  // by signal
+  int end_request_ = 0;               // the last signal that has asked only the program to end
+  bool is_stop_requested_ = false;
+  std::optional<Deadline> kill_at_;  // set by end_as_failed()
+  std::optional<Clock::time_point> exited_at_;
+  int status_ = 0;
+};
+
+}  // namespace dqlite::launcher

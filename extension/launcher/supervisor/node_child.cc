@@ -1,0 +1,67 @@
+#include "extension/launcher/supervisor/node_child.h"
+
+#include <unistd.h>
+
+#include <cstdlib>
+
+#include "extension/launcher/messages.h"
+#include "extension/launcher/node_process.h"
+#include "extension/launcher/supervisor/process_setup.h"
+#include "extension/launcher/supervisor/service_program.h"
+
+namespace dqlite::launcher {
+namespace {
+
+void wait_for_end_of_program(WatchedProgram program, int socket) {
+  if (receive_byte(socket) != 0) return;
+
+  ServiceProgram orphan(program.pid);
+  if (program.dies_with_supervisor) {
+    ::kill(-program.pid, SIGKILL);
+  } else {
+    print_problem(
+        LOG_WARNING,
+        "warning: the node is no longer supervised: its supervisor was killed; restart the service");
+  }
+
+  while (!orphan.has_ended(::getpid())) {
+    const Program::Wait wait = orphan.next_wait();
+    is_readable(wait.descriptor, wait.timeout_ms);
+  }
+}
+
+void report_progress(int socket, NodeProgress progress) {
+  send_byte(socket, static_cast<char>(progress));
+}
+
+void serve_beside(const NodeTask& task, WatchedProgram program, int socket, std::chrono::milliseconds pause) {
+  if (!is_readable(socket, static_cast<int>(pause.count()))) {
+    const Status served = run_node_beside_program(task.database, task.extension, socket,
+                                                  std::bind_front(report_progress, socket));
+    if (!served.is_ok()) return print_problem(LOG_ERR, served.message());
+  }
+  wait_for_end_of_program(program, socket);
+}
+
+}  // namespace
+
+void run_node_child(const NodeTask& task, WatchedProgram program, int socket,
+                    std::chrono::milliseconds pause) {
+  ::setsid();
+  give_up_descriptors({socket});
+  // All other signals stay blocked, as in the supervisor.
+  const sigset_t crashes = signal_set({SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV});
+  ::sigprocmask(SIG_UNBLOCK, &crashes, nullptr);
+
+  if (task.serves) {
+    serve_beside(task, program, socket, pause);
+  } else {
+    report_progress(socket, NodeProgress::kRunning);
+    wait_for_end_of_program(program, socket);
+    flush_archive(task.directory, task.extension);
+  }
+  // The status is always 0, because process 1 may reap this process and mistake it for its own worker.
+  std::exit(0);
+}
+
+}  // namespace dqlite::launcher

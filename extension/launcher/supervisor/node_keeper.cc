@@ -1,0 +1,105 @@
+#include "extension/launcher/supervisor/node_keeper.h"
+
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cstring>
+#include <utility>
+
+#include "extension/launcher/messages.h"
+#include "extension/launcher/node_process.h"
+#include "extension/launcher/supervisor/process_setup.h"
+
+namespace dqlite::launcher {
+namespace {
+
+std::string describe_node_exit(pid_t node, int status) {
+  const std::string process = "the node process " + std::to_string(node);
+  if (!WIFSIGNALED(status)) return process + " has failed";
+
+  const int signal = WTERMSIG(status);
+  return process + " was killed by signal " + std::to_string(signal) + " (" + ::strsignal(signal) + ")";
+}
+
+}  // namespace
+
+NodeKeeper::NodeKeeper(NodeTask task, WatchedProgram program) : task_(std::move(task)), program_(program) {}
+
+void NodeKeeper::start() {
+  spawn({});
+}
+
+void NodeKeeper::stop() {
+  is_stopping_ = true;
+  if (pid_ == 0) return flush_if_needed();
+  send_byte(socket_);
+}
+
+void NodeKeeper::read_reports() {
+  while (is_readable(socket_)) {
+    const char report = receive_byte(socket_);
+    if (report == 0) return close_socket();
+
+    may_start_program_ = true;
+    if (report == static_cast<char>(NodeProgress::kRunning)) running_since_ = Clock::now();
+  }
+}
+
+void NodeKeeper::handle_exit(int status) {
+  read_reports();
+  close_socket();
+  const std::string failure = describe_node_exit(std::exchange(pid_, 0), status);
+  const bool was_killed = WIFSIGNALED(status);
+
+  if (is_stopping_) {
+    if (was_killed) print_problem(LOG_ERR, failure + " during its shutdown");
+    if (was_killed || !running_since_) flush_if_needed();
+  } else if (was_killed || may_start_program_) {
+    restart(failure);
+  } else {
+    has_failed_ = true;
+  }
+}
+
+// The pause passes in the new process, so that there is always a process that notices the death of the supervisor.
+void NodeKeeper::spawn(std::chrono::milliseconds pause) {
+  running_since_.reset();
+  const Result<Forked> forked = fork_with_socket();
+  if (!forked.is_ok()) {
+    print_problem(LOG_ERR, forked.status().message());
+    has_failed_ = true;
+    return;
+  }
+
+  if (forked->child == 0) run_node_child(task_, program_, forked->socket, pause);
+  pid_ = forked->child;
+  socket_ = forked->socket;
+}
+
+void NodeKeeper::restart(const std::string& failure) {
+  const Clock::time_point now = Clock::now();
+  const auto pause = restarts_.after_failure(now - running_since_.value_or(now));
+  if (!pause) {
+    print_problem(LOG_ERR, failure + " after " + std::to_string(RestartPolicy::kMaxRestarts) + " restarts");
+    has_failed_ = true;
+    return;
+  }
+
+  print_problem(LOG_ERR, failure + "; restarting it");
+  spawn(*pause);
+}
+
+// No node process has made the last upload, so another process does, once.
+void NodeKeeper::flush_if_needed() {
+  if (!may_start_program_ || std::exchange(has_retried_flush_, true)) return;
+
+  task_.serves = false;
+  spawn({});
+  send_byte(socket_);
+}
+
+void NodeKeeper::close_socket() {
+  if (socket_ >= 0) ::close(std::exchange(socket_, -1));
+}
+
+}  // namespace dqlite::launcher

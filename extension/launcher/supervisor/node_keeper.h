@@ -1,0 +1,49 @@
+// The supervisor's side of the node process: starts it, restarts it if it dies, and stops it. Prints each failure.
+#pragma once
+
+#include <optional>
+
+#include "codec/base/clock.h"
+#include "extension/launcher/supervisor/node_child.h"
+#include "extension/launcher/supervisor/rules.h"
+
+namespace dqlite::launcher {
+
+class NodeKeeper {
+ public:
+  NodeKeeper(NodeTask task, WatchedProgram program);
+
+  void start();
+  // Asks the node process to exit. It has done so when pid() is 0.
+  void stop();
+  // Reads what the node process has sent to socket(), without waiting.
+  void read_reports();
+  // `status` is the result of waitpid() for pid().
+  void handle_exit(int status);
+
+  [[nodiscard]] pid_t pid() const { return pid_; }
+  [[nodiscard]] int socket() const { return socket_; }
+  [[nodiscard]] bool may_start_program() const { return may_start_program_; }
+  // True if the first start was refused, or if the node keeps failing.
+  [[nodiscard]] bool has_failed() const { return has_failed_; }
+
+ private:
+  void spawn(std::chrono::milliseconds pause);
+  void restart(const std::string& failure);
+  void flush_if_needed();
+  void close_socket();
+
+  NodeTask task_;
+  const WatchedProgram program_;
+  RestartPolicy restarts_;
+
+  pid_t pid_ = 0;
+  int socket_ = -1;
+  std::optional<Clock::time_point> running_since_;
+  bool may_start_program_ = false;
+  bool has_failed_ = false;
+  bool is_stopping_ = false;
+  bool has_retried_flush_ = false;
+};
+
+}  // namespace dqlite::launcher

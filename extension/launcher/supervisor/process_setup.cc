@@ -1,0 +1,99 @@
+#include "extension/launcher/supervisor/process_setup.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <filesystem>
+#include <numeric>
+#include <string>
+#include <vector>
+
+#include "extension/launcher/messages.h"
+
+namespace dqlite::launcher {
+
+void fill_standard_streams() {
+  for (const int stream : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) {
+    if (::fcntl(stream, F_GETFD) < 0) ::open("/dev/null", O_RDWR | O_CLOEXEC);
+  }
+}
+
+void give_up_descriptors(std::initializer_list<int> kept) {
+  const int nothing = ::open("/dev/null", O_RDWR);
+  ::dup2(nothing, STDIN_FILENO);
+  ::dup2(STDERR_FILENO, STDOUT_FILENO);
+  std::vector<int> inherited;
+  std::error_code ignored;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", ignored))
+    inherited.push_back(std::stoi(entry.path().filename()));
+  if (inherited.empty()) {  // there is no /proc
+    inherited.resize(static_cast<size_t>(std::clamp(::sysconf(_SC_OPEN_MAX), 0L, 65536L)));
+    std::iota(inherited.begin(), inherited.end(), 0);
+  }
+  for (const int descriptor : inherited) {
+    if (descriptor > STDERR_FILENO && std::ranges::count(kept, descriptor) == 0) ::close(descriptor);
+  }
+}
+
+sigset_t signal_set(std::initializer_list<int> signals) {
+  sigset_t set;
+  sigemptyset(&set);
+  for (const int signal : signals) sigaddset(&set, signal);
+  return set;
+}
+
+sigset_t all_signals() {
+  sigset_t set;
+  sigfillset(&set);
+  return set;
+}
+
+void deliver_pending(int signal) {
+  const sigset_t only = signal_set({signal});
+  ::sigprocmask(SIG_UNBLOCK, &only, nullptr);
+  ::sigprocmask(SIG_BLOCK, &only, nullptr);
+}
+
+void die_with_parent(pid_t parent) {
+  ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+  if (::getppid() != parent) ::_exit(1);
+}
+
+Result<Forked> fork_with_socket() {
+  int ends[2];
+  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) return cannot_supervise();
+
+  const pid_t child = ::fork();
+  if (child < 0) {
+    const Status failure = cannot_supervise();
+    for (const int end : ends) ::close(end);
+    return failure;
+  }
+
+  if (child == 0) std::swap(ends[0], ends[1]);
+  ::close(ends[1]);
+  return Forked{child, ends[0]};
+}
+
+void send_byte(int socket, char byte) {
+  ::send(socket, &byte, 1, MSG_NOSIGNAL);
+}
+
+char receive_byte(int socket) {
+  char byte = 0;
+  while (::read(socket, &byte, 1) < 0 && errno == EINTR) {
+  }
+  return byte;
+}
+
+bool is_readable(int descriptor, int timeout_ms) {
+  pollfd watched{descriptor, POLLIN, 0};
+  return ::poll(&watched, 1, timeout_ms) > 0;
+}
+
+}  // namespace dqlite::launcher

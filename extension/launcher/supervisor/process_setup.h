@@ -1,0 +1,39 @@
+// Descriptors, signal masks and sockets of the processes that dqlite-run forks.
+#pragma once
+
+#include <sys/types.h>
+
+#include <csignal>
+#include <initializer_list>
+
+#include "codec/base/status.h"
+
+namespace dqlite::launcher {
+
+// Opens /dev/null for each standard stream that is closed, so that no socket or database file gets its number.
+void fill_standard_streams();
+// Closes all descriptors but standard error and `kept`. Otherwise whoever waits for the end of the program's output,
+// or has passed it a socket, would wait for this process, too.
+void give_up_descriptors(std::initializer_list<int> kept);
+
+sigset_t signal_set(std::initializer_list<int> signals);
+sigset_t all_signals();
+// Lets a blocked signal that is pending take effect, and blocks it again.
+void deliver_pending(int signal);
+// Makes Linux kill this process when `parent` exits.
+void die_with_parent(pid_t parent);
+
+struct Forked {
+  pid_t child = 0;  // 0 in the child
+  int socket = -1;  // connected to the other process; closed by exec()
+};
+
+Result<Forked> fork_with_socket();
+// Does nothing if the other process has exited.
+void send_byte(int socket, char byte = 1);
+// Waits for a byte. Returns 0 if the other process has exited.
+char receive_byte(int socket);
+// True if the descriptor is readable, or becomes so within the timeout.
+bool is_readable(int descriptor, int timeout_ms = 0);
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,31 @@
+// Reads processes from /proc. All IDs are those of the caller's PID namespace, even if /proc belongs to an outer one.
+#pragma once
+
+#include <sys/types.h>
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace dqlite::launcher {
+
+struct ProcessInfo {
+  pid_t pid = 0;
+  pid_t group = 0;
+  std::string command{};  // the file name in argv[0]; set only by own_lineage()
+  uint64_t ignored_signals = 0;
+  uint64_t caught_signals = 0;
+
+  [[nodiscard]] bool ignores(int signal) const { return ((ignored_signals >> (signal - 1)) & 1) != 0; }
+  [[nodiscard]] bool catches(int signal) const { return ((caught_signals >> (signal - 1)) & 1) != 0; }
+};
+
+// Returns this process, its parent and so on, as far as they are visible.
+std::vector<ProcessInfo> own_lineage();
+// Returns the children of this process, including zombies. Unset without /proc.
+std::optional<std::vector<ProcessInfo>> own_children();
+// True if the group has a process that is not a zombie. False without /proc.
+bool is_group_running(pid_t group);
+
+}  // namespace dqlite::launcher

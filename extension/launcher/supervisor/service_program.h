@@ -1,0 +1,33 @@
+// A program that is no child of the process that watches it. The service manager signals it and its remaining processes.
+#pragma once
+
+#include <optional>
+
+#include "codec/base/clock.h"
+#include "extension/launcher/supervisor/program.h"
+
+namespace dqlite::launcher {
+
+// True if a service manager has started this process. The process must then become the program, because readiness
+// notifications, passed sockets and $MAINPID are tied to its ID.
+bool is_started_as_service();
+// True if the environment variable has the ID of `process`.
+bool variable_names_process(const char* name, pid_t process);
+
+class ServiceProgram : public Program {
+ public:
+  explicit ServiceProgram(pid_t pid);
+
+  void end_as_failed() override;
+  bool has_ended(pid_t node) override;
+  [[nodiscard]] Wait next_wait() const override;
+
+ private:
+  [[nodiscard]] bool has_exited() const;
+
+  const pid_t pid_;
+  const int pidfd_;  // -1 before Linux 5.3
+  std::optional<Clock::time_point> exited_at_;
+};
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,107 @@
+#include "extension/launcher/supervisor/supervisor.h"
+
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cstdlib>
+#include <utility>
+
+#include "extension/launcher/messages.h"
+#include "extension/launcher/supervisor/child_program.h"
+#include "extension/launcher/supervisor/process_setup.h"
+#include "extension/launcher/supervisor/service_program.h"
+#include "extension/launcher/supervisor/supervisor_loop.h"
+
+namespace dqlite::launcher {
+namespace {
+
+// Both functions return only in the future program, with its socket to the supervisor.
+
+Result<int> supervise_as_parent(const NodeTask& task, int signals) {
+  const pid_t supervisor = ::getpid();
+  const std::vector<ProcessInfo> lineage = own_lineage();
+  std::vector<ProcessInfo> inherited = own_children().value_or(std::vector<ProcessInfo>());
+  ::prctl(PR_SET_CHILD_SUBREAPER, 1);
+
+  DQLITE_TRY_VALUE(const Forked forked, fork_with_socket());
+  ::setpgid(forked.child, forked.child);  // in both processes, because either may run first
+  if (forked.child == 0) {
+    die_with_parent(supervisor);
+    // Socket activation names the process that may use the sockets.
+    if (variable_names_process("LISTEN_PID", supervisor))
+      ::setenv("LISTEN_PID", std::to_string(::getpid()).c_str(), 1);
+    return forked.socket;
+  }
+
+  ChildProgram program(forked.child, lineage, std::move(inherited));
+  give_up_descriptors({signals, forked.socket, program.terminal_descriptor()});
+  NodeKeeper node(task, {.pid = forked.child, .dies_with_supervisor = true});
+  run_supervisor_loop(program, node, signals, forked.socket);
+  program.exit_like_program();
+}
+
+// Forks twice, because the program must not meet a child that it has not started.
+Result<int> supervise_beside_service(const NodeTask& task, int signals) {
+  const pid_t service = ::getpid();
+  DQLITE_TRY_VALUE(const Forked forked, fork_with_socket());
+  if (forked.child != 0) {
+    ::waitpid(forked.child, nullptr, 0);
+    return forked.socket;
+  }
+
+  ::setsid();
+  const pid_t supervisor = ::fork();
+  if (supervisor < 0) print_problem(LOG_ERR, cannot_supervise().message());
+  if (supervisor != 0) ::_exit(0);
+
+  give_up_descriptors({signals, forked.socket});
+  ServiceProgram program(service);
+  NodeKeeper node(task, {.pid = service});
+  run_supervisor_loop(program, node, signals, forked.socket);
+  ::_exit(0);
+}
+
+// The supervisor keeps all signals blocked. The program gets the mask and the actions that dqlite-run has inherited.
+Result<int> fork_supervisor(const NodeTask& task) {
+  const sigset_t all = all_signals();
+  const int signals = ::signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
+  if (signals < 0) return cannot_supervise();
+
+  sigset_t first_mask;
+  ::sigprocmask(SIG_BLOCK, &all, &first_mask);
+  const auto first_action = std::signal(SIGCHLD, SIG_DFL);  // while it is ignored, no exit status is kept
+
+  Result<int> gate =
+      is_started_as_service() ? supervise_beside_service(task, signals) : supervise_as_parent(task, signals);
+
+  ::close(signals);
+  std::signal(SIGCHLD, first_action);
+  ::sigprocmask(SIG_SETMASK, &first_mask, nullptr);
+  return gate;
+}
+
+}  // namespace
+
+Status start_supervisor(const NodeTask& task, const std::function<Status()>& prepare) {
+  fill_standard_streams();
+  warn_if_hidden_behind_shell();
+  DQLITE_TRY_VALUE(const int gate, fork_supervisor(task));
+  DQLITE_TRY(prepare());
+
+  send_byte(gate);
+  if (receive_byte(gate) == 0) return program_not_started();
+  return Status::ok();
+}
+
+void warn_if_hidden_behind_shell() {
+  if (!is_hidden_behind_shell(own_lineage())) return;
+
+  print_problem(
+      LOG_WARNING,
+      "warning: SIGTERM will not reach dqlite-run: this container's shell does not forward it, so a stop "
+      "kills the node before its handover and its last upload to an archive; write 'exec dqlite-run ...', "
+      "or CMD [\"dqlite-run\", ...] with brackets");
+}
+
+}  // namespace dqlite::launcher
