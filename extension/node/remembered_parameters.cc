@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "codec/base/log_queue.h"
-#include "raft/log/checked_file.h"
+#include "raft/log/node_files.h"
 #include "raft/net/address.h"
 #include "raft/net/own_address.h"
 
@@ -16,8 +16,6 @@ namespace dqlite::extension {
 namespace {
 
 constexpr const char* kParametersFile = "parameters";
-constexpr const char* kCheckedParametersFile = "settings";
-constexpr uint32_t kCheckedParametersMagic = 0x74535144;  // "DQSt"
 
 // Returns false at a line that is not `name=value`. A text that was emptied or cut off is malformed too, because the node
 // would otherwise start without its encryption.
@@ -36,8 +34,7 @@ bool read_lines(const Bytes& bytes, std::map<std::string, std::string>& values) 
 
 // Returns the valid copies, the newest first.
 Result<std::vector<raft::CheckedContent>> read_checked_parameters(const std::string& node_directory) {
-  auto copies = raft::read_mirrored(raft::posix_disk(), kCheckedParametersMagic,
-                                    node_directory + "/" + kCheckedParametersFile);
+  auto copies = raft::read_node_file_copies(raft::posix_disk(), node_directory, raft::node_files::kSettings);
   if (copies && copies->size() == 2 && copies->front().sequence < copies->back().sequence)
     std::ranges::reverse(*copies);
   return copies;
@@ -110,10 +107,8 @@ Result<RememberedParameters> RememberedParameters::read(const std::string& node_
   if (text_counts && text && read_lines(*text, parameters.values_)) return parameters;
   parameters.is_text_damaged_ = true;
   if (has_copy && read_lines(copies->front().body, parameters.values_)) return parameters;
-  return Status(Code::kCorrupt,
-                path +
-                    " is corrupt or unreadable, and has no valid copy; delete it and the files settings* "
-                    "next to it, then open the database with its full URI, including tls= and archive=");
+  return raft::node_files::kSettings.damage(
+      {Code::kCorrupt, path + " is corrupt or unreadable, and has no valid copy"});
 }
 
 void RememberedParameters::repair(raft::IdentityFile& identity) const {
@@ -147,8 +142,8 @@ Status RememberedParameters::store() const {
   const Bytes body(text.begin(), text.end());
   const auto copies = read_checked_parameters(node_directory_);
   const uint64_t sequence = copies && !copies->empty() ? copies->front().sequence + 1 : 1;
-  DQLITE_TRY(raft::replace_mirrored(raft::posix_disk(), node_directory_, kCheckedParametersFile,
-                                    raft::encode_checked(kCheckedParametersMagic, sequence, body)));
+  DQLITE_TRY(raft::write_node_file(raft::posix_disk(), node_directory_, raft::node_files::kSettings, body,
+                                   sequence));
   return base::replace_file(raft::posix_disk(), node_directory_, kParametersFile, body);
 }
 

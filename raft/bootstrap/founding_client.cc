@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "raft/log/checked_file.h"
+#include "raft/log/node_files.h"
 #include "raft/net/address.h"
 
 namespace dqlite::raft {
@@ -46,9 +46,6 @@ Sighting sighting_of(const Result<net::ProbeAnswer>& answer, const std::string& 
   if (hello.node_id != 0) seen.kind = Sighting::Kind::kMember;
   return seen;
 }
-
-constexpr uint32_t kPromiseMagic = 0x6D505144;  // "DQPm"
-constexpr char kPromiseName[] = "promised";
 
 }  // namespace
 
@@ -147,25 +144,19 @@ void FoundingClient::decide() {
   }
 }
 
+void fields(Is<FoundingPromise> auto& m, auto& each) {
+  each(m.instance, m.address);
+  each.require(m.instance != 0);
+}
+
 Status write_promise_marker(Disk& disk, const std::string& directory, const FoundingPromise& promise) {
-  const Bytes body = write_fields(promise.instance, promise.address);
-  return replace_mirrored(disk, directory, kPromiseName, encode_checked(kPromiseMagic, 1, body));
+  return write_node_file(disk, directory, node_files::kPromised, write_fields(promise));
 }
 
 Result<FoundingPromise> read_promise_marker(Disk& disk, const std::string& directory) {
-  const std::string path = directory + "/" + kPromiseName;
-  const Result<std::vector<CheckedContent>> contents = read_mirrored(disk, kPromiseMagic, path);
-  if (!is_file_damage(contents.status())) DQLITE_TRY(contents);
-  FoundingPromise promise;
-  if (contents && contents->empty()) return promise;
-  if (!contents || !read_fields(contents->front().body, promise.instance, promise.address) ||
-      promise.instance == 0) {
-    return Status(Code::kCorrupt,
-                  path +
-                      ": malformed bootstrap promise file; this node has no data yet, so empty its "
-                      "directory and restart it");
-  }
-  return promise;
+  DQLITE_TRY_VALUE(const auto promise,
+                   read_node_file<FoundingPromise>(disk, directory, node_files::kPromised));
+  return promise.value_or(FoundingPromise());
 }
 
 }  // namespace dqlite::raft

@@ -10,7 +10,6 @@ namespace {
 
 constexpr size_t kCopyHeaderBytes = 32;
 constexpr size_t kCopyGuardedFrom = 16;
-constexpr const char* kMirrorSuffix = ".copy";
 
 uint64_t seed_of(uint32_t magic, uint32_t version) {
   return (uint64_t{magic} << 32) | version;
@@ -75,20 +74,16 @@ Result<CheckedContent> decode_checked(uint32_t magic, ByteView file, const std::
                                       " bytes) is corrupt: no copy has a valid checksum");
   }
   newest->valid_copies = valid_copies;
+  newest->file_bytes = file.size();
   return std::move(*newest);
-}
-
-Result<CheckedContent> read_checked(Disk& disk, uint32_t magic, const std::string& path,
-                                    uint32_t newest_version) {
-  const Result<Bytes> file = base::read_whole_file(disk, path);
-  return file ? decode_checked(magic, *file, path, newest_version) : file.status();
 }
 
 Result<std::optional<CheckedContent>> read_checked_if_exists(Disk& disk, uint32_t magic,
                                                              const std::string& path) {
   DQLITE_TRY_VALUE(const bool exists, disk.exists(path));
   if (!exists) return std::optional<CheckedContent>();
-  DQLITE_TRY_VALUE(CheckedContent content, read_checked(disk, magic, path));
+  DQLITE_TRY_VALUE(const Bytes file, base::read_whole_file(disk, path));
+  DQLITE_TRY_VALUE(CheckedContent content, decode_checked(magic, file, path));
   return std::optional(std::move(content));
 }
 
@@ -97,29 +92,6 @@ Status remove_file(Disk& disk, const std::string& directory, const std::string& 
   if (!exists || !*exists) return exists.status();
   const Status removed = disk.remove(directory + "/" + name);
   return removed ? disk.sync_directory(directory) : removed;
-}
-
-Status replace_mirrored(Disk& disk, const std::string& directory, const std::string& name, ByteView bytes) {
-  DQLITE_TRY(base::replace_file(disk, directory, name, bytes));
-  return base::replace_file(disk, directory, name + kMirrorSuffix, bytes);
-}
-
-Result<std::vector<CheckedContent>> read_mirrored(Disk& disk, uint32_t magic, const std::string& path) {
-  std::vector<CheckedContent> valid;
-  Status failure;
-  for (const std::string& each : {path, path + kMirrorSuffix}) {
-    Result<std::optional<CheckedContent>> content = read_checked_if_exists(disk, magic, each);
-    if (content.status().code() == Code::kUnsupported) return content.status();
-    if (!content) failure = content.status();
-    if (content && *content) valid.push_back(std::move(**content));
-  }
-  if (valid.empty()) DQLITE_TRY(failure);
-  return valid;
-}
-
-Status remove_mirrored(Disk& disk, const std::string& directory, const std::string& name) {
-  DQLITE_TRY(remove_file(disk, directory, name + kMirrorSuffix));
-  return remove_file(disk, directory, name);
 }
 
 Status rewrite_copies(Disk& disk, const std::string& path, ByteView bytes) {

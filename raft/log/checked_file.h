@@ -1,6 +1,6 @@
 // Small files whose content is either right or known to be wrong: each holds two copies of it with checksums.
 //
-// Used for term and vote, the identity, the peers' boot counters and other small facts of a node. If
+// This is the envelope of the files that raft/log/node_files.h lists, reads and writes. If
 // one sector is corrupted, the other copy remains. A torn write may leave no valid copy, which the callers
 // prevent by alternating slots or a rename. A copy begins at a multiple of 4096 at which its magic stands; of
 // several valid ones the highest sequence number counts. Calls block, and may come from any thread.
@@ -23,7 +23,6 @@
 #include <cstdint>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "codec/fields.h"
 #include "raft/core/types.h"
@@ -39,6 +38,7 @@ struct CheckedContent {
   int valid_copies = 0;
   uint32_t version = 1;
   uint32_t flags = 0;
+  size_t file_bytes = 0;
 };
 
 // Returns the content of the whole file: both copies, each on blocks of its own.
@@ -50,21 +50,11 @@ Bytes encode_checked(uint32_t magic, uint64_t sequence, ByteView body, uint32_t 
 Result<CheckedContent> decode_checked(uint32_t magic, ByteView file, const std::string& path,
                                       uint32_t newest_version = 1);
 
-// Reads and decodes the file at `path`.
-Result<CheckedContent> read_checked(Disk& disk, uint32_t magic, const std::string& path,
-                                    uint32_t newest_version = 1);
 // Returns nothing if the file does not exist.
 Result<std::optional<CheckedContent>> read_checked_if_exists(Disk& disk, uint32_t magic,
                                                              const std::string& path);
 // Removes `<directory>/<name>` durably, if it exists.
 Status remove_file(Disk& disk, const std::string& directory, const std::string& name);
-
-// A mirrored file is stored as `<name>` and `<name>.copy`, because its loss could not be noticed otherwise. The two may
-// differ after a crash or a failure, and older versions maintain only the first.
-Status replace_mirrored(Disk& disk, const std::string& directory, const std::string& name, ByteView bytes);
-// Returns the contents that are valid, that of `path` first. Returns an error if a file exists and none is valid.
-Result<std::vector<CheckedContent>> read_mirrored(Disk& disk, uint32_t magic, const std::string& path);
-Status remove_mirrored(Disk& disk, const std::string& directory, const std::string& name);
 
 // True if a read failed because the content is corrupt or the medium unreadable, and not for lack of a resource.
 inline bool is_file_damage(const Status& status) {

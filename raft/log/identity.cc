@@ -9,9 +9,8 @@
 #include <cstdio>
 #include <cstring>
 
-#include "codec/base/log_queue.h"
 #include "codec/base/random.h"
-#include "raft/log/checked_file.h"
+#include "raft/log/node_files.h"
 #include "raft/log/segment.h"
 #include "raft/log/state_file.h"
 
@@ -25,30 +24,15 @@ void fields(Is<Identity> auto& m, auto& each) {
 
 namespace {
 
-constexpr uint32_t kIdentityMagic = 0x49514C44;  // "DLQI"
-constexpr uint32_t kPeersMagic = 0x50514C44;     // "DLQP"
-constexpr const char* kIdentityName = "identity";
-constexpr const char* kPeersName = "peers";
 constexpr uint32_t kUpgradedFlag = 1;
 // The term of a founder's first entry. Only a member stores a higher term.
 constexpr Term kFoundingTerm = 1;
 
-Status lost_identity(const Status& cause) {
-  return {cause.code(),
-          "the node's identity is unknown: " + cause.message() +
-              "; restore that file from a recent copy of this node's directory, or " + kJoinAnew +
-              ". If there is no other member, move only dqlite-node away; the database files, as of "
-              "their last checkpoint, then become a new cluster"};
-}
-
-Result<Identity> decode_identity(ByteView bytes, const std::string& path) {
-  Identity identity;
-  if (!read_fields(bytes, identity)) {
-    return Status(Code::kCorrupt, path + ": corrupt identity: the checksum is valid, but the length of " +
-                                      std::to_string(bytes.size()) + " bytes is not");
-  }
-  return identity;
-}
+struct PeerBoot {
+  uint64_t instance = 0;
+  uint64_t boot_counter = 0;
+  static void fields(auto& m, auto& each) { each(m.instance, m.boot_counter); }
+};
 
 // Returns an empty string if the machine has no id.
 std::string read_machine_id() {
@@ -71,15 +55,14 @@ std::string ClusterId::text() const {
 }
 
 int remembered_timeout_ms(Disk& disk, const std::string& directory) {
-  const std::string path = directory + "/" + kIdentityName;
-  const Result<CheckedContent> content = read_checked(disk, kIdentityMagic, path, kSupportedFeatureLevel);
-  const Result<Identity> identity = content ? decode_identity(content->body, path) : content.status();
-  return identity ? identity->timeout_ms : Identity().timeout_ms;
+  const Result<std::optional<Identity>> identity =
+      read_node_file<Identity>(disk, directory, node_files::kIdentity);
+  if (!identity) return Identity().timeout_ms;
+  return identity->value_or(Identity()).timeout_ms;
 }
 
 bool was_run_by_older_version(Disk& disk, const std::string& directory) {
-  const Result<CheckedContent> content =
-      read_checked(disk, kIdentityMagic, directory + "/" + kIdentityName, kSupportedFeatureLevel);
+  const Result<CheckedContent> content = read_node_file_copy(disk, directory, node_files::kIdentity, 0);
   return content && (content->flags & kUpgradedFlag) == 0;
 }
 
@@ -88,8 +71,7 @@ Result<std::unique_ptr<IdentityFile>> IdentityFile::open(Disk& disk, const std::
   std::unique_ptr<IdentityFile> file(new IdentityFile(disk, directory));
   DQLITE_TRY(file->lock_.take(directory));
   DQLITE_TRY(file->find_location());
-  DQLITE_TRY_VALUE(bool exists, disk.exists(directory + "/" + kIdentityName));
-  DQLITE_TRY(exists ? file->load() : file->create());
+  DQLITE_TRY(file->load());
   DQLITE_TRY(file->load_peers());
   // The previous start may have been killed before this.
   DQLITE_TRY(disk.sync_directory(directory));
@@ -115,22 +97,24 @@ Status IdentityFile::find_location() {
 }
 
 Status IdentityFile::load() {
-  std::string path = directory_ + "/" + kIdentityName;
-  const Result<Bytes> bytes = base::read_whole_file(disk_, path);
-  const Result<CheckedContent> content =
-      bytes ? decode_checked(kIdentityMagic, *bytes, path, kSupportedFeatureLevel) : bytes.status();
-  if (is_file_damage(content.status())) return lost_identity(content.status());
-  DQLITE_TRY(content);
-  DQLITE_TRY_VALUE(Identity identity, decode_identity(content->body, path));
+  const NodeFile& file = node_files::kIdentity;
+  DQLITE_TRY_VALUE(const std::vector<CheckedContent> copies,
+                   read_node_file_copies(disk_, directory_, file, has_fields_of<Identity>(file)));
+  if (copies.empty()) return create();
+
+  const CheckedContent& content = copies.front();
+  Identity identity;
+  read_fields(content.body, identity);
   // A node without an id would discard the Raft log, and found or join a cluster.
   if (identity.node_id == 0 && stored_term(disk_, directory_) > kFoundingTerm)
-    return lost_identity({Code::kCorrupt, path + " dates from before the node became a member"});
+    return file.damage({Code::kCorrupt, directory_ + "/identity dates from before the node became a member"});
+
   MutexLock writing_lock(writing_);
   identity_ = std::move(identity);
-  feature_level_ = content->version;
-  sequence_ = content->sequence;
-  in_place_size_ = content->valid_copies == 2 ? bytes->size() : 0;
-  flags_ = content->flags & kUpgradedFlag;
+  feature_level_ = content.version;
+  sequence_ = content.sequence;
+  in_place_size_ = content.valid_copies == 2 ? content.file_bytes : 0;
+  flags_ = content.flags & kUpgradedFlag;
   was_copied_ = is_elsewhere(identity_);
   if (!was_copied_) identity_ = at_current_location();
   return Status::ok();
@@ -146,8 +130,8 @@ Status IdentityFile::create() {
   DQLITE_TRY_VALUE(std::vector<std::string> names, disk_.list(directory_));
   for (const std::string& name : names) {
     if (parse_segment_name(name) || name == "state-0" || name == "state-1") {
-      return lost_identity({Code::kCorrupt, directory_ + " contains " + name + ", but the file '" +
-                                                kIdentityName + "' is missing"});
+      return node_files::kIdentity.damage(
+          {Code::kCorrupt, directory_ + " contains " + name + ", but the file 'identity' is missing"});
     }
   }
   DQLITE_TRY_VALUE(uint64_t instance, base::random_number());
@@ -182,10 +166,10 @@ Status IdentityFile::mark_upgraded() {
 }
 
 Status IdentityFile::store(const Identity& identity, uint32_t level) {
-  Bytes bytes = encode_checked(kIdentityMagic, sequence_ + 1, write_fields(identity), level, flags_);
-  Status status = bytes.size() == in_place_size_
-                      ? rewrite_copies(disk_, directory_ + "/" + kIdentityName, bytes)
-                      : base::replace_file(disk_, directory_, kIdentityName, bytes);
+  const NodeFile& file = node_files::kIdentity;
+  Bytes bytes = encode_checked(file.magic, sequence_ + 1, write_fields(identity), level, flags_);
+  Status status = bytes.size() == in_place_size_ ? rewrite_copies(disk_, directory_ + "/" + file.name, bytes)
+                                                 : base::replace_file(disk_, directory_, file.name, bytes);
   if (!status) {
     in_place_size_ = 0;  // a copy may be torn: the next write must not touch the other one
     return status.in("saving the node's identity");
@@ -206,29 +190,25 @@ Identity IdentityFile::at_current_location() const {
 
 // --- peers ---
 
-// A damaged file counts as empty, because the other members report the boot counters that they know.
 Status IdentityFile::load_peers() {
-  std::string path = directory_ + "/" + kPeersName;
-  DQLITE_TRY_VALUE(bool exists, disk_.exists(path));
+  const NodeFile& file = node_files::kPeers;
+  DQLITE_TRY_VALUE(const bool exists, disk_.exists(directory_ + "/" + file.name));
   if (!exists) return Status::ok();
-  const Result<CheckedContent> content = read_checked(disk_, kPeersMagic, path);
+  DQLITE_TRY_VALUE(
+      const std::vector<CheckedContent> copies,
+      read_node_file_copies(disk_, directory_, file, has_fields_of<std::vector<PeerBoot>>(file)));
+
   MutexLock writing_lock(writing_);
-  if (content) {
-    MutexLock lock(mutex_);
-    codec::Reader reader(content->body);
-    uint32_t count = reader.u32();
-    for (uint32_t i = 0; i < count && !reader.failed(); i++) {
-      uint64_t instance = reader.u64();
-      peers_[instance] = reader.u64();
-    }
-    peers_sequence_ = content->sequence;
-    if (reader.finished()) return Status::ok();
-    peers_.clear();
-  } else if (!is_file_damage(content.status())) {
-    return content.status();
+  if (copies.empty()) {
+    (void)store_peers({});  // after a failure, the next hello replaces the damaged file
+    return Status::ok();
   }
-  base::queue_log(path + " is corrupt or unreadable; its content is fetched from the other members");
-  (void)store_peers({});  // after a failure, the next hello replaces the file
+
+  std::vector<PeerBoot> boots;
+  read_fields(copies.front().body, boots);
+  peers_sequence_ = copies.front().sequence;
+  MutexLock lock(mutex_);
+  for (const PeerBoot& boot : boots) peers_[boot.instance] = boot.boot_counter;
   return Status::ok();
 }
 
@@ -251,15 +231,12 @@ Status IdentityFile::forget_peers() {
 }
 
 Status IdentityFile::store_peers(std::map<uint64_t, uint64_t> peers) {
-  Bytes body;
-  codec::Writer writer(body);
-  writer.u32(static_cast<uint32_t>(peers.size()));
-  for (const auto& [peer, counter] : peers) {
-    writer.u64(peer);
-    writer.u64(counter);
-  }
-  Status status = base::replace_file(disk_, directory_, kPeersName,
-                                     encode_checked(kPeersMagic, peers_sequence_ + 1, body));
+  std::vector<PeerBoot> boots;
+  boots.reserve(peers.size());
+  for (const auto& [instance, boot_counter] : peers) boots.push_back({instance, boot_counter});
+
+  const Status status =
+      write_node_file(disk_, directory_, node_files::kPeers, write_fields(boots), peers_sequence_ + 1);
   if (!status) return status.in("saving the boot counters of peers");
   peers_sequence_++;
   MutexLock lock(mutex_);

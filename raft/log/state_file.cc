@@ -4,7 +4,7 @@
 #include <map>
 #include <optional>
 
-#include "raft/log/checked_file.h"
+#include "raft/log/node_files.h"
 #include "raft/log/record.h"
 #include "raft/log/segment.h"
 
@@ -34,8 +34,6 @@ void fields(Is<DurableState> auto& m, auto& each) {
 
 namespace {
 
-constexpr uint32_t kStateMagic = 0x53514C44;  // "DLQS"
-
 Bytes encode_state(const DurableState& state) {
   return write_fields(state, encode(state.start.configuration));
 }
@@ -57,9 +55,10 @@ Result<DurableState> decode_state(ByteView bytes, const std::string& path) {
 
 Term stored_term(Disk& disk, const std::string& directory) {
   Term term = 0;
-  for (const std::string& path : {directory + "/state-0", directory + "/state-1"}) {
-    const Result<CheckedContent> content = read_checked(disk, kStateMagic, path);
-    const Result<DurableState> state = content ? decode_state(content->body, path) : content.status();
+  for (int slot = 0; slot < 2; slot++) {
+    const Result<CheckedContent> content = read_node_file_copy(disk, directory, node_files::kState, slot);
+    if (!content) continue;
+    const Result<DurableState> state = decode_state(content->body, directory);
     if (state) term = std::max(term, state->hard_state.term);
   }
   return term;
@@ -75,10 +74,10 @@ Result<bool> StateFile::load() {
   std::optional<CheckedContent> contents[2];
   std::string reasons;
   for (int slot = 0; slot < 2; slot++) {
-    std::string path = directory_ + "/" + name(slot);
-    DQLITE_TRY_VALUE(bool exists, disk_.exists(path));
+    // A failure to look the slot up must not count as damage.
+    DQLITE_TRY_VALUE(bool exists, disk_.exists(directory_ + "/" + name(slot)));
     if (!exists) continue;
-    Result<CheckedContent> content = read_checked(disk_, kStateMagic, path);
+    Result<CheckedContent> content = read_node_file_copy(disk_, directory_, node_files::kState, slot);
     // A torn slot is rewritten in place, which needs no space. An unreadable slot is replaced by a new file.
     if (content.status().code() != Code::kIo) DQLITE_TRY(open_slot(slot));
     if (content) {
@@ -91,22 +90,21 @@ Result<bool> StateFile::load() {
   }
   if (!contents[0] && !contents[1]) {
     if (reasons.empty()) return false;
-    return Status(Code::kCorrupt,
-                  "cannot read the term and vote (" + reasons +
-                      "): this node may have voted and must not vote again under the same identity; " +
-                      kJoinAnew);
+    return node_files::kState.damage({Code::kCorrupt, reasons});
   }
   newest_ = !contents[0] || (contents[1] && contents[1]->sequence > contents[0]->sequence) ? 1 : 0;
   const CheckedContent& content = *contents[newest_];
-  DQLITE_TRY_VALUE(DurableState state, decode_state(content.body, directory_ + "/" + name(newest_)));
-  current_ = std::move(state);
+  Result<DurableState> state = decode_state(content.body, directory_ + "/" + name(newest_));
+  if (is_file_damage(state.status())) return node_files::kState.damage(state.status());
+  DQLITE_TRY_VALUE(current_, std::move(state));
   sequence_ = content.sequence;
   // The newest slot may be in the page cache only. If the older slot is valid, it is durable, since it was
   // synced before the newest was begun; so equal bytes can be written over the newest without harm. If it is
   // not, the newest slot is durable itself (the power failed while the other one was being written) and must
   // not be touched.
   const std::optional<CheckedContent>& older = contents[1 - newest_];
-  if (older) DQLITE_TRY(write_slot(newest_, encode_checked(kStateMagic, sequence_, content.body)));
+  if (older)
+    DQLITE_TRY(write_slot(newest_, encode_checked(node_files::kState.magic, sequence_, content.body)));
   if (!older || older->body != content.body || older->valid_copies < 2)
     DQLITE_TRY(write_older_slot(content.body));
   return true;
@@ -123,8 +121,8 @@ Status StateFile::write_slot(int slot, ByteView bytes) {
 
 Status StateFile::write_older_slot(ByteView body) {
   int slot = 1 - newest_;
-  DQLITE_TRY(
-      write_slot(slot, encode_checked(kStateMagic, sequence_ + 1, body)).in("saving the term and vote"));
+  DQLITE_TRY(write_slot(slot, encode_checked(node_files::kState.magic, sequence_ + 1, body))
+                 .in("saving the term and vote"));
   newest_ = slot;
   sequence_++;
   return Status::ok();

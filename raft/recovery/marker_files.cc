@@ -1,54 +1,65 @@
 #include "raft/recovery/marker_files.h"
 
-#include "raft/log/checked_file.h"
+#include "raft/log/node_files.h"
 
 namespace dqlite::raft {
 namespace {
 
-constexpr uint32_t kInstallMagic = 0x6e495144;  // "DQIn"
-constexpr char kInstallName[] = "installing";
-
-constexpr uint32_t kRepairMagic = 0x70525144;  // "DQRp"
-constexpr char kRepairName[] = "repairing";
+// The sequence numbers of `repairing`.
 constexpr uint64_t kDamaged = 1;
 constexpr uint64_t kRestored = 2;
 
-constexpr uint32_t kHeardMagic = 0x48514C44;  // "DLQH"
-constexpr char kHeardName[] = "heard";
+struct InstallBody {
+  EntryId last;
+  Index configuration_index = 0;
+  Bytes configuration;
+  static void fields(auto& m, auto& each) {
+    each(m.last, m.configuration_index, m.configuration);
+    each.require(!is_file_damage(decode_configuration(m.configuration).status()));
+  }
+};
 
-constexpr uint32_t kDepartedMagic = 0x70445144;  // "DQDp"
-constexpr char kDepartedName[] = "departed";
+struct HeardBody {
+  ClusterId cluster;
+  HeardCommit heard;
+  static void fields(auto& m, auto& each) { each(m.cluster, m.heard.entry, m.heard.in); }
+};
 
-constexpr uint32_t kLevelsMagic = 0x46514C44;  // "DLQF"
-constexpr char kLevelsName[] = "levels";
+struct DepartedBody {
+  ClusterId cluster;
+  std::vector<NodeId> members;
+  static void fields(auto& m, auto& each) { each(m.cluster, m.members); }
+};
 
-constexpr uint32_t kReplicasMagic = 0x6c525144;  // "DQRl"
-constexpr char kReplicasName[] = "replicas";
+template <typename Element>
+Result<std::vector<Element>> read_list_file(Disk& disk, const std::string& directory, const NodeFile& file) {
+  DQLITE_TRY_VALUE(const auto list, read_node_file<std::vector<Element>>(disk, directory, file));
+  return list.value_or(std::vector<Element>());
+}
 
 }  // namespace
 
+void fields(Is<RepairMarker> auto& m, auto& each) {
+  each(m.vote_suspended_below, m.damage);
+  each.require(m.vote_suspended_below != 0);
+}
+
 Status write_install_marker(Disk& disk, const std::string& directory, const LogStart& start) {
-  const Bytes body = write_fields(start.last, start.configuration_index, encode(start.configuration));
-  return base::replace_file(disk, directory, kInstallName, encode_checked(kInstallMagic, 1, body));
+  const InstallBody body{start.last, start.configuration_index, encode(start.configuration)};
+  return write_node_file(disk, directory, node_files::kInstalling, write_fields(body));
 }
 
 Result<std::optional<LogStart>> read_install_marker(Disk& disk, const std::string& directory) {
-  const std::string path = directory + "/" + kInstallName;
-  DQLITE_TRY_VALUE(const std::optional<CheckedContent> content,
-                   read_checked_if_exists(disk, kInstallMagic, path));
-  if (!content) return std::optional<LogStart>();
-  LogStart start;
-  Bytes encoded;
-  const bool is_whole = read_fields(content->body, start.last, start.configuration_index, encoded);
-  Result<Configuration> configuration = decode_configuration(encoded);
-  if (!configuration) return configuration.status().in(path);
-  if (!is_whole) return Status(Code::kCorrupt, path + ": malformed snapshot installation marker");
-  start.configuration = std::move(*configuration);
-  return std::optional<LogStart>(std::move(start));
+  DQLITE_TRY_VALUE(const auto body, read_node_file<InstallBody>(disk, directory, node_files::kInstalling));
+  if (!body) return std::optional<LogStart>();
+
+  Result<Configuration> configuration = decode_configuration(body->configuration);
+  if (!configuration) return configuration.status().in(directory + "/" + node_files::kInstalling.name);
+  return std::optional(LogStart{body->last, std::move(*configuration), body->configuration_index});
 }
 
 Status remove_install_marker(Disk& disk, const std::string& directory) {
-  return remove_file(disk, directory, kInstallName);
+  return remove_node_file(disk, directory, node_files::kInstalling);
 }
 
 Status finish_install(Disk& disk, const std::string& directory, Log& log, const LogStart& start) {
@@ -57,91 +68,70 @@ Status finish_install(Disk& disk, const std::string& directory, Log& log, const 
 }
 
 Status write_repair_marker(Disk& disk, const std::string& directory, const RepairMarker& marker) {
-  const Bytes body = write_fields(marker.vote_suspended_below, marker.damage);
-  return replace_mirrored(disk, directory, kRepairName,
-                          encode_checked(kRepairMagic, marker.is_restored ? kRestored : kDamaged, body));
+  const uint64_t sequence = marker.is_restored ? kRestored : kDamaged;
+  return write_node_file(disk, directory, node_files::kRepairing, write_fields(marker), sequence);
 }
 
 Result<std::optional<RepairMarker>> read_repair_marker(Disk& disk, const std::string& directory) {
-  const std::string path = directory + "/" + kRepairName;
-  const Result<std::vector<CheckedContent>> contents = read_mirrored(disk, kRepairMagic, path);
-  if (is_file_damage(contents.status()))
-    return Status(contents.status().code(), contents.status().message() + "; " + kJoinAnew);
-  DQLITE_TRY(contents);
+  const NodeFile& file = node_files::kRepairing;
+  DQLITE_TRY_VALUE(const std::vector<CheckedContent> copies,
+                   read_node_file_copies(disk, directory, file, has_fields_of<RepairMarker>(file)));
+
   std::optional<RepairMarker> newest;
-  for (const CheckedContent& content : *contents) {
+  for (const CheckedContent& copy : copies) {
     RepairMarker marker;
-    marker.is_restored = content.sequence == kRestored;
-    if (!read_fields(content.body, marker.vote_suspended_below, marker.damage) ||
-        marker.vote_suspended_below == 0)
-      return Status(Code::kCorrupt, path + ": malformed Raft log repair marker; " + kJoinAnew);
+    read_fields(copy.body, marker);
+    marker.is_restored = copy.sequence == kRestored;
     if (!newest || marker.vote_suspended_below > newest->vote_suspended_below) newest = std::move(marker);
   }
   return newest;
 }
 
 Status remove_repair_marker(Disk& disk, const std::string& directory) {
-  return remove_mirrored(disk, directory, kRepairName);
+  return remove_node_file(disk, directory, node_files::kRepairing);
 }
 
 Status write_peer_records(Disk& disk, const std::string& directory, const ClusterId& cluster,
                           const HeardCommit& heard) {
-  const Bytes body = write_fields(cluster, heard.entry, heard.in);
-  return base::replace_file(disk, directory, kHeardName, encode_checked(kHeardMagic, 1, body));
+  return write_node_file(disk, directory, node_files::kHeard, write_fields(HeardBody{cluster, heard}));
 }
 
-HeardCommit read_peer_records(Disk& disk, const std::string& directory, const ClusterId& cluster) {
-  const Result<std::optional<CheckedContent>> content =
-      read_checked_if_exists(disk, kHeardMagic, directory + "/" + kHeardName);
-  if (!content || !*content) return {};
-  ClusterId of;
-  HeardCommit heard;
-  return read_fields((*content)->body, of, heard.entry, heard.in) && of == cluster ? heard : HeardCommit();
+Result<HeardCommit> read_peer_records(Disk& disk, const std::string& directory, const ClusterId& cluster) {
+  DQLITE_TRY_VALUE(const auto body, read_node_file<HeardBody>(disk, directory, node_files::kHeard));
+  if (!body || body->cluster != cluster) return HeardCommit();
+  return body->heard;
 }
 
 Status write_departures(Disk& disk, const std::string& directory, const ClusterId& cluster,
                         const std::vector<NodeId>& members) {
-  if (members.empty()) return remove_mirrored(disk, directory, kDepartedName);
-  return replace_mirrored(disk, directory, kDepartedName,
-                          encode_checked(kDepartedMagic, 1, write_fields(cluster, members)));
+  if (members.empty()) return remove_node_file(disk, directory, node_files::kDeparted);
+  return write_node_file(disk, directory, node_files::kDeparted,
+                         write_fields(DepartedBody{cluster, members}));
 }
 
-std::vector<NodeId> read_departures(Disk& disk, const std::string& directory, const ClusterId& cluster) {
-  const Result<std::vector<CheckedContent>> contents =
-      read_mirrored(disk, kDepartedMagic, directory + "/" + kDepartedName);
-  ClusterId of;
-  std::vector<NodeId> members;
-  if (!contents || contents->empty() || !read_fields(contents->front().body, of, members) || of != cluster)
-    return {};
-  return members;
+Result<std::vector<NodeId>> read_departures(Disk& disk, const std::string& directory,
+                                            const ClusterId& cluster) {
+  DQLITE_TRY_VALUE(const auto body, read_node_file<DepartedBody>(disk, directory, node_files::kDeparted));
+  if (!body || body->cluster != cluster) return std::vector<NodeId>();
+  return body->members;
 }
 
 Status write_announced_levels(Disk& disk, const std::string& directory,
                               const std::vector<AnnouncedLevel>& levels) {
-  return base::replace_file(disk, directory, kLevelsName,
-                            encode_checked(kLevelsMagic, 1, write_fields(levels)));
+  return write_node_file(disk, directory, node_files::kLevels, write_fields(levels));
 }
 
-std::vector<AnnouncedLevel> read_announced_levels(Disk& disk, const std::string& directory) {
-  const Result<std::optional<CheckedContent>> content =
-      read_checked_if_exists(disk, kLevelsMagic, directory + "/" + kLevelsName);
-  std::vector<AnnouncedLevel> levels;
-  if (!content || !*content || !read_fields((*content)->body, levels)) return {};
-  return levels;
+Result<std::vector<AnnouncedLevel>> read_announced_levels(Disk& disk, const std::string& directory) {
+  return read_list_file<AnnouncedLevel>(disk, directory, node_files::kLevels);
 }
 
 Status write_replica_records(Disk& disk, const std::string& directory,
                              const std::vector<ReplicaRecord>& records) {
-  return base::replace_file(disk, directory, kReplicasName,
-                            encode_checked(kReplicasMagic, 1, write_fields(records)));
+  return write_node_file(disk, directory, node_files::kReplicas, write_fields(records));
 }
 
-std::vector<ReplicaRecord> read_replica_records(Disk& disk, const std::string& directory) {
-  const Result<std::optional<CheckedContent>> content =
-      read_checked_if_exists(disk, kReplicasMagic, directory + "/" + kReplicasName);
-  std::vector<ReplicaRecord> records;
-  if (!content || !*content || !read_fields((*content)->body, records)) return {};
-  return records;
+Result<std::vector<ReplicaRecord>> read_replica_records(Disk& disk, const std::string& directory) {
+  return read_list_file<ReplicaRecord>(disk, directory, node_files::kReplicas);
 }
 
 }  // namespace dqlite::raft

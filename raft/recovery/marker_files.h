@@ -1,5 +1,5 @@
-// The small files in a node's directory that record what its next start must complete or know. Each is a checked file
-// (raft/log/checked_file.h). All functions block, and are called by the reader thread or by the thread that opens the node.
+// The small files in a node's directory that record what its next start must complete or know. raft/log/node_files.h
+// states the response to damage. All functions block, and are called by the reader thread or by the thread that opens the node.
 #pragma once
 
 #include <cstdint>
@@ -27,7 +27,7 @@ namespace dqlite::raft {
 //   u64   index of the configuration
 //   blob  configuration (raft/core/configuration.h)
 Status write_install_marker(Disk& disk, const std::string& directory, const LogStart& start);
-// Returns nothing if there is no marker, and kCorrupt if it cannot be read.
+// Returns nothing if there is no marker.
 Result<std::optional<LogStart>> read_install_marker(Disk& disk, const std::string& directory);
 Status remove_install_marker(Disk& disk, const std::string& directory);
 // Starts the log after the snapshot and removes the marker. Called when the state machine has the snapshot.
@@ -52,7 +52,7 @@ struct RepairMarker {
 };
 
 Status write_repair_marker(Disk& disk, const std::string& directory, const RepairMarker& marker);
-// Returns nothing if there is no marker, and kCorrupt if it cannot be read.
+// Returns nothing if there is no marker.
 Result<std::optional<RepairMarker>> read_repair_marker(Disk& disk, const std::string& directory);
 Status remove_repair_marker(Disk& disk, const std::string& directory);
 
@@ -68,10 +68,10 @@ Status remove_repair_marker(Disk& disk, const std::string& directory);
 //   u64       index of the entry
 //   u64       term of the entry
 //   u64       term in which it was heard to be committed
-// A file that is of another cluster, or cannot be read, counts as nothing heard.
+// A file of another cluster counts as nothing heard.
 Status write_peer_records(Disk& disk, const std::string& directory, const ClusterId& cluster,
                           const HeardCommit& heard);
-HeardCommit read_peer_records(Disk& disk, const std::string& directory, const ClusterId& cluster);
+Result<HeardCommit> read_peer_records(Disk& disk, const std::string& directory, const ClusterId& cluster);
 
 // The members that have left this node's cluster by a forced recovery (raft/membership/departures.h): the file
 // `<node directory>/departed`.
@@ -80,16 +80,17 @@ HeardCommit read_peer_records(Disk& disk, const std::string& directory, const Cl
 //   u64, u64  id of the cluster: high and low half
 //   u32       number of members
 //   u64       id of each member
-// A file that is of another cluster, or cannot be read, names no member; the node then finds them again.
+// A file of another cluster names no member.
 Status write_departures(Disk& disk, const std::string& directory, const ClusterId& cluster,
                         const std::vector<NodeId>& members);
-std::vector<NodeId> read_departures(Disk& disk, const std::string& directory, const ClusterId& cluster);
+Result<std::vector<NodeId>> read_departures(Disk& disk, const std::string& directory,
+                                            const ClusterId& cluster);
 
 // The feature levels that other members have announced (raft/membership/feature_levels.h): the file `<node
 // directory>/levels`. Older versions ignore it.
 //
 // Body: u32 count, then for each member u64 id, u64 instance, u64 boot
-// counter, u32 level. A file that cannot be read counts as empty.
+// counter, u32 level.
 struct AnnouncedLevel {
   NodeId id = 0;
   uint64_t instance = 0;
@@ -101,14 +102,14 @@ struct AnnouncedLevel {
 
 Status write_announced_levels(Disk& disk, const std::string& directory,
                               const std::vector<AnnouncedLevel>& levels);
-std::vector<AnnouncedLevel> read_announced_levels(Disk& disk, const std::string& directory);
+Result<std::vector<AnnouncedLevel>> read_announced_levels(Disk& disk, const std::string& directory);
 
 // What this member knows of the replicas (raft/membership/replicas.h): the file `<node directory>/replicas`. Older
 // versions ignore it.
 //
-// Body: u32 count, then the fields of each ReplicaRecord. A file that cannot be read counts as empty.
+// Body: u32 count, then the fields of each ReplicaRecord.
 Status write_replica_records(Disk& disk, const std::string& directory,
                              const std::vector<ReplicaRecord>& records);
-std::vector<ReplicaRecord> read_replica_records(Disk& disk, const std::string& directory);
+Result<std::vector<ReplicaRecord>> read_replica_records(Disk& disk, const std::string& directory);
 
 }  // namespace dqlite::raft

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "raft/core/configuration.h"
-#include "raft/log/checked_file.h"
 #include "raft/log/log.h"
 #include "raft/recovery/damaged_log.h"
 #include "raft/recovery/first_state.h"
@@ -17,11 +16,9 @@ namespace {
 // start after it. A log that has got there by itself stays as it is, since it continues with entries that this
 // node may have acknowledged.
 Status repair_interrupted_install(Disk& disk, const NodeOptions& options, Log& log, EntryId durable) {
-  const Result<std::optional<LogStart>> marker = read_install_marker(disk, options.directory);
-  // Without the marker, `find_mixture` notices a state machine that is ahead of the log.
-  if (is_file_damage(marker.status())) return remove_install_marker(disk, options.directory);
-  DQLITE_TRY_VALUE(std::optional<LogStart> note, marker);
-  if (!note) return Status::ok();
+  DQLITE_TRY_VALUE(const std::optional<LogStart> note, read_install_marker(disk, options.directory));
+  // If the marker is damaged, `find_mixture` notices a state machine that is ahead of the log.
+  if (!note) return remove_install_marker(disk, options.directory);
   const LogStart& start = *note;
   const bool log_lacks_it =
       log.start().last.index < start.last.index && log.term_at(start.last.index) != start.last.term;
@@ -232,10 +229,10 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
   files.recovered = files.log->recovered();
   files.recovered.vote_suspended_below = opened->vote_suspended_below;
   files.recovered.was_restored = opened->was_restored;
-  files.recovered.heard = read_peer_records(disk, options.directory, identity.cluster_id);
-  files.departed = read_departures(disk, options.directory, identity.cluster_id);
-  files.announced_levels = read_announced_levels(disk, options.directory);
-  files.replicas = read_replica_records(disk, options.directory);
+  DQLITE_TRY_VALUE(files.recovered.heard, read_peer_records(disk, options.directory, identity.cluster_id));
+  DQLITE_TRY_VALUE(files.departed, read_departures(disk, options.directory, identity.cluster_id));
+  DQLITE_TRY_VALUE(files.announced_levels, read_announced_levels(disk, options.directory));
+  DQLITE_TRY_VALUE(files.replicas, read_replica_records(disk, options.directory));
   if (opened->is_alone) files.recovered.commit = files.recovered.last_index;
   // Term and vote are kept in memory alone if the log cannot be written: this member says nothing that
   // depends on them.

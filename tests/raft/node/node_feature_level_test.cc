@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "raft/log/checked_file.h"
+#include "raft/log/node_files.h"
 #include "tests/raft/node/test_node.h"
 
 using namespace dqlite;
@@ -27,8 +27,9 @@ TEST_GROUP(NodeFeatureLevel) {
   }
   // Reads the identity as a version does that supports only the first level.
   static Status read_as_older_version(const TestNode& node) {
-    constexpr uint32_t kIdentityMagic = 0x49514C44;
-    return read_checked(posix_disk(), kIdentityMagic, node.options.directory + "/identity").status();
+    NodeFile first_format = node_files::kIdentity;
+    first_format.newest_version = 1;
+    return read_node_file_copy(posix_disk(), node.options.directory, first_format, 0).status();
   }
   static bool knows_all_versions(const TestNode& node) {
     const std::vector<MemberStatus> members = node.node->status().members;
