@@ -12,6 +12,10 @@ namespace {
 
 using Fate = Tip::Fate;
 
+// With overlap=successor, a parent that commits for longer than this after all other clusters have stopped writing is still in
+// production. A shorter time would make forks of ordinary deployments, in which the parent finishes its last requests.
+constexpr std::chrono::minutes kLongestDrain{1};
+
 std::pair<uint64_t, uint64_t> folder_key(const raft::ClusterId& cluster) {
   return {cluster.high, cluster.low};
 }
@@ -23,7 +27,8 @@ struct Search {
   bool ends_at_change = true;
   bool ends_at_choice = true;
   bool has_found = false;
-  size_t changes = 0;  // that it has passed
+  size_t changes = 0;    // that it has passed
+  UtcTime changed_at{};  // the time of the piece with the last of them
 
   // Returns null when the search has ended.
   [[nodiscard]] const Object* next_piece() const {
@@ -42,6 +47,7 @@ struct Search {
       if (entry.kind != raft::EntryKind::kCommand) continue;
       const bool is_change = codec::changes_databases(entry.payload);
       changes += is_change ? 1 : 0;
+      if (is_change) changed_at = piece.time;
       has_found = is_change ? ends_at_change : ends_at_choice && codec::is_choice_mark(entry.payload);
     }
   }
@@ -252,12 +258,25 @@ Status Lineage::follow_links(const Reader& reader) {
   for (size_t i = 0; i < linked.size(); i++) {
     Tip& tip = *linked[i];
     if (searches[i].has_found) continue;
+    tip.outlives_child =
+        searches[i].changes != 0 && searches[i].changed_at - last_write_of_others(tip) > kLongestDrain;
+    if (tip.outlives_child) continue;
+
     tip.discarded = searches[i].changes;
     tip.fate = tip.discarded != 0                  ? Fate::kOverlapped
                : tip.link && tip.link->is_origin() ? Fate::kContinued
                                                    : Fate::kAbandoned;
   }
   return Status::ok();
+}
+
+UtcTime Lineage::last_write_of_others(const Tip& tip) const {
+  UtcTime last = tip.link ? tip.link->time : UtcTime();
+  for (const auto& [key, folder] : folders_) {
+    if (folder.is_void || folder.listing.cluster == tip.branch.cluster()) continue;
+    for (const Tip& other : folder.tips) last = std::max(last, other.branch.last_time());
+  }
+  return last;
 }
 
 // A directory that was set back, and then only read, leaves a branch without a transaction of its own.

@@ -5,7 +5,8 @@
 // transaction or a later entry. A choice mark counts as a transaction. One end is `latest`, and several are a *fork*.
 //
 // Clocks decide only between branches of format 1, which have no origin: such a branch is no end if another one began
-// after it was last written. Every cluster of format 2 has an origin, even without a parent.
+// after it was last written. Every cluster of format 2 has an origin, even without a parent. With overlap=successor,
+// clocks also show that a parent has outlived its child, which makes a fork and discards nothing.
 //
 // Names tell most of this. Pieces are read only where a branch continues after a link, and for the newest cluster of each line.
 // The functions that take a store block on it.
@@ -38,6 +39,7 @@ struct Tip {
   std::optional<Object> link{};  // of those that name the branch, the one with the highest entry
   raft::Index closed_at = 0;     // the entry after which transactions were looked for; 0: none
   size_t discarded = 0;          // the number of transactions that kOverlapped discards
+  bool outlives_child = false;   // true if it is an end despite overlap=successor
 
   [[nodiscard]] Position position() const { return {branch.cluster(), branch.tip()}; }
   // True if no other branch has its last transaction.
@@ -82,6 +84,7 @@ class Lineage {
   Status remove_void_clusters(const Reader& reader, const raft::ClusterId& own);
   static Result<bool> is_void(const Reader& reader, const Folder& folder);
   Status follow_links(const Reader& reader);
+  [[nodiscard]] UtcTime last_write_of_others(const Tip& tip) const;
   static Status merge_branches(const Reader& reader, Folder& folder);
   void supersede();
 

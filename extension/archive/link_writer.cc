@@ -92,23 +92,27 @@ Result<bool> LinkWriter::is_displaced(ObjectStore& objects, const Lineage& linea
     };
     return !has_written && std::ranges::any_of(rivals, is_sibling);
   }
+  // A parent that outlives its child is an end only until the child writes again.
   return std::ranges::none_of(folder.tips, [&](const Tip& tip) {
-    return tip.fate == Tip::Fate::kEnd && tip.branch.contains(branch.tip());
+    return tip.fate == Tip::Fate::kEnd && !tip.outlives_child && tip.branch.contains(branch.tip());
   });
 }
 
 std::string LinkWriter::overlap_warning(const Lineage& lineage, const Line& line) const {
-  if (line.branches().size() < 2) return "";
-  for (const Tip& tip : lineage.find(line.branches().rbegin()[1].cluster())->tips) {
-    if (tip.fate != Tip::Fate::kOverlapped ||
-        time_between(source_.now(), tip.branch.last_time()) > kOverlapShown)
+  std::string warning;
+  for (const Tip* tip : lineage.tips()) {
+    if (tip->fate != Tip::Fate::kOverlapped ||
+        time_between(source_.now(), tip->branch.last_time()) > kOverlapShown)
       continue;
-    return "overlap=successor has discarded " + std::to_string(tip.discarded) +
-           " transactions that cluster " + short_id(tip.branch.cluster()) +
-           " wrote to the archive after this cluster had started; restore the position " +
-           tip.position().text() + " to a file to get them";
+    const raft::ClusterId& cluster = tip->branch.cluster();
+    if (cluster == facts_.cluster || !line.branch_of(cluster)) continue;
+
+    warning = "overlap=successor has discarded " + std::to_string(tip->discarded) +
+              " transactions that cluster " + short_id(cluster) +
+              " wrote to the archive after its successor had started; restore the position " +
+              tip->position().text() + " to a file to get them";
   }
-  return "";
+  return warning;  // about the newest overlap
 }
 
 bool LinkWriter::is_inspection_due() const {

@@ -20,6 +20,11 @@ TEST_GROUP(ArchiveLineage) {
     commit(*first, "b.db");
     commit(*first);
   }
+  void prefer_successor() {
+    first.reset();
+    owned = std::make_unique<World>(Settings{.prefers_successor = true});
+    setup();
+  }
   // Returns the index of the transaction, which is archived.
   raft::Index commit(ModelCluster & cluster, const std::string& name = "app.db") {
     world().now += 1s;
@@ -138,9 +143,7 @@ TEST(ArchiveLineage, a_new_cluster_warns_within_ten_minutes_that_its_parent_has_
 }
 
 TEST(ArchiveLineage, with_overlap_successor_the_child_wins_and_counts_what_it_discards) {
-  first.reset();
-  owned = std::make_unique<World>(Settings{.prefers_successor = true});
-  setup();
+  prefer_successor();
   const auto second = start();
   const auto sibling = start();
   commit(*second);
@@ -153,6 +156,35 @@ TEST(ArchiveLineage, with_overlap_successor_the_child_wins_and_counts_what_it_di
   CHECK_IS("right", first->restores(first->position(lost), lost));
   commit(*sibling);
   CHECK_HAS("several histories", refusal());
+}
+
+TEST(ArchiveLineage, parent_that_outlives_its_successor_is_a_fork) {
+  prefer_successor();
+  commit(*start());
+  world().now += 2min;
+  const std::string position = first->position(commit(*first));
+  CHECK_HAS("restore=" + position, refusal());
+
+  const auto chosen = start(position);
+  commit(*chosen);
+  CHECK_IS("right", latest(*chosen));
+}
+
+TEST(ArchiveLineage, long_overlap_is_no_fork_if_the_successor_keeps_writing) {
+  prefer_successor();
+  const auto second = start();
+  commit(*second);
+  world().now += 10min;
+  commit(*first);
+  commit(*second);
+  CHECK_IS("right", latest(*second));
+}
+
+TEST(ArchiveLineage, later_descendants_warn_of_discarded_transactions) {
+  prefer_successor();
+  commit(*start());
+  commit(*first);
+  CHECK_HAS("discarded 1 transactions", start()->leader().warnings());
 }
 
 TEST(ArchiveLineage, a_chosen_position_is_not_applied_again_over_later_transactions) {
