@@ -3,9 +3,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "codec/base/event_log.h"
+#include "codec/base/log_queue.h"
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 #include "extension/archive/archive_writer.h"
+#include "vfs/options/environment.h"
 
 namespace dqlite::extension::archive {
 namespace {
@@ -14,9 +17,11 @@ constexpr std::chrono::milliseconds kLongestStep{1000};
 constexpr std::chrono::milliseconds kRequestCheck{50};  // how soon a request notices that it is cancelled
 constexpr std::chrono::milliseconds kEndTime{300};
 constexpr std::chrono::seconds kCatchUpTime{5};
-// These two limit how long a store that fails delays an exit.
-constexpr int kFlushAttempts = 3;
+// A store that denies access will not recover during an exit. All other failures are retried until exit_wait=.
+constexpr int kMaxFlushRefusals = 3;
 constexpr std::chrono::milliseconds kFlushPause{500};
+// Shorter than the time after which container engines send SIGKILL.
+constexpr std::chrono::seconds kFlushWarningDelay{2};
 
 }  // namespace
 
@@ -69,18 +74,44 @@ Result<raft::Index> Archiver::ask_writer(Order order, raft::Index wanted, const 
 // While the index is 0, the node may not know its newest change yet.
 Status Archiver::flush(Deadline began) {
   if (state().index != 0 && !is_behind()) return Status::ok();
+
   const auto end = [&] { return began + exit_wait_.load(); };
-  for (int failures = 0; Clock::now() < end();) {
-    Status status = archive_now([&] { return Clock::now() >= end(); }, Order::kFlush).status();
-    if (!status && Clock::now() >= end()) break;
-    const bool is_catching_up = status.code() == Code::kNoQuorum;
-    if (status || is_stopping_ || (!is_catching_up && ++failures == kFlushAttempts)) return status;
-    std::this_thread::sleep_until(
-        std::min(end(), Clock::now() + (is_catching_up ? kRequestCheck : kFlushPause)));
+  const Deadline warning_due = Clock::now() + kFlushWarningDelay;
+  const auto has_timed_out = [&] {
+    const Deadline now = Clock::now();
+    if (now >= warning_due && now < end()) warn_of_slow_flush();
+    return now >= end();
+  };
+
+  std::string problem;
+  for (int refusals = 0; !has_timed_out();) {
+    Status status = archive_now(has_timed_out, Order::kFlush).status();
+    if (status.is_ok() || is_stopping_) return status;
+    if (has_timed_out()) break;
+
+    const bool is_refusal = status.code() == Code::kRefused || status.code() == Code::kInvalid;
+    if (is_refusal && ++refusals == kMaxFlushRefusals) return status;
+    problem = status.message();
+    const auto pause = status.code() == Code::kNoQuorum ? kRequestCheck : kFlushPause;
+    std::this_thread::sleep_until(std::min(end(), Clock::now() + pause));
   }
-  const std::string problem = state().problem;
+
+  if (problem.empty()) problem = state().problem;
   return {Code::kTimeout, "timed out waiting for the store (exit_wait= in the archive's settings)" +
                               (problem.empty() ? "" : " (" + problem + ")")};
+}
+
+void Archiver::warn_of_slow_flush() {
+  if (has_warned_of_flush_.exchange(true)) return;
+
+  const std::string problem = state().problem;
+  const std::string message =
+      "still waiting for the archive " + location_ + (problem.empty() ? "" : " (" + problem + ")") +
+      "; if this process is killed now, keep its data directory, because the last transactions are not archived yet";
+  base::queue_log(message);
+
+  const bool is_under_launcher = vfs::environment_variables().contains("extension");
+  if (is_under_launcher) base::print_error(message, Clock::now() + kEndTime);
 }
 
 void Archiver::run() {

@@ -2,6 +2,7 @@
 
 import ctypes
 import os
+import re
 import signal
 import sqlite3
 import subprocess
@@ -20,6 +21,11 @@ from sharing import TIMEOUT_S, URI, SharingTest, acknowledged_count, begin_writi
 CONTAINER = ["unshare", *([] if os.getuid() == 0 else ["--user", "--map-root-user"]), "--pid", "--fork", "--kill-child"]
 ARCHIVED = URI + "&archive=settings"
 EMPTY_ARCHIVE = "^dqlite-run: warning( in process [0-9]+)?: restore=latest restores nothing.*$"  # and no other line
+
+
+def without_slow_store_warning(text):
+    """Whether an upload to the slow store takes two seconds depends on the machine's load."""
+    return re.sub(r".*still waiting for the archive.*\n", "", text)
 
 
 def commit(row):
@@ -86,7 +92,9 @@ class SlowStoreTest(SharingTest):
         (self.directory / "settings").write_text(self.server.settings(every="1h", exit_wait=exit_wait))
 
     def execute(self, *command):
-        return subprocess.run(command, cwd=self.directory, capture_output=True, text=True, stdin=subprocess.DEVNULL)
+        done = subprocess.run(command, cwd=self.directory, capture_output=True, text=True, stdin=subprocess.DEVNULL)
+        done.stderr = without_slow_store_warning(done.stderr)
+        return done
 
     def archived(self):
         (self.directory / "old.db").unlink(missing_ok=True)
@@ -173,6 +181,15 @@ class ExitTest(SlowStoreTest):
         self.assertRegex(end_unarchived(host), "transactions of .*/n1: .*403 AccessDenied.*keep that directory")
         self.server.fault = None
         self.enter().end()
+        self.assertEqual(["1", "2"], self.archived())
+
+    def test_exit_retries_an_unavailable_store(self):
+        host = self.host()
+        self.server.delay_s = 0
+        self.server.received.clear()
+        self.server.intercept = lambda request: len(self.server.received) <= 16 and (503, "")
+        host.insert(2)
+        host.end()
         self.assertEqual(["1", "2"], self.archived())
 
     def test_a_store_that_hangs_is_reported_after_exit_wait(self):
@@ -289,6 +306,19 @@ class LauncherTest(SlowStoreTest):
         self.assertEqual((0, ""), (done.returncode, done.stderr))
         self.assertEqual(["1", "guest"], self.archived())
 
+    def test_hanging_store_is_reported_before_exit_wait(self):
+        self.configure("1d")
+        self.host().end()
+        for row, end in (("2", os._exit), ("3", sys.exit)):
+            self.hold_writes()
+            process = self.enterContext(subprocess.Popen(self.line(*job(row, end, 0)), cwd=self.directory, text=True, stderr=subprocess.PIPE))
+            self.addCleanup(self.server.accepts_writes.set)
+            self.assertIn("still waiting for the archive", process.stderr.readline())
+
+            self.server.accepts_writes.set()
+            self.assertEqual(0, process.wait(TIMEOUT_S))
+            self.assertIn(row, self.archived())
+
     def test_a_store_that_refuses_after_the_program_is_reported_once(self):
         self.host().end()
         self.server.fault = "refuse"
@@ -387,7 +417,7 @@ class LauncherTest(SlowStoreTest):
         guest.insert(1)
         guest.end()
         node.terminate()
-        self.assertEqual(("", 0), (node.stderr.read(), node.wait(TIMEOUT_S)))
+        self.assertEqual(("", 0), (without_slow_store_warning(node.stderr.read()), node.wait(TIMEOUT_S)))
         self.assertEqual(["1"], self.archived())
 
     def test_the_program_starts_after_the_restore_and_finds_no_file_if_the_archive_is_empty(self):
