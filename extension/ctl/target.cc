@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "codec/base/quoting.h"
+#include "extension/archive/store/variable_names.h"
 #include "extension/ctl/contact.h"
 #include "extension/ctl/terminal.h"
 #include "extension/ctl/wording.h"
@@ -31,7 +32,8 @@ void prepare_environment(bool may_host, int contact_ms) {
   std::vector<std::string> names;
   for (char** variable = environ; *variable != nullptr; variable++) {
     const std::string text = *variable;
-    if (!vfs::settings_in(std::array<const char*, 2>{*variable, nullptr}.data()).empty())
+    const vfs::Settings setting = vfs::settings_in(std::array<const char*, 2>{*variable, nullptr}.data());
+    if (!setting.empty() && !extension::archive::is_setting_variable(setting.begin()->first))
       names.push_back(text.substr(0, text.find('=')));
   }
   for (const std::string& name : names) ::unsetenv(name.c_str());

@@ -16,6 +16,7 @@
 
 #include "codec/base/journal.h"
 #include "codec/base/status.h"
+#include "extension/launcher/archive_variables.h"
 #include "extension/launcher/check.h"
 #include "extension/launcher/first_restore.h"
 #include "extension/launcher/installed_files.h"
@@ -143,6 +144,7 @@ void export_settings(const Options& options, const std::string& extension) {
   for (const auto& [name, value] : options.variables) ::setenv(name.c_str(), value.c_str(), 1);
   ::setenv("DQLITE_DATABASE", options.database.c_str(), 1);
   ::setenv("DQLITE_EXTENSION", extension.c_str(), 1);
+  for (const std::string& warning : launcher::export_archive_variables()) warn(warning);
 }
 
 int check(const Options& options) {

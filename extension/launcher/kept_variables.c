@@ -61,7 +61,7 @@ void keep_variables(void) {
   if (!database || !*database || !value_in(environ, "DQLITE_EXTENSION")) return;
   int count = 0;
   for (char** each = environ; *each && count < kMostVariables; each++) {
-    const int is_plain_name = (*each)[strspn(*each, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_")] == '=';
+    const int is_plain_name = (*each)[strspn(*each, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_")] == '=';
     if (is_plain_name && strncmp(*each, "DQLITE_", strlen("DQLITE_")) == 0) kept[count++] = strdup(*each);
   }
   keep_own_path();

@@ -144,6 +144,11 @@ Path locate_with_environment(const std::string& path) {
   return below.directory.empty() ? located : below;
 }
 
+Settings environment_variables() {
+  const Environment* known = known_environment.load();
+  return known != nullptr ? known->variables : Settings();
+}
+
 Settings environment_of(const std::string& directory) {
   const Environment* known = known_environment.load();
   if (known == nullptr) return {};

@@ -32,6 +32,8 @@ std::filesystem::path named_database();
 bool environment_names(const std::string& path);
 // Like locate_database, but DQLITE_SUBDIRECTORIES counts even before the node exists.
 Path locate_with_environment(const std::string& path);
+// Returns all variables DQLITE_* but DQLITE_DATABASE.
+Settings environment_variables();
 // Returns the variables that count for the node of `directory`.
 Settings environment_of(const std::string& directory);
 // Returns the words with which a message says where the value of a parameter comes from. dqlite-run passes its options

@@ -7,6 +7,7 @@
 
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/url.h"
+#include "extension/archive/store/variable_names.h"
 #include "extension/archive/store/whole_file.h"
 #include "vfs/options/settings.h"
 
@@ -102,6 +103,7 @@ Status SettingsCompleter::run() {
     settings_.addressing_style = first_given({settings_.addressing_style, profile_["s3.addressing_style"]});
   settings_.uses_fips = is_true("AWS_USE_FIPS_ENDPOINT", "use_fips_endpoint");
   settings_.uses_dual_stack = is_true("AWS_USE_DUALSTACK_ENDPOINT", "use_dualstack_endpoint");
+  settings_.system_ca = variable("SSL_CERT_FILE");
   settings_.added_ca = vfs::with_home(value("AWS_CA_BUNDLE", "ca_bundle"));
   settings_.proxy = first_given({variable("https_proxy"), variable("HTTPS_PROXY")});
   settings_.no_proxy = first_given({variable("no_proxy"), variable("NO_PROXY")});
@@ -197,6 +199,28 @@ Status SettingsCompleter::use_server(Kind kind, const std::string& url, const ch
 
 Status complete_settings(Settings& settings, const Environment& environment) {
   return SettingsCompleter(settings, environment).run();
+}
+
+Status complete_from_saved(Settings& settings, const vfs::Settings& variables,
+                           const Environment& environment) {
+  const auto saved = [&variables](const char* name) {
+    const auto found = variables.find(std::string(kSavedPrefix) + vfs::lower_case(name));
+    return found != variables.end() ? found->second.c_str() : nullptr;
+  };
+
+  Settings completed = settings;
+  const Status status = complete_settings(completed, saved);
+  const bool has_key = !completed.id.empty() && !completed.secret.empty();
+  if (status.is_ok() && (has_key || completed.credential_source.kind != CredentialSource::Kind::kAccessKey)) {
+    settings = std::move(completed);
+    return Status::ok();
+  }
+
+  // The program supplies the credentials, possibly in the home directory of another user.
+  return complete_settings(settings, [&](const char* name) {
+    const char* value = std::string_view(name) == "HOME" ? nullptr : saved(name);
+    return value != nullptr ? value : environment(name);
+  });
 }
 
 std::map<std::string, AwsSection> parse_aws_file(std::string_view text) {

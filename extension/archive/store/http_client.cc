@@ -46,8 +46,8 @@ constexpr const char* kSystemBundles[] = {
     "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
     "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"};
 
-std::string system_bundle() {
-  if (const char* named = ::secure_getenv("SSL_CERT_FILE"); named != nullptr && *named != 0) return named;
+std::string system_bundle(const Settings& settings) {
+  if (!settings.system_ca.empty()) return settings.system_ca;
   for (const char* path : kSystemBundles) {
     if (::access(path, F_OK) == 0) return path;
   }
@@ -66,7 +66,7 @@ Status add_authorities(const std::string& path, std::vector<raft::tls::Certifica
 // same reason, one readable file of the two is enough.
 Result<raft::tls::HttpsTrust> load_https_trust(const Settings& settings) {
   std::vector<raft::tls::Certificate> authorities;
-  const std::string usual = settings.ca.empty() ? system_bundle() : settings.ca;
+  const std::string usual = settings.ca.empty() ? system_bundle(settings) : settings.ca;
   Status loaded = add_authorities(usual, authorities);
   if (settings.ca.empty() && !settings.added_ca.empty() && settings.added_ca != usual)
     loaded = add_authorities(settings.added_ca, authorities);

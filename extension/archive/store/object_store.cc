@@ -15,8 +15,11 @@
 #include "extension/archive/store/directory_store.h"
 #include "extension/archive/store/s3_store.h"
 #include "extension/archive/store/store.h"
+#include "extension/archive/store/variable_names.h"
 #include "extension/archive/store/whole_file.h"
 #include "raft/tls/symmetric.h"
+#include "vfs/options/environment.h"
+#include "vfs/options/path_values.h"
 
 namespace dqlite::extension::archive {
 namespace {
@@ -47,19 +50,31 @@ Result<Bytes> unpack_object(const std::vector<Bytes>& keys, const std::string& n
     return archive_key_fingerprint(each) == fingerprint;
   });
   if (key == keys.end() && fingerprint == 0) {
-    return Status(Code::kRefused,
-                  "the object is not encrypted, although the settings have a key; if the archive was begun "
-                  "without a key, add the line key=none after the other keys");
+    return Status(
+        Code::kRefused,
+        "the object is not encrypted, although the settings have a key; if the archive was begun "
+        "without a key, add the line key=none after the other keys, or append ',none' to DQLITE_ARCHIVE_KEY");
   }
   if (key == keys.end()) {
-    return Status(Code::kRefused,
-                  "the object is encrypted with a key that the settings lack; add that key as a key= line");
+    return Status(
+        Code::kRefused,
+        "the object is encrypted with a key that the settings lack; add that key as a key= line, or to DQLITE_ARCHIVE_KEY");
   }
   if (key->empty()) return codec::archive_object_content(object);
   Bytes block(object.block.begin(), object.block.end());
   if (!raft::tls::gcm_decrypt(object_secret(*key, object.header.salt), header_and_name(stored, name), block))
     return Status(Code::kCorrupt, "corrupt object: authentication failed; it was changed or renamed");
   return codec::archive_object_content({object.header, block});
+}
+
+// True if dqlite-run has saved its variables for this archive. For other archives the program's own variables count.
+bool has_saved_variables(const std::string& location, vfs::Settings variables) {
+  const auto is_named_by = [&](const char* parameter) {
+    const Result<std::string> named = vfs::archive_location_of(variables[parameter]);
+    return named && *named == location;
+  };
+  return variables.contains(std::string(kSavedMarker)) &&
+         (is_named_by("archive") || is_named_by("restore_from"));
 }
 
 }  // namespace
@@ -81,10 +96,16 @@ Result<std::unique_ptr<ObjectStore>> ObjectStore::open(const std::string& locati
   const std::string context =
       is_file ? "invalid archive settings in " + location : "invalid archive settings";
   if (!settings) return settings.status().in(context);
+  const vfs::Settings variables = vfs::environment_variables();
+  DQLITE_TRY(add_variables(variables, *settings).in("invalid archive settings"));
+
   Result<std::unique_ptr<Store>> store =
       std::unique_ptr<Store>(std::make_unique<DirectoryStore>(settings->store));
   if (is_url(settings->store)) {
-    DQLITE_TRY(complete_settings(*settings, ::secure_getenv).in(context));
+    const Status completed = has_saved_variables(location, variables)
+                                 ? complete_from_saved(*settings, variables, ::secure_getenv)
+                                 : complete_settings(*settings, ::secure_getenv);
+    DQLITE_TRY(completed.in(context));
     store = S3Store::open(*settings, {.retry_time = retry_time});
   }
   if (!store) return store.status().in(context);

@@ -4,8 +4,8 @@
 #include <charconv>
 #include <climits>
 #include <filesystem>
-#include <set>
 
+#include "extension/archive/store/variable_names.h"
 #include "vfs/options/amounts.h"
 #include "vfs/options/settings.h"
 
@@ -50,6 +50,7 @@ Result<std::string> setting_value(std::string_view typed) {
 }
 
 Status add_archive_key(const std::string& value, Settings& settings) {
+  if (settings.given.insert("key").second) settings.keys.clear();
   Bytes& key = settings.keys.emplace_back();
   if (vfs::lower_case(value) == "none") return Status::ok();
   if (value.size() != 2 * kArchiveKeyBytes ||
@@ -102,14 +103,8 @@ Status set_keep(const std::string& value, Settings& settings) {
   return bad_setting("keep= must be forever, or a whole number with the unit s, min, h, d or w, such as 7d");
 }
 
-// `given` has the names of the lines before.
-Status read_setting(std::string_view line, std::set<std::string>& given, Settings& settings) {
-  constexpr std::string_view kExport = "export ";
-  if (line.starts_with(kExport)) line.remove_prefix(kExport.size());
-  const size_t equals = line.find('=');
-  if (equals == std::string_view::npos || equals == 0) return bad_setting("expected name=value");
-  std::string name = vfs::lower_case(std::string(vfs::trimmed(line.substr(0, equals))));
-  DQLITE_TRY_VALUE(const std::string value, setting_value(line.substr(equals + 1)));
+Status apply_setting(std::string name, const std::string& value, Settings& settings) {
+  std::set<std::string>& given = settings.given;
   if (name == "key") return add_archive_key(value, settings);
   const auto* text =
       std::find_if(std::begin(kTextSettings), std::end(kTextSettings), [&](const TextSetting& each) {
@@ -132,28 +127,60 @@ Status read_setting(std::string_view line, std::set<std::string>& given, Setting
   return Status::ok();
 }
 
+Status read_setting(std::string_view line, Settings& settings) {
+  constexpr std::string_view kExport = "export ";
+  if (line.starts_with(kExport)) line.remove_prefix(kExport.size());
+  const size_t equals = line.find('=');
+  if (equals == std::string_view::npos || equals == 0) return bad_setting("expected name=value");
+
+  DQLITE_TRY_VALUE(const std::string value, setting_value(line.substr(equals + 1)));
+  return apply_setting(vfs::lower_case(std::string(vfs::trimmed(line.substr(0, equals)))), value, settings);
+}
+
+// A variable cannot be repeated, so its keys are separated by commas.
+Status add_archive_keys(std::string_view list, Settings& settings) {
+  while (!list.empty()) {
+    const std::string_view key = list.substr(0, list.find(','));
+    DQLITE_TRY(add_archive_key(vfs::clean_value(key), settings));
+    list.remove_prefix(std::min(key.size() + 1, list.size()));
+  }
+  return Status::ok();
+}
+
 }  // namespace
 
 Result<Settings> parse_settings(std::string_view text, const std::string& folder) {
   if (text.find('\0') != std::string_view::npos)
     return bad_setting("the file is binary or UTF-16; save the settings as UTF-8 text");
-  Settings settings{.keys = {}};
-  std::set<std::string> given;
+  Settings settings;
   for (int number = 1; !text.empty(); number++) {
     const size_t end = std::min(text.find_first_of("\r\n"), text.size());
     const std::string_view line = vfs::trimmed(text.substr(0, end));
     text.remove_prefix(std::min(text.size(), end + (text.substr(end).starts_with("\r\n") ? 2 : 1)));
     if (line.empty() || line.starts_with('#') || line.starts_with(';')) continue;
-    if (Status read = read_setting(line, given, settings); !read)
-      return read.in("line " + std::to_string(number));
+    if (Status read = read_setting(line, settings); !read) return read.in("line " + std::to_string(number));
   }
   if (settings.store.empty())
     return bad_setting("store= is missing; give a directory or the URL of a bucket");
-  if (settings.keys.empty()) settings.keys.emplace_back();
   for (std::string* path : {&settings.store, &settings.ca}) {
     if (!path->empty() && !is_url(*path)) *path = std::filesystem::path(folder) / vfs::with_home(*path);
   }
   return settings;
+}
+
+Status add_variables(const vfs::Settings& variables, Settings& settings) {
+  for (const auto& [variable, value] : variables) {
+    if (!is_setting_variable(variable)) continue;
+    const std::string name = variable.substr(kSettingPrefix.size());
+    const bool is_given = settings.given.contains(name) || (name == "endpoint" && !settings.endpoint.empty());
+    if (is_given) continue;
+
+    const Status applied =
+        name == "key" ? add_archive_keys(value, settings) : apply_setting(name, value, settings);
+    DQLITE_TRY(applied.in(vfs::variable_of(variable)));
+  }
+  settings.ca = vfs::with_home(settings.ca);
+  return Status::ok();
 }
 
 }  // namespace dqlite::extension::archive

@@ -1,11 +1,14 @@
-// The settings of an archive: where its store is, and how the nodes write to it. docs/archive-stores.md has their file.
+// The settings of an archive: where its store is, and how the nodes write to it. docs/archive-stores.md has their file
+// and their variables.
 //
 // No error repeats a name, a value or a line, because any of them may be a misplaced secret. Pure functions.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -56,10 +59,12 @@ struct Settings {
   std::string profile{};
   std::string addressing_style{};  // "path", "virtual", "auto" or empty
   bool allows_instance_role = false;
+  std::set<std::string> given{};  // the names that the file or a variable has set
 
   // The file has no names for the rest, which `complete_settings` finds.
   CredentialSource credential_source{};
-  std::string added_ca{};  // trusted beside the system's authorities
+  std::string system_ca{};  // replaces the system's file of authorities
+  std::string added_ca{};   // trusted beside the system's authorities
   std::string proxy{};
   std::string no_proxy{};
   bool uses_fips = false;
@@ -68,6 +73,8 @@ struct Settings {
 
 // Reads the text of a file of settings. Relative paths begin at `folder`.
 Result<Settings> parse_settings(std::string_view text, const std::string& folder);
+// Takes the settings that are not given yet from DQLITE_ARCHIVE_*. `variables` are vfs::Settings.
+Status add_variables(const std::map<std::string, std::string>& variables, Settings& settings);
 
 inline bool is_url(std::string_view store) {
   return store.find("://") != std::string_view::npos;

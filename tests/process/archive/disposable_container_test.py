@@ -34,8 +34,8 @@ def application():
 
 
 def command_of_manual(program):
-    """Returns the arguments of the command of that program for a bucket, in the section on a single server."""
-    return shlex.split(re.search(rf"^{program} .*s3://.*", section("archive.md", "A single server"), re.MULTILINE)[0])[1:]
+    """Returns the arguments of the command of that program for a bucket."""
+    return shlex.split(re.search(rf"^{program} .*s3://.*", section("archive.md", "One container with a bucket"), re.MULTILINE)[0])[1:]
 
 
 def directory_of(process):

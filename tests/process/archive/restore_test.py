@@ -141,7 +141,7 @@ class FullDiskTest(ArchivingTest):
 
 class CommandTest(ArchivingTest, ControllingTest):
     def test_the_first_steps_of_the_manual(self):
-        start, start_again = (self.shell(commands) for commands in blocks("archive.md", "A single server") if "s3://" not in commands)
+        start, start_again = (self.shell(commands) for commands in blocks("archive.md", "A single server"))
         self.assertEqual(0, start.returncode, start.stderr)
         self.assertEqual((0, "hello\n"), (start_again.returncode, start_again.stdout), start_again.stderr)
 

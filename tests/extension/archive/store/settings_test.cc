@@ -2,6 +2,8 @@
 
 #include <CppUTest/TestHarness.h>
 
+#include "extension/archive/store/variable_names.h"
+
 using namespace dqlite;
 using namespace dqlite::extension;
 using namespace std::chrono_literals;
@@ -82,4 +84,33 @@ TEST(ArchiveSettings, the_endpoint_of_s3_precedes_the_general_endpoint_in_any_or
        {"endpoint=a", "AWS_ENDPOINT_URL=a", "AWS_ENDPOINT_URL_S3=a\nAWS_ENDPOINT_URL=b",
         "AWS_ENDPOINT_URL=b\nendpoint=a"})
     STRCMP_EQUAL("a", parsed("store=s3://b\n" + lines).endpoint.c_str());
+}
+
+TEST(ArchiveSettings, variables_supply_what_the_file_lacks) {
+  archive::Settings settings = parsed("store=x\nevery=1s");
+  const std::string key(64, 'a');
+  CHECK(archive::add_variables({{"archive_every", "2s"},
+                                {"archive_keep", "forever"},
+                                {"archive_key", key + ", none"},
+                                {"archive_of_app", "x"}},
+                               settings)
+            .is_ok());
+  CHECK(settings.every == 1s && !settings.keep);
+  CHECK(settings.keys == std::vector<Bytes>({Bytes(32, 0xaa), {}}));
+}
+
+TEST(ArchiveSettings, every_setting_has_a_variable) {
+  std::string names = "use store";
+  for (const std::string_view name : archive::kSettingNames)
+    names += (name == "overlap" ? " or " : ", ") + std::string(name);
+  CHECK(archive::parse_settings("wrong=1", "/").status().message().ends_with(names));
+}
+
+TEST(ArchiveSettings, invalid_variable_is_named_without_its_value) {
+  for (const char* value : {"hush", ","}) {
+    archive::Settings settings;
+    const std::string message = archive::add_variables({{"archive_key", value}}, settings).message();
+    STRCMP_CONTAINS("DQLITE_ARCHIVE_KEY: key= must be", message.c_str());
+    CHECK(message.find("hush") == std::string::npos);
+  }
 }

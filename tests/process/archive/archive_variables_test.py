@@ -1,0 +1,105 @@
+"""An archive that is configured by variables alone, beside a program with variables of its own. The servers are mocks on loopback."""
+
+import os
+import sqlite3
+import subprocess
+
+from calls import python_command
+from controlling import CTL
+from launching import RUN
+from manual import blocks
+from processes import ScratchTest
+from s3_servers import ID, SECRET, MockServer
+
+KEY, NEW_KEY = "a1" * 32, "b2" * 32
+ARCHIVE = "--archive", "s3://bucket/app"
+
+
+def write_note(variables=None):
+    os.environ.update(variables or {})
+    db = sqlite3.connect("app.db", isolation_level=None, timeout=60)
+    db.executescript("CREATE TABLE IF NOT EXISTS note(text); INSERT INTO note VALUES('confidential')")
+    print(*db.execute("SELECT count(*) FROM note").fetchone())
+    try:
+        db.execute("SELECT dqlite_archive_now()")
+    except sqlite3.Error as error:
+        raise SystemExit(error)
+
+
+class ArchiveVariablesTest(ScratchTest):
+    def setUp(self):
+        super().setUp()
+        self.store, self.other = MockServer(), MockServer()
+        self.addCleanup(self.store.end)
+        self.addCleanup(self.other.end)
+        self.credentials = {"AWS_ACCESS_KEY_ID": ID, "AWS_SECRET_ACCESS_KEY": SECRET}
+        # A request for any other host would end at the proxy.
+        self.variables = {"PATH": f"{RUN.parent}:{os.environ['PATH']}", "AWS_ENDPOINT_URL": self.store.url, "HTTPS_PROXY": self.other.url,
+                          "DQLITE_TIMEOUT": "60s"}
+
+    def execute(self, *command, disk="disk", status=0, **variables):
+        (self.directory / disk).mkdir(exist_ok=True)
+        done = subprocess.run(command, cwd=self.directory / disk, env={**os.environ, **self.variables, **self.credentials, **variables},
+                              stdin=subprocess.DEVNULL, capture_output=True, text=True)
+        self.assertEqual(status, done.returncode, done.stderr)
+        return done
+
+    def write(self, options=ARCHIVE, prefix=(), own=None, **arguments):
+        return self.execute(RUN, "--database", "app.db", *options, "--", *prefix, *python_command(write_note, own), **arguments)
+
+    def has_clear_text(self):
+        return any(b"confidential" in content for content in self.store.objects.values())
+
+    def test_container_of_the_manual(self):
+        text, = blocks("archive.md", "One container with a bucket", "ini")
+        variables = {**dict(line.split("=") for line in text.splitlines()), **self.credentials, "DQLITE_ARCHIVE_KEY": KEY}
+        start, check = blocks("archive.md", "One container with a bucket")
+        command = *start.split()[:-1], *python_command(write_note)
+
+        self.assertEqual("1\n", self.execute(*command, disk="first", **variables).stdout)
+        self.assertEqual("2\n", self.execute(*command, disk="second", **variables).stdout)
+        self.execute("sh", "-c", check, **variables)
+        self.assertFalse(self.has_clear_text())
+
+        del variables["DQLITE_ARCHIVE_KEY"]
+        self.assertIn("DQLITE_ARCHIVE_KEY", self.execute(*command, disk="third", status=1, **variables).stderr)
+
+    def test_key_is_replaced_with_a_list(self):
+        self.write()
+        self.assertTrue(self.has_clear_text())
+        self.write(DQLITE_ARCHIVE_KEY=f"{KEY},none")
+        self.write(DQLITE_ARCHIVE_KEY=f"{NEW_KEY},{KEY},none")
+
+        restore = CTL, "restore", *ARCHIVE, "--at", "latest", "--to", "../copy.db"
+        self.assertIn("encrypted with a key", self.execute(*restore, status=1, DQLITE_ARCHIVE_KEY=f"{KEY},none").stderr)
+        self.execute(*restore, DQLITE_ARCHIVE_KEY=f'"{NEW_KEY}, {KEY}, none"\r')
+        self.assertEqual("3\n", self.execute("sqlite3", "../copy.db", "SELECT count(*) FROM note").stdout)
+
+    def test_mistakes_are_reported_without_the_key(self):
+        refused = self.write(status=1, DQLITE_ARCHIVE_KEY=KEY[1:]).stderr
+        self.assertIn("DQLITE_ARCHIVE_KEY: key= must be", refused)
+        self.assertEqual({}, self.store.objects)
+
+        warned = self.write(DQLITE_ARCHIVE_KEY="", DQLITE_ARCHIVE_KYE=KEY).stderr
+        self.assertIn("DQLITE_ARCHIVE_KEY is empty", warned)
+        self.assertIn("unknown variable DQLITE_ARCHIVE_KYE", warned)
+        self.assertNotIn(KEY[1:], refused + warned)
+
+    def test_variables_of_the_program_are_ignored(self):
+        self.write(own={"AWS_ENDPOINT_URL_S3": self.other.url, "AWS_ACCESS_KEY_ID": "uploads", "AWS_SESSION_TOKEN": "uploads"})
+        self.assertEqual([], self.other.received)
+        self.assertNotIn("uploads", "".join(str(request.headers) for request in self.store.received))
+
+    def test_child_with_an_empty_environment_archives(self):
+        self.variables["AWS_ENDPOINT_URL_S3"] = self.variables.pop("AWS_ENDPOINT_URL")
+        self.write(prefix=("env", "-i", f"HTTPS_PROXY={self.other.url}"), DQLITE_ARCHIVE_KEY=KEY)
+        self.assertTrue(self.store.objects)
+        self.assertFalse(self.has_clear_text())
+
+    def test_program_may_supply_the_credentials(self):
+        own, self.credentials = self.credentials, {}
+        self.write(own=own)
+        self.assertTrue(self.has_clear_text())
+
+    def test_secrets_are_not_passed_on_without_a_bucket(self):
+        self.assertNotIn(SECRET, self.execute(RUN, "--database", "app.db", "--", "env", "-i", "env").stdout)
