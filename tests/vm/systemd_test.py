@@ -189,3 +189,65 @@ class PackagedUnitTest(AnyUnit, unittest.TestCase):
         self.write(1)
         vm.reboot()
         self.check_all_machines()
+
+
+class SupervisorTest(unittest.TestCase):
+    """Each test has its own unit of Type=notify, with one node and an archive."""
+
+    def install(self, name, options, *settings, wrapper=""):
+        self.unit, self.home = name, f"/srv/{name}"
+        command = f"dqlite-run --database app.db --archive settings --timeout 60s {options} -- {wrapper} python3 -S /kit/notifying_server.py"
+        lines = ["[Service]", "Type=notify", f"WorkingDirectory={self.home}", f"ExecStart={command}", "ExecReload=kill -USR1 $MAINPID", *settings]
+        vm.run(f"""mkdir -p {self.home}/store
+            printf '%s\\n' store={self.home}/store every=1h >{self.home}/settings
+            printf '%s\\n' {shlex.join(lines)} >/run/systemd/system/{name}.service""")
+        self.addCleanup(vm.attempt, f"systemctl stop {name}.socket {name}")
+
+    def show(self, name):
+        return vm.run(f"systemctl show --value -p {name} {self.unit}")
+
+    def wait_for_lines(self, text, count=1):
+        vm.wait_for(f"test $(journalctl -u {self.unit} | grep -c '{text}') = {count}")
+
+    def host_process(self):
+        return vm.run(f"""dqlite-ctl sql --database {self.home}/app.db "SELECT value FROM dqlite_status WHERE name = 'host_process'" """).split()[-1]
+
+    def archived_after_stop(self):
+        vm.run(f"systemctl stop {self.unit}; cd {self.home}; dqlite-ctl restore --at latest --to {self.home}.db --archive settings")
+        return vm.run(f"sqlite3 {self.home}.db 'SELECT x FROM t'").split()
+
+    def test_socket_activation_reload_hangup_and_sigquit(self):
+        for name, options, port in (("served", "--serve", 8101), ("archived", "", 8102)):
+            self.install(name, options, "KillSignal=SIGQUIT")
+            vm.run(f"printf '%s\\n' '[Socket]' ListenStream=127.0.0.1:{port} >/run/systemd/system/{name}.socket; systemctl start {name}.socket")
+            self.assertEqual(vm.run(f"busybox wget -q -O - http://127.0.0.1:{port}/"), self.show("MainPID"))
+
+            vm.run(f"systemctl reload {name}")
+            self.wait_for_lines("committed SIGUSR1")
+            host = self.host_process()
+            vm.run(f"systemctl kill -s HUP {name}")
+            self.wait_for_lines("committed SIGHUP")
+            self.assertEqual(host, self.host_process())
+
+            self.assertEqual(["SIGUSR1", "SIGHUP", "SIGQUIT", "last"], self.archived_after_stop())
+            self.assertEqual("success", self.show("Result"))
+
+    def test_the_server_of_a_script_is_archived(self):
+        self.install("script", "--serve", "NotifyAccess=all", wrapper="""sh -c '"$$@"; exit' sh""")
+        vm.run("systemctl start script")
+        # systemd itself repeats SIGTERM when the script has exited.
+        self.assertEqual(["SIGTERM", "last"], [row for row in self.archived_after_stop() if row != "repeated"])
+
+    def test_a_killed_node_is_restarted_and_a_failing_node_fails_the_unit(self):
+        self.install("killed", "--serve --listen 127.0.0.1:9101 --tls key")
+        vm.run(f"dqlite-ctl key {self.home}/key; systemctl start killed")
+        main = self.show("MainPID")
+
+        vm.run(f"kill -KILL {self.host_process()}")
+        self.wait_for_lines("is running", 2)
+        self.assertIn("killed by signal 9", vm.run("journalctl -u killed -p err | cat"))
+        self.assertEqual(main, self.show("MainPID"))
+
+        vm.run(f"rm {self.home}/key; kill -KILL {self.host_process()}")
+        vm.wait_for("systemctl is-failed killed")
+        self.wait_for_lines("ending the program")
