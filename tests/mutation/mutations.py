@@ -34,6 +34,15 @@ mutation("a restarted follower counts with what it once had", "raft/core/progres
 mutation("what was heard to be committed is forgotten with the process", "raft/membership/peer_records.cc",
          "  if (is_noting_heard_ || !is_missing_here || heard == noted_) return;", "  if (heard.in != UINT64_MAX) return;")
 
+# --- the supervisor of dqlite-run ---
+SUPERVISOR = "extension/launcher/supervisor/"
+mutation("workers survive a killed supervisor", SUPERVISOR + "node_child.cc", "::kill(-program.pid, SIGKILL);", "",
+         process_test="test_fatal_signal_to_the_group_ends_the_workers_and_loses_nothing")
+mutation("the node stops before the server of a script", SUPERVISOR + "leftovers.cc", "if (awaited.empty()) return true;", "return true;",
+         process_test="test_server_of_a_script_shuts_down_before_the_node")
+mutation("a calling script misses Ctrl-C", SUPERVISOR + "terminal.cc", "caller_group > 1 ?", "caller_group < 0 ?",
+         process_test="test_ctrl_c_ends_the_calling_script")
+
 # --- a leader whose process is replaced ---
 RESUME = "raft/core/resume.cc"
 mutation("a restarted leader campaigns before the others were heard", RESUME, " || !has_waited_for_others()", "")

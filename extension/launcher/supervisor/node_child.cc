@@ -15,7 +15,7 @@ namespace {
 void wait_for_end_of_program(WatchedProgram program, int socket) {
   if (receive_byte(socket) != 0) return;
 
-  ServiceProgram orphan(program.pid);
+  ServiceProgram orphan(program);
   if (program.dies_with_supervisor) {
     ::kill(-program.pid, SIGKILL);
   } else {

@@ -4,10 +4,10 @@
 // been killed, and the node process waits for the program itself.
 #pragma once
 
-#include <sys/types.h>
-
 #include <chrono>
 #include <string>
+
+#include "extension/launcher/supervisor/program.h"
 
 namespace dqlite::launcher {
 
@@ -17,11 +17,6 @@ struct NodeTask {
   std::string extension;  // the path of dqlite.so
   // True if the process runs the node. Otherwise it only archives the last transactions after the program.
   bool serves = false;
-};
-
-struct WatchedProgram {
-  pid_t pid = 0;
-  bool dies_with_supervisor = false;
 };
 
 // Sends the values of NodeProgress to `socket`. Starts the node after `pause`. Prints the cause of a failure.

@@ -6,6 +6,12 @@
 
 namespace dqlite::launcher {
 
+struct WatchedProgram {
+  pid_t pid = 0;
+  bool owns_group = false;  // false if its process group may contain other commands of a pipeline
+  bool dies_with_supervisor = false;
+};
+
 class Program {
  public:
   // When has_ended() must be called again, even if no signal arrives. -1 stands for none.

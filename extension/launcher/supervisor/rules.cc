@@ -45,11 +45,11 @@ bool asks_to_end(int signal) {
 
 StopAction react_to_stop(int signal, Foreground foreground, bool is_requested) {
   if (is_requested) return StopAction::kStopSupervisor;
+  if (foreground == Foreground::kNone) return StopAction::kIgnore;
 
-  if (is_terminal_access(signal)) {
-    if (foreground == Foreground::kCaller) return StopAction::kGiveTerminal;
-    if (foreground == Foreground::kOtherJob) return StopAction::kStopCallerGroup;
-  }
+  // A handler, such as readline's, may raise the signal again after the program has got the terminal.
+  if (is_terminal_access(signal))
+    return foreground == Foreground::kOtherJob ? StopAction::kStopCallerGroup : StopAction::kGiveTerminal;
 
   // SIGSTOP counts too, because some programs answer Ctrl-Z with it.
   return foreground == Foreground::kProgram ? StopAction::kStopCallerGroup : StopAction::kIgnore;

@@ -36,8 +36,10 @@ bool variable_names_process(const char* name, pid_t process) {
   return value != nullptr && value == std::to_string(process);
 }
 
-ServiceProgram::ServiceProgram(pid_t pid)
-    : pid_(pid), pidfd_(static_cast<int>(::syscall(SYS_pidfd_open, pid, 0))) {}
+ServiceProgram::ServiceProgram(WatchedProgram program)
+    : pid_(program.pid),
+      owns_group_(program.owns_group),
+      pidfd_(static_cast<int>(::syscall(SYS_pidfd_open, pid_, 0))) {}
 
 // systemd takes an exit after SIGTERM for a success, so Restart=on-failure would leave the service down.
 void ServiceProgram::end_as_failed() {
@@ -46,6 +48,8 @@ void ServiceProgram::end_as_failed() {
 
 bool ServiceProgram::has_ended(pid_t) {
   if (!has_exited()) return false;
+  if (!owns_group_) return true;
+
   if (!exited_at_) exited_at_ = Clock::now();
   return !is_group_running(pid_) || Clock::now() - *exited_at_ >= kServiceGroupTimeout;
 }

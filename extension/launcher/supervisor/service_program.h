@@ -16,7 +16,7 @@ bool variable_names_process(const char* name, pid_t process);
 
 class ServiceProgram : public Program {
  public:
-  explicit ServiceProgram(pid_t pid);
+  explicit ServiceProgram(WatchedProgram program);
 
   void end_as_failed() override;
   bool has_ended(pid_t node) override;
@@ -26,6 +26,7 @@ class ServiceProgram : public Program {
   [[nodiscard]] bool has_exited() const;
 
   const pid_t pid_;
+  const bool owns_group_;
   const int pidfd_;  // -1 before Linux 5.3
   std::optional<Clock::time_point> exited_at_;
 };

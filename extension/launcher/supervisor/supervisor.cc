@@ -36,14 +36,14 @@ Result<int> supervise_as_parent(const NodeTask& task, int signals) {
 
   ChildProgram program(forked.child, lineage, std::move(inherited));
   give_up_descriptors({signals, forked.socket, program.terminal_descriptor()});
-  NodeKeeper node(task, {.pid = forked.child, .dies_with_supervisor = true});
+  NodeKeeper node(task, {.pid = forked.child, .owns_group = true, .dies_with_supervisor = true});
   run_supervisor_loop(program, node, signals, forked.socket);
   program.exit_like_program();
 }
 
 // Forks twice, because the program must not meet a child that it has not started.
 Result<int> supervise_beside_service(const NodeTask& task, int signals) {
-  const pid_t service = ::getpid();
+  const WatchedProgram service{.pid = ::getpid(), .owns_group = ::getsid(0) == ::getpid()};
   DQLITE_TRY_VALUE(const Forked forked, fork_with_socket());
   if (forked.child != 0) {
     ::waitpid(forked.child, nullptr, 0);
@@ -57,7 +57,7 @@ Result<int> supervise_beside_service(const NodeTask& task, int signals) {
 
   give_up_descriptors({signals, forked.socket});
   ServiceProgram program(service);
-  NodeKeeper node(task, {.pid = service});
+  NodeKeeper node(task, service);
   run_supervisor_loop(program, node, signals, forked.socket);
   ::_exit(0);
 }

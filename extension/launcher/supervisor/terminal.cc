@@ -51,11 +51,12 @@ Terminal::Terminal(pid_t program, bool is_child_of_shell) : program_(program), d
 
   const pid_t supervisor = ::getpid();
   const pid_t caller_group = ::getpgrp();
+  const bool has_pipe = is_piped(STDIN_FILENO) || is_piped(STDOUT_FILENO) || is_piped(STDERR_FILENO);
   is_exclusive_ = has_terminal_to_itself({
       .leads_group = caller_group == supervisor,
       .is_child_of_shell = is_child_of_shell,
       .reads_terminal = ::isatty(STDIN_FILENO) == 1,
-      .is_in_pipeline = is_piped(STDIN_FILENO) || is_piped(STDOUT_FILENO) || is_piped(STDERR_FILENO),
+      .is_in_pipeline = has_pipe && ::getsid(0) != supervisor,
   });
 
   relay_ = ::fork();

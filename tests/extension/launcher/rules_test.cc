@@ -56,7 +56,7 @@ TEST(SupervisorRules, stops_follow_the_terminal) {
   } rows[] = {
       {Foreground::kNone, kIgnore, kIgnore},
       {Foreground::kCaller, kGiveTerminal, kIgnore},
-      {Foreground::kProgram, kStopCallerGroup, kStopCallerGroup},
+      {Foreground::kProgram, kGiveTerminal, kStopCallerGroup},
       {Foreground::kOtherJob, kStopCallerGroup, kIgnore},
   };
   for (const auto& row : rows) {

@@ -149,6 +149,18 @@ class ShellTest(TerminalTest):
             self.type("two\n", "TWO in the foreground")
             self.prompt_after(CTRL_C, 130)
 
+    def test_sqlite_shell_prompts_in_a_pipeline(self):
+        self.type(shlex.join(map(str, ["env", "SQLITE_HISTORY=history", *SERVE, "sqlite3", "n1/app.db"])) + " | cat\n", "sqlite> ")
+        self.type("SELECT 6 * 7;\n", "42.*sqlite> ")
+        self.prompt_after(".quit\n", 0)
+
+    def test_program_that_stops_itself_for_the_terminal_continues(self):
+        self.launch(line([*ARCHIVE, "sh", "-c", 'kill -TTOU $$; kill -TTOU $$; exec "$@"', "sh"], "read") + " | cat")
+        self.prompt_after("quit\n", 0)
+
+    def test_inherited_notify_socket_does_not_tie_the_node_to_a_pipeline(self):
+        self.prompt_after(shlex.join(map(str, ["env", "NOTIFY_SOCKET=", *ARCHIVE, "true"])) + " 2>&1 | timeout --foreground 50 cat\n", 0)
+
     def test_pager_gets_the_terminal_back_after_a_prompt(self):
         prompting = [*ARCHIVE, "sh", "-c", 'echo password >&2; read _; echo; exec "$@"', "sh"]
         self.type(line(prompting, "wait") + " | (read _; exec sed -u s/^/paged-/ /dev/tty)\n", "password")
