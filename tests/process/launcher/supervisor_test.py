@@ -49,7 +49,8 @@ class SupervisorTest(SupervisingTest):
             with contextlib.suppress(OSError):
                 if RUN.samefile(f"/proc/{pid}/exe"):
                     launchers.append(pid)
-        return next((pid for pid in launchers if stat_of(pid)[1] in launchers), None)
+        node, = (pid for pid in launchers if stat_of(pid)[1] in launchers)
+        return node
 
     def wait_for_starts(self, count):
         until(lambda: self.errors().count("is running") == count, f"start {count} of the node")
@@ -226,7 +227,8 @@ class ServiceTest(SupervisorTest):
 
     def test_node_outlives_a_killed_supervisor(self):
         server = self.server(*SERVICE, *BOTH)
-        os.kill(stat_of(self.node_process())[1], signal.SIGKILL)
+        supervisor, = set(self.processes()) - {server.pid, self.node_process()}
+        os.kill(supervisor, signal.SIGKILL)
         until(lambda: "no longer supervised" in self.errors(), "the warning")
         self.check_last_commit(server)
 

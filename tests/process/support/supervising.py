@@ -26,7 +26,7 @@ def stat_of(pid):
     try:
         state, parent, group = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[:3]
     except OSError:
-        return "X", 0, 0
+        return "X", None, None
     return state, int(parent), int(group)
 
 
