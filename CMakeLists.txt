@@ -163,7 +163,7 @@ target_link_libraries(open_plan PRIVATE vfs raft)
 dqlite_cold(open_plan)
 target_link_libraries(dqlite PRIVATE open_plan)
 # The extension finds these functions of dqlite-run by their names. The linker for musl has no option that exports only some.
-file(CONFIGURE OUTPUT dqlite-run.exports CONTENT "{ dqlite_run_report; dqlite_run_take_planner; };\n")
+file(CONFIGURE OUTPUT dqlite-run.exports CONTENT "{ dqlite_run_report; dqlite_run_take_start_planner; };\n")
 set(run_exports LINKER:--dynamic-list=${CMAKE_CURRENT_BINARY_DIR}/dqlite-run.exports)
 include(CheckLinkerFlag)
 check_linker_flag(C ${run_exports} DQLITE_HAS_DYNAMIC_LIST)

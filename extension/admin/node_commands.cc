@@ -8,6 +8,7 @@
 #include "codec/command.h"
 #include "extension/archive/archiver.h"
 #include "extension/archive/restore_plan.h"
+#include "extension/node/drop_database.h"
 #include "extension/node/json_text.h"
 #include "extension/node/local_node.h"
 #include "raft/core/configuration.h"

@@ -18,9 +18,13 @@ namespace {
 
 static_assert(kOldestReachableSqlite == extension::kOldestSqlite);
 
-OpenPlanner* planner = nullptr;
+const OpenPlanner* planner = nullptr;
 
 }  // namespace
+
+const OpenPlanner* loaded_planner() {
+  return planner;
+}
 
 std::vector<char*> pointers_to(const std::vector<std::string>& words) {
   std::vector<char*> pointers;
@@ -56,7 +60,7 @@ bool print_open_plan(const std::string& extension, bool has_program) {
   }
   const Status loaded = load_system_sqlite(extension).status();
   if (loaded && planner != nullptr)
-    return planner(has_program, [](const char* line) { std::cout << line << "\n"; });
+    return planner->describe(has_program, [](const char* line) { std::cout << line << "\n"; });
   std::cout << "An open would be refused: "
             << (loaded ? extension + " is older than dqlite-run; install them together" : loaded.message())
             << "\n";
@@ -65,7 +69,7 @@ bool print_open_plan(const std::string& extension, bool has_program) {
 
 }  // namespace dqlite::launcher
 
-extern "C" [[gnu::visibility("default")]] void dqlite_run_take_planner(
-    dqlite::launcher::OpenPlanner* planner) {
+extern "C" [[gnu::visibility("default")]] void dqlite_run_take_start_planner(
+    const dqlite::launcher::OpenPlanner* planner) {
   dqlite::launcher::planner = planner;
 }

@@ -5,6 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "extension/launcher/open_plan.h"
+
 extern "C" {
 #include "extension/launcher/reachability.h"
 }
@@ -18,6 +20,9 @@ std::vector<char*> pointers_to(const std::vector<std::string>& words);
 // `accepts_library`: the file need not be executable.
 std::optional<Reachability> examine_command(const std::vector<std::string>& command, bool accepts_library);
 std::string explanation_of(const Reachability& found);
+
+// Returns null until dqlite-run has loaded a dqlite.so of its own version.
+const OpenPlanner* loaded_planner();
 
 // Prints what an open would do with the present variables. Returns false if it would be refused.
 bool print_open_plan(const std::string& extension, bool has_program);

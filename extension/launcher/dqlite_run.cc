@@ -119,10 +119,7 @@ Status start_node_processes(const Options& options, const std::string& extension
     warn("the last transactions are archived only if the program calls exit(): " + found.message());
     return Status::ok();
   }
-  return launcher::start_supervisor(task, [&] {
-    if (!launcher::needs_restore(directory)) return Status::ok();
-    return launcher::restore_first(directory, extension);
-  });
+  return launcher::start_supervisor(task, [&] { return launcher::restore_first(directory, extension); });
 }
 
 // Returns only if the program cannot be run.

@@ -7,23 +7,32 @@
 #include <csignal>
 #include <cstdlib>
 
+#include "extension/launcher/check.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/node_calls.h"
-#include "vfs/options/path_values.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
+namespace {
 
-// A node with join= gets its databases from the other members, or restores them only if it is to create their cluster.
-bool needs_restore(const std::string& directory) {
-  vfs::Settings settings = vfs::settings_in(environ);
-  const std::string at = vfs::lower_case(settings["restore"]);
-  if (settings.contains("join") || at == "none" || (at.empty() && !names_archive("restore_from")))
-    return false;
-  return !has_node_file(directory, "db-") || has_node_file(directory, "restoring");
+// Returns true if the program may start. No database is opened, because a program may take a missing file as the sign of
+// its first start.
+bool follow_plan(const std::string& directory, const std::string& extension) {
+  const Result<void*> library = load_with_only(
+      extension,
+      {"archive", "restore", "restore_from", "join", "subdirectories", "timeout", "commit_timeout", "log"});
+  // The program may have another SQLite, and its own open follows the plan.
+  if (!library.is_ok() || loaded_planner() == nullptr) return true;
+
+  const FirstStep step = loaded_planner()->first_step([](const char* line) { print_problem(LOG_ERR, line); });
+  if (step != FirstStep::kRestore) return step == FirstStep::kRunProgram;
+
+  const Status restored = start_loaded(*library, directory, "restore");
+  if (!restored.is_ok()) print_problem(LOG_ERR, restored.message());
+  return restored.is_ok();
 }
 
-// No database is opened, because a program may take a missing file as the sign of its first start.
+}  // namespace
+
 Status restore_first(const std::string& directory, const std::string& extension) {
   const auto first_action = std::signal(SIGCHLD, SIG_DFL);  // while it is ignored, no exit status is kept
   const pid_t parent = ::getpid();
@@ -32,11 +41,7 @@ Status restore_first(const std::string& directory, const std::string& extension)
   if (child == 0) {
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (::getppid() != parent) ::_exit(1);
-    const Status restored =
-        start_briefly(directory, extension, "restore",
-                      {"archive", "restore", "restore_from", "timeout", "commit_timeout", "log"});
-    if (!restored) print_problem(LOG_ERR, restored.message());
-    std::exit(restored ? 0 : 1);
+    std::exit(follow_plan(directory, extension) ? 0 : 1);
   }
   int outcome = 1;
   ::waitpid(child, &outcome, 0);

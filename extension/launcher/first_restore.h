@@ -7,9 +7,7 @@
 
 namespace dqlite::launcher {
 
-// True if the node of `directory` must be restored before the program starts.
-bool needs_restore(const std::string& directory);
-// Restores the node in a child process, which prints the cause of a failure.
+// Asks for the plan of the start, and restores the node if that says so. A child process does both, and prints a refusal.
 Status restore_first(const std::string& directory, const std::string& extension);
 
 }  // namespace dqlite::launcher

@@ -44,12 +44,20 @@ bool has_node_file(const std::filesystem::path& directory, std::string_view pref
 
 Status start_briefly(const std::string& directory, const std::string& extension, const std::string& action,
                      std::initializer_list<std::string_view> kept) {
+  DQLITE_TRY_VALUE(void* const library, load_with_only(extension, kept));
+  return start_loaded(library, directory, action);
+}
+
+Result<void*> load_with_only(const std::string& extension, std::initializer_list<std::string_view> kept) {
   for (const std::string_view name : vfs::kParameterNames) {
     if (std::ranges::count(kept, name) == 0) ::setenv(vfs::variable_of(name).c_str(), "", 1);
   }
   ::setenv("DQLITE_CLIENTS", "0", 1);
   silence_node_warnings();  // the program prints them
-  DQLITE_TRY_VALUE(void* const library, load_system_sqlite(extension));
+  return load_system_sqlite(extension);
+}
+
+Status start_loaded(void* library, const std::string& directory, const std::string& action) {
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
   void* handle = nullptr;
   if (open(":memory:", &handle) == 0 && start_directory(library, handle, directory, action))

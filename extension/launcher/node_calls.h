@@ -20,6 +20,9 @@ bool start_directory(void* library, void* handle, const std::string& directory, 
 // remembers those. It does not remember clients=0. Changes the environment, so it needs a process of its own.
 Status start_briefly(const std::string& directory, const std::string& extension, const std::string& action,
                      std::initializer_list<std::string_view> kept);
+// The two steps of `start_briefly`.
+Result<void*> load_with_only(const std::string& extension, std::initializer_list<std::string_view> kept);
+Status start_loaded(void* library, const std::string& directory, const std::string& action);
 
 // True if the name of a file of the node begins with `prefix`. extension/node/README.md lists the files.
 bool has_node_file(const std::filesystem::path& directory, std::string_view prefix);

@@ -13,13 +13,12 @@
 #include <string>
 #include <vector>
 
-#include "extension/archive/listing.h"
-#include "extension/archive/restore_plan.h"
-#include "extension/archive/store/object_store.h"
-#include "extension/node/node_archive.h"
+#include "extension/node/node_start.h"
 #include "extension/node/remembered_parameters.h"
+#include "extension/node/start_inspection.h"
+#include "extension/process/host_watcher.h"
+#include "extension/sharing/generation_file.h"
 #include "raft/log/directory_lock.h"
-#include "raft/log/state_file.h"
 #include "raft/net/address.h"
 #include "raft/net/listener.h"
 #include "raft/net/own_address.h"
@@ -35,8 +34,11 @@ namespace {
 
 using extension::NodeSecurity;
 using extension::RememberedParameters;
+using extension::StartCaller;
+using extension::StartInspection;
+using extension::StartPlan;
 
-constexpr std::chrono::seconds kLongestQuestion{5};  // to the resolver or to a store
+constexpr std::chrono::seconds kLongestQuestion{5};  // to the resolver
 constexpr size_t kMostNamedFiles = 3;
 
 bool is_sqlite_file(const std::filesystem::path& path) {
@@ -82,15 +84,7 @@ Status check_port(const std::string& typed, const std::string& parameter) {
                               " an address of this machine with a free port"};
 }
 
-Result<bool> has_databases(const std::string& location) {
-  using extension::archive::ObjectStore;
-  DQLITE_TRY_VALUE(const std::unique_ptr<ObjectStore> objects,
-                   ObjectStore::open(location, ObjectStore::kBriefRetries));
-  const Deadline deadline = Clock::now() + kLongestQuestion;
-  return extension::archive::has_any_base(objects->store(), [deadline] { return Clock::now() > deadline; });
-}
-
-// Follows the steps of NodeRegistry::enter and LocalNode::start.
+// Besides the plan, this tries what a start learns only by doing it: permissions, keys, ports and the header of the file.
 class OpenPlan {
  public:
   OpenPlan(bool has_program, void (*print)(const char*))
@@ -99,8 +93,7 @@ class OpenPlan {
         named_(vfs::named_database()),
         file_(named_.has_filename() ? named_ : named_ / vfs::kNodeOnly),
         path_(vfs::locate_with_environment(file_)),
-        node_directory_(path_.directory + "/" + std::string(vfs::kNodeOnly)),
-        is_member_(raft::stored_term(raft::posix_disk(), node_directory_) != 0) {}
+        node_directory_(path_.directory + "/" + std::string(vfs::kNodeOnly)) {}
 
   bool run() {
     describe_files();
@@ -108,6 +101,20 @@ class OpenPlan {
     if (!planned) say("An open would be refused: " + vfs::naming_variable(planned, request_).message());
     if (planned && !given().parameter_error.empty()) say("It would warn: " + given().parameter_error);
     return static_cast<bool>(planned);
+  }
+
+  // The program's own open reports invalid options and unreadable files.
+  FirstStep first_step() {
+    if (!read_request().is_ok()) return FirstStep::kRunProgram;
+    Result<StartInspection> inspection = inspect(StartCaller::Kind::kLauncher);
+    if (!inspection.is_ok()) return FirstStep::kRunProgram;
+
+    const Result<StartPlan> plan = extension::complete_plan(*inspection, given());
+    if (!plan.is_ok()) {
+      say(vfs::naming_variable(plan.status(), request_).message());
+      return FirstStep::kRefuse;
+    }
+    return plan->action == StartPlan::Action::kLeaveToProgram ? FirstStep::kRunProgram : FirstStep::kRestore;
   }
 
  private:
@@ -151,39 +158,75 @@ class OpenPlan {
     return extension::check_addresses(given());
   }
 
+  [[nodiscard]] Result<StartInspection> inspect(StartCaller::Kind kind) const {
+    StartCaller caller = extension::caller_of(request_, kind);
+    caller.has_guests =
+        raft::DirectoryLock::holder(node_directory_) || extension::has_guests(node_directory_);
+    return extension::inspect({path_.directory, node_directory_}, caller);
+  }
+
   Status plan() {
     DQLITE_TRY(read_request());
     DQLITE_TRY(vfs::check_permissions(file_, node_directory_));
-    if (is_foreign_file_ && !is_member_ && !given().join)
-      return {Code::kRefused,
-              "cannot adopt " + named_.string() + ": it is not an SQLite database, or it is encrypted"};
     DQLITE_TRY_VALUE(RememberedParameters remembered, RememberedParameters::read(node_directory_));
     if (const std::optional<pid_t> host = raft::DirectoryLock::holder(node_directory_))
       return plan_guest(*host, remembered);
-    if (given().may_host == false)
-      return {Code::kRefused,
-              "the node is not running, and --may-host 0 forbids starting it; start the node first"};
-    if (given().is_parameter_error_severe && !is_member_)
-      return {Code::kInvalid, "cannot create a node: " + given().parameter_error};
+    if (given().may_host == false) return extension::may_not_host(path_.directory);
+
+    NodeSecurity security;
+    DQLITE_TRY(security.take_from_uri(given()));
+    DQLITE_TRY(security.reconcile(remembered));
+
+    DQLITE_TRY_VALUE(StartInspection inspection, inspect(StartCaller::Kind::kOpenOrCreate));
+    DQLITE_TRY_VALUE(StartPlan plan, extension::complete_plan(inspection, given()));
+    DQLITE_TRY(extension::check_archive_settings(inspection.facts, plan));
+    if (plan.undo == StartPlan::Undo::kNone) {
+      inspection.facts.caller.kind = StartCaller::Kind::kFounder;
+      DQLITE_TRY_VALUE(plan, extension::complete_plan(inspection, given()));
+    }
+
+    const std::string listen = extension::listen_address(given(), inspection.facts.listen);
+    DQLITE_TRY_VALUE(const std::string network, try_network(inspection.facts.listen, remembered));
+    DQLITE_TRY(try_action(plan, listen));
+
+    describe(plan);
+    const bool has_key = security.settings().keyring != nullptr;
+    say(network + (listen.empty() && !has_key ? "" : " Encryption is " + security.description(listen) + "."));
+    return Status::ok();
+  }
+
+  [[nodiscard]] Status try_action(const StartPlan& plan, const std::string& listen) const {
+    using Action = StartPlan::Action;
     if (!vfs::has_node(path_.directory) && ::access(path_.directory.c_str(), W_OK | X_OK) != 0) {
       return {Code::kRefused, "cannot create " + node_directory_ + ": " + std::strerror(errno) +
                                   "; give this user write permission on the directory"};
     }
-    NodeSecurity security;
-    DQLITE_TRY(security.take_from_uri(given()));
-    DQLITE_TRY(security.reconcile(remembered));
-    const std::string listen = extension::listen_address(given(), "");
-    DQLITE_TRY_VALUE(const std::string network, plan_network(listen, remembered));
-    if (is_member_) {
-      say("An open would start the existing node of " + path_.directory + ", which stays in its cluster.");
-      describe_adoption();
-    } else {
-      DQLITE_TRY(
-          plan_new_node(listen, given().archive.value_or(remembered.value(extension::kArchiveParameter))));
-    }
-    const bool has_key = security.settings().keyring != nullptr;
-    say(network + (listen.empty() && !has_key ? "" : " Encryption is " + security.description(listen) + "."));
+    if (is_foreign_file_ && plan.action != Action::kResume && plan.action != Action::kJoin)
+      return {Code::kRefused,
+              "cannot adopt " + named_.string() + ": it is not an SQLite database, or it is encrypted"};
+    // Without a program, dqlite-run makes the first write.
+    if (plan.action == Action::kAwaitJoin && (!has_program_ || !adopted_.empty()))
+      return {Code::kRefused, "it would " + plan.description + "; add --listen and --join"};
+
+    const std::optional<std::string>& join = given().join;
+    if (plan.action != Action::kJoin || !join) return Status::ok();
+    const Deadline deadline = Clock::now() + kLongestQuestion;
+    DQLITE_TRY_VALUE(const raft::net::Addresses targets, raft::net::parse_address_list(*join));
+    for (const raft::net::Address& target : targets)
+      DQLITE_TRY(raft::net::check_reachable_from(target.text(), listen, deadline));
     return Status::ok();
+  }
+
+  void describe(const StartPlan& plan) const {
+    std::string line = "An open would " + plan.description + ".";
+    if (plan.action == StartPlan::Action::kJoin) line += " No machine was contacted.";
+    if (plan.action == StartPlan::Action::kAwaitJoin) line += " Writes would fail until then.";
+    say(line);
+
+    if (plan.action != StartPlan::Action::kAdopt) describe_adoption();
+    for (const std::string& warning : {plan.notice, plan.warning}) {
+      if (!warning.empty()) say("It would warn: " + warning);
+    }
   }
 
   Status plan_guest(pid_t host, RememberedParameters& remembered) {
@@ -203,12 +246,10 @@ class OpenPlan {
   }
 
   // Returns a sentence about the node's address.
-  Result<std::string> plan_network(const std::string& listen, RememberedParameters& remembered) const {
-    if (listen.empty() && vfs::has_node(path_.directory))
-      return std::string(
-          "The node would keep its previous address, if it has one. Its ports were not checked.");
+  Result<std::string> try_network(const std::string& listened, RememberedParameters& remembered) const {
+    const std::string listen = extension::listen_address(given(), listened);
     DQLITE_TRY_VALUE(const extension::NodeAddresses addresses,
-                     extension::choose_addresses(given(), listen, remembered));
+                     extension::choose_addresses(given(), listened, remembered));
     if (!addresses.http_port.empty()) DQLITE_TRY(check_port(addresses.http_port, "--http"));
     if (listen.empty()) return std::string("Without --listen, no other machine can join.");
     DQLITE_TRY(check_port(listen, "--listen"));
@@ -218,94 +259,10 @@ class OpenPlan {
     return "The node would listen on " + listen + (told.empty() ? "." : ", and be known as " + told + ".");
   }
 
-  [[nodiscard]] std::string first_step() const {
-    return (vfs::has_node(path_.directory) ? "An open would start the new node in "
-                                           : "An open would create a node in ") +
-           path_.directory;
-  }
-
   void describe_adoption() const {
     if (adopted_.empty()) return;
     say("It would adopt " + list_of(adopted_) +
         ". If the cluster has a database of the same name, the file is moved aside instead.");
-  }
-
-  Status plan_new_node(const std::string& listen, const std::string& archive) const {
-    if (!archive.empty()) {
-      if (const Status usable = extension::archive::ObjectStore::open(archive).status(); !usable)
-        return usable.in("cannot create a node with this archive");
-    }
-    const std::string from = given().restore_from.value_or("");
-    if (given().restore && archive.empty() && from.empty())
-      return {Code::kInvalid, "--restore requires an archive; add --archive, or remove --restore"};
-    if (given().join) return plan_join(listen);
-    const std::string create = first_step();
-    if (given().is_standby) {
-      const std::string cause = "a node with --role standby never founds a cluster; add --listen and --join";
-      if (!has_program_ || !adopted_.empty()) return {Code::kRefused, cause};
-      say(create + ". Writes would fail, because " + cause + ".");
-      return Status::ok();
-    }
-    if (named_.has_filename() && !adopted_.empty() && !given().restore && from.empty()) {
-      say(create + ", and adopt the existing " + path_.name + " as the first state of a new cluster.");
-      return Status::ok();
-    }
-    DQLITE_TRY_VALUE(const std::string source, archive_to_restore(archive, from));
-    if (!source.empty()) {
-      const std::string at = given().restore.value_or("latest");
-      say(create + ", and found a cluster with the databases of the archive " + source +
-          (at == "latest" || at == "required" ? "." : ", provided that it has the state of " + at + "."));
-    } else {
-      say(create + (has_program_ || !adopted_.empty()
-                        ? ". The first write or adoption would found a new cluster."
-                        : ", and found a new cluster."));
-    }
-    describe_adoption();
-    return Status::ok();
-  }
-
-  Status plan_join(const std::string& listen) const {
-    if (listen.empty() && !vfs::has_node(path_.directory))
-      return {Code::kRefused,
-              "cannot join a cluster: this node has no network address; add --listen HOST:PORT"};
-    const raft::net::Addresses targets = *raft::net::parse_address_list(*given().join);
-    const std::string list = raft::net::text(targets);
-    if (list == listen)
-      return {Code::kRefused, "cannot join " + list +
-                                  ": it is this node's own address; give --join a member, or all machines"};
-    const Deadline deadline = Clock::now() + kLongestQuestion;
-    for (const raft::net::Address& target : targets) {
-      if (!listen.empty()) DQLITE_TRY(raft::net::check_reachable_from(target.text(), listen, deadline));
-    }
-    say(first_step() + ", and join the cluster of " + list +
-        (targets.size() == 1 ? "." : ", or found it with these machines if none of them is a member.") +
-        " No machine was contacted.");
-    describe_adoption();
-    return Status::ok();
-  }
-
-  // Returns an empty text if the cluster starts without data. See the table in extension/node/founding_restore.h.
-  [[nodiscard]] Result<std::string> archive_to_restore(const std::string& archive,
-                                                       const std::string& from) const {
-    const std::string at = given().restore.value_or(from.empty() ? "" : "required");
-    if (at == "none" || (archive.empty() && from.empty())) return std::string();
-    if (!at.empty() && at != "required")
-      DQLITE_TRY(extension::archive::Planner::check_moment(at).in("--restore " + at));
-    const Result<bool> has_own = archive.empty() ? false : has_databases(archive);
-    if (!has_own) return has_own.status().in("cannot read the archive " + archive);
-    if (*has_own && (at.empty() || !from.empty())) {
-      return Status(Code::kRefused,
-                    "the archive " + archive +
-                        " has the databases of another cluster; use --join if that cluster is running, "
-                        "--restore latest to restore it, or --restore none to begin without data");
-    }
-    if (!*has_own && from.empty() && (at.empty() || at == "latest")) return std::string();
-    const std::string& source = from.empty() ? archive : from;
-    const Result<bool> has_state = from.empty() ? has_own : has_databases(from);
-    if (!has_state) return has_state.status().in("cannot read the archive " + source);
-    if (*has_state) return source;
-    return Status(Code::kRefused,
-                  "cannot restore: the archive " + source + " is empty; correct its location");
   }
 
   const bool has_program_;
@@ -314,7 +271,6 @@ class OpenPlan {
   const std::filesystem::path file_;   // what dqlite-run would open
   const vfs::Path path_;
   const std::string node_directory_;
-  const bool is_member_;
   std::set<std::string> adopted_;  // existing databases that the node has no record of
   bool is_foreign_file_ = false;   // true if the named file has content, but is no database
   vfs::OpenRequest request_;
@@ -329,9 +285,20 @@ bool plan_open(bool has_program, void (*print)(const char*)) {
   }
 }
 
+FirstStep plan_first_step(void (*print)(const char*)) {
+  try {
+    return OpenPlan(true, print).first_step();
+  } catch (const std::exception& error) {
+    print(error.what());
+    return FirstStep::kRefuse;
+  }
+}
+
+constexpr OpenPlanner kOpenPlanner{plan_open, plan_first_step};
+
 [[gnu::constructor]] void offer_planner() {
-  if (void* take = ::dlsym(RTLD_DEFAULT, "dqlite_run_take_planner"))
-    reinterpret_cast<void (*)(OpenPlanner*)>(take)(plan_open);
+  if (void* take = ::dlsym(RTLD_DEFAULT, "dqlite_run_take_start_planner"))
+    reinterpret_cast<void (*)(const OpenPlanner*)>(take)(&kOpenPlanner);
   (void)::dlerror();
 }
 

@@ -1,15 +1,21 @@
-// Says what an open of DQLITE_DATABASE would do, without changing a file or starting a node.
+// Gives dqlite-run the plan for a start of the node of DQLITE_DATABASE (extension/node/start_plan.h), without changing a file
+// or starting a node. No other machine is asked, except the archive's store.
 //
-// open_plan.cc is part of dqlite.so, so that it makes the checks of a real open with the same functions. That library
-// exports only its entry point. When it is loaded into dqlite-run, it passes the planner to dqlite_run_take_planner().
-//
-// No other machine is asked, except the store of a new node's archive. The identity of an existing node is not read,
-// because that requires its lock.
+// open_plan.cc is part of dqlite.so, which exports only its entry point. When that library is loaded into dqlite-run, it passes
+// the planner to dqlite_run_take_start_planner().
 #pragma once
 
 namespace dqlite::launcher {
 
-// Calls `print` for each line. Returns false if the open would be refused. Without a program, dqlite-run itself opens.
-using OpenPlanner = bool(bool has_program, void (*print)(const char* line));
+enum class FirstStep { kRunProgram, kRestore, kRefuse };
+
+struct OpenPlanner {
+  using Print = void(const char* line);
+
+  // Prints what an open would do, and returns false if it would be refused. Without a program, dqlite-run itself opens.
+  bool (*describe)(bool has_program, Print* print);
+  // Returns what must happen before a program that runs the node itself. Prints only a refusal.
+  FirstStep (*first_step)(Print* print);
+};
 
 }  // namespace dqlite::launcher

@@ -76,16 +76,8 @@ Status ClusterBootstrap::join(const std::string& typed, Deadline deadline) {
   const Result<std::vector<raft::net::Address>> targets = raft::net::parse_address_list(typed);
   if (!targets) return targets.status().in("cannot join a cluster");
   const std::string address = raft::net::text(*targets);
-  if (listen_.empty()) {
-    return {Code::kRefused,
-            "cannot join a cluster: this node has no network address; restart this process and open the "
-            "database with listen=host:port in its URI"};
-  }
-  if (node_.node_state() <= NodeState::kJoining &&
-      (address == listen_ || address == node_.status().address)) {
-    return {Code::kRefused, "cannot join " + address +
-                                ": it is this node's own address; specify a member of the cluster to join"};
-  }
+  const bool is_own_address = address == listen_ || address == node_.status().address;
+  DQLITE_TRY(check_join(address, listen_, is_own_address && node_.node_state() <= NodeState::kJoining));
   const Deadline checked = part_of_time(deadline, 1, 2);
   for (const raft::net::Address& target : *targets) {
     if (node_.node_state() != NodeState::kNew) break;

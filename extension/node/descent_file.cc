@@ -1,13 +1,12 @@
 #include "extension/node/descent_file.h"
 
-#include "codec/base/log_queue.h"
-#include "raft/log/checked_file.h"
+#include "raft/log/node_files.h"
 
 namespace dqlite::extension {
 namespace {
 
-constexpr const char* kDescentFile = "descent";
-constexpr uint32_t kDescentMagic = 0x73445144;  // "DQDs"
+using raft::node_files::kDescent;
+
 constexpr raft::NodeId kFounder = 1;
 
 }  // namespace
@@ -26,18 +25,11 @@ struct DescentFile::Record {
 };
 
 Status DescentFile::load() {
-  const std::string path = node_directory_ + "/" + kDescentFile;
-  const auto content = raft::read_checked_if_exists(raft::posix_disk(), kDescentMagic, path);
-  if (!raft::is_file_damage(content.status())) DQLITE_TRY(content);
-  if (content && !*content) return Status::ok();
-  Record record;
-  FieldReader reader(content ? ByteView((*content)->body) : ByteView());
-  reader(record);
-  if (!reader.is_valid()) {
-    base::queue_log(
-        path + " is corrupt, and is ignored; run 'dqlite-ctl archive' to check that the archive has no fork");
-    return Status::ok();
-  }
+  DQLITE_TRY_VALUE(const auto stored,
+                   raft::read_node_file<Record>(raft::posix_disk(), node_directory_, kDescent));
+  if (!stored) return Status::ok();
+
+  const Record& record = *stored;
   const std::optional<archive::ListedObject> origin = archive::parse_name(record.origin);
   const MutexLock lock(mutex_);
   cluster_ = record.cluster;
@@ -52,10 +44,12 @@ Status DescentFile::store(const archive::Descent& descent, const raft::ClusterId
   const Record record{cluster,        descent.origin ? archive::name_of(cluster, *descent.origin) : "",
                       descent.duty,   descent.time.time_since_epoch().count(),
                       descent.former, descent.has_expired_objects ? 1U : 0U};
-  DQLITE_TRY(!descent.origin && descent.duty == archive::Descent::Duty::kNone
-                 ? raft::remove_file(raft::posix_disk(), node_directory_, kDescentFile)
-                 : base::replace_file(raft::posix_disk(), node_directory_, kDescentFile,
-                                      raft::encode_checked(kDescentMagic, 1, write_fields(record))));
+  if (!descent.origin && descent.duty == archive::Descent::Duty::kNone) {
+    DQLITE_TRY(raft::remove_node_file(raft::posix_disk(), node_directory_, kDescent));
+  } else {
+    DQLITE_TRY(raft::write_node_file(raft::posix_disk(), node_directory_, kDescent, write_fields(record)));
+  }
+
   const MutexLock lock(mutex_);
   cluster_ = cluster;
   descent_ = descent;

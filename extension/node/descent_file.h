@@ -1,6 +1,6 @@
 // The file `descent` in a node's directory, which holds an archive::Descent. Any thread.
 //
-// It is a checked file (raft/log/checked_file.h) with the magic "DQDs". Its body has the fields of `Record`. Without the file, a
+// It has a row in raft/log/node_files.h. Its body has the fields of `Record`. Without the file, a
 // cluster is unrelated to the others in its archive: `latest` is then refused, and never wrong.
 #pragma once
 

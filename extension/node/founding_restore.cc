@@ -6,7 +6,7 @@
 
 #include "codec/base/log_queue.h"
 #include "codec/base/thread.h"
-#include "extension/archive/restore_plan.h"
+#include "extension/node/archive_survey.h"
 #include "vfs/os/launcher.h"
 
 namespace dqlite::extension {
@@ -16,43 +16,51 @@ namespace {
 constexpr std::chrono::seconds kOutcomeLifetime{2};
 // After a failed download the founder of a list pauses this many times as long, because a store may charge for it.
 constexpr int kDownloadPauseFactor = 10;
-constexpr std::chrono::hours kEmptyArchiveShown{24};
-
-std::string empty_archive_text(const std::string& location) {
-  return "restore=latest restores nothing: the archive " + location +
-         " was empty; if this is not the first start, check archive=. restore=required refuses such a start";
-}
+constexpr std::chrono::hours kRestoreNoticeShown{24};
 
 }  // namespace
 
-Status FoundingRestore::begin(const raft::Identity& identity, const vfs::OpenParameters& parameters) {
-  const bool is_member = identity.node_id != 0;
-  const Result<std::string> earlier = files_.recover(is_member ? identity.cluster_id : raft::ClusterId());
-  if (!earlier || is_member) return earlier.status();
+Status FoundingRestore::begin(const PreparedStart& start) {
+  caller_ = start.caller;
+  const StartPlan& plan = start.plan;
+  const bool is_member = plan.action == StartPlan::Action::kResume;
+  if (plan.continues_restore && !start.download)
+    DQLITE_TRY(files_.recover(is_member ? start.identity->identity().cluster_id : raft::ClusterId()));
+  if (is_member) return Status::ok();
+
   DQLITE_TRY(descent_.store({}));
-  {
-    const MutexLock lock(mutex_);
-    was_interrupted_ = !earlier->empty();
-    const size_t end = earlier->find('\n');
-    wanted_ = {earlier->substr(0, end), end == std::string::npos ? "" : earlier->substr(end + 1)};
+  DQLITE_TRY(take(plan));
+
+  const MutexLock lock(mutex_);
+  was_interrupted_ = plan.continues_restore;
+  if (start.download) {
+    outcome_ = files_.reuse(*start.download);
+    phase_ = Phase::kDownloaded;
+    progress_ = "this node has restored its databases, and has not installed them yet";
   }
-  return request(parameters);
+  return Status::ok();
+}
+
+StartFacts FoundingRestore::new_node_facts(StartCaller::Kind kind) const {
+  return {.caller = {kind, caller_.database, caller_.is_main_database},
+          .directory = paths_.directory,
+          .node = StartFacts::Node::kNew,
+          .archive = archive_};
 }
 
 Status FoundingRestore::request(const vfs::OpenParameters& parameters) {
-  const std::string from = parameters.restore_from.value_or("");
-  if (!parameters.restore && from.empty()) return Status::ok();
-  const Wanted wanted{parameters.restore.value_or("required"), from};
-  if (archive_.empty() && from.empty()) {
-    return {Code::kInvalid, "cannot apply " + wanted.text() +
-                                ": this node was started without an archive; start it with archive=, or "
-                                "remove restore="};
-  }
-  return take(wanted);
+  vfs::OpenParameters only_restore;
+  only_restore.restore = parameters.restore;
+  only_restore.restore_from = parameters.restore_from;
+  DQLITE_TRY_VALUE(const StartPlan plan,
+                   plan_start(new_node_facts(StartCaller::Kind::kOpenOrCreate), only_restore));
+  if (plan.restore.at.empty()) return Status::ok();
+  return take(plan);
 }
 
 // The duty is stored first, because the cluster may be founded as soon as the mutex is free.
-Status FoundingRestore::take(const Wanted& wanted) {
+Status FoundingRestore::take(const StartPlan& plan) {
+  const RestoreRequest& wanted = plan.restore;
   const MutexLock lock(mutex_);
   if (wanted == wanted_) return Status::ok();
   const bool gives_up_listing = phase_ == Phase::kListing && wanted.at == "none";
@@ -60,10 +68,7 @@ Status FoundingRestore::take(const Wanted& wanted) {
     return {Code::kRefused, "cannot apply " + wanted.text() + ": this node has begun with " + wanted_.text() +
                                 "; restart the process that runs it"};
   }
-  const bool replaces = wanted.at == "none" && !archive_.empty();
-  DQLITE_TRY(
-      descent_.store({.duty = replaces ? archive::Descent::Duty::kClose : archive::Descent::Duty::kNone,
-                      .time = archive::utc_now()}));
+  DQLITE_TRY(descent_.store({.duty = plan.duty, .time = archive::utc_now()}));
   wanted_ = wanted;
   valid_until_ = Deadline::min();
   return Status::ok();
@@ -74,12 +79,33 @@ bool FoundingRestore::is_requested() {
   return !is_skipped() && !wanted_.at.empty();
 }
 
+RestoreRequest FoundingRestore::source() {
+  const MutexLock lock(mutex_);
+  return {wanted_.at, wanted_.from.empty() ? archive_ : wanted_.from};
+}
+
+// After a temporary failure, `obstacle` retries, and opens do not wait again.
+Status FoundingRestore::check_empty(Deadline deadline) {
+  {
+    const MutexLock lock(mutex_);
+    if (was_empty_ || !wanted_.at.empty()) return Status::ok();
+    if (outcome_.status().code() == Code::kNoQuorum) return outcome_.status();
+  }
+  return wait(deadline).status();
+}
+
 Result<raft::Index> FoundingRestore::wait(Deadline deadline) {
   const MutexLock lock(mutex_);
   if (is_skipped()) return raft::Index{0};
   if (phase_ == Phase::kIdle) begin_attempt();
   while (phase_ == Phase::kListing) {
-    if (!changed_.wait_until(mutex_, deadline) && phase_ == Phase::kListing) return unanswered("timed out");
+    const bool is_in_time = changed_.wait_until(mutex_, deadline);
+    // The attempt that has ended was for an earlier request.
+    if (phase_ == Phase::kIdle && valid_until_ == Deadline::min()) begin_attempt();
+    if (is_in_time || phase_ != Phase::kListing) continue;
+
+    outcome_ = archive_unanswered(archive_.empty() ? wanted_.from : archive_, "timed out");
+    return outcome_;
   }
   while (phase_ == Phase::kDownloading) changed_.wait(mutex_);
   return outcome_;
@@ -104,92 +130,97 @@ void FoundingRestore::begin_attempt() {
       return;
     }
     if (thread_.joinable()) thread_.join();
-    const bool may_be_empty =
-        wanted_.from.empty() && (wanted_.at.empty() || (wanted_.at == "latest" && !was_interrupted_));
-    thread_ = base::start_thread("dqlite-restore",
-                                 [this, wanted = wanted_, may_be_empty] { run(wanted, may_be_empty); });
+    thread_ = base::start_thread(
+        "dqlite-restore",
+        [this, wanted = wanted_, was_interrupted = was_interrupted_] { run(wanted, was_interrupted); });
     phase_ = Phase::kListing;
   } catch (const std::exception& error) {
-    outcome_ = unanswered(error.what());
+    outcome_ = archive_unanswered(archive_, error.what());
   }
 }
 
-void FoundingRestore::run(const Wanted& wanted, bool may_be_empty) {
+void FoundingRestore::run(const RestoreRequest& wanted, bool was_interrupted) {
   const Deadline began = Clock::now();
   Result<raft::Index> outcome = Status(Code::kFull, "out of memory");
   try {
-    outcome = attempt(wanted, may_be_empty);
+    outcome = attempt(wanted, was_interrupted);
   } catch (const std::exception&) {
     // `outcome` already holds the error for this case.
   }
   const MutexLock lock(mutex_);
-  valid_until_ = Clock::now() + kOutcomeLifetime;
+  valid_until_ = wanted == wanted_ ? Clock::now() + kOutcomeLifetime : Deadline::min();
   if (phase_ == Phase::kDownloading) {
     valid_until_ += (Clock::now() - began) * kDownloadPauseFactor;
     was_interrupted_ = true;
   }
   phase_ = outcome && *outcome != 0 ? Phase::kDownloaded : Phase::kIdle;
   if (phase_ == Phase::kIdle) progress_.clear();
-  warns_until_ =
-      outcome && *outcome == 0 && !wanted.at.empty() ? Clock::now() + kEmptyArchiveShown : Deadline::min();
+  if (outcome.status().code() != Code::kNoQuorum) was_empty_ = outcome.is_ok() && *outcome == 0;
   outcome_ = std::move(outcome);
   changed_.notify_all();
 }
 
-// Errors that a write must not wait for in its busy handler are kNotLeader.
-Result<raft::Index> FoundingRestore::attempt(const Wanted& wanted, bool may_be_empty) {
-  if (!wanted.at.empty() && wanted.at != "required") {
-    if (const Status valid = archive::Planner::check_moment(wanted.at); !valid)
-      return Status(Code::kRefused, "cannot apply restore=" + wanted.at + ": " + valid.message());
+Result<raft::Index> FoundingRestore::attempt(const RestoreRequest& wanted, bool was_interrupted) {
+  StartFacts facts = new_node_facts(StartCaller::Kind::kFounder);
+  if (was_interrupted) facts.unfinished_restore = wanted;
+  DQLITE_TRY_VALUE(const StartPlan plan, plan_founding(facts, wanted));
+  show_notice(plan.notice);
+  if (plan.action != StartPlan::Action::kRestore) return raft::Index{0};
+
+  Result<raft::Index> restored = download(wanted);
+  if (!restored.is_ok()) {
+    return Status(Code::kRefused, "cannot apply " + wanted.text() +
+                                      (wanted.from.empty() ? " with the archive " + archive_ : "") + ": " +
+                                      restored.status().message());
   }
-  const Result<bool> has_own = archive_.empty() ? false : has_base(archive_);
-  if (has_own.status().code() == Code::kRefused)
-    return Status(Code::kNotLeader, unanswered(has_own.status().message()).message());
-  if (!has_own) return unanswered(has_own.status().message());
-  if (!*has_own && may_be_empty) {
-    if (!wanted.at.empty() && warning().empty()) {
-      base::queue_log(empty_archive_text(archive_));
-      vfs::report_warning_to_launcher(empty_archive_text(archive_));
+
+  facts.archived_names = files_.names();
+  if (vfs::is_occupied(vfs::posix_files(), paths_.directory + "/" + caller_.database))
+    facts.file = StartFacts::File::kUnrecorded;
+  const Result<StartPlan> confirmed = plan_founding(facts, wanted);
+  if (!confirmed.is_ok()) {
+    (void)files_.discard();  // the next start repeats this
+    return confirmed.status();
+  }
+  show_notice(confirmed->notice);
+  return restored;
+}
+
+// Unlike an inspection, a founder waits for the store as long as that retries.
+Result<StartPlan> FoundingRestore::plan_founding(StartFacts& facts, const RestoreRequest& wanted) {
+  vfs::OpenParameters parameters;
+  parameters.restore = wanted.at;
+  parameters.restore_from = wanted.from;
+  const Cancel is_cancelled = [this] { return is_cancelled_.load(); };
+  for (;;) {
+    DQLITE_TRY_VALUE(StartPlan plan, plan_start(facts, parameters));
+    if (plan.question == StartPlan::Question::kArchive) {
+      facts.archive_has_data = archive_has_data(archive_, is_cancelled);
+      is_denied_ = facts.archive_has_data->status().code() == Code::kRefused;
+    } else if (plan.question == StartPlan::Question::kSource) {
+      facts.source_has_data = archive_has_data(wanted.from, is_cancelled);
+    } else {
+      return plan;
     }
-    return raft::Index{0};
   }
-  if (wanted.at.empty()) {
-    return Status(Code::kNotLeader,
-                  "cannot create an empty cluster: the archive " + archive_ +
-                      " has the databases of another cluster; join that cluster if it is running; otherwise, "
-                      "start the new nodes with restore=latest to restore it, or with restore=none to begin "
-                      "without data");
+}
+
+void FoundingRestore::show_notice(const std::string& notice) {
+  {
+    const MutexLock lock(mutex_);
+    warns_until_ = Clock::now() + kRestoreNoticeShown;
+    if (std::exchange(notice_, notice) == notice || notice.empty()) return;
   }
-  if (*has_own && !wanted.from.empty()) {
-    return Status(
-        Code::kRefused,
-        "cannot apply " + wanted.text() + ": the node's own archive " + archive_ +
-            " already has databases; replace restore_from= by restore=latest to continue with them, or "
-            "give the node an empty archive or none");
-  }
+  base::queue_log(notice);
+  vfs::report_warning_to_launcher(notice);
+}
+
+Result<raft::Index> FoundingRestore::download(const RestoreRequest& wanted) {
   const std::string& location = wanted.from.empty() ? archive_ : wanted.from;
-  const Result<bool> has_state = wanted.from.empty() ? has_own : has_base(location);
-  Result<raft::Index> restored =
-      !has_state   ? has_state.status()
-      : *has_state ? restore(location, wanted)
-                   : Status(Code::kNotFound,
-                            "it is empty; correct its location, or use restore=none to begin without data");
-  if (restored) return restored;
-  return Status(Code::kRefused, "cannot apply " + wanted.text() +
-                                    (wanted.from.empty() ? " with the archive " + archive_ : "") + ": " +
-                                    restored.status().message());
-}
-
-Result<bool> FoundingRestore::has_base(const std::string& location) {
-  DQLITE_TRY_VALUE(const std::unique_ptr<archive::ObjectStore> objects, archive::ObjectStore::open(location));
-  return archive::has_any_base(objects->store(), [this] { return is_cancelled_.load(); });
-}
-
-Result<raft::Index> FoundingRestore::restore(const std::string& location, const Wanted& wanted) {
   DQLITE_TRY_VALUE(const std::unique_ptr<archive::ObjectStore> objects, archive::ObjectStore::open(location));
   const std::string what = "this node is restoring its databases from the archive " + location;
   enter(Phase::kDownloading, what);
-  DQLITE_TRY(files_.remember(wanted.from.empty() ? wanted.at : wanted.at + "\n" + wanted.from));
+  DQLITE_TRY(remember_restore(paths_.node_directory, wanted));
   archive::ReplayOptions options;
   options.is_cancelled = [this] { return is_cancelled_.load(); };
   options.progress = [&](uint64_t done, uint64_t total) {
@@ -198,12 +229,6 @@ Result<raft::Index> FoundingRestore::restore(const std::string& location, const 
   };
   return files_.download(*objects, {wanted.at == "required" ? "latest" : wanted.at, !wanted.from.empty()},
                          std::move(options));
-}
-
-Status FoundingRestore::unanswered(const std::string& cause) const {
-  return {Code::kNoQuorum, "cannot create a cluster before the archive " + archive_ +
-                               " is known to be empty: " + cause +
-                               "; make the archive available, or use restore=none to begin without data"};
 }
 
 Status FoundingRestore::prepare(const raft::ClusterId& cluster) {
@@ -225,14 +250,19 @@ void FoundingRestore::enter(Phase phase, std::string progress) {
   changed_.notify_all();
 }
 
-std::string FoundingRestore::progress() {
+std::string FoundingRestore::obstacle() {
   const MutexLock lock(mutex_);
-  return progress_;
+  if (is_skipped()) return "";
+  if (!progress_.empty() || outcome_.is_ok() || was_empty_) return progress_;
+
+  // Without `restore=` an attempt only lists the store, and no write would begin one while reads are refused.
+  if (wanted_.at.empty() && phase_ == Phase::kIdle && Clock::now() >= valid_until_) begin_attempt();
+  return outcome_.status().message();
 }
 
 std::string FoundingRestore::warning() {
   const MutexLock lock(mutex_);
-  return Clock::now() < warns_until_ ? empty_archive_text(archive_) : "";
+  return Clock::now() < warns_until_ ? notice_ : "";
 }
 
 bool FoundingRestore::is_working() {

@@ -1,15 +1,4 @@
-// Keeps a node with `archive=` from founding an empty cluster by accident, and carries out `restore=`.
-//
-//   restore=             the archive has no base       it has one
-//   (not given)          an empty cluster              refused
-//   none                 an empty cluster, and the store is not asked
-//   latest               an empty cluster; a warning   restored
-//   required             refused                       restored as for `latest`
-//   a position or time   refused                       restored
-//
-// A store that does not answer refuses the founding, too. So does an empty one after a restore was interrupted.
-//
-// With `restore_from=` the state comes from that archive, which must have it. The node's own archive must then be empty.
+// Supplies the first state of a new cluster from the archive, or the refusal to found one, as start_plan.h decides.
 //
 // An *attempt* lists the store and downloads the databases on a thread of its own. Any thread, unless raft::FirstState
 // says otherwise.
@@ -23,6 +12,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "extension/node/descent_file.h"
+#include "extension/node/node_start.h"
 #include "extension/node/restored_files.h"
 #include "raft/log/identity.h"
 #include "raft/recovery/first_state.h"
@@ -34,16 +24,20 @@ class FoundingRestore : public raft::FirstState {
  public:
   // `archive` is the node's value of `archive=`, or empty. The references must outlive this object.
   FoundingRestore(vfs::DatabaseSet& databases, DescentFile& descent, std::string archive)
-      : archive_(std::move(archive)), descent_(descent), files_(databases) {}
+      : paths_(databases.paths()), archive_(std::move(archive)), descent_(descent), files_(databases) {}
   ~FoundingRestore() override { stop(); }
 
   // Continues what an earlier start has begun, and takes `restore=` unless the node is a member. Called before the
   // consensus is opened.
-  Status begin(const raft::Identity& identity, const vfs::OpenParameters& parameters);
+  Status begin(const PreparedStart& start);
   // Takes `restore=` and `restore_from=` for the next attempt. Called only on a node that is not a member.
   Status request(const vfs::OpenParameters& parameters);
   // True if `restore=` asks for a state from the archive.
   [[nodiscard]] bool is_requested();
+  // Returns the request, with the location that it reads.
+  [[nodiscard]] RestoreRequest source();
+  // Returns the refusal to found an empty cluster. Makes no attempt once the archive was found to be empty.
+  Status check_empty(Deadline deadline);
   // Makes an attempt, and returns what `poll` would. `deadline` limits only the listing of the store.
   Result<raft::Index> wait(Deadline deadline);
 
@@ -52,9 +46,12 @@ class FoundingRestore : public raft::FirstState {
   Status prepare(const raft::ClusterId& cluster) override;
   Status install() override;
 
-  // Returns the progress from the start of a download until the databases are installed, and otherwise an empty text.
-  [[nodiscard]] std::string progress();
-  // Returns a text for a day after `restore=latest` has found the archive empty.
+  // Returns why a new node is not ready: the progress of a restore, or the last refusal. Otherwise
+  // returns an empty text. Never waits.
+  [[nodiscard]] std::string obstacle();
+  // True if statements must wait because of the obstacle. If the store denies access, writes fail at once instead.
+  [[nodiscard]] bool hides_databases() { return !obstacle().empty() && !is_denied_; }
+  // Returns the plan's notice for a day.
   [[nodiscard]] std::string warning();
   // True while databases are downloaded or installed, which ends without anybody's help.
   [[nodiscard]] bool is_working();
@@ -65,34 +62,33 @@ class FoundingRestore : public raft::FirstState {
  private:
   enum class Phase : uint8_t { kIdle, kListing, kDownloading, kDownloaded, kInstalling };
 
-  struct Wanted {
-    std::string at{};
-    std::string from{};  // empty: from the node's own archive
-    bool operator==(const Wanted&) const = default;
-    [[nodiscard]] std::string text() const { return from.empty() ? "restore=" + at : "restore_from=" + from; }
-  };
-
   [[nodiscard]] bool is_skipped() const DQLITE_REQUIRES(mutex_) {
     return (archive_.empty() && wanted_.from.empty()) || wanted_.at == "none";
   }
-  Status take(const Wanted& wanted);
+  [[nodiscard]] StartFacts new_node_facts(StartCaller::Kind kind) const;
+  Status take(const StartPlan& plan);
   void begin_attempt() DQLITE_REQUIRES(mutex_);
-  void run(const Wanted& wanted, bool may_be_empty);
-  Result<raft::Index> attempt(const Wanted& wanted, bool may_be_empty);
-  Result<bool> has_base(const std::string& location);
-  Result<raft::Index> restore(const std::string& location, const Wanted& wanted);
-  [[nodiscard]] Status unanswered(const std::string& cause) const;
+  void run(const RestoreRequest& wanted, bool was_interrupted);
+  Result<raft::Index> attempt(const RestoreRequest& wanted, bool was_interrupted);
+  Result<StartPlan> plan_founding(StartFacts& facts, const RestoreRequest& wanted);
+  Result<raft::Index> download(const RestoreRequest& wanted);
+  void show_notice(const std::string& notice);
   void enter(Phase phase, std::string progress);
 
+  const vfs::NodePaths& paths_;
   const std::string archive_;
+  StartCaller caller_;  // constant after `begin`
   DescentFile& descent_;
   RestoredFiles files_;  // belongs to the attempt's thread, and after kDownloaded to the reader thread
   std::atomic<bool> is_cancelled_{false};
+  std::atomic<bool> is_denied_{false};
   Mutex mutex_;
   Condition changed_;
   std::thread thread_ DQLITE_GUARDED_BY(mutex_);
-  Wanted wanted_ DQLITE_GUARDED_BY(mutex_);
+  RestoreRequest wanted_ DQLITE_GUARDED_BY(mutex_);
   bool was_interrupted_ DQLITE_GUARDED_BY(mutex_) = false;
+  bool was_empty_ DQLITE_GUARDED_BY(mutex_) = false;
+  std::string notice_ DQLITE_GUARDED_BY(mutex_);
   Deadline warns_until_ DQLITE_GUARDED_BY(mutex_) = Deadline::min();
   Phase phase_ DQLITE_GUARDED_BY(mutex_) = Phase::kIdle;
   std::string progress_ DQLITE_GUARDED_BY(mutex_);

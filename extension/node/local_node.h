@@ -15,20 +15,19 @@
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "extension/node/cluster_bootstrap.h"
-#include "extension/node/deleted_files.h"
+#include "extension/node/database_opener.h"
 #include "extension/node/leader_dialer.h"
 #include "extension/node/leader_policy.h"
 #include "extension/node/node_archive.h"
 #include "extension/node/node_monitor.h"
 #include "extension/node/node_replicator.h"
-#include "extension/node/provisional_restore.h"
+#include "extension/node/node_start.h"
 #include "extension/node/remembered_parameters.h"
 #include "extension/node/replicated_databases.h"
 #include "raft/node.h"
 #include "vfs/access/host_access.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/sharing/lease_server.h"
-#include "vfs/sqlite/adopter.h"
 
 namespace dqlite::extension {
 
@@ -61,12 +60,6 @@ class ClientCounts {
 
 class LocalNode {
  public:
-  enum class Start : uint8_t {
-    kExisting,
-    kCreate,    // a directory without a node becomes one
-    kTakeOver,  // by a guest, on a thread that may not call SQLite
-  };
-
   // What the node needs from the layers above it. These are called until the node is destroyed.
   struct Hooks {
     vfs::LeaseService& lease_service;
@@ -82,8 +75,8 @@ class LocalNode {
       : paths_{directory, directory + "/dqlite-node"}, hooks_(std::move(hooks)) {}
   ~LocalNode();
 
-  // Locks the directory, and opens the databases and the consensus. Returns false if another process has the lock.
-  Result<bool> start(const vfs::OpenParameters& parameters, Start how);
+  // Assembles the node as start_plan.h says. Returns false if another process has the lock.
+  Result<bool> start(const vfs::OpenParameters& parameters, StartCaller caller);
   // Set if `start` has stored new parameters. After a failure the caller passes this to `restore_parameters`.
   [[nodiscard]] const std::optional<raft::Identity>& previous_identity() const { return previous_identity_; }
 
@@ -94,6 +87,8 @@ class LocalNode {
   [[nodiscard]] vfs::LeaseServer& lease_server() { return *lease_server_; }
   [[nodiscard]] raft::Node& consensus() { return *consensus_; }
   [[nodiscard]] ClusterBootstrap& cluster_bootstrap() { return *cluster_bootstrap_; }
+  [[nodiscard]] DatabaseOpener& opener() { return *opener_; }
+  [[nodiscard]] DescentFile& descent() { return descent_; }
   // Null without archive=.
   [[nodiscard]] archive::Archiver* archiver() { return archive_ ? &archive_->archiver() : nullptr; }
   [[nodiscard]] NodeMonitor& monitor() { return monitor_; }
@@ -107,6 +102,8 @@ class LocalNode {
   [[nodiscard]] Deadline deadline() const { return Clock::now() + std::chrono::milliseconds(timeout_ms_); }
   // True if the URI of this start has join=.
   [[nodiscard]] bool is_meant_to_join() const { return is_meant_to_join_; }
+  [[nodiscard]] bool is_standby() const { return replica_.is_standby; }
+  [[nodiscard]] vfs::Members members();
   // True if guests of an earlier host were there at the start.
   [[nodiscard]] bool inherits_guests() const { return inherits_guests_; }
   // False if the directory was removed. A directory of that name then belongs to another node [G33].
@@ -114,14 +111,6 @@ class LocalNode {
 
   // Checks that the URI of a further open, in this process or in a guest, fits the running node.
   Status check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin);
-  // Opens a database of this node: adopts the content of its file if that is new [B8], and joins the cluster
-  // that the URI names. A join that outlasts the node's time-out continues in the background. A restore
-  // from the archive is waited for.
-  Status open_database(const vfs::OpenRequest& request, bool create);
-  // Lets the next start undo the restore of this one: see provisional_restore.h.
-  Status mark_restore_provisional() {
-    return provisional_restore_.mark(consensus_->status().identity, *databases_);
-  }
   // Makes this node a cluster of one: see raft::Node::recover.
   Result<std::string> recover(bool force, Deadline deadline);
 
@@ -157,28 +146,16 @@ class LocalNode {
   [[nodiscard]] bool has_left() const { return is_stopped() && access_->successor() == nullptr; }
 
  private:
-  Status start_locked(std::unique_ptr<raft::IdentityFile> file, const vfs::OpenParameters& parameters,
-                      Start how);
+  Status assemble(PreparedStart start, const vfs::OpenParameters& parameters);
+  Result<RememberedParameters> take_parameters(const PreparedStart& start,
+                                               const vfs::OpenParameters& parameters);
   Status remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters);
-  Status configure_archive(const vfs::OpenParameters& parameters, RememberedParameters& remembered,
-                           bool is_new);
-  Status settle_archive_of_copy(const raft::IdentityFile& file, const vfs::OpenParameters& parameters,
-                                RememberedParameters& remembered);
   // Notes that the node's next cluster replaces those in the archive.
   Status expect_new_cluster(const raft::ClusterId& former);
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file);
-  void start_lease_server();
+  void start_access(const StartPlan& plan, const std::string& adoption_refusal);
   void log_start();
-  Status maybe_restore(const vfs::OpenParameters& parameters);
-  // Deals with a file that was deleted, or that was unusable at the start, before its database is opened.
-  Status prepare_file(const std::string& name);
-  Status await_record(const std::string& name);
-  vfs::Members members();
   bool must_flush_archive();
-  void drop_deleted_at_exit(Deadline deadline);
-  Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
-  // Joins the cluster of `join`, or tells a member where to find the others.
-  Status find_cluster(const vfs::OpenParameters& parameters);
   void note_parameter_error(const std::string& error);
 
   const vfs::NodePaths paths_;
@@ -194,7 +171,6 @@ class LocalNode {
   NodeSecurity security_;
   ClientLimits client_limits_;
   int timeout_ms_ = 0;
-  std::string adoption_refusal_;  // see OpenedDatabases
   std::optional<raft::Identity> previous_identity_;
 
   Mutex mutex_;
@@ -206,7 +182,6 @@ class LocalNode {
   ClientCounts clients_;
   NodeMonitor monitor_;
   NodeReplicator replicator_;
-  ProvisionalRestore provisional_restore_{paths_};
   DescentFile descent_{paths_.node_directory};
   std::unique_ptr<vfs::DatabaseSet> databases_;
   std::unique_ptr<FoundingRestore> founding_restore_;
@@ -217,28 +192,13 @@ class LocalNode {
   std::unique_ptr<ClusterBootstrap> cluster_bootstrap_;
   std::unique_ptr<LeaderDialer> leader_dialer_;
   std::unique_ptr<vfs::HostAccess> access_;
-  std::unique_ptr<vfs::Adopter> adopter_;
+  std::unique_ptr<DatabaseOpener> opener_;
   std::unique_ptr<vfs::LeaseServer> lease_server_;
   std::unique_ptr<LeaderBalancer> leader_balancer_;
-  std::unique_ptr<DeletedFiles> deleted_files_;  // null without on_delete=drop
 };
 
 // Stores the parameters of `before` again, so that a node that cannot start with new ones starts with the old ones.
 // Called after the failed LocalNode is destroyed, because that holds the directory's lock.
 void restore_parameters(const std::string& node_directory, const raft::Identity& before);
-
-// Drops a database on every member, with one log entry.
-//
-// It takes no write lock. The entry ends the database's stream in the Raft core, so every transaction that has not
-// reached the log by then is refused. Any thread but the applier's; the calls wait for the cluster.
-
-// After an inferred drop the members keep a copy (vfs/replica/dropped_copies.h).
-enum class DropCause : uint8_t { kOrdered, kInferred };
-
-// Returns the log index of the drop when this node has applied it. A database that was never written exists on this
-// node alone, and its drop has index 0. kUnknown: the database may or may not be dropped.
-Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCause cause, Deadline deadline);
-// Drops the database that has this name in the cluster when the call begins. kNotFound: there is none.
-Result<uint64_t> drop_database(LocalNode& node, const std::string& name, Deadline deadline);
 
 }  // namespace dqlite::extension

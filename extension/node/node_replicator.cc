@@ -122,7 +122,7 @@ bool NodeReplicator::awaits_first_state() {
   raft::Node* opened = node();
   if (opened == nullptr) return false;
   const raft::NodeState state = opened->node_state();
-  if (state == raft::NodeState::kNew) return !cluster_bootstrap_->restore().progress().empty();
+  if (state == raft::NodeState::kNew) return cluster_bootstrap_->restore().hides_databases();
   return state == raft::NodeState::kJoining || opened->replays_history();
 }
 
@@ -219,6 +219,7 @@ std::string NodeReplicator::fault() {
   if (opened == nullptr) return not_open_yet().message();
   raft::NodeStatus status = opened->status();
   if (!status.fault.empty()) return status.fault;
+  if (status.node_state == raft::NodeState::kNew) return cluster_bootstrap_->restore().obstacle();
   if (status.node_state == raft::NodeState::kRemoved) return status.warning;
   // A node that joins by a list of machines says which of them are missing.
   if (status.node_state == raft::NodeState::kJoining)

@@ -1,104 +1,136 @@
 #include "extension/node/provisional_restore.h"
 
-#include <filesystem>
+#include <functional>
+#include <numeric>
 #include <optional>
-#include <system_error>
-#include <vector>
 
-#include "raft/log/checked_file.h"
+#include "raft/log/node_files.h"
+#include "vfs/file/changed_file.h"
 
 namespace dqlite::extension {
 namespace {
 
-constexpr const char* kProvisionalFile = "provisional";
+using raft::node_files::kProvisional;
+
 constexpr const char* kDiscardingFile = "discarding";
-constexpr uint32_t kProvisionalMagic = 0x76505144;  // "DQPv"
 
 struct ProvisionalRecord {
   uint64_t boot_counter = 0;
   std::vector<std::string> names{};
-  static void fields(auto& m, auto& each) { each(m.boot_counter, m.names); }
+  RestoreRequest request{};  // older versions neither write nor read it
+  static void fields(auto& m, auto& each) { each(m.boot_counter, m.names, m.request.at, m.request.from); }
 };
 
-// Returns nothing if the file does not exist.
-Result<std::optional<ProvisionalRecord>> read_provisional(const std::string& path) {
-  DQLITE_TRY_VALUE(const std::optional<raft::CheckedContent> content,
-                   raft::read_checked_if_exists(raft::posix_disk(), kProvisionalMagic, path));
-  if (!content) return std::optional<ProvisionalRecord>();
-  ProvisionalRecord record;
-  FieldReader reader(content->body);
-  reader(record);
-  if (!reader.is_valid()) return Status(Code::kCorrupt, path + " is corrupt");
-  return std::optional(record);
+// A -wal or a -journal may hold a transaction of another program.
+bool has_foreign_log(const std::string& path) {
+  return vfs::is_occupied(vfs::posix_files(), path + "-wal") ||
+         vfs::is_occupied(vfs::posix_files(), path + "-journal");
+}
+
+Result<VerifiedFile> verify_restored_file(const vfs::KnownFile& known) {
+  const vfs::CheckpointRecord& record = known.record;
+  const Status differs = Status::unexplained(Code::kCorrupt);
+  const bool is_stub = record.index < record.database;
+  DQLITE_TRY_VALUE(const vfs::FileInfo info, vfs::posix_files().path_info(known.path));
+  if (is_stub || info.size_bytes != uint64_t{record.page_count} * record.page_size) return differs;
+  if (has_foreign_log(known.path)) return differs;
+
+  DQLITE_TRY_VALUE(const auto file, vfs::posix_files().open_database(known.path, false));
+  DQLITE_TRY_VALUE(const std::vector<uint64_t> hashes, hash_restored_pages(*file, record));
+  if (std::accumulate(hashes.begin(), hashes.end(), uint64_t{0}, std::bit_xor()) != record.checksum)
+    return differs;
+  return VerifiedFile{record, info};
+}
+
+Status take_restored_file(const vfs::NodePaths& paths, const VerifiedFile& verified, bool is_reused) {
+  const std::string path = paths.directory + "/" + verified.record.name;
+  DQLITE_TRY_VALUE(const vfs::FileInfo info, vfs::posix_files().path_info(path));
+  if (info != verified.info || has_foreign_log(path))
+    return {Code::kRefused, "cannot start the node: another program is changing " + path + "; try again"};
+
+  raft::Disk& disk = raft::posix_disk();
+  const vfs::Path file = vfs::split_path(path);
+  if (!is_reused) return raft::remove_file(disk, file.directory, file.name);
+
+  DQLITE_TRY(disk.rename(path, restored_path(paths.node_directory, verified.record.database)));
+  return disk.sync_directory(file.directory);
 }
 
 }  // namespace
 
-Result<bool> ProvisionalRestore::settle(const raft::Identity& identity,
-                                        const vfs::OpenParameters& parameters) {
-  raft::Disk& disk = raft::posix_disk();
-  DQLITE_TRY_VALUE(const std::optional<ProvisionalRecord> record,
-                   read_provisional(path_of(kProvisionalFile)));
-  if (record) {
-    // An older version leaves the file in place, and may have committed transactions.
-    const bool is_next_start = identity.boot_counter == record->boot_counter + 1;
-    const bool may_join = parameters.listen || parameters.join;
-    const bool restores = parameters.restore || parameters.restore_from;
-    DQLITE_TRY(is_next_start && may_join && restores
-                   ? disk.rename(path_of(kProvisionalFile), path_of(kDiscardingFile))
-                   : disk.remove(path_of(kProvisionalFile)));
-    DQLITE_TRY(disk.sync_directory(paths_.node_directory));
-  }
-  return discard();
-}
-
-// The identity is removed after the Raft log, because a start refuses a Raft log without an identity.
-Result<bool> ProvisionalRestore::discard() {
-  raft::Disk& disk = raft::posix_disk();
-  DQLITE_TRY_VALUE(const std::optional<ProvisionalRecord> record, read_provisional(path_of(kDiscardingFile)));
-  if (!record) return false;
-  std::error_code ignored;
-  const auto restored_at = std::filesystem::last_write_time(path_of(kDiscardingFile), ignored);
-  for (const std::string& name : record->names) {
-    // A file that another program has changed stays, and the new node treats it like any existing file.
-    if (std::filesystem::last_write_time(paths_.directory + "/" + name, ignored) > restored_at) continue;
-    const vfs::Path file = vfs::split_path(paths_.directory + "/" + name);
-    DQLITE_TRY(raft::remove_file(disk, file.directory, file.name));
-  }
-  DQLITE_TRY_VALUE(const std::vector<std::string> names, disk.list(paths_.node_directory));
-  for (const std::string& name : names) {
-    if (name != "lock" && name != "identity" && name != kDiscardingFile)
-      DQLITE_TRY(disk.remove(path_of(name)));
-  }
-  DQLITE_TRY(disk.sync_directory(paths_.node_directory));
-  DQLITE_TRY(raft::remove_file(disk, paths_.node_directory, "identity"));
-  DQLITE_TRY(raft::remove_file(disk, paths_.node_directory, kDiscardingFile));
-  return true;
-}
-
-void ProvisionalRestore::allow() {
-  const MutexLock lock(mutex_);
-  state_ = State::kAllowed;
-}
-
-Status ProvisionalRestore::mark(const raft::Identity& identity, vfs::DatabaseSet& databases) {
-  const MutexLock lock(mutex_);
-  if (state_ != State::kAllowed || identity.node_id == 0) return Status::ok();
-  ProvisionalRecord record{identity.boot_counter};
+Status mark_provisional(const raft::Identity& identity, vfs::DatabaseSet& databases,
+                        const RestoreRequest& request) {
+  ProvisionalRecord record{.boot_counter = identity.boot_counter, .request = request};
   for (const vfs::SharedDatabase& database : databases.databases()) {
     if (database->id() != 0) record.names.push_back(database->name());
   }
-  state_ = State::kMarked;
-  return base::replace_file(raft::posix_disk(), paths_.node_directory, kProvisionalFile,
-                            raft::encode_checked(kProvisionalMagic, 1, write_fields(record)));
+  return raft::write_node_file(raft::posix_disk(), databases.paths().node_directory, kProvisional,
+                               write_fields(record));
 }
 
-Status ProvisionalRestore::make_final() {
-  const MutexLock lock(mutex_);
-  if (state_ == State::kMarked)
-    DQLITE_TRY(raft::remove_file(raft::posix_disk(), paths_.node_directory, kProvisionalFile));
-  state_ = State::kFinal;
+Status remove_provisional_mark(const std::string& node_directory) {
+  return raft::remove_node_file(raft::posix_disk(), node_directory, kProvisional);
+}
+
+Status inspect_provisional(const std::string& node_directory, const raft::Identity& identity,
+                           StartFacts& facts) {
+  using Provisional = StartFacts::Provisional;
+  raft::Disk& disk = raft::posix_disk();
+  DQLITE_TRY_VALUE(const bool is_discarding, disk.exists(node_directory + "/" + kDiscardingFile));
+  raft::NodeFile marker = kProvisional;
+  if (is_discarding) marker.name = kDiscardingFile;
+  DQLITE_TRY_VALUE(const bool exists, disk.exists(node_directory + "/" + marker.name));
+  if (!exists) return Status::ok();
+
+  ProvisionalRecord record;
+  DQLITE_TRY_VALUE(const auto copies, raft::read_node_file_copies(disk, node_directory, marker));
+  if (!copies.empty()) FieldReader(copies.front().body).read_available(record);
+  facts.provisional_request = record.request;
+
+  // An older version leaves the file in place, and may have committed transactions.
+  facts.provisional =
+      record.boot_counter == identity.boot_counter ? Provisional::kUnused : Provisional::kUsed;
+  if (is_discarding) facts.provisional = Provisional::kDiscarding;
+  if (facts.provisional == Provisional::kUnused) facts.archived_names = record.names;
   return Status::ok();
+}
+
+bool verify_restored_files(const vfs::NodePaths& paths, std::vector<VerifiedFile>& verified) {
+  const auto files = vfs::known_files(vfs::posix_files(), paths.directory, paths.node_directory);
+  if (!files.is_ok()) return false;
+
+  for (const vfs::KnownFile& file : *files) {
+    const Result<VerifiedFile> same = verify_restored_file(file);
+    if (same.is_ok()) verified.push_back(*same);
+  }
+  return verified.size() == files->size();
+}
+
+// The identity is removed after the Raft log, because a start refuses a Raft log without an identity.
+Status undo_restore(const vfs::NodePaths& paths, const StartPlan& plan,
+                    const std::vector<VerifiedFile>& verified) {
+  raft::Disk& disk = raft::posix_disk();
+  const std::string prefix = paths.node_directory + "/";
+  DQLITE_TRY_VALUE(const bool has_begun, disk.exists(prefix + kDiscardingFile));
+  if (!has_begun) DQLITE_TRY(disk.rename(prefix + kProvisional.name, prefix + kDiscardingFile));
+  DQLITE_TRY(disk.sync_directory(paths.node_directory));
+
+  if (plan.undo != StartPlan::Undo::kKeepFiles) {
+    // From here on the node must not begin without data.
+    if (plan.continues_restore) DQLITE_TRY(remember_restore(paths.node_directory, plan.restore));
+    for (const VerifiedFile& file : verified)
+      DQLITE_TRY(take_restored_file(paths, file, plan.undo == StartPlan::Undo::kReuseFiles));
+  }
+
+  DQLITE_TRY_VALUE(const std::vector<std::string> names, disk.list(paths.node_directory));
+  for (const std::string& name : names) {
+    const bool stays =
+        name == "lock" || name == "identity" || name == kDiscardingFile || is_file_of_restore(name);
+    if (!stays) DQLITE_TRY(disk.remove(prefix + name));
+  }
+  DQLITE_TRY(disk.sync_directory(paths.node_directory));
+  DQLITE_TRY(raft::remove_file(disk, paths.node_directory, "identity"));
+  return raft::remove_file(disk, paths.node_directory, kDiscardingFile);
 }
 
 }  // namespace dqlite::extension

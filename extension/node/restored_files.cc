@@ -24,38 +24,58 @@ Status read_restored_page(vfs::DataFile& file, uint32_t number, std::span<uint8_
   return Status::ok();
 }
 
-Result<std::vector<uint64_t>> hash_restored_pages(vfs::Files& files, const std::string& path,
-                                                  const vfs::CheckpointRecord& record) {
-  DQLITE_TRY_VALUE(const std::shared_ptr<vfs::DataFile> file, files.open(path, false));
+}  // namespace
+
+Result<RestoreRequest> read_unfinished_restore(const std::string& node_directory) {
+  const Result<Bytes> bytes =
+      base::read_whole_file(raft::posix_disk(), node_directory + "/" + kRestoringFile);
+  if (bytes.status().code() == Code::kNotFound) return RestoreRequest();
+  DQLITE_TRY(bytes);
+  // An emptied file still shows that a download has begun.
+  if (bytes->empty()) return RestoreRequest{"required"};
+
+  const std::string text(bytes->begin(), bytes->end());
+  const size_t end = text.find('\n');
+  return RestoreRequest{text.substr(0, end), end == std::string::npos ? "" : text.substr(end + 1)};
+}
+
+Status remember_restore(const std::string& node_directory, const RestoreRequest& request) {
+  const std::string text = request.from.empty() ? request.at : request.at + "\n" + request.from;
+  return base::replace_file(raft::posix_disk(), node_directory, kRestoringFile,
+                            Bytes(text.begin(), text.end()));
+}
+
+bool is_file_of_restore(const std::string& name) {
+  return name == kRestoringFile || name.starts_with(kRestoredPrefix);
+}
+
+std::string restored_path(const std::string& node_directory, uint64_t id) {
+  return node_directory + "/" + kRestoredPrefix + std::to_string(id);
+}
+
+Result<std::vector<uint64_t>> hash_restored_pages(vfs::DataFile& file, const vfs::CheckpointRecord& record) {
   std::vector<uint64_t> hashes;
   Bytes page(record.page_size);
   while (hashes.size() < record.page_count) {
     const auto number = static_cast<uint32_t>(hashes.size() + 1);
-    DQLITE_TRY(read_restored_page(*file, number, page));
+    DQLITE_TRY(read_restored_page(file, number, page));
     hashes.push_back(codec::page_hash(number, page));
   }
   return hashes;
 }
-
-}  // namespace
 
 const std::string& RestoredFiles::node_directory() const {
   return databases_.paths().node_directory;
 }
 
 std::string RestoredFiles::path_of(uint64_t id) const {
-  return node_directory() + "/" + kRestoredPrefix + std::to_string(id);
+  return restored_path(node_directory(), id);
 }
 
-Result<std::string> RestoredFiles::recover(const raft::ClusterId& cluster) {
+Status RestoredFiles::recover(const raft::ClusterId& cluster) {
+  if (!cluster.is_set()) return discard();
+
   raft::Disk& disk = raft::posix_disk();
-  const Result<Bytes> at = base::read_whole_file(disk, node_directory() + "/" + kRestoringFile);
-  if (at.status().code() == Code::kNotFound) return std::string();
-  DQLITE_TRY(at);
-  if (!cluster.is_set()) {
-    DQLITE_TRY(discard());
-    return std::string(at->begin(), at->end());
-  }
   const Result<Bytes> listed =
       base::read_whole_file(disk, node_directory() + "/" + kRestoredPrefix + cluster.text());
   if (listed.status().code() != Code::kNotFound) {
@@ -63,13 +83,21 @@ Result<std::string> RestoredFiles::recover(const raft::ClusterId& cluster) {
     if (!header) return header.status().in("cannot read the list of the restored databases");
     header_ = std::move(*header);
   }
-  DQLITE_TRY(install());
-  return std::string();
+  return install();
 }
 
-Status RestoredFiles::remember(const std::string& request) {
-  return base::replace_file(raft::posix_disk(), node_directory(), kRestoringFile,
-                            Bytes(request.begin(), request.end()));
+raft::Index RestoredFiles::reuse(Download download) {
+  header_ = std::move(download.header);
+  descent_ = download.descent;
+  return header_.last.index;
+}
+
+std::vector<std::string> RestoredFiles::names() const {
+  std::vector<std::string> names;
+  for (const auto* records : {&header_.databases, &header_.missing}) {
+    for (const vfs::CheckpointRecord& record : *records) names.push_back(record.name);
+  }
+  return names;
 }
 
 Result<raft::Index> RestoredFiles::download(archive::ObjectStore& objects,
@@ -163,7 +191,9 @@ Status RestoredFiles::install(const vfs::CheckpointRecord& record) {
   if (known != nullptr && known->committed().mark.index >= record.index) return Status::ok();
   const std::string path = path_of(record.database);
   if (record.page_count != 0) {
-    DQLITE_TRY_VALUE(std::vector<uint64_t> hashes, hash_restored_pages(databases_.files(), path, record));
+    DQLITE_TRY_VALUE(std::shared_ptr<vfs::DataFile> file, databases_.files().open(path, false));
+    DQLITE_TRY_VALUE(std::vector<uint64_t> hashes, hash_restored_pages(*file, record));
+    file.reset();
     Status renamed = databases_.install_file(record, path, std::move(hashes));
     if (renamed.code() != Code::kUnsupported) return renamed;
   }

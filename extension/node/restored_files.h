@@ -13,8 +13,10 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "extension/archive/start.h"
+#include "extension/node/start_plan.h"
 #include "vfs/replica/snapshot_header.h"
 
 namespace dqlite::vfs {
@@ -23,19 +25,35 @@ class DatabaseSet;
 
 namespace dqlite::extension {
 
+// Describes the files `restored-<id>`.
+struct Download {
+  vfs::SnapshotHeader header;
+  archive::Descent descent;
+};
+
+// These two read and write `restoring`. Without that file the request is empty.
+Result<RestoreRequest> read_unfinished_restore(const std::string& node_directory);
+Status remember_restore(const std::string& node_directory, const RestoreRequest& request);
+
+bool is_file_of_restore(const std::string& name);
+std::string restored_path(const std::string& node_directory, uint64_t id);
+Result<std::vector<uint64_t>> hash_restored_pages(vfs::DataFile& file, const vfs::CheckpointRecord& record);
+
 class RestoredFiles {
  public:
   explicit RestoredFiles(vfs::DatabaseSet& databases) : databases_(databases) {}
 
-  // Called when the node starts; `cluster` is unset unless it is a member. Returns what an earlier
-  // start has remembered if that has not made the node a member, or an empty text.
-  Result<std::string> recover(const raft::ClusterId& cluster);
-  Status remember(const std::string& request);
+  // Installs or discards what an earlier start has left. `cluster` is unset unless the node is a member.
+  Status recover(const raft::ClusterId& cluster);
+  // Takes files that are in place already, and returns what `download` would.
+  raft::Index reuse(Download download);
   // Restores all databases, durably, and returns the index of the entry that stands for them. `options` needs only
   // `is_cancelled` and `progress`. kRefused: another file has the name of a database. A failure leaves no database.
   Result<raft::Index> download(archive::ObjectStore& objects, const archive::StartRequest& request,
                                archive::ReplayOptions options);
-  // That of the last download.
+  Status discard();
+  // Those of the last download.
+  [[nodiscard]] std::vector<std::string> names() const;
   [[nodiscard]] const archive::Descent& descent() const { return descent_; }
   // See raft::FirstState.
   [[nodiscard]] uint32_t feature_level() const;
@@ -46,7 +64,6 @@ class RestoredFiles {
   Status replay_all(archive::ObjectStore& objects, const archive::StartRequest& request,
                     archive::ReplayOptions options);
   Status install(const vfs::CheckpointRecord& record);
-  Status discard();
   [[nodiscard]] const std::string& node_directory() const;
   [[nodiscard]] std::string path_of(uint64_t id) const;
 

@@ -23,6 +23,7 @@
 #include "codec/base/thread.h"
 #include "extension/gateway/guest_session.h"
 #include "extension/node/backoff.h"
+#include "extension/node/start_inspection.h"
 #include "extension/process/process_handlers.h"
 #include "raft/log/directory_lock.h"
 #include "raft/log/identity.h"
@@ -257,7 +258,7 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
   LocalNode& node = server->node();
   Status status =
       is_first ? Status::ok() : node.check_parameters(request.parameters, vfs::Origin::kOwnProcess);
-  if (status) status = node.open_database(request, create);
+  if (status) status = node.opener().open(request, create);
   if (!status) return status;
   return vfs::OpenedNode{.node = &node.access(),
                          .timeout_ms = request.parameters.timeout_ms.value_or(node.timeout_ms()),
@@ -335,9 +336,10 @@ Status NodeRegistry::enter(NodeEntry& entry, const vfs::OpenRequest& request, bo
   const std::string node_directory = directory + "/dqlite-node";
   const int remembered_ms = raft::remembered_timeout_ms(raft::posix_disk(), node_directory);
   const Deadline begin = Clock::now();
-  const Deadline deadline =
+  Deadline deadline =
       begin + std::chrono::milliseconds(request.parameters.timeout_ms.value_or(remembered_ms));
-  const auto how = create ? LocalNode::Start::kCreate : LocalNode::Start::kExisting;
+  const StartCaller caller =
+      caller_of(request, create ? StartCaller::Kind::kOpenOrCreate : StartCaller::Kind::kOpenExisting);
   Status failure = holder_does_not_listen(node_directory, 0);
   Backoff backoff;
   do {
@@ -351,8 +353,13 @@ Status NodeRegistry::enter(NodeEntry& entry, const vfs::OpenRequest& request, bo
       failure = may_not_host(directory);
     } else if (Clock::now() >= std::min(deadline, begin + kHoldBack) ||
                !has_guests(node_directory, Rank::kUnable)) {
-      const Result<NodeServer*> server = start(entry, request.parameters, how);
-      if (server && *server == nullptr) continue;
+      const Deadline planned = Clock::now();
+      const Result<NodeServer*> server = start(entry, request.parameters, caller);
+      if (server && *server == nullptr) {
+        deadline +=
+            Clock::now() - planned;  // a wait for the archive must not use up the time to reach the host
+        continue;
+      }
       failure = server.status();
       const bool may_pass = failure.code() == Code::kBusy && GuestListener::exists(node_directory);
       if (!may_pass || Clock::now() >= begin + kPortTimeout) return failure;
@@ -363,7 +370,7 @@ Status NodeRegistry::enter(NodeEntry& entry, const vfs::OpenRequest& request, bo
 
 // Returns null if another process has the lock.
 Result<NodeServer*> NodeRegistry::start(NodeEntry& entry, const vfs::OpenParameters& parameters,
-                                        LocalNode::Start how) {
+                                        const StartCaller& caller) {
   const base::NoFork no_fork;  // until a child can find all descriptors to close
   if (!base::can_open(kDescriptors)) return too_few_descriptors();
   const auto may_resign = [&entry](LocalNode&, ResignationCause cause) {
@@ -372,7 +379,7 @@ Result<NodeServer*> NodeRegistry::start(NodeEntry& entry, const vfs::OpenParamet
   };
   DQLITE_TRY_VALUE(
       std::unique_ptr<NodeServer> started,
-      NodeServer::open(entry.directory(), parameters, how,
+      NodeServer::open(entry.directory(), parameters, caller,
                        {may_resign, std::bind_front(&NodeRegistry::resign, this, std::ref(entry))}));
   if (started == nullptr) return nullptr;
   base::fill_reserve();
@@ -383,7 +390,7 @@ std::unique_ptr<HostWatcher> NodeRegistry::new_watcher(NodeEntry& entry,
                                                        std::optional<vfs::HeldDescriptor> socket) {
   const std::string& directory = entry.directory();
   const auto take_over = [this, &entry](const vfs::OpenParameters& parameters) {
-    return start(entry, parameters, LocalNode::Start::kTakeOver);
+    return start(entry, parameters, {StartCaller::Kind::kTakeOver});
   };
   const int timeout_ms = raft::remembered_timeout_ms(raft::posix_disk(), directory + "/dqlite-node");
   return std::make_unique<HostWatcher>(directory, std::move(socket), timeout_ms, take_over);

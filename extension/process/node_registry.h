@@ -122,7 +122,8 @@ class NodeRegistry : public vfs::NodeProvider {
   Result<std::shared_ptr<NodeEntry>> enter_once(const std::string& directory, const vfs::OpenRequest& request,
                                                 bool create, bool& is_first);
   Status enter(NodeEntry& entry, const vfs::OpenRequest& request, bool create);
-  Result<NodeServer*> start(NodeEntry& entry, const vfs::OpenParameters& parameters, LocalNode::Start how);
+  Result<NodeServer*> start(NodeEntry& entry, const vfs::OpenParameters& parameters,
+                            const StartCaller& caller);
   Status attach(NodeEntry& entry, vfs::HeldDescriptor socket, const vfs::OpenRequest& request, bool create);
   std::unique_ptr<HostWatcher> new_watcher(NodeEntry& entry, std::optional<vfs::HeldDescriptor> socket);
   // Stops `server` for a guest that takes over, and makes this process a guest. Throws, with nothing changed, if

@@ -33,8 +33,8 @@ class NodeServer {
   // Starts the node of `directory`, a canonical path. Returns null if another process has the directory's lock. After a
   // failure nothing is open, locked or stored.
   static Result<std::unique_ptr<NodeServer>> open(const std::string& directory,
-                                                  const vfs::OpenParameters& parameters, LocalNode::Start how,
-                                                  Resigner resigner);
+                                                  const vfs::OpenParameters& parameters,
+                                                  const StartCaller& caller, Resigner resigner);
   ~NodeServer();
 
   [[nodiscard]] const std::string& directory() const { return node_.directory(); }
@@ -55,7 +55,7 @@ class NodeServer {
  private:
   NodeServer(const std::string& directory, Resigner resigner);
 
-  Status begin_serving(const vfs::OpenParameters& parameters, LocalNode::Start how);
+  Status begin_serving(const vfs::OpenParameters& parameters, const StartCaller& caller);
   Status open_guest_listener();
   void connection_arrived(raft::net::ClientArrival arrival);
   void each_second();

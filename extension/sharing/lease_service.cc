@@ -92,7 +92,7 @@ Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   if (!call.remove_after_ms.empty()) request.parameters.remove_after_ms = call.remove_after_ms.front();
   request.may_call_sqlite = Gateway::may_call_sqlite();
   Status status = node.check_parameters(request.parameters, vfs::Origin::kGuest);
-  if (status) status = node.open_database(request, call.create != 0);
+  if (status) status = node.opener().open(request, call.create != 0);
   if (!status) return status;
   return write_fields(settings_of(node));
 }

@@ -374,7 +374,7 @@ Status start(sqlite3_context*, Arguments arguments) {
   NodeServer* server = node_registry().server_of(*opened.node);
   if (action.empty() || server == nullptr) return Status::ok();
   LocalNode& node = server->node();
-  if (action == "restore") return node.mark_restore_provisional();
+  if (action == "restore") return node.opener().mark_restore_provisional();
   if (node.is_meant_to_join() || node.consensus().node_state() != raft::NodeState::kNew) return Status::ok();
   return node.cluster_bootstrap().found(Clock::now() + std::chrono::milliseconds(opened.timeout_ms));
 }

@@ -83,6 +83,13 @@ Result<std::unique_ptr<IdentityFile>> IdentityFile::open(Disk& disk, const std::
   return file;
 }
 
+Result<std::unique_ptr<const IdentityFile>> IdentityFile::inspect(Disk& disk, const std::string& directory) {
+  std::unique_ptr<IdentityFile> file(new IdentityFile(disk, directory));
+  DQLITE_TRY(file->find_location());
+  DQLITE_TRY(file->load());
+  return std::unique_ptr<const IdentityFile>(std::move(file));
+}
+
 IdentityFile::~IdentityFile() = default;
 
 Status IdentityFile::find_location() {

@@ -87,6 +87,8 @@ class IdentityFile final : public BootMemory {
   // Returns kCorrupt if neither copy of the identity is valid, or if the file is missing where a log is, or dates
   // from before the node became a member.
   static Result<std::unique_ptr<IdentityFile>> open(Disk& disk, const std::string& directory);
+  // Reads the identity as `open` would find it, without the lock and without a write.
+  static Result<std::unique_ptr<const IdentityFile>> inspect(Disk& disk, const std::string& directory);
   ~IdentityFile() override;  // releases the lock
 
   [[nodiscard]] const Identity& identity() const { return identity_; }

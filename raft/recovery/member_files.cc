@@ -272,6 +272,8 @@ Result<OfflineLog> read_offline_log(Disk& disk, const NodeOptions& options, cons
   OfflineLog result;
   result.is_alone = members.members.size() == 1 && members.find(identity.node_id) != nullptr;
   result.last = {log.last_index(), log.term_at(log.last_index())};
+  if (!visit) return result;
+
   for (Index next = log.start().last.index + 1; next <= log.last_index();) {
     DQLITE_TRY_VALUE(std::vector<Entry> entries, log.read(next, log.last_index(), kBytesAtOnce));
     for (const Entry& entry : entries) DQLITE_TRY(visit(entry));

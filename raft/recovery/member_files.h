@@ -73,7 +73,7 @@ struct OfflineLog {
   EntryId last;
 };
 
-// Calls `visit` with every entry in order, and returns its failure if it has one. Returns kCorrupt if the log
+// Calls `visit`, if set, with every entry in order, and returns its failure if it has one. Returns kCorrupt if the log
 // is damaged.
 Result<OfflineLog> read_offline_log(Disk& disk, const NodeOptions& options, const Identity& identity,
                                     const std::function<Status(const Entry&)>& visit);

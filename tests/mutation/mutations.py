@@ -615,10 +615,11 @@ mutation("a read-only key may write", "extension/gateway/client_database.cc", "s
 mutation("a new cluster commits before its voters have joined", "extension/node/founding_gate.cc",
          "if (held_term_ == 0 || required_voters() > 1) return;", "if (held_term_ == 0) return;",
          process_test="test_after_an_adoption_no_process_commits_before_all_vote")
-mutation("an empty cluster is founded beside an archive with data", "extension/node/founding_restore.cc",
-         "if (!*has_own && may_be_empty) {", "if (wanted.at.empty() || (!*has_own && may_be_empty)) {",
+mutation("an empty cluster is founded beside an archive with data", "extension/node/start_plan.cc",
+         "return *has_data ? plan_beside_data()", "return *has_data && !plan_.restore.at.empty() ? plan_beside_data()",
          process_test="test_no_way_of_founding_creates_an_empty_cluster")
-mutation("a restore is undone after a later start has committed", "extension/node/provisional_restore.cc", "is_next_start && may_join", "may_join",
+mutation("a restore is undone after a later start has committed", "extension/node/provisional_restore.cc",
+         "record.boot_counter == identity.boot_counter", "record.boot_counter <= identity.boot_counter",
          process_test="test_a_restore_is_not_undone_after_another_start_even_if_that_left_its_marker")
 mutation("deleting a member's directory drops its databases in the cluster", "extension/node/deleted_files.cc",
          'if (!has_directory_() || base::inode_at(databases_.paths().node_directory + "/identity") == 0)', "if (false)",

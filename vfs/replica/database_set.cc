@@ -156,7 +156,7 @@ void DatabaseSet::release_files() {
 Status DatabaseSet::has_state() {
   if (!replicator_->awaits_first_state()) return Status::ok();
   const NodeState state = replicator_->node_state();
-  if (state == NodeState::kNew) return {Code::kBusy, "this node is restoring its databases from the archive"};
+  if (state == NodeState::kNew) return {Code::kBusy, "this node has no data yet: " + replicator_->fault()};
   const bool has_cause =
       state == NodeState::kJoining || state == NodeState::kRemoved || state == NodeState::kFailed;
   const std::string in_the_way = has_cause ? replicator_->fault() : "";

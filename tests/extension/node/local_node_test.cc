@@ -41,20 +41,20 @@ TEST_GROUP(LocalNode) {
   }
   std::unique_ptr<LocalNode> started() {
     std::unique_ptr<LocalNode> node = make();
-    const Result<bool> has_lock = node->start(parameters, LocalNode::Start::kCreate);
+    const Result<bool> has_lock = node->start(parameters, {StartCaller::Kind::kOpenOrCreate});
     CHECK_SUCCEEDS(has_lock);
     CHECK(*has_lock);
     return node;
   }
   bool can_take_lock() {
-    const Result<bool> has_lock = make()->start({}, LocalNode::Start::kExisting);
+    const Result<bool> has_lock = make()->start({}, {StartCaller::Kind::kOpenExisting});
     CHECK_SUCCEEDS(has_lock);
     return *has_lock;
   }
 };
 
 TEST(LocalNode, only_an_open_that_may_create_makes_a_node) {
-  CHECK(make()->start({}, LocalNode::Start::kExisting).status().code() == Code::kNotFound);
+  CHECK(make()->start({}, {StartCaller::Kind::kOpenExisting}).status().code() == Code::kNotFound);
   CHECK(std::filesystem::is_empty(directory.path()));
   CHECK(started()->consensus().node_state() == raft::NodeState::kNew);
   CHECK(can_take_lock());
@@ -63,7 +63,7 @@ TEST(LocalNode, only_an_open_that_may_create_makes_a_node) {
 TEST(LocalNode, a_severe_parameter_error_creates_no_node) {
   parameters.parameter_error = "jion=";
   parameters.is_parameter_error_severe = true;
-  CHECK(make()->start(parameters, LocalNode::Start::kCreate).status().code() == Code::kInvalid);
+  CHECK(make()->start(parameters, {StartCaller::Kind::kOpenOrCreate}).status().code() == Code::kInvalid);
   CHECK(std::filesystem::is_empty(directory.path()));
 }
 
@@ -97,7 +97,7 @@ TEST(LocalNode, nothing_is_stored_if_the_http_port_cannot_be_opened) {
   parameters.http = "127.0.0.1:8008";  // only the hook gets this address
   parameters.timeout_ms = 1234;
   http_outcome = {Code::kBusy, "in use"};
-  CHECK(make()->start(parameters, LocalNode::Start::kCreate).status().code() == Code::kBusy);
+  CHECK(make()->start(parameters, {StartCaller::Kind::kOpenOrCreate}).status().code() == Code::kBusy);
   parameters = {};
   const std::unique_ptr<LocalNode> node = started();
   CHECK(node->timeout_ms() != 1234);

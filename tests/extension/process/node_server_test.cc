@@ -28,7 +28,7 @@ TEST_GROUP(NodeServer) {
 
   Result<std::unique_ptr<NodeServer>> open() {
     return NodeServer::open(
-        directory.path(), parameters, LocalNode::Start::kCreate,
+        directory.path(), parameters, {StartCaller::Kind::kOpenOrCreate},
         {[](LocalNode&, ResignationCause) { return true; }, [](NodeServer&, ResignationCause) {}});
   }
   void start() {

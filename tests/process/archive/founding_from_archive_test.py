@@ -304,9 +304,11 @@ class FoundingFromArchiveTest(ScratchTest):
 
     def test_connections_that_had_the_empty_database_open_see_the_restored_one(self):
         self.lose_cluster()
+        hidden = (self.store / self.cluster_id).rename(self.directory / "hidden")
         node, guest = Machine(self, "n1", self.archive), Machine(self, "n1", self.archive)
         for each in (node, guest):
             self.assertEqual(0, each.value("SELECT count(*) FROM sqlite_schema"))
+        hidden.rename(self.store / self.cluster_id)
         self.assertEqual(2, node.value("SELECT count(*) FROM t", "users.db?vfs=dqlite&restore=latest&ignored="))
         for each in (node, guest):
             self.assertEqual(2, each.value("SELECT count(*) FROM t"))

@@ -1,0 +1,175 @@
+#include "extension/node/database_opener.h"
+
+#include <utility>
+
+#include "codec/base/log_queue.h"
+#include "codec/base/node_files.h"
+#include "extension/node/backoff.h"
+#include "extension/node/drop_database.h"
+#include "extension/node/local_node.h"
+#include "extension/node/provisional_restore.h"
+#include "vfs/os/launcher.h"
+#include "vfs/sqlite/sqlite_vfs.h"
+
+namespace dqlite::extension {
+
+DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::string adoption_refusal)
+    : node_(node),
+      databases_(node.databases()),
+      consensus_(node.consensus()),
+      bootstrap_(node.cluster_bootstrap()),
+      adoption_refusal_(std::move(adoption_refusal)),
+      restore_(plan.may_be_provisional ? Restore::kUnmarked : Restore::kFinal),
+      adopter_(node.access(),
+               [this](vfs::Database& database) { return bootstrap_.adopt(database, node_.deadline()); }) {
+  if (databases_.on_delete() != vfs::OnDelete::kDrop) return;
+
+  deleted_files_ = std::make_unique<DeletedFiles>(
+      databases_, [this] { return node_.has_original_directory(); },
+      [this](vfs::Database& database) {
+        return drop_database(node_, database, DropCause::kInferred, node_.deadline()).status();
+      });
+}
+
+void DatabaseOpener::stop() {
+  if (deleted_files_) deleted_files_->stop();
+}
+
+Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
+  const int timeout_ms = request.parameters.timeout_ms.value_or(node_.timeout_ms());
+  const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
+  DQLITE_TRY(maybe_restore(request.parameters));
+  DQLITE_TRY(check_empty_start(request));
+  if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
+  DQLITE_TRY(make_restore_final());
+  DQLITE_TRY(prepare_file(request.path.name));
+  if (adopter_.is_needed(request.path.name)) {
+    DQLITE_TRY(find_cluster(request.parameters));
+    DQLITE_TRY(adopter_.adopt(request, timeout_ms));
+  }
+  return vfs::open_on_node(databases_, request, create, timeout_ms, prepare);
+}
+
+Status DatabaseOpener::maybe_restore(const vfs::OpenParameters& parameters) {
+  if (consensus_.node_state() > raft::NodeState::kJoining) return Status::ok();
+  DQLITE_TRY(bootstrap_.restore().request(parameters));
+  if (parameters.join || node_.is_meant_to_join()) return Status::ok();
+  DQLITE_TRY(bootstrap_.maybe_restore(node_.deadline()));
+  // A process that exits without a transaction must have made its choice, too. After a failure the archiver retries.
+  if (node_.archiver() != nullptr &&
+      node_.descent().of(consensus_.status().identity).duty == archive::Descent::Duty::kAbandon)
+    (void)node_.archiver()->archive_now([this] { return node_.is_stopped(); },
+                                        archive::Archiver::Order::kFlush);
+  return Status::ok();
+}
+
+// A node that may not found an empty cluster must not show an empty database either. The open
+// itself fails only if its connection could neither wait for the store nor call dqlite_join().
+Status DatabaseOpener::check_empty_start(const vfs::OpenRequest& request) {
+  if (consensus_.node_state() != raft::NodeState::kNew) return Status::ok();
+  if (request.parameters.join || node_.is_meant_to_join()) return Status::ok();
+  const bool opens_database = request.path.name != vfs::kNodeOnly;
+  if (opens_database && adopter_.is_needed(request.path.name)) return Status::ok();
+
+  const Status empty = bootstrap_.restore().check_empty(node_.deadline());
+  if (empty.is_ok() || !opens_database) return Status::ok();
+
+  const bool is_final = empty.code() == Code::kNotLeader && bootstrap_.restore().hides_databases();
+  if (is_final && node_.listen().empty()) return {Code::kRefused, empty.message()};
+
+  vfs::report_warning_to_launcher(empty.message());
+  return Status::ok();
+}
+
+// The replay of the log, or another member, may be about to provide the record of this database.
+Status DatabaseOpener::await_record(const std::string& name) {
+  const Deadline end = node_.deadline();
+  for (Backoff backoff;;) {
+    const vfs::SharedDatabase database = databases_.find_name(name);
+    if (database != nullptr && database->id() != 0) {
+      if (database->versions().file().state() == vfs::FileState::kRecordLost)
+        (void)consensus_.wait_caught_up(end);
+      return Status::ok();
+    }
+    const Status complete = databases_.catalog().check_complete();
+    if (complete) return Status::ok();
+    if (!backoff.pause(end)) return {Code::kRefused, "cannot open " + name + ": " + complete.message()};
+  }
+}
+
+Status DatabaseOpener::prepare_file(const std::string& name) {
+  DQLITE_TRY(await_record(name));
+  if (deleted_files_) deleted_files_->before_open(name);
+  const vfs::SharedDatabase database = databases_.find_name(name);
+  if (database == nullptr || !is_unusable(database->versions().file().state())) return Status::ok();
+  const bool is_missing = base::inode_at(node_.directory() + "/" + name) == 0;
+  // Only the replayed Raft log shows whether the file had all commits.
+  const bool is_stale =
+      (deleted_files_ && !consensus_.wait_caught_up(node_.deadline())) || database->file_lags();
+  const vfs::FileState missing = is_stale ? vfs::FileState::kMissingStale : vfs::FileState::kMissing;
+  if (is_missing && decide(missing, node_.members(), databases_.on_delete()) == vfs::FileAction::kDrop) {
+    const Status dropped = drop_database(node_, *database, DropCause::kInferred, node_.deadline()).status();
+    if (database->is_dropped()) return Status::ok();
+    base::queue_log(dropped.message());
+  }
+  // Only the repairer knows whether another member has a copy.
+  const Status reopened = databases_.reopen(*database, vfs::Members::kAlone).status();
+  if (reopened.is_ok()) return Status::ok();
+  if (!is_missing) return {Code::kRefused, reopened.message() + adoption_refusal_};
+
+  if (node_.archiver() != nullptr && node_.members() == vfs::Members::kAlone)
+    return lost_file(node_.directory(), name, node_.archiver()->location());
+  return {Code::kRefused, reopened.message()};
+}
+
+void DatabaseOpener::drop_deleted_at_exit(Deadline deadline) {
+  if (!deleted_files_) return;
+  const Deadline end = part_of_time(deadline, 1, 2);
+  deleted_files_->before_exit(end, [&](vfs::Database& database) {
+    return drop_database(node_, database, DropCause::kInferred, end).status();
+  });
+}
+
+Status DatabaseOpener::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
+  Status found = find_cluster(parameters);
+  const Deadline end = node_.deadline();
+  for (Backoff backoff; database.is_quarantined() && databases_.repairer().fetches_first_copy(database) &&
+                        backoff.pause(end);) {
+  }
+  adopter_.await_first_commit(database, parameters.timeout_ms.value_or(node_.timeout_ms()));
+  return found;
+}
+
+Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters) {
+  if (!parameters.join) return Status::ok();
+  const bool has_joined = consensus_.node_state() > raft::NodeState::kJoining;
+  // A replica may be removed before it knows any member.
+  if (has_joined || node_.is_standby()) consensus_.set_discovery_addresses(*parameters.join);
+  if (has_joined) return Status::ok();
+  Status joined = bootstrap_.join(*parameters.join, node_.deadline());
+  // A program that exited after the timeout would never let its node complete the restore.
+  while (joined.code() == Code::kTimeout && bootstrap_.restore().is_working())
+    joined = bootstrap_.join(*parameters.join, node_.deadline());
+  if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
+  base::queue_log(joined.message());  // the join continues in the background
+  vfs::report_warning_to_launcher(joined.message());
+  return Status::ok();
+}
+
+Status DatabaseOpener::mark_restore_provisional() {
+  const raft::Identity identity = consensus_.status().identity;
+  const MutexLock lock(mutex_);
+  if (restore_ != Restore::kUnmarked || identity.node_id == 0) return Status::ok();
+
+  restore_ = Restore::kProvisional;
+  return mark_provisional(identity, databases_, bootstrap_.restore().source());
+}
+
+Status DatabaseOpener::make_restore_final() {
+  const MutexLock lock(mutex_);
+  if (restore_ == Restore::kProvisional) DQLITE_TRY(remove_provisional_mark(node_.node_directory()));
+  restore_ = Restore::kFinal;
+  return Status::ok();
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,59 @@
+// Opens the databases of a running node, for its own process and for guests.
+//
+// An open completes the plan of the start (start_plan.h): it waits for a restore, joins the cluster that its URI names, and
+// adopts an existing file [B8]. It also drops a database whose file was deleted, with on_delete=drop. Any thread.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "codec/base/mutex.h"
+#include "extension/node/cluster_bootstrap.h"
+#include "extension/node/deleted_files.h"
+#include "extension/node/start_plan.h"
+#include "vfs/sqlite/adopter.h"
+
+namespace dqlite::extension {
+
+class LocalNode;
+
+class DatabaseOpener {
+ public:
+  // `node` owns this object, and its consensus is running. `adoption_refusal`: see OpenedDatabases.
+  DatabaseOpener(LocalNode& node, const StartPlan& plan, std::string adoption_refusal);
+
+  // A join that outlasts the node's time-out continues in the background.
+  Status open(const vfs::OpenRequest& request, bool create);
+  // Lets the next start undo the restore of this one, unless a database is opened: see provisional_restore.h.
+  Status mark_restore_provisional();
+
+  // Called while the consensus still runs.
+  void drop_deleted_at_exit(Deadline deadline);
+  // Waits for the thread that watches for deleted files.
+  void stop();
+
+ private:
+  enum class Restore : uint8_t { kFinal, kUnmarked, kProvisional };
+
+  Status maybe_restore(const vfs::OpenParameters& parameters);
+  Status check_empty_start(const vfs::OpenRequest& request);
+  Status make_restore_final();
+  // Deals with a file that was deleted, or that was unusable at the start, before its database is opened.
+  Status prepare_file(const std::string& name);
+  Status await_record(const std::string& name);
+  Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
+  // Joins the cluster of `join`, or tells a member where to find the others.
+  Status find_cluster(const vfs::OpenParameters& parameters);
+
+  LocalNode& node_;
+  vfs::DatabaseSet& databases_;
+  raft::Node& consensus_;
+  ClusterBootstrap& bootstrap_;
+  const std::string adoption_refusal_;
+  Mutex mutex_;  // is held over disk calls, so that no open overtakes the marking
+  Restore restore_ DQLITE_GUARDED_BY(mutex_);
+  vfs::Adopter adopter_;
+  std::unique_ptr<DeletedFiles> deleted_files_;  // null without on_delete=drop
+};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,46 @@
+#include "extension/node/drop_database.h"
+
+#include "codec/base/event_log.h"
+#include "codec/command.h"
+
+namespace dqlite::extension {
+
+Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCause cause, Deadline deadline) {
+  const std::string failure = "cannot drop " + database.name();
+  const uint64_t id = database.id();
+  if (id == 0) {
+    const Status dropped = node.databases().drop_unwritten(database);
+    return dropped ? Result<uint64_t>(0) : dropped.in(failure);
+  }
+  raft::Node& consensus = node.consensus();
+  if (Status raised = consensus.raise_feature_level(raft::kFeatureLevelEndedStreams, deadline); !raised)
+    return raised.in(failure);
+  // An explicit drop needs a mark only to cancel the mark of a failed inferred drop.
+  if (const bool is_inferred = cause == DropCause::kInferred;
+      is_inferred || node.databases().dropped_copies().is_marked(id)) {
+    const auto mark = std::make_shared<const Bytes>(codec::encode_drop_mark({id, is_inferred}));
+    DQLITE_TRY(consensus.propose_anywhere(mark, deadline).status().in(failure));
+  }
+  const Result<raft::Index> index = consensus.propose_anywhere(
+      std::make_shared<const Bytes>(codec::encode(codec::DropDatabase{id})), deadline, id);
+  if (index.status().code() == Code::kUnknown)
+    return index.status().in("the outcome of dropping " + database.name() + " is unknown");
+  if (!index) return index.status().in(failure);
+  base::log_event(base::Level::kInfo, "database dropped",
+                  {{"database", database.name()}, {"index", *index}, {"node", node.directory()}});
+  consensus.expect_entry(*index);
+  if (Status applied = consensus.wait_applied(*index, deadline); !applied)
+    return applied.in(database.name() + " was dropped, but this node has not removed it yet");
+  return *index;
+}
+
+Result<uint64_t> drop_database(LocalNode& node, const std::string& name, Deadline deadline) {
+  if (Status current = node.access().read_barrier(deadline); !current)
+    return current.in("cannot drop " + name);
+  const vfs::SharedDatabase database = node.databases().find_name(name);
+  if (database != nullptr) return drop_database(node, *database, DropCause::kOrdered, deadline);
+  return Status(Code::kNotFound,
+                "cannot drop " + name + ": the cluster has no database of that name; see dqlite_databases");
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,183 @@
+#include "extension/node/start_inspection.h"
+
+#include <filesystem>
+#include <system_error>
+#include <utility>
+
+#include "codec/base/node_files.h"
+#include "extension/node/archive_survey.h"
+#include "extension/node/descent_file.h"
+#include "extension/node/node_archive.h"
+#include "extension/node/remembered_parameters.h"
+#include "raft/log/unchanged_disk.h"
+#include "raft/recovery/member_files.h"
+#include "vfs/file/changed_file.h"
+#include "vfs/file/checkpoint_record.h"
+#include "vfs/options/environment.h"
+#include "vfs/os/mount_point.h"
+#include "vfs/sqlite/adopter.h"
+
+namespace dqlite::extension {
+namespace {
+
+StartFacts::Node node_fact_of(const raft::Identity& identity) {
+  if (identity.node_id != 0) return StartFacts::Node::kMember;
+  if (!identity.join_target.empty()) return StartFacts::Node::kJoining;
+  return identity.cluster_id.is_set() ? StartFacts::Node::kFounding : StartFacts::Node::kNew;
+}
+
+Status inspect_identity(StartInspection& inspection) {
+  DQLITE_TRY_VALUE(const auto file,
+                   raft::IdentityFile::inspect(raft::posix_disk(), inspection.paths.node_directory));
+  inspection.identity = file->identity();
+
+  StartFacts& facts = inspection.facts;
+  facts.node = node_fact_of(inspection.identity);
+  facts.listen = inspection.identity.listen;
+  if (file->was_copied()) facts.location = StartFacts::Location::kCopiedElsewhere;
+  if (file->was_copied_here()) facts.location = StartFacts::Location::kCopiedHere;
+  return Status::ok();
+}
+
+Status inspect_node_files(StartInspection& inspection) {
+  const std::string& node_directory = inspection.paths.node_directory;
+  StartFacts& facts = inspection.facts;
+
+  DQLITE_TRY_VALUE(const RememberedParameters remembered, RememberedParameters::read(node_directory));
+  facts.archive = remembered.value(kArchiveParameter);
+  facts.drops_deleted = remembered.value("on_delete") == "drop";
+
+  DescentFile descent(node_directory);
+  DQLITE_TRY(descent.load());
+  inspection.descent = descent.of(inspection.identity);
+  using Duty = archive::Descent::Duty;
+  facts.replaces_archive = inspection.identity.forces_new_cluster ||
+                           inspection.descent.duty == Duty::kAbandon ||
+                           inspection.descent.duty == Duty::kClose;
+
+  DQLITE_TRY_VALUE(facts.unfinished_restore, read_unfinished_restore(node_directory));
+  DQLITE_TRY(inspect_provisional(node_directory, inspection.identity, facts));
+  if (facts.node == StartFacts::Node::kMember) return Status::ok();
+
+  DQLITE_TRY_VALUE(const auto recorded, vfs::RecordStore::list(vfs::posix_files(), node_directory));
+  facts.has_adopted = !recorded.empty();
+  return Status::ok();
+}
+
+void inspect_raft_log(StartInspection& inspection) {
+  if (inspection.facts.members) return;
+
+  raft::NodeOptions options;
+  options.directory = inspection.paths.node_directory;
+  raft::UnchangedDisk disk(raft::posix_disk());
+  const Result<raft::OfflineLog> log = raft::read_offline_log(disk, options, inspection.identity, {});
+
+  using Members = StartFacts::Members;
+  inspection.facts.members = Members::kUnreadable;
+  if (!log.is_ok()) return;
+  inspection.facts.members = log->is_alone ? Members::kAlone : Members::kSeveral;
+  inspection.log_end = log->last;
+}
+
+StartFacts::History inspect_history(StartInspection& inspection, const std::string& location) {
+  inspect_raft_log(inspection);
+  if (inspection.facts.members == StartFacts::Members::kUnreadable) return StartFacts::History::kUnanswered;
+  return compare_history(location, {inspection.identity.cluster_id, inspection.log_end}, inspection.descent);
+}
+
+// A start completes a drop or the recreation of a file by itself.
+bool is_file_needed(const vfs::NodePaths& paths, const std::string& name) {
+  const auto files = vfs::known_files(vfs::posix_files(), paths.directory, paths.node_directory);
+  if (!files.is_ok()) return false;
+
+  for (const vfs::KnownFile& file : *files) {
+    if (file.record.name != name || file.record.page_count == 0) continue;
+    const vfs::RecordStore records(vfs::posix_files(), paths.node_directory, file.record.database);
+    return base::inode_at(records.dropped_path()) == 0 && base::inode_at(records.copy_path()) == 0;
+  }
+  return false;
+}
+
+// A restore from another archive than the node's own leaves no origin.
+bool can_repeat_restore(const StartInspection& inspection, const StartPlan& plan) {
+  if (const std::optional<archive::Object>& origin = inspection.descent.origin)
+    return !plan.archive.empty() && can_restore(plan.archive, origin->target().text());
+
+  const RestoreRequest& request = inspection.facts.provisional_request;
+  if (request.from.empty() || request != plan.restore) return false;
+  return can_restore(request.from, request.at == "required" ? "latest" : request.at);
+}
+
+void answer_question(StartInspection& inspection, const StartPlan& plan) {
+  using Question = StartPlan::Question;
+  StartFacts& facts = inspection.facts;
+  switch (plan.question) {
+    case Question::kNone:
+      break;
+    case Question::kMembers:
+      inspect_raft_log(inspection);
+      break;
+    case Question::kHistory:
+      facts.history = inspect_history(inspection, plan.archive);
+      break;
+    case Question::kLostFile:
+      facts.has_lost_file = is_file_needed(inspection.paths, facts.caller.database);
+      break;
+    case Question::kRestorable:
+      facts.can_restore_again = can_repeat_restore(inspection, plan);
+      break;
+    case Question::kChecksums:
+      facts.are_files_restored = verify_restored_files(inspection.paths, inspection.verified_files);
+      break;
+    case Question::kArchive:
+      facts.archive_has_data = probe_archive(plan.archive);
+      break;
+    case Question::kSource:
+      facts.source_has_data = probe_archive(plan.restore.from);
+      break;
+  }
+}
+
+}  // namespace
+
+StartCaller caller_of(const vfs::OpenRequest& request, StartCaller::Kind kind) {
+  const bool has_tenants = request.parameters.subdirectories == true;
+  const std::filesystem::path selected = vfs::named_database();
+  if (selected.has_filename()) {
+    const vfs::Path path = vfs::locate_with_environment(selected);
+    if (path.directory == request.path.directory) return {kind, path.name, !has_tenants};
+  }
+  if (request.path.name == vfs::kNodeOnly) return {kind};
+
+  const bool is_in_uri =
+      !request.variables.contains("restore") && !request.variables.contains("restore_from");
+  return {kind, request.path.name, is_in_uri && !has_tenants};
+}
+
+Result<StartInspection> inspect(const vfs::NodePaths& paths, const StartCaller& caller) {
+  StartInspection inspection{paths, {.caller = caller, .directory = paths.directory}};
+  if (std::error_code ignored; std::filesystem::is_directory(paths.node_directory, ignored)) {
+    DQLITE_TRY(inspect_identity(inspection));
+    DQLITE_TRY(inspect_node_files(inspection));
+  }
+
+  if (caller.database.empty()) return inspection;
+
+  StartFacts& facts = inspection.facts;
+  const std::string path = paths.directory + "/" + caller.database;
+  const bool is_member = facts.node == StartFacts::Node::kMember;
+  if (vfs::bytes_to_adopt(vfs::posix_files(), path) != 0)
+    facts.file = is_member ? StartFacts::File::kOfMember : StartFacts::File::kUnrecorded;
+  facts.mount = vfs::check_not_mounted(path);
+  return inspection;
+}
+
+Result<StartPlan> complete_plan(StartInspection& inspection, const vfs::OpenParameters& parameters) {
+  for (;;) {
+    Result<StartPlan> plan = plan_start(inspection.facts, parameters);
+    if (!plan.is_ok() || plan->question == StartPlan::Question::kNone) return plan;
+    answer_question(inspection, *plan);
+  }
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,145 @@
+// Decides what the start of a node does. Pure; any thread.
+//
+//   inspect (start_inspection.h)  ->  plan_start  ->  carry_out (node_start.h)
+//
+// Some facts cost a request to the store or a read of all pages. They are unset at first, and a plan that needs one is only a
+// `question`: the caller learns that fact, and plans again. `dqlite-run` prints or follows the same plan. A new node plans
+// once more when it is about to found a cluster (founding_restore.h). What only other machines can tell is left to
+// raft/bootstrap/founding.h.
+//
+// These rules hold for all combinations of facts:
+//   1. An empty database never takes the place of one with data without an order.
+//   2. A database file is deleted only if its checksum shows that a restore wrote it, and the archive still has it.
+//   3. No message advises deleting a file or emptying a directory.
+//   4. A member's start never depends on the store being reachable, and a guest's takeover does not ask the store.
+//   5. What worked in a release keeps working. For example, `join` may be in the program's URI only.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "codec/base/status.h"
+#include "extension/archive/descent.h"
+#include "vfs/options/open_request.h"
+
+namespace dqlite::extension {
+
+// The values of `restore=` and `restore_from=`.
+struct RestoreRequest {
+  std::string at{};    // empty if neither is given
+  std::string from{};  // empty for the node's own archive
+
+  bool operator==(const RestoreRequest&) const = default;
+  [[nodiscard]] bool wants_data() const { return !at.empty() && at != "none"; }
+  [[nodiscard]] std::string text() const { return from.empty() ? "restore=" + at : "restore_from=" + from; }
+};
+
+// Who asks for a plan.
+struct StartCaller {
+  enum class Kind : uint8_t {
+    kOpenExisting,
+    kOpenOrCreate,  // a directory without a node becomes one
+    kTakeOver,      // a guest, on a thread that may not call SQLite
+    kLauncher,      // dqlite-run, before a program whose URI it does not know
+    kFounder,       // a new node that is about to found a cluster
+  };
+
+  Kind kind = Kind::kOpenOrCreate;
+  std::string database{};         // the name that is opened or selected; may be empty
+  bool is_main_database = false;  // true if `restore=` was given for this database, and not for a directory
+  bool has_guests = false;        // true if other processes are using the node
+};
+
+struct StartFacts {
+  enum class Node : uint8_t { kNone, kNew, kFounding, kJoining, kMember };
+  enum class Location : uint8_t { kOriginal, kCopiedHere, kCopiedElsewhere };
+  // The file of the caller's database. kUnrecorded has content that the node has not adopted.
+  enum class File : uint8_t { kEmpty, kUnrecorded, kOfMember };
+  // See provisional_restore.h. kUnused: no node has run since the restore.
+  enum class Provisional : uint8_t { kNone, kUnused, kUsed, kDiscarding };
+  enum class Members : uint8_t { kAlone, kSeveral, kUnreadable };
+  // How the archive's newest state relates to this member's data.
+  enum class History : uint8_t { kUnanswered, kEmpty, kOwn, kSuperseded, kUnrelated };
+
+  StartCaller caller{};
+  std::string directory{};
+  Node node = Node::kNone;
+  Location location = Location::kOriginal;
+  File file = File::kEmpty;
+  Status mount{};            // see vfs::check_not_mounted
+  bool has_adopted = false;  // true if a node that is no member has a checkpoint record
+  bool replaces_archive =
+      false;  // true if an operator has chosen this member's data, and the archive lacks that choice
+  // As the node remembers them.
+  std::string listen{};
+  std::string archive{};
+  bool drops_deleted = false;
+  RestoreRequest unfinished_restore{};
+  Provisional provisional = Provisional::kNone;
+  RestoreRequest provisional_request{};  // `from` is the location that was read; empty from an older version
+
+  // The answers to questions.
+  std::optional<Members> members{};
+  std::optional<History> history{};
+  std::optional<bool> has_lost_file{};  // true if the caller's database has pages, but no file with content
+  std::optional<bool> can_restore_again{};   // true if the archive has the state of the provisional restore
+  std::optional<bool> are_files_restored{};  // true if all files have the checksums of that restore
+  std::optional<Result<bool>> archive_has_data{};
+  std::optional<Result<bool>> source_has_data{};  // of `restore_from=`
+
+  // Known only after a download, and of an unused provisional restore.
+  std::optional<std::vector<std::string>> archived_names{};
+};
+
+struct StartPlan {
+  enum class Question : uint8_t {
+    kNone,
+    kMembers,
+    kHistory,
+    kLostFile,
+    kRestorable,
+    kChecksums,
+    kArchive,
+    kSource,
+  };
+  enum class Action : uint8_t {
+    kLeaveToProgram,  // only for the launcher
+    kResume,          // as the member that it is
+    kJoin,
+    kAwaitJoin,  // a read replica without `join`
+    kAdopt,
+    kRestore,
+    kCreate,  // the first write founds a cluster, if the plan for Kind::kFounder allows that
+  };
+  // What becomes of the database files if a provisional restore is undone. A file with another checksum always stays.
+  enum class Undo : uint8_t { kNone, kKeepFiles, kReuseFiles, kDeleteFiles };
+
+  Question question = Question::kNone;  // if set, only `archive` and `restore` are valid
+  Action action = Action::kResume;
+  Undo undo = Undo::kNone;
+  std::string archive{};  // the location to which the node writes; may be empty
+  RestoreRequest restore{};
+  archive::Descent::Duty duty = archive::Descent::Duty::kNone;  // of the node's next cluster
+  bool renews_instance = false;     // true if a copy that belongs to no cluster becomes a node of its own
+  bool completes_adoption = false;  // true if the cluster is founded at once
+  bool continues_restore = false;   // true if an earlier start has begun a download
+  bool may_be_provisional = false;  // true if no other machine can see the result of a restore
+  std::string description{};        // continues "An open would"
+  std::string notice{};             // stays in the node's `warning`
+  std::string warning{};            // for standard error and the event log
+};
+
+// A refusal has its cause and its remedy. The addresses in `parameters` must have passed `check_addresses`.
+Result<StartPlan> plan_start(const StartFacts& facts, const vfs::OpenParameters& parameters);
+
+// The rules and texts that a running node shares with the plan.
+
+// `listen` is the node's address. `is_own_address` is true if a node that is no member has `join` as its address.
+Status check_join(const std::string& join, const std::string& listen, bool is_own_address);
+// Returns the refusal to found a cluster while the store does not answer. The code is temporary.
+Status archive_unanswered(const std::string& archive, const std::string& cause);
+// Returns the refusal for a database whose file a sole member has lost.
+Status lost_file(const std::string& directory, const std::string& name, const std::string& archive);
+
+}  // namespace dqlite::extension
