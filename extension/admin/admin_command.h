@@ -1,7 +1,7 @@
 // The part of an SQL function or table that needs the running node: a function from values to rows.
 //
 // An admin command runs in the process that has the node: on the application's thread there, or for a guest on the
-// thread of its link handler (sharing/remote_call.h). So it never calls SQLite.
+// thread of its link handler (sharing/remote_call.h). So it never calls SQLite, except as the open of a database does.
 #pragma once
 
 #include <cstdint>
@@ -52,6 +52,7 @@ struct CommandCall {
   Cancel is_cancelled{};
   // Lets the application's busy handler wait for a moment, if set. Returns false if the handler gives up.
   std::function<bool()> busy_handler{};
+  bool may_call_sqlite = true;  // see vfs::OpenRequest
 
   // The cluster must answer by then.
   [[nodiscard]] Deadline deadline() const { return Clock::now() + std::chrono::milliseconds(timeout_ms); }

@@ -123,7 +123,10 @@ SqlRows own_view(LocalNode& node, const HealthFacts& facts) {
   for (const Advice& each : health.advice) {
     if (each.is_warning && !each.is_about_other_member) add_problem(own, advice_text(each, health.context));
   }
-  own[kAdvice] = advice_json(health.advice, facts.directory);
+  std::vector<Advice> advice = health.advice;
+  if (std::optional<Advice> unreplicated = node.file_survey().advice())
+    advice.push_back(std::move(*unreplicated));
+  own[kAdvice] = advice_json(advice, facts.directory);
   return rows;
 }
 

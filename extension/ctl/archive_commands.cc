@@ -170,6 +170,7 @@ Status run_archive(const Invocation& invocation) {
   if (action == "prune") return prune_archive(invocation);
   if (words.size() > 1)
     return {Code::kInvalid, "wrong number of arguments: only 'archive prune' takes a cluster"};
+  warn_of_unreplicated(invocation.target);
   if (action == "check") return check_archive(invocation);
   if (action == "list") return list_archive(invocation);
   if (action == "base")

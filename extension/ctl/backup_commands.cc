@@ -87,6 +87,7 @@ Status back_up_all(const Invocation& invocation) {
   if (path == "-" || path.find_first_not_of('/') == std::string::npos || path.starts_with("file:"))
     return {Code::kRefused, "cannot write the backup to '" + path +
                                 "': expected the path of a new directory, such as /backup/monday"};
+  warn_of_unreplicated(target);
   if (Status opened = target.query_any_database("SELECT 1").status(); !opened) {
     const bool is_empty = opened.code() == Code::kNotFound && target.has_no_database();
     return is_empty ? Status(Code::kNotFound, "backup not written: the node has no database") : opened;

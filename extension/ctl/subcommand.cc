@@ -81,6 +81,17 @@ constexpr Subcommand kSubcommands[] = {
          "is ok, and otherwise 1. Scripts should use --json, because a name may contain spaces.",
      .example = "--database /var/lib/app",
      .run = list_databases},
+    {.name = "import",
+     .arguments = "[NAME]",
+     .most_arguments = 1,
+     .node = Node::kLocal,
+     .summary = "replicate the existing SQLite files in the node's directory",
+     .details =
+         "Imports the file NAME, or all files that the node's --database and --subdirectories select, except copies\n"
+         "such as app.db.bak and files that the program has opened with vfs=unix. A corrupt or busy file is named and\n"
+         "left unchanged, and the exit status is then 1. After an interruption, run the command again.",
+     .example = "--database /var/lib/app",
+     .run = import_files},
     {.name = "checkpoint",
      .arguments = "",
      .summary = "write all committed transactions to the database files",

@@ -83,6 +83,11 @@ Status drop_database(const Invocation& invocation);
 Status verify(const Invocation& invocation);
 Status create_key(const Invocation& invocation);
 
+// import_command.cc
+Status import_files(const Invocation& invocation);
+// Says on standard error which selected files a local node does not replicate.
+void warn_of_unreplicated(Target& target);
+
 // sql_command.cc
 Status run_sql(const Invocation& invocation);
 

@@ -18,6 +18,7 @@
 #include "codec/base/status.h"
 #include "extension/launcher/archive_variables.h"
 #include "extension/launcher/check.h"
+#include "extension/launcher/first_import.h"
 #include "extension/launcher/first_restore.h"
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/node_calls.h"
@@ -41,7 +42,7 @@ constexpr int kNotFound = 127;
 
 constexpr const char* kHelp =
     "usage: dqlite-run --database FILE [--listen HOST:PORT] [--join HOST:PORT,...] [--tls KEY]\n"
-    "                  [--PARAMETER VALUE ...] [--serve] [--allow-unreplicated] [-- PROGRAM [ARGUMENT...]]\n"
+    "                  [--PARAMETER VALUE ...] [--serve] [--import] [--allow-unreplicated] [-- PROGRAM [ARGUMENT...]]\n"
     "       dqlite-run --check [OPTION...] [-- PROGRAM [ARGUMENT...]]\n"
     "\n"
     "Runs PROGRAM, and replicates the database FILE when the program opens it by its plain path. If FILE is a\n"
@@ -49,6 +50,7 @@ constexpr const char* kHelp =
     "\n"
     "Without a program, only the node runs, until SIGTERM. A new node without --join then creates a cluster.\n"
     "With --serve, the node runs for as long as the program does, whether or not the program opens the database.\n"
+    "With --import, all existing databases are replicated first. Otherwise each is replicated when it is opened.\n"
     "With --archive, a restore precedes the program, and the last transactions are archived however the program ends.\n"
     "\n"
     "A program whose own SQLite cannot be reached is not started, unless --allow-unreplicated is given.\n"
@@ -107,6 +109,8 @@ Status admit(const Reachability& found) {
 
 // An archive needs a process that outlives the program, which a signal or _exit() may end at any time.
 Status start_node_processes(const Options& options, const std::string& extension, Reach reach) {
+  if (reach != kUnreachable) DQLITE_TRY(launcher::maybe_import_first(options.database, extension));
+
   const bool may_host = !vfs::means_off(vfs::lower_case(vfs::settings_in(environ)["may_host"]));
   const bool archives = launcher::names_archive("archive") && may_host && reach != kUnreachable;
   if (!options.serves && !archives) return Status::ok();

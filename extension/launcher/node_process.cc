@@ -19,6 +19,7 @@
 #include <thread>
 
 #include "codec/base/clock.h"
+#include "extension/launcher/first_import.h"
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/node_calls.h"
@@ -75,6 +76,8 @@ bool has_plain_database(const std::filesystem::path& directory) {
 
 void open_database(void* library, const std::string& database, bool founds,
                    const std::shared_ptr<BackgroundOpen>& outcome) {
+  maybe_import(library, database);
+
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
   const bool is_file = vfs::without_links(database).has_filename();
   void* handle = nullptr;

@@ -202,6 +202,7 @@ Status set_variables(const CommandLine& line, const vfs::Settings& inherited, Op
   }
   options.variables.emplace("DQLITE_RUN_OPTIONS", given);
   if (line.flags.contains("subdirectories")) options.variables.emplace("DQLITE_SUBDIRECTORIES", "1");
+  if (line.flags.contains("import")) options.variables.emplace("DQLITE_IMPORT", "1");
   DQLITE_TRY(check_keywords(line));
   // The environment may have the parameter's other name.
   if (options.variables.contains("DQLITE_TIMEOUT")) options.variables.emplace("DQLITE_COMMIT_TIMEOUT", "");
@@ -212,7 +213,7 @@ Status set_variables(const CommandLine& line, const vfs::Settings& inherited, Op
 }  // namespace
 
 Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
-  CommandSyntax syntax{.flags = {"serve", "check", "allow_unreplicated", "subdirectories"},
+  CommandSyntax syntax{.flags = {"serve", "check", "allow_unreplicated", "subdirectories", "import"},
                        .options = {"database"},
                        .stops_at_first_word = true};
   syntax.options.insert(syntax.options.end(), vfs::kParameterNames.begin(), vfs::kParameterNames.end());

@@ -20,8 +20,9 @@ DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::stri
       bootstrap_(node.cluster_bootstrap()),
       adoption_refusal_(std::move(adoption_refusal)),
       restore_(plan.may_be_provisional ? Restore::kUnmarked : Restore::kFinal),
-      adopter_(node.access(),
-               [this](vfs::Database& database) { return bootstrap_.adopt(database, node_.deadline()); }) {
+      adopter_(node.access(), [this](const vfs::OpenRequest& request) {
+        return node_.first_files().found_for(request, bootstrap_, node_.timeout_ms());
+      }) {
   if (databases_.on_delete() != vfs::OnDelete::kDrop) return;
 
   deleted_files_ = std::make_unique<DeletedFiles>(
@@ -38,8 +39,10 @@ void DatabaseOpener::stop() {
 Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
   const int timeout_ms = request.parameters.timeout_ms.value_or(node_.timeout_ms());
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
+  DQLITE_TRY(node_.file_survey().before_open(request.path.name));
   DQLITE_TRY(maybe_restore(request.parameters));
   DQLITE_TRY(check_empty_start(request));
+  node_.first_files().offer_for(request);
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
   DQLITE_TRY(make_restore_final());
   DQLITE_TRY(prepare_file(request.path.name));

@@ -91,6 +91,9 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
     DQLITE_TRY(vfs::mark_subdirectories(databases_->files(), directory(), false));
   founding_restore_ = std::make_unique<FoundingRestore>(*databases_, descent_, plan.archive);
   DQLITE_TRY(founding_restore_->begin(start));
+  first_files_ = std::make_unique<FirstFiles>(*databases_, *founding_restore_);
+  DQLITE_TRY(first_files_->begin(file.identity()));
+  file_survey_ = std::make_unique<FileSurvey>(*databases_, !takes_over);
 
   const bool drops_deleted = remembered.value("on_delete") == "drop";
   DQLITE_TRY(vfs::OpenMark::enable(directory(), drops_deleted));
@@ -203,7 +206,7 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   options.weight = identity.weight;
   options.replica = replica_;
   options.security = security_.settings();
-  options.first_state = founding_restore_.get();
+  options.first_state = first_files_.get();
   options.client_arrived = hooks_.client_arrived;
   options.serves_http =
       addresses_.http_at_listen && (!options.security.keyring || options.security.allows_plaintext);
@@ -292,6 +295,7 @@ HealthFacts LocalNode::health_facts() {
   }
   facts.warnings.push_back(vfs::plain_write_warning(*databases_));
   std::ranges::move(nested_node_warnings(directory()), std::back_inserter(facts.warnings));
+  facts.warnings.push_back(file_survey_->mount_warning());
   facts.warnings.push_back(base::event_log_trouble());
   for (std::string& stray : databases_->strays().warnings()) facts.warnings.push_back(std::move(stray));
   if (facts.status.identity.node_id == 1) facts.warnings.push_back(founding_restore_->warning());
@@ -385,6 +389,7 @@ bool LocalNode::begin_stop() {
   if (stopped_.exchange(true)) return false;
   state_machine_->expect_stop();
   founding_restore_->cancel();
+  first_files_->cancel();
   return true;
 }
 

@@ -16,6 +16,8 @@
 #include "codec/base/mutex.h"
 #include "extension/node/cluster_bootstrap.h"
 #include "extension/node/database_opener.h"
+#include "extension/node/file_survey.h"
+#include "extension/node/first_files.h"
 #include "extension/node/leader_dialer.h"
 #include "extension/node/leader_policy.h"
 #include "extension/node/node_archive.h"
@@ -89,6 +91,8 @@ class LocalNode {
   [[nodiscard]] ClusterBootstrap& cluster_bootstrap() { return *cluster_bootstrap_; }
   [[nodiscard]] DatabaseOpener& opener() { return *opener_; }
   [[nodiscard]] DescentFile& descent() { return descent_; }
+  [[nodiscard]] FirstFiles& first_files() { return *first_files_; }
+  [[nodiscard]] FileSurvey& file_survey() { return *file_survey_; }
   // Null without archive=.
   [[nodiscard]] archive::Archiver* archiver() { return archive_ ? &archive_->archiver() : nullptr; }
   [[nodiscard]] NodeMonitor& monitor() { return monitor_; }
@@ -185,6 +189,8 @@ class LocalNode {
   DescentFile descent_{paths_.node_directory};
   std::unique_ptr<vfs::DatabaseSet> databases_;
   std::unique_ptr<FoundingRestore> founding_restore_;
+  std::unique_ptr<FirstFiles> first_files_;
+  std::unique_ptr<FileSurvey> file_survey_;
   std::unique_ptr<FoundingGate> founding_gate_;
   std::unique_ptr<ReplicatedDatabases> state_machine_;
   std::unique_ptr<NodeArchive> archive_;  // null without archive=; its thread uses the consensus, too

@@ -7,10 +7,12 @@
 #include "codec/sharing.h"
 #include "extension/admin/export_commands.h"
 #include "extension/admin/health_rows.h"
+#include "extension/admin/import_commands.h"
 #include "extension/admin/leader_commands.h"
 #include "extension/admin/node_commands.h"
 #include "extension/admin/position_commands.h"
 #include "extension/admin/table_rows.h"
+#include "extension/gateway/gateway.h"
 
 namespace dqlite::extension {
 namespace {
@@ -38,7 +40,9 @@ const AdminCommand* find_command(const std::string& name) {
                                       &kBeginExportCommand,   &kReadExportCommand,
                                       &kEndExportCommand,     &kArchiveLocationCommand,
                                       &kArchiveNowCommand,    &kArchiveBaseCommand,
-                                      &kArchiveChooseCommand, &kArchiveFlushCommand}) {
+                                      &kArchiveChooseCommand, &kArchiveFlushCommand,
+                                      &kImportCommand,        &kImportProgressCommand,
+                                      &kUnreplicatedCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;
@@ -185,8 +189,12 @@ Result<Bytes> answer_call(LocalNode& node, ByteView rest, const Cancel& is_cance
   // A host that was stopped finds requests that their senders have cancelled long ago.
   const auto is_over = [&] { return node.lease_server().is_leaving() || is_cancelled(); };
   if (is_over()) return write_fields(CommandAnswer{.is_leaving = 1});
-  const Result<SqlRows> rows = run_locally(
-      *command, node, {from_sent(request.arguments), static_cast<int>(request.timeout_ms), is_over});
+  const Result<SqlRows> rows = run_locally(*command, node,
+                                           {from_sent(request.arguments),
+                                            static_cast<int>(request.timeout_ms),
+                                            is_over,
+                                            {},
+                                            Gateway::may_call_sqlite()});
   if (command->effect == AdminCommand::Effect::kIdempotent && is_over())
     return write_fields(CommandAnswer{.is_leaving = 1});
   CommandAnswer answer{.code = static_cast<uint32_t>(rows.status().code()),

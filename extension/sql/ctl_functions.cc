@@ -4,11 +4,13 @@
 #include <exception>
 #include <string>
 
+#include "extension/admin/import_commands.h"
 #include "extension/admin/node_commands.h"
 #include "extension/client/port_probe.h"
 #include "extension/gateway/client_rights.h"
 #include "extension/sharing/generation_file.h"
 #include "extension/sql/connection_node.h"
+#include "extension/sql/import_functions.h"
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/script_table.h"
 #include "extension/sql/tables.h"
@@ -37,8 +39,9 @@ Result<SqlRows> owner_of_port(sqlite3* handle, const SqlRow& arguments) {
 }
 
 Result<SqlRows> call_in_directory(sqlite3*, const SqlRow& arguments) {
-  for (const AdminCommand* command : {&kFoundCommand, &kRecoverCommand, &kTransferCommand, &kRemoveCommand,
-                                      &kRoleCommand, &kCheckpointCommand, &kDropCommand}) {
+  for (const AdminCommand* command :
+       {&kFoundCommand, &kRecoverCommand, &kTransferCommand, &kRemoveCommand, &kRoleCommand,
+        &kCheckpointCommand, &kDropCommand, &kUnreplicatedCommand}) {
     if (text_at(arguments, 2) != command->name) continue;
     DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(text_at(arguments, 0)));
     const auto* timeout_ms = value_at<int64_t>(arguments, 1);
@@ -104,6 +107,7 @@ int register_ctl_functions(sqlite3* handle) {
   add("dqlite_ctl_is_running", ctl_function<is_node_running>);
   add("dqlite_ctl_probe", ctl_function<owner_of_port>);
   add("dqlite_ctl_call", ctl_function<call_in_directory>);
+  add("dqlite_ctl_import", ctl_function<import_for_ctl>);
   add("dqlite_ctl_client_key", ctl_function<client_key_in_directory>);
   return rc;
 }

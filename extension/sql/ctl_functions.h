@@ -8,6 +8,8 @@
 //                                        need not have a database; if `ms` is NULL, the node's own timeout applies
 //   dqlite_ctl_client_key(directory, path, name, 'read' or 'write')
 //                                        as dqlite_client_key(), on a node that need not have a database
+//   dqlite_ctl_import(directory, scope, name)
+//                                        see import_functions.h
 //   dqlite_ctl_health(node, ms)          the table dqlite_health, which waits `ms` for the node and then fails with
 //                                        SQLITE_BUSY
 //

@@ -26,6 +26,7 @@
 #include "extension/sql/archive_functions.h"
 #include "extension/sql/backup_function.h"
 #include "extension/sql/connection_node.h"
+#include "extension/sql/import_functions.h"
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/key_functions.h"
 #include "extension/sql/leader_database.h"
@@ -360,11 +361,12 @@ Status client_key(sqlite3_context* context, ConnectionNode& node, Arguments argu
 Status start(sqlite3_context*, Arguments arguments) {
   const SqlRow row = row_of_arguments(arguments);
   const std::string action = text_at(row, 1);
+  if (action == "import" && !text_at(row, 0).empty()) return import_at_start(text_at(row, 0));
   if (text_at(row, 0).empty() ||
       (row.size() > 1 && action != "found" && action != "restore" && action != "flush")) {
     return {Code::kInvalid,
             "invalid arguments to dqlite_start(): expected the directory of a node and optionally 'found', "
-            "'restore' or 'flush', as in dqlite_start('/var/lib/app')"};
+            "'import', 'restore' or 'flush', as in dqlite_start('/var/lib/app')"};
   }
   DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(text_at(row, 0)));
   node_registry().entry_of(*opened.node).set_serving(true);

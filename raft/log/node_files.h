@@ -98,11 +98,14 @@ inline constexpr NodeFile kProvisional{"provisional", magic("DQPv"), Copies::kOn
 inline constexpr NodeFile kDescent{"descent", magic("DQDs"), Copies::kOne, OnDamage::kWarn,
     "cannot read from which archived state this cluster has started",
     "run 'dqlite-ctl archive' to check that the archive has no fork", /*allows_more_fields=*/true};
+// The catalog cannot hold these names, because a listed database without a checkpoint record counts as lost.
+inline constexpr NodeFile kFirstFiles{"first-files", magic("DQFf"), Copies::kOne, OnDamage::kWarn,
+    "cannot read which files an interrupted import has left", "run 'dqlite-ctl import' to import them"};
 // clang-format on
 
-inline constexpr std::array kAll{&kIdentity, &kState,       &kRepairing, &kPromised, &kSettings,
-                                 &kPeers,    &kInstalling,  &kHeard,     &kDeparted, &kLevels,
-                                 &kReplicas, &kProvisional, &kDescent};
+inline constexpr std::array kAll{&kIdentity, &kState,       &kRepairing, &kPromised,  &kSettings,
+                                 &kPeers,    &kInstalling,  &kHeard,     &kDeparted,  &kLevels,
+                                 &kReplicas, &kProvisional, &kDescent,   &kFirstFiles};
 
 }  // namespace node_files
 

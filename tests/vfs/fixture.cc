@@ -74,10 +74,13 @@ TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const Trans
   databases_->checkpointer().set_quiet(kTestTimeout);
   databases_->begin_reading();
   access_ = std::make_unique<HostAccess>(*databases_);
-  adopter_ = std::make_unique<Adopter>(*access_, [this](Database& database) -> Result<bool> {
+  const auto found = [this](Database& database) -> Result<bool> {
     Status status = databases_->adopt(database.name());
     if (status) status = replicator_->bootstrap(true, std::chrono::steady_clock::now() + kTestTimeout);
     return status ? Result<bool>(true) : status;
+  };
+  adopter_ = std::make_unique<Adopter>(*access_, [this, found](const OpenRequest& request) {
+    return found_with_file(access_->databases(), request, found);
   });
   TestProvider::instance().add(this);
 }

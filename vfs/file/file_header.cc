@@ -37,4 +37,16 @@ Result<FileHeader> read_file_header(DataFile& file) {
   return header;
 }
 
+// The root of the schema follows the header of the file (fileformat2.html, "B-tree Pages").
+Result<bool> has_schema_rows(Files& files, const std::string& path) {
+  constexpr uint8_t kTableLeafPage = 13;
+  DQLITE_TRY_VALUE(const std::shared_ptr<DataFile> file, files.open_database(path, false));
+  DQLITE_TRY_VALUE(const FileHeader header, read_file_header(*file));
+  if (!header.is_sqlite) return Status::unexplained(Code::kCorrupt);
+
+  std::array<uint8_t, 5> root{};  // type, first free block, number of cells
+  DQLITE_TRY(file->read(kFileHeaderSize, root));
+  return root[0] != kTableLeafPage || root[3] != 0 || root[4] != 0;
+}
+
 }  // namespace dqlite::vfs

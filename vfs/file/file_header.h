@@ -1,4 +1,4 @@
-// The first bytes of a database file, as far as checkpoints need them. Used in this folder only.
+// The first bytes of a database file.
 #pragma once
 
 #include <cstdint>
@@ -27,5 +27,7 @@ constexpr size_t kFileHeaderSize = 100;
 constexpr size_t kPageCountOffset = 28;
 
 Result<FileHeader> read_file_header(DataFile& file);
+// True if the file itself, without its -wal, has a table or a view. Fails unless it is a readable SQLite database.
+Result<bool> has_schema_rows(Files& files, const std::string& path);
 
 }  // namespace dqlite::vfs

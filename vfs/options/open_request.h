@@ -56,6 +56,7 @@ struct OpenRequest {
   uint32_t page_size = 0;  // 0: any
   bool linearizable = false;
   bool is_read_only = false;
+  bool is_import = false;  // true if a busy file is refused at once, because other files are waiting
   bool may_call_sqlite =
       true;  // false on a thread of the node if the process's SQLite is single-threaded [G37]
   std::optional<int> max_transaction_mb;

@@ -1,6 +1,7 @@
 #include "vfs/os/launcher.h"
 
 #include <dlfcn.h>
+#include <unistd.h>
 
 #include <string_view>
 
@@ -78,6 +79,13 @@ bool is_replication_claimed_elsewhere() {
 
 void report_warning_to_launcher(const std::string& message) {
   call_launcher("dqlite_run_report", message);
+}
+
+void report_progress_to_launcher(const std::string& message) {
+  if (launcher_function("dqlite_run_report") == nullptr) return;
+
+  const std::string line = "dqlite-run: " + message + "\n";
+  [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, line.data(), line.size());
 }
 
 void report_failed_open_to_launcher(const std::string& message) {

@@ -394,10 +394,10 @@ SharedDatabase DatabaseSet::add(const std::string& name, std::unique_ptr<Databas
   return database;
 }
 
-Status DatabaseSet::adopt(const std::string& name) {
+Status DatabaseSet::adopt(const std::string& name, uint64_t id) {
   const SharedDatabase database = find_name(name);
   if (database == nullptr) return {Code::kNotFound, "no database " + name + " in " + paths_.directory};
-  Status adopted = database->adopt(1, 1);
+  Status adopted = database->adopt(id, 1);
   MutexLock applying(applier_.applying());
   catalog_.add(database);
   (void)catalog_.save();

@@ -129,10 +129,9 @@ class DatabaseSet {
   [[nodiscard]] bool knows(const std::string& name) { return find_name(name) != nullptr; }
   // Drops a database that the cluster has not created, on this node alone. kBusy: it has been created meanwhile.
   Status drop_unwritten(Database& database);
-  // Makes the file of `name`, which has content and no record, the first state of a new cluster. It becomes
-  // entry (1, 1), which is in no log, so that every new member gets a snapshot [B8]. To be followed by
-  // Replicator::bootstrap(adopted).
-  Status adopt(const std::string& name);
+  // Makes the file of `name`, which has content and no record, a part of the first state of a new cluster. It becomes
+  // entry (id, 1), which is in no log, so that every new member gets a snapshot [B8].
+  Status adopt(const std::string& name, uint64_t id = 1);
   // True if any database here has a record, or a database was dropped: such a node cannot join another cluster.
   [[nodiscard]] bool has_data();
   // True if any database is in a subdirectory.

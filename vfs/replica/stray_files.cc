@@ -5,12 +5,15 @@
 #include <algorithm>
 #include <climits>
 #include <mutex>
+#include <set>
 #include <string_view>
 #include <utility>
 
 #include "codec/base/log_queue.h"
+#include "codec/base/quoting.h"
 #include "codec/checksum.h"
 #include "codec/command.h"
+#include "vfs/file/file_header.h"
 #include "vfs/file/file_lock.h"
 #include "vfs/file/move_aside.h"
 #include "vfs/os/database_path.h"
@@ -24,9 +27,44 @@ constexpr size_t kMostStrayWarnings = 8;
 // Most candidates wait only from a CREATE to the next entry, and need no warning.
 constexpr std::chrono::seconds kQuietCandidateTime{10};
 
-std::string moved_aside_warning(const std::string& path, const std::string& aside) {
-  return path + " did not belong to the cluster's database of that name, and was moved to " + aside +
-         "; delete that file when you no longer need it";
+constexpr const char* kEndOfWarning = "; this warning ends when the file leaves the node's directory";
+
+// Returns "app.db" for "app.db.aside-1" and "app.db.changed-1", and an empty text for any other name.
+std::string name_before_move(const std::string& name) {
+  const std::string stem = name.substr(0, name.find_last_not_of("0123456789") + 1);
+  if (stem == name || !(stem.ends_with(".aside-") || stem.ends_with(".changed-"))) return "";
+  return stem.substr(0, stem.rfind('.'));
+}
+
+// Returns the end of a warning. A file without tables gets no command, because that would erase the database.
+std::string advice_to_replace(Files& files, const std::string& path, const std::string& aside) {
+  const Result<uint32_t> mode = files.mode_at(aside);
+  if (!mode.is_ok() || !S_ISREG(*mode)) return kEndOfWarning;
+
+  const Result<bool> has_rows = has_schema_rows(files, aside);
+  if (!has_rows.is_ok()) return kEndOfWarning;
+  if (!*has_rows && !is_occupied(files, aside + "-wal"))
+    return std::string("; it has no tables") + kEndOfWarning;
+
+  // A program that runs before each start may have created tables in the node's empty file, which was then moved, too.
+  if (aside.starts_with(path + ".changed-") && files.path_info(path + ".changed-2").is_ok())
+    return std::string("; compare the changed files before you give one to dqlite-ctl restore") +
+           kEndOfWarning;
+
+  return std::string(kEndOfWarning) +
+         "; to replace the cluster's database with it, run: dqlite-ctl restore " + base::shell_word(aside) +
+         " --database " + base::shell_word(path);
+}
+
+// Returns the end of a warning about a name that the cluster does not have.
+std::string advice_to_import(Files& files, const std::string& path, const std::string& aside) {
+  std::string command;
+  for (const char* suffix : {"-wal", "-journal", ""}) {
+    if (!files.path_info(aside + suffix).is_ok()) continue;
+    command += "mv -n " + base::shell_word(aside + suffix) + " " + base::shell_word(path + suffix) + " && ";
+  }
+  return std::string(kEndOfWarning) + "; to make it a database of the cluster, run: " + command +
+         "dqlite-ctl import " + base::shell_word(path) + " --database " + base::shell_word(path);
 }
 
 }  // namespace
@@ -54,12 +92,34 @@ bool is_link(Files& files, const std::string& path) {
 }
 
 Status StrayFiles::load() {
-  for (const SharedDatabase& database : catalog_.list().databases) find_in_subdirectory(database->name());
-  const Result<std::vector<std::string>> entries = files_.list(directory_);
-  // In a directory that may not be listed, an open still finds the candidate of its database.
-  if (!entries) return entries.status().code() == Code::kRefused ? Status::ok() : entries.status();
-  for (const std::string& entry : *entries) {
-    if (entry.ends_with(kCandidateSuffix)) resume(entry.substr(0, entry.size() - kCandidateSuffix.size()));
+  std::set<std::string> prefixes;
+  for (const SharedDatabase& database : catalog_.list().databases) {
+    if (codec::is_in_subdirectory(database->name()))
+      prefixes.insert(split_path(database->name()).directory + "/");
+  }
+  // In a directory that cannot be listed, an open still finds the candidate of its database.
+  for (const std::string& prefix : prefixes) (void)load_directory(prefix);
+
+  const Status loaded = load_directory("");
+  return loaded.code() == Code::kRefused ? Status::ok() : loaded;
+}
+
+Status StrayFiles::load_directory(const std::string& prefix) {
+  DQLITE_TRY_VALUE(const std::vector<std::string> entries,
+                   files_.list(split_path(directory_ + "/" + prefix).directory));
+  for (const std::string& entry : entries) {
+    const std::string name = prefix + entry;
+    if (name.ends_with(kCandidateSuffix)) resume(name.substr(0, name.size() - kCandidateSuffix.size()));
+
+    const std::string former = name_before_move(name);
+    if (former.empty() || catalog_.find_name(name) != nullptr) continue;
+
+    const std::string path = directory_ + "/" + former;
+    const std::string aside = directory_ + "/" + name;
+    const auto advice = catalog_.find_name(former) != nullptr ? advice_to_replace : advice_to_import;
+    std::string message = aside + " was moved aside, and is not replicated" + advice(files_, path, aside);
+    const MutexLock lock(mutex_);
+    notices_[aside] = std::move(message);
   }
   return Status::ok();
 }
@@ -109,7 +169,9 @@ Status StrayFiles::move_aside(const std::string& from, const std::string& path) 
   DQLITE_TRY_VALUE(const std::string aside, vfs::move_aside(files_, from, path + ".aside-"));
   for (const char* suffix : {"", "-wal", "-journal"}) {
     if (!files_.path_info(aside + suffix)) continue;
-    note({aside + suffix, moved_aside_warning(path + suffix, aside + suffix)});
+    note(path, aside + suffix,
+         path + suffix + " did not belong to the cluster's database of that name, and was moved to " + aside +
+             suffix + advice_to_replace(files_, path, aside));
     break;
   }
   return Status::ok();
@@ -142,9 +204,9 @@ void StrayFiles::move_candidate_aside(const std::string& name) {
   const std::string candidate = candidate_path(path);
   const Status moved = files_.path_info(candidate) ? move_aside(candidate, path) : Status::ok();
   if (moved) return;
-  note({candidate,
-        "cannot move " + candidate + " aside: " + moved.message() +
-            "; move or delete that file, because an open adopts it if the database does not exist"});
+  note(path, candidate,
+       "cannot move " + candidate + " aside: " + moved.message() +
+           "; move that file away, because an open adopts it if the database does not exist");
 }
 
 void StrayFiles::give_up(const std::string& name) {
@@ -157,11 +219,10 @@ Status StrayFiles::keep_unlisted(const std::string& name) {
   const MutexLock moving(moving_);
   if (!is_occupied(files_, path)) return Status::ok();
   DQLITE_TRY_VALUE(const std::string aside, vfs::move_aside(files_, path, path + ".aside-"));
-  note(
-      {aside,
+  note(path, aside,
        path + " was moved to " + aside +
-           ", because another member neither has that database nor a record of its drop; "
-           "delete that file if the database was dropped or is available again, and otherwise rename it back and open it"});
+           ", because another member neither has that database nor a record of its drop" +
+           advice_to_import(files_, path, aside));
   return Status::ok();
 }
 
@@ -171,10 +232,10 @@ void StrayFiles::keep_dropped(const std::string& name) {
   const Result<std::string> aside = vfs::move_aside(files_, path, path + ".aside-");
   if (!aside) return base::queue_log(aside.status().message());
   note(
-      {*aside,
-       name +
-           " was dropped because its file was deleted on a member with on_delete=drop; its last checkpoint is in " +
-           *aside + ", so delete that file, or rename it back and open it"});
+      path, *aside,
+      name +
+          " was dropped because its file was deleted on a member with on_delete=drop; its last checkpoint is in " +
+          *aside + advice_to_import(files_, path, *aside));
 }
 
 void StrayFiles::give_up_all() {
@@ -224,31 +285,70 @@ void StrayFiles::note_candidate(const std::string& name) {
   has_candidates_ = true;
 }
 
-void StrayFiles::note(Notice notice) {
-  base::queue_log(notice.message);
+void StrayFiles::note(const std::string& path, const std::string& aside, const std::string& message) {
+  base::queue_log(message);
+  std::function<void(const std::string&)> report;
+  {
+    const MutexLock lock(mutex_);
+    notices_[aside] = message;
+    last_aside_[path] = aside;
+    if (report_ && report_count_++ < kMostStrayWarnings) report = report_;
+  }
+  if (report) report(message);
+}
+
+void StrayFiles::report_to(std::function<void(const std::string&)> report) {
   const MutexLock lock(mutex_);
-  notices_.push_back(std::move(notice));
-  if (notices_.size() > kMostStrayWarnings) notices_.pop_front();
+  report_ = std::move(report);
 }
 
 void StrayFiles::check() {
   if (!moving_.try_lock()) return;
   const MutexLock moving(moving_, std::adopt_lock);
   guard_open_files();
+  forget_deleted_notices();
+
   MutexLock lock(mutex_);
-  std::deque<Notice> notices = notices_;
   std::map<std::string, Deadline> candidates = candidates_;
   {
     const MutexUnlock unlock(mutex_);
-    const auto is_gone = [this](const std::string& path) {
-      return files_.path_info(path).status().code() == Code::kNotFound;
-    };
-    std::erase_if(notices, [&](const Notice& notice) { return is_gone(notice.path); });
-    std::erase_if(candidates,
-                  [&](const auto& each) { return is_gone(candidate_path(directory_ + "/" + each.first)); });
+    std::erase_if(candidates, [this](const auto& each) {
+      return files_.path_info(candidate_path(directory_ + "/" + each.first)).status().code() ==
+             Code::kNotFound;
+    });
   }
-  notices_ = std::move(notices);
   candidates_ = std::move(candidates);
+}
+
+// Examines only the files that `warnings` depends on, so that the cost does not grow with their number.
+void StrayFiles::forget_deleted_notices() {
+  MutexLock lock(mutex_);
+  std::string aside;
+  for (size_t existing = 0; existing <= kMostStrayWarnings;) {
+    const auto next = notices_.upper_bound(aside);
+    if (next == notices_.end()) return;
+    aside = next->first;
+
+    bool is_gone = false;
+    {
+      const MutexUnlock unlock(mutex_);
+      is_gone = files_.path_info(aside).status().code() == Code::kNotFound;
+    }
+    if (is_gone) {
+      notices_.erase(aside);
+    } else {
+      existing++;
+    }
+  }
+}
+
+std::string StrayFiles::warning_about(const std::string& name) {
+  const MutexLock lock(mutex_);
+  const auto aside = last_aside_.find(directory_ + "/" + name);
+  if (aside == last_aside_.end()) return "";
+
+  const auto notice = notices_.find(aside->second);
+  return notice == notices_.end() ? "" : notice->second;
 }
 
 std::vector<std::string> StrayFiles::warnings() {
@@ -260,7 +360,13 @@ std::vector<std::string> StrayFiles::warnings() {
     messages.push_back(path + " has not been adopted yet, and its content is in " + candidate_path(path) +
                        "; open the database to adopt it");
   }
-  for (const Notice& notice : notices_) messages.push_back(notice.message);
+
+  auto notice = notices_.begin();
+  for (size_t count = 0; count < kMostStrayWarnings && notice != notices_.end(); count++, ++notice)
+    messages.push_back(notice->second);
+  if (notice != notices_.end())
+    messages.push_back("more files were moved aside in " + directory_ +
+                       "; their names end in .aside-N or .changed-N");
   return messages;
 }
 

@@ -2,7 +2,8 @@
 //
 //   app.db.dqlite-adopting    the *candidate*: it waits here as long as the database has no page, and an open adopts
 //                             it (vfs/sqlite/adopter.h)
-//   app.db.aside-<n>          a file that did not become the database; it is never deleted
+//   app.db.aside-<n>          a file that did not become the database; it is never deleted, and is a warning as long
+//                             as it exists
 //
 // When the database gets its first pages, the candidate is compared with them. It is removed if the cluster has the
 // same pages, and moved aside otherwise. So an adoption needs no record of its own: whatever crashes, and whoever
@@ -12,7 +13,7 @@
 #pragma once
 
 #include <atomic>
-#include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -41,9 +42,10 @@ class StrayFiles {
         node_directory_(std::move(node_directory)),
         catalog_(catalog) {}
 
-  // Finds the candidates, and completes moves that a crash interrupted. Called when the node starts.
+  // Finds the candidates and the files that were moved aside, and completes moves that a crash interrupted. Called when the node starts.
   Status load();
-  // Finds the candidate of one database before that is adopted or created, because `load` searches no subdirectory.
+  // Finds the candidate of one database before that is adopted or created, because `load` searches only the directories of
+  // known databases.
   void find_in_subdirectory(const std::string& name);
   // Frees the name of a database that has no record and no open file. Durable on return.
   Status move_away(const std::string& name);
@@ -62,13 +64,13 @@ class StrayFiles {
   // Forgets the files that were deleted or closed. Called once a second.
   void check();
   [[nodiscard]] std::vector<std::string> warnings();
+  // Passes the warnings about the next few files that are moved aside to `report`, on the thread that moves them.
+  void report_to(std::function<void(const std::string&)> report);
+  // Returns the warning about the file that was last moved aside from `name` since the start, or an empty text.
+  [[nodiscard]] std::string warning_about(const std::string& name);
 
  private:
-  struct Notice {
-    std::string path;  // the warning ends when this file is gone
-    std::string message;
-  };
-
+  Status load_directory(const std::string& prefix);
   void dispose_of_candidate(const std::string& name, const DatabaseView& state) DQLITE_REQUIRES(moving_);
   Status remove_if_same(const std::string& name, const DatabaseView& state) DQLITE_REQUIRES(moving_);
   Status move_aside(const std::string& from, const std::string& path) DQLITE_REQUIRES(moving_);
@@ -76,7 +78,8 @@ class StrayFiles {
   void resume(const std::string& name);
   Status complete_move(const std::string& name);
   void note_candidate(const std::string& name);
-  void note(Notice notice);
+  void note(const std::string& path, const std::string& aside, const std::string& message);
+  void forget_deleted_notices();
   void guard_open_files() DQLITE_REQUIRES(moving_);
 
   Files& files_;
@@ -88,8 +91,11 @@ class StrayFiles {
   // Moved files that another program may have open.
   std::vector<std::shared_ptr<DataFile>> open_files_ DQLITE_GUARDED_BY(moving_);
   Mutex mutex_;
-  std::map<std::string, Deadline> candidates_ DQLITE_GUARDED_BY(mutex_);  // by name: since when it waits
-  std::deque<Notice> notices_ DQLITE_GUARDED_BY(mutex_);
+  std::map<std::string, Deadline> candidates_ DQLITE_GUARDED_BY(mutex_);     // by name: since when it waits
+  std::map<std::string, std::string> notices_ DQLITE_GUARDED_BY(mutex_);     // by the path of the moved file
+  std::map<std::string, std::string> last_aside_ DQLITE_GUARDED_BY(mutex_);  // that path, by the former one
+  std::function<void(const std::string&)> report_ DQLITE_GUARDED_BY(mutex_);
+  size_t report_count_ DQLITE_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace dqlite::vfs

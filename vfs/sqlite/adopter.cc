@@ -52,7 +52,8 @@ Status recover_for(const OpenRequest& request, const std::string& path) {
                               "node is single-threaded; read the file once with plain SQLite, then retry"};
 }
 
-// Returns the file, sound and locked against other programs.
+}  // namespace
+
 Result<std::unique_ptr<DatabaseFile>> open_sound_file(DatabaseSet& databases, const OpenRequest& request,
                                                       const std::string& name) {
   const NodePaths& paths = databases.paths();
@@ -66,8 +67,6 @@ Result<std::unique_ptr<DatabaseFile>> open_sound_file(DatabaseSet& databases, co
   return file;
 }
 
-}  // namespace
-
 // The file is looked for first, because it may be renamed to the candidate meanwhile.
 uint64_t bytes_to_adopt(Files& files, const std::string& path) {
   for (const std::string& each : {path, candidate_path(path)}) {
@@ -75,6 +74,29 @@ uint64_t bytes_to_adopt(Files& files, const std::string& path) {
       return info->size_bytes;
   }
   return 0;
+}
+
+Result<bool> found_with_file(DatabaseSet& databases, const OpenRequest& request,
+                             const std::function<Result<bool>(Database&)>& found) {
+  const std::string& name = request.path.name;
+  const std::string path = databases.paths().directory + "/" + name;
+  if (databases.replicator().node_state() != NodeState::kNew) return false;
+  if (request.parameters.join)
+    return Status(Code::kNoQuorum, "cannot adopt " + path + ": the join has not begun; try again");
+  // A name in a subdirectory must follow the entry that raises the feature level.
+  if (!is_occupied(databases.files(), path) || codec::is_in_subdirectory(name)) return false;
+
+  if (const SharedDatabase known = databases.find_name(name)) known->close_unrecorded();
+  DQLITE_TRY(recover_for(request, path));
+  DQLITE_TRY_VALUE(const SharedDatabase database, databases.open_database(name, false));
+  Result<bool> founded = found(*database);
+  database->close_unrecorded();
+  return founded;
+}
+
+void complete_moved_files(DatabaseSet& databases) {
+  for (const SharedDatabase& database : databases.active_databases())
+    database->file_watcher().complete_moved_file();
 }
 
 bool Adopter::is_needed(const std::string& name) {
@@ -106,10 +128,8 @@ Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
   if (!is_needed(name)) return Status::ok();
   DQLITE_TRY(node_.databases().check_name(name));
   node_.databases().strays().find_in_subdirectory(name);
-  // The file may be that of another database, which a program has just renamed.
-  for (const SharedDatabase& other : node_.databases().active_databases())
-    other->file_watcher().complete_moved_file();
-  if (const Result<bool> founded = adopt_in_place(request); !founded || *founded) return founded.status();
+  if (!request.is_import) complete_moved_files(node_.databases());
+  if (const Result<bool> founded = found_(request); !founded || *founded) return founded.status();
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
   for (;; std::this_thread::sleep_for(kAdoptionPause)) {
     const Status status = attempt(request, timeout_ms, deadline);
@@ -140,22 +160,6 @@ void Adopter::await_first_commit(Database& database, int timeout_ms) {
     if (locked || failure_class(locked.code()) != FailureClass::kTemporary) return;
     (void)database.wait_published(database.id() + 1, Clock::now() + kAdoptionPause);
   }
-}
-
-Result<bool> Adopter::adopt_in_place(const OpenRequest& request) {
-  DatabaseSet& databases = node_.databases();
-  const std::string& name = request.path.name;
-  if (databases.replicator().node_state() != NodeState::kNew) return false;
-  if (request.parameters.join)
-    return Status(Code::kNoQuorum, "cannot adopt " + path_of(name) + ": the join has not begun; try again");
-  // A name in a subdirectory must follow the entry that raises the feature level.
-  if (!is_occupied(databases.files(), path_of(name)) || codec::is_in_subdirectory(name)) return false;
-  if (const SharedDatabase known = databases.find_name(name)) known->close_unrecorded();
-  DQLITE_TRY(recover_for(request, path_of(name)));
-  DQLITE_TRY_VALUE(const SharedDatabase database, databases.open_database(name, false));
-  Result<bool> founded = found_(*database);
-  database->close_unrecorded();
-  return founded;
 }
 
 Status Adopter::attempt(const OpenRequest& request, int timeout_ms, Deadline deadline) {
@@ -193,8 +197,11 @@ Status Adopter::commit_file(const OpenRequest& request, CommitPart& part, int ti
   const std::string path = path_of(name);
   DatabaseCommit& change = part.change;
   const bool has_name = change.base.database == 0 && is_occupied(files, path);
-  DQLITE_TRY_VALUE(std::unique_ptr<DatabaseFile> file,
-                   open_sound_file(databases, request, has_name ? name : candidate_path(name)));
+  Result<std::unique_ptr<DatabaseFile>> opened =
+      open_sound_file(databases, request, has_name ? name : candidate_path(name));
+  if (request.is_import && opened.status().code() == Code::kBusy)
+    return {Code::kRefused, opened.status().message()};
+  DQLITE_TRY_VALUE(const std::unique_ptr<DatabaseFile> file, std::move(opened));
   const FoundFile found = file->found();
   if (found.empty) return {Code::kBusy, "another program is changing the file"};
   if (change.base.page_size != 0 && change.base.page_size != found.page_size) {

@@ -9,7 +9,7 @@
 //   4. the pages are committed, and applying them removes the candidate
 //
 // A failure before step 3 leaves the file under its name. After step 3, the next open starts again with the candidate.
-// The first file of a new node is not copied: it becomes the initial state of the cluster [B8].
+// The first files of a new node are not copied: they become the initial state of the cluster [B8].
 //
 // Runs in the host, on the thread of the open. Other opens of the same name wait.
 #pragma once
@@ -28,10 +28,20 @@ namespace dqlite::vfs {
 // there is none.
 uint64_t bytes_to_adopt(Files& files, const std::string& path);
 
+// Called before an adoption, and once before an import: the file may be that of a database which a program has just renamed.
+void complete_moved_files(DatabaseSet& databases);
+// Returns the file `name`, recovered, checked, and locked against other programs. The caller keeps the node from using it.
+Result<std::unique_ptr<DatabaseFile>> open_sound_file(DatabaseSet& databases, const OpenRequest& request,
+                                                      const std::string& name);
+// Opens the requested file on a new node, and passes it to `found`, which makes it the initial state of a cluster. Returns
+// what Adopter::Found does.
+Result<bool> found_with_file(DatabaseSet& databases, const OpenRequest& request,
+                             const std::function<Result<bool>(Database&)>& found);
+
 class Adopter {
  public:
-  // Founds a cluster whose initial state is the file of the database. False: the node is not new any more.
-  using Found = std::function<Result<bool>(Database&)>;
+  // Founds a cluster whose initial state is the requested file. False: the file must pass through the Raft log.
+  using Found = std::function<Result<bool>(const OpenRequest&)>;
 
   Adopter(HostAccess& node, Found found) : node_(node), found_(std::move(found)) {}
 
@@ -44,7 +54,6 @@ class Adopter {
   void await_first_commit(Database& database, int timeout_ms);
 
  private:
-  Result<bool> adopt_in_place(const OpenRequest& request);
   Status attempt(const OpenRequest& request, int timeout_ms, Deadline deadline);
   Status commit_file(const OpenRequest& request, CommitPart& part, int timeout_ms);
   [[nodiscard]] std::string path_of(const std::string& name) const { return node_.directory() + "/" + name; }

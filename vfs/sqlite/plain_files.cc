@@ -22,6 +22,7 @@
 #include "vfs/os/sqlite_api.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/unreplicated_files.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -101,8 +102,10 @@ Status check_plain_open(const char* path, bool is_writable) {
 Status check_other_vfs(const char* path, const char* vfs_name) {
   if (!environment_names(path)) return Status::ok();
   const char* asked = sqlite3_uri_parameter(path, "vfs");
-  if (asked != nullptr && std::string_view(asked) == "unix" && !named_database().has_filename())
+  if (asked != nullptr && std::string_view(asked) == "unix" && !named_database().has_filename()) {
+    note_plain_file(path);
     return Status::ok();
+  }
   if (asked != nullptr) vfs_name = asked;  // the launcher's VFS may have stood in for it
   return {Code::kRefused, std::string(path) +
                               " would not be replicated, because the program opens it through the VFS '" +

@@ -1,6 +1,7 @@
 #include "vfs/sqlite/unreplicated_files.h"
 
 #include <sys/stat.h>
+#include <sys/xattr.h>
 
 #include <algorithm>
 #include <array>
@@ -24,6 +25,8 @@ namespace {
 
 // Each plain file has a note of its own, because any process may write one without a lock. The note contains the name.
 constexpr std::string_view kPlainNotePrefix = "stays-plain-";
+// Takes the place of the note before the node exists. Not every file system has attributes, and most copies lose them.
+constexpr const char* kPlainAttribute = "user.dqlite.plain";
 
 constexpr std::array kDatabaseEndings = {".db", ".db3", ".sqlite", ".sqlite3", ".s3db"};
 constexpr std::array<std::string_view, 9> kCopyExtensions = {"aside",  "changed", "part", "tmp",    "bak",
@@ -57,25 +60,13 @@ std::string plain_note_path(const std::string& directory, const std::string& nam
 }
 
 bool has_plain_note(const std::string& directory, const std::string& name) {
+  if (::getxattr((directory + "/" + name).c_str(), kPlainAttribute, nullptr, 0) >= 0) return true;
   return posix_files().path_info(plain_note_path(directory, name)).is_ok();
 }
 
 uint64_t size_or_zero(const std::string& path) {
   const Result<FileInfo> info = posix_files().path_info(path);
   return info.is_ok() ? info->size_bytes : 0;
-}
-
-// Fails unless the file is a readable SQLite database. The root of the schema follows the header of the file
-// (fileformat2.html, "B-tree Pages").
-Result<bool> has_schema_rows(const std::string& path) {
-  constexpr uint8_t kTableLeafPage = 13;
-  DQLITE_TRY_VALUE(const std::shared_ptr<DataFile> file, posix_files().open_database(path, false));
-  DQLITE_TRY_VALUE(const FileHeader header, read_file_header(*file));
-  if (!header.is_sqlite) return Status::unexplained(Code::kCorrupt);
-
-  std::array<uint8_t, 5> root{};  // type, first free block, number of cells
-  DQLITE_TRY(file->read(kFileHeaderSize, root));
-  return root[0] != kTableLeafPage || root[3] != 0 || root[4] != 0;
 }
 
 // Returns the size of the file with its -wal, or 0 if it has no data. `is_expected`: its name says that it is a database.
@@ -88,7 +79,7 @@ uint64_t size_of_data(const std::string& path, bool is_expected) {
   const uint64_t wal_size = size_or_zero(path + "-wal");
   if (wal_size > kWalHeaderBytes) return size + wal_size;
 
-  const Result<bool> has_rows = has_schema_rows(path);
+  const Result<bool> has_rows = has_schema_rows(posix_files(), path);
   if (!has_rows.is_ok()) return is_expected ? size : 0;
   return *has_rows || size_or_zero(path + "-journal") != 0 ? size : 0;
 }
@@ -204,10 +195,28 @@ std::vector<UnreplicatedFile> find_unreplicated_files(const Selection& selection
   return FileSearch(selection, std::move(is_recorded), deadline).run();
 }
 
+std::string unreplicated_text(const std::vector<UnreplicatedFile>& files) {
+  constexpr size_t kMaxNames = 5;
+  std::string names;
+  for (size_t i = 0; i < std::min(files.size(), kMaxNames); i++)
+    names += (i == 0 ? "" : ", ") + files[i].name;
+  if (files.size() > kMaxNames) names += " and " + std::to_string(files.size() - kMaxNames) + " more";
+
+  if (files.size() == 1) return "1 existing database is not replicated: " + names + "; to import it, run";
+  return std::to_string(files.size()) + " existing databases are not replicated: " + names +
+         "; to import them, run";
+}
+
+bool is_import_ordered(const std::string& directory) {
+  return means_on(lower_case(environment_of(directory)["import"]));
+}
+
 void note_plain_file(const std::string& path) {
   const Path file = locate_database(path);
   const Result<std::shared_ptr<DataFile>> note =
       posix_files().create_new(plain_note_path(file.directory, file.name));
+  if (note.status().code() == Code::kNotFound)
+    (void)::setxattr(path.c_str(), kPlainAttribute, "1", 1, XATTR_CREATE);
   if (note.is_ok()) (void)(*note)->write(0, Bytes(file.name.begin(), file.name.end()));
 }
 

@@ -46,7 +46,12 @@ using IsRecorded = std::function<bool(const std::string& name)>;
 std::vector<UnreplicatedFile> find_unreplicated_files(const Selection& selection, IsRecorded is_recorded = {},
                                                       Deadline deadline = Deadline::max());
 
-// Remembers that a program wants the file at `path` to stay plain. Does nothing without a node. Best effort.
+// Counts the files, and names some. The text ends with "run", and `dqlite-ctl import` must follow.
+std::string unreplicated_text(const std::vector<UnreplicatedFile>& files);
+// True if DQLITE_IMPORT, which is `dqlite-run --import`, counts for the node of `directory`.
+bool is_import_ordered(const std::string& directory);
+
+// Remembers that a program wants the file at `path` to stay plain. Best effort.
 void note_plain_file(const std::string& path);
 // Removes those notes whose files are gone.
 void prune_plain_notes(const std::string& directory);

@@ -62,7 +62,10 @@ class ChangedMemberTest(ScratchTest):
         self.stop("n3", rows)
         self.assertEqual(["ok", str(rows)], self.stock(file, "PRAGMA integrity_check; SELECT count(*) FROM t"))
         cluster.reopen("n3")
-        self.assertNotIn(str(file), "".join(cluster.run("n3", WARNING)))
+        self.assertIn(f"{file}.changed-1 was moved aside", "".join(cluster.run("n3", WARNING)))
+        for changed in file.parent.glob("*.changed-*"):
+            changed.unlink()
+        wait_until(lambda: str(file) not in "".join(cluster.run("n3", WARNING)), "the warning to end")
 
     def test_wal_mode_on_all_members_with_a_program_that_keeps_the_file_open(self):
         self.begin(NAMES)

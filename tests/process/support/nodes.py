@@ -17,6 +17,7 @@ A command is an SQL statement with its values, or a function with its arguments.
 import ast
 import collections
 import os
+import re
 import signal
 import time
 
@@ -26,6 +27,7 @@ from cluster import free_port, wait_until
 
 NODES = ("n1", "n2", "n3")
 TIMEOUT_S = 100
+MOVED_ASIDE = re.compile(r"\S+ error dqlite: .*\.aside-\d.*\n")
 
 
 class ProcessExited(AssertionError):
@@ -37,6 +39,7 @@ class Node:
 
     def __init__(self, process):
         self.process, self.pid = process, process.pid
+        self.moved_aside = []  # what the process has printed about such files
 
     # Commands
 
@@ -49,7 +52,8 @@ class Node:
 
     def outcome(self):
         """Returns 0 and the result, or the extended error code and the message followed by dqlite_last_error()."""
-        line = self.process.stdout.readline()
+        while MOVED_ASIDE.match(line := self.process.stdout.readline()):
+            self.moved_aside.append(line)
         if not line:
             raise ProcessExited(f"process {self.pid} exited with status {self.process.wait()}")
 

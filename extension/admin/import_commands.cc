@@ -1,0 +1,66 @@
+#include "extension/admin/import_commands.h"
+
+#include "codec/command.h"
+#include "extension/node/file_import.h"
+
+namespace dqlite::extension {
+namespace {
+
+// A guest may send any name.
+Status check_imported_name(LocalNode& node, const std::string& name) {
+  const std::string path = node.directory() + "/" + name;
+  if (!codec::is_database_name(name))
+    return {Code::kRefused, "cannot import " + name + ": " + codec::kDatabaseNameRule};
+  if (vfs::is_link(node.databases().files(), path))
+    return {Code::kRefused, "cannot import " + path + ": it is a symbolic link; put its target in its place"};
+  return node.databases().check_name(name);
+}
+
+vfs::Selection selection_for(const std::string& directory, const std::string& scope,
+                             const std::string& name) {
+  using Scope = vfs::Selection::Scope;
+  vfs::Selection selection = scope == "node" ? vfs::selection_of(directory) : vfs::Selection{directory};
+  if (!name.empty()) selection.names.insert(name);
+
+  // A node whose program uses URIs has no selection, so the directory that the operator has named is meant.
+  const bool selects_nothing = selection.scope == Scope::kNames && selection.names.empty();
+  if (scope == "directory" || (scope == "node" && selects_nothing)) selection.scope = Scope::kDirectory;
+  if (scope == "subdirectories") selection.scope = Scope::kSubdirectories;
+  return selection;
+}
+
+Result<SqlRows> import_selected(LocalNode& node, const CommandCall& call) {
+  const std::string name = text_at(call.arguments, 1);
+  if (!name.empty()) DQLITE_TRY(check_imported_name(node, name));
+
+  const auto* waits = value_at<int64_t>(call.arguments, 2);
+  const ImportOrder order{.selection = selection_for(node.directory(), text_at(call.arguments, 0), name),
+                          .timeout_ms = call.timeout_ms,
+                          .may_call_sqlite = call.may_call_sqlite,
+                          .waits_for_cluster = waits != nullptr && *waits == 1,
+                          .is_cancelled = call.is_cancelled};
+  DQLITE_TRY_VALUE(const ImportReport report, import_files(node, order));
+
+  SqlRows rows = one_value(static_cast<int64_t>(report.imported));
+  for (const std::string& problem : report.problems) rows.push_back({problem});
+  return rows;
+}
+
+Result<SqlRows> describe_import(LocalNode& node, const CommandCall&) {
+  return one_value(node.first_files().progress().text());
+}
+
+Result<SqlRows> describe_unreplicated(LocalNode& node, const CommandCall&) {
+  const std::vector<vfs::UnreplicatedFile> files =
+      node.file_survey().search(vfs::selection_of(node.directory()));
+  if (files.empty()) return SqlRows{};
+  return one_value(vfs::unreplicated_text(files));
+}
+
+}  // namespace
+
+const AdminCommand kImportCommand = {"import", import_selected};
+const AdminCommand kImportProgressCommand = {"import_progress", describe_import};
+const AdminCommand kUnreplicatedCommand = {"unreplicated", describe_unreplicated};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,17 @@
+// The admin commands behind `dqlite-ctl import` and `dqlite-run --import` (extension/node/file_import.h).
+#pragma once
+
+#include "extension/admin/admin_command.h"
+
+namespace dqlite::extension {
+
+// Takes a scope, the name of a further file or an empty text, and 1 if a new node is to wait for its cluster. The scope is
+// 'name', 'directory', 'subdirectories', or 'node' for the host's own selection. Returns the number of imported databases, and
+// then a row with a message for each file that was not imported.
+extern const AdminCommand kImportCommand;
+// Returns a text that says how far the newest import has come.
+extern const AdminCommand kImportProgressCommand;
+// Returns vfs::unreplicated_text after a complete search, or no row if all selected files are replicated.
+extern const AdminCommand kUnreplicatedCommand;
+
+}  // namespace dqlite::extension

@@ -1,0 +1,16 @@
+// `dqlite-run --import`. What cannot be imported is a warning, and stops neither the node nor the program.
+#pragma once
+
+#include <string>
+
+#include "codec/base/status.h"
+
+namespace dqlite::launcher {
+
+// Imports in this process, which then runs the node. `library` is the result of load_system_sqlite(). Does nothing without --import.
+void maybe_import(void* library, const std::string& database);
+// Imports in a child process before the program starts, because the opens of its workers would time out meanwhile. Fails if a
+// signal interrupts the import. Does nothing without --import.
+Status maybe_import_first(const std::string& database, const std::string& extension);
+
+}  // namespace dqlite::launcher

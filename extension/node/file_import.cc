@@ -1,0 +1,121 @@
+#include "extension/node/file_import.h"
+
+#include "codec/command.h"
+#include "extension/node/backoff.h"
+#include "extension/node/database_opener.h"
+#include "extension/node/local_node.h"
+#include "vfs/sqlite/adopter.h"
+
+namespace dqlite::extension {
+namespace {
+
+class FileImport {
+ public:
+  FileImport(LocalNode& node, const ImportOrder& order) : node_(node), order_(order) {}
+
+  Result<ImportReport> run() {
+    vfs::complete_moved_files(node_.databases());
+    const std::vector<vfs::UnreplicatedFile> files = node_.file_survey().search(order_.selection);
+    std::vector<std::string> former_warnings;
+    former_warnings.reserve(files.size());
+    for (const vfs::UnreplicatedFile& file : files)
+      former_warnings.push_back(node_.databases().strays().warning_about(file.name));
+
+    const bool is_new = !files.empty() && !is_member();
+    if (is_new) DQLITE_TRY(begin_cluster(files).in("cannot import the databases"));
+
+    ImportReport report;
+    for (size_t i = 0; i < files.size(); i++) {
+      const std::string& name = files[i].name;
+      Status outcome =
+          is_new ? node_.first_files().refusal_of(name).in("cannot adopt " + files[i].path) : Status::ok();
+      if (outcome.is_ok() && !is_replicated(name)) {
+        node_.first_files().progress().set("imported", report.imported, files.size());
+        if (const Status ready = await_cluster(); !ready.is_ok())
+          return stopped(ready, report.imported, files.size());
+        outcome = adopt(name);
+        if (outcome.code() == Code::kFull) return stopped(outcome, report.imported, files.size());
+      }
+
+      const std::string aside = node_.databases().strays().warning_about(name);
+      if (!aside.empty() && aside != former_warnings[i]) outcome = {Code::kRefused, aside};
+      if (outcome.is_ok()) {
+        report.imported++;
+      } else {
+        report.problems.push_back(outcome.message());
+      }
+    }
+    return report;
+  }
+
+ private:
+  static Status stopped(const Status& cause, size_t imported, size_t total) {
+    return {cause.code(), "the import stopped after " + std::to_string(imported) + " of " +
+                              std::to_string(total) + " databases: " + cause.message() +
+                              "; the next import continues it"};
+  }
+
+  bool is_member() { return node_.consensus().node_state() > raft::NodeState::kJoining; }
+  bool is_cancelled() { return order_.is_cancelled() || node_.is_stopped(); }
+  [[nodiscard]] Deadline deadline() const {
+    return Clock::now() + std::chrono::milliseconds(order_.timeout_ms);
+  }
+
+  bool is_replicated(const std::string& name) {
+    const vfs::SharedDatabase database = node_.databases().find_name(name);
+    return database != nullptr && database->committed().mark.page_count != 0;
+  }
+
+  Status begin_cluster(const std::vector<vfs::UnreplicatedFile>& files) {
+    node_.first_files().offer(files, order_.may_call_sqlite, order_.is_cancelled);
+    if (is_cancelled()) return interrupted();
+
+    const bool joins =
+        node_.is_meant_to_join() || node_.consensus().node_state() == raft::NodeState::kJoining;
+    if (!joins) return node_.first_files().found(node_.cluster_bootstrap(), order_.timeout_ms);
+
+    const Deadline end = order_.waits_for_cluster ? Deadline::max() : deadline();
+    for (Backoff backoff; !is_member();) {
+      if (is_cancelled()) return interrupted();
+      if (!backoff.pause(end))
+        return {Code::kNoQuorum, "this node has not joined its cluster yet; see dqlite-ctl status"};
+    }
+    return Status::ok();
+  }
+
+  // Fails unless the cluster takes writes. Otherwise each remaining file would wait for its own timeout.
+  Status await_cluster() {
+    const bool has_no_limit = order_.waits_for_cluster && node_.first_files().has_offers();
+    const Deadline end = has_no_limit ? Deadline::max() : deadline();
+    for (Backoff backoff; !is_cancelled();) {
+      Status ready = node_.access().become_writable(true, order_.timeout_ms, {});
+      if (ready.is_ok()) ready = node_.access().read_barrier(deadline());
+      if (failure_class(ready.code()) != FailureClass::kTemporary || !backoff.pause(end)) return ready;
+    }
+    return interrupted();
+  }
+
+  Status adopt(const std::string& name) {
+    const std::string path = node_.directory() + "/" + name;
+    if (!codec::is_database_name(name))
+      return {Code::kRefused, "cannot adopt " + path + ": " + codec::kDatabaseNameRule};
+
+    vfs::OpenRequest request;
+    request.path = {node_.directory(), name};
+    request.parameters.timeout_ms = order_.timeout_ms;
+    request.may_call_sqlite = order_.may_call_sqlite;
+    request.is_import = true;
+    return node_.opener().open(request, false);
+  }
+
+  LocalNode& node_;
+  const ImportOrder& order_;
+};
+
+}  // namespace
+
+Result<ImportReport> import_files(LocalNode& node, const ImportOrder& order) {
+  return FileImport(node, order).run();
+}
+
+}  // namespace dqlite::extension
