@@ -73,7 +73,6 @@ class OperateTest(ControllingTest):
         for name in NAMES:
             self.replace(name)
         self.run_commands("install -m 600 /backup/app.db /var/lib/app/app.db")
-        self.run_commands(blocks("deploy.md", "Import a database")[0].replace("sudo -u www-data ", ""))
         for name in NAMES:
             self.open(name, joins=name != "n1")
         self.wait_for_notes()

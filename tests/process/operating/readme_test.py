@@ -49,6 +49,17 @@ class ReadmeTest(NetworkMachinesTest):
         for machine in machines:
             machine.wait_for("curl -f http://127.0.0.1:8000/", "1 hello\n")
 
+    def test_server_with_data_becomes_three_machines(self):
+        machines = self.installed(3)
+        for machine in machines:
+            machine.run("sudo install -d -o nobody /var/lib/app")
+        machines[1].run("sqlite3 /var/lib/app/app.db \"CREATE TABLE note AS SELECT 1 AS id, 'existing' AS text\"")
+
+        for machine in machines:
+            machine.start("cd examples/web; " + blocks(README)[1].replace("--listen 10.0.0.1", f"--listen {machine.address}"))
+        for machine in machines:
+            machine.wait_for("curl -f http://127.0.0.1:8000/", "1 existing\n")
+
     def test_one_server_starts_again_from_its_archive_and_undoes_an_accident(self):
         machine, = self.installed(1)
         lose_the_disk, restore = blocks(README)[2:]
@@ -82,10 +93,9 @@ class ReadmeTest(NetworkMachinesTest):
         self.assertEqual("again\nhello\n", third.run("sudo sqlite3 /srv/copy.db 'SELECT DISTINCT text FROM note ORDER BY text'"))
 
     def test_three_machines_start_from_an_imported_file(self):
-        def adopt(first):
-            first.run("sudo install -D -o www-data -m 600 ~/cluster.key /etc/app/cluster.key; sudo install -d -o www-data /var/lib/app\n"
+        def add_file(first):
+            first.run("sudo install -d -o www-data /var/lib/app\n"
                       "sudo -u www-data sqlite3 /var/lib/app/app.db \"CREATE TABLE note AS SELECT 1 AS id, 'imported' AS text\"")
-            first.run(*blocks("deploy.md", "Import a database"))
-        machines, _ = self.deploy(adopt)
+        machines, _ = self.deploy(add_file)
         for machine in machines:
             machine.wait_for("curl -f http://127.0.0.1:8000/", "1 imported\n")
