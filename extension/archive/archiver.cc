@@ -17,7 +17,7 @@ constexpr std::chrono::milliseconds kLongestStep{1000};
 constexpr std::chrono::milliseconds kRequestCheck{50};  // how soon a request notices that it is cancelled
 constexpr std::chrono::milliseconds kEndTime{300};
 constexpr std::chrono::seconds kCatchUpTime{5};
-// A store that denies access will not recover during an exit. All other failures are retried until exit_wait=.
+// A bucket that denies access will not recover during an exit. All other failures are retried until exit_wait=.
 constexpr int kMaxFlushRefusals = 3;
 constexpr std::chrono::milliseconds kFlushPause{500};
 // Shorter than the time after which container engines send SIGKILL.
@@ -77,9 +77,10 @@ Status Archiver::flush(Deadline began) {
 
   const auto end = [&] { return began + exit_wait_.load(); };
   const Deadline warning_due = Clock::now() + kFlushWarningDelay;
+  bool has_warned = false;
   const auto has_timed_out = [&] {
     const Deadline now = Clock::now();
-    if (now >= warning_due && now < end()) warn_of_slow_flush();
+    if (now >= warning_due && now < end() && !std::exchange(has_warned, true)) warn_of_slow_flush();
     return now >= end();
   };
 
@@ -102,8 +103,6 @@ Status Archiver::flush(Deadline began) {
 }
 
 void Archiver::warn_of_slow_flush() {
-  if (has_warned_of_flush_.exchange(true)) return;
-
   const std::string problem = state().problem;
   const std::string message =
       "still waiting for the archive " + location_ + (problem.empty() ? "" : " (" + problem + ")") +

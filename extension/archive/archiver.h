@@ -35,7 +35,7 @@ class Archiver {
   // Writes all that this node has applied and the store lacks, and carries out `order`. Returns the last archived entry.
   Result<raft::Index> archive_now(const Cancel& is_cancelled, Order order = Order::kCheck);
   // Waits for the node to catch up, and writes the transactions that are not archived yet. Gives up when
-  // Settings::exit_wait has passed since `began`, or if the store denies access. Warns if it takes long.
+  // Settings::exit_wait has passed since `began`, or if a bucket denies access. Warns if it takes long.
   Status flush(Deadline began);
   // True if the node has applied a transaction that is not known to be archived. Never blocks.
   bool is_behind() { return source_.newest_change() > state().index; }
@@ -56,7 +56,6 @@ class Archiver {
   LogSource& source_;
   ArchiveMonitor monitor_;
   std::atomic<bool> is_stopping_{false};
-  std::atomic<bool> has_warned_of_flush_{false};
   std::atomic<std::chrono::milliseconds> exit_wait_{Settings().exit_wait};
   base::Wakeup wakeup_;
   raft::Completion<bool> ended_;

@@ -4,8 +4,10 @@
 
 #include <cstdlib>
 #include <filesystem>
+#include <fstream>
 #include <map>
 
+#include "extension/archive/store/settings.h"
 #include "extension/archive/store/variable_names.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
@@ -16,10 +18,24 @@ namespace {
 
 namespace archive = extension::archive;
 
-bool may_name_bucket(const std::string& typed) {
+// What an archive takes from the variables of a bucket. Each value includes the one before it.
+enum class BucketNeeds : uint8_t { kNothing, kServer, kSecrets };
+
+BucketNeeds needs_of_archive(const std::string& typed, const vfs::Settings& variables) {
   const Result<std::string> location = vfs::archive_location_of(typed);
-  std::error_code ignored;
-  return location && !location->empty() && !std::filesystem::is_directory(*location, ignored);
+  if (!location.is_ok()) return BucketNeeds::kNothing;
+
+  Result<archive::Settings> settings = archive::Settings{.store = *location};
+  if (std::error_code ignored; std::filesystem::is_regular_file(*location, ignored)) {
+    std::string text(archive::kMostSettingsBytes, '\0');
+    text.resize(static_cast<size_t>(std::ifstream(*location).read(text.data(), std::ssize(text)).gcount()));
+    settings = archive::parse_settings(text, "/");
+  }
+
+  // The node reports invalid settings.
+  const bool is_valid = settings.is_ok() && archive::add_variables(variables, *settings).is_ok();
+  if (!is_valid || !archive::is_url(settings->store)) return BucketNeeds::kNothing;
+  return settings->secret.empty() ? BucketNeeds::kSecrets : BucketNeeds::kServer;
 }
 
 bool is_bucket_variable(std::string_view name) {
@@ -28,7 +44,7 @@ bool is_bucket_variable(std::string_view name) {
   return name.starts_with("AWS_") || std::ranges::count(kOthers, name) != 0;
 }
 
-void save_bucket_variables() {
+void save_bucket_variables(BucketNeeds needs) {
   const std::string prefix = vfs::variable_of(archive::kSavedPrefix);
   std::map<std::string, std::string> present;
   for (char** each = environ; *each != nullptr; each++) {
@@ -44,6 +60,8 @@ void save_bucket_variables() {
 
   // In this order, https_proxy replaces HTTPS_PROXY, as it does without dqlite-run.
   for (const auto& [name, value] : present) {
+    const bool is_secret = name == "AWS_SECRET_ACCESS_KEY" || name.starts_with("AWS_CONTAINER_");
+    if (is_secret && needs != BucketNeeds::kSecrets) continue;
     if (is_bucket_variable(name) && !value.empty())
       ::setenv(vfs::variable_of(std::string(archive::kSavedPrefix) + name).c_str(), value.c_str(), 1);
   }
@@ -71,8 +89,9 @@ std::vector<std::string> export_archive_variables() {
   }
 
   // Saved secrets reach children whose environment the program has cleared, so they are saved only if they may be needed.
-  if (may_name_bucket(settings["archive"]) || may_name_bucket(settings["restore_from"]))
-    save_bucket_variables();
+  const BucketNeeds needs = std::max(needs_of_archive(settings["archive"], settings),
+                                     needs_of_archive(settings["restore_from"], settings));
+  if (needs != BucketNeeds::kNothing) save_bucket_variables(needs);
   return warnings;
 }
 

@@ -208,15 +208,19 @@ Status complete_from_saved(Settings& settings, const vfs::Settings& variables,
     return found != variables.end() ? found->second.c_str() : nullptr;
   };
 
-  Settings completed = settings;
-  const Status status = complete_settings(completed, saved);
-  const bool has_key = !completed.id.empty() && !completed.secret.empty();
-  if (status.is_ok() && (has_key || completed.credential_source.kind != CredentialSource::Kind::kAccessKey)) {
-    settings = std::move(completed);
-    return Status::ok();
+  const std::string aws_prefix = std::string(kSavedPrefix) + "aws_";
+  const bool configures_store = std::ranges::any_of(variables, [&](const auto& variable) {
+    return variable.first.starts_with(aws_prefix) || is_setting_variable(variable.first);
+  });
+  if (Settings completed = settings; configures_store && complete_settings(completed, saved).is_ok()) {
+    const bool has_key = !completed.id.empty() && !completed.secret.empty();
+    if (has_key || completed.credential_source.kind != CredentialSource::Kind::kAccessKey) {
+      settings = std::move(completed);
+      return Status::ok();
+    }
   }
 
-  // The program supplies the credentials, possibly in the home directory of another user.
+  // The program may supply the rest, possibly in the home directory of another user.
   return complete_settings(settings, [&](const char* name) {
     const char* value = std::string_view(name) == "HOME" ? nullptr : saved(name);
     return value != nullptr ? value : environment(name);

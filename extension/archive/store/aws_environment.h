@@ -17,7 +17,7 @@ namespace dqlite::extension::archive {
 // Behaves as getenv().
 using Environment = std::function<const char*(const char* name)>;
 Status complete_settings(Settings& settings, const Environment& environment);
-// Does the same with the variables that dqlite-run has saved (variable_names.h). If those lead to credentials, the program's
+// Does the same with the variables that dqlite-run has saved (variable_names.h). If there are any, and they lead to credentials, the program's
 // `environment` is ignored, because an endpoint or a token there belongs to another account. Otherwise it fills their gaps.
 Status complete_from_saved(Settings& settings, const std::map<std::string, std::string>& variables,
                            const Environment& environment);

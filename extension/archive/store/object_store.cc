@@ -24,8 +24,6 @@
 namespace dqlite::extension::archive {
 namespace {
 
-constexpr size_t kMostSettingsBytes = 64 << 10;
-
 uint64_t archive_key_fingerprint(const Bytes& key) {
   if (key.empty()) return 0;
   return codec::Reader(raft::tls::hkdf_sha256(key, {}, "dqlite archive key", sizeof(uint64_t))).u64() | 1;

@@ -169,11 +169,16 @@ Result<Settings> parse_settings(std::string_view text, const std::string& folder
 }
 
 Status add_variables(const vfs::Settings& variables, Settings& settings) {
+  std::set<std::string> ignored = settings.given;
+  if (!settings.endpoint.empty()) ignored.insert("endpoint");  // under the name of its AWS_ variable
+  // The file has chosen the account. Only the secret of its id= may come from a variable.
+  if (!settings.id.empty() || !settings.profile.empty()) ignored.insert({"id", "token", "profile"});
+  if (settings.id.empty() && !settings.profile.empty()) ignored.insert("secret");
+
   for (const auto& [variable, value] : variables) {
     if (!is_setting_variable(variable)) continue;
     const std::string name = variable.substr(kSettingPrefix.size());
-    const bool is_given = settings.given.contains(name) || (name == "endpoint" && !settings.endpoint.empty());
-    if (is_given) continue;
+    if (ignored.contains(name)) continue;
 
     const Status applied =
         name == "key" ? add_archive_keys(value, settings) : apply_setting(name, value, settings);

@@ -19,6 +19,8 @@
 
 namespace dqlite::extension::archive {
 
+constexpr size_t kMostSettingsBytes = 64 << 10;
+
 struct AwsProfileLocation {
   std::string name{};
   std::string config_file{};

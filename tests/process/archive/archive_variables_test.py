@@ -101,5 +101,8 @@ class ArchiveVariablesTest(ScratchTest):
         self.write(own=own)
         self.assertTrue(self.has_clear_text())
 
-    def test_secrets_are_not_passed_on_without_a_bucket(self):
-        self.assertNotIn(SECRET, self.execute(RUN, "--database", "app.db", "--", "env", "-i", "env").stdout)
+    def test_secret_is_not_passed_on_unless_the_archive_needs_it(self):
+        (self.directory / "bucket.conf").write_text(self.store.settings())
+        (self.directory / "directory.conf").write_text("store=.")
+        for location in ("off", "../bucket.conf", "../directory.conf"):
+            self.assertNotIn(SECRET, self.execute(RUN, "--database", "app.db", "--archive", location, "--", "env", "-i", "env").stdout)
