@@ -8,6 +8,7 @@
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 #include "extension/archive/archive_writer.h"
+#include "extension/archive/store/variable_names.h"
 #include "vfs/options/environment.h"
 
 namespace dqlite::extension::archive {
@@ -22,6 +23,19 @@ constexpr int kMaxFlushRefusals = 3;
 constexpr std::chrono::milliseconds kFlushPause{500};
 // Shorter than the time after which container engines send SIGKILL.
 constexpr std::chrono::seconds kFlushWarningDelay{2};
+
+Result<std::unique_ptr<ObjectStore>> open_for_writing(const std::string& location,
+                                                      const std::vector<std::string>& required) {
+  DQLITE_TRY_VALUE(auto objects, ObjectStore::open(location, ObjectStore::kBriefRetries));
+  for (const std::string& name : required) {
+    if (objects->settings().given.contains(name)) continue;
+    return Status(
+        Code::kInvalid,
+        vfs::variable_of(std::string(kSettingPrefix) + name) +
+            " is not set, although the node was started with it before; set it for every program that may run the node");
+  }
+  return objects;
+}
 
 }  // namespace
 
@@ -133,7 +147,7 @@ void Archiver::write_until_stopped() {
     // The request is read first, so that it is answered with the settings that its caller has just written.
     const std::optional<ArchiveMonitor::Request> open = monitor_.open_request();
     if (objects == nullptr || objects->is_outdated()) {
-      Result<std::unique_ptr<ObjectStore>> opened = ObjectStore::open(location_, ObjectStore::kBriefRetries);
+      Result<std::unique_ptr<ObjectStore>> opened = open_for_writing(location_, required_);
       monitor_.set_settings_problem(opened.status().in("nothing is archived").message());
       objects = opened ? std::move(*opened) : nullptr;
       if (opened) writer.use(objects);

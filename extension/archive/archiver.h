@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 #include <thread>
+#include <vector>
 
 #include "codec/base/wakeup.h"
 #include "codec/base/worker.h"
@@ -20,8 +21,9 @@ namespace dqlite::extension::archive {
 
 class Archiver {
  public:
-  // `source` must outlive it.
-  Archiver(std::string location, LogSource& source) : location_(std::move(location)), source_(source) {}
+  // `source` must outlive it. Nothing is archived while one of the `required` settings is not given.
+  Archiver(std::string location, LogSource& source, std::vector<std::string> required = {})
+      : location_(std::move(location)), required_(std::move(required)), source_(source) {}
   ~Archiver() { join(); }
 
   // Starts the thread. The whole Raft log is held until that has inspected the store.
@@ -53,6 +55,7 @@ class Archiver {
   void wait(std::chrono::milliseconds longest);
 
   const std::string location_;
+  const std::vector<std::string> required_;
   LogSource& source_;
   ArchiveMonitor monitor_;
   std::atomic<bool> is_stopping_{false};

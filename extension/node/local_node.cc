@@ -105,7 +105,7 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
       std::make_unique<FoundingGate>(*databases_, remembered, file.identity().voters, parameters.join);
   state_machine_ = std::make_unique<ReplicatedDatabases>(*databases_, *founding_gate_);
   if (!plan.archive.empty()) {
-    archive_ = std::make_unique<NodeArchive>(plan.archive, *databases_, *state_machine_, descent_);
+    archive_ = std::make_unique<NodeArchive>(remembered, *databases_, *state_machine_, descent_);
     replicator_.mark_time();
     if (file.identity().cluster_id != former) DQLITE_TRY(expect_new_cluster(former));
   }
@@ -139,7 +139,7 @@ Result<RememberedParameters> LocalNode::take_parameters(const PreparedStart& sta
   client_limits_.clients = parameters.clients.value_or(client_limits_.clients);
   client_limits_.idle_ms = parameters.idle_ms.value_or(client_limits_.idle_ms);
   is_meant_to_join_ = parameters.join.has_value();
-  remembered.set(kArchiveParameter, start.plan.archive);
+  remember_archive(start.plan.archive, remembered);
   if (parameters.on_delete) remembered.set("on_delete", parameters.on_delete == "drop" ? "drop" : "");
   return remembered;
 }

@@ -4,8 +4,10 @@
 #include <utility>
 
 #include "codec/command.h"
+#include "extension/archive/store/variable_names.h"
 #include "extension/node/backoff.h"
 #include "extension/node/node_condition.h"
+#include "vfs/options/environment.h"
 
 namespace dqlite::extension {
 namespace {
@@ -14,7 +16,27 @@ constexpr uint64_t kLeastHoldBytes = 1 << 30;
 constexpr std::chrono::seconds kLogReadTime{10};
 constexpr std::chrono::seconds kChoiceTime{10};
 
+constexpr const char* kGuardedVariables[] = {"archive_key", "archive_keep"};
+
+std::vector<std::string> required_archive_settings(const RememberedParameters& remembered) {
+  std::vector<std::string> names;
+  for (const char* variable : kGuardedVariables) {
+    if (!remembered.value(variable).empty()) names.emplace_back(variable + archive::kSettingPrefix.size());
+  }
+  return names;
+}
+
 }  // namespace
+
+void remember_archive(const std::string& location, RememberedParameters& remembered) {
+  const vfs::Settings variables = vfs::environment_variables();
+  const bool is_same = location == remembered.value(kArchiveParameter);
+  for (const char* variable : kGuardedVariables) {
+    if (!is_same) remembered.set(variable, "");
+    if (!location.empty() && variables.contains(variable)) remembered.set(variable, "required");
+  }
+  remembered.set(kArchiveParameter, location);
+}
 
 std::string archive_mismatch(const std::optional<std::string>& given, const std::string& running) {
   if (!given || given == running) return "";
@@ -23,6 +45,13 @@ std::string archive_mismatch(const std::optional<std::string>& given, const std:
          (running.empty() ? "without an archive" : "with archive=" + running) +
          "; restart the process that runs the node with the new value";
 }
+
+NodeArchive::NodeArchive(const RememberedParameters& remembered, vfs::DatabaseSet& databases,
+                         ReplicatedDatabases& state_machine, DescentFile& descent)
+    : databases_(databases),
+      state_machine_(state_machine),
+      descent_(descent),
+      archiver_(remembered.value(kArchiveParameter), *this, required_archive_settings(remembered)) {}
 
 void NodeArchive::begin(raft::Node& node) {
   node_ = &node;

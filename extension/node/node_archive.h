@@ -7,6 +7,7 @@
 
 #include "extension/archive/archiver.h"
 #include "extension/node/descent_file.h"
+#include "extension/node/remembered_parameters.h"
 #include "extension/node/replicated_databases.h"
 #include "raft/node.h"
 
@@ -15,18 +16,18 @@ namespace dqlite::extension {
 // The name of `archive=` in extension/node/remembered_parameters.h.
 constexpr const char* kArchiveParameter = "archive";
 
+// Notes the location, and whether `key` and `keep` came from variables. Their values are not stored, so a later host must be
+// given them again. Otherwise it would write clear text, or delete history that is to be kept.
+void remember_archive(const std::string& location, RememberedParameters& remembered);
+
 // Returns the warning for an open whose `archive=` is not that of the running node; empty if it is.
 std::string archive_mismatch(const std::optional<std::string>& given, const std::string& running);
 
 class NodeArchive final : private archive::LogSource {
  public:
-  // The references, and the node of `begin`, must outlive this object.
-  NodeArchive(std::string location, vfs::DatabaseSet& databases, ReplicatedDatabases& state_machine,
-              DescentFile& descent)
-      : databases_(databases),
-        state_machine_(state_machine),
-        descent_(descent),
-        archiver_(std::move(location), *this) {}
+  // The last three references, and the node of `begin`, must outlive this object.
+  NodeArchive(const RememberedParameters& remembered, vfs::DatabaseSet& databases,
+              ReplicatedDatabases& state_machine, DescentFile& descent);
 
   void begin(raft::Node& node);
   [[nodiscard]] archive::Archiver& archiver() { return archiver_; }

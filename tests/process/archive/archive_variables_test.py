@@ -75,6 +75,25 @@ class ArchiveVariablesTest(ScratchTest):
         self.execute(*restore, DQLITE_ARCHIVE_KEY=f'"{NEW_KEY}, {KEY}, none"\r')
         self.assertEqual("3\n", self.execute("sqlite3", "../copy.db", "SELECT count(*) FROM note").stdout)
 
+    def test_later_host_without_the_variables_archives_nothing(self):
+        self.write(DQLITE_ARCHIVE_KEY=KEY, DQLITE_ARCHIVE_KEEP="forever")
+        objects = set(self.store.objects)
+        self.assertIn("DQLITE_ARCHIVE_KEY is not set", self.write((), status=1).stderr)
+        self.assertIn("DQLITE_ARCHIVE_KEEP is not set", self.write(status=1, DQLITE_ARCHIVE_KEY=KEY).stderr)
+        self.assertEqual(objects, set(self.store.objects))
+        self.assertNotIn(KEY, (self.directory / "disk/dqlite-node/parameters").read_text())
+
+        self.write((), DQLITE_ARCHIVE_KEY=KEY, DQLITE_ARCHIVE_KEEP="7d")
+
+    def test_last_upload_after_a_crash_is_encrypted(self):
+        def crash():
+            write_note()
+            sqlite3.connect("app.db", isolation_level=None).execute("INSERT INTO note VALUES('last')")
+            os._exit(0)
+
+        self.execute(RUN, "--database", "app.db", *ARCHIVE, "--", *python_command(crash), DQLITE_ARCHIVE_KEY=KEY, DQLITE_ARCHIVE_EVERY="1h")
+        self.assertEqual("3\n", self.write((*ARCHIVE, "--restore", "required"), disk="next", DQLITE_ARCHIVE_KEY=KEY).stdout)
+
     def test_mistakes_are_reported_without_the_key(self):
         refused = self.write(status=1, DQLITE_ARCHIVE_KEY=KEY[1:]).stderr
         self.assertIn("DQLITE_ARCHIVE_KEY: key= must be", refused)
