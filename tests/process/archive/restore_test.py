@@ -141,9 +141,8 @@ class FullDiskTest(ArchivingTest):
 
 class CommandTest(ArchivingTest, ControllingTest):
     def test_the_first_steps_of_the_manual(self):
-        start, start_again = (self.shell(commands) for commands in blocks("archive.md", "A single server"))
-        self.assertEqual(0, start.returncode, start.stderr)
-        self.assertEqual((0, "hello\n"), (start_again.returncode, start_again.stdout), start_again.stderr)
+        done = self.shell("mkdir first && cd first\n" + blocks("../README.md", "One server with an archive")[0])
+        self.assertEqual((0, "hello\n"), (done.returncode, done.stdout), done.stderr)
 
     def test_the_manual_finds_an_accident(self):
         host = self.found_with_archive()
