@@ -80,6 +80,13 @@ Result<SqlRows> drop_named_database(LocalNode& node, const CommandCall& call) {
   return one_value(static_cast<int64_t>(index));
 }
 
+Result<SqlRows> tell_if_lost(LocalNode& node, const CommandCall& call) {
+  const vfs::SharedDatabase database = node.databases().find_name(text_at(call.arguments, 0));
+  const bool has_no_copy =
+      database != nullptr && is_lost(node.databases(), *database, node.consensus().status());
+  return one_value(static_cast<int64_t>(has_no_copy));
+}
+
 Result<SqlRows> recover_node(LocalNode& node, const CommandCall& call) {
   const bool force = text_at(call.arguments, 0) == "force";
   DQLITE_TRY_VALUE(std::string text, node.recover(force, call.deadline()));
@@ -183,6 +190,7 @@ const AdminCommand kFoundCommand = {"dqlite_found", found_without_missing, Admin
 const AdminCommand kLeaderCommand = {"dqlite_leader", name_leader};
 const AdminCommand kCheckpointCommand = {"dqlite_checkpoint", checkpoint_cluster};
 const AdminCommand kDropCommand = {"dqlite_drop", drop_named_database, AdminCommand::Effect::kOnce};
+const AdminCommand kIsLostCommand = {"is_lost", tell_if_lost};
 const AdminCommand kRecoverCommand = {"dqlite_recover", recover_node, AdminCommand::Effect::kOnce};
 const AdminCommand kTransferCommand = {"dqlite_transfer", transfer_leadership, AdminCommand::Effect::kOnce};
 const AdminCommand kRemoveCommand = {"dqlite_remove", remove_member, AdminCommand::Effect::kOnce};

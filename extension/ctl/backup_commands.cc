@@ -1,10 +1,13 @@
 // The subcommands that copy a database to a plain SQLite file, and back.
+#include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <atomic>
 #include <filesystem>
 #include <iostream>
 
+#include "codec/base/quoting.h"
 #include "extension/ctl/spool_file.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
@@ -25,6 +28,12 @@ Table file_result(const std::string& path) {
           {{{Cell::Type::kText, path}, {Cell::Type::kNumber, std::to_string(size_of_file(path))}}}};
 }
 
+// True if `path` has the name of a file that a node has moved out of its way, and no longer writes.
+bool was_moved_aside(const std::string& path) {
+  const std::string stem = path.substr(0, path.find_last_not_of("0123456789") + 1);
+  return stem != path && (stem.ends_with(".changed-") || stem.ends_with(".aside-"));
+}
+
 // Opens the file that is to be restored, in a read transaction that lasts, so that the pages that are checked here are
 // those that are copied. SQLite regards a file of 0 or 1 bytes as an empty database, whose restore deletes all data.
 Result<SqlConnection> open_backup(const std::string& typed) {
@@ -36,7 +45,7 @@ Result<SqlConnection> open_backup(const std::string& typed) {
       std::filesystem::canonical(typed, failure);  // the WAL is beside the target of a link
   const uint64_t size = failure ? 0 : std::filesystem::file_size(path, failure);
   if (failure) return Status(Code::kNotFound, failure.message());
-  if (vfs::has_node(vfs::locate_database(path).directory))
+  if (vfs::has_node(vfs::locate_database(path).directory) && !was_moved_aside(path))
     return Status(Code::kRefused,
                   "it is in the directory of a node; if it is a backup, move it elsewhere first");
   if (size < kSmallestDatabase)
@@ -71,6 +80,52 @@ Status copy_with_progress(SqlConnection& backup, SqlConnection& database) {
   const Progress progress("restoring", {},
                           [&copied] { return copied == 100 ? "committing" : std::to_string(copied) + " %"; });
   return database.copy_from(backup, [&copied](int percent) { copied = percent; });
+}
+
+// Gives the next database at `path` the access rights of the former one, unless an application has created it already.
+void create_empty_like(const std::string& path, const struct stat& former) {
+  const int descriptor = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
+  if (descriptor < 0) return;
+
+  const bool has_rights = ::fchown(descriptor, former.st_uid, former.st_gid) == 0 &&
+                          ::fchmod(descriptor, former.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)) == 0;
+  ::close(descriptor);
+  if (has_rights) return;
+  ::unlink(path.c_str());  // the node might be unable to write it
+  std::cerr << "warning: cannot keep the owner and the mode of " << one_line(path)
+            << "; check them on each member\n";
+}
+
+// A transaction needs the database's last state, which no member has. So the database is dropped and created again.
+Status restore_lost(const Invocation& invocation, const std::string& path) {
+  Target& target = invocation.target;
+  const std::string name = target.location().database;
+  const std::string file = target.location().directory / name;
+  Result<SqlConnection> backup = open_backup(path);
+  if (!backup) return backup.status().in("cannot restore " + path);
+
+  DQLITE_TRY(invocation.confirm("No reachable member has a usable copy of " + name +
+                                ". Drop it on every member, and create it from " + path + " (" +
+                                size_text(size_of_file(path)) + ")?"));
+  if (!target.is_database_lost())
+    return {Code::kRefused,
+            "nothing was restored: a member may have a copy of " + name + " now; see 'dqlite-ctl status'"};
+
+  struct stat former {};
+  const bool had_file = ::stat(file.c_str(), &former) == 0;
+  DQLITE_TRY(check_not_stopped());
+  DQLITE_TRY(target.call("dqlite_drop", "index", {base::sql_literal(name)}));
+  if (had_file) create_empty_like(file, former);
+
+  Status restored = target.open_new_database();
+  if (restored) restored = copy_with_progress(*backup, target.connection());
+  if (!restored) {
+    return {restored.code(), name + " was dropped, but may not be restored: " + restored.message() +
+                                 "; keep " + path + ", stop the application, and repeat this command"};
+  }
+  invocation.report(file_result(path),
+                    "restored " + name + " from " + path + "; restart the programs that still have it open");
+  return Status::ok();
 }
 
 void warn_if_stale(const Result<std::string>& why_stale) {
@@ -167,7 +222,10 @@ Status restore(const Invocation& invocation) {
     return {Code::kInvalid, "wrong number of arguments; give either FILE, or --at MOMENT and --to FILE"};
   Target& target = invocation.target;
   const std::string path = vfs::with_home(invocation.arguments[0]);
-  DQLITE_TRY(target.open_database(Target::Database::kOnly));
+  const Status opened = target.open_database(Target::Database::kOnly);
+  if (target.is_database_lost()) return restore_lost(invocation, path);
+  DQLITE_TRY(opened);
+
   Result<SqlConnection> backup = open_backup(path);
   const Status usable = backup ? check_page_sizes(*backup, target.connection()) : backup.status();
   if (!usable) return usable.in("cannot restore " + path);

@@ -216,6 +216,12 @@ Status Target::open_database(Database which) {
   return open_chosen(is_new);
 }
 
+bool Target::is_database_lost() {
+  if (!is_attached_ || location_.database.empty()) return false;
+  const Result<Table> answer = call("is_lost", "is_lost", {base::sql_literal(location_.database)});
+  return answer && answer->at(0, "is_lost").text == "1";
+}
+
 Status Target::open_chosen(bool is_new) {
   if (!location_.is_local()) return check_not_stopped();
   if (Status attached = attach_to_node(); !attached && attached.code() != Code::kUnsupported) return attached;

@@ -48,6 +48,11 @@ class Target {
 
   // Must succeed before the functions below are called. kNotFound: there is no such database, or no node.
   Status open_database(Database which);
+  // True if no reachable member has a usable copy of the database that `open_database` has chosen, even if that call has
+  // failed. False if the node is remote, or too old to tell.
+  bool is_database_lost();
+  // Opens the chosen database again after its drop. The first write creates it.
+  Status open_new_database() { return open_chosen(true); }
   // As `open_database` with kAny, followed by one statement, which is shown as `activity`. Tries another
   // database if the chosen one is dropped meanwhile.
   Result<Table> query_any_database(const std::string& sql, const std::string& activity = "",

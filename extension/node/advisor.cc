@@ -149,8 +149,10 @@ void advise_on_own_role(const raft::NodeStatus& status, AdviceList& all) {
 void advise_on_data(const HealthFacts& facts, AdviceList& all) {
   for (const std::string& name : facts.lost_databases) {
     // dqlite-ctl would take a name that begins with a dash for an option, and also takes the path of a database.
-    all.push_back({"to give up " + name + " on all members, save its remaining files and run",
-                   "drop " + shell_word(name.starts_with('-') ? facts.directory + "/" + name : name)});
+    all.push_back(
+        {"if " + name +
+             " cannot be restored and you want to give it up on all members, save its remaining files and run",
+         "drop " + shell_word(name.starts_with('-') ? facts.directory + "/" + name : name)});
   }
   if (!facts.status.corruption.empty() && facts.status.members.size() == 1 && facts.database_faults.empty())
     all.push_back(

@@ -92,6 +92,13 @@ Status DatabaseOpener::await_record(const std::string& name) {
     if (database != nullptr && database->id() != 0) {
       if (database->versions().file().state() == vfs::FileState::kRecordLost)
         (void)consensus_.wait_caught_up(end);
+
+      // The start of a copied directory leaves a changed or missing file to the repairer.
+      const bool awaits_repairer = decide(database->versions().file().state(), vfs::Members::kSeveral,
+                                          databases_.on_delete()) == vfs::FileAction::kMoveAside &&
+                                   node_.members() == vfs::Members::kSeveral &&
+                                   databases_.repairer().fetches_first_copy(*database);
+      if (awaits_repairer && backoff.pause(end)) continue;
       return Status::ok();
     }
     const Status complete = databases_.catalog().check_complete();

@@ -326,6 +326,7 @@ void LocalNode::check_health() {
     const Health health = assess_health(facts);
     consensus_->set_fitness(health.fitness);
     monitor_.report_removal(facts.status);
+    monitor_.report_losses(*databases_, facts);
     if (base::is_logging()) monitor_.log_warnings(*databases_, health);
     if (health.fitness == raft::Fitness::kFit) leader_balancer_->check(facts.status);
   } catch (const std::exception&) {

@@ -6,6 +6,7 @@
 
 #include "codec/base/event_log.h"
 #include "codec/base/node_files.h"
+#include "codec/base/quoting.h"
 #include "extension/node/advisor.h"
 #include "extension/node/node_condition.h"
 #include "vfs/os/launcher.h"
@@ -46,6 +47,13 @@ std::vector<vfs::SharedDatabase> non_idle(vfs::DatabaseSet& databases) {
   return found;
 }
 
+std::string loss_everywhere(vfs::Database& database, const Status& fault) {
+  return fault.message() +
+         "; no reachable member has a copy, so keep all remaining files, and start a member that has one, or put its file "
+         "back on the member that lost it. To use a changed file or a backup instead, run on one member: dqlite-ctl restore FILE --database " +
+         base::shell_word(database.versions().file().path());
+}
+
 }  // namespace
 
 std::vector<NodeMonitor::Sample> NodeMonitor::history() {
@@ -70,15 +78,13 @@ void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) con
     vfs::FileWatcher& watcher = database->file_watcher();
     const Status fault = database->is_quarantined() ? database->availability() : watcher.lasting_error();
     const bool is_everywhere = !fault.is_ok() && databases.repairer().is_missing_everywhere(*database);
-    if (!fault.is_ok())
-      faults.push_back(
-          fault.message() +
-          (is_everywhere ? "; no reachable member has a copy, so put its file back on the member that lost it"
-                         : ""));
+    if (is_everywhere) {
+      faults.push_back(loss_everywhere(*database, fault));
+    } else if (!fault.is_ok()) {
+      faults.push_back(fault.message());
+    }
     if (!fault.is_ok() && !is_everywhere) has_own_fault = true;
-    const bool is_only_copy_lost = facts.status.members.size() == 1 && database->is_quarantined() &&
-                                   database->versions().file().state() != vfs::FileState::kForbidden;
-    if ((is_everywhere || is_only_copy_lost) && facts.lost_databases.size() < kMostLostDatabases)
+    if (is_lost(databases, *database, facts.status) && facts.lost_databases.size() < kMostLostDatabases)
       facts.lost_databases.push_back(database->name());
     if (fault.is_ok() && !facts.has_sound_database) facts.has_sound_database = database->id() != 0;
     if (std::string wait = database->long_wait(now); !wait.empty()) warnings.push_back(std::move(wait));
@@ -164,6 +170,24 @@ void NodeMonitor::report_removal(const raft::NodeStatus& status) {
   const std::string warning = removed_replica_warning(status);
   if (!warning.empty() && !std::exchange(has_reported_removal_, true))
     vfs::report_warning_to_launcher(warning);
+}
+
+void NodeMonitor::report_losses(vfs::DatabaseSet& databases, const HealthFacts& facts) {
+  if (facts.lost_databases.empty()) reported_losses_.clear();
+  for (const std::string& name : facts.lost_databases) {
+    const vfs::SharedDatabase database = databases.find_name(name);
+    if (database == nullptr || !databases.repairer().is_missing_everywhere(*database)) continue;
+
+    const Status fault = database->availability();
+    if (!fault.is_ok() && reported_losses_.insert(name).second)
+      vfs::report_warning_to_launcher(loss_everywhere(*database, fault));
+  }
+}
+
+bool is_lost(vfs::DatabaseSet& databases, vfs::Database& database, const raft::NodeStatus& status) {
+  if (!database.is_quarantined() || database.versions().file().state() == vfs::FileState::kForbidden)
+    return false;
+  return status.members.size() == 1 || databases.repairer().is_missing_everywhere(database);
 }
 
 std::string long_writers(vfs::DatabaseSet& databases) {

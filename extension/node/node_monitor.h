@@ -1,7 +1,7 @@
 // The results of a node's periodic health check: faults of its files, the commit rates of the last minutes for its
 // status page, and the warnings that are in the event log already.
 //
-// One thread at a time calls the four updating methods. Any thread may call the others.
+// One thread at a time calls the updating methods. Any thread may call the others.
 #pragma once
 
 #include <atomic>
@@ -38,6 +38,8 @@ class NodeMonitor {
   void log_warnings(vfs::DatabaseSet& databases, const Health& health);
   // Has dqlite-run say once that this replica was removed, because no operator has ordered that.
   void report_removal(const raft::NodeStatus& status);
+  // Has dqlite-run say once that no member can provide a database.
+  void report_losses(vfs::DatabaseSet& databases, const HealthFacts& facts);
 
   // The oldest comes first.
   [[nodiscard]] std::vector<Sample> history();
@@ -60,6 +62,7 @@ class NodeMonitor {
   DirectoryWatch directory_watch_;
   Deadline next_scan_{};
   bool has_reported_removal_ = false;
+  std::set<std::string> reported_losses_;
   std::string last_checked_;
   std::vector<vfs::SharedDatabase> troubled_;  // owned here, so that they stay among the recent databases
   std::atomic<bool> has_directory_{true};
@@ -68,6 +71,9 @@ class NodeMonitor {
   Mutex mutex_;
   std::deque<Sample> history_ DQLITE_GUARDED_BY(mutex_);
 };
+
+// True if neither this node nor a member that it can reach has a usable copy.
+bool is_lost(vfs::DatabaseSet& databases, vfs::Database& database, const raft::NodeStatus& status);
 
 // Returns who has held a write lock for more than a second, or an empty text.
 std::string long_writers(vfs::DatabaseSet& databases);

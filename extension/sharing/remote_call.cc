@@ -42,7 +42,7 @@ const AdminCommand* find_command(const std::string& name) {
                                       &kArchiveNowCommand,    &kArchiveBaseCommand,
                                       &kArchiveChooseCommand, &kArchiveFlushCommand,
                                       &kImportCommand,        &kImportProgressCommand,
-                                      &kUnreplicatedCommand}) {
+                                      &kUnreplicatedCommand,  &kIsLostCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

@@ -23,24 +23,39 @@ constexpr std::chrono::seconds kInstallTimeout{5};
 constexpr const char* kOutdatedCopy =
     "the copy on this node may lack transactions that are not in its Raft log";
 
-Status loss_of(const DatabaseFile& file, const std::string& aside) {
-  return {Code::kCorrupt,
-          file.path() + " was changed or deleted while this node was down" +
-              (aside.empty() ? "" : ", and has been moved aside to " + aside) +
-              "; if no member has an unchanged file, restore a new cluster from a changed one"};
+// Names the file that an earlier start has moved aside, if any. A program that runs before each start finds an empty
+// database from then on, so the later files may lack the data.
+std::string mention_earlier_file(Files& files, const DatabaseFile& file, const std::string& aside) {
+  const std::string first = file.path() + ".changed-1";
+  if (first == aside || !files.path_info(first).is_ok()) return "";
+  return "; an earlier start has moved a changed file to " + first +
+         ", so check which of the numbered files has your data";
 }
 
-std::string replacement_warning(const DatabaseFile& file, const std::string& aside) {
+Status loss_of(Files& files, const DatabaseFile& file, const std::string& aside) {
+  std::string cause = file.path() + " was changed or deleted while this node was down";
+  if (!aside.empty()) cause += ", and has been moved aside to " + aside;
+  return {Code::kCorrupt, cause + mention_earlier_file(files, file, aside)};
+}
+
+// No other member has been asked yet, so the file at `aside` may be the last copy.
+std::string replacement_warning(Files& files, const DatabaseFile& file, const std::string& aside) {
   if (aside.empty()) {
     return file.path() +
-           " was missing or empty when this node started; it is replaced with the cluster's copy; to "
-           "delete a database, call dqlite_drop(" +
-           base::sql_literal(file.record().name) + ")";
+           " was missing or empty when this node started; it is replaced with the cluster's copy, if "
+           "another member has one. Only dqlite_drop(" +
+           base::sql_literal(file.record().name) + ") deletes a database";
   }
+
+  const std::string earlier = mention_earlier_file(files, file, aside);
+  const std::string source = earlier.empty() ? base::shell_word(aside) : "FILE";
   return file.path() +
-         " was changed by another program while this node was down; it is replaced with the "
-         "cluster's copy, and the changed file was moved to " +
-         aside + "; delete that file when you no longer need it";
+         " was changed by another program while this node was down, as by a migration that runs before dqlite-run, "
+         "and such changes are not replicated; the changed file was moved to " +
+         aside + earlier +
+         "; the node uses the cluster's copy, if a member still has one. Repeat the changes under dqlite-run or, to "
+         "replace the data on all members with that file, run: dqlite-ctl restore " +
+         source + " --database " + base::shell_word(file.path());
 }
 
 std::vector<SharedDatabase> unusable_of(DatabaseSet& set) {
@@ -59,7 +74,9 @@ std::string absence_of(const DatabaseFile& file) {
   if (file.state() == FileState::kForbidden)
     return file.failure().message() +
            "; correct the owner or the mode of that file, and open the database again";
-  return file.failure().message() + ". To give up this one database on all members, call dqlite_drop(" +
+  return file.failure().message() +
+         ". If no member has a copy, save the remaining files, and load one or a backup with dqlite-ctl restore. "
+         "To give up this one database on all members instead, call dqlite_drop(" +
          base::sql_literal(file.record().name) + ") on a connection to another one" +
          (file.state() == FileState::kRecordLost ? "; the next open then adopts the file as it is" : "");
 }
@@ -234,8 +251,8 @@ Result<std::string> DatabaseSet::reopen(Database& unusable, Members members) {
     const bool is_changed = file->state() == FileState::kChanged;
     DQLITE_TRY_VALUE(const std::string aside, file->move_aside());
     if (aside.empty() || !is_changed) permissions_.restore(name);
-    if (file->state() == FileState::kAwaitingCopy) served = loss_of(*file, aside);
-    if (!served || !aside.empty()) warning = replacement_warning(*file, aside);
+    if (file->state() == FileState::kAwaitingCopy) served = loss_of(files_, *file, aside);
+    if (!served || !aside.empty()) warning = replacement_warning(files_, *file, aside);
   } else if (action != FileAction::kNone) {
     return Status(Code::kRefused, absence_of(*file));
   } else if (skipped != 0 && members == Members::kAlone) {

@@ -6,6 +6,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/log_queue.h"
+#include "vfs/os/launcher.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/replica/resync.h"
 
@@ -157,7 +158,7 @@ void Repairer::report_corruption() {
         (difference.obstacle.is_ok()
              ? ""
              : "; the last attempt failed (" + difference.obstacle.message() +
-                   "); if no member can provide it, restart the node or call dqlite_drop()"));
+                   "); if no member can provide it, restart the node, or load a copy with dqlite-ctl restore"));
     return;
   }
   if (pages_.empty()) {
@@ -258,7 +259,10 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
     // What may be the only copy stays where it is.
     if (!findings_ || !findings_->offered.contains(database.id())) return false;
     const Result<std::string> warning = databases_.reopen(database, Members::kSeveral);
-    if (warning && !warning->empty()) base::queue_log(*warning);
+    if (warning.is_ok() && !warning->empty()) {
+      base::queue_log(*warning);
+      report_warning_to_launcher(*warning);
+    }
     return warning.is_ok();
   }
   const Status resynced = fetch_copy(database, difference);
