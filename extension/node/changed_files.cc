@@ -114,11 +114,16 @@ Status recover_files(vfs::DatabaseSet& databases, const std::vector<vfs::SharedD
     if (taken) report.notice = *taken;
     if (taken.status().code() == Code::kRefused) report.refusal = ". " + taken.status().message();
   }
+  // The copy of a member moves nothing yet. Its repairer replaces the files if the other members accept the copy.
+  const raft::Identity& self = identity.identity();
+  const bool may_start =
+      is_member(identity) ||
+      (self.node_id != 0 && !self.removed && members_of(databases.paths(), self) == vfs::Members::kSeveral);
   std::vector<std::string> warnings;
   for (const vfs::SharedDatabase& database : unusable) {
     const vfs::DatabaseFile& file = database->versions().file();
     // A copy that was made while the node ran may lack a record.
-    if (!is_member(identity) && file.state() != vfs::FileState::kRecordLost)
+    if (!may_start && file.state() != vfs::FileState::kRecordLost)
       return {file.failure().code(), file.failure().message() + report.refusal};
     const Result<std::string> warning = databases.reopen(*database, members);
     if (failure_class(warning.status().code()) == FailureClass::kTemporary) return warning.status();

@@ -138,6 +138,7 @@ void Driver::on_tick() {
   discovery_.tick();
   post_periodic_jobs();
   if (member_) member_->tick();
+  maybe_accept_location();
 }
 
 // Gives the reader what is due once a second.
@@ -383,6 +384,27 @@ void Driver::store_removal() {
     Identity stored = parts_.file.identity();
     stored.removed = true;
     (void)parts_.file.save(stored);
+  });
+}
+
+// A copied directory becomes the original when the cluster has accepted this start, because the members then refuse the
+// former directory by its boot counter [B7]. A sole voter elects itself, so another member must have answered, too.
+void Driver::maybe_accept_location() {
+  if (is_location_accepted_ || !member_ || is_ended() || member_->is_removed()) return;
+  const Core& core = member_->core();
+  if (core.leader() == 0 || core.is_vote_suspended()) return;
+
+  const auto has_accepted = [&](const Member& other) {
+    const bool decides = core.leader() == core.self() || core.leader() == other.id;
+    return decides && transport_.answers(other.id);
+  };
+  if (std::ranges::none_of(core.configuration().members, has_accepted)) return;
+
+  is_location_accepted_ = true;
+  parts_.reader.post([this] {
+    if (!parts_.file.was_copied()) return;
+    if (!parts_.file.accept_location().is_ok()) return;  // the next start retries
+    base::log_event(base::Level::kInfo, "moved directory accepted", {{"node", parts_.options.directory}});
   });
 }
 

@@ -139,6 +139,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void add_keys(NodeStatus& status) const;
   void become_member(const MemberFiles& files, const net::Addresses& list);
   void store_removal();
+  void maybe_accept_location();
   void renumber(uint64_t start);
   void update_identity(const std::function<void(Identity&)>& change);
   void end(NodeState node_state, const Status& reason);
@@ -157,6 +158,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   std::unique_ptr<ForcedRecovery> recovery_;  // set together with `member_`
   EventReporter reporter_;
   Status end_reason_;
+  bool is_location_accepted_ = false;
   bool details_are_stale_ = true;
   size_t members_in_details_ = 0;
   size_t voters_in_details_ = 0;
