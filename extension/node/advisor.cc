@@ -196,7 +196,7 @@ std::string removed_replica_warning(const raft::NodeStatus& status) {
          (after_ms == 0
               ? ""
               : ", which happens after " + whole_seconds(after_ms) + " of silence (remove_after=)") +
-         "; to join again, stop its processes, empty its directory, and start it with its full URI, including join= and role=standby";
+         "; to join again, stop its processes, move its directory away, and start it with its full URI, including join= and role=standby";
 }
 
 }  // namespace dqlite::extension

@@ -162,7 +162,7 @@ std::string Founding::copies() const {
     if (first == each.address) continue;
     return "duplicate node identity: the nodes at " + first + " and " + each.address +
            " have the same identity because one directory is a copy of the other; stop the node "
-           "that uses the copy, empty its directory, and restart it";
+           "that uses the copy, move its directory away, and restart it";
   }
   return {};
 }

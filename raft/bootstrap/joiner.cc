@@ -147,8 +147,8 @@ Status Joiner::check_may_found() const {
   return {
       Code::kNotLeader,
       "cannot create a cluster: this node has role=standby; give it listen= and join= to join a cluster that other "
-      "nodes create or, if it should vote, stop it, delete " +
-          parts_.options.directory + " and start it without role=standby"};
+      "nodes create or, if it should vote, stop it, move " +
+          parts_.options.directory + " away, and start it without role=standby"};
 }
 
 void Joiner::bootstrap(bool adopted, StatusCompletion completion) {

@@ -54,8 +54,8 @@ std::string AddressClaims::refusal(const std::string& own_address, bool has_data
 std::string AddressClaims::warning(const std::string& own_address) const {
   return claim(own_address) +
          ", but this node belongs to another cluster. If this node replaced that member by "
-         "mistake, data written here is missing from that cluster; save the data, empty this "
-         "node's directory, and open the database with join=" +
+         "mistake, data written here is missing from that cluster; save the data, move this "
+         "node's directory away, and open the database with join=" +
          own_address + "," + listed(claimants_, ",") + ". Otherwise, run SELECT dqlite_remove(" +
          base::sql_literal(own_address) + ") on " + claimants_.front();
 }

@@ -20,14 +20,14 @@ std::string name_of(const net::Hello& hello) {
 Status refusal_to_removed(const std::string& name) {
   return {Code::kNotFound,
           name +
-              " was removed from the cluster; to add it again, empty its directory and let it join "
+              " was removed from the cluster; to add it again, move its directory away and let it join "
               "again (it can keep its address)"};
 }
 
 Status refusal_of_removed() {
   return {Code::kRefused,
           "this node was removed from its cluster, and its data is no longer updated; to add "
-          "it again, stop its process, empty its directory, and let it join again (it can keep "
+          "it again, stop its process, move its directory away, and let it join again (it can keep "
           "its address)"};
 }
 
@@ -185,7 +185,7 @@ Status HandshakePolicy::judge_cluster(const net::Hello& hello) const {
                 " became a new cluster through dqlite_recover('force') when most members of cluster " +
                 hello.cluster_id.text() + " were considered lost, but the node at " + hello.address +
                 " still belongs to the old cluster. Data written since then is in the new cluster; "
-                "stop the old member's process, empty its directory, and let it join " +
+                "stop the old member's process, move its directory away, and let it join " +
                 address_};
   }
   return {Code::kRefused, "cluster id mismatch: the node at " + hello.address + " belongs to cluster " +
@@ -206,8 +206,8 @@ Status HandshakePolicy::judge_member(const net::Hello& hello) {
   if (hello.node_id == identity_.node_id) {
     return {Code::kRefused,
             name_of(hello) + " has the same id as the node at " + address_ +
-                ": one directory is a copy of the other; stop the node that uses the copy, empty its "
-                "directory, and let it join with an address of its own"};
+                ": one directory is a copy of the other; stop the node that uses the copy, move its "
+                "directory away, and let it join with an address of its own"};
   }
   const Member* member = configuration_.find(hello.node_id);
   if (member != nullptr && member->instance != hello.instance) {

@@ -323,7 +323,7 @@ void Driver::recover(bool force, const NewClusterCompletion& completion) {
     return completion->complete(Status(
         Code::kRefused, refusal().message() +
                             ", so there is nothing to recover. If that cluster is lost, join another cluster "
-                            "with dqlite_join(), or empty this node's directory"));
+                            "with dqlite_join(), or move this node's directory away"));
   }
   completion->complete(Status(Code::kRefused,
                               "nothing to recover: this node does not belong to a cluster yet; write to the "

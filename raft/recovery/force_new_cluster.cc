@@ -155,7 +155,7 @@ std::string text_of_report(const NewClusterPlan& plan, const ClusterId& cluster)
          (plan.forgotten.empty()
               ? ""
               : " It removed " + names_of(plan.forgotten) +
-                    "; if a removed member still exists, stop it, empty its directory, and let it join this node.");
+                    "; if a removed member still exists, stop it, move its directory away, and let it join this node.");
 }
 
 Result<ClusterId> random_cluster_id() {

@@ -236,7 +236,7 @@ Result<std::string> Credentials::write_cluster_key(const std::string& path) {
   if (written.code() != Code::kBusy) return written;
   return Status(Code::kRefused,
                 path +
-                    " already exists, and key files are never overwritten; delete the file first, or "
+                    " already exists, and key files are never overwritten; move the file away first, or "
                     "insert a new key before the old key in the file");
 }
 
@@ -264,7 +264,7 @@ Status Credentials::write_client_key(const std::string& path, const std::string&
   Status written = write_pem_file(path, file);
   if (written.code() != Code::kBusy) return written;
   return {Code::kRefused,
-          path + " already exists, and key files are never overwritten; delete the file first"};
+          path + " already exists, and key files are never overwritten; move the file away first"};
 }
 
 // --- the certificates of others ---

@@ -81,8 +81,8 @@ Status BackupFile::check_names() {
     if (*is_there) {
       return {Code::kRefused,
               path_ + suffix +
-                  " already exists, and a backup never overwrites a file; choose another name, or remove "
-                  "the file first"};
+                  " already exists, and a backup never overwrites a file; choose another name, or move "
+                  "the file away first"};
     }
   }
   Result<bool> is_there = files_.exists(part_);
@@ -97,7 +97,7 @@ Status BackupFile::remove_stale_part() {
   };
   const Result<FileInfo> found = files_.path_info(part_);
   if (!found || !found->is_unfinished)
-    return refusal(", and may be a file of yours; choose another name, or remove the file first");
+    return refusal(", and may be a file of yours; choose another name, or move the file away first");
   const Result<std::shared_ptr<DataFile>> stale = files_.open(part_, false);
   if (!stale) return backup_failure(path_, stale.status());
   // Before the lock was free, the file may have been finished, or replaced by another backup.

@@ -128,7 +128,7 @@ Status DatabaseFile::State::recover(const FoundRecords& records_found) {
   if (wal) {
     return {Code::kRefused,
             wal_path + " contains transactions that another program wrote to " + path +
-                " while the node was not running. To discard them, remove the -wal file. Otherwise, " +
+                " while the node was not running. To discard them, move the -wal file away. Otherwise, " +
                 kRemedy};
   }
   DQLITE_TRY_VALUE(auto empty_wal, files.exists(wal_path));

@@ -337,11 +337,12 @@ Status Catalog::check_complete() {
   MutexLock lock(mutex_);
   if (unnamed_.empty()) return Status::ok();
   const std::string id = std::to_string(unnamed_.begin()->first);
-  return {Code::kCorrupt,
-          "this node has lost the name and the checkpoint record of the database with ID " + id +
-              ", and is asking the other members for it; if there are none, restore " + node_directory_ +
-              "/db-" + id +
-              ".* and restart, or delete those files to let the next open adopt the database file as it is"};
+  return {
+      Code::kCorrupt,
+      "this node has lost the name and the checkpoint record of the database with ID " + id +
+          ", and is asking the other members for it; if there are none, restore " + node_directory_ + "/db-" +
+          id +
+          ".* and restart, or move those files away to let the next open adopt the database file as it is"};
 }
 
 bool Catalog::has_drop_of(uint64_t id) {

@@ -44,7 +44,7 @@ class RecoverTest(ScratchTest):
         cluster.wait_answer("n4", "SELECT count(*) FROM t WHERE id = 1000;", ["1"])
         cluster.open("n2", "timeout=1000")  # its first read waits this long for a leader
         cluster.wait_answer("n2", "SELECT count(*) FROM dqlite_cluster WHERE problem LIKE "
-                            "'%became a new cluster%empty its directory%';", ["1"])
+                            "'%became a new cluster%move its directory away%';", ["1"])
         cluster.quit("n2")
         shutil.rmtree(self.directory / "n2")
         cluster.open("n2", f"listen={cluster.address('n2')}&join={cluster.address('n3')}")

@@ -85,7 +85,7 @@ class ReplicaTest(ControllingTest):
             finally:
                 service.kill()
         returned = self.open("n2")
-        self.expect_warning(returned, "empty its directory, and start it with its full URI")
+        self.expect_warning(returned, "move its directory away, and start it with its full URI")
         returned.end()
         shutil.rmtree(self.directory / "n2")
         self.add("n2", "role=standby").end()

@@ -104,7 +104,7 @@ TEST(HandshakePolicy, C2_a_member_of_a_cluster_that_was_left_by_force_is_told_so
   handshake->set_identity(identity, "here:1");
   FAILS_WITH(Code::kRefused, "became a new cluster through dqlite_recover('force')",
              handshake->judge_hello(of_member_2()));
-  FAILS_WITH(Code::kRefused, "empty its directory, and let it join here:1",
+  FAILS_WITH(Code::kRefused, "move its directory away, and let it join here:1",
              handshake->judge_hello(of_member_2()));
 }
 

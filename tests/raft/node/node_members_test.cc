@@ -69,7 +69,7 @@ TEST(NodeMembers, M9_a_member_is_removed_by_any_other_and_learns_it) {
   CHECK(status.members.back().is_self);
   FAILS_WITH(Code::kRefused, "was removed from its cluster", change(c, transfer_to(0)).status());
   FAILS_WITH(Code::kRefused, "was removed from its cluster", c.node->read_barrier(timeout()));
-  FAILS_WITH(Code::kRefused, "empty its directory", c.node->join(a.address(), timeout()));
+  FAILS_WITH(Code::kRefused, "move its directory away", c.node->join(a.address(), timeout()));
   const std::string text = "x";
   FAILS_WITH(
       Code::kRefused, "was removed from its cluster",

@@ -341,7 +341,7 @@ TEST(Credentials, K14_keys_that_are_not_made) {
   const std::string before = keys.read("key");
   CHECK_EQUAL(
       keys.path("key") +
-          " already exists, and key files are never overwritten; delete the file first, or insert a new key "
+          " already exists, and key files are never overwritten; move the file away first, or insert a new key "
           "before the old key in the file",
       Credentials::write_cluster_key(keys.path("key")).status().message());
   const std::shared_ptr<const Credentials> credentials = keys.open("key")->current();
