@@ -89,7 +89,7 @@ struct StoredNodeFile {
 
 TEST_GROUP(NodeFileTable){};
 
-TEST(NodeFileTable, names_and_magics_are_those_of_released_versions) {
+TEST(NodeFileTable, names_and_magics_never_change) {
   std::string found;
   for (const NodeFile* file : node_files::kAll) {
     const StoredNodeFile stored(file);
@@ -100,7 +100,7 @@ TEST(NodeFileTable, names_and_magics_are_those_of_released_versions) {
   STRCMP_EQUAL(
       "identity DLQI, state-0 state-1 DLQS, repairing repairing.copy DQRp, promised promised.copy DQPm, "
       "settings settings.copy DQSt, peers DLQP, installing DQIn, heard DLQH, departed departed.copy DQDp, "
-      "levels DLQF, replicas DQRl, provisional DQPv, descent DQDs, ",
+      "levels DLQF, replicas DQRl, provisional DQPv, descent DQDs, first-files DQFf, ",
       found.c_str());
 }
 
