@@ -49,14 +49,15 @@ files_with() {
 # -Wthread-safety checks only the mutexes of codec/base/mutex.h, so the product has no others.
 check_names() {
   tests/lib/scenarios.py && tests/lib/references.py && tests/lib/layers.py && tests/lib/message_texts.py && tests/mutation/run --check &&
-    tests/lib/status_conditions.py && tests/lib/word_budgets.py && ! grep -rnE 'std::[a-z_]*mutex' codec raft vfs extension --exclude=mutex.h
+    tests/lib/status_conditions.py && tests/lib/destructive_calls.py && tests/lib/word_budgets.py &&
+    ! grep -rnE 'std::[a-z_]*mutex' codec raft vfs extension --exclude=mutex.h
 }
 
 # Python and shell: the examples are type-checked, too.
 check_scripts() {
   { find . -path './build*' -prune -o -name '*.py' -print && files_with '^#!.*python'; } | sort -u |
     xargs flake8 --max-line-length 160 &&
-    mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/{references,layers,message_texts,status_conditions,word_budgets}.py &&
+    mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/{references,layers,message_texts,status_conditions,destructive_calls,word_budgets}.py &&
     mypy --cache-dir build/mypy --strict packaging/python/build_wheel.py packaging/python/sqlite_quorum &&
     files_with '^#!(/usr)?/bin/(env )?(ba)?sh' | xargs shellcheck -S warning -x
 }
