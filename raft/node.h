@@ -28,6 +28,7 @@
 namespace dqlite::raft {
 
 class FirstState;
+class LocalData;
 
 // Entries that are kept for a reader of the log although the state machine does not need them.
 struct LogHold {
@@ -69,6 +70,8 @@ struct NodeOptions {
   std::function<LogHold()> log_hold{};
   // Asked before this node founds a cluster (raft/recovery/first_state.h). Null: the cluster begins empty.
   FirstState* first_state = nullptr;
+  // Tells of existing files (raft/bootstrap/local_data.h). Null: there are none.
+  LocalData* local_data = nullptr;
   // Takes a connection to `listen` that does not begin as a node's. Called on the loop thread: must not wait.
   // Unset: such connections are closed.
   std::function<void(net::ClientArrival)> client_arrived{};
@@ -130,6 +133,13 @@ struct MemberStatus {
   ReplicaSettings replica{};      // of its newest start, as far as they are known here
 };
 
+// What the only member of a cluster has found at the addresses of Node::set_discovery_addresses.
+struct ListedNodes {
+  enum class Finding : uint8_t { kPending, kNoAnswer, kOtherCluster, kNoOtherCluster };
+  Finding finding = Finding::kPending;
+  std::string detail{};  // why nobody answers, or who belongs to which cluster
+};
+
 struct NodeStatus {
   NodeState node_state = NodeState::kNew;
   Identity identity;
@@ -177,6 +187,7 @@ struct NodeStatus {
   // Members of the newest configuration in this node's log, committed or not.
   std::vector<MemberStatus> members;
   ReplicaSettings replica{};  // of this node
+  ListedNodes listed_nodes{};
 };
 
 // Result of a change of the members.
@@ -225,7 +236,8 @@ class Node {
   virtual Status join(const std::string& address, Deadline deadline) = 0;
   // Founds the cluster of a list without the machines that do not answer. Ok when this node is a member.
   virtual Status found_without_missing(Deadline deadline) = 0;
-  // Addresses where a member searches for the others while it hears of no leader. Never waits.
+  // Addresses where a member searches for the others while it hears of no leader, and for another cluster while it is
+  // the only member. Never waits.
   virtual void set_discovery_addresses(const std::string& addresses) = 0;
   // Asks the leader, whichever node that is, to remove a member, to change its role or to hand leadership
   // over. Returns when the cluster has agreed and this node knows. What may succeed in a moment (another

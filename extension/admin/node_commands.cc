@@ -33,7 +33,11 @@ Result<SqlRows> join_cluster(LocalNode& node, const CommandCall& call) {
 }
 
 Result<SqlRows> found_without_missing(LocalNode& node, const CommandCall& call) {
-  DQLITE_TRY(node.cluster_bootstrap().found_without_missing(call.deadline()));
+  const Status founded = node.cluster_bootstrap().found_without_missing(call.deadline());
+  // A member of a running cluster may still wait for the files of a machine that has never joined.
+  const bool has_released =
+      founded.code() == Code::kRefused && node.existing_data().release_missing_machines();
+  if (!has_released) DQLITE_TRY(founded);
   return one_value(node.consensus().status().leader_address);
 }
 

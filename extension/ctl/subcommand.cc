@@ -59,6 +59,7 @@ constexpr Subcommand kSubcommands[] = {
      .summary = "create a new cluster without waiting for missing machines",
      .details =
          "First make sure that no missing machine has data, because it would continue as a second cluster.\n"
+         "If the machines have different files of one name, those of this machine are used.\n"
          "Asks for confirmation.",
      .example = "--database /var/lib/app/app.db",
      .run = found_cluster},

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "extension/node/founding_gate.h"
 #include "extension/node/node_condition.h"
 
 namespace dqlite::extension {
@@ -92,6 +93,11 @@ void advise_on_recovery(const HealthFacts& facts, AdviceList& all) {
 }
 
 void advise_on_founding(const HealthFacts& facts, AdviceList& all) {
+  if (std::string warning = other_cluster_warning(facts.status); !warning.empty()) {
+    if (warning != facts.missing_voters) all.push_back({std::move(warning)});
+    return;
+  }
+
   if (!facts.status.lacks_founders && facts.missing_voters.empty()) return;
   all.push_back(
       {.text = "if the missing machines have no data, the cluster can begin without them; for that, run",
@@ -104,10 +110,10 @@ void advise_on_founding(const HealthFacts& facts, AdviceList& all) {
 void advise_on_single_disk(const HealthFacts& facts, AdviceList& all) {
   const raft::NodeStatus& status = facts.status;
   if (status.node_state == raft::NodeState::kLeader && status.members.size() == 1 && facts.is_meant_to_join &&
-      facts.missing_voters.empty() && status.identity.voters != 1) {
+      facts.missing_voters.empty() && status.identity.voters != 1 && other_cluster_warning(status).empty()) {
     all.push_back(
         {.text = "commits are on one disk, because this node is the only member; start the other machines in "
-                 "join= with empty directories",
+                 "join=",
          .is_warning = false});
   }
   if (!can_change_members(facts) || !facts.is_caught_up || facts.is_empty ||

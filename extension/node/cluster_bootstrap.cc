@@ -105,7 +105,8 @@ Status ClusterBootstrap::await_leader(Deadline deadline) {
 }
 
 Status ClusterBootstrap::found_without_missing(Deadline deadline) {
-  if (gate_.is_closed()) return gate_.open();
+  const bool is_member = node_.node_state() > NodeState::kJoining;
+  if (gate_.is_closed() || (is_member && gate_.awaits_listed_machines())) return gate_.open();
 
   if (node_.node_state() == NodeState::kNew) {
     Status founded = found_by_force(deadline);
@@ -116,7 +117,10 @@ Status ClusterBootstrap::found_without_missing(Deadline deadline) {
 
   // The founding continues after a time-out, and must not end at a closed gate then.
   if (node_.node_state() == NodeState::kJoining) DQLITE_TRY(gate_.open());
-  DQLITE_TRY(node_.found_without_missing(deadline));
+  const Status founded = node_.found_without_missing(deadline);
+  if (founded.code() == Code::kRefused && node_.node_state() == NodeState::kJoining)
+    DQLITE_TRY(gate_.close());
+  DQLITE_TRY(founded);
   return gate_.open();
 }
 

@@ -6,6 +6,7 @@
 #include "codec/base/node_files.h"
 #include "extension/node/backoff.h"
 #include "extension/node/drop_database.h"
+#include "extension/node/guessed_directory.h"
 #include "extension/node/local_node.h"
 #include "extension/node/provisional_restore.h"
 #include "vfs/os/launcher.h"
@@ -20,9 +21,11 @@ DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::stri
       bootstrap_(node.cluster_bootstrap()),
       adoption_refusal_(std::move(adoption_refusal)),
       restore_(plan.may_be_provisional ? Restore::kUnmarked : Restore::kFinal),
-      adopter_(node.access(), [this](const vfs::OpenRequest& request) {
-        return node_.first_files().found_for(request, bootstrap_, node_.timeout_ms());
-      }) {
+      adopter_(node.access(),
+               [this](const vfs::OpenRequest& request) {
+                 return node_.first_files().found_for(request, bootstrap_, node_.timeout_ms());
+               }),
+      waiting_opens_(consensus_, bootstrap_.gate(), node.existing_data(), adopter_) {
   if (databases_.on_delete() != vfs::OnDelete::kDrop) return;
 
   deleted_files_ = std::make_unique<DeletedFiles>(
@@ -43,13 +46,11 @@ Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
   DQLITE_TRY(maybe_restore(request.parameters));
   DQLITE_TRY(check_empty_start(request));
   node_.first_files().offer_for(request);
+  node_.existing_data().note_open(request);
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
   DQLITE_TRY(make_restore_final());
   DQLITE_TRY(prepare_file(request.path.name));
-  if (adopter_.is_needed(request.path.name)) {
-    DQLITE_TRY(find_cluster(request.parameters));
-    DQLITE_TRY(adopter_.adopt(request, timeout_ms));
-  }
+  DQLITE_TRY(waiting_opens_.adopt(request, timeout_ms, [&] { return find_cluster(request.parameters); }));
   return vfs::open_on_node(databases_, request, create, timeout_ms, prepare);
 }
 
@@ -146,7 +147,10 @@ Status DatabaseOpener::database_opened(vfs::Database& database, const vfs::OpenP
   for (Backoff backoff; database.is_quarantined() && databases_.repairer().fetches_first_copy(database) &&
                         backoff.pause(end);) {
   }
-  adopter_.await_first_commit(database, parameters.timeout_ms.value_or(node_.timeout_ms()));
+
+  const int timeout_ms = parameters.timeout_ms.value_or(node_.timeout_ms());
+  waiting_opens_.await_holder(database.name(), timeout_ms);
+  adopter_.await_first_commit(database, timeout_ms);
   return found;
 }
 
@@ -155,11 +159,17 @@ Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters) {
   const bool has_joined = consensus_.node_state() > raft::NodeState::kJoining;
   // A replica may be removed before it knows any member.
   if (has_joined || node_.is_standby()) consensus_.set_discovery_addresses(*parameters.join);
-  if (has_joined) return Status::ok();
+  if (has_joined) {
+    bootstrap_.gate().check_join(*parameters.join, node_.deadline());
+    return Status::ok();
+  }
+
   Status joined = bootstrap_.join(*parameters.join, node_.deadline());
   // A program that exited after the timeout would never let its node complete the restore.
   while (joined.code() == Code::kTimeout && bootstrap_.restore().is_working())
     joined = bootstrap_.join(*parameters.join, node_.deadline());
+  if (joined.code() == Code::kRefused && node_.existing_data().was_refused())
+    discard_misplaced_node(node_.node_directory());
   if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
   base::queue_log(joined.message());  // the join continues in the background
   vfs::report_warning_to_launcher(joined.message());

@@ -11,6 +11,7 @@
 #include "extension/node/cluster_bootstrap.h"
 #include "extension/node/deleted_files.h"
 #include "extension/node/start_plan.h"
+#include "extension/node/waiting_opens.h"
 #include "vfs/sqlite/adopter.h"
 
 namespace dqlite::extension {
@@ -26,6 +27,7 @@ class DatabaseOpener {
   Status open(const vfs::OpenRequest& request, bool create);
   // Lets the next start undo the restore of this one, unless a database is opened: see provisional_restore.h.
   Status mark_restore_provisional();
+  [[nodiscard]] vfs::Adopter& adopter() { return adopter_; }
 
   // Called while the consensus still runs.
   void drop_deleted_at_exit(Deadline deadline);
@@ -53,6 +55,7 @@ class DatabaseOpener {
   Mutex mutex_;  // is held over disk calls, so that no open overtakes the marking
   Restore restore_ DQLITE_GUARDED_BY(mutex_);
   vfs::Adopter adopter_;
+  WaitingOpens waiting_opens_;
   std::unique_ptr<DeletedFiles> deleted_files_;  // null without on_delete=drop
 };
 

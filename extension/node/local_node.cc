@@ -64,6 +64,7 @@ LocalNode::~LocalNode() {
   if (archive_) archiver()->stop();
   if (consensus_) consensus_->stop(Clock::now() + kUndoTime);
   if (archive_) archiver()->join();
+  if (existing_data_) existing_data_->stop();
   if (opener_) opener_->stop();
   if (databases_) databases_->stop_reading();  // their threads use the node, to ask and answer members
   if (databases_) databases_->checkpointer().stop();
@@ -103,7 +104,12 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
 
   founding_gate_ =
       std::make_unique<FoundingGate>(*databases_, remembered, file.identity().voters, parameters.join);
-  state_machine_ = std::make_unique<ReplicatedDatabases>(*databases_, *founding_gate_);
+  existing_data_ = std::make_unique<ExistingData>(*databases_, *founding_gate_);
+  DQLITE_TRY(existing_data_->load());
+  replicator_.set_reserved_files(existing_data_->reserved_files());
+
+  state_machine_ =
+      std::make_unique<ReplicatedDatabases>(*databases_, *founding_gate_, &existing_data_->reserved_files());
   if (!plan.archive.empty()) {
     archive_ = std::make_unique<NodeArchive>(remembered, *databases_, *state_machine_, descent_);
     replicator_.mark_time();
@@ -117,6 +123,8 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
   log_start();
 
   start_access(plan, opened.refusal);
+  existing_data_->begin({consensus_.get(), &opener_->adopter(), timeout_ms_, hooks_.may_call_sqlite},
+                        !takes_over);
   if (archive_) archive_->begin(*consensus_);
   return Status::ok();
 }
@@ -207,6 +215,7 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   options.replica = replica_;
   options.security = security_.settings();
   options.first_state = first_files_.get();
+  options.local_data = existing_data_.get();
   options.client_arrived = hooks_.client_arrived;
   options.serves_http =
       addresses_.http_at_listen && (!options.security.keyring || options.security.allows_plaintext);
@@ -322,6 +331,7 @@ void LocalNode::check_health() {
     databases_->exports().expire(Clock::now());
     if (has_original_directory()) databases_->dropped_copies().expire(Clock::now());
     monitor_.check_files(*databases_);
+    founding_gate_->refresh();
     const HealthFacts facts = health_facts();
     const Health health = assess_health(facts);
     consensus_->set_fitness(health.fitness);
@@ -418,6 +428,7 @@ void LocalNode::stop_as_last(Deadline deadline) {
 bool LocalNode::release_locks(Deadline deadline) {
   if (!lease_server_->close(deadline) || !consensus_->leave(deadline)) return false;
   leader_balancer_->join();
+  existing_data_->stop();
   if (archive_) archiver()->join_unless_hung();
   founding_restore_->stop();
   opener_->stop();

@@ -70,6 +70,7 @@ class LocalNode {
     std::function<bool()> has_guests;
     std::function<void(raft::net::ClientArrival)> client_arrived;  // see raft::NodeOptions for these two
     std::function<void()> each_second;
+    bool may_call_sqlite = false;  // true if a thread of the node may
   };
 
   // `directory` is a canonical path.
@@ -93,6 +94,7 @@ class LocalNode {
   [[nodiscard]] DescentFile& descent() { return descent_; }
   [[nodiscard]] FirstFiles& first_files() { return *first_files_; }
   [[nodiscard]] FileSurvey& file_survey() { return *file_survey_; }
+  [[nodiscard]] ExistingData& existing_data() { return *existing_data_; }
   // Null without archive=.
   [[nodiscard]] archive::Archiver* archiver() { return archive_ ? &archive_->archiver() : nullptr; }
   [[nodiscard]] NodeMonitor& monitor() { return monitor_; }
@@ -192,6 +194,7 @@ class LocalNode {
   std::unique_ptr<FirstFiles> first_files_;
   std::unique_ptr<FileSurvey> file_survey_;
   std::unique_ptr<FoundingGate> founding_gate_;
+  std::unique_ptr<ExistingData> existing_data_;  // its thread uses the consensus and the opener, too
   std::unique_ptr<ReplicatedDatabases> state_machine_;
   std::unique_ptr<NodeArchive> archive_;  // null without archive=; its thread uses the consensus, too
   std::unique_ptr<raft::Node> consensus_;

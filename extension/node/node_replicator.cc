@@ -5,6 +5,7 @@
 #include "codec/command.h"
 #include "extension/archive/utc_time.h"
 #include "extension/node/node_condition.h"
+#include "extension/node/reserved_files.h"
 
 namespace dqlite::extension {
 namespace {
@@ -124,6 +125,16 @@ bool NodeReplicator::awaits_first_state() {
   const raft::NodeState state = opened->node_state();
   if (state == raft::NodeState::kNew) return cluster_bootstrap_->restore().hides_databases();
   return state == raft::NodeState::kJoining || opened->replays_history();
+}
+
+Status NodeReplicator::check_unreserved(const std::string& name) {
+  if (node() == nullptr || reserved_files_ == nullptr) return Status::ok();
+  return reserved_files_->check(name);
+}
+
+Status NodeReplicator::check_creation(const std::string& name, Deadline deadline) {
+  if (node() == nullptr || reserved_files_ == nullptr) return Status::ok();
+  return reserved_files_->check_creation(*node(), name, deadline);
 }
 
 Status NodeReplicator::wait_caught_up(Deadline deadline) {

@@ -15,6 +15,8 @@
 
 namespace dqlite::extension {
 
+class ReservedFiles;
+
 class NodeReplicator : public vfs::Replicator {
  public:
   // Both objects must outlive all calls of this one.
@@ -35,6 +37,8 @@ class NodeReplicator : public vfs::Replicator {
   uint64_t applied_index() override;
   bool is_caught_up() override;
   bool awaits_first_state() override;
+  Status check_unreserved(const std::string& name) override;
+  Status check_creation(const std::string& name, Deadline deadline) override;
   Status wait_caught_up(Deadline deadline) override;
   Status wait_leader(Deadline deadline) override;
   Result<uint64_t> request_checkpoint(Deadline deadline) override;
@@ -50,6 +54,8 @@ class NodeReplicator : public vfs::Replicator {
 
   // Puts a time mark (codec/command.h) before each transaction that this node proposes. Called before `connect`.
   void mark_time() { marks_time_ = true; }
+  // Called before `connect`.
+  void set_reserved_files(ReservedFiles& files) { reserved_files_ = &files; }
 
  private:
   [[nodiscard]] raft::Node* node() const { return node_.load(std::memory_order_acquire); }
@@ -59,6 +65,7 @@ class NodeReplicator : public vfs::Replicator {
 
   bool marks_time_ = false;                        // written before node_
   ClusterBootstrap* cluster_bootstrap_ = nullptr;  // written before node_
+  ReservedFiles* reserved_files_ = nullptr;        // written before node_
   std::atomic<raft::Node*> node_{nullptr};
   Mutex mutex_;
   std::map<raft::NodeId, Deadline> silent_until_ DQLITE_GUARDED_BY(mutex_);

@@ -2,6 +2,7 @@
 
 #include "codec/base/log_queue.h"
 #include "codec/command.h"
+#include "extension/node/reserved_files.h"
 #include "vfs/replica/snapshot.h"
 
 namespace dqlite::extension {
@@ -81,6 +82,8 @@ Result<std::unique_ptr<raft::SnapshotSink>> ReplicatedDatabases::begin_install(r
 void ReplicatedDatabases::inquire(Bytes question, std::function<void(Result<Bytes>)> answer) {
   if (vfs::CopyModes::is_question(question)) return answer(databases_.copy_modes().answer(question));
   if (vfs::DroppedCopies::is_question(question)) return answer(databases_.dropped_copies().answer());
+  if (reserved_files_ != nullptr && ReservedFiles::is_question(question))
+    return answer(reserved_files_->answer(question));
   databases_.verifier().ask(question, std::move(answer));
 }
 

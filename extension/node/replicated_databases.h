@@ -15,9 +15,13 @@
 
 namespace dqlite::extension {
 
+class ReservedFiles;
+
 class ReplicatedDatabases : public raft::StateMachine {
  public:
-  ReplicatedDatabases(vfs::DatabaseSet& databases, FoundingGate& gate) : databases_(databases), gate_(gate) {}
+  ReplicatedDatabases(vfs::DatabaseSet& databases, FoundingGate& gate,
+                      ReservedFiles* reserved_files = nullptr)
+      : databases_(databases), gate_(gate), reserved_files_(reserved_files) {}
 
   // Says that the node is being stopped on purpose, so that the event log does not call that an error.
   void expect_stop() { expects_stop_ = true; }
@@ -40,6 +44,7 @@ class ReplicatedDatabases : public raft::StateMachine {
  private:
   vfs::DatabaseSet& databases_;
   FoundingGate& gate_;
+  ReservedFiles* const reserved_files_;
   std::atomic<bool> expects_stop_{false};
   std::atomic<raft::Index> newest_change_{0};
 };

@@ -28,6 +28,7 @@
 #include "raft/log/directory_lock.h"
 #include "raft/log/identity.h"
 #include "vfs/file/directory_tree.h"
+#include "vfs/os/launcher.h"
 #include "vfs/replica/node_permissions.h"
 
 namespace dqlite::extension {
@@ -232,7 +233,23 @@ bool NodeEntry::has_ended() const {
          !any_in(server(), [](NodeServer& each) { return !each.has_ended(); });
 }
 
+// Repeats the open of an existing file that waits for its cluster (extension/node/waiting_opens.h).
 Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool create) {
+  std::string reported;
+  for (Backoff backoff;; backoff.pause(Deadline::max())) {
+    Result<vfs::OpenedNode> opened = open_once(request, create);
+    const Code code = opened.status().code();
+    const bool lacks_host = code == Code::kUnknown || code == Code::kTimeout;
+    if (lacks_host && !reported.empty()) continue;
+    if (code != WaitingOpens::kWaits) return opened;
+
+    std::string cause = opened.status().message();
+    if (cause != reported) vfs::report_warning_to_launcher(cause);
+    reported = std::move(cause);
+  }
+}
+
+Result<vfs::OpenedNode> NodeRegistry::open_once(const vfs::OpenRequest& request, bool create) {
   DQLITE_TRY_VALUE(std::string path, canonical(request.path.directory));
   bool is_first = false;
   DQLITE_TRY_VALUE(const std::shared_ptr<NodeEntry> entry, enter_once(path, request, create, is_first));

@@ -117,6 +117,7 @@ class NodeRegistry : public vfs::NodeProvider {
  private:
   using Entries = std::vector<std::shared_ptr<NodeEntry>>;
 
+  Result<vfs::OpenedNode> open_once(const vfs::OpenRequest& request, bool create);
   std::shared_ptr<NodeEntry> current(const std::string& canonical_directory) DQLITE_REQUIRES(mutex_);
   std::shared_ptr<NodeEntry> find_entry(const std::string& directory);
   Result<std::shared_ptr<NodeEntry>> enter_once(const std::string& directory, const vfs::OpenRequest& request,

@@ -27,7 +27,8 @@ NodeServer::NodeServer(const std::string& directory, Resigner resigner)
              .listen_for_http = [this](const std::string& address) { return http_.listen(address); },
              .has_guests = [this] { return has_guests(node_.node_directory()); },
              .client_arrived = std::bind_front(&NodeServer::connection_arrived, this),
-             .each_second = [this] { each_second(); }}) {}
+             .each_second = [this] { each_second(); },
+             .may_call_sqlite = Gateway::may_call_sqlite()}) {}
 
 NodeServer::~NodeServer() {
   http_.stop();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <utility>
 
 namespace dqlite::raft {
 
@@ -13,6 +14,10 @@ using Kind = Founding::Sighting::Kind;
 
 void add_to(std::string& all, const std::string& one) {
   all += (all.empty() ? "" : ", ") + one;
+}
+
+uint64_t digest_of(const SharedSummary& summary) {
+  return summary == nullptr ? DataSummary::kUnknown : summary->digest();
 }
 
 }  // namespace
@@ -30,6 +35,7 @@ void Founding::set_list(std::vector<std::string> addresses, size_t least, bool c
   round_++;
   waiting_for_.clear();
   sightings_.assign(addresses_.size(), {});
+  summaries_.assign(addresses_.size(), nullptr);
 }
 
 std::vector<Founding::Question> Founding::begin_round() {
@@ -49,7 +55,7 @@ std::vector<Founding::Question> Founding::begin_round() {
     if (!identifies && !can_promise) continue;
     waiting_for_.insert(position);
     asked_.insert(position);
-    questions.push_back({position, {wish, instance_, address_, list_}});
+    questions.push_back({position, {wish, instance_, address_, list_, digest_of(summaries_[position])}});
   }
   if (identifies) sightings_.assign(addresses_.size(), {});
   return questions;
@@ -62,19 +68,53 @@ void Founding::heard(uint64_t round, size_t position, Sighting sighting) {
   const bool is_another = stage_ == Stage::kAskingPromises && sighting.kind != Kind::kSilent &&
                           sighting.instance != sightings_[position].instance;
   if (is_another) sighting = {Kind::kSilent, "a different node now answers at this address"};
+  note_summary(position, sighting.reply);
   sightings_[position] = std::move(sighting);
+}
+
+void Founding::note_summary(size_t position, const net::FoundingReply& reply) {
+  SharedSummary& known = summaries_[position];
+  if (reply.digest != digest_of(known)) known = DataSummary::decode(reply.summary);
+}
+
+// The comparison is repeated only after a change, because it may cover many thousands of files.
+void Founding::compare_summaries() {
+  std::vector<MachineData> machines;
+  const auto add = [&machines](const MachineData& machine) {
+    const bool is_listed = std::ranges::count(machines, machine.instance, &MachineData::instance) != 0;
+    if (!is_listed && machine.summary != nullptr && !machine.summary->files().empty())
+      machines.push_back(machine);
+  };
+  add({instance_, address_, summary_});
+  for (size_t position = 0; position < addresses_.size(); position++) {
+    const Sighting& seen = sightings_[position];
+    if (seen.instance != instance_) add({seen.instance, seen.address, summaries_[position]});
+  }
+
+  compared_digest_ = digest_of(summary_);
+  if (machines == with_data_) return;
+  with_data_ = std::move(machines);
+  comparison_ = compare_data(with_data_);
 }
 
 Founding::Step Founding::next() {
   if (stage_ == Stage::kAskingPromises) return promises_counted();
   maybe_release();
   if (std::optional<Step> found = join_if_found()) return *found;
-  if (is_standby_) {
-    return wait(
-        {"waiting for a cluster: no member answers at " + list_ +
-         ", and a node with role=standby never creates a cluster; start the other nodes, or see their warnings"});
-  }
+
+  compare_summaries();
+  holds_back_older_ = false;
+  if (is_standby_) return wait({standby_problem()});
   if (Problem in_the_way = obstacle(); !in_the_way.text.empty()) return wait(std::move(in_the_way));
+  if (std::string unfinished = unfinished_summary(); !unfinished.empty())
+    return wait({std::move(unfinished)});
+
+  const bool is_chosen = is_forced_ && comparison_.parties.contains(instance_);
+  if (!comparison_.conflict.empty() && !is_chosen) {
+    problem_ = {conflict_problem()};
+    return {std::exchange(is_forced_, false) ? Step::Kind::kRefuseForce : Step::Kind::kWait};
+  }
+
   if (!comes_first()) {
     return wait(
         {"all nodes in join= are reachable; waiting for one of them to create the cluster; if this "
@@ -83,8 +123,40 @@ Founding::Step Founding::next() {
   // The promise that this node gave is void here, see (F3). By force it is void, too, if nothing is heard of
   // the node that has it.
   promise_ = {};
+  holds_back_older_ = !with_data_.empty();
   stage_ = Stage::kAskingPromises;
   return {Step::Kind::kContinue};
+}
+
+// Returns for whose summary this node waits, or an empty text.
+std::string Founding::unfinished_summary() const {
+  std::string address = summary_ == nullptr ? address_ : comparison_.unfinished;
+  for (size_t position = 0; position < addresses_.size(); position++) {
+    const bool has_summaries = sightings_[position].reply.digest != DataSummary::kUnsupported;
+    if (has_summaries && summaries_[position] == nullptr) address = addresses_[position];
+  }
+  if (address.empty()) return {};
+  return "waiting for " + address + " to read its existing database files; if this persists, check its disk";
+}
+
+std::string Founding::conflict_problem() const {
+  return "existing databases differ: " + comparison_.conflict +
+         "; no cluster is created until you run dqlite-ctl found on the machine whose files are to be used, "
+         "or move the other files away";
+}
+
+std::string Founding::standby_problem() const {
+  if (!comparison_.conflict.empty()) return conflict_problem();
+
+  std::string problem =
+      "waiting for a cluster: no member answers at " + list_ +
+      ", and a node with role=standby never creates a cluster; start the other nodes, or see their warnings";
+  const bool sees_older = std::ranges::any_of(sightings_, [this](const Sighting& each) {
+    return each.reply.list == list_ && each.reply.digest == DataSummary::kUnsupported;
+  });
+  if (sees_older && summary_ != nullptr && summary_->has_selected())
+    problem += "; upgrade at least one of them, because an older version would ignore this node's databases";
+  return problem;
 }
 
 std::optional<Founding::Step> Founding::join_if_found() {
@@ -162,7 +234,7 @@ std::string Founding::copies() const {
     if (first == each.address) continue;
     return "duplicate node identity: the nodes at " + first + " and " + each.address +
            " have the same identity because one directory is a copy of the other; stop the node "
-           "that uses the copy, move its directory away, and restart it";
+           "that uses the copy, move its dqlite-node away, and restart it";
   }
   return {};
 }
@@ -214,11 +286,22 @@ Founding::Problem Founding::obstacle() const {
           true};
 }
 
-// True if this node has the lowest instance. By force only other nodes that were forced count.
+// `summary` is null for a version without summaries. If no machine has data, all versions order alike.
+Founding::Rank Founding::rank_of(const SharedSummary& summary, uint64_t instance) const {
+  enum : uint8_t { kSelectedData, kOtherData, kNoData, kOlderVersion };
+  if (summary == nullptr) return {with_data_.empty() ? kNoData : kOlderVersion, instance};
+  if (summary->has_selected()) return {kSelectedData, instance};
+  return {summary->files().empty() ? kNoData : kOtherData, instance};
+}
+
+// True if this node has the lowest rank. By force only other nodes that were forced count.
 bool Founding::comes_first() const {
-  return std::all_of(sightings_.begin(), sightings_.end(), [this](const Sighting& each) {
-    return each.instance >= instance_ || each.is_standby || (is_forced_ && !each.reply.is_forced);
-  });
+  for (size_t position = 0; position < addresses_.size(); position++) {
+    const Sighting& seen = sightings_[position];
+    if (seen.instance == instance_ || seen.is_standby || (is_forced_ && !seen.reply.is_forced)) continue;
+    if (rank_of(summaries_[position], seen.instance) < rank_of(summary_, instance_)) return false;
+  }
+  return true;
 }
 
 Founding::Step Founding::promises_counted() {
@@ -232,6 +315,7 @@ Founding::Step Founding::promises_counted() {
   }
   if (!refused.empty())
     return wait({"waiting for " + refused + " to agree that this node creates the cluster"});
+  if (digest_of(summary_) != compared_digest_) return {Step::Kind::kContinue};
   is_founding_ = true;
   problem_ = {};
   return {Step::Kind::kFound};
@@ -242,6 +326,14 @@ Founding::Step Founding::wait(Problem problem) {
   return {};
 }
 
+// See (D1) and (D3). A node with role=standby cannot found instead, so files that may stay plain do not count there.
+bool Founding::accepts_as_founder(const net::FoundingRequest& request) const {
+  if (summary_ == nullptr) return false;
+  if (request.known_digest != DataSummary::kUnsupported) return request.known_digest == summary_->digest();
+  if (is_standby_) return !summary_->has_selected();
+  return summary_->files().empty() && with_data_.empty();
+}
+
 Founding::Answer Founding::answer(const net::FoundingRequest& request) {
   const bool seeks = stage_ == Stage::kAskingPromises && !has_given_way_;
   Answer answer{{FoundingCode::kNew, seeks, is_forced_, "", list_}};
@@ -249,7 +341,13 @@ Founding::Answer Founding::answer(const net::FoundingRequest& request) {
     answer.reply.code = code;
     return answer;
   };
-  if (is_founding_ || is_joining_) return say(FoundingCode::kFounding);
+
+  const bool is_older = request.known_digest == DataSummary::kUnsupported;
+  if (!is_older) answer.reply.digest = digest_of(summary_);
+  if (summary_ != nullptr && answer.reply.digest != request.known_digest)
+    answer.reply.summary = summary_->bytes();
+
+  if (is_founding_ || is_joining_ || (is_older && holds_back_older_)) return say(FoundingCode::kFounding);
   if (request.list != list_ && request.wish != FoundingWish::kForce) return say(FoundingCode::kOtherList);
   const bool is_bound = promise_.instance != 0 && promise_.instance != request.instance;
   const bool is_void = request.wish == FoundingWish::kForce && !may_hear_promised();
@@ -258,6 +356,7 @@ Founding::Answer Founding::answer(const net::FoundingRequest& request) {
     return say(FoundingCode::kNew);
   if (is_bound && !is_void) return say(FoundingCode::kBound);
   if (seeks && instance_ < request.instance) return say(FoundingCode::kRival);
+  if (!accepts_as_founder(request)) return say(FoundingCode::kRival);
   has_given_way_ = true;  // promises to this node in its own round are void
   promised_in_round_ = round_;
   promise_ = {request.instance, request.address};

@@ -4,8 +4,9 @@
 // A node asks all machines of its list, round by round (`begin_round`, `heard`, `next`), and answers when it
 // is asked (`answer`). A node that finds a member of a cluster joins that cluster. Otherwise:
 //
-//   1. IDENTIFY Every machine answers that it is new and has the same list. The node with the lowest instance
-//               continues; the others keep asking.
+//   1. IDENTIFY Every machine answers that it is new and has the same list, and sends a summary of its
+//               files. The first node continues, and the others keep asking. Nodes with data come first, and
+//               among equals the lowest instance does.
 //   2. PROMISE  That node asks each of the others to found nothing and to follow it. A promise is durable
 //               before it is given.
 //   3. FOUND    All have promised in one round: the node founds the cluster, and the others find a member
@@ -22,6 +23,13 @@
 //        lost. A node that is asking for promises gives up its own round before it promises anything.
 // So if a machine is in the lists of two nodes, only one of them can have its promise at a time.
 //
+// Why no data is overlooked:
+//   (D1) A node promises only if the request shows that the sender knows its present summary. So the founder
+//        knows the files of all machines, and reserves their names (raft/bootstrap/local_data.h).
+//   (D2) If files of one name differ, no node asks for promises, unless it has such a file and is forced.
+//   (D3) A version without summaries gets no promise from a node with data. It orders by instance alone, so the
+//        first node answers it with kFounding, which keeps it from competing for the promises of the others.
+//
 // A user may declare the machines that do not answer lost (`force`). Then the promises of the others are
 // enough, and a promise given to a node is void once a whole round of identification has passed without a
 // word from that node.
@@ -36,8 +44,10 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <tuple>
 #include <vector>
 
+#include "raft/bootstrap/data_summary.h"
 #include "raft/core/types.h"
 #include "raft/net/wire.h"
 
@@ -76,10 +86,11 @@ class Founding {
   };
   struct Step {
     enum class Kind : uint8_t {
-      kWait,      // ask again after a while; `problem` says why
-      kContinue,  // begin the next round at once
-      kJoin,      // the cluster of the machine at `position`
-      kFound,     // found a cluster; after a failure `failed_to_found`
+      kWait,         // ask again after a while; `problem` says why
+      kContinue,     // begin the next round at once
+      kJoin,         // the cluster of the machine at `position`
+      kFound,        // found a cluster; after a failure `failed_to_found`
+      kRefuseForce,  // as kWait, and `force` no longer holds
     };
     Kind kind = Kind::kWait;
     size_t position = 0;
@@ -100,6 +111,13 @@ class Founding {
   void set_list(std::vector<std::string> addresses, size_t least, bool counts_standbys = true);
   [[nodiscard]] const std::vector<std::string>& addresses() const { return addresses_; }
 
+  // Sets this node's summary; null while it is unknown. At first the node has no files.
+  void set_summary(SharedSummary summary) { summary_ = std::move(summary); }
+  // Returns the names whose checksums the summary needs.
+  [[nodiscard]] const std::set<std::string>& shared_names() const { return comparison_.shared_names; }
+  // Returns the machines that have files, this one first, as of the last round of identification.
+  [[nodiscard]] const std::vector<MachineData>& machines_with_data() const { return with_data_; }
+
   // Begins a round, and returns its questions. Answers to earlier rounds no longer count.
   std::vector<Question> begin_round();
   [[nodiscard]] uint64_t round() const { return round_; }
@@ -110,7 +128,8 @@ class Founding {
 
   Answer answer(const net::FoundingRequest& request);
 
-  // Continues without the machines that do not answer, because a user said so. Holds until there is a cluster.
+  // Continues without the machines that do not answer, and prefers this node's files, because a user said so. Holds
+  // until there is a cluster, or until kRefuseForce.
   void force() { is_forced_ = true; }
   [[nodiscard]] bool is_forced() const { return is_forced_; }
   void failed_to_found() { is_founding_ = false; }
@@ -128,7 +147,16 @@ class Founding {
     bool lacks_machines = false;
   };
 
+  using Rank = std::tuple<int, uint64_t>;  // the lowest one comes first
+
+  [[nodiscard]] Rank rank_of(const SharedSummary& summary, uint64_t instance) const;
   [[nodiscard]] bool comes_first() const;
+  [[nodiscard]] bool accepts_as_founder(const net::FoundingRequest& request) const;
+  [[nodiscard]] std::string unfinished_summary() const;
+  [[nodiscard]] std::string standby_problem() const;
+  [[nodiscard]] std::string conflict_problem() const;
+  void note_summary(size_t position, const net::FoundingReply& reply);
+  void compare_summaries();
   [[nodiscard]] bool is_refused() const;
   [[nodiscard]] bool may_hear_promised() const;
   [[nodiscard]] std::string name(size_t position) const;
@@ -160,6 +188,13 @@ class Founding {
   std::set<uint64_t> heard_of_;      // instances that answered in the last round of identification
   uint64_t heard_in_round_ = 0;      // the number of that round; 0: none is over yet
   size_t next_member_ = 0;           // picks one of several members to join, in turn
+
+  SharedSummary summary_ = DataSummary::of({});
+  uint64_t compared_digest_ = DataSummary::kUnknown;  // of `summary_` in the last round of identification
+  std::vector<SharedSummary> summaries_;              // by index in the list; null if unknown
+  std::vector<MachineData> with_data_;
+  DataComparison comparison_;
+  bool holds_back_older_ = false;  // see (D3)
 
   FoundingPromise promise_;
   uint64_t promised_in_round_ = 0;

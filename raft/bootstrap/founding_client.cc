@@ -50,11 +50,12 @@ Sighting sighting_of(const Result<net::ProbeAnswer>& answer, const std::string& 
 }  // namespace
 
 FoundingClient::FoundingClient(net::Context& context, std::vector<net::Address> list, net::Hello hello,
-                               FoundingPromise promise, size_t least, Events events)
+                               FoundingPromise promise, size_t least, LocalData* data, Events events)
     : context_(context),
       list_(std::move(list)),
       hello_(std::move(hello)),
       least_(least),
+      data_(data),
       events_(std::move(events)),
       founding_(hello_.instance, hello_.address, std::move(promise), hello_.replica.is_standby),
       probes_(context) {}
@@ -74,6 +75,11 @@ void FoundingClient::resume() {
 void FoundingClient::resume_later() {
   resume();
   next_at_ms_ = uv_now(context_.loop) + kLatestMs;
+}
+
+Founding::Answer FoundingClient::answer(const net::FoundingRequest& request) {
+  if (data_ != nullptr) founding_.set_summary(data_->summary());
+  return founding_.answer(request);
 }
 
 void FoundingClient::force() {
@@ -129,12 +135,18 @@ void FoundingClient::rest() {
 
 // Events must not destroy this object, but may have it destroyed later: an answer is on the stack.
 void FoundingClient::decide() {
+  if (data_ != nullptr) founding_.set_summary(data_->summary());
   const Founding::Step step = founding_.next();
+  if (data_ != nullptr) data_->request_checksums(founding_.shared_names());
+
   switch (step.kind) {
     case Founding::Step::Kind::kContinue:
       return ask_all();
     case Founding::Step::Kind::kWait:
       return rest();
+    case Founding::Step::Kind::kRefuseForce:
+      rest();
+      return events_.force_refused();
     case Founding::Step::Kind::kJoin:
       is_stopped_ = true;
       return events_.join(addresses_[step.position]);

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "raft/bootstrap/founding.h"
+#include "raft/bootstrap/local_data.h"
 #include "raft/log/disk.h"
 #include "raft/net/exchange.h"
 #include "raft/net/lookup.h"
@@ -25,17 +26,19 @@ class FoundingClient {
     std::function<void()> found;
     // `problem` has changed.
     std::function<void()> held_up;
+    // `force` no longer holds, because of `problem`.
+    std::function<void()> force_refused;
   };
 
-  // `least`: the number of machines that a name must lead to.
+  // `least`: the number of machines that a name must lead to. `data` may be null.
   FoundingClient(net::Context& context, std::vector<net::Address> list, net::Hello hello,
-                 FoundingPromise promise, size_t least, Events events);
+                 FoundingPromise promise, size_t least, LocalData* data, Events events);
 
   void tick();
   void resume();
   // Resumes after the longest pause, because each round in which this node is to found writes to all machines' disks.
   void resume_later();
-  Founding::Answer answer(const net::FoundingRequest& request) { return founding_.answer(request); }
+  Founding::Answer answer(const net::FoundingRequest& request);
   // See Founding::force.
   void force();
 
@@ -45,6 +48,9 @@ class FoundingClient {
     return founding_.problem().empty() ? lookup_problem_ : founding_.problem();
   }
   [[nodiscard]] bool lacks_machines() const { return founding_.lacks_machines(); }
+  [[nodiscard]] const std::vector<MachineData>& machines_with_data() const {
+    return founding_.machines_with_data();
+  }
 
  private:
   [[nodiscard]] bool is_name() const { return list_.size() == 1; }
@@ -59,6 +65,7 @@ class FoundingClient {
   std::vector<net::Address> addresses_;  // the list, or what the name stands for
   const net::Hello hello_;
   const size_t least_;
+  LocalData* const data_;
   const Events events_;
   Founding founding_;
   net::Probes probes_;

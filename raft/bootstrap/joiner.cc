@@ -48,7 +48,11 @@ void JoinClient::tick() {
 }
 
 void JoinClient::ask() {
-  const net::JoinRequest request{hello_.instance, hello_.address, named_};
+  std::optional<Bytes> introduction = events_.introduction ? events_.introduction() : Bytes();
+  if (!introduction) return;
+
+  net::JoinRequest request{hello_.instance, hello_.address, named_};
+  request.introduction = std::move(*introduction);
   exchange_ =
       std::make_unique<net::JoinExchange>(context_, ask_at_, attempts_++, hello_, request, kAnswerTimeoutMs,
                                           [this](const Result<net::JoinReply>& reply) { answered(reply); });
@@ -58,6 +62,7 @@ void JoinClient::answered(const Result<net::JoinReply>& reply) {
   finished_ = std::move(exchange_);
   asked_ = ask_at_;
   ask_at_ = target_;
+  is_not_admitted_ = reply.is_ok() && reply->code == net::JoinCode::kNotAdmitted;
   if (!reply) {
     // The request may have arrived although its answer did not.
     is_without_effect_ = false;
@@ -87,6 +92,7 @@ void JoinClient::answered(const Result<net::JoinReply>& reply) {
     case net::JoinCode::kNew:
       return hold_up({Code::kNoQuorum, reply->message}, kLaterMs);
     case net::JoinCode::kRefused:
+    case net::JoinCode::kNotAdmitted:
       return hold_up({Code::kRefused, reply->message}, kLaterMs);
   }
 }
@@ -176,6 +182,12 @@ void Joiner::found_without_missing(StatusCompletion completion) {
   founding_client_->force();
 }
 
+void Joiner::refuse_force() {
+  const Status refused(Code::kRefused,
+                       "cannot create the cluster on this machine: " + founding_client_->problem());
+  for (const StatusCompletion& waiter : std::exchange(founding_waiters_, {})) waiter->complete(refused);
+}
+
 void Joiner::found(bool adopted) {
   phase_ = Phase::kFounding;
   FirstState* first_state = parts_.options.first_state;
@@ -184,11 +196,19 @@ void Joiner::found(bool adopted) {
   if (awaits_first_state_ && founding_client_) parts_.shared.set_warning(supplied.status().message());
   if (awaits_first_state_) return;
   if (!supplied) return not_founded(supplied.status());
-  parts_.reader.post([this, adopted, supplied = *supplied, address = parts_.handshake.address()] {
-    Result<MemberFiles> files = found_cluster(parts_.disk, parts_.options, parts_.file, address, adopted,
-                                              parts_.state_machine, supplied);
-    parts_.loop.post([this, files = std::move(files)] { founded(files); });
-  });
+
+  LocalData* data = founding_client_ ? parts_.options.local_data : nullptr;
+  std::vector<MachineData> machines;
+  if (data != nullptr) machines = founding_client_->machines_with_data();
+  parts_.reader.post(
+      [this, adopted, data, machines, supplied = *supplied, address = parts_.handshake.address()] {
+        const Status reserved = data == nullptr ? Status::ok() : data->reserve(machines);
+        Result<MemberFiles> files = reserved;
+        if (reserved.is_ok())
+          files = found_cluster(parts_.disk, parts_.options, parts_.file, address, adopted,
+                                parts_.state_machine, supplied);
+        parts_.loop.post([this, files = std::move(files)] { founded(files); });
+      });
 }
 
 // The founder of a list releases the other machines from their promises, and tries again.
@@ -317,18 +337,27 @@ void Joiner::begin_asking(const net::Addresses& targets) {
 void Joiner::ask_member(const net::Address& member, std::string list) {
   join_client_ = std::make_unique<JoinClient>(
       parts_.context, member, parts_.handshake.make_hello(),
-      JoinClient::Events{[this](const net::JoinReply& reply) { enter(reply); }, [this] { join_held_up(); }},
+      JoinClient::Events{[this](const net::JoinReply& reply) { enter(reply); }, [this] { join_held_up(); },
+                         [this] { return introduction(); }},
       std::move(list));
+}
+
+std::optional<Bytes> Joiner::introduction() {
+  LocalData* data = parts_.options.local_data;
+  if (data == nullptr) return Bytes();
+  return data->introduction(founding_client_ != nullptr && promise_.instance == 0);
 }
 
 void Joiner::ask_all(const net::Addresses& list) {
   founding_client_ = std::make_unique<FoundingClient>(
       parts_.context, list, parts_.handshake.make_hello(), promise_, parts_.options.roles.voters,
+      parts_.options.local_data,
       FoundingClient::Events{[this](const net::Address& member) {
                                ask_member(member, net::text(founding_client_->addresses()));
                              },
                              [this] { found(false); },
-                             [this] { parts_.shared.set_warning(founding_client_->problem()); }});
+                             [this] { parts_.shared.set_warning(founding_client_->problem()); },
+                             [this] { refuse_force(); }});
 }
 
 // Reports why the join has not succeeded yet. The client continues to ask unless it is replaced here.
@@ -341,6 +370,11 @@ void Joiner::join_held_up() {
   }
   const Status problem = join_client_->problem();
   parts_.shared.set_warning("joining the cluster at " + target.text() + ": " + problem.message());
+  if (join_client_->is_not_admitted() && parts_.options.local_data != nullptr) {
+    // The node keeps asking, because as a new node it would create a cluster with its next write.
+    parts_.options.local_data->not_admitted();
+    return answer_join_waiters(problem);
+  }
   if (founding_client_) {
     // Another machine of the list may accept this node, so the caller of `join` gets the reason only at its
     // deadline.
@@ -388,8 +422,12 @@ void Joiner::enter(const net::JoinReply& reply) {
   phase_ = Phase::kEntering;
   finished_join_client_ = std::move(join_client_);
   parts_.reader.post([this, reply, leader] {
-    Result<MemberFiles> files = enter_cluster(parts_.disk, parts_.options, parts_.file, reply.cluster_id,
-                                              reply.node_id, parts_.state_machine);
+    LocalData* data = parts_.options.local_data;
+    const Status reserved = data == nullptr ? Status::ok() : data->receive_reservations(reply.reservations);
+    Result<MemberFiles> files = reserved;
+    if (reserved.is_ok())
+      files = enter_cluster(parts_.disk, parts_.options, parts_.file, reply.cluster_id, reply.node_id,
+                            parts_.state_machine);
     parts_.loop.post([this, reply, leader, files = std::move(files)] { entered(reply, leader, files); });
   });
 }

@@ -37,6 +37,8 @@ class JoinClient {
     std::function<void(const net::JoinReply&)> taken_in;
     // `problem` has changed.
     std::function<void()> held_up;
+    // See LocalData::introduction. May be empty.
+    std::function<std::optional<Bytes>()> introduction{};
   };
 
   // `list`: the machines that the user named, if the target is one of several.
@@ -50,6 +52,8 @@ class JoinClient {
   // kRefused, or another of the caller's mistakes, asking again does not help until something is changed.
   [[nodiscard]] const Status& problem() const { return problem_; }
   [[nodiscard]] const net::Address& target() const { return target_; }
+  // True if `problem` comes from LocalData::admit.
+  [[nodiscard]] bool is_not_admitted() const { return is_not_admitted_; }
   // Address that the last answer came from.
   [[nodiscard]] const net::Address& asked() const { return asked_; }
   // True if no cluster can count this node as a member because of the requests that were sent here. A request
@@ -72,6 +76,7 @@ class JoinClient {
   unsigned attempts_ = 0;
   uint64_t next_at_ms_ = 0;
   bool done_ = false;
+  bool is_not_admitted_ = false;
   bool is_paused_ = false;
   bool is_without_effect_ = true;
   std::unique_ptr<net::JoinExchange> exchange_;
@@ -139,12 +144,14 @@ class Joiner {
   enum class Phase : uint8_t { kNew, kFounding, kJoining, kEntering, kDone };
 
   void found(bool adopted);
+  void refuse_force();
   void not_founded(const Status& reason);
   void founded(const Result<MemberFiles>& files);
   void save_target(const std::string& target, Phase phase, std::function<void(const Status&)> done);
   void target_not_saved(const Status& reason);
   void begin_asking(const net::Addresses& targets);
   void ask_member(const net::Address& member, std::string list);
+  std::optional<Bytes> introduction();
   void ask_all(const net::Addresses& list);
   void look_up_target();
   void join_held_up();

@@ -17,6 +17,7 @@ std::string listed(const std::vector<std::string>& addresses, const char* betwee
 }
 
 constexpr int kSearchIntervalMs = 500;
+constexpr uint64_t kListedNodesIntervalMs = 1000;
 constexpr int kLostHelloIntervalMs = 150;
 constexpr uint64_t kLostProbeTimeoutMs = 10000;
 // Time in which a new node hears each member that misses one at its address, even if one hello is lost or late.
@@ -174,6 +175,60 @@ void PeerDiscovery::search_members() {
       shared_.set_warning("searching for the other members: " + found.message());
     });
   }
+}
+
+void PeerDiscovery::check_listed_nodes(bool is_only_member) {
+  if (!is_only_member) return listed_.clear();
+  if (addresses_.empty() || unanswered_listed_ != 0 || age_ms_ < check_listed_at_ms_) return;
+
+  check_listed_at_ms_ = age_ms_ + kListedNodesIntervalMs;
+  unanswered_listed_ = addresses_.size();
+  searches_++;
+  net::Hello hello = probing_hello();
+  hello.cluster_id = {};
+  for (const net::Address& address : addresses_) {
+    probes_.ask(address, searches_, hello, std::nullopt,
+                [this, text = address.text()](const auto& answer) { note_listed_node(text, answer); });
+  }
+}
+
+void PeerDiscovery::note_listed_node(const std::string& address, const Result<net::ProbeAnswer>& answer) {
+  using enum ListedNodes::Finding;
+  unanswered_listed_--;
+  ListedNodes& known = listed_[address];
+  if (!answer.is_ok()) {
+    if (known.finding <= kNoAnswer) known = {kNoAnswer, answer.status().message()};
+    return;
+  }
+
+  const net::Hello& hello = answer->hello;
+  const Identity& own = handshake_.identity();
+  const bool has_own_instance = hello.instance == own.instance;
+  if (handshake_.is_of_another_cluster(hello)) {
+    known = {kOtherCluster, address + " belongs to cluster " + hello.cluster_id.text()};
+  } else if (has_own_instance && hello.boot_nonce != own.boot_nonce) {
+    known = {kOtherCluster, address + " runs a copy of this node"};
+  } else if (!has_own_instance ||
+             known.finding != kOtherCluster) {  // a name may lead to this node and to others
+    known = {kNoOtherCluster};
+  }
+}
+
+ListedNodes PeerDiscovery::listed_nodes() const {
+  using enum ListedNodes::Finding;
+  ListedNodes all;
+  bool is_complete = true;
+  for (const net::Address& address : addresses_) {
+    const auto known = listed_.find(address.text());
+    if (known == listed_.end()) {
+      is_complete = false;
+    } else if (known->second.finding == kOtherCluster) {
+      return known->second;
+    } else if (all.finding != kNoOtherCluster) {
+      all = known->second;
+    }
+  }
+  return is_complete ? all : ListedNodes();
 }
 
 // Sends hellos to lost members far more often than their links try to connect. It does not wait for a

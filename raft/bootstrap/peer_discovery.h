@@ -2,6 +2,7 @@
 // misses a member at its address.
 //
 // - A member that knows no leader probes the addresses that its user gave, because all members may have moved.
+// - The only member of a cluster probes those addresses, too, because its user may expect it to join another cluster.
 // - A member sends hellos to the address of each member that it has lost.
 // - A node that receives such a hello from another cluster records a claim (AddressClaims).
 //
@@ -9,6 +10,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
@@ -73,6 +75,9 @@ class PeerDiscovery {
   void set_addresses(net::Addresses addresses) { addresses_ = std::move(addresses); }
   // Calls `done` with ok if the node at `address` is of this cluster. That member's link then leads there.
   void find_member(const net::Address& address, unsigned choice, std::function<void(const Status&)> done);
+  // Called on a member with each tick.
+  void check_listed_nodes(bool is_only_member);
+  [[nodiscard]] ListedNodes listed_nodes() const;
   // Asks who is at `address`, with a hello that no node refuses.
   void identify(const net::Address& address, net::Probes::Done done);
 
@@ -86,6 +91,7 @@ class PeerDiscovery {
  private:
   void answer_unclaimed();
   void search_members();
+  void note_listed_node(const std::string& address, const Result<net::ProbeAnswer>& answer);
   void probe_lost_members();
   Status judge_sighting(const Result<net::ProbeAnswer>& answer);
   [[nodiscard]] net::Hello probing_hello() const;
@@ -103,6 +109,10 @@ class PeerDiscovery {
   unsigned searches_ = 0;
   int ticks_to_search_ = 0;
   bool has_search_warning_ = false;
+
+  std::map<std::string, ListedNodes> listed_;  // by address
+  size_t unanswered_listed_ = 0;
+  uint64_t check_listed_at_ms_ = 0;
 
   net::Probes lost_probes_;
   int ticks_to_hello_ = 0;

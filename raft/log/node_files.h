@@ -101,11 +101,15 @@ inline constexpr NodeFile kDescent{"descent", magic("DQDs"), Copies::kOne, OnDam
 // The catalog cannot hold these names, because a listed database without a checkpoint record counts as lost.
 inline constexpr NodeFile kFirstFiles{"first-files", magic("DQFf"), Copies::kOne, OnDamage::kWarn,
     "cannot read which files an interrupted import has left", "run 'dqlite-ctl import' to import them"};
+// This file can have megabytes, and shrinks as files are adopted, so it is not a part of `settings`.
+inline constexpr NodeFile kReserved{"reserved", magic("DQRv"), Copies::kMirrored, OnDamage::kWarn,
+    "cannot read which databases are still plain files on other machines",
+    "open those databases on the machines that have them, before a program here creates empty ones"};
 // clang-format on
 
-inline constexpr std::array kAll{&kIdentity, &kState,       &kRepairing, &kPromised,  &kSettings,
-                                 &kPeers,    &kInstalling,  &kHeard,     &kDeparted,  &kLevels,
-                                 &kReplicas, &kProvisional, &kDescent,   &kFirstFiles};
+inline constexpr std::array kAll{&kIdentity, &kState,       &kRepairing, &kPromised,   &kSettings,
+                                 &kPeers,    &kInstalling,  &kHeard,     &kDeparted,   &kLevels,
+                                 &kReplicas, &kProvisional, &kDescent,   &kFirstFiles, &kReserved};
 
 }  // namespace node_files
 

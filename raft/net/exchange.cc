@@ -38,7 +38,11 @@ void JoinExchange::on_frame(Connection& connection, const Frame& frame) {
   if (own_hello().replica.is_standby && !ack->hello.knows_replicas &&
       ack->hello.instance != request_.instance)
     return finish(reply_for_replica(ack->hello, target()));
-  connection.send(encode(request_));
+
+  JoinRequest request = request_;
+  if (ack->hello.max_version < kExistingDataVersion) request.introduction.clear();
+  connection.set_max_body(kMaxFrameBody);  // for the reservations
+  connection.send(encode(request));
 }
 
 class Probes::Probe final : public Exchange<ProbeAnswer> {
@@ -67,7 +71,11 @@ class Probes::Probe final : public Exchange<ProbeAnswer> {
     answer_.hello = ack->hello;
     const bool can_be_asked = ack->hello.node_id == 0 && ack->hello.max_version >= kFoundingVersion;
     if (!question_ || !can_be_asked) return finish(answer_);
-    connection.send(encode(*question_));
+
+    FoundingRequest question = *question_;
+    if (ack->hello.max_version < kExistingDataVersion) question.known_digest = 0;
+    connection.set_max_body(kMaxFrameBody);  // for the summary
+    connection.send(encode(question));
   }
 
   const std::optional<FoundingRequest> question_;

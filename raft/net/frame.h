@@ -31,7 +31,9 @@
 namespace dqlite::raft::net {
 
 constexpr uint16_t kMinProtocolVersion = 1;
-constexpr uint16_t kMaxProtocolVersion = 2;  // 2: founding by a list of machines
+constexpr uint16_t kMaxProtocolVersion = 3;  // 2: founding by a list of machines
+// The version that added the fields about existing data to the messages of founding and joining.
+constexpr uint16_t kExistingDataVersion = 3;
 constexpr size_t kFrameHeaderSize = 24;
 constexpr uint32_t kMaxFrameBody = 320u << 20;  // from a member: one entry of a bulk load, with some reserve
 constexpr uint32_t kMaxUnauthenticatedBody = 64u << 10;  // from a connection that has not said yet who it is

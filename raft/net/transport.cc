@@ -332,7 +332,13 @@ void Transport::refuse_members(const std::function<Status(const Hello&)>& judge)
 }
 
 void Transport::reply(ConnectionId to, const JoinReply& reply) {
-  if (Inbound* inbound = find(to)) inbound->send(encode(reply));
+  Inbound* inbound = find(to);
+  if (inbound == nullptr) return;
+
+  JoinReply complete = reply;
+  if (reply.code == JoinCode::kMember && inbound->hello().max_version >= kExistingDataVersion)
+    complete.reservations = delegate_.reservations();
+  inbound->send(encode(complete));
 }
 
 void Transport::reply(ConnectionId to, const FoundingReply& reply) {
@@ -419,9 +425,10 @@ void Transport::Inbound::close() {
 
 void Transport::Inbound::send(Bytes frame) {
   if (connection_ == nullptr) return;
-  connection_->send(std::move(frame));
+  // The new frame does not count, because one reply about existing data may exceed the limit.
   const size_t limit = node_id() == 0 ? kMaxUnreadUnauthenticated : kMaxUnreadByMember;
-  if (connection_->queued_bytes() > limit) transport_.forget(id_);
+  if (connection_->queued_bytes() > limit) return transport_.forget(id_);
+  connection_->send(std::move(frame));
 }
 
 void Transport::Inbound::tick(uint64_t now_ms) {

@@ -43,6 +43,8 @@ class TransportDelegate {
   // A question about founding a cluster, from a node that has none. Members do not answer: their hello has
   // said enough.
   virtual void handle_founding(ConnectionId /*from*/, const FoundingRequest& /*request*/) {}
+  // Returns JoinReply::reservations for a node that has become a member.
+  virtual SharedBytes reservations() { return nullptr; }
   // Connections that do not begin like a node's may be those of clients. If this returns true,
   // `handle_client` gets them.
   virtual bool takes_clients() { return false; }

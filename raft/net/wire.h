@@ -115,20 +115,28 @@ struct JoinRequest {
   uint32_t feature_level = kFirstFeatureLevel;
   uint64_t boot_counter = 0;
   ReplicaSettings replica{};
+  // See LocalData::introduction. Only for a receiver with kExistingDataVersion.
+  Bytes introduction{};
   void complete_from(const Hello& hello) {
     feature_level = hello.feature_level;
     boot_counter = hello.boot_counter;
     replica = hello.replica;
   }
-  static void fields(auto& m, auto& each) { each(m.instance, m.address, m.target); }
+  static void fields(auto& m, auto& each) {
+    each(m.instance, m.address, m.target);
+    bool has_introduction = !m.introduction.empty();
+    each.appended(has_introduction, false);
+    if (has_introduction) each(m.introduction);
+  }
 };
 
 enum class JoinCode : uint8_t {
-  kMember = 1,    // the node is a member: `node_id`, `cluster_id` and `commit` are set
-  kRedirect = 2,  // ask the leader, at `redirect`
-  kLater = 3,     // no leader, or a change is under way: ask again
-  kNew = 4,       // the target has no cluster itself: ask again, since somebody has to write there first
-  kRefused = 5,   // asking again does not help until something is changed
+  kMember = 1,       // the node is a member: `node_id`, `cluster_id` and `commit` are set
+  kRedirect = 2,     // ask the leader, at `redirect`
+  kLater = 3,        // no leader, or a change is under way: ask again
+  kNew = 4,          // the target has no cluster itself: ask again, since somebody has to write there first
+  kRefused = 5,      // asking again does not help until something is changed
+  kNotAdmitted = 6,  // as kRefused, because of the introduction, so every member would answer alike
 };
 
 // The answer to a JoinRequest.
@@ -142,9 +150,14 @@ struct JoinReply {
   NodeId leader = 0;
   Index commit = 0;  // the leader's commit index; the joiner has joined when it has applied this
   std::string message;
+  // See LocalData::reservations. Only for a receiver with kExistingDataVersion.
+  SharedBytes reservations{};
   static void fields(auto& m, auto& each) {
     each(m.code, m.redirect, m.node_id, m.cluster_id, m.leader, m.commit, m.message);
-    each.require(m.code >= JoinCode::kMember && m.code <= JoinCode::kRefused);
+    bool has_reservations = m.reservations != nullptr;
+    each.appended(has_reservations, false);
+    if (has_reservations) each(m.reservations);
+    each.require(m.code >= JoinCode::kMember && m.code <= JoinCode::kNotAdmitted);
     each.require(m.code != JoinCode::kMember || (m.node_id != 0 && m.cluster_id.is_set()));
   }
 };
@@ -282,8 +295,12 @@ struct FoundingRequest {
   uint64_t instance = 0;
   std::string address;  // the sender's
   std::string list;     // the sender's machines, as net::text writes them
+  // Digest of the receiver's summary as the sender knows it (raft/bootstrap/data_summary.h). 0 unless both have
+  // kExistingDataVersion.
+  uint64_t known_digest = 0;
   static void fields(auto& m, auto& each) {
     each(m.wish, m.instance, m.address, m.list);
+    each.appended(m.known_digest, 0);
     each.require(m.wish >= FoundingWish::kIdentify && m.wish <= FoundingWish::kForce && m.instance != 0);
   }
 };
@@ -292,7 +309,7 @@ enum class FoundingCode : uint8_t {
   kNew = 1,        // in no cluster, and bound by no promise
   kPromised = 2,   // has promised to follow the sender
   kBound = 3,      // has promised to follow the node at `address`
-  kRival = 4,      // asks for promises itself, and comes first
+  kRival = 4,      // asks for promises itself and comes first, or has data that the sender does not know
   kOtherList = 5,  // was given another `list`, or none
   kFounding = 6,   // is becoming a member at this moment
 };
@@ -306,10 +323,14 @@ struct FoundingReply {
   bool is_forced = false;  // was told to found a cluster
   std::string address;
   std::string list;
+  uint64_t digest = 0;    // of its summary; 0 if the request had none
+  SharedBytes summary{};  // null if the request had this digest
   static void fields(auto& m, auto& each) {
     each(m.code);
     each.flags(m.seeks, m.is_forced);
     each(m.address, m.list);
+    each.appended(m.digest, 0);
+    if (m.digest != 0) each(m.summary);
     each.require(m.code >= FoundingCode::kNew && m.code <= FoundingCode::kFounding);
   }
 };

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "codec/base/event_log.h"
+#include "raft/bootstrap/local_data.h"
 #include "raft/core/configuration.h"
 
 namespace dqlite::raft {
@@ -136,6 +137,11 @@ void Driver::on_tick() {
   transport_.tick();
   joiner_.tick();
   discovery_.tick();
+  if (member()) discovery_.check_listed_nodes(member_->core().configuration().members.size() == 1);
+  if (deferred_join_) {
+    handle_request(deferred_join_->first, deferred_join_->second);
+    deferred_join_.reset();
+  }
   post_periodic_jobs();
   if (member_) member_->tick();
   maybe_accept_location();
@@ -203,6 +209,7 @@ void Driver::refresh_details() {
   status.replica = parts_.options.replica;
   status.reachability = transport_.reachability();
   status.lacks_founders = joiner_.lacks_founders();
+  status.listed_nodes = discovery_.listed_nodes();
   if (member_) member_->fill(status);
   add_keys(status);
   const std::string claimed = discovery_.warning();
@@ -233,9 +240,43 @@ void Driver::handle_heard(NodeId peer) {
   if (member()) member_->heard_from(peer);
 }
 
+// Only the leader is sure to have the newest state. A node that the cluster counts already has only missed the answer.
+Status Driver::admit(const net::JoinRequest& request) {
+  LocalData* data = parts_.options.local_data;
+  const std::vector<Member>& members = member_->core().configuration().members;
+  if (data == nullptr || std::ranges::count(members, request.instance, &Member::instance) != 0)
+    return Status::ok();
+
+  const bool leads = parts_.shared.node_state.load() == NodeState::kLeader;
+  return data->admit(leads ? ByteView(request.introduction) : ByteView());
+}
+
+void Driver::handle_join_as_member(net::ConnectionId from, const net::JoinRequest& request) {
+  const Status admitted = admit(request);
+  if (admitted.is_ok()) return member_->handle_request(from, request);
+
+  const bool must_wait = admitted.code() == Code::kBusy;
+  if (must_wait && !deferred_join_) {
+    deferred_join_.emplace(from, request);
+    return;
+  }
+
+  // After kNew the node asks again, and knows that this request had no effect.
+  net::JoinReply reply;
+  reply.code = must_wait ? net::JoinCode::kNew : net::JoinCode::kNotAdmitted;
+  reply.message = admitted.message();
+  transport_.reply(from, reply);
+}
+
+SharedBytes Driver::reservations() {
+  LocalData* data = parts_.options.local_data;
+  return data == nullptr ? nullptr : data->reservations();
+}
+
 void Driver::handle_request(net::ConnectionId from, net::Request request) {
-  if (member()) return member_->handle_request(from, std::move(request));
   const auto* join = std::get_if<net::JoinRequest>(&request);
+  if (member() && join != nullptr) return handle_join_as_member(from, *join);
+  if (member()) return member_->handle_request(from, std::move(request));
   if (join == nullptr) return;
   if (!member_ || join->instance == identity().instance)
     return transport_.reply(from, joiner_.answer_join(*join));

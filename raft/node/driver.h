@@ -124,6 +124,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void handle_heard(NodeId peer) override;
   void handle_request(net::ConnectionId from, net::Request request) override;
   void handle_reply(NodeId from, net::Reply reply) override;
+  SharedBytes reservations() override;
   void handle_founding(net::ConnectionId from, const net::FoundingRequest& request) override;
   void handle_boot_report(NodeId from, const net::BootReport& report) override;
   std::optional<net::LagReply> handle_lag_report(NodeId from, const net::LagReport& report) override;
@@ -135,6 +136,8 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   }
 
   void post_periodic_jobs();
+  Status admit(const net::JoinRequest& request);
+  void handle_join_as_member(net::ConnectionId from, const net::JoinRequest& request);
   [[nodiscard]] PeerDiscovery::Membership membership() const;
   void add_keys(NodeStatus& status) const;
   void become_member(const MemberFiles& files, const net::Addresses& list);
@@ -163,6 +166,8 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   size_t members_in_details_ = 0;
   size_t voters_in_details_ = 0;
   int periodic_due_in_ms_ = 0;
+  // Waits one tick for LocalData::admit, which is sooner than the node would ask again.
+  std::optional<std::pair<net::ConnectionId, net::JoinRequest>> deferred_join_;
   bool runs_periodic_jobs_ = false;
 };
 

@@ -624,3 +624,15 @@ mutation("a restore is undone after a later start has committed", "extension/nod
 mutation("deleting a member's directory drops its databases in the cluster", "extension/node/deleted_files.cc",
          'if (!has_directory_() || base::inode_at(databases_.paths().node_directory + "/identity") == 0)', "if (false)",
          process_test="test_a_database_that_is_deleted_after_the_identity_is_not_dropped")
+
+# --- founding with existing data ---
+FOUNDING = "raft/bootstrap/founding.cc"
+mutation("the founder is chosen without regard to data", FOUNDING, "return {kSelectedData, instance};", "return {kNoData, instance};")
+mutation("a promise is given to a node with a stale summary", FOUNDING, "return request.known_digest == summary_->digest();", "return true;")
+mutation("a founder overlooks its own new file", FOUNDING, "  if (digest_of(summary_) != compared_digest_) return {Step::Kind::kContinue};\n", "")
+mutation("an older version may found over existing data", FOUNDING, "return summary_->files().empty() && with_data_.empty();", "return true;")
+mutation("older versions compete with the node that has data", FOUNDING, "  holds_back_older_ = !with_data_.empty();\n", "")
+mutation("a machine without the file chooses between different files", FOUNDING, " && comparison_.parties.contains(instance_)", "")
+mutation("a cluster is founded before the checksums are known", FOUNDING, ": comparison_.unfinished;", ': "";')
+mutation("reserved names are forgotten with the process", "extension/node/reservations.cc", "  holders_ = std::move(*stored);\n", "",
+         process_test="test_a_name_stays_reserved_while_its_machine_is_down")

@@ -3,6 +3,8 @@
 //
 // After every event, the disks of all machines, running or not, hold at most one cluster. Once all machines
 // run and reach each other, all are members of it. DQLITE_SEEDS sets how many seeds are tried.
+//
+// Machines may have files. Whenever a node decides to found, `check_founder` compares what it knows with their disks.
 #include "raft/bootstrap/founding.h"
 
 // clang-format off
@@ -25,6 +27,8 @@ namespace {
 
 constexpr uint64_t kAnswerTimeoutMs = 1000;
 
+using PlainFiles = std::map<std::string, uint64_t>;  // checksums by name
+
 class FoundingWorld {
  public:
   FoundingWorld(uint64_t seed, size_t count) : random_(seed), machines_(count) {
@@ -40,12 +44,22 @@ class FoundingWorld {
   // Sets the list that the machine gets at its next start, by index.
   void set_list(size_t at, const std::vector<size_t>& places) { machines_[at].list = places; }
 
+  void set_files(size_t at, PlainFiles files) {
+    machines_[at].disk.files = std::move(files);
+    if (machines_[at].founding != nullptr) summarize(at);
+  }
+  void make_standby(size_t at) { machines_[at].is_standby = true; }
+  // Gives the machine a version that neither sends nor reads summaries.
+  void make_older(size_t at) { machines_[at].is_older = true; }
+
   void start(size_t at) {
     Machine& machine = machines_[at];
     if (machine.founding != nullptr) return;
     machine.generation = ++generations_;
-    machine.founding =
-        std::make_unique<Founding>(machine.disk.instance, machine.address, machine.disk.promise);
+    machine.founding = std::make_unique<Founding>(machine.disk.instance, machine.address,
+                                                  machine.disk.promise, machine.is_standby);
+    if (!machine.is_older) machine.founding->set_summary(nullptr);
+    later(at, delay(), [this, at] { summarize(at); });
     machine.places = machine.list;
     std::vector<std::string> addresses;
     for (size_t position : machine.places) addresses.push_back(machines_[position].address);
@@ -91,6 +105,8 @@ class FoundingWorld {
   [[nodiscard]] size_t most_clusters() const { return most_clusters_; }
   [[nodiscard]] size_t founded() const { return founded_; }
   [[nodiscard]] std::string problem(size_t at) const { return machines_[at].founding->problem(); }
+  [[nodiscard]] size_t founder() const { return founder_; }
+  [[nodiscard]] const std::string& violation() const { return violation_; }
   uint64_t below(uint64_t limit) { return random_.below(limit); }
 
  private:
@@ -98,6 +114,7 @@ class FoundingWorld {
     uint64_t instance = 0;
     FoundingPromise promise;
     uint64_t cluster = 0;  // 0: new
+    PlainFiles files{};
   };
   struct Machine {
     std::string address;
@@ -106,10 +123,47 @@ class FoundingWorld {
     std::vector<size_t> list;            // for its next start
     std::vector<size_t> places;          // for the present one
     std::unique_ptr<Founding> founding;  // null: down
+    bool is_standby = false;
+    bool is_older = false;
+    std::map<uint64_t, PlainFiles>
+        promised_with;  // by the asker's instance: the files when its counted promise was given
   };
   using Sighting = Founding::Sighting;
 
   DiskState new_disk() { return {1 + random_.below(1ULL << 40), {}, 0}; }
+
+  void summarize(size_t at) {
+    Machine& machine = machines_[at];
+    std::vector<SummarizedFile> files;
+    for (const auto& [name, checksum] : machine.disk.files)
+      files.push_back({name, true, machine.founding->shared_names().contains(name) ? checksum : 0});
+    machine.founding->set_summary(DataSummary::of(files));
+  }
+
+  void check_founder(size_t at) {
+    const Machine& founder = machines_[at];
+    const bool is_forced = founder.founding->is_forced();
+    std::set<std::pair<std::string, std::string>> reserved;
+    for (const MachineData& machine : founder.founding->machines_with_data()) {
+      for (const SummarizedFile& file : machine.summary->files())
+        reserved.emplace(machine.address, file.name);
+    }
+
+    PlainFiles chosen = founder.disk.files;
+    for (Machine& machine : machines_) {
+      const PlainFiles& files =
+          &machine == &founder ? machine.disk.files : machine.promised_with[founder.disk.instance];
+      for (const auto& [name, checksum] : files) {
+        const bool differs = chosen.try_emplace(name, checksum).first->second != checksum;
+        if (!reserved.contains({machine.address, name})) violation_ = "a file is not reserved";
+        if (differs && !(is_forced && founder.disk.files.contains(name)))
+          violation_ = "a file is replaced without an order";
+        if (founder.disk.files.empty() && !machine.is_standby && !is_forced)
+          violation_ = "a machine without data founds";
+      }
+    }
+    founder_ = at;
+  }
 
   // Runs the job on the machine, unless the process of now has ended by then.
   void later(size_t at, uint64_t delay, std::function<void()> job) {
@@ -158,18 +212,25 @@ class FoundingWorld {
       seen.kind = Sighting::Kind::kMember;
       seen.cluster = {0, machine.disk.cluster};
     } else {
-      const Founding::Answer answer = machine.founding->answer(question.request);
+      net::FoundingRequest request = question.request;
+      if (machine.is_older || machines_[asker].is_older) request.known_digest = DataSummary::kUnsupported;
+      const Founding::Answer answer = machine.founding->answer(request);
       seen.reply = answer.reply;
+      seen.is_standby = machine.is_standby;
       promise = answer.promise;
       if (promise) disk_ms = delay();
     }
     const size_t position = question.position;
-    later(self, disk_ms, [this, self, asker, generation, round, position, seen, promise] {
-      if (promise) machines_[self].disk.promise = *promise;
-      deliver(self, asker, [this, asker, generation, round, position, seen] {
-        if (machines_[asker].generation == generation) heard(asker, round, position, seen);
-      });
-    });
+    later(self, disk_ms,
+          [this, self, asker, generation, round, position, seen, promise, files = machine.disk.files] {
+            if (promise) machines_[self].disk.promise = *promise;
+            deliver(self, asker, [this, self, asker, generation, round, position, seen, promise, files] {
+              if (machines_[asker].generation != generation) return;
+              if (promise && round == machines_[asker].founding->round())
+                machines_[self].promised_with[promise->instance] = files;
+              heard(asker, round, position, seen);
+            });
+          });
   }
 
   void heard(size_t at, uint64_t round, size_t position, const Sighting& sighting) {
@@ -186,10 +247,13 @@ class FoundingWorld {
       case Founding::Step::Kind::kContinue:
         return ask(at);
       case Founding::Step::Kind::kWait:
+      case Founding::Step::Kind::kRefuseForce:
+        later(at, delay(), [this, at] { summarize(at); });
         return later(at, 100 + random_.below(200), [this, at] { ask(at); });
       case Founding::Step::Kind::kJoin:
         return join(at, step.position);
       case Founding::Step::Kind::kFound:
+        check_founder(at);
         // A crash before the write leaves a node that is new.
         return later(at, delay(), [this, at] { machines_[at].disk.cluster = ++founded_; });
     }
@@ -239,6 +303,8 @@ class FoundingWorld {
   uint64_t generations_ = 0;
   uint64_t founded_ = 0;
   size_t most_clusters_ = 0;
+  size_t founder_ = 0;
+  std::string violation_;
 };
 
 uint64_t seeds() {
@@ -248,7 +314,25 @@ uint64_t seeds() {
 
 std::string of_seed(uint64_t seed, const FoundingWorld& world) {
   return "seed " + std::to_string(seed) + ": " + std::to_string(world.most_clusters()) +
-         " clusters at once, " + std::to_string(world.members()) + " members";
+         " clusters at once, " + std::to_string(world.members()) + " members; " + world.violation();
+}
+
+// Starts the machines in any order, lets faults happen, and then gives all machines time to finish.
+void start_with_faults(FoundingWorld& world, size_t count) {
+  world.keep_disks();
+  for (size_t i = 0; i < count; i++) world.at(world.below(3000), [&world, i] { world.start(i); });
+  world.run_until(8000);
+
+  world.heal();
+  world.set_unrest(false);
+  for (size_t i = 0; i < count; i++) world.start(i);
+  world.run_until(15000);
+}
+
+void check_one_cluster(uint64_t seed, FoundingWorld& world, size_t count) {
+  world.run_until(60000);
+  CHECK_TEXT(world.most_clusters() == 1 && world.members() == count && world.violation().empty(),
+             of_seed(seed, world).c_str());
 }
 
 }  // namespace
@@ -349,5 +433,71 @@ TEST(FoundingSimulation, lists_that_change_and_overlap_make_one_cluster_once_the
     }
     world.run_until(60000);
     CHECK_TEXT(world.most_clusters() == 1 && world.members() == 4, of_seed(seed, world).c_str());
+  }
+}
+
+TEST(FoundingSimulation, no_file_is_overlooked_with_standbys_and_older_versions) {
+  const std::vector<PlainFiles> choices{
+      {}, {}, {{"app.db", 1}}, {{"other.db", 2}}, {{"app.db", 1}, {"third.db", 3}}};
+  for (uint64_t seed = 1; seed <= seeds() / 2; seed++) {
+    const size_t count = 2 + seed % 4;
+    FoundingWorld world(seed, count);
+    for (size_t i = 0; i < count; i++) {
+      if (i != 0 && world.below(5) == 0) world.make_standby(i);
+      if (i != 0 && world.below(3) == 0) {
+        world.make_older(i);
+      } else {
+        world.set_files(i, choices[world.below(choices.size())]);
+      }
+    }
+
+    start_with_faults(world, count);
+    check_one_cluster(seed, world, count);
+  }
+}
+
+TEST(FoundingSimulation, a_file_that_appears_before_the_promise_counts) {
+  for (uint64_t seed = 1; seed <= seeds() / 2; seed++) {
+    FoundingWorld world(seed, 3);
+    world.set_unrest(false);
+    for (size_t i = 0; i < 3; i++) world.start(i);
+    world.at(world.below(300), [&world] { world.set_files(1, {{"app.db", 1}}); });
+
+    check_one_cluster(seed, world, 3);
+  }
+}
+
+TEST(FoundingSimulation, different_files_of_one_name_wait_for_a_choice) {
+  for (uint64_t seed = 1; seed <= seeds() / 20; seed++) {
+    FoundingWorld world(seed, 4);
+    world.set_files(0, {{"app.db", 1}});
+    world.set_files(1, {{"app.db", 2}});
+    if (seed % 3 == 0) world.set_files(2, {{"other.db", 3}});
+    if (seed % 5 < 2) world.make_older(3);
+    start_with_faults(world, 4);
+
+    world.force(2);
+    world.force(3);
+    world.run_until(17000);
+    CHECK_TEXT(world.founded() == 0, of_seed(seed, world).c_str());
+    for (size_t i = 0; i < 3; i++)
+      STRCMP_CONTAINS("existing databases differ: app.db", world.problem(i).c_str());
+
+    world.force(seed % 2);
+    check_one_cluster(seed, world, 4);
+    LONGS_EQUAL(seed % 2, world.founder());
+  }
+}
+
+TEST(FoundingSimulation, a_forced_machine_without_data_reserves_the_files_of_others) {
+  for (uint64_t seed = 1; seed <= seeds() / 10; seed++) {
+    FoundingWorld world(seed, 3);
+    world.set_unrest(false);
+    world.set_files(0, {{"app.db", 1}});
+    world.start(0);
+    world.start(1);
+    world.at(world.below(2000), [&world] { world.force(1); });
+
+    check_one_cluster(seed, world, 2);
   }
 }

@@ -86,6 +86,10 @@ class Replicator {
   // True while this node joins a cluster whose state it has not got yet. A database may be empty then, or be
   // one that was dropped long ago.
   virtual bool awaits_first_state() { return false; }
+  // Returns kBusy while a machine has a plain file that is to become the database of this name. Never waits.
+  virtual Status check_unreserved(const std::string& /*name*/) { return Status::ok(); }
+  // Like `check_unreserved`, on a leader that is about to create the database. Ok for the adoption of that file.
+  virtual Status check_creation(const std::string& /*name*/, Deadline /*deadline*/) { return Status::ok(); }
   // Waits until a leader is known, which may be this node, or until it is clear that there is none to wait
   // for.
   virtual Status wait_leader(Deadline deadline) = 0;

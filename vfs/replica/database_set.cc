@@ -343,6 +343,7 @@ Status DatabaseSet::prepare_creation(const std::string& name, Deadline deadline)
     if (other->write_lock().holder().exists || other->id() != 0) return name_collision(name, *other);
   }
   DQLITE_TRY(files_.check_name(name));
+  DQLITE_TRY(replicator_->check_creation(name, deadline));
   if (codec::is_in_subdirectory(name)) DQLITE_TRY(replicator_->allow_subdirectories(deadline));
   if (const SharedDatabase known = find_name(name);
       known != nullptr && known->versions().file().state() == FileState::kNoFile)

@@ -249,8 +249,11 @@ bool LinkHandler::serve(const sharing::Wait& request) {
                  server_.open_database(request.database, request.database_id, peer_.origin);
              !database) {
     status = database.status();
+  } else if (request.what == sharing::Wait::kHasState) {
+    status = databases_.has_state();
+    if (status.is_ok()) status = databases_.replicator().check_unreserved(request.database);
   } else {
-    status = request.what == sharing::Wait::kHasState ? databases_.has_state() : (*database)->availability();
+    status = (*database)->availability();
   }
   // Without a reply the guest asks the next host.
   if (!status) return !server_.is_leaving() && refuse(status);

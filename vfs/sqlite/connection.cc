@@ -327,6 +327,8 @@ int Connection::wait_until_current() {
   }
   // A statement that is about to write needs no read barrier, because it learns at COMMIT whether this node leads.
   if (!options_.linearizable || lock_.is_about_to_write()) return SQLITE_OK;
+  if (schema_.awaits_state())
+    return SQLITE_OK;  // SQLite is shown no data, and statements that need any are refused
   const Status status = access_.node->read_barrier(deadline());
   // After SQLITE_BUSY the busy handler would repeat the whole wait again and again.
   return status ? SQLITE_OK : handle_.fail(kReadUnconfirmed, "read=linearizable: " + status.message());
@@ -392,6 +394,10 @@ int Connection::acquire_write() {
   access_.node->app_threads().called();
   write_.drop_lease();
   if (Status writable = lock_.begin_request(); !writable) return lock_.refuse(writable);
+  if (schema_.awaits_state()) {
+    const Status there = access_.state->has_state();
+    if (there.code() == Code::kBusy) return lock_.refuse({Code::kNoQuorum, there.message()});
+  }
   const bool has_read = handle_.transaction_is_open();
   LockClient::Attempt attempt = has_read ? lock_.acquire_after_reading() : lock_.try_acquire();
   if (write_.holds_write()) return SQLITE_MISUSE;  // the busy handler has used this connection

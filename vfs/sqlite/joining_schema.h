@@ -39,6 +39,8 @@ class JoiningSchema {
   int lock_read();
   // Called when SQLite releases a read lock under which it has read.
   void unlock_read();
+  // True if the database was hidden at the last read lock.
+  [[nodiscard]] bool awaits_state() const { return awaits_state_; }
   [[nodiscard]] bool shows_placeholder() const { return cookie_ != 0; }
   // Answers a read of the placeholder: page 1 is that of an empty database, and other pages are errors.
   int read_placeholder(std::span<uint8_t> out, sqlite3_int64 offset);

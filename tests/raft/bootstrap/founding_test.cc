@@ -222,3 +222,24 @@ TEST(Founding, force_voids_a_promise_to_a_node_that_nobody_hears_of) {
   CHECK(round(silent(), new_node(40, "c:1")) == Step::kWait);
   CHECK(asked(40, "c:1", FoundingWish::kForce) == FoundingCode::kPromised);
 }
+
+TEST(Founding, the_first_node_with_data_holds_older_versions_back) {
+  founding.set_summary(DataSummary::of({{"app.db"}}));
+  CHECK(asked(10, "a:1") == FoundingCode::kRival);
+  CHECK(round(new_node(10, "a:1"), new_node(40, "c:1")) == Step::kContinue);
+  CHECK(asked(10, "a:1", FoundingWish::kIdentify) == FoundingCode::kFounding);
+}
+
+TEST(Founding, a_summary_is_sent_only_to_a_node_that_lacks_it) {
+  const SharedSummary summary = DataSummary::of({{"app.db"}});
+  founding.set_summary(summary);
+  const auto reply_to = [this](uint64_t digest) {
+    const Bytes frame =
+        net::encode(founding.answer({FoundingWish::kIdentify, 30, "a:1", kList, digest}).reply);
+    return *net::decode<net::FoundingReply>(ByteView(frame).subspan(net::kFrameHeaderSize));
+  };
+
+  CHECK(*reply_to(DataSummary::kUnknown).summary == *summary->bytes());
+  CHECK(reply_to(summary->digest()).summary == nullptr);
+  CHECK(reply_to(DataSummary::kUnsupported).digest == 0);
+}

@@ -100,7 +100,8 @@ TEST(NodeFileTable, names_and_magics_never_change) {
   STRCMP_EQUAL(
       "identity DLQI, state-0 state-1 DLQS, repairing repairing.copy DQRp, promised promised.copy DQPm, "
       "settings settings.copy DQSt, peers DLQP, installing DQIn, heard DLQH, departed departed.copy DQDp, "
-      "levels DLQF, replicas DQRl, provisional DQPv, descent DQDs, first-files DQFf, ",
+      "levels DLQF, replicas DQRl, provisional DQPv, descent DQDs, first-files DQFf, "
+      "reserved reserved.copy DQRv, ",
       found.c_str());
 }
 

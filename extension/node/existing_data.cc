@@ -1,0 +1,230 @@
+#include "extension/node/existing_data.h"
+
+#include <algorithm>
+
+#include "codec/fields.h"
+#include "extension/node/guessed_directory.h"
+#include "extension/node/node_condition.h"
+
+namespace dqlite::extension {
+namespace {
+
+// A file that appears later than this before the founding is not in the summary.
+constexpr std::chrono::milliseconds kSurveyPause{100};
+// The pause is at least this many times as long as the search, so that waiting costs little in a large directory.
+constexpr int kSurveyPauseFactor = 20;
+constexpr std::chrono::seconds kReservationUpdatePause{1};
+// A request to join must stay below raft::net::kMaxUnauthenticatedBody.
+constexpr size_t kMaxIntroducedBytes = 32 << 10;
+
+}  // namespace
+
+ExistingData::ExistingData(vfs::DatabaseSet& databases, const FoundingGate& gate)
+    : databases_(databases),
+      gate_(gate),
+      survey_(databases.paths().directory,
+              [this](const std::string& name) { return reserved_files_.is_replicated(name); }),
+      reservations_(databases.paths().node_directory),
+      reserved_files_(databases, reservations_, [this] { wake(); }) {}
+
+void ExistingData::begin(const Parts& parts, bool awaits_open) {
+  if (parts.node->recent_status().members.size() > 1) are_reservations_complete_ = true;
+  {
+    const MutexLock lock(mutex_);
+    parts_ = parts;
+    if (!awaits_open) guess_.emplace();
+  }
+  if (!reservations_.is_empty()) wake();
+}
+
+void ExistingData::note_open(const vfs::OpenRequest& request) {
+  if (databases_.replicator().node_state() > vfs::NodeState::kJoining) return;
+  if (request.path.name != vfs::kNodeOnly) survey_.select(request.path.name);
+
+  Bytes guess = describe_guess(request);
+  const MutexLock lock(mutex_);
+  if (!guess_) guess_ = std::move(guess);
+}
+
+bool ExistingData::release_missing_machines() {
+  const raft::NodeStatus status = known_parts().node->status();
+  if (own_member(status) == nullptr) return false;
+
+  reservations_.follow_members(status.members);
+  return reservations_.release_missing_machines() && reservations_.save().is_ok();
+}
+
+// --- the consensus ---
+
+raft::SharedSummary ExistingData::summary() {
+  if (!known_guess()) return nullptr;
+
+  raft::SharedSummary known = survey_.summary();
+  is_summary_wanted_ = true;
+  if (known == nullptr) wake();
+  return known;
+}
+
+std::optional<Bytes> ExistingData::known_guess() {
+  const MutexLock lock(mutex_);
+  return guess_;
+}
+
+// Returns nothing until the checksums are known.
+std::optional<std::vector<raft::SummarizedFile>> ExistingData::files_to_compare() {
+  const raft::SharedSummary known = summary();
+  if (known == nullptr) return std::nullopt;
+
+  std::vector<raft::SummarizedFile> files;
+  std::set<std::string> without_checksum;
+  size_t size = 0;
+  for (const raft::SummarizedFile& file : known->files()) {
+    size += write_fields(file).size();
+    if (!file.is_selected || size > kMaxIntroducedBytes) break;
+    files.push_back(file);
+    if (file.checksum == 0) without_checksum.insert(file.name);
+  }
+  if (without_checksum.empty()) return files;
+
+  survey_.request_checksums(without_checksum);
+  return std::nullopt;
+}
+
+std::optional<Bytes> ExistingData::introduction(bool was_left_out) {
+  const std::optional<Bytes> guess = known_guess();
+  const auto files = was_left_out ? files_to_compare() : std::vector<raft::SummarizedFile>();
+  if (!guess || !files) return std::nullopt;
+  return write_fields(*guess, *files);
+}
+
+// A machine that has run once without its list may have only the empty tables of a migration.
+Status ExistingData::check_same_files(const std::vector<raft::SummarizedFile>& files) {
+  for (const raft::SummarizedFile& file : files) {
+    const vfs::SharedDatabase database = databases_.find_name(file.name);
+    const vfs::DatabaseView own = database == nullptr ? vfs::DatabaseView() : database->committed();
+    if (own.mark.page_count == 0 || own.mark.checksum == file.checksum) continue;
+
+    const raft::Node* node = known_parts().node;
+    const std::string founder = node == nullptr ? "the founder" : node->recent_status().address;
+    return {
+        Code::kBusy,
+        "existing databases differ: " + file.name + " on this machine (" + std::to_string(file.size_bytes) +
+            " bytes) and on " + founder + " (" +
+            std::to_string(uint64_t{own.mark.page_count} * own.page_size) +
+            " bytes), which has created a cluster by itself; to use that machine's databases, run dqlite-ctl found there; to use "
+            "this machine's, stop the other nodes, move their directories away, and start them again"};
+  }
+  return Status::ok();
+}
+
+Status ExistingData::admit(ByteView introduced) {
+  if (!are_reservations_complete_) {
+    must_reserve_own_ = true;
+    wake();
+    return {Code::kBusy, "the member is still searching its directory for existing databases"};
+  }
+
+  Bytes guess;
+  std::vector<raft::SummarizedFile> files;
+  FieldReader reader(introduced);  // a later version may add fields
+  reader(guess, files);
+  if (!reader.is_valid()) return Status::ok();
+
+  if (gate_.awaits_listed_machines()) DQLITE_TRY(check_same_files(files));
+  if (guess.empty()) return Status::ok();
+
+  std::vector<std::string> names = reservations_.names();
+  for (const vfs::SharedDatabase& database : databases_.databases()) names.push_back(database->name());
+  return check_guess(guess, names);
+}
+
+Status ExistingData::reserve(const std::vector<raft::MachineData>& machines) {
+  reservations_.replace(machines);
+  are_reservations_complete_ = true;
+  return reservations_.save();
+}
+
+Status ExistingData::receive_reservations(const SharedBytes& encoded) {
+  survey_.cancel();
+  was_refused_ = false;
+  DQLITE_TRY(reservations_.replace(encoded));
+  are_reservations_complete_ = true;
+  if (encoded != nullptr) wake();
+  return reservations_.save();
+}
+
+// --- the thread ---
+
+void ExistingData::wake() {
+  (void)worker_.try_start();  // whoever waits for the thread calls this again
+  worker_.wake();
+}
+
+void ExistingData::stop() {
+  survey_.cancel();
+  worker_.join();
+}
+
+ExistingData::Parts ExistingData::known_parts() {
+  const MutexLock lock(mutex_);
+  return parts_;
+}
+
+Deadline ExistingData::work() {
+  const Parts parts = known_parts();
+  if (parts.node == nullptr) return Clock::now() + kSurveyPause;
+
+  raft::Node& node = *parts.node;
+  const raft::NodeState state = node.node_state();
+  if (state >= raft::NodeState::kRemoved || !databases_.check_directory().is_ok())
+    return base::Worker::kWhenWoken;
+  if (state <= raft::NodeState::kJoining)
+    return is_summary_wanted_ ? survey(parts) : Clock::now() + kReservationUpdatePause;
+
+  if (must_reserve_own_ && !are_reservations_complete_) reserve_own_files(node.status());
+  reserved_files_.serve_requests(node, [&](const std::string& name) {
+    vfs::OpenRequest request;
+    request.path = {databases_.paths().directory, name};
+    request.may_call_sqlite = parts.may_call_sqlite;
+    return parts.adopter->adopt(request, parts.timeout_ms);
+  });
+  update_reservations(node);
+
+  const bool is_saved = reservations_.save().is_ok();
+  if (is_saved && reservations_.is_empty()) return base::Worker::kWhenWoken;
+  return Clock::now() + kReservationUpdatePause;
+}
+
+Deadline ExistingData::survey(const Parts& parts) {
+  const Deadline began = Clock::now();
+  survey_.refresh();
+  const Clock::duration search_time = Clock::now() - began;
+
+  if (survey_.compute_checksums(parts.may_call_sqlite)) survey_.refresh();
+  return Clock::now() + std::max<Clock::duration>(kSurveyPause, search_time * kSurveyPauseFactor);
+}
+
+void ExistingData::reserve_own_files(const raft::NodeStatus& status) {
+  survey_.refresh();
+  const raft::SharedSummary own = survey_.summary();
+  if (own == nullptr) return;
+
+  reservations_.set_own({status.identity.instance, status.address, own});
+  are_reservations_complete_ = reservations_.save().is_ok();
+}
+
+// A member that replays the past would take a machine that has joined later for a removed one.
+void ExistingData::update_reservations(raft::Node& node) {
+  if (Clock::now() < next_update_ || node.replays_history() || !node.is_caught_up()) return;
+  next_update_ = Clock::now() + kReservationUpdatePause;
+
+  const raft::NodeStatus status = node.status();
+  if (own_member(status) == nullptr) return;
+  reservations_.follow_members(status.members);
+
+  if (std::exchange(updated_at_, status.applied_index) != status.applied_index)
+    reservations_.release_names(
+        [this](const std::string& name) { return reserved_files_.is_replicated(name); });
+}
+
+}  // namespace dqlite::extension

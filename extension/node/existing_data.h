@@ -1,0 +1,88 @@
+// Tells the consensus about the plain files that this machine had before its cluster, and runs the thread that surveys them
+// (data_survey.h) and adopts them on request (reserved_files.h).
+//
+// The thread has work only while the node joins, or names are reserved. Any thread, unless raft::LocalData says otherwise.
+#pragma once
+
+#include <functional>
+#include <optional>
+
+#include "codec/base/worker.h"
+#include "extension/node/data_survey.h"
+#include "extension/node/founding_gate.h"
+#include "extension/node/reserved_files.h"
+#include "raft/bootstrap/local_data.h"
+#include "vfs/sqlite/adopter.h"
+
+namespace dqlite::extension {
+
+class ExistingData : public raft::LocalData {
+ public:
+  struct Parts {
+    raft::Node* node = nullptr;
+    vfs::Adopter* adopter = nullptr;
+    int timeout_ms = 0;
+    bool may_call_sqlite = false;  // true if a thread of the node may
+  };
+
+  // The references must outlive this object.
+  ExistingData(vfs::DatabaseSet& databases, const FoundingGate& gate);
+  ~ExistingData() override { stop(); }
+
+  // Called before the consensus is opened.
+  Status load() { return reservations_.load(); }
+  // With `awaits_open`, the node neither founds nor joins before `note_open`, because the open selects a file.
+  void begin(const Parts& parts, bool awaits_open);
+  void note_open(const vfs::OpenRequest& request);
+  // Waits for the thread. Called after the consensus has stopped.
+  void stop();
+
+  // Ends a member's wait for the files of machines that have never joined. Returns true if there were any.
+  bool release_missing_machines();
+  // True if the cluster has refused this node because of its directory (guessed_directory.h).
+  [[nodiscard]] bool was_refused() const { return was_refused_; }
+  [[nodiscard]] Reservations& reserved_names() { return reservations_; }
+  [[nodiscard]] ReservedFiles& reserved_files() { return reserved_files_; }
+
+  raft::SharedSummary summary() override;
+  void request_checksums(const std::set<std::string>& names) override { survey_.request_checksums(names); }
+  // The bytes of the guess (guessed_directory.h), and a list of raft::SummarizedFile.
+  std::optional<Bytes> introduction(bool was_left_out) override;
+  void not_admitted() override { was_refused_ = true; }
+  Status admit(ByteView introduced) override;
+  SharedBytes reservations() override { return reservations_.encode(); }
+  Status reserve(const std::vector<raft::MachineData>& machines) override;
+  Status receive_reservations(const SharedBytes& encoded) override;
+
+ private:
+  [[nodiscard]] std::optional<Bytes> known_guess();
+  std::optional<std::vector<raft::SummarizedFile>> files_to_compare();
+  Status check_same_files(const std::vector<raft::SummarizedFile>& files);
+  void wake();
+  [[nodiscard]] Parts known_parts();
+  Deadline work();
+  Deadline survey(const Parts& parts);
+  void reserve_own_files(const raft::NodeStatus& status);
+  void update_reservations(raft::Node& node);
+
+  vfs::DatabaseSet& databases_;
+  const FoundingGate& gate_;
+  DataSurvey survey_;
+  Reservations reservations_;
+  ReservedFiles reserved_files_;
+  std::atomic<bool> was_refused_{false};
+  std::atomic<bool> is_summary_wanted_{false};
+  // True on a founder without a list from the first request to join until it has reserved its own files.
+  std::atomic<bool> must_reserve_own_{false};
+  std::atomic<bool> are_reservations_complete_{false};
+  Deadline next_update_{};  // these two belong to the thread
+  raft::Index updated_at_ = 0;
+
+  Mutex mutex_;
+  Parts parts_ DQLITE_GUARDED_BY(mutex_);
+  std::optional<Bytes> guess_
+      DQLITE_GUARDED_BY(mutex_);  // see guessed_directory.h; unset before the first open
+  base::Worker worker_{"dqlite-existing", [this] { return work(); }};
+};
+
+}  // namespace dqlite::extension

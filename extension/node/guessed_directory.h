@@ -1,0 +1,24 @@
+// Keeps a tenant's subdirectory from joining a cluster as a node's directory.
+//
+// Without DQLITE_DATABASE or dqlite_start(), the directory of the first database becomes that of a new node. If that database is
+// acme/main.db, the node would call it main.db, and share it with every other tenant that is opened first on some machine. So the
+// node tells its guess when it asks to join (raft::LocalData::introduction), and the member compares it with its databases.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "codec/bytes.h"
+#include "vfs/options/open_request.h"
+
+namespace dqlite::extension {
+
+// Returns no bytes if the user has named the directory. Otherwise: directory and name as texts, u8 `subdirectories=1`.
+Bytes describe_guess(const vfs::OpenRequest& first_open);
+// Returns kRefused if the guess does not fit the names of the cluster's databases. Pure.
+Status check_guess(ByteView guess, const std::vector<std::string>& names);
+// Removes the files of a node whose join `check_guess` has refused, because they would keep the subdirectory from belonging to
+// the right node. Such a node has no data, and stops when it finds its files gone.
+void discard_misplaced_node(const std::string& node_directory);
+
+}  // namespace dqlite::extension

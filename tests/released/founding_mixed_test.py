@@ -1,0 +1,52 @@
+"""New machines of which some run a release that knows nothing of the data on other machines."""
+
+import child
+from existing_data import ExistingDataTest, application
+from nodes import NODES
+from processes import EXTENSION, IS_LONG
+from upgrade_test import released
+
+WITHOUT_SUMMARIES = "c117ef97"
+ROUNDS = 8 if IS_LONG else 2  # that release orders the machines by a random number
+
+
+class MixedFoundingTest(ExistingDataTest):
+    def launch_all(self, older):
+        for name in NODES:
+            if name in older:
+                self.launch_older(name)
+            else:
+                self.launch(name, database="")
+
+    def launch_older(self, name):
+        self.extension = released(WITHOUT_SUMMARIES)
+        program = self.programs[name] = self.idle(["env", f"DQLITE_DATABASE={name}/", f"DQLITE_LISTEN={self.addresses[name]}", f"DQLITE_JOIN={self.join()}"])
+        self.extension = EXTENSION
+        program.run(child.enter, ":memory:")
+        program.send(application, f"{name}/app.db")
+
+    def check_one_cluster(self):
+        self.assertEqual(1, len({program.status("cluster_id") for program in self.programs.values()}))
+
+    def test_empty_machines_become_one_cluster(self):
+        for number in range(ROUNDS):
+            self.reset()
+            self.launch_all(older=NODES[1 + number % 2:])
+            self.expect_rows([])
+            self.check_one_cluster()
+
+    def test_older_machines_replace_no_file(self):
+        for number in range(ROUNDS):
+            self.reset()
+            holder = ("n1", "n2")[number % 2]
+            self.make("n1/app.db", "old")
+            self.make(f"{holder}/unopened.db", "unopened")
+            self.launch_all(older=NODES[1 + number % 2:])
+
+            self.expect_rows(["old"], ["n1"])
+            for name in ("n2", "n3"):
+                self.programs[name].outcome()  # an older version gets an error instead of waiting for an adoption
+                self.assertEqual(["old"], self.programs[name].insist(application, f"{name}/app.db"))
+            self.assertEqual(["unopened"], self.programs["n3"].insist(application, "n3/unopened.db"))
+            self.assertEqual([], self.files_aside())
+            self.check_one_cluster()
