@@ -178,12 +178,10 @@ class OpenPlan {
     DQLITE_TRY(security.reconcile(remembered));
 
     DQLITE_TRY_VALUE(StartInspection inspection, inspect(StartCaller::Kind::kOpenOrCreate));
-    DQLITE_TRY_VALUE(StartPlan plan, extension::complete_plan(inspection, given()));
-    DQLITE_TRY(extension::check_archive_settings(inspection.facts, plan));
-    if (plan.undo == StartPlan::Undo::kNone) {
-      inspection.facts.caller.kind = StartCaller::Kind::kFounder;
-      DQLITE_TRY_VALUE(plan, extension::complete_plan(inspection, given()));
-    }
+    DQLITE_TRY_VALUE(const StartPlan first, extension::complete_plan(inspection, given()));
+    DQLITE_TRY(extension::check_archive_settings(inspection.facts, first));
+    inspection.facts.caller.kind = StartCaller::Kind::kFounder;
+    DQLITE_TRY_VALUE(const StartPlan plan, extension::complete_plan(inspection, given()));
 
     const std::string listen = extension::listen_address(given(), inspection.facts.listen);
     DQLITE_TRY_VALUE(const std::string network, try_network(inspection.facts.listen, remembered));

@@ -1,11 +1,11 @@
 #include "extension/node/archive_survey.h"
 
-#include <algorithm>
 #include <atomic>
 #include <exception>
 #include <functional>
 #include <memory>
 #include <set>
+#include <utility>
 
 #include "extension/archive/restore_plan.h"
 
@@ -53,14 +53,16 @@ struct ArchiveOutline {
   std::set<std::string> linked_to;
 };
 
-// A bucket lists names in their order, so most pieces of a busy cluster can be skipped. A directory does not.
+// Most buckets list names in their order, so most pieces of a busy cluster can be skipped. A directory does not.
 Result<ArchiveOutline> read_outline(archive::Store& store, const Cancel& is_cancelled) {
-  const bool is_sorted = !store.description().starts_with('/');
+  bool is_sorted = !store.description().starts_with('/');
   ArchiveOutline outline;
   for (std::string after;;) {
     size_t pieces = 0;
+    std::string previous;
     std::string skip_to;
     const auto visit = [&](const std::string& name, uint64_t) {
+      is_sorted = is_sorted && std::exchange(previous, name) < name;
       const std::optional<archive::ListedObject> listed = archive::parse_name(name);
       if (!listed) return Status::ok();
 

@@ -38,6 +38,10 @@ Status FoundingRestore::begin(const PreparedStart& start) {
     phase_ = Phase::kDownloaded;
     progress_ = "this node has restored its databases, and has not installed them yet";
   }
+
+  // The connections of guests are open already, so no open would find the obstacle again.
+  const bool takes_over = caller_.kind == StartCaller::Kind::kTakeOver;
+  if (takes_over && plan.action == StartPlan::Action::kCreate && !is_skipped()) begin_attempt();
   return Status::ok();
 }
 

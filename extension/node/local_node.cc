@@ -315,6 +315,8 @@ HealthFacts LocalNode::health_facts() {
     facts.notices.push_back(archived.problem);
   }
   monitor_.add_facts(*databases_, facts);
+  if (archive_ && facts.status.members.size() == 1 && !facts.lost_databases.empty())
+    facts.warnings.push_back(restore_advice(directory(), archiver()->location()));
   facts.warnings.push_back(databases_->dropped_copies().warning());
   if (client_limits_.clients != 0) facts.notices.push_back(clients_.problem());
   if (facts.status.is_on_network && !security_.settings().keyring)

@@ -95,15 +95,16 @@ Status inspect_provisional(const std::string& node_directory, const raft::Identi
   return Status::ok();
 }
 
-bool verify_restored_files(const vfs::NodePaths& paths, std::vector<VerifiedFile>& verified) {
+std::vector<VerifiedFile> verify_restored_files(const vfs::NodePaths& paths) {
   const auto files = vfs::known_files(vfs::posix_files(), paths.directory, paths.node_directory);
-  if (!files.is_ok()) return false;
+  if (!files.is_ok()) return {};
 
+  std::vector<VerifiedFile> verified;
   for (const vfs::KnownFile& file : *files) {
     const Result<VerifiedFile> same = verify_restored_file(file);
     if (same.is_ok()) verified.push_back(*same);
   }
-  return verified.size() == files->size();
+  return verified;
 }
 
 // The identity is removed after the Raft log, because a start refuses a Raft log without an identity.

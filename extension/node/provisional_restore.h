@@ -34,8 +34,8 @@ Status remove_provisional_mark(const std::string& node_directory);
 // Sets the facts that the marker holds.
 Status inspect_provisional(const std::string& node_directory, const raft::Identity& identity,
                            StartFacts& facts);
-// Adds the files that are as the restore wrote them to `verified`. Returns true if those are all databases.
-bool verify_restored_files(const vfs::NodePaths& paths, std::vector<VerifiedFile>& verified);
+// Returns the files that are as the restore wrote them.
+std::vector<VerifiedFile> verify_restored_files(const vfs::NodePaths& paths);
 
 // Removes the node's files, including its identity, and treats `verified` as `plan.undo` says.
 Status undo_restore(const vfs::NodePaths& paths, const StartPlan& plan,

@@ -108,6 +108,12 @@ bool can_repeat_restore(const StartInspection& inspection, const StartPlan& plan
   return can_restore(request.from, request.at == "required" ? "latest" : request.at);
 }
 
+bool verify_all_files(StartInspection& inspection) {
+  inspection.verified_files = verify_restored_files(inspection.paths);
+  const auto& names = inspection.facts.archived_names;
+  return names && names->size() == inspection.verified_files.size();
+}
+
 void answer_question(StartInspection& inspection, const StartPlan& plan) {
   using Question = StartPlan::Question;
   StartFacts& facts = inspection.facts;
@@ -127,7 +133,7 @@ void answer_question(StartInspection& inspection, const StartPlan& plan) {
       facts.can_restore_again = can_repeat_restore(inspection, plan);
       break;
     case Question::kChecksums:
-      facts.are_files_restored = verify_restored_files(inspection.paths, inspection.verified_files);
+      facts.are_files_restored = verify_all_files(inspection);
       break;
     case Question::kArchive:
       facts.archive_has_data = probe_archive(plan.archive);

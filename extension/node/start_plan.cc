@@ -138,14 +138,16 @@ class StartPlanner {
     StartFacts after{.caller = facts_.caller,
                      .directory = facts_.directory,
                      .node = Node::kNew,
-                     .archive = facts_.archive};
+                     .archive = facts_.archive,
+                     .archive_has_data = facts_.archive_has_data,
+                     .source_has_data = facts_.source_has_data};
     if (how == Undo::kKeepFiles && facts_.file != StartFacts::File::kEmpty)
       after.file = StartFacts::File::kUnrecorded;
     if (how != Undo::kKeepFiles && !parameters_.join) after.unfinished_restore = plan_.restore;
 
     const std::string notice = plan_.notice;
     DQLITE_TRY_VALUE(plan_, plan_start(after, parameters_));
-    plan_.notice = notice;
+    if (plan_.notice.empty()) plan_.notice = notice;
     plan_.undo = how;
     plan_.description = "undo an unused restore, " + plan_.description;
     return Status::ok();
@@ -450,16 +452,19 @@ Status archive_unanswered(const std::string& archive, const std::string& cause) 
                                "; make the archive available, or use restore=none to begin without data"};
 }
 
-Status lost_file(const std::string& directory, const std::string& name, const std::string& archive) {
+std::string restore_advice(const std::string& directory, const std::string& archive) {
   const std::string node_directory = directory + "/dqlite-node";
+  return "to restore all databases from the archive " + archive +
+         ", stop the node, move its remaining databases away, run mv -T " + base::shell_word(node_directory) +
+         " " + base::shell_word(node_directory + ".old") + ", and start it with restore=required";
+}
+
+Status lost_file(const std::string& directory, const std::string& name, const std::string& archive) {
   return {
       Code::kRefused,
       "cannot open " + directory + "/" + name +
-          ": the file is missing or empty, and only a new node restores databases; put the file back or, to "
-          "restore all databases from the archive " +
-          archive + ", stop the node, move its other databases away, run mv -T " +
-          base::shell_word(node_directory) + " " + base::shell_word(node_directory + ".old") +
-          ", and start it with restore=required"};
+          ": the file is missing or empty, and only a new node restores databases; put the file back or, " +
+          restore_advice(directory, archive)};
 }
 
 }  // namespace dqlite::extension

@@ -7,11 +7,11 @@
 // once more when it is about to found a cluster (founding_restore.h). What only other machines can tell is left to
 // raft/bootstrap/founding.h.
 //
-// These rules hold for all combinations of facts:
+// tests/extension/node/start_plan_test.cc checks these rules for all combinations of facts:
 //   1. An empty database never takes the place of one with data without an order.
 //   2. A database file is deleted only if its checksum shows that a restore wrote it, and the archive still has it.
 //   3. No message advises deleting a file or emptying a directory.
-//   4. A member's start never depends on the store being reachable, and a guest's takeover does not ask the store.
+//   4. A member's start never depends on the store being reachable, and a guest's takeover does not wait for the store.
 //   5. What worked in a release keeps working. For example, `join` may be in the program's URI only.
 #pragma once
 
@@ -139,6 +139,8 @@ Result<StartPlan> plan_start(const StartFacts& facts, const vfs::OpenParameters&
 Status check_join(const std::string& join, const std::string& listen, bool is_own_address);
 // Returns the refusal to found a cluster while the store does not answer. The code is temporary.
 Status archive_unanswered(const std::string& archive, const std::string& cause);
+// Returns the steps by which a sole member gets its databases from the archive.
+std::string restore_advice(const std::string& directory, const std::string& archive);
 // Returns the refusal for a database whose file a sole member has lost.
 Status lost_file(const std::string& directory, const std::string& name, const std::string& archive);
 

@@ -636,3 +636,17 @@ mutation("a machine without the file chooses between different files", FOUNDING,
 mutation("a cluster is founded before the checksums are known", FOUNDING, ": comparison_.unfinished;", ': "";')
 mutation("reserved names are forgotten with the process", "extension/node/reservations.cc", "  holders_ = std::move(*stored);\n", "",
          process_test="test_a_name_stays_reserved_while_its_machine_is_down")
+
+# --- the plan of a start ---
+PLAN = "extension/node/start_plan.cc"
+mutation("a store that does not answer counts as empty", PLAN, "return refuse_unanswered(has_data.status());", "return plan_beside_empty_archive();")
+mutation("an unfinished restore ends with an empty cluster", PLAN, '!= "latest" || plan_.continues_restore)', '!= "latest")')
+mutation("a restore under another file name is silent", PLAN, "if (std::ranges::count(names, wanted) != 0)", "if (!names.empty())")
+mutation("restored files are deleted although the archive has lost them", PLAN, "? undo(Undo::kKeepFiles)", "? undo(Undo::kDeleteFiles)")
+mutation("a changed file passes for a restored one", PLAN, "may_join ? undo(Undo::kDeleteFiles)", "may_join ? undo(Undo::kReuseFiles)")
+mutation("a replaced container serves its old data", PLAN, "if (facts_.history == History::kSuperseded)", "if (false)")
+mutation("a node from an image ignores the archive", PLAN, "if (facts_.history == History::kUnrelated)", "if (false)")
+mutation("a member needs the store to start", PLAN, "if (facts_.history == History::kUnrelated)", "if (facts_.history != History::kOwn)")
+mutation("a takeover asks the store", PLAN, "!plan_.archive.empty() && !is_in_use();", "!plan_.archive.empty();")
+mutation("a refusal advises deleting the databases", PLAN, "move its remaining databases away", "delete its remaining databases")
+mutation("join in the program's URI is ignored after a restore", PLAN, "may_join = parameters_.join || parameters_.listen;", "may_join = false;")

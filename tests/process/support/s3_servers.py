@@ -163,7 +163,7 @@ class MockHandler(http.server.BaseHTTPRequestHandler):
             mock.objects.pop(key, None)
             self.answer(204)
         elif query:
-            entries = "".join(f"<Contents><Key>{name}</Key><Size>{len(content)}</Size></Contents>" for name, content in mock.objects.copy().items()
+            entries = "".join(f"<Contents><Key>{name}</Key><Size>{len(content)}</Size></Contents>" for name, content in sorted(mock.objects.copy().items())
                               if name.startswith(query.get("prefix", "")) and name > query.get("start-after", ""))
             self.answer(200, f"<ListBucketResult><IsTruncated>false</IsTruncated>{entries}</ListBucketResult>".encode())
         elif key in mock.objects:
