@@ -51,10 +51,12 @@ Result<SqlRows> describe_import(LocalNode& node, const CommandCall&) {
 }
 
 Result<SqlRows> describe_unreplicated(LocalNode& node, const CommandCall&) {
+  std::vector<Status> failures;
   const std::vector<vfs::UnreplicatedFile> files =
-      node.file_survey().search(vfs::selection_of(node.directory()));
-  if (files.empty()) return SqlRows{};
-  return one_value(vfs::unreplicated_text(files));
+      node.file_survey().search(vfs::selection_of(node.directory()), Deadline::max(), &failures);
+  if (!files.empty()) return one_value(vfs::unreplicated_text(files));
+  if (!failures.empty()) return one_value(failures.front().message() + "; to do so, run");
+  return SqlRows{};
 }
 
 }  // namespace

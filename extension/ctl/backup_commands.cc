@@ -75,6 +75,20 @@ Status check_page_sizes(SqlConnection& backup, SqlConnection& database) {
                               "; VACUUM INTO 'converted.db'"};
 }
 
+// Returns a copy of the file in `spool`, with the page size of `database`. An immutable connection would ignore the new size.
+Result<SqlConnection> convert_page_size(const std::string& path, SqlConnection& database, SpoolFile& spool) {
+  DQLITE_TRY_VALUE(const Table needed, database.query("PRAGMA page_size"));
+  DQLITE_TRY(spool.prepare());
+  DQLITE_TRY_VALUE(SqlConnection backup,
+                   SqlConnection::open(file_uri(std::filesystem::absolute(path)) + "?mode=ro"));
+  DQLITE_TRY(backup.query("PRAGMA page_size = " + needed.at(0, "page_size").text));
+  {
+    const Progress progress("converting the page size", [&backup] { backup.interrupt(); });
+    DQLITE_TRY(backup.query("VACUUM INTO ?", {spool.path()}));
+  }
+  return open_backup(spool.path());
+}
+
 Status copy_with_progress(SqlConnection& backup, SqlConnection& database) {
   std::atomic<int> copied{0};
   const Progress progress("restoring", {},
@@ -226,7 +240,11 @@ Status restore(const Invocation& invocation) {
   if (target.is_database_lost()) return restore_lost(invocation, path);
   DQLITE_TRY(opened);
 
+  SpoolFile converted;
   Result<SqlConnection> backup = open_backup(path);
+  // The node's warning promises that this command works for such a file.
+  if (backup.is_ok() && was_moved_aside(path) && !check_page_sizes(*backup, target.connection()).is_ok())
+    backup = convert_page_size(path, target.connection(), converted);
   const Status usable = backup ? check_page_sizes(*backup, target.connection()) : backup.status();
   if (!usable) return usable.in("cannot restore " + path);
   const std::string& name = target.location().database;

@@ -70,7 +70,9 @@ Status import_files(const Invocation& invocation) {
 void warn_of_unreplicated(Target& target) {
   if (!target.location().is_local() || !target.reach_node().is_ok()) return;
 
-  const Result<Table> found = target.call("unreplicated", "text");
+  const Result<Table> found =
+      with_progress("searching for databases that are not replicated", exit_interrupted,
+                    [&target] { return target.call("unreplicated", "text"); });
   if (!found.is_ok() || found->at(0, "text").type == Cell::Type::kNull) return;
 
   const extension::CommandContext context{.options = target.location().options(),

@@ -1,4 +1,4 @@
-// A temporary file for a backup that goes to standard output. It is in a private directory, which ends with this object.
+// A temporary file for a backup that goes to standard output, or is converted. It is in a private directory, which ends with this object.
 #pragma once
 
 #include <string>

@@ -25,9 +25,11 @@
 #include "vfs/file/checkpoint_record.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
+#include "vfs/os/mount_point.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/replica/node_permissions.h"
 #include "vfs/sqlite/adopter.h"
+#include "vfs/sqlite/unreplicated_files.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -97,7 +99,8 @@ class OpenPlan {
 
   bool run() {
     describe_files();
-    const Status planned = plan();
+    Status planned = plan();
+    if (planned.is_ok()) planned = try_mounts();
     if (!planned) say("An open would be refused: " + vfs::naming_variable(planned, request_).message());
     if (planned && !given().parameter_error.empty()) say("It would warn: " + given().parameter_error);
     return static_cast<bool>(planned);
@@ -258,9 +261,31 @@ class OpenPlan {
   }
 
   void describe_adoption() const {
-    if (adopted_.empty()) return;
-    say("It would adopt " + list_of(adopted_) +
+    const std::vector<vfs::UnreplicatedFile> files =
+        vfs::find_unreplicated_files(vfs::selection_of(path_.directory));
+    if (files.empty()) return;
+
+    if (!named_.has_filename() && !vfs::is_import_ordered(path_.directory))
+      return say("Each file is adopted only when it is opened. " + vfs::unreplicated_text(files) +
+                 " dqlite-run with --import.");
+
+    std::set<std::string> names;
+    for (const vfs::UnreplicatedFile& file : files) names.insert(file.name);
+    say("It would adopt " + list_of(names) +
         ". If the cluster has a database of the same name, the file is moved aside instead.");
+  }
+
+  // The plan knows only the file that starts a new node. A running node checks each file when it is opened.
+  [[nodiscard]] Status try_mounts() const {
+    for (const std::string& name : vfs::mount_points_in(path_.directory)) {
+      const std::string path = path_.directory + "/" + name;
+      if (recorded_databases(node_directory_).contains(name)) {
+        say("It would warn: " + vfs::mounted_file_warning(path));
+      } else if (name == path_.name || (vfs::environment_names(path) && is_sqlite_file(path))) {
+        DQLITE_TRY(vfs::check_not_mounted(path));
+      }
+    }
+    return Status::ok();
   }
 
   const bool has_program_;

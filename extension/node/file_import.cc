@@ -15,7 +15,9 @@ class FileImport {
 
   Result<ImportReport> run() {
     vfs::complete_moved_files(node_.databases());
-    const std::vector<vfs::UnreplicatedFile> files = node_.file_survey().search(order_.selection);
+    std::vector<Status> failures;
+    const std::vector<vfs::UnreplicatedFile> files =
+        node_.file_survey().search(order_.selection, Deadline::max(), &failures);
     std::vector<std::string> former_warnings;
     former_warnings.reserve(files.size());
     for (const vfs::UnreplicatedFile& file : files)
@@ -25,10 +27,10 @@ class FileImport {
     if (is_new) DQLITE_TRY(begin_cluster(files).in("cannot import the databases"));
 
     ImportReport report;
+    for (const Status& failure : failures) report.problems.push_back(failure.message());
     for (size_t i = 0; i < files.size(); i++) {
       const std::string& name = files[i].name;
-      Status outcome =
-          is_new ? node_.first_files().refusal_of(name).in("cannot adopt " + files[i].path) : Status::ok();
+      Status outcome = is_new ? lasting_refusal(files[i]) : Status::ok();
       if (outcome.is_ok() && !is_replicated(name)) {
         node_.first_files().progress().set("imported", report.imported, files.size());
         if (const Status ready = await_cluster(); !ready.is_ok())
@@ -64,6 +66,14 @@ class FileImport {
   bool is_replicated(const std::string& name) {
     const vfs::SharedDatabase database = node_.databases().find_name(name);
     return database != nullptr && database->committed().mark.page_count != 0;
+  }
+
+  // A file that was busy before the wait for the cluster gets another attempt.
+  Status lasting_refusal(const vfs::UnreplicatedFile& file) {
+    const Status refusal = node_.first_files().refusal_of(file.name);
+    const bool may_pass = failure_class(refusal.code()) == FailureClass::kTemporary && is_member();
+    if (may_pass || is_replicated(file.name)) return Status::ok();
+    return refusal.in("cannot adopt " + file.path);
   }
 
   Status begin_cluster(const std::vector<vfs::UnreplicatedFile>& files) {

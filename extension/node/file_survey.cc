@@ -63,14 +63,15 @@ void FileSurvey::report_start(const std::string& opened) {
 }
 
 // A lookup of each name would make all databases recent, and so slow down the periodic checks (vfs/replica/catalog.h).
-std::vector<vfs::UnreplicatedFile> FileSurvey::search(const vfs::Selection& selection, Deadline deadline) {
+std::vector<vfs::UnreplicatedFile> FileSurvey::search(const vfs::Selection& selection, Deadline deadline,
+                                                      std::vector<Status>* failures) {
   std::set<std::string> recorded;
   for (const vfs::SharedDatabase& database : databases_.databases()) {
     if (database->id() != 0) recorded.insert(database->name());
   }
 
   std::vector<vfs::UnreplicatedFile> files = vfs::find_unreplicated_files(
-      selection, [&](const std::string& name) { return recorded.contains(name); }, deadline);
+      selection, [&](const std::string& name) { return recorded.contains(name); }, deadline, failures);
   // A database may have been created during the search.
   std::erase_if(files, [this](const vfs::UnreplicatedFile& file) {
     const vfs::SharedDatabase database = databases_.find_name(file.name);

@@ -48,6 +48,12 @@ bool has_hard_links(const std::string& path) {
   return ::stat(path.c_str(), &found) == 0 && found.st_nlink > 1;
 }
 
+// The refusals of FoundingRestore are worded for a node without files.
+Status with_advice_for_files(const Status& refusal) {
+  return {refusal.code(),
+          refusal.message() + "; with restore=none, the cluster begins with this node's existing files"};
+}
+
 }  // namespace
 
 FirstFiles::FirstFiles(vfs::DatabaseSet& databases, raft::FirstState& restore)
@@ -170,6 +176,7 @@ Status FirstFiles::found(ClusterBootstrap& bootstrap, int timeout_ms) {
 
   const std::chrono::milliseconds timeout(timeout_ms);
   Status founded = bootstrap.found(Clock::now() + timeout);
+  if (!founded.is_ok() && bootstrap.restore().hides_databases()) return with_advice_for_files(founded);
   if (founded.code() != Code::kTimeout) return founded;
 
   // Waits for the installation.
@@ -204,7 +211,10 @@ Result<raft::Index> FirstFiles::poll() {
   if (is_offering_) return Status(Code::kBusy, "this node is checking its existing databases");
   if (is_cancelled_) return Status(Code::kRefused, "cannot create a cluster: the node is stopping");
 
-  DQLITE_TRY_VALUE(const raft::Index restored, restore_.poll());
+  const Result<raft::Index> polled = restore_.poll();
+  if (polled.status().code() == Code::kNotLeader && has_offers())
+    return with_advice_for_files(polled.status());
+  DQLITE_TRY_VALUE(const raft::Index restored, polled);
   std::vector<std::string> names;
   if (restored == 0) names = accepted_names();
 
@@ -266,9 +276,13 @@ Status FirstFiles::adopt(const std::string& name, uint64_t id) {
   if (!vfs::is_occupied(databases_.files(), databases_.paths().directory + "/" + name))
     return {Code::kNotFound, "the file is missing or empty"};
 
-  DQLITE_TRY_VALUE(const vfs::SharedDatabase database, databases_.open_database(name, false));
-  Status adopted = databases_.adopt(name, id);
-  database->close_unrecorded();
+  const Result<vfs::SharedDatabase> database = databases_.open_database(name, false);
+  Status adopted = database.is_ok() ? databases_.adopt(name, id) : database.status();
+  const bool has_failed_write = database.is_ok() && !(*database)->versions().file().failure().is_ok();
+  if (database.is_ok()) (*database)->close_unrecorded();
+
+  // A file that cannot be read must not stop the other files.
+  if (adopted.code() == Code::kIo && !has_failed_write) return {Code::kRefused, adopted.message()};
   return adopted;
 }
 

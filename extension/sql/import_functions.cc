@@ -68,8 +68,12 @@ Status import_at_start(const std::string& directory) {
   const vfs::Path node =
       vfs::locate_with_environment(vfs::without_links(vfs::normal_path(directory)) / vfs::kNodeOnly);
   const vfs::Selection selection = vfs::selection_of(node.directory);
-  const size_t total = vfs::find_unreplicated_files(selection).size();
-  if (total == 0) return Status::ok();
+  std::vector<Status> failures;
+  const size_t found = vfs::find_unreplicated_files(selection, {}, Deadline::max(), &failures).size();
+  if (found == 0) {
+    for (const Status& failure : failures) vfs::report_warning_to_launcher(failure.message());
+    return Status::ok();
+  }
 
   const std::string name = selection.names.empty() ? "" : *selection.names.begin();
   DQLITE_TRY_VALUE(const ImportReport report,
@@ -81,6 +85,7 @@ Status import_at_start(const std::string& directory) {
   }
 
   // The start of the node may have adopted files before the command counted them.
+  const size_t total = found + failures.size();
   const size_t imported = total - std::min(total, report.problems.size());
   vfs::report_progress_to_launcher("imported " + std::to_string(imported) + " of " + std::to_string(total) +
                                    " databases");

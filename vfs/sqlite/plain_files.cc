@@ -100,9 +100,15 @@ Status check_plain_open(const char* path, bool is_writable) {
 }
 
 Status check_other_vfs(const char* path, const char* vfs_name) {
-  if (!environment_names(path)) return Status::ok();
   const char* asked = sqlite3_uri_parameter(path, "vfs");
-  if (asked != nullptr && std::string_view(asked) == "unix" && !named_database().has_filename()) {
+  const bool wants_plain = asked != nullptr && std::string_view(asked) == "unix";
+  if (!environment_names(path)) {
+    // A URI with subdirectories=1, or an import of the directory, selects the file, too.
+    if (wants_plain && has_node(locate_database(path).directory)) note_plain_file(path);
+    return Status::ok();
+  }
+
+  if (wants_plain && !named_database().has_filename()) {
     note_plain_file(path);
     return Status::ok();
   }

@@ -70,17 +70,19 @@ uint64_t size_or_zero(const std::string& path) {
 }
 
 // Returns the size of the file with its -wal, or 0 if it has no data. `is_expected`: its name says that it is a database.
-uint64_t size_of_data(const std::string& path, bool is_expected) {
+Result<uint64_t> size_of_data(const std::string& path, bool is_expected) {
   constexpr uint64_t kWalHeaderBytes = 32;
   const uint64_t size = size_or_zero(path);
   // The size rules out nearly all other files, such as uploads, without an open.
-  if (size == 0 || (!is_expected && size % codec::kMinPageSize != 0)) return 0;
+  if (size == 0 || (!is_expected && size % codec::kMinPageSize != 0)) return uint64_t{0};
 
   const uint64_t wal_size = size_or_zero(path + "-wal");
   if (wal_size > kWalHeaderBytes) return size + wal_size;
 
   const Result<bool> has_rows = has_schema_rows(posix_files(), path);
-  if (!has_rows.is_ok()) return is_expected ? size : 0;
+  if (!has_rows.is_ok() && is_expected) return size;
+  if (has_rows.status().code() == Code::kCorrupt) return uint64_t{0};
+  DQLITE_TRY(has_rows);
   return *has_rows || size_or_zero(path + "-journal") != 0 ? size : 0;
 }
 
@@ -121,14 +123,22 @@ class FileSearch {
     return files;
   }
 
+  [[nodiscard]] const std::vector<Status>& failures() const { return failures_; }
+
  private:
+  void note_failure(const Status& failure) {
+    if (failure.code() == Code::kNotFound) return;
+    failures_.emplace_back(failure.code(), "cannot search for databases: " + failure.message() +
+                                               "; correct that, and import again");
+  }
+
   [[nodiscard]] std::string path_of(const std::string& name) const {
     return selection_.directory + "/" + name;
   }
 
   void search_directory(const std::string& prefix) {
     const Result<std::vector<std::string>> entries = posix_files().list(path_of(prefix));
-    if (!entries.is_ok()) return;
+    if (!entries.is_ok()) return note_failure(entries.status());
     if (!prefix.empty() && std::ranges::count(*entries, kNodeOnly) != 0) return;
 
     for (const std::string& entry : *entries) {
@@ -140,7 +150,7 @@ class FileSearch {
   void examine(const std::string& name) {
     const std::string path = path_of(name);
     const Result<uint32_t> mode = posix_files().mode_at(path);
-    if (!mode.is_ok()) return;
+    if (!mode.is_ok()) return note_failure(mode.status());
 
     const bool descends = selection_.scope == Selection::Scope::kSubdirectories;
     if (S_ISDIR(*mode) && descends && !ends_with_any(path, kSkippedDirectoryEndings))
@@ -157,7 +167,10 @@ class FileSearch {
 
   void add_if_data(const std::string& name, const std::string& path, bool is_expected) {
     if (found_.contains(name)) return;
-    if (const uint64_t size = size_of_data(path, is_expected); size != 0) found_[name] = {name, path, size};
+
+    const Result<uint64_t> size = size_of_data(path, is_expected);
+    if (!size.is_ok()) return note_failure(size.status());
+    if (*size != 0) found_[name] = {name, path, *size};
   }
 
   const Selection& selection_;
@@ -165,6 +178,7 @@ class FileSearch {
   const Deadline deadline_;
   std::vector<std::string> prefixes_;  // the directories that are still to be searched, such as "acme/"
   std::map<std::string, UnreplicatedFile> found_;
+  std::vector<Status> failures_;
 };
 
 }  // namespace
@@ -190,9 +204,13 @@ Selection selection_of(const std::string& directory, const std::string& opened, 
 }
 
 std::vector<UnreplicatedFile> find_unreplicated_files(const Selection& selection, IsRecorded is_recorded,
-                                                      Deadline deadline) {
+                                                      Deadline deadline, std::vector<Status>* failures) {
   if (!is_recorded) is_recorded = read_stored_catalog(selection.directory);
-  return FileSearch(selection, std::move(is_recorded), deadline).run();
+
+  FileSearch search(selection, std::move(is_recorded), deadline);
+  std::vector<UnreplicatedFile> files = search.run();
+  if (failures != nullptr) *failures = search.failures();
+  return files;
 }
 
 std::string unreplicated_text(const std::vector<UnreplicatedFile>& files) {
