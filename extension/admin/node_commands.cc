@@ -91,6 +91,19 @@ Result<SqlRows> tell_if_lost(LocalNode& node, const CommandCall& call) {
   return one_value(static_cast<int64_t>(has_no_copy));
 }
 
+// The drop counts as inferred, so that a member that has not answered keeps its copy, which may be the last intact one.
+Result<SqlRows> drop_lost_database(LocalNode& node, const CommandCall& call) {
+  const std::string name = text_at(call.arguments, 0);
+  const vfs::SharedDatabase database = node.databases().find_name(name);
+  if (database == nullptr || !is_lost(node.databases(), *database, node.consensus().status()))
+    return Status(Code::kRefused,
+                  "nothing was changed: a member may have a copy of " + name + " now; see dqlite_status");
+
+  DQLITE_TRY_VALUE(const uint64_t index,
+                   drop_database(node, *database, DropCause::kInferred, call.deadline()));
+  return one_value(static_cast<int64_t>(index));
+}
+
 Result<SqlRows> recover_node(LocalNode& node, const CommandCall& call) {
   const bool force = text_at(call.arguments, 0) == "force";
   DQLITE_TRY_VALUE(std::string text, node.recover(force, call.deadline()));
@@ -195,6 +208,7 @@ const AdminCommand kLeaderCommand = {"dqlite_leader", name_leader};
 const AdminCommand kCheckpointCommand = {"dqlite_checkpoint", checkpoint_cluster};
 const AdminCommand kDropCommand = {"dqlite_drop", drop_named_database, AdminCommand::Effect::kOnce};
 const AdminCommand kIsLostCommand = {"is_lost", tell_if_lost};
+const AdminCommand kDropLostCommand = {"drop_lost", drop_lost_database, AdminCommand::Effect::kOnce};
 const AdminCommand kRecoverCommand = {"dqlite_recover", recover_node, AdminCommand::Effect::kOnce};
 const AdminCommand kTransferCommand = {"dqlite_transfer", transfer_leadership, AdminCommand::Effect::kOnce};
 const AdminCommand kRemoveCommand = {"dqlite_remove", remove_member, AdminCommand::Effect::kOnce};

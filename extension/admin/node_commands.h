@@ -14,6 +14,7 @@ extern const AdminCommand kCheckpointCommand;
 extern const AdminCommand kDropCommand;
 // Returns 1 if no reachable member has a usable copy of the named database.
 extern const AdminCommand kIsLostCommand;
+extern const AdminCommand kDropLostCommand;
 extern const AdminCommand kRecoverCommand;
 extern const AdminCommand kTransferCommand;
 extern const AdminCommand kRemoveCommand;

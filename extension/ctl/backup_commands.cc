@@ -118,17 +118,16 @@ Status restore_lost(const Invocation& invocation, const std::string& path) {
   Result<SqlConnection> backup = open_backup(path);
   if (!backup) return backup.status().in("cannot restore " + path);
 
-  DQLITE_TRY(invocation.confirm("No reachable member has a usable copy of " + name +
-                                ". Drop it on every member, and create it from " + path + " (" +
-                                size_text(size_of_file(path)) + ")?"));
-  if (!target.is_database_lost())
-    return {Code::kRefused,
-            "nothing was restored: a member may have a copy of " + name + " now; see 'dqlite-ctl status'"};
+  DQLITE_TRY(invocation.confirm(
+      "No reachable member has a usable copy of " + name +
+      ". Start any member that is down first, because it may have newer data. Stop the application, "
+      "because it would see an empty database meanwhile. Drop the database on every member, and create it from " +
+      path + " (" + size_text(size_of_file(path)) + ")?"));
 
   struct stat former {};
   const bool had_file = ::stat(file.c_str(), &former) == 0;
   DQLITE_TRY(check_not_stopped());
-  DQLITE_TRY(target.call("dqlite_drop", "index", {base::sql_literal(name)}));
+  DQLITE_TRY(target.call("drop_lost", "index", {base::sql_literal(name)}));
   if (had_file) create_empty_like(file, former);
 
   Status restored = target.open_new_database();

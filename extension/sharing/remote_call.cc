@@ -42,7 +42,8 @@ const AdminCommand* find_command(const std::string& name) {
                                       &kArchiveNowCommand,    &kArchiveBaseCommand,
                                       &kArchiveChooseCommand, &kArchiveFlushCommand,
                                       &kImportCommand,        &kImportProgressCommand,
-                                      &kUnreplicatedCommand,  &kIsLostCommand}) {
+                                      &kUnreplicatedCommand,  &kIsLostCommand,
+                                      &kDropLostCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

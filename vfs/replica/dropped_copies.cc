@@ -196,7 +196,8 @@ std::string DroppedCopies::warning() {
   const Copy& newest = copies_.rbegin()->second;
   const std::string original = node_directory_.substr(0, node_directory_.rfind('/') + 1) + newest.database;
   return newest.database +
-         " was dropped because its file was deleted on a member with on_delete=drop; to bring it back within a day, copy " +
+         " was dropped because its file was deleted on a member with on_delete=drop, or because "
+         "it was restored while this member was unreachable; to bring it back within a day, copy " +
          path_of(newest.file_name) + " to " + original +
          " (or to another name, if that is in use again) and open it" +
          (newest.file_name.ends_with(kIncompleteSuffix) ? ", unless another member has a complete copy"

@@ -101,6 +101,19 @@ class LostEverywhereTest(StoppedClusterTest):
         self.serve("n3")
         self.check_restored(NODES)
 
+    def test_absent_member_keeps_the_last_intact_copy(self):
+        self.form()
+        self.stop(*NODES)
+        for name in ("n1", "n2"):
+            self.stock(f"{name}/app.db", "DELETE FROM t")
+            self.serve(name)
+        self.wait_for_message("n1", "no reachable member has a copy")
+        self.assertEqual("", self.restore("n1/app.db.changed-1", "--yes").stderr)
+
+        self.serve("n3")
+        kept = wait_until(lambda: list(self.directory.glob("n3/dqlite-node/dropped/app.db.*[0-9]")), "the kept copy")
+        self.assertEqual(["7"], self.stock(kept[0], "SELECT x FROM t"))
+
     def test_single_node_is_restored_after_a_crash_and_a_migration(self):
         node = self.cluster.node("n1")
         node.sql("CREATE TABLE t AS SELECT 7 AS x")
