@@ -15,7 +15,7 @@ EXEMPT = {
     "archive/database_image.cc", "archive/replay.cc", "ctl/spool_file.cc", "gateway/client_socket.cc", "gateway/database_dump.cc",
     "process/node_server.cc", "sharing/generation_file.cc", "sharing/guest_socket.cc",
     # Markers
-    "node/descent_file.cc", "node/first_files.cc", "node/nested_nodes.cc",
+    "node/descent_file.cc", "node/first_files.cc", "node/nested_nodes.cc", "node/reservations.cc",
     # They carry out or pass on the decision of a listed source.
     "archive/expiry.cc", "archive/store/s3_store.cc", "ctl/data_commands.cc", "ctl/sql_connection.cc", "node/drop_database.cc",
 }
