@@ -34,9 +34,9 @@ std::string other_cluster_warning(const raft::NodeStatus& status) {
   if (status.listed_nodes.finding != Finding::kOtherCluster) return {};
   return "join= leads to another cluster: " + status.listed_nodes.detail +
          ", but this node already has its own cluster, " + status.identity.cluster_id.text() +
-         ", because it has run without those nodes, or its dqlite-node came from an image or a copy; to join them, stop this "
-         "node, move its dqlite-node and its database files away, and start it again; if all machines have such a copy, move "
-         "only dqlite-node away on each; to stay separate, remove join=";
+         ", because one of them has run without join=, or has dqlite-node from an image or a copy; stop the "
+         "node whose data you do not need, move its directory away, and start it again; if all machines have "
+         "such a copy, move only dqlite-node away on each; to stay separate, remove join=";
 }
 
 FoundingGate::FoundingGate(vfs::DatabaseSet& databases, RememberedParameters& remembered, size_t voters,

@@ -24,7 +24,8 @@ Status not_replicated_yet(const std::string& name, const Reservations::Machine& 
 
 bool ReservedFiles::is_replicated(const std::string& name) {
   const vfs::SharedDatabase database = databases_.find_name(name);
-  return database != nullptr && database->id() != 0 && database->committed().mark.page_count != 0;
+  if (database == nullptr || database->id() == 0) return false;
+  return database->is_quarantined() || database->committed().mark.page_count != 0;
 }
 
 Status ReservedFiles::check(const std::string& name) {

@@ -25,7 +25,7 @@ class ReservedFiles {
   // Called on the leader before it creates a database, because a member of an older version calls no `check`. Fails for a
   // reserved name, unless the transaction is the holder's adoption.
   Status check_creation(raft::Node& node, const std::string& name, Deadline deadline);
-  // True if the cluster has pages under this name.
+  // True if the cluster has pages under this name, or this node has lost them.
   [[nodiscard]] bool is_replicated(const std::string& name);
 
   static bool is_question(ByteView question);

@@ -107,6 +107,11 @@ Status await_permissions(const vfs::NodePaths& paths, const std::string& name) {
   }
 }
 
+bool brings_file_to_cluster(const vfs::OpenRequest& request) {
+  if (!request.parameters.join || request.path.name == vfs::kNodeOnly) return false;
+  return vfs::bytes_to_adopt(vfs::posix_files(), request.path.directory + "/" + request.path.name) != 0;
+}
+
 // The statics that this initializes have locks, which a child must not inherit.
 void prepare_process() {
   const base::NoFork no_fork;
@@ -236,11 +241,14 @@ bool NodeEntry::has_ended() const {
 // Repeats the open of an existing file that waits for its cluster (extension/node/waiting_opens.h).
 Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool create) {
   std::string reported;
+  bool is_first_loss = true;  // the host may end before it has said that the open waits
   for (Backoff backoff;; backoff.pause(Deadline::max())) {
     Result<vfs::OpenedNode> opened = open_once(request, create);
     const Code code = opened.status().code();
     const bool lacks_host = code == Code::kUnknown || code == Code::kTimeout;
     if (lacks_host && !reported.empty()) continue;
+    if (code == Code::kUnknown && std::exchange(is_first_loss, false) && brings_file_to_cluster(request))
+      continue;
     if (code != WaitingOpens::kWaits) return opened;
 
     std::string cause = opened.status().message();

@@ -47,6 +47,17 @@ class OneServerTest(ExistingDataTest):
         self.launch("n3")
         self.expect_rows(["old"])
 
+    def test_a_waiting_open_outlasts_the_exit_of_its_host(self):
+        self.make("n1/app.db", "old")
+        host = self.idle().enter(self.cluster.uri("n1", f"join={self.join()}", timeout="2s").replace("app.db", "other.db"))
+        self.launch("n1")
+        self.expect_error_output("n1", "waiting for")
+        host.exit()
+
+        self.launch("n2")
+        self.launch("n3")
+        self.expect_rows(["old"])
+
     def test_a_machine_is_killed_at_any_step(self):
         for victim in ("n1", "n2") if IS_LONG else ("n1",):
             for sync in itertools.count(1) if IS_LONG else (18, 26, 34):
@@ -106,6 +117,20 @@ class OneServerTest(ExistingDataTest):
         self.expect_rows(["old"])
         for program in self.programs.values():
             program.exit()
+
+    def test_an_archive_does_not_replace_a_file_of_the_same_name(self):
+        for directory in ("archive", "lost"):
+            (self.directory / directory).mkdir()
+        lost = self.idle().enter(f"file:lost/app.db?vfs=dqlite&timeout=60s&archive={self.directory}/archive")
+        lost.sql("CREATE TABLE t AS SELECT 'archived' AS x")
+        lost.sql("SELECT dqlite_archive_now()")
+        lost.exit()
+
+        self.make("n2/app.db", "old")
+        for name in NODES:
+            self.launch(name, "--archive", self.directory / "archive", "--restore", "latest")
+        self.expect_error_output("n2", "restore=none")
+        self.assertEqual((["old"], []), (self.stock("n2/app.db", "SELECT x FROM t"), self.files_aside()))
 
 
 class SeveralServersTest(ExistingDataTest):

@@ -313,7 +313,7 @@ TEST(Transport, N8_a_node_of_another_version_is_refused_with_a_message) {
   outsider.send(encode(hello));
   CHECK(eventually([&] { return outsider.is_closed(); }, {&a.transport}));
   const std::string said(outsider.received.begin(), outsider.received.end());
-  STRCMP_CONTAINS("versions 5 to 9: this node supports versions 1 to 2", said.c_str() + kFrameHeaderSize + 5);
+  STRCMP_CONTAINS("versions 5 to 9: this node supports versions 1 to 3", said.c_str() + kFrameHeaderSize + 5);
 }
 
 TEST(Transport, an_address_in_use_is_named) {

@@ -388,7 +388,7 @@ TEST(Frame, N8_an_unknown_version_is_refused_with_a_message) {
   for (int i = 0; i < 4; i++) newer[12 + static_cast<size_t>(i)] = static_cast<uint8_t>(checksum >> (8 * i));
   const Status status = feed(newer);
   CHECK(status.code() == Code::kUnsupported);
-  STRCMP_CONTAINS("protocol version 9: this node supports versions 1 to 2", status.message().c_str());
+  STRCMP_CONTAINS("protocol version 9: this node supports versions 1 to 3", status.message().c_str());
 }
 
 TEST(Frame, the_first_word_tells_nodes_from_others) {
