@@ -33,6 +33,14 @@ Result<SqlRows> join_cluster(LocalNode& node, const CommandCall& call) {
 }
 
 Result<SqlRows> found_without_missing(LocalNode& node, const CommandCall& call) {
+  // A choice between files leaves no machine out, so the first commit still waits for the voters.
+  const raft::NodeStatus status = node.consensus().status();
+  if (status.node_state == raft::NodeState::kJoining && !status.lacks_founders &&
+      node.existing_data().has_shared_names()) {
+    DQLITE_TRY(node.consensus().found_without_missing(call.deadline()));
+    return one_value(node.consensus().status().leader_address);
+  }
+
   const Status founded = node.cluster_bootstrap().found_without_missing(call.deadline());
   // A member of a running cluster may still wait for the files of a machine that has never joined.
   const bool has_released =

@@ -98,6 +98,12 @@ void advise_on_founding(const HealthFacts& facts, AdviceList& all) {
     return;
   }
 
+  if (facts.status.listed_nodes.finding == raft::ListedNodes::Finding::kNoAnswer) {
+    all.push_back({.text = "this node is a cluster of its own, and no node in join= answers: " +
+                           facts.status.listed_nodes.detail,
+                   .is_warning = false});
+  }
+
   if (!facts.status.lacks_founders && facts.missing_voters.empty()) return;
   all.push_back(
       {.text = "if the missing machines have no data, the cluster can begin without them; for that, run",

@@ -19,6 +19,16 @@ constexpr size_t kMaxIntroducedBytes = 32 << 10;
 
 }  // namespace
 
+struct ExistingData::Introduction {
+  Bytes guess;  // see guessed_directory.h
+  // The rest is only set by a machine that the founder has left out.
+  std::vector<raft::SummarizedFile> files{};
+  bool has_more_files = false;
+  uint64_t instance = 0;
+  std::string address{};
+  static void fields(auto& m, auto& each) { each(m.guess, m.files, m.has_more_files, m.instance, m.address); }
+};
+
 ExistingData::ExistingData(vfs::DatabaseSet& databases, const FoundingGate& gate)
     : databases_(databases),
       gate_(gate),
@@ -70,50 +80,76 @@ std::optional<Bytes> ExistingData::known_guess() {
   return guess_;
 }
 
-// Returns nothing until the checksums are known.
-std::optional<std::vector<raft::SummarizedFile>> ExistingData::files_to_compare() {
-  const raft::SharedSummary known = summary();
-  if (known == nullptr) return std::nullopt;
+void ExistingData::request_checksums(const std::set<std::string>& names) {
+  has_shared_names_ = !names.empty();
+  survey_.request_checksums(names);
+}
 
-  std::vector<raft::SummarizedFile> files;
+// Returns false until the checksums of the selected files are known.
+bool ExistingData::add_files(Introduction& own) {
+  const raft::SharedSummary known = summary();
+  if (known == nullptr) return false;
+
   std::set<std::string> without_checksum;
   size_t size = 0;
   for (const raft::SummarizedFile& file : known->files()) {
     size += write_fields(file).size();
-    if (!file.is_selected || size > kMaxIntroducedBytes) break;
-    files.push_back(file);
-    if (file.checksum == 0) without_checksum.insert(file.name);
+    if (size > kMaxIntroducedBytes) {
+      own.has_more_files = file.is_selected;
+      break;
+    }
+    own.files.push_back(file);
+    if (file.is_selected && file.checksum == 0) without_checksum.insert(file.name);
   }
-  if (without_checksum.empty()) return files;
-
   survey_.request_checksums(without_checksum);
-  return std::nullopt;
+
+  const raft::NodeStatus status = known_parts().node->recent_status();
+  own.instance = status.identity.instance;
+  own.address = status.address;
+  return without_checksum.empty();
 }
 
 std::optional<Bytes> ExistingData::introduction(bool was_left_out) {
-  const std::optional<Bytes> guess = known_guess();
-  const auto files = was_left_out ? files_to_compare() : std::vector<raft::SummarizedFile>();
-  if (!guess || !files) return std::nullopt;
-  return write_fields(*guess, *files);
+  std::optional<Bytes> guess = known_guess();
+  if (!guess) return std::nullopt;
+
+  Introduction own{std::move(*guess)};
+  if (was_left_out && !add_files(own)) return std::nullopt;
+  return write_fields(own);
 }
 
-// A machine that has run once without its list may have only the empty tables of a migration.
-Status ExistingData::check_same_files(const std::vector<raft::SummarizedFile>& files) {
-  for (const raft::SummarizedFile& file : files) {
+// This founder has run without its list, so it may have no database, or only the empty tables of a migration.
+Status ExistingData::admit_files(const Introduction& other) {
+  const raft::Node* node = known_parts().node;
+  const std::string founder = node == nullptr ? "the founder" : node->recent_status().address;
+  const auto needs_choice = [](const std::string& difference) {
+    return Status(
+        Code::kBusy,
+        "existing databases differ: " + difference +
+            ", which has created a cluster by itself; to use that machine's databases, run dqlite-ctl found "
+            "there; to use this machine's, stop the other nodes, move their directories away, and start "
+            "them again");
+  };
+  if (other.has_more_files) return needs_choice("this machine has too many files to compare with " + founder);
+
+  for (const raft::SummarizedFile& file : other.files) {
     const vfs::SharedDatabase database = databases_.find_name(file.name);
     const vfs::DatabaseView own = database == nullptr ? vfs::DatabaseView() : database->committed();
-    if (own.mark.page_count == 0 || own.mark.checksum == file.checksum) continue;
+    if (!file.is_selected || own.mark.page_count == 0 || own.mark.checksum == file.checksum) continue;
 
-    const raft::Node* node = known_parts().node;
-    const std::string founder = node == nullptr ? "the founder" : node->recent_status().address;
-    return {
-        Code::kBusy,
-        "existing databases differ: " + file.name + " on this machine (" + std::to_string(file.size_bytes) +
-            " bytes) and on " + founder + " (" +
-            std::to_string(uint64_t{own.mark.page_count} * own.page_size) +
-            " bytes), which has created a cluster by itself; to use that machine's databases, run dqlite-ctl found there; to use "
-            "this machine's, stop the other nodes, move their directories away, and start them again"};
+    const uint64_t own_bytes = uint64_t{own.mark.page_count} * own.page_size;
+    return needs_choice(file.name + " on this machine (" + std::to_string(file.size_bytes) +
+                        " bytes) and on " + founder + " (" + std::to_string(own_bytes) + " bytes)");
   }
+
+  // Members that have joined earlier lack these names, and are stopped by ReservedFiles::check_creation.
+  std::vector<raft::SummarizedFile> files = other.files;
+  std::erase_if(files, [&](const raft::SummarizedFile& file) {
+    const std::optional<Reservations::Machine> holder = reservations_.holder_of(file.name);
+    return holder && holder->instance != other.instance;
+  });
+  reservations_.put_first({other.instance, other.address, raft::DataSummary::of(std::move(files))});
+  wake();
   return Status::ok();
 }
 
@@ -124,18 +160,19 @@ Status ExistingData::admit(ByteView introduced) {
     return {Code::kBusy, "the member is still searching its directory for existing databases"};
   }
 
-  Bytes guess;
-  std::vector<raft::SummarizedFile> files;
+  Introduction other;
   FieldReader reader(introduced);  // a later version may add fields
-  reader(guess, files);
+  reader(other);
   if (!reader.is_valid()) return Status::ok();
 
-  if (gate_.awaits_listed_machines()) DQLITE_TRY(check_same_files(files));
-  if (guess.empty()) return Status::ok();
+  if (!other.guess.empty()) {
+    std::vector<std::string> names = reservations_.names();
+    for (const vfs::SharedDatabase& database : databases_.databases()) names.push_back(database->name());
+    DQLITE_TRY(check_guess(other.guess, names));
+  }
 
-  std::vector<std::string> names = reservations_.names();
-  for (const vfs::SharedDatabase& database : databases_.databases()) names.push_back(database->name());
-  return check_guess(guess, names);
+  if (other.files.empty() || !gate_.awaits_listed_machines()) return Status::ok();
+  return admit_files(other);
 }
 
 Status ExistingData::reserve(const std::vector<raft::MachineData>& machines) {
@@ -209,7 +246,7 @@ void ExistingData::reserve_own_files(const raft::NodeStatus& status) {
   const raft::SharedSummary own = survey_.summary();
   if (own == nullptr) return;
 
-  reservations_.set_own({status.identity.instance, status.address, own});
+  reservations_.put_first({status.identity.instance, status.address, own});
   are_reservations_complete_ = reservations_.save().is_ok();
 }
 

@@ -41,12 +41,13 @@ class ExistingData : public raft::LocalData {
   bool release_missing_machines();
   // True if the cluster has refused this node because of its directory (guessed_directory.h).
   [[nodiscard]] bool was_refused() const { return was_refused_; }
+  // True if another new machine has a file with the name of a selected one, so that a user may have to choose.
+  [[nodiscard]] bool has_shared_names() const { return has_shared_names_; }
   [[nodiscard]] Reservations& reserved_names() { return reservations_; }
   [[nodiscard]] ReservedFiles& reserved_files() { return reserved_files_; }
 
   raft::SharedSummary summary() override;
-  void request_checksums(const std::set<std::string>& names) override { survey_.request_checksums(names); }
-  // The bytes of the guess (guessed_directory.h), and a list of raft::SummarizedFile.
+  void request_checksums(const std::set<std::string>& names) override;
   std::optional<Bytes> introduction(bool was_left_out) override;
   void not_admitted() override { was_refused_ = true; }
   Status admit(ByteView introduced) override;
@@ -55,9 +56,11 @@ class ExistingData : public raft::LocalData {
   Status receive_reservations(const SharedBytes& encoded) override;
 
  private:
+  struct Introduction;
+
   [[nodiscard]] std::optional<Bytes> known_guess();
-  std::optional<std::vector<raft::SummarizedFile>> files_to_compare();
-  Status check_same_files(const std::vector<raft::SummarizedFile>& files);
+  bool add_files(Introduction& own);
+  Status admit_files(const Introduction& other);
   void wake();
   [[nodiscard]] Parts known_parts();
   Deadline work();
@@ -71,6 +74,7 @@ class ExistingData : public raft::LocalData {
   Reservations reservations_;
   ReservedFiles reserved_files_;
   std::atomic<bool> was_refused_{false};
+  std::atomic<bool> has_shared_names_{false};
   std::atomic<bool> is_summary_wanted_{false};
   // True on a founder without a list from the first request to join until it has reserved its own files.
   std::atomic<bool> must_reserve_own_{false};

@@ -10,7 +10,7 @@
 namespace dqlite::extension {
 namespace {
 
-using Finding = raft::ListedNodes::Finding;
+using ListedFinding = raft::ListedNodes::Finding;
 
 constexpr const char* kAwaitedMachines = "awaited_machines";
 constexpr raft::NodeId kFounderId = 1;
@@ -31,7 +31,7 @@ size_t count_replicas_in(const raft::net::Addresses& list, const raft::NodeStatu
 }  // namespace
 
 std::string other_cluster_warning(const raft::NodeStatus& status) {
-  if (status.listed_nodes.finding != Finding::kOtherCluster) return {};
+  if (status.listed_nodes.finding != ListedFinding::kOtherCluster) return {};
   return "join= leads to another cluster: " + status.listed_nodes.detail +
          ", but this node already has its own cluster, " + status.identity.cluster_id.text() +
          ", because one of them has run without join=, or has dqlite-node from an image or a copy; stop the "
@@ -77,7 +77,7 @@ void FoundingGate::check_join(const std::string& join, Deadline deadline) {
       if (!knows_join_) begin_check(join);
       if (!checks_listed_nodes_) return;
 
-      const bool has_asked = node_->recent_status().listed_nodes.finding != Finding::kPending;
+      const bool has_asked = node_->recent_status().listed_nodes.finding != ListedFinding::kPending;
       reconsider();
       if (has_asked || !checks_listed_nodes_) return;
     }
@@ -94,22 +94,18 @@ void FoundingGate::judge_listed_nodes(const raft::NodeStatus& status) {
       status.members.size() == 1 && status.members.front().is_self && !node_->replays_history();
   checks_listed_nodes_ =
       is_only_member && status.node_state < raft::NodeState::kRemoved && !is_opened_by_user_;
-  const Finding finding = checks_listed_nodes_ ? status.listed_nodes.finding : Finding::kNoOtherCluster;
+  const ListedFinding finding =
+      checks_listed_nodes_ ? status.listed_nodes.finding : ListedFinding::kNoOtherCluster;
   const bool is_committing = term_ != 0 && held_term_ == 0;
 
   std::string text;
-  if (finding == Finding::kOtherCluster) {
+  if (finding == ListedFinding::kOtherCluster) {
     text = other_cluster_warning(status);
     held_term_ = term_;
     const MutexLock applying(databases_.applier().applying());
     if (is_committing) databases_.leadership_lost();
-  } else if (!is_committing &&
-             (finding == Finding::kPending || (finding == Finding::kNoAnswer && machines_ != 0))) {
-    text =
-        "waiting for the nodes in join=: this node has its own cluster, and commits nothing until it knows that they "
-        "belong to no other one";
-    if (finding == Finding::kNoAnswer)
-      text += " (" + status.listed_nodes.detail + "); start them, or remove join=";
+  } else if (!is_committing && finding == ListedFinding::kPending) {
+    text = "waiting for the nodes in join= to say whether they belong to another cluster";
   }
 
   const MutexLock lock(objection_mutex_);

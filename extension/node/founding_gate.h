@@ -10,7 +10,7 @@
 // once, and may be started with a list later.
 //
 // Such a founder may also be started with the address of another cluster, which it cannot join. Its commits would be missing
-// there, so the gate is closed until the nodes in `join` have shown that they belong to no other cluster.
+// there, so the gate is closed until the nodes in `join` have been asked, and whenever one of them belongs to another cluster.
 //
 // Any thread; all but the const functions may block on the disk.
 #pragma once

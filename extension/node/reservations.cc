@@ -1,11 +1,30 @@
 #include "extension/node/reservations.h"
 
 #include <algorithm>
+#include <map>
 
 #include "codec/fields.h"
 #include "raft/log/node_files.h"
 
 namespace dqlite::extension {
+namespace {
+
+// Returns, by name, the size below which a file is passed over. A smaller file may have only the tables of a migration.
+std::map<std::string, uint64_t> required_sizes(const std::vector<raft::MachineData>& machines) {
+  std::map<std::string, uint64_t> sizes;
+  if (machines.empty()) return sizes;
+
+  for (const raft::MachineData& machine : machines) {
+    for (const raft::SummarizedFile& file : machine.summary->files())
+      sizes[file.name] = std::max(sizes[file.name], file.size_bytes);
+  }
+  for (const raft::SummarizedFile& file : machines.front().summary->files()) {
+    if (file.checksum != 0) sizes[file.name] = 0;
+  }
+  return sizes;
+}
+
+}  // namespace
 
 Status Reservations::load() {
   DQLITE_TRY_VALUE(std::optional<std::vector<Holder>> stored,
@@ -61,9 +80,20 @@ void Reservations::changed() {
 }
 
 void Reservations::replace(const std::vector<raft::MachineData>& machines) {
+  const std::map<std::string, uint64_t> sizes = required_sizes(machines);
+  std::vector<Holder> holders;
+  for (const raft::MachineData& machine : machines) {
+    std::set<std::string> smaller;
+    for (const raft::SummarizedFile& file : machine.summary->files()) {
+      if (file.size_bytes < sizes.at(file.name)) smaller.insert(file.name);
+    }
+    holders.push_back(holder_for(machine));
+    std::erase_if(holders.back().names,
+                  [&smaller](const std::string& name) { return smaller.contains(name); });
+  }
+
   const MutexLock lock(mutex_);
-  holders_.clear();
-  for (const raft::MachineData& machine : machines) holders_.push_back(holder_for(machine));
+  holders_ = std::move(holders);
   changed();
 }
 
@@ -78,10 +108,11 @@ Status Reservations::replace(const SharedBytes& encoded) {
   return Status::ok();
 }
 
-void Reservations::set_own(const raft::MachineData& own) {
+void Reservations::put_first(const raft::MachineData& machine) {
   const MutexLock lock(mutex_);
-  std::erase_if(holders_, [&own](const Holder& each) { return each.machine.instance == own.instance; });
-  holders_.insert(holders_.begin(), holder_for(own));
+  std::erase_if(holders_,
+                [&machine](const Holder& each) { return each.machine.instance == machine.instance; });
+  holders_.insert(holders_.begin(), holder_for(machine));
   changed();
 }
 

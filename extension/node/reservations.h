@@ -33,10 +33,11 @@ class Reservations {
   // Returns null if there are no reservations.
   [[nodiscard]] SharedBytes encode();
 
+  // The first machine is the founder. Of files that were neither compared nor chosen, the largest one counts.
   void replace(const std::vector<raft::MachineData>& machines);
   Status replace(const SharedBytes& encoded);
-  // Puts the files of a node that is alone first.
-  void set_own(const raft::MachineData& own);
+  // Adds or replaces the files of a machine that the founding did not cover.
+  void put_first(const raft::MachineData& machine);
 
   [[nodiscard]] bool is_empty();
   [[nodiscard]] std::vector<std::string> names();

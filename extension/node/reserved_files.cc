@@ -14,6 +14,12 @@ constexpr std::chrono::seconds kHolderSilence{2};
 // Pause after a failure, in addition to the time that the attempt took, because it may have read a whole file.
 constexpr std::chrono::milliseconds kReservedFileRetry{250};
 
+// An error, such as a lack of permissions, does not show that the file is gone.
+bool may_have_content(vfs::Files& files, const std::string& path) {
+  const Result<vfs::FileInfo> info = files.path_info(path);
+  return info.is_ok() ? info->size_bytes != 0 : info.status().code() != Code::kNotFound;
+}
+
 Status not_replicated_yet(const std::string& name, const Reservations::Machine& holder, const Status& cause) {
   return {Code::kBusy, "database not replicated yet: " + name + " is still a plain file on " +
                            holder.address + "; " +
@@ -63,8 +69,9 @@ Status ReservedFiles::request(const std::string& name, bool is_own_file) {
 // The checks follow the order of the steps of an adoption (vfs/sqlite/adopter.h), so that they cannot miss the file.
 ReservedFiles::Progress ReservedFiles::own_progress(const std::string& name) {
   const std::string path = databases_.paths().directory + "/" + name;
-  const bool has_file = vfs::is_occupied(databases_.files(), path);
-  const bool has_candidate = vfs::is_occupied(databases_.files(), vfs::candidate_path(path));
+  const bool has_file = may_have_content(databases_.files(), path);
+  const bool has_candidate = vfs::check_adoptable_name(name).is_ok() &&
+                             may_have_content(databases_.files(), vfs::candidate_path(path));
 
   if (is_replicated(name)) return Progress::kReplicated;
   if (has_file) return Progress::kPlain;

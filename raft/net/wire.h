@@ -124,9 +124,9 @@ struct JoinRequest {
   }
   static void fields(auto& m, auto& each) {
     each(m.instance, m.address, m.target);
-    bool has_introduction = !m.introduction.empty();
-    each.appended(has_introduction, false);
-    if (has_introduction) each(m.introduction);
+    uint16_t has_introduction = m.introduction.empty() ? 0 : 1;
+    each.appended(has_introduction, 0);
+    if (has_introduction != 0) each(m.introduction);
   }
 };
 
@@ -154,9 +154,9 @@ struct JoinReply {
   SharedBytes reservations{};
   static void fields(auto& m, auto& each) {
     each(m.code, m.redirect, m.node_id, m.cluster_id, m.leader, m.commit, m.message);
-    bool has_reservations = m.reservations != nullptr;
-    each.appended(has_reservations, false);
-    if (has_reservations) each(m.reservations);
+    uint16_t has_reservations = m.reservations == nullptr ? 0 : 1;
+    each.appended(has_reservations, 0);
+    if (has_reservations != 0) each(m.reservations);
     each.require(m.code >= JoinCode::kMember && m.code <= JoinCode::kNotAdmitted);
     each.require(m.code != JoinCode::kMember || (m.node_id != 0 && m.cluster_id.is_set()));
   }

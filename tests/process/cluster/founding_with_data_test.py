@@ -177,6 +177,7 @@ class SeveralServersTest(ExistingDataTest):
 
         self.assertEqual(0, self.ctl("n2", "found", "--yes")[0])
         self.expect_rows(["n2"])
+        self.assertEqual([3], self.programs["n2"].sql("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'"))
         self.assertEqual(["n2"], self.programs["n1"].run(application, "n1/unopened.db"))
         wait_until(lambda: self.files_aside() == ["n1/app.db.aside-1", "n1/unopened.db.aside-1"], "the files that were not chosen")
 
@@ -194,6 +195,27 @@ class SeveralServersTest(ExistingDataTest):
 
         self.programs["n2"].sql("SELECT dqlite_found()")
         self.expect_rows(["migrated"], ["n1"])
+
+    def test_a_machine_that_ran_alone_reserves_the_files_of_others(self):
+        self.make("n1/app.db", "old")
+        self.make("n1/unopened.db", "unopened")
+        self.make("n2/other.db", "other")
+        self.program(child.enter, "file:n2/other.db?vfs=dqlite&timeout=60s")
+        for name in reversed(NODES):
+            self.launch(name, database="", opens="other.db" if name == "n3" else "app.db")
+
+        self.expect_rows(["old"], ["n1"])
+        for name in ("n2", "n3"):
+            self.programs[name].outcome()  # a statement that began before the reservation fails
+            self.assertEqual(["unopened"], self.programs[name].insist(application, f"{name}/unopened.db"))
+        self.assertEqual([], self.files_aside())
+
+    def test_the_largest_of_unselected_files_is_adopted(self):
+        self.make("n1/app.db", "app")
+        self.make("n1/users.db", "")
+        self.make("n2/users.db", "x" * 9000)
+        self.cluster.form()
+        self.assertEqual([9000], self.cluster.node("n1").enter("file:n1/users.db?vfs=dqlite").sql("SELECT length(x) FROM t"))
 
 
 class UnopenedFilesTest(ExistingDataTest):

@@ -34,12 +34,13 @@ class OtherClusterTest(ScratchTest):
             self.assertEqual([], node.rows())
             node.kill()
 
-    def test_an_unreachable_member_is_waited_for(self):
+    def test_an_unreachable_member_stops_no_write_until_it_answers(self):
         self.cluster.node("n1").kill()
         node = self.start_new(self.member)
-        self.expect_refusal(node, self.member)
+        node.insist("INSERT INTO t VALUES(0)")
 
         self.cluster.node("n1")
+        wait_until(lambda: "another cluster" in (node.attempt("DELETE FROM t")[1] or ""), "the refusal")
         self.expect_refusal(node, "another cluster")
 
         node.kill()
