@@ -245,6 +245,7 @@ class NodeAloneTest(LaunchingTest):
         self.stock("n1/app.db", "CREATE TABLE t AS SELECT 7")
         address = f"127.0.0.1:{free_port()}"
         host = self.node("n1", "--listen", address, file="")
+        self.assertIn("not replicated: app.db", host.stderr.readline())
         self.assertIn("is running", host.stderr.readline())
         self.assertEqual("7\n", self.launched("sqlite3", "n1/app.db", "SELECT * FROM t", database="n1/"))
         self.assertIn("is running", self.node("n1", file="").stderr.readline())
