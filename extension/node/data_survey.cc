@@ -38,7 +38,10 @@ void DataSurvey::refresh() {
 
   const bool selects_all = selection.scope != Scope::kNames;
   if (!selects_all) selection.scope = Scope::kDirectory;
-  files_ = vfs::find_unreplicated_files(selection, is_recorded_);
+  std::vector<Status> failures;
+  files_ = vfs::find_unreplicated_files(selection, is_recorded_, Deadline::max(), &failures);
+  // A lack of descriptors or memory passes, and must not look like a lack of data.
+  if (std::ranges::count(failures, Code::kFull, &Status::code) != 0) return;
 
   std::vector<raft::SummarizedFile> summarized;
   summarized.reserve(files_.size());

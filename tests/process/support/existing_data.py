@@ -2,6 +2,7 @@
 
 import contextlib
 import shutil
+import signal
 import sqlite3
 import subprocess
 
@@ -30,6 +31,7 @@ class ExistingDataTest(ScratchTest):
 
     def reset(self):
         """Ends all programs, and gives the machines empty directories and new addresses."""
+        signal.alarm(self.LONGEST_S)  # the limit applies to each round
         for program in self.programs.values():
             program.kill()
         self.programs.clear()
