@@ -78,15 +78,6 @@ Result<CheckedContent> decode_checked(uint32_t magic, ByteView file, const std::
   return std::move(*newest);
 }
 
-Result<std::optional<CheckedContent>> read_checked_if_exists(Disk& disk, uint32_t magic,
-                                                             const std::string& path) {
-  DQLITE_TRY_VALUE(const bool exists, disk.exists(path));
-  if (!exists) return std::optional<CheckedContent>();
-  DQLITE_TRY_VALUE(const Bytes file, base::read_whole_file(disk, path));
-  DQLITE_TRY_VALUE(CheckedContent content, decode_checked(magic, file, path));
-  return std::optional(std::move(content));
-}
-
 Status remove_file(Disk& disk, const std::string& directory, const std::string& name) {
   const Result<bool> exists = disk.exists(directory + "/" + name);
   if (!exists || !*exists) return exists.status();

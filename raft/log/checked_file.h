@@ -21,7 +21,6 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string>
 
 #include "codec/fields.h"
@@ -50,9 +49,6 @@ Bytes encode_checked(uint32_t magic, uint64_t sequence, ByteView body, uint32_t 
 Result<CheckedContent> decode_checked(uint32_t magic, ByteView file, const std::string& path,
                                       uint32_t newest_version = 1);
 
-// Returns nothing if the file does not exist.
-Result<std::optional<CheckedContent>> read_checked_if_exists(Disk& disk, uint32_t magic,
-                                                             const std::string& path);
 // Removes `<directory>/<name>` durably, if it exists.
 Status remove_file(Disk& disk, const std::string& directory, const std::string& name);
 

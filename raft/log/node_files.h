@@ -2,6 +2,7 @@
 //
 // A row says how a file is stored and what happens if it is damaged. The file's user defines its body. A new row needs
 // a reason why no existing file can hold the fact. Calls block, and may come from any thread. Reading changes nothing.
+// `discarding` is `provisional` under another name. Files without this envelope are listed in extension/node/README.md.
 #pragma once
 
 #include <array>
@@ -102,9 +103,10 @@ inline constexpr NodeFile kDescent{"descent", magic("DQDs"), Copies::kOne, OnDam
 inline constexpr NodeFile kFirstFiles{"first-files", magic("DQFf"), Copies::kOne, OnDamage::kWarn,
     "cannot read which files an interrupted import has left", "run 'dqlite-ctl import' to import them"};
 // This file can have megabytes, and shrinks as files are adopted, so it is not a part of `settings`.
-inline constexpr NodeFile kReserved{"reserved", magic("DQRv"), Copies::kMirrored, OnDamage::kWarn,
+inline constexpr NodeFile kReserved{"reserved", magic("DQRv"), Copies::kMirrored, OnDamage::kRefuse,
     "cannot read which databases are still plain files on other machines",
-    "open those databases on the machines that have them, before a program here creates empty ones"};
+    "a program here could create empty ones, so run 'dqlite-ctl import' on those machines, then move the files "
+    "reserved* out of dqlite-node, and restart this node"};
 // clang-format on
 
 inline constexpr std::array kAll{&kIdentity, &kState,       &kRepairing, &kPromised,   &kSettings,

@@ -118,7 +118,7 @@ TEST(NodeFileTable, removed_file_is_missing_without_a_warning) {
 }
 
 TEST(NodeFileTable, damage_is_reported_with_path_and_remedy) {
-  const std::set<std::string> required{"identity", "state", "repairing", "promised", "settings"};
+  const std::set<std::string> required{"identity", "state", "repairing", "promised", "settings", "reserved"};
   for (const NodeFile* file : node_files::kAll) {
     for (const FileDamage kind : kFileDamages) {
       StoredNodeFile stored(file);
