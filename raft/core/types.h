@@ -144,15 +144,15 @@ struct MemberChange {
 // The end of messages that give a node's directory up: ids are never used twice, so the node must join again
 // and get a new one.
 inline constexpr const char* kJoinAnew =
-    "remove the member with dqlite_remove() on another node, empty this node's "
-    "directory, and let it join again (it can keep its address)";
+    "remove the member with dqlite_remove() on another node, move this node's "
+    "directory away, and let it join again (it can keep its address)";
 
 // The message for two members that hold different committed entries at one index. Either of them may report
 // it.
 inline constexpr const char* kTwoHistories =
     "the cluster's history has diverged, which can happen if several nodes were restored "
     "from backups and the older ones continued without the newest. To keep the leader's "
-    "history, stop the failed node, remove it with dqlite_remove(), empty its directory, "
+    "history, stop the failed node, remove it with dqlite_remove(), move its directory away, "
     "and let it join again. If there is no leader, or to keep the other history, stop "
     "all nodes, start one that has the correct history, make it a new cluster with "
     "dqlite_recover('force'), and let the other nodes join it with empty directories";
