@@ -117,7 +117,11 @@ Status start_node_processes(const Options& options, const std::string& extension
 
   const std::string directory = vfs::locate_database(vfs::without_links(options.database)).directory;
   const launcher::NodeTask task{options.database, directory, extension, options.serves};
-  if (options.serves) return launcher::start_supervisor(task, Status::ok);
+  if (options.serves) {
+    DQLITE_TRY(launcher::start_supervisor(task, Status::ok));
+    launcher::note_archive_compared(directory);
+    return Status::ok();
+  }
 
   if (const Status found = launcher::open_system_sqlite().status(); !found.is_ok()) {
     warn("the last transactions are archived only if the program calls exit(): " + found.message());

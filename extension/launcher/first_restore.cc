@@ -10,25 +10,29 @@
 #include "extension/launcher/check.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/node_calls.h"
+#include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
 namespace {
 
-// Returns true if the program may start. No database is opened, because a program may take a missing file as the sign of
-// its first start.
-bool follow_plan(const std::string& directory, const std::string& extension) {
+// The exit status of the child process.
+enum class PlanOutcome : uint8_t { kFollowed, kRefused, kUnavailable };
+
+// No database is opened, because a program may take a missing file as the sign of its first start.
+PlanOutcome follow_plan(const std::string& directory, const std::string& extension) {
   const Result<void*> library = load_with_only(
       extension,
       {"archive", "restore", "restore_from", "join", "subdirectories", "timeout", "commit_timeout", "log"});
   // The program may have another SQLite, and its own open follows the plan.
-  if (!library.is_ok() || loaded_planner() == nullptr) return true;
+  if (!library.is_ok() || loaded_planner() == nullptr) return PlanOutcome::kUnavailable;
 
   const FirstStep step = loaded_planner()->first_step([](const char* line) { print_problem(LOG_ERR, line); });
-  if (step != FirstStep::kRestore) return step == FirstStep::kRunProgram;
+  if (step == FirstStep::kRunProgram) return PlanOutcome::kFollowed;
+  if (step == FirstStep::kRefuse) return PlanOutcome::kRefused;
 
   const Status restored = start_loaded(*library, directory, "restore");
   if (!restored.is_ok()) print_problem(LOG_ERR, restored.message());
-  return restored.is_ok();
+  return restored.is_ok() ? PlanOutcome::kFollowed : PlanOutcome::kRefused;
 }
 
 }  // namespace
@@ -41,12 +45,24 @@ Status restore_first(const std::string& directory, const std::string& extension)
   if (child == 0) {
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (::getppid() != parent) ::_exit(1);
-    std::exit(follow_plan(directory, extension) ? 0 : 1);
+    std::exit(static_cast<int>(follow_plan(directory, extension)));
   }
   int outcome = 1;
   ::waitpid(child, &outcome, 0);
   std::signal(SIGCHLD, first_action);
-  return outcome == 0 ? Status::ok() : program_not_started();
+
+  if (WIFEXITED(outcome) && WEXITSTATUS(outcome) == static_cast<int>(PlanOutcome::kUnavailable))
+    return Status::ok();
+  if (outcome != 0) return program_not_started();
+
+  note_archive_compared(directory);
+  return Status::ok();
+}
+
+void note_archive_compared(const std::string& directory) {
+  const vfs::Settings settings = vfs::settings_in(environ);
+  if (settings.contains("restore") || settings.contains("restore_from"))
+    ::setenv("DQLITE_RUN_COMPARED", directory.c_str(), 1);
 }
 
 }  // namespace dqlite::launcher

@@ -6,19 +6,17 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <atomic>
 #include <cerrno>
 #include <csignal>
 #include <cstring>
 #include <filesystem>
-#include <fstream>
 #include <iostream>
 #include <memory>
-#include <string_view>
 #include <thread>
 
 #include "codec/base/clock.h"
+#include "extension/launcher/check.h"
 #include "extension/launcher/first_import.h"
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/messages.h"
@@ -29,7 +27,6 @@
 namespace dqlite::launcher {
 namespace {
 
-constexpr std::string_view kSqliteHeader = "SQLite format 3";
 // An open that takes longer is probably waiting for other machines, and no longer delays the program.
 constexpr std::chrono::seconds kQuickOpenTime{1};
 constexpr int kFilePollMs = 20;
@@ -64,14 +61,8 @@ bool found_if_new(void* library, void* handle) {
 }
 
 // Only a node without a cluster adopts an existing database without copying it, when a program first opens it.
-bool has_plain_database(const std::filesystem::path& directory) {
-  std::error_code ignored;
-  return std::ranges::any_of(
-      std::filesystem::directory_iterator(directory, ignored), [&ignored](const auto& entry) {
-        std::string header(kSqliteHeader.size(), ' ');
-        return entry.is_regular_file(ignored) &&
-               std::ifstream(entry.path()).read(header.data(), std::ssize(header)) && header == kSqliteHeader;
-      });
+bool awaits_adoption() {
+  return loaded_planner() != nullptr && loaded_planner()->has_file_to_adopt();
 }
 
 void open_database(void* library, const std::string& database, bool founds,
@@ -82,9 +73,9 @@ void open_database(void* library, const std::string& database, bool founds,
   const bool is_file = vfs::without_links(database).has_filename();
   void* handle = nullptr;
   const bool is_open = open(is_file ? database.c_str() : ":memory:", &handle) == 0;
-  if (is_open && (is_file ? !founds || found_if_new(library, handle)
-                          : start_directory(library, handle, database,
-                                            founds && !has_plain_database(database) ? "found" : ""))) {
+  if (is_open &&
+      (is_file ? !founds || found_if_new(library, handle)
+               : start_directory(library, handle, database, founds && !awaits_adoption() ? "found" : ""))) {
     std::cerr << "dqlite-run: the node of " + database + " is running\n";
     ::eventfd_write(outcome->done, 1);
     // If another process runs the node, this one is next. The signals stay blocked.

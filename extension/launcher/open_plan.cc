@@ -117,7 +117,19 @@ class OpenPlan {
       say(vfs::naming_variable(plan.status(), request_).message());
       return FirstStep::kRefuse;
     }
-    return plan->action == StartPlan::Action::kLeaveToProgram ? FirstStep::kRunProgram : FirstStep::kRestore;
+    if (plan->action != StartPlan::Action::kLeaveToProgram) return FirstStep::kRestore;
+
+    // The program does not repeat the comparison with the archive.
+    if (inspection->facts.history && !plan->warning.empty()) say(plan->warning);
+    return FirstStep::kRunProgram;
+  }
+
+  // Returns an empty name if there is no such file. A file in a subdirectory is adopted only by a member, or by an import.
+  [[nodiscard]] std::string first_file_to_adopt() const {
+    vfs::Selection selection = vfs::selection_of(path_.directory);
+    selection.scope = std::min(selection.scope, vfs::Selection::Scope::kDirectory);
+    const std::vector<vfs::UnreplicatedFile> files = vfs::find_unreplicated_files(selection);
+    return files.empty() ? "" : files.front().name;
   }
 
  private:
@@ -163,6 +175,10 @@ class OpenPlan {
 
   [[nodiscard]] Result<StartInspection> inspect(StartCaller::Kind kind) const {
     StartCaller caller = extension::caller_of(request_, kind);
+    // The check of a directory describes the open of an existing database.
+    if (caller.database.empty() && kind != StartCaller::Kind::kLauncher &&
+        !vfs::is_import_ordered(path_.directory))
+      caller.database = first_file_to_adopt();
     caller.has_guests =
         raft::DirectoryLock::holder(node_directory_) || extension::has_guests(node_directory_);
     return extension::inspect({path_.directory, node_directory_}, caller);
@@ -224,7 +240,7 @@ class OpenPlan {
     if (plan.action == StartPlan::Action::kAwaitJoin) line += " Writes would fail until then.";
     say(line);
 
-    if (plan.action != StartPlan::Action::kAdopt) describe_adoption();
+    if (plan.action != StartPlan::Action::kAdopt || !named_.has_filename()) describe_adoption();
     for (const std::string& warning : {plan.notice, plan.warning}) {
       if (!warning.empty()) say("It would warn: " + warning);
     }
@@ -317,7 +333,15 @@ FirstStep plan_first_step(void (*print)(const char*)) {
   }
 }
 
-constexpr OpenPlanner kOpenPlanner{plan_open, plan_first_step};
+bool has_file_to_adopt() {
+  try {
+    return !OpenPlan(false, nullptr).first_file_to_adopt().empty();
+  } catch (const std::exception&) {
+    return true;  // the first write still founds the cluster
+  }
+}
+
+constexpr OpenPlanner kOpenPlanner{plan_open, plan_first_step, has_file_to_adopt};
 
 [[gnu::constructor]] void offer_planner() {
   if (void* take = ::dlsym(RTLD_DEFAULT, "dqlite_run_take_start_planner"))

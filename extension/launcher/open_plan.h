@@ -14,8 +14,10 @@ struct OpenPlanner {
 
   // Prints what an open would do, and returns false if it would be refused. Without a program, dqlite-run itself opens.
   bool (*describe)(bool has_program, Print* print);
-  // Returns what must happen before a program that runs the node itself. Prints only a refusal.
+  // Returns what must happen before a program that runs the node itself. Prints a refusal, or a warning about the archive.
   FirstStep (*first_step)(Print* print);
+  // True if the selected directory has a database with which an open could found the cluster, without copying it.
+  bool (*has_file_to_adopt)();
 };
 
 }  // namespace dqlite::launcher

@@ -14,7 +14,7 @@ namespace {
 
 // A store that is down delays the start of a member by this time.
 constexpr std::chrono::seconds kFirstAnswerTime{3};
-// A store that answers gets the time to list the objects of a busy week.
+// With a shorter time, the listing of a large archive would time out, and an outdated node would start.
 constexpr std::chrono::seconds kSurveyTime{20};
 // A bucket lists this many objects in one answer.
 constexpr size_t kPiecesBeforeSkip = 1000;
@@ -143,15 +143,23 @@ StartFacts::History compare_history(const std::string& location, const archive::
       survey<History>(location, History::kEmpty, [=](archive::ObjectStore& objects, const Cancel& is_late) {
         return read_history(objects, own, descent, is_late);
       });
-  return history.is_ok() ? *history : History::kUnanswered;
+  if (history.is_ok()) return *history;
+  return history.status().code() == Code::kRefused ? History::kDenied : History::kUnanswered;
 }
 
-bool can_restore(const std::string& location, const std::string& at) {
-  const Result<bool> has_state =
-      survey<bool>(location, false, [at](archive::ObjectStore& objects, const Cancel& is_late) {
-        return archive::plan_restore(objects, at, is_late).is_ok();
-      });
-  return has_state.is_ok() && *has_state;
+StartFacts::Restorable probe_restore(const std::string& location, const std::string& at) {
+  using Restorable = StartFacts::Restorable;
+  const auto read = [at](archive::ObjectStore& objects, const Cancel& is_late) -> Result<Restorable> {
+    DQLITE_TRY_VALUE(const archive::Planner planner, archive::Planner::open(objects, {}, is_late));
+    const Status planned = planner.plan_restore(at).status();
+    if (planned.is_ok()) return Restorable::kYes;
+
+    const bool is_missing = planned.code() == Code::kRefused || planned.code() == Code::kNotFound;
+    return is_missing && !is_late() ? Restorable::kNo : Restorable::kUnknown;
+  };
+
+  const Result<Restorable> answer = survey<Restorable>(location, Restorable::kNo, read);
+  return answer.is_ok() ? *answer : Restorable::kUnknown;
 }
 
 }  // namespace dqlite::extension

@@ -19,7 +19,7 @@ Result<bool> probe_archive(const std::string& location);
 // `own` is the end of a sole member's Raft log.
 StartFacts::History compare_history(const std::string& location, const archive::Position& own,
                                     const archive::Descent& descent);
-// Returns true if the store lists all objects that a restore of `at` needs.
-bool can_restore(const std::string& location, const std::string& at);
+// Returns kYes if the store lists all objects that a restore of `at` needs.
+StartFacts::Restorable probe_restore(const std::string& location, const std::string& at);
 
 }  // namespace dqlite::extension

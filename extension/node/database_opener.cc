@@ -9,6 +9,7 @@
 #include "extension/node/guessed_directory.h"
 #include "extension/node/local_node.h"
 #include "extension/node/provisional_restore.h"
+#include "extension/node/start_inspection.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -43,7 +44,7 @@ Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
   const int timeout_ms = request.parameters.timeout_ms.value_or(node_.timeout_ms());
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
   DQLITE_TRY(node_.file_survey().before_open(request.path.name));
-  DQLITE_TRY(maybe_restore(request.parameters));
+  DQLITE_TRY(maybe_restore(request));
   DQLITE_TRY(check_empty_start(request));
   node_.first_files().offer_for(request);
   node_.existing_data().note_open(request);
@@ -54,10 +55,10 @@ Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
   return vfs::open_on_node(databases_, request, create, timeout_ms, prepare);
 }
 
-Status DatabaseOpener::maybe_restore(const vfs::OpenParameters& parameters) {
+Status DatabaseOpener::maybe_restore(const vfs::OpenRequest& request) {
   if (consensus_.node_state() > raft::NodeState::kJoining) return Status::ok();
-  DQLITE_TRY(bootstrap_.restore().request(parameters));
-  if (parameters.join || node_.is_meant_to_join()) return Status::ok();
+  DQLITE_TRY(bootstrap_.restore().request(request));
+  if (request.parameters.join || node_.is_meant_to_join()) return Status::ok();
   DQLITE_TRY(bootstrap_.maybe_restore(node_.deadline()));
   // A process that exits without a transaction must have made its choice, too. After a failure the archiver retries.
   if (node_.archiver() != nullptr &&
@@ -68,24 +69,27 @@ Status DatabaseOpener::maybe_restore(const vfs::OpenParameters& parameters) {
 }
 
 // A node that may not found an empty cluster must not show an empty database either. The open
-// itself fails only if its connection could neither wait for the store nor call dqlite_join().
+// itself fails only if it would adopt a file, or if its connection could neither wait for the store nor call dqlite_join().
 Status DatabaseOpener::check_empty_start(const vfs::OpenRequest& request) {
   if (consensus_.node_state() != raft::NodeState::kNew) return Status::ok();
   if (request.parameters.join || node_.is_meant_to_join()) return Status::ok();
-  const bool opens_database = request.path.name != vfs::kNodeOnly;
-  if (opens_database && adopter_.is_needed(request.path.name)) return Status::ok();
 
-  const Status empty = bootstrap_.restore().check_empty(node_.deadline());
+  using File = StartFacts::File;
+  const bool opens_database = request.path.name != vfs::kNodeOnly;
+  const File file = opens_database ? inspect_plain_file(node_.directory(), request.path.name) : File::kEmpty;
+  Status empty = bootstrap_.restore().check_empty(file, node_.deadline());
   if (empty.is_ok() || !opens_database) return Status::ok();
 
-  const bool is_final = empty.code() == Code::kNotLeader && bootstrap_.restore().hides_databases();
-  if (is_final && node_.listen().empty()) return {Code::kRefused, empty.message()};
+  const bool is_final = bootstrap_.restore().hides_databases() && empty.code() == Code::kNotLeader;
+  const bool would_adopt = file != File::kEmpty;
+  if (is_final && (would_adopt || node_.listen().empty())) return {Code::kRefused, empty.message()};
+  if (would_adopt) return empty;
 
   vfs::report_warning_to_launcher(empty.message());
   return Status::ok();
 }
 
-// The replay of the log, or another member, may be about to provide the record of this database.
+// The replay of the Raft log, or another member, may be about to provide the record of this database.
 Status DatabaseOpener::await_record(const std::string& name) {
   const Deadline end = node_.deadline();
   for (Backoff backoff;;) {

@@ -37,7 +37,7 @@ class DatabaseOpener {
  private:
   enum class Restore : uint8_t { kFinal, kUnmarked, kProvisional };
 
-  Status maybe_restore(const vfs::OpenParameters& parameters);
+  Status maybe_restore(const vfs::OpenRequest& request);
   Status check_empty_start(const vfs::OpenRequest& request);
   Status make_restore_final();
   // Deals with a file that was deleted, or that was unusable at the start, before its database is opened.

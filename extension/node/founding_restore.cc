@@ -7,6 +7,7 @@
 #include "codec/base/log_queue.h"
 #include "codec/base/thread.h"
 #include "extension/node/archive_survey.h"
+#include "extension/node/start_inspection.h"
 #include "vfs/os/launcher.h"
 
 namespace dqlite::extension {
@@ -21,7 +22,6 @@ constexpr std::chrono::hours kRestoreNoticeShown{24};
 }  // namespace
 
 Status FoundingRestore::begin(const PreparedStart& start) {
-  caller_ = start.caller;
   const StartPlan& plan = start.plan;
   const bool is_member = plan.action == StartPlan::Action::kResume;
   if (plan.continues_restore && !start.download)
@@ -32,6 +32,7 @@ Status FoundingRestore::begin(const PreparedStart& start) {
   DQLITE_TRY(take(plan));
 
   const MutexLock lock(mutex_);
+  caller_ = start.caller;
   was_interrupted_ = plan.continues_restore;
   if (start.download) {
     outcome_ = files_.reuse(*start.download);
@@ -45,20 +46,31 @@ Status FoundingRestore::begin(const PreparedStart& start) {
   return Status::ok();
 }
 
-StartFacts FoundingRestore::new_node_facts(StartCaller::Kind kind) const {
-  return {.caller = {kind, caller_.database, caller_.is_main_database},
+StartFacts FoundingRestore::new_node_facts(StartCaller::Kind kind) {
+  const MutexLock lock(mutex_);
+  return {.caller = {.kind = kind,
+                     .database = caller_.database,
+                     .is_main_database = caller_.is_main_database,
+                     .may_be_new = caller_.may_be_new},
           .directory = paths_.directory,
           .node = StartFacts::Node::kNew,
           .archive = archive_};
 }
 
-Status FoundingRestore::request(const vfs::OpenParameters& parameters) {
+Status FoundingRestore::request(const vfs::OpenRequest& open) {
   vfs::OpenParameters only_restore;
-  only_restore.restore = parameters.restore;
-  only_restore.restore_from = parameters.restore_from;
+  only_restore.restore = open.parameters.restore;
+  only_restore.restore_from = open.parameters.restore_from;
   DQLITE_TRY_VALUE(const StartPlan plan,
                    plan_start(new_node_facts(StartCaller::Kind::kOpenOrCreate), only_restore));
   if (plan.restore.at.empty()) return Status::ok();
+
+  // After the refusal of one name, an open of another name may still restore.
+  const std::string name = caller_of(open, StartCaller::Kind::kOpenOrCreate).database;
+  if (!name.empty()) {
+    const MutexLock lock(mutex_);
+    if (phase_ == Phase::kIdle) caller_.database = name;
+  }
   return take(plan);
 }
 
@@ -89,7 +101,12 @@ RestoreRequest FoundingRestore::source() {
 }
 
 // After a temporary failure, `obstacle` retries, and opens do not wait again.
-Status FoundingRestore::check_empty(Deadline deadline) {
+Status FoundingRestore::check_empty(StartFacts::File file, Deadline deadline) {
+  StartFacts facts = new_node_facts(StartCaller::Kind::kFounder);
+  facts.file = file;
+  DQLITE_TRY_VALUE(const StartPlan plan, plan_start(facts, {}));
+  if (plan.question != StartPlan::Question::kArchive) return Status::ok();
+
   {
     const MutexLock lock(mutex_);
     if (was_empty_ || !wanted_.at.empty()) return Status::ok();
@@ -179,7 +196,7 @@ Result<raft::Index> FoundingRestore::attempt(const RestoreRequest& wanted, bool 
   }
 
   facts.archived_names = files_.names();
-  if (vfs::is_occupied(vfs::posix_files(), paths_.directory + "/" + caller_.database))
+  if (vfs::is_occupied(vfs::posix_files(), paths_.directory + "/" + facts.caller.database))
     facts.file = StartFacts::File::kUnrecorded;
   const Result<StartPlan> confirmed = plan_founding(facts, wanted);
   if (!confirmed.is_ok()) {

@@ -31,13 +31,13 @@ class FoundingRestore : public raft::FirstState {
   // consensus is opened.
   Status begin(const PreparedStart& start);
   // Takes `restore=` and `restore_from=` for the next attempt. Called only on a node that is not a member.
-  Status request(const vfs::OpenParameters& parameters);
+  Status request(const vfs::OpenRequest& open);
   // True if `restore=` asks for a state from the archive.
   [[nodiscard]] bool is_requested();
   // Returns the request, with the location that it reads.
   [[nodiscard]] RestoreRequest source();
-  // Returns the refusal to found an empty cluster. Makes no attempt once the archive was found to be empty.
-  Status check_empty(Deadline deadline);
+  // Returns the refusal to found a cluster with `file` and without a restore. Makes no attempt once the archive was found to be empty.
+  Status check_empty(StartFacts::File file, Deadline deadline);
   // Makes an attempt, and returns what `poll` would. `deadline` limits only the listing of the store.
   Result<raft::Index> wait(Deadline deadline);
 
@@ -65,7 +65,7 @@ class FoundingRestore : public raft::FirstState {
   [[nodiscard]] bool is_skipped() const DQLITE_REQUIRES(mutex_) {
     return (archive_.empty() && wanted_.from.empty()) || wanted_.at == "none";
   }
-  [[nodiscard]] StartFacts new_node_facts(StartCaller::Kind kind) const;
+  [[nodiscard]] StartFacts new_node_facts(StartCaller::Kind kind);
   Status take(const StartPlan& plan);
   void begin_attempt() DQLITE_REQUIRES(mutex_);
   void run(const RestoreRequest& wanted, bool was_interrupted);
@@ -77,7 +77,6 @@ class FoundingRestore : public raft::FirstState {
 
   const vfs::NodePaths& paths_;
   const std::string archive_;
-  StartCaller caller_;  // constant after `begin`
   DescentFile& descent_;
   RestoredFiles files_;  // belongs to the attempt's thread, and after kDownloaded to the reader thread
   std::atomic<bool> is_cancelled_{false};
@@ -85,6 +84,7 @@ class FoundingRestore : public raft::FirstState {
   Mutex mutex_;
   Condition changed_;
   std::thread thread_ DQLITE_GUARDED_BY(mutex_);
+  StartCaller caller_ DQLITE_GUARDED_BY(mutex_);
   RestoreRequest wanted_ DQLITE_GUARDED_BY(mutex_);
   bool was_interrupted_ DQLITE_GUARDED_BY(mutex_) = false;
   bool was_empty_ DQLITE_GUARDED_BY(mutex_) = false;

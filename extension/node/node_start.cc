@@ -56,7 +56,7 @@ Download download_of(const StartInspection& inspection) {
     record.term = first.term;
   }
 
-  // The next cluster must repeat the choice that the undone one has made.
+  // The next cluster must repeat the choice of history that the provisional cluster has made.
   const std::optional<archive::Object>& origin = download.descent.origin;
   if (origin && origin->kind == archive::ObjectKind::kChosenOrigin)
     download.descent.duty = archive::Descent::Duty::kAbandon;
@@ -102,31 +102,37 @@ Result<StartInspection> inspect_and_plan(const vfs::NodePaths& paths, const vfs:
   return inspection;
 }
 
-// Returns 0 if the directory has no readable identity.
-uint64_t stored_boot_counter(const vfs::NodePaths& paths) {
+// The boot counter is 0 if the directory has no readable identity.
+raft::Identity stored_identity_of(const vfs::NodePaths& paths) {
   const auto file = raft::IdentityFile::inspect(raft::posix_disk(), paths.node_directory);
-  return file.is_ok() ? (*file)->identity().boot_counter : 0;
+  return file.is_ok() ? (*file)->identity() : raft::Identity();
+}
+
+// True if the node has started exactly `count` times since `before`. An undo resets the boot counter, but changes the instance.
+bool has_started_times(const raft::Identity& before, const raft::Identity& now, uint64_t count) {
+  const bool is_same_node = before.boot_counter == 0 || now.instance == before.instance;
+  return is_same_node && now.boot_counter == before.boot_counter + count;
 }
 
 }  // namespace
 
 Result<PreparedStart> prepare_start(const vfs::NodePaths& paths, const StartCaller& caller,
                                     const vfs::OpenParameters& parameters) {
-  // The facts hold only if no other process starts the node from here on. Each start raises the boot counter.
-  const uint64_t boot_counter = stored_boot_counter(paths);
+  // The facts hold only if no other process starts the node from here on.
+  const raft::Identity before = stored_identity_of(paths);
   if (raft::DirectoryLock::holder(paths.node_directory)) return PreparedStart();
 
   PreparedStart start{.caller = caller};
   Result<StartInspection> inspection = inspect_and_plan(paths, parameters, start);
   if (!inspection.is_ok()) {
-    if (stored_boot_counter(paths) != boot_counter) return PreparedStart();
+    if (!has_started_times(before, stored_identity_of(paths), 0)) return PreparedStart();
     return inspection.status();
   }
 
   DQLITE_TRY_VALUE(start.identity, lock_node_directory(paths));
   if (start.identity == nullptr) return start;
-  if (start.identity->identity().boot_counter != boot_counter + 1) {
-    start.caller.has_guests = true;  // so that the store is not asked while others wait for the lock
+  if (!has_started_times(before, start.identity->identity(), 1)) {
+    start.caller.has_guests = true;  // so that the store is not asked while other processes wait for the lock
     DQLITE_TRY_VALUE(*inspection, inspect_and_plan(paths, parameters, start));
   }
 

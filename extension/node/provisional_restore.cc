@@ -1,11 +1,13 @@
 #include "extension/node/provisional_restore.h"
 
+#include <algorithm>
 #include <functional>
 #include <numeric>
 #include <optional>
 
 #include "raft/log/node_files.h"
 #include "vfs/file/changed_file.h"
+#include "vfs/file/move_aside.h"
 
 namespace dqlite::extension {
 namespace {
@@ -42,7 +44,7 @@ Result<VerifiedFile> verify_restored_file(const vfs::KnownFile& known) {
   return VerifiedFile{record, info};
 }
 
-Status take_restored_file(const vfs::NodePaths& paths, const VerifiedFile& verified, bool is_reused) {
+Status take_restored_file(const vfs::NodePaths& paths, const VerifiedFile& verified, bool is_kept) {
   const std::string path = paths.directory + "/" + verified.record.name;
   DQLITE_TRY_VALUE(const vfs::FileInfo info, vfs::posix_files().path_info(path));
   if (info != verified.info || has_foreign_log(path))
@@ -50,10 +52,38 @@ Status take_restored_file(const vfs::NodePaths& paths, const VerifiedFile& verif
 
   raft::Disk& disk = raft::posix_disk();
   const vfs::Path file = vfs::split_path(path);
-  if (!is_reused) return raft::remove_file(disk, file.directory, file.name);
+  if (!is_kept) return raft::remove_file(disk, file.directory, file.name);
 
   DQLITE_TRY(disk.rename(path, restored_path(paths.node_directory, verified.record.database)));
   return disk.sync_directory(file.directory);
+}
+
+Result<ProvisionalRecord> read_restore_marker(const std::string& node_directory, const char* name) {
+  raft::NodeFile marker = kProvisional;
+  marker.name = name;
+  DQLITE_TRY_VALUE(const auto copies,
+                   raft::read_node_file_copies(raft::posix_disk(), node_directory, marker));
+
+  ProvisionalRecord record;
+  if (!copies.empty()) FieldReader(copies.front().body).read_available(record);
+  return record;
+}
+
+// Saves the files that this undo or an interrupted undo has taken, because the next restore would discard them. Their IDs follow
+// the order of their names (archive/replay.h).
+Status move_taken_files_aside(const vfs::NodePaths& paths) {
+  DQLITE_TRY_VALUE(ProvisionalRecord record, read_restore_marker(paths.node_directory, kDiscardingFile));
+  std::ranges::sort(record.names);
+
+  vfs::Files& files = vfs::posix_files();
+  for (size_t i = 0; i < record.names.size(); i++) {
+    const std::string taken = restored_path(paths.node_directory, i + 1);
+    if (!vfs::is_occupied(files, taken)) continue;
+
+    const std::string path = paths.directory + "/" + record.names[i];
+    DQLITE_TRY(vfs::move_aside(files, taken, path + ".aside-"));
+  }
+  return Status::ok();
 }
 
 }  // namespace
@@ -77,14 +107,11 @@ Status inspect_provisional(const std::string& node_directory, const raft::Identi
   using Provisional = StartFacts::Provisional;
   raft::Disk& disk = raft::posix_disk();
   DQLITE_TRY_VALUE(const bool is_discarding, disk.exists(node_directory + "/" + kDiscardingFile));
-  raft::NodeFile marker = kProvisional;
-  if (is_discarding) marker.name = kDiscardingFile;
-  DQLITE_TRY_VALUE(const bool exists, disk.exists(node_directory + "/" + marker.name));
+  const char* marker = is_discarding ? kDiscardingFile : kProvisional.name;
+  DQLITE_TRY_VALUE(const bool exists, disk.exists(node_directory + "/" + marker));
   if (!exists) return Status::ok();
 
-  ProvisionalRecord record;
-  DQLITE_TRY_VALUE(const auto copies, raft::read_node_file_copies(disk, node_directory, marker));
-  if (!copies.empty()) FieldReader(copies.front().body).read_available(record);
+  DQLITE_TRY_VALUE(const ProvisionalRecord record, read_restore_marker(node_directory, marker));
   facts.provisional_request = record.request;
 
   // An older version leaves the file in place, and may have committed transactions.
@@ -120,8 +147,10 @@ Status undo_restore(const vfs::NodePaths& paths, const StartPlan& plan,
     // From here on the node must not begin without data.
     if (plan.continues_restore) DQLITE_TRY(remember_restore(paths.node_directory, plan.restore));
     for (const VerifiedFile& file : verified)
-      DQLITE_TRY(take_restored_file(paths, file, plan.undo == StartPlan::Undo::kReuseFiles));
+      DQLITE_TRY(take_restored_file(paths, file, plan.undo != StartPlan::Undo::kDeleteFiles));
   }
+  if (plan.undo == StartPlan::Undo::kKeepFiles || plan.undo == StartPlan::Undo::kMoveFilesAside)
+    DQLITE_TRY(move_taken_files_aside(paths));
 
   DQLITE_TRY_VALUE(const std::vector<std::string> names, disk.list(paths.node_directory));
   for (const std::string& name : names) {

@@ -1,6 +1,7 @@
 #include "extension/node/start_inspection.h"
 
 #include <filesystem>
+#include <set>
 #include <system_error>
 #include <utility>
 
@@ -16,6 +17,7 @@
 #include "vfs/options/environment.h"
 #include "vfs/os/mount_point.h"
 #include "vfs/sqlite/adopter.h"
+#include "vfs/sqlite/unreplicated_files.h"
 
 namespace dqlite::extension {
 namespace {
@@ -98,20 +100,33 @@ bool is_file_needed(const vfs::NodePaths& paths, const std::string& name) {
   return false;
 }
 
-// A restore from another archive than the node's own leaves no origin.
-bool can_repeat_restore(const StartInspection& inspection, const StartPlan& plan) {
+StartFacts::Restorable inspect_restorable(const StartInspection& inspection, const StartPlan& plan) {
+  using Restorable = StartFacts::Restorable;
   if (const std::optional<archive::Object>& origin = inspection.descent.origin)
-    return !plan.archive.empty() && can_restore(plan.archive, origin->target().text());
+    return plan.archive.empty() ? Restorable::kNo : probe_restore(plan.archive, origin->target().text());
 
+  // A restore from another archive than the node's own leaves no origin.
   const RestoreRequest& request = inspection.facts.provisional_request;
-  if (request.from.empty() || request != plan.restore) return false;
-  return can_restore(request.from, request.at == "required" ? "latest" : request.at);
+  if (!request.from.empty() && request == plan.restore)
+    return probe_restore(request.from, request.at == "required" ? "latest" : request.at);
+
+  // An interrupted undo may have removed the origin.
+  return inspection.facts.unfinished_restore.wants_data() ? Restorable::kUnknown : Restorable::kNo;
 }
 
-bool verify_all_files(StartInspection& inspection) {
+void verify_all_files(StartInspection& inspection) {
   inspection.verified_files = verify_restored_files(inspection.paths);
-  const auto& names = inspection.facts.archived_names;
-  return names && names->size() == inspection.verified_files.size();
+  StartFacts& facts = inspection.facts;
+  facts.are_files_restored = false;
+  if (!facts.archived_names) return;
+
+  std::set<std::string> unverified(facts.archived_names->begin(), facts.archived_names->end());
+  facts.are_files_restored = unverified.size() == inspection.verified_files.size();
+
+  for (const VerifiedFile& file : inspection.verified_files) unverified.erase(file.record.name);
+  for (const std::string& name : unverified) {
+    if (vfs::is_occupied(vfs::posix_files(), facts.directory + "/" + name)) facts.changed_file = name;
+  }
 }
 
 void answer_question(StartInspection& inspection, const StartPlan& plan) {
@@ -130,10 +145,10 @@ void answer_question(StartInspection& inspection, const StartPlan& plan) {
       facts.has_lost_file = is_file_needed(inspection.paths, facts.caller.database);
       break;
     case Question::kRestorable:
-      facts.can_restore_again = can_repeat_restore(inspection, plan);
+      facts.restorable = inspect_restorable(inspection, plan);
       break;
     case Question::kChecksums:
-      facts.are_files_restored = verify_all_files(inspection);
+      verify_all_files(inspection);
       break;
     case Question::kArchive:
       facts.archive_has_data = probe_archive(plan.archive);
@@ -144,20 +159,43 @@ void answer_question(StartInspection& inspection, const StartPlan& plan) {
   }
 }
 
+// Returns the database that DQLITE_DATABASE names in `directory`, or an empty text.
+std::string selected_name_in(const std::string& directory) {
+  const std::filesystem::path selected = vfs::named_database();
+  if (!selected.has_filename()) return "";
+
+  const vfs::Path path = vfs::locate_with_environment(selected);
+  return path.directory == directory ? path.name : "";
+}
+
 }  // namespace
 
 StartCaller caller_of(const vfs::OpenRequest& request, StartCaller::Kind kind) {
-  const bool has_tenants = request.parameters.subdirectories == true;
-  const std::filesystem::path selected = vfs::named_database();
-  if (selected.has_filename()) {
-    const vfs::Path path = vfs::locate_with_environment(selected);
-    if (path.directory == request.path.directory) return {kind, path.name, !has_tenants};
-  }
-  if (request.path.name == vfs::kNodeOnly) return {kind};
-
+  const std::string& directory = request.path.directory;
   const bool is_in_uri =
       !request.variables.contains("restore") && !request.variables.contains("restore_from");
-  return {kind, request.path.name, is_in_uri && !has_tenants};
+
+  StartCaller caller{kind, selected_name_in(directory)};
+  caller.is_main_database = !caller.database.empty();
+  if (caller.database.empty() && request.path.name != vfs::kNodeOnly) {
+    caller.database = request.path.name;
+    caller.is_main_database = is_in_uri;
+    caller.may_be_new = request.parameters.restore != "required";
+  }
+  if (request.parameters.subdirectories == true) caller.is_main_database = false;
+
+  // dqlite-run knows only the variables (extension/launcher/first_restore.h).
+  caller.was_compared = !is_in_uri && request.variables.contains("archive") &&
+                        vfs::environment_of(directory)["run_compared"] == directory;
+  return caller;
+}
+
+StartFacts::File inspect_plain_file(const std::string& directory, const std::string& name) {
+  if (vfs::bytes_to_adopt(vfs::posix_files(), directory + "/" + name) == 0) return StartFacts::File::kEmpty;
+
+  const auto with_data = vfs::find_unreplicated_files({.directory = directory, .names = {name}},
+                                                      [](const std::string&) { return false; });
+  return with_data.empty() ? StartFacts::File::kWithoutTables : StartFacts::File::kUnrecorded;
 }
 
 Result<StartInspection> inspect(const vfs::NodePaths& paths, const StartCaller& caller) {
@@ -171,9 +209,11 @@ Result<StartInspection> inspect(const vfs::NodePaths& paths, const StartCaller& 
 
   StartFacts& facts = inspection.facts;
   const std::string path = paths.directory + "/" + caller.database;
-  const bool is_member = facts.node == StartFacts::Node::kMember;
-  if (vfs::bytes_to_adopt(vfs::posix_files(), path) != 0)
-    facts.file = is_member ? StartFacts::File::kOfMember : StartFacts::File::kUnrecorded;
+  if (facts.node != StartFacts::Node::kMember) {
+    facts.file = inspect_plain_file(paths.directory, caller.database);
+  } else if (vfs::bytes_to_adopt(vfs::posix_files(), path) != 0) {
+    facts.file = StartFacts::File::kOfMember;
+  }
   facts.mount = vfs::check_not_mounted(path);
   return inspection;
 }

@@ -24,6 +24,9 @@ struct StartInspection {
 // Returns the caller that makes this request.
 StartCaller caller_of(const vfs::OpenRequest& request, StartCaller::Kind kind);
 
+// Returns the fact about the file of the database `name`, for a node that is no member.
+StartFacts::File inspect_plain_file(const std::string& directory, const std::string& name);
+
 // Reads the facts that cost little.
 Result<StartInspection> inspect(const vfs::NodePaths& paths, const StartCaller& caller);
 

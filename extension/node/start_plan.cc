@@ -56,6 +56,7 @@ class StartPlanner {
   using Provisional = StartFacts::Provisional;
   using Members = StartFacts::Members;
   using History = StartFacts::History;
+  using Restorable = StartFacts::Restorable;
   using Question = StartPlan::Question;
   using Action = StartPlan::Action;
   using Undo = StartPlan::Undo;
@@ -112,10 +113,12 @@ class StartPlanner {
     const bool may_join = parameters_.join || parameters_.listen;
     if (!may_join && !is_outdated) return plan_member();
 
-    if (!facts_.can_restore_again) return ask(Question::kRestorable);
-    if (!*facts_.can_restore_again) return parameters_.join ? undo(Undo::kKeepFiles) : plan_member();
+    if (!facts_.restorable) return ask(Question::kRestorable);
+    if (facts_.restorable != Restorable::kYes)
+      return parameters_.join ? undo_without_deleting() : plan_member();
 
     if (!facts_.are_files_restored) return ask(Question::kChecksums);
+    if (may_join && !parameters_.join && !facts_.changed_file.empty()) return refuse_changed_file();
     if (!*facts_.are_files_restored) return may_join ? undo(Undo::kDeleteFiles) : plan_member();
 
     const bool is_same_request = facts_.provisional_request == RestoreRequest{plan_.restore.at, source()};
@@ -126,11 +129,26 @@ class StartPlanner {
   Status plan_unfinished_undo() {
     if (is_in_use() || !plan_.restore.wants_data()) return undo(Undo::kKeepFiles);
 
-    if (!facts_.can_restore_again) return ask(Question::kRestorable);
-    if (!*facts_.can_restore_again) return undo(Undo::kKeepFiles);
+    if (!facts_.restorable) return ask(Question::kRestorable);
+    if (facts_.restorable != Restorable::kYes) return undo_without_deleting();
 
     if (!facts_.are_files_restored) return ask(Question::kChecksums);
     return undo(Undo::kDeleteFiles);
+  }
+
+  // If the archive turns out to have the databases, files that kept their names would prevent the next restore.
+  Status undo_without_deleting() {
+    if (facts_.restorable == Restorable::kNo) return undo(Undo::kKeepFiles);
+
+    if (!facts_.are_files_restored) return ask(Question::kChecksums);
+    return undo(Undo::kMoveFilesAside);
+  }
+
+  [[nodiscard]] Status refuse_changed_file() const {
+    return refuse_restore(facts_.directory + "/" + facts_.changed_file +
+                          " has changed since it was restored; move the file away, or move " +
+                          node_directory() +
+                          " away and use restore=none to adopt the existing files instead");
   }
 
   // The rest is the plan for the directory that the undo leaves.
@@ -139,11 +157,13 @@ class StartPlanner {
                      .directory = facts_.directory,
                      .node = Node::kNew,
                      .archive = facts_.archive,
+                     .unfinished_restore = facts_.unfinished_restore,
                      .archive_has_data = facts_.archive_has_data,
                      .source_has_data = facts_.source_has_data};
     if (how == Undo::kKeepFiles && facts_.file != StartFacts::File::kEmpty)
       after.file = StartFacts::File::kUnrecorded;
-    if (how != Undo::kKeepFiles && !parameters_.join) after.unfinished_restore = plan_.restore;
+    if (how == Undo::kMoveFilesAside || (how != Undo::kKeepFiles && !parameters_.join))
+      after.unfinished_restore = plan_.restore;
 
     const std::string notice = plan_.notice;
     DQLITE_TRY_VALUE(plan_, plan_start(after, parameters_));
@@ -158,7 +178,9 @@ class StartPlanner {
   Status plan_member() {
     plan_.continues_restore = facts_.unfinished_restore.wants_data();
     const bool compares = plan_.restore.wants_data() && !plan_.archive.empty() && !is_in_use();
-    if (compares) DQLITE_TRY(compare_with_archive());
+    // A program that has started keeps its databases, even if it replaces the process that runs the node.
+    const bool is_settled = facts_.caller.was_compared && !is_for(Kind::kLauncher) && !facts_.history;
+    if (compares && !is_settled) DQLITE_TRY(compare_with_archive());
     if (has_question()) return Status::ok();
 
     if (facts_.location == Location::kCopiedHere) DQLITE_TRY(plan_copy_of_member());
@@ -168,10 +190,11 @@ class StartPlanner {
     description +=
         is_sole_copy ? ", which was copied or moved, as a new cluster" : ", which stays in its cluster";
     if (facts_.history == History::kUnanswered) description += "; the archive did not answer";
+    if (facts_.history == History::kDenied) description += "; the archive denied access";
     return decide(Action::kResume, description);
   }
 
-  // `restore=` says that the archive has the data to serve. A member of several has its cluster's data instead.
+  // `restore=` says that the archive has the data to serve. A node with other members serves its cluster's data instead.
   Status compare_with_archive() {
     if (!facts_.members) return ask(Question::kMembers);
     if (facts_.members != Members::kAlone || facts_.replaces_archive) return Status::ok();
@@ -186,11 +209,16 @@ class StartPlanner {
 
     if (facts_.history == History::kOwn) return check_own_file();
 
-    const bool is_unanswered = facts_.history == History::kUnanswered;
-    if (facts_.archive.empty() && (is_unanswered || plan_.restore.at != "latest")) {
+    // The archiver reports a store that has begun to deny access, and such a store accepts no fork.
+    if (facts_.history == History::kDenied && !facts_.archive.empty()) return Status::ok();
+
+    if (facts_.history != History::kEmpty) {
+      plan_.warning =
+          "cannot compare the databases in " + facts_.directory + " with the archive " + plan_.archive +
+          ": the archive cannot be read; the node serves its own databases, so stop it if another node has replaced it";
+    } else if (facts_.archive.empty() && plan_.restore.at != "latest") {
       plan_.warning = plan_.restore.text() + " restores nothing: the archive " + plan_.archive +
-                      (is_unanswered ? " did not answer" : " is empty") + ", and the existing node in " +
-                      facts_.directory +
+                      " is empty, and the existing node in " + facts_.directory +
                       " serves its own databases; if they came from an image, check archive=";
     }
     return Status::ok();
@@ -234,7 +262,7 @@ class StartPlanner {
     plan_.duty = Duty::kCloseFormer;
     if (parameters_.archive) return Status::ok();
 
-    // It may be an old copy that is only inspected.
+    // The directory may be an old copy that an operator only wants to read.
     plan_.notice = "this node no longer writes to the archive " + plan_.archive + ", because " +
                    node_directory() +
                    " was copied or moved; if it replaces the original, start it with archive=";
@@ -281,7 +309,7 @@ class StartPlanner {
             "a new directory. Otherwise, move " +
             node_directory() +
             " away (never the database files next to it); the database files, as of the last checkpoint or "
-            "clean shutdown, then become the initial state of a new cluster"};
+            "clean shutdown, then become the initial state of a new cluster, which lacks all later commits"};
   }
 
   Status choose_restore() {
@@ -311,7 +339,7 @@ class StartPlanner {
   // --- the first state of a new cluster ---
   //
   //   restore=             the archive is empty          it has data
-  //   (not given)          an empty cluster              refused, unless a file is adopted
+  //   (not given)          an empty cluster              refused, unless a file with tables is adopted
   //   none                 an empty cluster, and the store is not asked
   //   latest               an empty cluster; a warning   restored
   //   required             refused                       restored as for `latest`
@@ -389,7 +417,7 @@ class StartPlanner {
   }
 
   Status found_without_archive() {
-    if (facts_.file != StartFacts::File::kUnrecorded)
+    if (facts_.file == StartFacts::File::kEmpty)
       return decide(Action::kCreate, ", and found a new cluster with the first write or adoption");
     return decide(Action::kAdopt, ", and adopt the existing " + facts_.caller.database +
                                       " as the first state of a new cluster");
@@ -401,6 +429,10 @@ class StartPlanner {
     const std::string& at = plan_.restore.at;
     std::string description = ", and found a cluster with the databases of the archive " + source();
     if (at != "latest" && at != "required") description += ", provided that it has the state of " + at;
+    // Only the download shows which databases the archive has.
+    if (facts_.file != StartFacts::File::kEmpty)
+      description += "; the restore is refused if the archive has " + facts_.caller.database +
+                     ", because that file exists";
     return decide(Action::kRestore, description);
   }
 
@@ -413,9 +445,11 @@ class StartPlanner {
     if (std::ranges::count(names, wanted) != 0) return Status::ok();
 
     const std::string cause = "the archive " + source() + " has " + some_names(names) + ", but not " + wanted;
-    if (plan_.restore.at != "latest")
-      return refuse_restore(
-          cause + "; correct the file name, or use restore=latest to begin that database without data");
+    if (plan_.restore.at != "latest" && !facts_.caller.may_be_new) {
+      const char* remedy = plan_.restore.at == "required" ? "use restore=latest" : "select its directory";
+      return refuse_restore(cause + "; correct the file name, or " + remedy +
+                            " to begin that database without data");
+    }
 
     plan_.notice =
         wanted + " begins without data: " + cause + "; if it is not a new database, correct the file name";

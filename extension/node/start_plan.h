@@ -49,18 +49,24 @@ struct StartCaller {
   std::string database{};         // the name that is opened or selected; may be empty
   bool is_main_database = false;  // true if `restore=` was given for this database, and not for a directory
   bool has_guests = false;        // true if other processes are using the node
+  bool may_be_new =
+      false;  // true if a restore may lack the main database, because the program may open others, too
+  bool was_compared =
+      false;  // true if dqlite-run has compared the node with the archive before it started the program
 };
 
 struct StartFacts {
   enum class Node : uint8_t { kNone, kNew, kFounding, kJoining, kMember };
   enum class Location : uint8_t { kOriginal, kCopiedHere, kCopiedElsewhere };
-  // The file of the caller's database. kUnrecorded has content that the node has not adopted.
-  enum class File : uint8_t { kEmpty, kUnrecorded, kOfMember };
+  // The file of the caller's database. kUnrecorded has data that the node has not adopted.
+  enum class File : uint8_t { kEmpty, kWithoutTables, kUnrecorded, kOfMember };
   // See provisional_restore.h. kUnused: no node has run since the restore.
   enum class Provisional : uint8_t { kNone, kUnused, kUsed, kDiscarding };
   enum class Members : uint8_t { kAlone, kSeveral, kUnreadable };
   // How the archive's newest state relates to this member's data.
-  enum class History : uint8_t { kUnanswered, kEmpty, kOwn, kSuperseded, kUnrelated };
+  enum class History : uint8_t { kUnanswered, kDenied, kEmpty, kOwn, kSuperseded, kUnrelated };
+  // Whether the archive still has the state of the provisional restore.
+  enum class Restorable : uint8_t { kUnknown, kNo, kYes };
 
   StartCaller caller{};
   std::string directory{};
@@ -69,9 +75,10 @@ struct StartFacts {
   File file = File::kEmpty;
   Status mount{};            // see vfs::check_not_mounted
   bool has_adopted = false;  // true if a node that is no member has a checkpoint record
-  bool replaces_archive =
-      false;  // true if an operator has chosen this member's data, and the archive lacks that choice
-  // As the node remembers them.
+  // True if an operator has chosen this member's data, and the archive lacks that choice.
+  bool replaces_archive = false;
+
+  // The parameters and requests that earlier starts have stored.
   std::string listen{};
   std::string archive{};
   bool drops_deleted = false;
@@ -83,8 +90,11 @@ struct StartFacts {
   std::optional<Members> members{};
   std::optional<History> history{};
   std::optional<bool> has_lost_file{};  // true if the caller's database has pages, but no file with content
-  std::optional<bool> can_restore_again{};   // true if the archive has the state of the provisional restore
-  std::optional<bool> are_files_restored{};  // true if all files have the checksums of that restore
+  std::optional<Restorable> restorable{};
+  std::optional<bool>
+      are_files_restored{};  // true if all files have the checksums of the provisional restore
+  std::string
+      changed_file{};  // known with `are_files_restored`: the name of a file with other content, if any
   std::optional<Result<bool>> archive_has_data{};
   std::optional<Result<bool>> source_has_data{};  // of `restore_from=`
 
@@ -105,7 +115,7 @@ struct StartPlan {
   };
   enum class Action : uint8_t {
     kLeaveToProgram,  // only for the launcher
-    kResume,          // as the member that it is
+    kResume,          // the node is a member already
     kJoin,
     kAwaitJoin,  // a read replica without `join`
     kAdopt,
@@ -113,7 +123,7 @@ struct StartPlan {
     kCreate,  // the first write founds a cluster, if the plan for Kind::kFounder allows that
   };
   // What becomes of the database files if a provisional restore is undone. A file with another checksum always stays.
-  enum class Undo : uint8_t { kNone, kKeepFiles, kReuseFiles, kDeleteFiles };
+  enum class Undo : uint8_t { kNone, kKeepFiles, kMoveFilesAside, kReuseFiles, kDeleteFiles };
 
   Question question = Question::kNone;  // if set, only `archive` and `restore` are valid
   Action action = Action::kResume;

@@ -20,6 +20,7 @@ using File = StartFacts::File;
 using Provisional = StartFacts::Provisional;
 using Members = StartFacts::Members;
 using History = StartFacts::History;
+using Restorable = StartFacts::Restorable;
 using Question = StartPlan::Question;
 using Action = StartPlan::Action;
 using Undo = StartPlan::Undo;
@@ -69,8 +70,10 @@ class Enumeration {
     vary(facts_.archive, {"", "/store"}, exists);
     vary(facts_.has_adopted, {false, true}, [=] { return exists() && !is_member(); });
     vary(facts_.replaces_archive, {false, true}, is_member);
-    vary(facts_.unfinished_restore, {{}, {"latest"}},
-         [=, this] { return exists() && facts_.provisional == Provisional::kNone; });
+    vary(facts_.unfinished_restore, {{}, {"latest"}}, [=, this] {
+      return exists() &&
+             (facts_.provisional == Provisional::kNone || facts_.provisional == Provisional::kDiscarding);
+    });
     vary(facts_.provisional_request, {{}, {"latest", "/store"}},
          [this] { return facts_.provisional == Provisional::kUnused; });
     vary(facts_.archived_names, {std::nullopt, Names{"app.db"}, Names{"other.db"}}, [this] {
@@ -94,7 +97,8 @@ class Enumeration {
     };
     vary(rarity_,
          {Rarity::kNone, Rarity::kTenant, Rarity::kStandby, Rarity::kMisspelt, Rarity::kMounted,
-          Rarity::kDrops, Rarity::kHasListened},
+          Rarity::kDrops, Rarity::kHasListened, Rarity::kWithoutTables, Rarity::kCompared,
+          Rarity::kChangedFile, Rarity::kMayBeNew},
          is_varied);
   }
 
@@ -104,6 +108,11 @@ class Enumeration {
 
     facts_.file = File::kEmpty;
     if (has_file_) facts_.file = facts_.node == Node::kMember ? File::kOfMember : File::kUnrecorded;
+    if (facts_.file == File::kUnrecorded && rarity_ == Rarity::kWithoutTables)
+      facts_.file = File::kWithoutTables;
+    facts_.changed_file = rarity_ == Rarity::kChangedFile ? "other.db" : "";
+    facts_.caller.was_compared = rarity_ == Rarity::kCompared;
+    facts_.caller.may_be_new = rarity_ == Rarity::kMayBeNew;
     facts_.caller.is_main_database = rarity_ != Rarity::kTenant;
     facts_.mount = rarity_ == Rarity::kMounted ? Status(Code::kRefused, "mounted; see") : Status::ok();
     facts_.drops_deleted = rarity_ == Rarity::kDrops;
@@ -133,12 +142,12 @@ class Enumeration {
       case Question::kMembers:
         return answer(facts_.members, {Members::kAlone, Members::kSeveral, Members::kUnreadable});
       case Question::kHistory:
-        return answer(facts_.history, {History::kUnanswered, History::kEmpty, History::kOwn,
+        return answer(facts_.history, {History::kUnanswered, History::kDenied, History::kEmpty, History::kOwn,
                                        History::kSuperseded, History::kUnrelated});
       case Question::kLostFile:
         return answer(facts_.has_lost_file, {false, true});
       case Question::kRestorable:
-        return answer(facts_.can_restore_again, {false, true});
+        return answer(facts_.restorable, {Restorable::kUnknown, Restorable::kNo, Restorable::kYes});
       case Question::kChecksums:
         return answer(facts_.are_files_restored, {false, true});
       case Question::kArchive:
@@ -177,7 +186,10 @@ class Enumeration {
     if (plan.action == Action::kCreate) require(!has_file_, "an existing file is adopted");
     if (plan.duty == Duty::kClose) require(given_.restore == "none", "only an order replaces the archive");
 
-    if (plan.action == Action::kCreate && is_for(Kind::kFounder) && given_.restore != "none") {
+    const bool adopts_nothing =
+        plan.action == Action::kAdopt && facts_.file == File::kWithoutTables && !facts_.has_adopted;
+    if ((plan.action == Action::kCreate || adopts_nothing) && is_for(Kind::kFounder) &&
+        given_.restore != "none") {
       const auto& has_data = facts_.archive_has_data;
       const bool is_empty = has_data && has_data->is_ok() && !**has_data;
       require(!has_archive() || is_empty, "an empty cluster needs an empty archive");
@@ -187,12 +199,15 @@ class Enumeration {
       require(!wants_data() || !plan.notice.empty(), "a restore of nothing warns");
     }
     if (plan.action == Action::kRestore && facts_.node != Node::kMember && lacks_main_database())
-      require(!requires_data() && !plan.notice.empty(), "another file name is refused or reported");
+      require((!requires_data() || facts_.caller.may_be_new) && !plan.notice.empty(),
+              "another file name is refused or reported");
 
     if (plan.action != Action::kResume || !wants_data() || !has_archive() || is_in_use()) return;
+    if (facts_.caller.was_compared && !is_for(Kind::kLauncher) && !facts_.history) return;
     require(facts_.members.has_value(), "a member with restore= checks whether it is alone");
     if (facts_.members != Members::kAlone || facts_.replaces_archive) return;
     require(facts_.history && !has_other_history(), "a sole member serves no other data than the archive's");
+    if (facts_.history == History::kUnanswered) require(!plan.warning.empty(), "a failed comparison warns");
     if (facts_.history == History::kOwn && !has_file_ && rarity_ == Rarity::kNone && !plan.continues_restore)
       require(facts_.has_lost_file == false, "a lost file is reported");
   }
@@ -201,9 +216,13 @@ class Enumeration {
   void check_deletion(const StartPlan& plan) {
     if (plan.undo == Undo::kNone) return;
     require(may_undo(), "only an unused restore is undone");
-    if (plan.undo == Undo::kKeepFiles) return;
+    if (facts_.unfinished_restore.wants_data())
+      require(plan.continues_restore, "an undo keeps an unfinished restore");
+    if (facts_.restorable == Restorable::kUnknown)
+      require(plan.undo == Undo::kMoveFilesAside, "no restored file prevents the next restore");
+    if (plan.undo == Undo::kKeepFiles || plan.undo == Undo::kMoveFilesAside) return;
 
-    require(facts_.can_restore_again == true, "a deleted file can be had again");
+    require(facts_.restorable == Restorable::kYes, "a deleted file can be had again");
     require(facts_.are_files_restored.has_value(), "a deleted file was verified");
     require(!is_in_use(), "no file is deleted under a guest");
     if (plan.undo != Undo::kReuseFiles) return;
@@ -216,15 +235,17 @@ class Enumeration {
   // Rule 4.
   void check_independence_from_store(const Result<StartPlan>& plan) {
     const bool has_asked =
-        facts_.history || facts_.can_restore_again || facts_.archive_has_data || facts_.source_has_data;
+        facts_.history || facts_.restorable || facts_.archive_has_data || facts_.source_has_data;
     if (is_for(Kind::kTakeOver)) require(!has_asked, "a takeover does not ask the store");
     if (facts_.node != Node::kMember) return;
 
     // Such a node may also be refused as a new node would be.
-    const bool may_become_new = given_.join || facts_.can_restore_again == true || lacks_main_database();
+    const bool may_become_new = given_.join || facts_.restorable == Restorable::kYes || lacks_main_database();
     if (facts_.provisional == Provisional::kDiscarding || (may_undo() && may_become_new && !is_in_use()))
       return;
 
+    if (facts_.caller.was_compared && !is_for(Kind::kLauncher) && !may_undo())
+      require(!has_asked, "a program does not repeat the comparison");
     if (is_in_use() || !wants_data()) require(!has_asked, "only restore= makes a member ask the store");
     if (plan.is_ok()) return require(plan->undo == Undo::kNone, "a member stays a member");
     require(has_other_history() || facts_.has_lost_file == true,
@@ -285,7 +306,19 @@ class Enumeration {
   }
 
   using Names = std::vector<std::string>;
-  enum class Rarity : uint8_t { kNone, kTenant, kStandby, kMisspelt, kMounted, kDrops, kHasListened };
+  enum class Rarity : uint8_t {
+    kNone,
+    kTenant,
+    kStandby,
+    kMisspelt,
+    kMounted,
+    kDrops,
+    kHasListened,
+    kWithoutTables,
+    kCompared,
+    kChangedFile,
+    kMayBeNew
+  };
 
   const bool is_long_ = std::getenv("DQLITE_LONG") != nullptr;
   std::vector<std::function<void(const Next&)>> dimensions_;

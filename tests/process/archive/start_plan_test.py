@@ -4,6 +4,8 @@ import os
 import re
 import shlex
 import shutil
+import signal
+import subprocess
 
 import child
 from controlling import CTL
@@ -95,6 +97,32 @@ class UnusedRestoreTest(ContainerTest):
         kept, = self.directory.glob("joins/app.db.aside-*")
         self.assertEqual(["1"], self.stock(kept, ROWS))
 
+    def interrupt_undo(self, disk):
+        restored = self.restore_only(disk)
+        node = restored.with_name("dqlite-node")
+        (node / "provisional").rename(node / "discarding")
+        (node / "restoring").write_text("latest")
+        restored.rename(node / "restored-1")
+        return node
+
+    def test_an_undo_that_has_removed_the_origin_is_completed(self):
+        for path in self.interrupt_undo("green").glob("descent*"):
+            path.unlink()
+        self.assertEqual("1", self.sql("green"))
+
+    def test_an_interrupted_undo_keeps_the_only_copy(self):
+        self.interrupt_undo("green")
+        self.empty_archive()
+        self.assertIn("it is empty", self.refusal("green", restore="latest"))
+        self.assertEqual(["1"], self.stock("green/app.db.aside-1", ROWS))
+
+    def test_a_changed_file_is_refused_before_another_file_is_deleted(self):
+        self.container("blue", "sqlite3", "blue/other.db", "CREATE TABLE t(x); INSERT INTO t VALUES(7)", name="")
+        self.stock(self.restore_only("green"), "INSERT INTO t VALUES(2)")
+        done = self.container("green", "sqlite3", "green/app.db", ROWS, options=["--listen", address()])
+        self.assertEqual(["7"], self.stock("green/other.db", ROWS))
+        self.assertIn("app.db has changed", done.stderr)
+
     def test_an_outdated_restore_is_repeated(self):
         self.restore_only("green")
         self.sql("blue", "INSERT INTO t VALUES(2)")
@@ -112,6 +140,24 @@ class MistakenRestoreTest(ContainerTest):
         self.assertNotIn("no such table", done.stderr)
         self.assertIn("--restore latest", self.refusal("green", restore=None, options=["--serve"]))
         self.assertEqual("1", self.sql("green"))
+
+    def test_a_file_without_tables_does_not_replace_the_archive(self):
+        self.stock("n1/app.db", "PRAGMA journal_mode=WAL")
+        self.assertIn("--restore latest", self.container("n1", "sqlite3", restore=None, options=["--check"]).stdout)
+        for options in ([], ["--listen", address()]):
+            done = self.container("n1", "sqlite3", "n1/app.db", "SELECT count(*) FROM sqlite_master", restore=None, options=options)
+            self.assertEqual("", done.stdout)
+            self.assertIn("--restore latest", done.stderr)
+
+    def test_the_check_knows_the_existing_files(self):
+        self.stock("n1/app.db", "CREATE TABLE t(x); INSERT INTO t VALUES(7)")
+        self.assertIn("refused if the archive has app.db", self.container("n1", "sqlite3", options=["--check"]).stdout)
+        self.assertIn("adopt the existing app.db", self.container("n1", "sqlite3", name="", restore=None, options=["--check"]).stdout)
+        self.assertEqual("7", self.sql("n1", name="", restore=None))
+
+    def test_a_program_with_restore_from_in_all_uris_may_first_open_a_new_database(self):
+        side = Node(self.start(child.serve)).enter(f"file:n1/side.db?vfs=dqlite&timeout=60s&restore_from={self.archive}")
+        self.assertIn("has app.db, but not side.db", side.status("warning"))
 
     def test_a_node_that_could_still_join_is_not_ready_and_shows_no_database(self):
         listen = address()
@@ -176,6 +222,22 @@ class RollbackTest(ContainerTest):
         host.kill()
         guest.insist("INSERT INTO t VALUES(3)")
 
+    def test_a_running_program_keeps_its_database_although_a_successor_has_written(self):
+        for disk, options in (("blue", []), ("n1", ["--serve"])):
+            line = [RUN, "--database", f"{disk}/app.db", "--archive", self.archive, "--restore", "required", *options, "--", "sh"]
+            with subprocess.Popen(line, cwd=self.directory, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as shell:
+                def host():
+                    query = "SELECT value FROM dqlite_status WHERE name = 'host_process'"
+                    print(f'echo $(sqlite3 {disk}/app.db "{query}")', file=shell.stdin, flush=True)
+                    return int(shell.stdout.readline())
+
+                first = host()
+                self.sql("green", "INSERT INTO t VALUES(2)")
+                if options:
+                    os.kill(first, signal.SIGKILL)
+                    wait_until(lambda: self.execute(CTL, "status", "--database", disk).returncode == 0, "the restart of the node")
+                self.assertNotEqual(first, host())
+
     def test_a_moved_directory_continues_its_archive(self):
         self.copy("blue", "moved")
         self.sql("moved", "INSERT INTO t VALUES(2)")
@@ -210,6 +272,23 @@ class BucketTest(ContainerTest):
     def test_a_store_that_hangs_stops_no_member(self):
         self.server.fault = "hang"
         self.node("blue", "&restore=required").insist("INSERT INTO t VALUES(2)")
+
+    def test_a_failed_comparison_warns(self):
+        self.server.intercept = lambda request: (503, "")
+        done = self.container("blue", "true")
+        self.assertEqual(0, done.returncode)
+        self.assertIn("cannot compare", done.stderr)
+
+    def test_machines_with_join_in_their_uris_restore_when_the_store_answers_again(self):
+        addresses = {disk: address() for disk in ("a", "b")}
+        for disk in addresses:
+            self.restore_only(disk)
+        self.server.intercept = lambda request: (503, "")
+        common = f"vfs=dqlite&timeout=500ms&archive={self.archive}&restore=required&join={','.join(addresses.values())}"
+        nodes = [Node(self.start(child.serve)).enter(f"file:{disk}/app.db?{common}&listen={listen}", busy_s=0) for disk, listen in addresses.items()]
+        self.server.intercept = lambda request: None
+        for node in nodes:
+            node.insist("INSERT INTO t VALUES(2)")
 
     def test_a_new_node_shows_no_database_until_the_store_answers(self):
         self.server.objects.clear()

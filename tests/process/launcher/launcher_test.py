@@ -253,6 +253,11 @@ class NodeAloneTest(LaunchingTest):
         host.wait()
         self.assertIn("7", self.ask(address, "SELECT * FROM t"))
 
+    def test_a_backup_copy_does_not_keep_the_node_of_a_directory_from_founding(self):
+        self.stock("n1/app.db.bak", "CREATE TABLE t(x)")
+        self.assertIn("is running", self.node("n1", file="").stderr.readline())
+        self.assertNotEqual("new\n", self.launched("sqlite3", "n1/app.db", "SELECT value FROM dqlite_status WHERE name = 'state'", database="n1/"))
+
     def test_a_signal_that_is_ignored_stays_so(self):
         address = f"127.0.0.1:{free_port()}"
         node = self.node("n1", "--listen", address, prefix=("env", "--ignore-signal=HUP"))
