@@ -169,9 +169,10 @@ Status StrayFiles::move_aside(const std::string& from, const std::string& path) 
   DQLITE_TRY_VALUE(const std::string aside, vfs::move_aside(files_, from, path + ".aside-"));
   for (const char* suffix : {"", "-wal", "-journal"}) {
     if (!files_.path_info(aside + suffix)) continue;
-    note(path, aside + suffix,
-         path + suffix + " did not belong to the cluster's database of that name, and was moved to " + aside +
-             suffix + advice_to_replace(files_, path, aside));
+    std::string message =
+        path + suffix + " did not belong to the cluster's database of that name, and was moved to ";
+    message += aside + suffix + advice_to_replace(files_, path, aside);
+    note(path, aside + suffix, message);
     break;
   }
   return Status::ok();
