@@ -21,5 +21,7 @@ StartFacts::History compare_history(const std::string& location, const archive::
                                     const archive::Descent& descent);
 // Returns kYes if the store lists all objects that a restore of `at` needs.
 StartFacts::Restorable probe_restore(const std::string& location, const std::string& at);
+// Returns true if a restore of `at` is known to write the database `name`.
+bool restores_database(const std::string& location, const std::string& at, const std::string& name);
 
 }  // namespace dqlite::extension

@@ -248,8 +248,7 @@ Result<raft::Index> FoundingRestore::download(const RestoreRequest& wanted) {
     enter(Phase::kDownloading,
           what + " (" + std::to_string(done * 100 / std::max<uint64_t>(total, 1)) + " %)");
   };
-  return files_.download(*objects, {wanted.at == "required" ? "latest" : wanted.at, !wanted.from.empty()},
-                         std::move(options));
+  return files_.download(*objects, {wanted.moment(), !wanted.from.empty()}, std::move(options));
 }
 
 Status FoundingRestore::prepare(const raft::ClusterId& cluster) {

@@ -119,11 +119,7 @@ Status RestoredFiles::replay_all(archive::ObjectStore& objects, const archive::S
         name, node_directory() + "/" + kRestoredPrefix + "new-" + std::to_string(paths.size()));
     const std::string path = databases_.paths().directory + "/" + name;
     DQLITE_TRY(databases_.check_name(name));
-    if (vfs::is_occupied(files, path)) {
-      return Status(Code::kRefused, path +
-                                        " exists, and the archive has a database of that name; move the file "
-                                        "away, or use restore=none to adopt it instead");
-    }
+    if (vfs::is_occupied(files, path)) return Status(Code::kRefused, file_prevents_restore(path));
     return files.open(known->second, is_new);
   };
   options.open_image = open;

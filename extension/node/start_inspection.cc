@@ -107,8 +107,7 @@ StartFacts::Restorable inspect_restorable(const StartInspection& inspection, con
 
   // A restore from another archive than the node's own leaves no origin.
   const RestoreRequest& request = inspection.facts.provisional_request;
-  if (!request.from.empty() && request == plan.restore)
-    return probe_restore(request.from, request.at == "required" ? "latest" : request.at);
+  if (!request.from.empty() && request == plan.restore) return probe_restore(request.from, request.moment());
 
   // An interrupted undo may have removed the origin.
   return inspection.facts.unfinished_restore.wants_data() ? Restorable::kUnknown : Restorable::kNo;
@@ -149,6 +148,10 @@ void answer_question(StartInspection& inspection, const StartPlan& plan) {
       break;
     case Question::kChecksums:
       verify_all_files(inspection);
+      break;
+    case Question::kArchivedFile:
+      facts.is_file_archived = restores_database(plan.restore.from.empty() ? plan.archive : plan.restore.from,
+                                                 plan.restore.moment(), facts.caller.database);
       break;
     case Question::kArchive:
       facts.archive_has_data = probe_archive(plan.archive);

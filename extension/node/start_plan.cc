@@ -159,7 +159,8 @@ class StartPlanner {
                      .archive = facts_.archive,
                      .unfinished_restore = facts_.unfinished_restore,
                      .archive_has_data = facts_.archive_has_data,
-                     .source_has_data = facts_.source_has_data};
+                     .source_has_data = facts_.source_has_data,
+                     .is_file_archived = facts_.is_file_archived};
     if (how == Undo::kKeepFiles && facts_.file != StartFacts::File::kEmpty)
       after.file = StartFacts::File::kUnrecorded;
     if (how == Undo::kMoveFilesAside || (how != Undo::kKeepFiles && !parameters_.join))
@@ -424,15 +425,16 @@ class StartPlanner {
   }
 
   Status found_from_archive() {
+    if (is_for(Kind::kFounder) && facts_.file != StartFacts::File::kEmpty && !facts_.archived_names) {
+      if (!facts_.is_file_archived) return ask(Question::kArchivedFile);
+      if (*facts_.is_file_archived)
+        return refuse_restore(file_prevents_restore(facts_.directory + "/" + facts_.caller.database));
+    }
     DQLITE_TRY(check_archived_names());
 
     const std::string& at = plan_.restore.at;
     std::string description = ", and found a cluster with the databases of the archive " + source();
     if (at != "latest" && at != "required") description += ", provided that it has the state of " + at;
-    // Only the download shows which databases the archive has.
-    if (facts_.file != StartFacts::File::kEmpty)
-      description += "; the restore is refused if the archive has " + facts_.caller.database +
-                     ", because that file exists";
     return decide(Action::kRestore, description);
   }
 
@@ -484,6 +486,12 @@ Status archive_unanswered(const std::string& archive, const std::string& cause) 
   return {Code::kNoQuorum, "cannot create a cluster before the archive " + archive +
                                " is known to be empty: " + cause +
                                "; make the archive available, or use restore=none to begin without data"};
+}
+
+std::string file_prevents_restore(const std::string& path) {
+  return path +
+         " exists, and the archive has a database of that name; move the file away, or use restore=none to "
+         "adopt it instead";
 }
 
 std::string restore_advice(const std::string& directory, const std::string& archive) {

@@ -32,6 +32,7 @@ struct RestoreRequest {
 
   bool operator==(const RestoreRequest&) const = default;
   [[nodiscard]] bool wants_data() const { return !at.empty() && at != "none"; }
+  [[nodiscard]] std::string moment() const { return at == "required" ? "latest" : at; }
   [[nodiscard]] std::string text() const { return from.empty() ? "restore=" + at : "restore_from=" + from; }
 };
 
@@ -97,6 +98,7 @@ struct StartFacts {
       changed_file{};  // known with `are_files_restored`: the name of a file with other content, if any
   std::optional<Result<bool>> archive_has_data{};
   std::optional<Result<bool>> source_has_data{};  // of `restore_from=`
+  std::optional<bool> is_file_archived{};  // true if the restore is known to write the caller's database
 
   // Known only after a download, and of an unused provisional restore.
   std::optional<std::vector<std::string>> archived_names{};
@@ -110,6 +112,7 @@ struct StartPlan {
     kLostFile,
     kRestorable,
     kChecksums,
+    kArchivedFile,
     kArchive,
     kSource,
   };
@@ -149,6 +152,8 @@ Result<StartPlan> plan_start(const StartFacts& facts, const vfs::OpenParameters&
 Status check_join(const std::string& join, const std::string& listen, bool is_own_address);
 // Returns the refusal to found a cluster while the store does not answer. The code is temporary.
 Status archive_unanswered(const std::string& archive, const std::string& cause);
+// Returns the cause and the remedy for a file that a restore would overwrite.
+std::string file_prevents_restore(const std::string& path);
 // Returns the steps by which a sole member gets its databases from the archive.
 std::string restore_advice(const std::string& directory, const std::string& archive);
 // Returns the refusal for a database whose file a sole member has lost.

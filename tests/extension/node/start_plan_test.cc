@@ -150,6 +150,8 @@ class Enumeration {
         return answer(facts_.restorable, {Restorable::kUnknown, Restorable::kNo, Restorable::kYes});
       case Question::kChecksums:
         return answer(facts_.are_files_restored, {false, true});
+      case Question::kArchivedFile:
+        return answer(facts_.is_file_archived, {false, true});
       case Question::kArchive:
       case Question::kSource:
         return answer<Result<bool>>(
@@ -214,6 +216,7 @@ class Enumeration {
 
   // Rule 2.
   void check_deletion(const StartPlan& plan) {
+    require(facts_.is_file_archived != true, "a restore overwrites no file");
     if (plan.undo == Undo::kNone) return;
     require(may_undo(), "only an unused restore is undone");
     if (facts_.unfinished_restore.wants_data())

@@ -151,7 +151,12 @@ class MistakenRestoreTest(ContainerTest):
 
     def test_the_check_knows_the_existing_files(self):
         self.stock("n1/app.db", "CREATE TABLE t(x); INSERT INTO t VALUES(7)")
-        self.assertIn("refused if the archive has app.db", self.container("n1", "sqlite3", options=["--check"]).stdout)
+        (self.directory / "green").mkdir()
+        self.stock("green/other.db", "CREATE TABLE t(x)")
+        self.assertEqual(0, self.container("green", "sqlite3", name="other.db", options=["--check"]).returncode)
+        self.assertRegex(self.container("n1", "sqlite3", options=["--check"]).stdout, "would be refused.*app.db exists")
+        self.copy("n1", "started")
+        self.assertIn("app.db exists", self.refusal("started"))
         self.assertIn("adopt the existing app.db", self.container("n1", "sqlite3", name="", restore=None, options=["--check"]).stdout)
         self.assertEqual("7", self.sql("n1", name="", restore=None))
 
