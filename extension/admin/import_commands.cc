@@ -1,7 +1,10 @@
 #include "extension/admin/import_commands.h"
 
+#include <algorithm>
+
 #include "codec/command.h"
 #include "extension/node/file_import.h"
+#include "extension/node/health.h"
 
 namespace dqlite::extension {
 namespace {
@@ -50,6 +53,29 @@ Result<SqlRows> describe_import(LocalNode& node, const CommandCall&) {
   return one_value(node.first_files().progress().text());
 }
 
+// True if the leader may still be waiting for voters (extension/node/founding_gate.h).
+bool may_await_voters(const raft::NodeStatus& status, int64_t machines) {
+  const auto voters = std::ranges::count(status.members, raft::MemberRole::kVoter,
+                                         [](const auto& each) { return each.member.role; });
+  const int64_t wanted = std::min(machines, static_cast<int64_t>(status.identity.voters));
+  return status.node_state != raft::NodeState::kLeader && wanted > 2 && voters < wanted;
+}
+
+Result<SqlRows> describe_start_obstacle(LocalNode& node, const CommandCall& call) {
+  const HealthFacts facts = node.health_facts();
+  const raft::NodeState state = facts.status.node_state;
+  if (state == raft::NodeState::kNew || state >= raft::NodeState::kRemoved) return SqlRows{};
+  if (state == raft::NodeState::kJoining && !facts.status.warning.empty())
+    return one_value(facts.status.warning);
+
+  if (node.consensus().is_spare()) return SqlRows{};
+  if (const Health health = assess_health(facts); !health.is_ready) return one_value(health.summary);
+
+  const auto* machines = value_at<int64_t>(call.arguments, 0);
+  if (machines != nullptr && may_await_voters(facts.status, *machines)) return one_value(std::string());
+  return SqlRows{};
+}
+
 Result<SqlRows> describe_unreplicated(LocalNode& node, const CommandCall&) {
   std::vector<Status> failures;
   const std::vector<vfs::UnreplicatedFile> files =
@@ -63,6 +89,7 @@ Result<SqlRows> describe_unreplicated(LocalNode& node, const CommandCall&) {
 
 const AdminCommand kImportCommand = {"import", import_selected};
 const AdminCommand kImportProgressCommand = {"import_progress", describe_import};
+const AdminCommand kStartObstacleCommand = {"start_obstacle", describe_start_obstacle};
 const AdminCommand kUnreplicatedCommand = {"unreplicated", describe_unreplicated};
 
 }  // namespace dqlite::extension

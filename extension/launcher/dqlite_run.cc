@@ -109,7 +109,9 @@ Status admit(const Reachability& found) {
 
 // An archive needs a process that outlives the program, which a signal or _exit() may end at any time.
 Status start_node_processes(const Options& options, const std::string& extension, Reach reach) {
-  if (reach != kUnreachable) DQLITE_TRY(launcher::maybe_import_first(options.database, extension));
+  // With --serve the node process imports, so that the node does not restart before the program.
+  if (reach != kUnreachable && !options.serves)
+    DQLITE_TRY(launcher::maybe_import_first(options.database, extension));
 
   const bool may_host = !vfs::means_off(vfs::lower_case(vfs::settings_in(environ)["may_host"]));
   const bool archives = launcher::names_archive("archive") && may_host && reach != kUnreachable;
@@ -120,6 +122,7 @@ Status start_node_processes(const Options& options, const std::string& extension
   if (options.serves) {
     DQLITE_TRY(launcher::start_supervisor(task, Status::ok));
     launcher::note_archive_compared(directory);
+    launcher::note_import_done();
     return Status::ok();
   }
 

@@ -18,10 +18,6 @@
 namespace dqlite::launcher {
 namespace {
 
-bool wants_import() {
-  return vfs::means_on(vfs::lower_case(vfs::settings_in(environ)["import"]));
-}
-
 void warn_of_import(const std::string& cause) {
   print_problem(LOG_WARNING, "warning: --import did not finish: " + cause);
 }
@@ -55,6 +51,14 @@ bool await_import(pid_t child, const sigset_t& signals) {
 
 }  // namespace
 
+bool wants_import() {
+  return vfs::means_on(vfs::lower_case(vfs::settings_in(environ)["import"]));
+}
+
+void note_import_done() {
+  ::unsetenv("DQLITE_IMPORT");
+}
+
 void maybe_import(void* library, const std::string& database) {
   if (!wants_import()) return;
 
@@ -85,7 +89,7 @@ Status maybe_import_first(const std::string& database, const std::string& extens
 
   std::signal(SIGCHLD, first_action);
   ::sigprocmask(SIG_SETMASK, &first_mask, nullptr);
-  ::unsetenv("DQLITE_IMPORT");
+  note_import_done();
   return Status::ok();
 }
 

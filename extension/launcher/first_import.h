@@ -7,6 +7,10 @@
 
 namespace dqlite::launcher {
 
+bool wants_import();
+// Keeps the later children of this process from importing again.
+void note_import_done();
+
 // Imports in this process, which then runs the node. `library` is the result of load_system_sqlite(). Does nothing without --import.
 void maybe_import(void* library, const std::string& database);
 // Imports in a child process before the program starts, because the opens of its workers would time out meanwhile. Fails if a

@@ -96,6 +96,15 @@ bool has_created_files(const std::filesystem::path& database) {
   return std::filesystem::exists(database.has_filename() ? database : database / "dqlite-node", ignored);
 }
 
+bool may_program_precede_open(const std::string& database) {
+  // With an archive, the files may exist while a restore is under way that can still be refused.
+  if (names_archive("archive") || names_archive("restore_from") || wants_import()) return false;
+
+  // The program's open of an existing file would wait too, and an interpreter handles no signal meanwhile.
+  const bool joins = !vfs::settings_in(environ)["join"].empty();
+  return !joins || !vfs::without_links(database).has_filename() || !awaits_adoption();
+}
+
 Status serve(const std::string& database, const std::string& extension, bool founds, int until,
              const std::function<void(NodeProgress)>& report) {
   const auto open = std::make_shared<BackgroundOpen>();
@@ -103,10 +112,9 @@ Status serve(const std::string& database, const std::string& extension, bool fou
     return {Code::kFull, std::string("cannot start the node: ") + std::strerror(errno)};
 
   DQLITE_TRY_VALUE(void* const library, load_system_sqlite(extension));
+  bool watches_files = may_program_precede_open(database);
   std::thread(open_database, library, database, founds, open).detach();
 
-  // With an archive, the files may exist while a restore is under way that can still be refused.
-  bool watches_files = !names_archive("archive") && !names_archive("restore_from");
   const Deadline quick_end = Clock::now() + kQuickOpenTime;
   pollfd watched[] = {{until, POLLIN, 0}, {open->done, POLLIN, 0}};
   while (::poll(watched, 2, watches_files ? kFilePollMs : -1) <= 0) {

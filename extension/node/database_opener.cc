@@ -51,8 +51,14 @@ Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
   DQLITE_TRY(make_restore_final());
   DQLITE_TRY(prepare_file(request.path.name));
-  DQLITE_TRY(waiting_opens_.adopt(request, timeout_ms, [&] { return find_cluster(request.parameters); }));
+  DQLITE_TRY(
+      waiting_opens_.adopt(request, timeout_ms, [&] { return find_cluster(request.parameters, false); }));
   return vfs::open_on_node(databases_, request, create, timeout_ms, prepare);
+}
+
+std::string DatabaseOpener::warning_about(const std::string& name) {
+  if (name == vfs::kNodeOnly || consensus_.node_state() <= raft::NodeState::kJoining) return {};
+  return node_.existing_data().reserved_files().check(name).message();
 }
 
 Status DatabaseOpener::maybe_restore(const vfs::OpenRequest& request) {
@@ -158,7 +164,7 @@ Status DatabaseOpener::database_opened(vfs::Database& database, const vfs::OpenP
   return found;
 }
 
-Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters) {
+Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters, bool warns) {
   if (!parameters.join) return Status::ok();
   const bool has_joined = consensus_.node_state() > raft::NodeState::kJoining;
   // A replica may be removed before it knows any member.
@@ -176,7 +182,7 @@ Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters) {
     discard_misplaced_node(node_.node_directory());
   if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
   base::queue_log(joined.message());  // the join continues in the background
-  vfs::report_warning_to_launcher(joined.message());
+  if (warns) vfs::report_warning_to_launcher(joined.message());
   return Status::ok();
 }
 

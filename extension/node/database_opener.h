@@ -25,6 +25,8 @@ class DatabaseOpener {
 
   // A join that outlasts the node's time-out continues in the background.
   Status open(const vfs::OpenRequest& request, bool create);
+  // Returns why statements on a database that has just been opened will find it locked, or an empty text.
+  [[nodiscard]] std::string warning_about(const std::string& name);
   // Lets the next start undo the restore of this one, unless a database is opened: see provisional_restore.h.
   Status mark_restore_provisional();
   [[nodiscard]] vfs::Adopter& adopter() { return adopter_; }
@@ -45,7 +47,8 @@ class DatabaseOpener {
   Status await_record(const std::string& name);
   Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
   // Joins the cluster of `join`, or tells a member where to find the others.
-  Status find_cluster(const vfs::OpenParameters& parameters);
+  // Without `warns`, the caller reports a join that has not finished.
+  Status find_cluster(const vfs::OpenParameters& parameters, bool warns = true);
 
   LocalNode& node_;
   vfs::DatabaseSet& databases_;

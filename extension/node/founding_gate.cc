@@ -223,7 +223,8 @@ std::string FoundingGate::reason() const {
   const size_t required = required_voters();
   if (required <= 1) return {};
   return "waiting for voters: the new cluster cannot commit until it has " + std::to_string(required) +
-         " voters, as required by join=; start the other machines (one with role=standby never votes)";
+         " voters, as required by join=; a machine votes once it has copied the data, unless it has role=standby; "
+         "if this persists, check that all machines are running";
 }
 
 }  // namespace dqlite::extension

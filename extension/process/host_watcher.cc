@@ -138,7 +138,8 @@ Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadl
     return guest_.wait({codec::sharing::Wait::kCaughtUp}, Clock::now()).status().code() == Code::kTimeout;
   });
   DQLITE_TRY(host);
-  if (is_deleted && !vfs::OpenMark::is_enabled(directory())) {
+  if (!host->warning.empty()) vfs::report_warning_to_launcher(host->warning);
+  if (is_deleted && host->was_never_recreated == 0 && !vfs::OpenMark::is_enabled(directory())) {
     const Result<vfs::FileInfo> file = vfs::posix_files().path_info(path);
     if (file && file->size_bytes != 0)
       vfs::report_warning_to_launcher(vfs::restored_warning(path, request.path.name));

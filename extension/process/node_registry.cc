@@ -5,10 +5,13 @@
 #include <algorithm>
 #include <cerrno>
 #include <climits>
+#include <csignal>
 #include <cstdlib>
 #include <cstring>
 #include <exception>
 #include <list>
+#include <optional>
+#include <set>
 #include <system_error>
 #include <thread>
 #include <utility>
@@ -25,6 +28,7 @@
 #include "extension/node/backoff.h"
 #include "extension/node/start_inspection.h"
 #include "extension/process/process_handlers.h"
+#include "extension/process/signal_watch.h"
 #include "raft/log/directory_lock.h"
 #include "raft/log/identity.h"
 #include "vfs/file/directory_tree.h"
@@ -240,20 +244,32 @@ bool NodeEntry::has_ended() const {
 
 // Repeats the open of an existing file that waits for its cluster (extension/node/waiting_opens.h).
 Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool create) {
-  std::string reported;
+  // An interpreter's handler only sets a flag, so Ctrl-C has no effect until the open returns.
+  std::optional<SignalWatch> interrupt;
+  const auto watch_interrupt = [&interrupt] {
+    if (!interrupt && !SignalWatch::has_default_action(SIGINT)) interrupt.emplace(SIGINT);
+  };
+  if (request.parameters.join && find_entry(request.path.directory) == nullptr &&
+      brings_file_to_cluster(request))
+    watch_interrupt();
+
+  std::set<std::string> reported;
   bool is_first_loss = true;  // the host may end before it has said that the open waits
   for (Backoff backoff;; backoff.pause(Deadline::max())) {
     Result<vfs::OpenedNode> opened = open_once(request, create);
     const Code code = opened.status().code();
     const bool lacks_host = code == Code::kUnknown || code == Code::kTimeout;
-    if (lacks_host && !reported.empty()) continue;
-    if (code == Code::kUnknown && std::exchange(is_first_loss, false) && brings_file_to_cluster(request))
-      continue;
-    if (code != WaitingOpens::kWaits) return opened;
+    const bool waits =
+        code == WaitingOpens::kWaits || (lacks_host && !reported.empty()) ||
+        (code == Code::kUnknown && std::exchange(is_first_loss, false) && brings_file_to_cluster(request));
+    if (!waits) return opened;
 
-    std::string cause = opened.status().message();
-    if (cause != reported) vfs::report_warning_to_launcher(cause);
-    reported = std::move(cause);
+    const std::string cause = opened.status().message();
+    if (interrupt && interrupt->has_arrived())
+      return Status(Code::kBusy, "the open of " + request.path.name + " was interrupted by SIGINT: " + cause);
+
+    watch_interrupt();
+    if (!lacks_host && reported.insert(cause).second) vfs::report_warning_to_launcher(cause);
   }
 }
 
@@ -285,6 +301,9 @@ Result<vfs::OpenedNode> NodeRegistry::open_once(const vfs::OpenRequest& request,
       is_first ? Status::ok() : node.check_parameters(request.parameters, vfs::Origin::kOwnProcess);
   if (status) status = node.opener().open(request, create);
   if (!status) return status;
+
+  if (const std::string warning = node.opener().warning_about(request.path.name); !warning.empty())
+    vfs::report_warning_to_launcher(warning);
   return vfs::OpenedNode{.node = &node.access(),
                          .timeout_ms = request.parameters.timeout_ms.value_or(node.timeout_ms()),
                          .owner = entry};

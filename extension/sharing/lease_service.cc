@@ -94,7 +94,12 @@ Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   Status status = node.check_parameters(request.parameters, vfs::Origin::kGuest);
   if (status) status = node.opener().open(request, call.create != 0);
   if (!status) return status;
-  return write_fields(settings_of(node));
+
+  HostSettings answer = settings_of(node);
+  const vfs::SharedDatabase database = node.databases().find_name(call.name);
+  answer.was_never_recreated = database == nullptr || database->file_watcher().notice().empty() ? 1 : 0;
+  answer.warning = node.opener().warning_about(call.name);
+  return write_fields(answer);
 }
 
 HostSettings settings_of(LocalNode& node) {

@@ -43,7 +43,7 @@ const AdminCommand* find_command(const std::string& name) {
                                       &kArchiveChooseCommand, &kArchiveFlushCommand,
                                       &kImportCommand,        &kImportProgressCommand,
                                       &kUnreplicatedCommand,  &kIsLostCommand,
-                                      &kDropLostCommand}) {
+                                      &kDropLostCommand,      &kStartObstacleCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <thread>
 #include <utility>
 
 #include "codec/base/log_queue.h"
@@ -14,11 +15,18 @@
 #include "extension/sql/interrupt_probe.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/path_values.h"
+#include "vfs/options/settings.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
 namespace {
+
+constexpr std::chrono::milliseconds kReadinessPoll{50};
+// The steps of an ordinary start take less time, and are not reported.
+constexpr std::chrono::seconds kReadinessReportPause{5};
+// Must be longer than a leader takes to tell its followers that it cannot commit.
+constexpr std::chrono::seconds kLeaderReportDelay{8};
 
 using PrintLine = void (*)(const std::string&);
 
@@ -90,6 +98,33 @@ Status import_at_start(const std::string& directory) {
   vfs::report_progress_to_launcher("imported " + std::to_string(imported) + " of " + std::to_string(total) +
                                    " databases");
   return Status::ok();
+}
+
+Status await_cluster_at_start(const std::string& directory) {
+  const std::string join = vfs::settings_in(environ)["join"];
+  if (join.empty()) return Status::ok();
+  const int64_t machines = std::ranges::count(join, ',') + 1;
+
+  DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(directory));
+  Deadline next_report = Clock::now() + kReadinessReportPause;
+  Deadline unready_at = Clock::now();
+  std::string reported;
+  for (;; std::this_thread::sleep_for(kReadinessPoll)) {
+    const Result<SqlRows> rows =
+        run_command_on(*opened.node, kStartObstacleCommand, {SqlRow{machines}, opened.timeout_ms});
+    const Code code = rows.status().code();
+    if (code == Code::kUnknown || code == Code::kTimeout) continue;  // the host is changing
+    if (!rows.is_ok() || rows->empty()) return rows.status();
+
+    const std::string obstacle = text_at(rows->front(), 0);
+    if (!obstacle.empty()) unready_at = Clock::now();
+    if (Clock::now() >= unready_at + kLeaderReportDelay) return Status::ok();
+    if (obstacle.empty() || obstacle == reported || Clock::now() < next_report) continue;
+
+    vfs::report_warning_to_launcher("--import waits until the node is ready: " + obstacle);
+    reported = obstacle;
+    next_report = Clock::now() + kReadinessReportPause;
+  }
 }
 
 Result<SqlRows> import_for_ctl(sqlite3* handle, const SqlRow& arguments) {

@@ -14,6 +14,9 @@ namespace dqlite::extension {
 // A file that cannot be imported is a warning.
 Status import_at_start(const std::string& directory);
 
+// The second step of that call: if the environment has `join`, starts the node and waits until it is ready, without a time limit.
+Status await_cluster_at_start(const std::string& directory);
+
 // dqlite_ctl_import(directory, scope, name): returns {"imported": 2, "problems": ["..."]}.
 Result<SqlRows> import_for_ctl(sqlite3* handle, const SqlRow& arguments);
 

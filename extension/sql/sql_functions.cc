@@ -4,8 +4,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <atomic>
-#include <cerrno>
 #include <csignal>
 #include <new>
 #include <span>
@@ -13,8 +11,6 @@
 #include <vector>
 
 #include "codec/base/clock.h"
-#include "codec/base/fork.h"
-#include "codec/base/mutex.h"
 #include "codec/base/random.h"
 #include "extension/admin/leader_commands.h"
 #include "extension/admin/node_commands.h"
@@ -23,6 +19,7 @@
 #include "extension/process/host_watcher.h"
 #include "extension/process/node_registry.h"
 #include "extension/process/process_handlers.h"
+#include "extension/process/signal_watch.h"
 #include "extension/sql/archive_functions.h"
 #include "extension/sql/backup_function.h"
 #include "extension/sql/connection_node.h"
@@ -133,76 +130,6 @@ Result<SqlRows> outcome_of_transaction(const ConnectionNode& node, const Command
   const std::string reason = rows && !rows->empty() ? text_at(rows->front(), 1) : "";
   if (!reason.empty()) vfs::report_error(node.connection->handle(), SQLITE_WARNING, reason);
   return rows;
-}
-
-// Notices SIGTERM and SIGINT for dqlite_serve(), as long as an object lives. Any thread, and several at once.
-//
-// The first signal of each kind restores what the program had set. A handler of the program then gets it,
-// too. The default action does not, so that the program can end in order. An ignored signal stays ignored.
-class EndingSignals {
- public:
-  EndingSignals();
-  ~EndingSignals();
-  EndingSignals(const EndingSignals&) = delete;
-  EndingSignals& operator=(const EndingSignals&) = delete;
-
-  [[nodiscard]] bool has_arrived() const;
-
- private:
-  const unsigned count_before_;
-};
-
-constexpr int kEndingSignals[] = {SIGINT, SIGTERM};
-
-std::atomic<unsigned> signal_count{0};
-std::atomic<pid_t> watching_process{0};  // a forked child inherits the handler, but no watcher
-base::ProcessLocal<Mutex> signal_mutex;  // serializes changes of the signal actions
-int signal_watchers DQLITE_GUARDED_BY(signal_mutex.get()) = 0;
-struct sigaction program_actions[NSIG];  // constant while `note_signal` is the handler
-
-void note_signal(int number) {
-  const int error = errno;
-  const bool has_handler = program_actions[number].sa_handler != SIG_DFL;
-  ::sigaction(number, &program_actions[number], nullptr);
-  if (has_handler || ::getpid() != watching_process) ::raise(number);  // arrives when this handler returns
-  signal_count++;
-  errno = error;
-}
-
-struct sigaction present_action(int number) {
-  struct sigaction action {};
-  ::sigaction(number, nullptr, &action);
-  return action;
-}
-
-EndingSignals::EndingSignals() : count_before_(signal_count) {
-  const MutexLock lock(signal_mutex.get());
-  if (watching_process.exchange(::getpid()) != ::getpid()) signal_watchers = 0;
-  signal_watchers++;
-  for (const int number : kEndingSignals) {
-    const struct sigaction present = present_action(number);
-    if (present.sa_handler == SIG_IGN || present.sa_handler == note_signal) continue;
-    program_actions[number] = present;
-    struct sigaction action {};
-    action.sa_handler = note_signal;
-    // SA_ONSTACK: Go's threads have small stacks.
-    action.sa_flags =
-        SA_ONSTACK | (present.sa_handler == SIG_DFL ? SA_RESTART : present.sa_flags & SA_RESTART);
-    ::sigaction(number, &action, nullptr);
-  }
-}
-
-EndingSignals::~EndingSignals() {
-  const MutexLock lock(signal_mutex.get());
-  if (--signal_watchers != 0) return;
-  for (const int number : kEndingSignals) {
-    if (present_action(number).sa_handler == note_signal)
-      ::sigaction(number, &program_actions[number], nullptr);
-  }
-}
-
-bool EndingSignals::has_arrived() const {
-  return signal_count != count_before_;
 }
 
 // How soon dqlite_serve() notices an interrupt.
@@ -361,7 +288,11 @@ Status client_key(sqlite3_context* context, ConnectionNode& node, Arguments argu
 Status start(sqlite3_context*, Arguments arguments) {
   const SqlRow row = row_of_arguments(arguments);
   const std::string action = text_at(row, 1);
-  if (action == "import" && !text_at(row, 0).empty()) return import_at_start(text_at(row, 0));
+  if (action == "import" && !text_at(row, 0).empty()) {
+    Status imported = import_at_start(text_at(row, 0));
+    DQLITE_TRY(await_cluster_at_start(text_at(row, 0)));
+    return imported;
+  }
   if (text_at(row, 0).empty() ||
       (row.size() > 1 && action != "found" && action != "restore" && action != "flush")) {
     return {Code::kInvalid,
@@ -441,12 +372,16 @@ Status serve_node(sqlite3_context* context, ConnectionNode& node, Arguments) {
   }
   InterruptProbe probe(handle);
   const Serving serving(node_registry().entry_of(node.connection->node()));
-  const EndingSignals signals;
-  while (!signals.has_arrived() && !node.is_stopped() && !probe.is_interrupted()) {
+  const SignalWatch interrupt(SIGINT);
+  const SignalWatch termination(SIGTERM);
+  const auto has_ended = [&] {
+    return interrupt.has_arrived() || termination.has_arrived() || node.is_stopped();
+  };
+  while (!has_ended() && !probe.is_interrupted()) {
     ::poll(nullptr, 0, kServeStepMs);  // a signal to this thread ends the wait
     vfs::pass_on_log_lines();
   }
-  return signals.has_arrived() || node.is_stopped() ? Status::ok() : return_interrupt(context);
+  return has_ended() ? Status::ok() : return_interrupt(context);
 }
 
 void version(sqlite3_context* context, int, sqlite3_value**) {

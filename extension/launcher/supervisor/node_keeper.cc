@@ -6,6 +6,7 @@
 #include <cstring>
 #include <utility>
 
+#include "extension/launcher/first_import.h"
 #include "extension/launcher/first_restore.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/node_process.h"
@@ -87,7 +88,10 @@ void NodeKeeper::restart(const std::string& failure) {
   }
 
   print_problem(LOG_ERR, failure + "; restarting it");
-  if (may_start_program_) note_archive_compared(task_.directory);
+  if (may_start_program_) {
+    note_archive_compared(task_.directory);
+    note_import_done();
+  }
   spawn(*pause);
 }
 
