@@ -5,6 +5,7 @@
 #include "codec/command.h"
 #include "extension/node/file_import.h"
 #include "extension/node/health.h"
+#include "extension/node/pending_import.h"
 
 namespace dqlite::extension {
 namespace {
@@ -23,6 +24,7 @@ vfs::Selection selection_for(const std::string& directory, const std::string& sc
                              const std::string& name) {
   using Scope = vfs::Selection::Scope;
   vfs::Selection selection = scope == "node" ? vfs::selection_of(directory) : vfs::Selection{directory};
+  if (scope == "node" && name.empty()) selection = selection_with_pending(directory);
   if (!name.empty()) selection.names.insert(name);
 
   // A node whose program uses URIs has no selection, so the directory that the operator has named is meant.
@@ -79,7 +81,7 @@ Result<SqlRows> describe_start_obstacle(LocalNode& node, const CommandCall& call
 Result<SqlRows> describe_unreplicated(LocalNode& node, const CommandCall&) {
   std::vector<Status> failures;
   const std::vector<vfs::UnreplicatedFile> files =
-      node.file_survey().search(vfs::selection_of(node.directory()), Deadline::max(), &failures);
+      node.file_survey().search(selection_with_pending(node.directory()), Deadline::max(), &failures);
   if (!files.empty()) return one_value(vfs::unreplicated_text(files));
   if (!failures.empty()) return one_value(failures.front().message() + "; to do so, run");
   return SqlRows{};

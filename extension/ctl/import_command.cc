@@ -29,6 +29,33 @@ Result<std::string> name_to_import(const Location& location, const std::string& 
                                     " or, for a subdirectory, start the node with --subdirectories");
 }
 
+void print_import_advice(const std::string& text, extension::CommandContext context) {
+  context.program = base::shell_word(program_invocation_name);
+  std::cerr << "warning: " << one_line(extension::advice_text({text, "import"}, context)) << "\n";
+}
+
+// Repeats the advice of other members to import their files. `status` reports the members that do not answer.
+void warn_of_other_machines(Target& target) {
+  const Result<Table> health =
+      with_progress("asking the members", exit_interrupted, [&target] { return target.health(); });
+  if (!health.is_ok()) return;
+
+  for (size_t row = 0; row < health->rows.size(); row++) {
+    if (health->at(row, "is_self").text == "1" || health->at(row, "advice").type == Cell::Type::kNull)
+      continue;
+
+    const Result<Table> advice = target.connection().query(
+        "SELECT json_extract(value, '$.text') AS text, json_extract(value, '$.directory') AS directory "
+        "FROM json_each(?) WHERE json_extract(value, '$.command') = 'import'",
+        {health->at(row, "advice").text});
+    if (!advice.is_ok() || advice->rows.empty()) continue;
+
+    print_import_advice(
+        advice->at(0, "text").text,
+        extension::context_on_machine(health->at(row, "address").text, advice->at(0, "directory").text));
+  }
+}
+
 }  // namespace
 
 Status import_files(const Invocation& invocation) {
@@ -53,14 +80,15 @@ Status import_files(const Invocation& invocation) {
                    connection.query("SELECT value FROM json_each(?, '$.problems')", {json}));
   for (const std::vector<Cell>& problem : problems.rows)
     std::cerr << "warning: " << one_line(problem[0].text) << "\n";
+  if (invocation.arguments.empty()) warn_of_other_machines(target);
 
   DQLITE_TRY_VALUE(const Table count,
                    connection.query("SELECT json_extract(?, '$.imported') AS imported", {json}));
   const std::string imported = count.at(0, "imported").text;
   const size_t total = std::stoull(imported) + problems.rows.size();
-  const std::string sentence = total == 0
-                                   ? "nothing to import: every selected file with tables is replicated"
-                                   : "imported " + imported + " of " + std::to_string(total) + " databases";
+  const std::string sentence =
+      total == 0 ? "nothing to import on this machine: its selected files with tables are replicated"
+                 : "imported " + imported + " of " + std::to_string(total) + " databases";
   std::cout << (invocation.wants_json() ? json : sentence) << "\n";
   return problems.rows.empty() ? Status::ok()
                                : Status::unexplained(Code::kRefused);  // the warnings have said why
@@ -73,12 +101,11 @@ void warn_of_unreplicated(Target& target) {
   const Result<Table> found =
       with_progress("searching for databases that are not replicated", exit_interrupted,
                     [&target] { return target.call("unreplicated", "text"); });
-  if (!found.is_ok() || found->at(0, "text").type == Cell::Type::kNull) return;
+  if (!found.is_ok()) return;
 
-  const extension::CommandContext context{.options = target.location().options(),
-                                          .program = base::shell_word(program_invocation_name)};
-  std::cerr << "warning: " << one_line(extension::advice_text({found->at(0, "text").text, "import"}, context))
-            << "\n";
+  if (found->at(0, "text").type != Cell::Type::kNull)
+    print_import_advice(found->at(0, "text").text, {.options = target.location().options()});
+  warn_of_other_machines(target);
 }
 
 }  // namespace dqlite::ctl

@@ -5,6 +5,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <csignal>
 #include <cstdlib>
 
@@ -17,6 +18,8 @@
 
 namespace dqlite::launcher {
 namespace {
+
+std::atomic<bool> has_import_ended{false};
 
 void warn_of_import(const std::string& cause) {
   print_problem(LOG_WARNING, "warning: --import did not finish: " + cause);
@@ -65,8 +68,15 @@ void maybe_import(void* library, const std::string& database) {
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
   const std::string directory = vfs::without_links(database).parent_path();
   void* handle = nullptr;
-  if (open(":memory:", &handle) == 0 && start_directory(library, handle, directory, "import")) return;
+  const bool is_done =
+      open(":memory:", &handle) == 0 && start_directory(library, handle, directory, "import");
+  if (has_import_ended.exchange(true) || is_done) return;
   warn_of_import(run_sql(library, handle, "SELECT dqlite_last_error()").value_or("out of memory"));
+}
+
+void warn_if_importing() {
+  if (wants_import() && !has_import_ended.exchange(true))
+    warn_of_import("the import was interrupted; repeat the command to continue it");
 }
 
 Status maybe_import_first(const std::string& database, const std::string& extension) {

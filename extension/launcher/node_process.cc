@@ -124,6 +124,7 @@ Status serve(const std::string& database, const std::string& extension, bool fou
     report(NodeProgress::kWaiting);
   }
   if (open->has_failed) return {Code::kRefused, open->failure};
+  warn_if_importing();
 
   if (watched[1].revents != 0) report(NodeProgress::kRunning);
   while (::poll(watched, 1, -1) <= 0) {

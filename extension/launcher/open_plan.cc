@@ -23,6 +23,7 @@
 #include "raft/net/listener.h"
 #include "raft/net/own_address.h"
 #include "vfs/file/checkpoint_record.h"
+#include "vfs/file/stray_wal.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
 #include "vfs/os/mount_point.h"
@@ -218,9 +219,11 @@ class OpenPlan {
       return {Code::kRefused, "cannot create " + node_directory_ + ": " + std::strerror(errno) +
                                   "; give this user write permission on the directory"};
     }
-    if (is_foreign_file_ && plan.action != Action::kResume && plan.action != Action::kJoin)
-      return {Code::kRefused,
-              "cannot adopt " + named_.string() + ": it is not an SQLite database, or it is encrypted"};
+    const bool uses_own_file = plan.action != Action::kResume && plan.action != Action::kJoin;
+    if (uses_own_file) DQLITE_TRY(vfs::check_wal_has_database(vfs::posix_files(), file_));
+    if (is_foreign_file_ && uses_own_file)
+      return {Code::kRefused, "cannot adopt " + named_.string() +
+                                  ": it is not an SQLite database, or it is encrypted or corrupt"};
     // Without a program, dqlite-run makes the first write.
     if (plan.action == Action::kAwaitJoin && (!has_program_ || !adopted_.empty()))
       return {Code::kRefused, "it would " + plan.description + "; add --listen and --join"};

@@ -4,6 +4,7 @@
 #include "extension/node/backoff.h"
 #include "extension/node/database_opener.h"
 #include "extension/node/local_node.h"
+#include "vfs/os/mount_point.h"
 #include "vfs/sqlite/adopter.h"
 
 namespace dqlite::extension {
@@ -73,6 +74,7 @@ class FileImport {
     const Status refusal = node_.first_files().refusal_of(file.name);
     const bool may_pass = failure_class(refusal.code()) == FailureClass::kTemporary && is_member();
     if (may_pass || is_replicated(file.name)) return Status::ok();
+    DQLITE_TRY(vfs::check_not_mounted(file.path));  // its message needs no context
     return refusal.in("cannot adopt " + file.path);
   }
 

@@ -3,6 +3,7 @@
 #include <set>
 
 #include "codec/base/log_queue.h"
+#include "extension/node/pending_import.h"
 #include "vfs/options/open_request.h"
 #include "vfs/os/launcher.h"
 #include "vfs/os/mount_point.h"
@@ -77,12 +78,16 @@ std::vector<vfs::UnreplicatedFile> FileSurvey::search(const vfs::Selection& sele
     const vfs::SharedDatabase database = databases_.find_name(file.name);
     return database != nullptr && database->committed().mark.page_count != 0;
   });
+
+  const bool is_conclusive = !files.empty() || Clock::now() < deadline;
+  if (selection.scope != vfs::Selection::Scope::kNames && is_conclusive)
+    set_import_pending(directory_, !files.empty());
   return files;
 }
 
 std::optional<Advice> FileSurvey::search_briefly(const std::string& except) {
   const Deadline deadline = Clock::now() + kBriefSearchTime;
-  vfs::Selection selection = vfs::selection_of(directory_);
+  vfs::Selection selection = selection_with_pending(directory_);
   selection.names.erase(except);
   std::vector<vfs::UnreplicatedFile> files = search(selection, deadline);
   std::erase_if(files, [&except](const vfs::UnreplicatedFile& file) { return file.name == except; });

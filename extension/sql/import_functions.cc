@@ -70,6 +70,20 @@ void print_ctl_progress(const std::string& text) {
   [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, line.data(), line.size());
 }
 
+// A new machine has no file either, so only other databases beside the missing file suggest a mistyped name.
+void warn_of_missing_file(const vfs::Selection& selection) {
+  if (selection.names.empty()) return;
+  const std::string path = selection.directory + "/" + *selection.names.begin();
+  if (::access(path.c_str(), F_OK) == 0) return;
+
+  const std::vector<vfs::UnreplicatedFile> others =
+      vfs::find_unreplicated_files({selection.directory, vfs::Selection::Scope::kDirectory});
+  if (others.empty()) return;
+
+  vfs::report_warning_to_launcher("nothing to import: " + path + " does not exist, but " +
+                                  others.front().name + " does; check --database");
+}
+
 }  // namespace
 
 Status import_at_start(const std::string& directory) {
@@ -79,6 +93,7 @@ Status import_at_start(const std::string& directory) {
   std::vector<Status> failures;
   const size_t found = vfs::find_unreplicated_files(selection, {}, Deadline::max(), &failures).size();
   if (found == 0) {
+    warn_of_missing_file(selection);
     for (const Status& failure : failures) vfs::report_warning_to_launcher(failure.message());
     return Status::ok();
   }

@@ -8,6 +8,7 @@
 #include "codec/checksum.h"
 #include "codec/page.h"
 #include "vfs/file/database_file_state.h"
+#include "vfs/file/stray_wal.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -244,6 +245,7 @@ Status DatabaseFile::State::open_unrecorded(const std::string& name, bool create
   DQLITE_TRY(open_file(name, create));
   DQLITE_TRY_VALUE(auto wal, wal_holds_something());
   if (wal) {
+    DQLITE_TRY(check_wal_has_database(files, path));
     return {
         Code::kRefused,
         wal_path + " contains transactions that are not in " + path +
@@ -281,12 +283,13 @@ Status DatabaseFile::State::undo_adoption() {
 Status DatabaseFile::State::read_found() {
   DQLITE_TRY_VALUE(auto header, read_file_header(*file));
   if (header.file_size == 0) return Status::ok();
-  const std::string refusal = "cannot replicate " + path + ": ";
+  const std::string refusal = path + " is unusable: ";
   if (!header.is_sqlite) {
-    return {Code::kRefused,
-            refusal +
-                "the file is not a database (it does not begin with \"SQLite format 3\" and a valid page "
-                "size), or is encrypted; choose another name, or decrypt the file"};
+    return {
+        Code::kRefused,
+        refusal +
+            "the file is not a database, or its header is corrupt or encrypted (it does not begin with "
+            "\"SQLite format 3\" and a valid page size); restore it from a backup, decrypt it, or move it away"};
   }
   if (!header.is_plain)
     return {Code::kRefused,

@@ -7,6 +7,7 @@
 #include "codec/base/fork.h"
 #include "codec/base/mutex.h"
 #include "vfs/file/rollback_journal.h"
+#include "vfs/file/stray_wal.h"
 #include "vfs/os/files.h"
 #include "vfs/os/sqlite_api.h"
 #include "vfs/sqlite/default_vfs.h"
@@ -21,6 +22,12 @@ thread_local bool opens_stock_database = false;
 
 // Begins the result of an integrity check that is about pages, and not about the values of a row. Pages are checked first.
 constexpr const char* kPageFinding = "*** in database ";
+
+std::string finding_in_one_line(std::string finding) {
+  if (finding.starts_with(kPageFinding)) finding.erase(0, finding.find('\n') + 1);
+  std::ranges::replace(finding, '\n', ' ');
+  return finding;
+}
 
 std::set<std::string> words_of_schema(const std::string& sql) {
   const auto is_letter = [](unsigned char c) {
@@ -79,7 +86,7 @@ class StockDatabase {
     DQLITE_TRY_VALUE(const std::string found, std::move(checked));
     const bool is_damage =
         found.starts_with(kPageFinding) || (compares_rows && !has_substitute_ && found != "ok");
-    return is_damage ? found : std::string();
+    return is_damage ? finding_in_one_line(found) : std::string();
   }
 
   // True if SQLite could not compile the last statement, as for a function whose name needs quoting.
@@ -122,9 +129,7 @@ class StockDatabase {
     const int code = result_ & 0xff;
     if (code == SQLITE_BUSY || code == SQLITE_LOCKED) {
       return {Code::kBusy,
-              "another program has " + path_ +
-                  " open, and its write is in progress or was interrupted; close the database in that "
-                  "program and try again"};
+              "another program has " + path_ + " open; close the database in that program and try again"};
     }
     return {Code::kRefused,
             "a write to " + path_ +
@@ -151,6 +156,8 @@ Status check(StockDatabase& database, const std::string& what) {
 }
 
 Status recover(const std::string& path) {
+  DQLITE_TRY(check_wal_has_database(posix_files(), path));
+
   StockDatabase database(path);
   Status whole =
       check(database, path + " and its -wal file failed the integrity check and may not belong together");

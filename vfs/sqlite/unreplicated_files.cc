@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <climits>
+#include <filesystem>
 #include <map>
 #include <string_view>
 #include <utility>
@@ -155,6 +156,7 @@ class FileSearch {
     const bool descends = selection_.scope == Selection::Scope::kSubdirectories;
     if (S_ISDIR(*mode) && descends && !ends_with_any(path, kSkippedDirectoryEndings))
       prefixes_.push_back(name + "/");
+    if (S_ISLNK(*mode) && !is_named_like_copy(name)) examine_link(name);
     if (!S_ISREG(*mode) || ends_with_any(name, kSideFiles)) return;
 
     const std::string candidate_suffix = candidate_path("");
@@ -163,6 +165,36 @@ class FileSearch {
     } else if (!is_named_like_copy(name) && !has_plain_note(selection_.directory, name)) {
       add_if_data(name, path, is_named_like_database(name));
     }
+  }
+
+  // A link within the directory is only a second name, and the files of another node are replicated there.
+  void examine_link(const std::string& name) {
+    std::error_code failure;
+    const std::string target = std::filesystem::canonical(path_of(name), failure);
+    if (failure || (target + "/").starts_with(path_of("")) || has_plain_note(selection_.directory, name))
+      return;
+
+    bool has_data = is_plain_database(target);
+    if (selection_.scope == Selection::Scope::kSubdirectories &&
+        std::filesystem::is_directory(target, failure)) {
+      const Result<std::vector<std::string>> entries = posix_files().list(target);
+      has_data = entries.is_ok() && std::ranges::any_of(*entries, [&](const std::string& entry) {
+                   return Clock::now() < deadline_ && is_plain_database(target + "/" + entry);
+                 });
+    }
+    if (!has_data) return;
+
+    failures_.emplace_back(
+        Code::kRefused, "cannot import " + path_of(name) + ": it is a symbolic link to " + target +
+                            ", outside the node's directory; put its target in its place, and import again");
+  }
+
+  static bool is_plain_database(const std::string& path) {
+    std::error_code ignored;
+    if (!std::filesystem::is_regular_file(path, ignored)) return false;
+
+    const Result<uint64_t> size = size_of_data(path, false);
+    return size.is_ok() && *size != 0 && !has_node(locate_database(path).directory);
   }
 
   void add_if_data(const std::string& name, const std::string& path, bool is_expected) {

@@ -115,7 +115,7 @@ class ImportTest(ExistingFilesTest):
         self.crashed("n1/wal.db")
         self.stock("n1/no-tables.db", "CREATE TABLE t(x); DROP TABLE t")
         (self.directory / "n1/upload").write_bytes(b"x" * 4096)
-        (self.directory / "n1/link.db").symlink_to(self.plain("outside/main.db"))
+        (self.directory / "n1/link.db").symlink_to("app.db")
         os.mkfifo(self.directory / "n1/pipe.db")
 
         names = []
@@ -166,6 +166,64 @@ class ImportTest(ExistingFilesTest):
         self.assertFalse((self.directory / "started").exists())
         self.assertEqual(["bolt"], self.stock("n1/bolt", "SELECT x FROM t"))
 
+    def test_waiting_node_advises_no_import_and_says_how_to_continue(self):
+        self.tenants()
+        for program in [], ["--serve", "--", "sleep", "infinity"]:
+            waiting = self.launch("n1", "--import", *self.listen("n1", "n1", "n2"), *program)
+            wait_until(lambda: "joining" in self.execute(CTL, "status", "--database", "n1").stdout, "the wait")
+            self.assertNotIn("dqlite-ctl import", self.ctl("n1", "status", code=1))
+            waiting.terminate()
+            waiting.wait()
+            wait_until(lambda: re.search("import was interrupted.*continue", self.errors()), "the advice")
+
+    def test_every_member_names_unreplicated_files_even_after_a_narrower_start(self):
+        (self.directory / "store").mkdir()
+        self.plain("n1/app.db")
+        self.serve("n1", "--import", "--archive", "store", *self.listen("n1"))
+        self.tenants("n2")
+        second = self.serve("n2", *self.listen("n2", "n1"))
+        self.ctl("n2", "wait")
+        for words in ["import"], ["archive"], ["backup", "--all", "first"]:
+            self.assertRegex(self.ctl("n1", *words), f"3 existing databases.*run on {self.cluster.addresses['n2']}")
+
+        self.stop(second)
+        narrow = subprocess.Popen([RUN, "--database", "n2/app.db"], cwd=self.directory, stderr=subprocess.DEVNULL)
+        self.addCleanup(lambda: (narrow.kill(), narrow.wait()))
+        self.ctl("n2", "wait")
+        for node in "n1", "n2":
+            self.assertIn("3 existing databases", self.ctl(node, "backup", "--all", f"copy-{node}"))
+        self.assertIn("imported 3 of 3", self.ctl("n2", "import"))
+
+        self.plain("n2/cache.db")
+        self.assertNotIn("not replicated", self.ctl("n2", "backup", "--all", "last"))
+
+    def test_wal_without_its_main_file_is_kept(self):
+        self.crashed("n1/app.db")
+        moved = self.database.rename(self.directory / "moved.db")
+        for words in ["--check"], [], ["--import"]:
+            done = self.execute(RUN, "--database", "n1/app.db", *words)
+            self.assertEqual(1, done.returncode, done)
+            self.assertIn("main file is missing", done.stdout + done.stderr)
+
+        moved.rename(self.database)
+        self.assertEqual("app.db\n", self.launched("sqlite3", "n1/app.db", "SELECT x FROM t"))
+
+    def test_mistyped_name_is_reported(self):
+        self.plain("n1/app.db")
+        self.assertIn("ap.db does not exist, but app.db", self.execute(RUN, "--import", "--database", "n1/ap.db", "--", "true").stderr)
+
+    def test_links_to_outside_are_named(self):
+        self.tenants()
+        outside = self.plain("outside/main.db")
+        (self.directory / "n1/link.db").symlink_to(outside)
+        (self.directory / "n1/folder").symlink_to(outside.parent)
+        self.serve("n1", "--import")
+        for output in self.errors(), self.ctl("n1", "import", code=1):
+            for name in "link.db", "folder":
+                self.assertIn(f"n1/{name}: it is a symbolic link", output)
+        self.assertIn("symbolic link", self.ctl("n1", "backup", "--all", "copy"))
+        self.assert_tenants()
+
     def test_follower_imports(self):
         self.serve("n1", *self.listen("n1"))
         self.serve("n2", *self.listen("n2", "n1"))
@@ -201,6 +259,9 @@ class ImportTest(ExistingFilesTest):
             self.assertIn("imported 3 of 8", output)
             for file in bad.values():
                 self.assertIn(f"cannot adopt {file}", output)
+            self.assertNotRegex(output, r"cannot replicate|write is in progress|\*\*\* in database")
+            self.assertRegex(output, "a-header.db: .*corrupt.*backup")
+            self.assertRegex(output, "a-page.db: .*integrity check.*recover")
             self.assertEqual(before, [file.read_bytes() for file in bad.values()])
             self.assert_tenants(node)
 
