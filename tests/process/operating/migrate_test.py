@@ -46,7 +46,9 @@ class MigrateTest(NetworkMachinesTest):
         first.run(copy)
         for machine in machines:
             stop(machine)
+        first.run("chmod 660 /var/lib/app/app.db")
         first.run(replace)
+        self.assertEqual("755\n660\n", first.run("stat -c %a /var/lib/app /var/lib/app/app.db"))
 
         plain = f"sqlite3 /var/lib/app/app.db 'PRAGMA journal_mode=WAL' \"INSERT INTO note(text) VALUES('plain')\" 'PRAGMA integrity_check' '{NOTES}'"
         self.assertEqual(["wal", "ok", "old", "new", "plain"], first.run(plain).split())
