@@ -131,6 +131,7 @@ class MainJobTest(MuslTest):
         address = f"127.0.0.1:{free_port()}"
         self.start("bin/dqlite-run", "--database", "app.db", "--listen", address)
         self.ctl("--node", address, "wait")
+        wait_until(lambda: "leader" in self.output(*self.for_musl, "sh", "-c", f"bin/dqlite-ctl --node {address} status || true").split(), "the founding")
         self.assertIn("999", self.ctl("--node", f"{address}/app.db", "sql", f"SELECT {'+'.join(['1'] * 999)} AS sum"))
 
 
