@@ -123,6 +123,7 @@ Status await_cluster_at_start(const std::string& directory) {
   DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(directory));
   Deadline next_report = Clock::now() + kReadinessReportPause;
   Deadline unready_at = Clock::now();
+  std::string previous;
   std::string reported;
   for (;; std::this_thread::sleep_for(kReadinessPoll)) {
     const Result<SqlRows> rows =
@@ -134,11 +135,11 @@ Status await_cluster_at_start(const std::string& directory) {
     const std::string obstacle = text_at(rows->front(), 0);
     if (!obstacle.empty()) unready_at = Clock::now();
     if (Clock::now() >= unready_at + kLeaderReportDelay) return Status::ok();
+    if (std::exchange(previous, obstacle) != obstacle) next_report = Clock::now() + kReadinessReportPause;
     if (obstacle.empty() || obstacle == reported || Clock::now() < next_report) continue;
 
     vfs::report_warning_to_launcher("--import waits until the node is ready: " + obstacle);
     reported = obstacle;
-    next_report = Clock::now() + kReadinessReportPause;
   }
 }
 
