@@ -11,6 +11,7 @@
 #include "extension/ctl/spool_file.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
+#include "vfs/file/move_aside.h"
 #include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
@@ -30,8 +31,7 @@ Table file_result(const std::string& path) {
 
 // True if `path` has the name of a file that a node has moved out of its way, and no longer writes.
 bool was_moved_aside(const std::string& path) {
-  const std::string stem = path.substr(0, path.find_last_not_of("0123456789") + 1);
-  return stem != path && (stem.ends_with(".changed-") || stem.ends_with(".aside-"));
+  return !vfs::name_before_move(path).empty();
 }
 
 // Opens the file that is to be restored, in a read transaction that lasts, so that the pages that are checked here are

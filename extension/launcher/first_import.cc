@@ -1,7 +1,6 @@
 #include "extension/launcher/first_import.h"
 
 #include <dlfcn.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -12,6 +11,7 @@
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/node_calls.h"
+#include "extension/launcher/supervisor/process_setup.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
@@ -26,8 +26,7 @@ void warn_of_import(const std::string& cause) {
 }
 
 [[noreturn]] void import_in_child(pid_t parent, const std::string& database, const std::string& extension) {
-  ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-  if (::getppid() != parent) ::_exit(1);
+  die_with_parent(parent);
 
   const Result<void*> library = load_system_sqlite(extension);
   if (library.is_ok()) {
@@ -82,9 +81,7 @@ void warn_if_importing() {
 Status maybe_import_first(const std::string& database, const std::string& extension) {
   if (!wants_import()) return Status::ok();
 
-  sigset_t signals;
-  sigemptyset(&signals);
-  for (const int signal : {SIGCHLD, SIGTERM, SIGINT}) sigaddset(&signals, signal);
+  const sigset_t signals = signal_set({SIGCHLD, SIGTERM, SIGINT});
   sigset_t first_mask;
   ::sigprocmask(SIG_BLOCK, &signals, &first_mask);
   const auto first_action = std::signal(SIGCHLD, SIG_DFL);  // while it is ignored, no exit status is kept

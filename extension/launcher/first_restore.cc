@@ -1,6 +1,5 @@
 #include "extension/launcher/first_restore.h"
 
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -10,6 +9,7 @@
 #include "extension/launcher/check.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/node_calls.h"
+#include "extension/launcher/supervisor/process_setup.h"
 #include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
@@ -43,8 +43,7 @@ Status restore_first(const std::string& directory, const std::string& extension)
   const pid_t child = ::fork();
   if (child < 0) return cannot_supervise();
   if (child == 0) {
-    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (::getppid() != parent) ::_exit(1);
+    die_with_parent(parent);
     std::exit(static_cast<int>(follow_plan(directory, extension)));
   }
   int outcome = 1;

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "codec/base/quoting.h"
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/messages.h"
 #include "vfs/options/parameter_names.h"
@@ -29,10 +30,9 @@ std::optional<std::string> run_sql(void* library, void* handle, const std::strin
 }
 
 bool start_directory(void* library, void* handle, const std::string& directory, const std::string& action) {
-  std::string sql = "SELECT dqlite_start('";
-  for (const char c : directory) sql.append(c == '\'' ? 2 : 1, c);
-  sql += action.empty() ? "')" : "', '" + action + "')";
-  return run_sql(library, handle, sql).has_value();
+  std::string arguments = base::sql_literal(directory);
+  if (!action.empty()) arguments += ", " + base::sql_literal(action);
+  return run_sql(library, handle, "SELECT dqlite_start(" + arguments + ")").has_value();
 }
 
 bool has_node_file(const std::filesystem::path& directory, std::string_view prefix) {

@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/name_list.h"
 #include "extension/node/node_start.h"
 #include "extension/node/remembered_parameters.h"
 #include "extension/node/start_inspection.h"
@@ -61,16 +62,6 @@ std::set<std::string> recorded_databases(const std::string& node_directory) {
     if (found && !found->whole.empty()) names.insert(found->whole.back().record.name);
   }
   return names;
-}
-
-std::string list_of(const std::set<std::string>& names) {
-  std::string list;
-  size_t count = 0;
-  for (const std::string& name : names) {
-    if (count == kMostNamedFiles) return list + " and " + std::to_string(names.size() - count) + " more";
-    list += (count++ == 0 ? "" : ", ") + name;
-  }
-  return list;
 }
 
 Status check_port(const std::string& typed, const std::string& parameter) {
@@ -155,7 +146,7 @@ class OpenPlan {
       const bool has_others = recorded.size() > recorded.count(path_.name);
       say(named_.string() + " would be replicated. Other databases" +
           (has_others ? " that the node does not already replicate" : "") + " stay plain" +
-          (plain.empty() ? "." : ", including " + list_of(plain) + " beside it."));
+          (plain.empty() ? "." : ", including " + base::name_list(plain, kMostNamedFiles) + " beside it."));
     } else if (vfs::environment_names(directory / "subdirectory" / "database")) {
       say("All databases below " + named_.string() + " would be replicated. Databases elsewhere stay plain.");
     } else {
@@ -288,9 +279,7 @@ class OpenPlan {
       return say("Each file is adopted only when it is opened. " + vfs::unreplicated_text(files) +
                  " dqlite-run with --import.");
 
-    std::set<std::string> names;
-    for (const vfs::UnreplicatedFile& file : files) names.insert(file.name);
-    say("It would adopt " + list_of(names) +
+    say("It would adopt " + base::name_list(files, kMostNamedFiles, &vfs::UnreplicatedFile::name) +
         ". If the cluster has a database of the same name, the file is moved aside instead.");
   }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "codec/base/name_list.h"
 #include "codec/base/quoting.h"
 #include "extension/archive/restore_plan.h"
 #include "extension/node/remembered_parameters.h"
@@ -15,12 +16,7 @@ constexpr size_t kMaxNamesInPlan = 5;
 
 std::string some_names(const std::vector<std::string>& names) {
   if (names.empty()) return "no database";
-
-  std::string list = names.front();
-  for (size_t i = 1; i < std::min(names.size(), kMaxNamesInPlan); i++) list += ", " + names[i];
-  if (names.size() > kMaxNamesInPlan)
-    list += " and " + std::to_string(names.size() - kMaxNamesInPlan) + " more";
-  return list;
+  return base::name_list(names, kMaxNamesInPlan);
 }
 
 RestoreRequest restore_request_of(const vfs::OpenParameters& parameters) {

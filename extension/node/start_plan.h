@@ -50,10 +50,10 @@ struct StartCaller {
   std::string database{};         // the name that is opened or selected; may be empty
   bool is_main_database = false;  // true if `restore=` was given for this database, and not for a directory
   bool has_guests = false;        // true if other processes are using the node
-  bool may_be_new =
-      false;  // true if a restore may lack the main database, because the program may open others, too
-  bool was_compared =
-      false;  // true if dqlite-run has compared the node with the archive before it started the program
+  // True if a restore may lack the main database, because the program may open others, too.
+  bool may_be_new = false;
+  // True if dqlite-run has compared the node with the archive before it started the program.
+  bool was_compared = false;
 };
 
 struct StartFacts {
@@ -92,10 +92,9 @@ struct StartFacts {
   std::optional<History> history{};
   std::optional<bool> has_lost_file{};  // true if the caller's database has pages, but no file with content
   std::optional<Restorable> restorable{};
-  std::optional<bool>
-      are_files_restored{};  // true if all files have the checksums of the provisional restore
-  std::string
-      changed_file{};  // known with `are_files_restored`: the name of a file with other content, if any
+  // True if all files have the checksums of the provisional restore. `changed_file` names one with other content.
+  std::optional<bool> are_files_restored{};
+  std::string changed_file{};
   std::optional<Result<bool>> archive_has_data{};
   std::optional<Result<bool>> source_has_data{};  // of `restore_from=`
   std::optional<bool> is_file_archived{};  // true if the restore is known to write the caller's database

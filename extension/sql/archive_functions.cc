@@ -15,6 +15,7 @@
 #include <optional>
 #include <vector>
 
+#include "codec/base/name_list.h"
 #include "extension/admin/node_commands.h"
 #include "extension/archive/drill.h"
 #include "extension/archive/expiry.h"
@@ -102,10 +103,7 @@ void try_to_archive(const ConnectionNode& node, const Cancel& is_cancelled) {
 
 std::string databases_text(const std::vector<std::string>& names) {
   constexpr size_t kMostNames = 10;
-  std::string text = names.empty() ? "none" : names.front();
-  for (size_t i = 1; i < std::min(names.size(), kMostNames); i++) text += ", " + names[i];
-  return names.size() > kMostNames ? text + " and " + std::to_string(names.size() - kMostNames) + " more"
-                                   : text;
+  return names.empty() ? "none" : base::name_list(names, kMostNames);
 }
 
 // Opens `location`, which is a value of `archive=`, or else the archive of the connection's node. Refuses clients.

@@ -29,13 +29,6 @@ constexpr std::chrono::seconds kQuietCandidateTime{10};
 
 constexpr const char* kEndOfWarning = "; this warning ends when the file leaves the node's directory";
 
-// Returns "app.db" for "app.db.aside-1" and "app.db.changed-1", and an empty text for any other name.
-std::string name_before_move(const std::string& name) {
-  const std::string stem = name.substr(0, name.find_last_not_of("0123456789") + 1);
-  if (stem == name || !(stem.ends_with(".aside-") || stem.ends_with(".changed-"))) return "";
-  return stem.substr(0, stem.rfind('.'));
-}
-
 // Returns the end of a warning. A file without tables gets no command, because that would erase the database.
 std::string advice_to_replace(Files& files, const std::string& path, const std::string& aside) {
   const Result<uint32_t> mode = files.mode_at(aside);

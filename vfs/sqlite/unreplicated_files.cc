@@ -11,6 +11,7 @@
 #include <string_view>
 #include <utility>
 
+#include "codec/base/name_list.h"
 #include "codec/checksum.h"
 #include "codec/command.h"
 #include "codec/page.h"
@@ -247,10 +248,7 @@ std::vector<UnreplicatedFile> find_unreplicated_files(const Selection& selection
 
 std::string unreplicated_text(const std::vector<UnreplicatedFile>& files) {
   constexpr size_t kMaxNames = 5;
-  std::string names;
-  for (size_t i = 0; i < std::min(files.size(), kMaxNames); i++)
-    names += (i == 0 ? "" : ", ") + files[i].name;
-  if (files.size() > kMaxNames) names += " and " + std::to_string(files.size() - kMaxNames) + " more";
+  const std::string names = base::name_list(files, kMaxNames, &UnreplicatedFile::name);
 
   if (files.size() == 1) return "1 existing database is not replicated: " + names + "; to import it, run";
   return std::to_string(files.size()) + " existing databases are not replicated: " + names +
