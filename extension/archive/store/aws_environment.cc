@@ -195,6 +195,28 @@ Status SettingsCompleter::use_server(Kind kind, const std::string& url, const ch
   return Status::ok();
 }
 
+bool has_same_identity(const Environment& saved, const Environment& own) {
+  const auto text = [](const char* value) { return std::string_view(value == nullptr ? "" : value); };
+  constexpr const char* kIdentity[] = {"AWS_ACCESS_KEY_ID", "AWS_PROFILE", "AWS_DEFAULT_PROFILE",
+                                       "AWS_ROLE_ARN"};
+  return std::ranges::all_of(kIdentity,
+                             [&](const char* name) { return text(saved(name)) == text(own(name)); });
+}
+
+// A platform may provide only the credentials, and the program load the location of the bucket from a file such as .env.
+void fill_location(Settings& completed, Settings given, const Environment& environment) {
+  if (!complete_settings(given, environment).is_ok()) return;
+
+  for (const auto field :
+       {&Settings::endpoint, &Settings::region, &Settings::added_ca, &Settings::system_ca}) {
+    if ((completed.*field).empty()) completed.*field = given.*field;
+  }
+  if (completed.proxy.empty()) {
+    completed.proxy = given.proxy;
+    completed.no_proxy = given.no_proxy;
+  }
+}
+
 }  // namespace
 
 Status complete_settings(Settings& settings, const Environment& environment) {
@@ -215,6 +237,7 @@ Status complete_from_saved(Settings& settings, const vfs::Settings& variables,
   if (Settings completed = settings; configures_store && complete_settings(completed, saved).is_ok()) {
     const bool has_key = !completed.id.empty() && !completed.secret.empty();
     if (has_key || completed.credential_source.kind != CredentialSource::Kind::kAccessKey) {
+      if (has_same_identity(saved, environment)) fill_location(completed, settings, environment);
       settings = std::move(completed);
       return Status::ok();
     }

@@ -17,8 +17,8 @@ namespace dqlite::extension::archive {
 // Behaves as getenv().
 using Environment = std::function<const char*(const char* name)>;
 Status complete_settings(Settings& settings, const Environment& environment);
-// Does the same with the variables that dqlite-run has saved (variable_names.h). If there are any, and they lead to credentials, the program's
-// `environment` is ignored, because an endpoint or a token there belongs to another account. Otherwise it fills their gaps.
+// Does the same with the variables that dqlite-run has saved (variable_names.h). The program's `environment` fills their gaps,
+// unless it replaces their credentials, because its endpoint and its token then belong to another account.
 Status complete_from_saved(Settings& settings, const std::map<std::string, std::string>& variables,
                            const Environment& environment);
 

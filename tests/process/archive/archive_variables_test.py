@@ -120,6 +120,15 @@ class ArchiveVariablesTest(ScratchTest):
         self.write(own=own)
         self.assertTrue(self.has_clear_text())
 
+    def test_program_may_supply_the_location_for_the_same_credentials(self):
+        self.write(own={"AWS_ENDPOINT_URL": self.variables.pop("AWS_ENDPOINT_URL"), "AWS_REGION": "eu-north-1"})
+        self.assertTrue(self.has_clear_text())
+        self.assertIn("/eu-north-1/", str(self.store.received[0].headers))
+
+    def test_region_of_other_credentials_is_ignored(self):
+        self.write(own={"AWS_ACCESS_KEY_ID": "uploads", "AWS_REGION": "eu-north-1"})
+        self.assertNotIn("eu-north-1", "".join(str(request.headers) for request in self.store.received))
+
     def test_secret_is_not_passed_on_unless_the_archive_needs_it(self):
         (self.directory / "bucket.conf").write_text(self.store.settings())
         (self.directory / "directory.conf").write_text("store=.")
