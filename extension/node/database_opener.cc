@@ -21,6 +21,7 @@ DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::stri
       consensus_(node.consensus()),
       bootstrap_(node.cluster_bootstrap()),
       adoption_refusal_(std::move(adoption_refusal)),
+      has_created_node_(plan.creates_node),
       restore_(plan.may_be_provisional ? Restore::kUnmarked : Restore::kFinal),
       adopter_(node.access(),
                [this](const vfs::OpenRequest& request) {
@@ -179,7 +180,7 @@ Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters, bool 
   while (joined.code() == Code::kTimeout && bootstrap_.restore().is_working())
     joined = bootstrap_.join(*parameters.join, node_.deadline());
   if (joined.code() == Code::kRefused && node_.existing_data().was_refused())
-    discard_misplaced_node(node_.node_directory());
+    return give_up_misplaced_node(node_.node_directory(), has_created_node_, joined);
   if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
   base::queue_log(joined.message());  // the join continues in the background
   if (warns) vfs::report_warning_to_launcher(joined.message());

@@ -55,6 +55,7 @@ class DatabaseOpener {
   raft::Node& consensus_;
   ClusterBootstrap& bootstrap_;
   const std::string adoption_refusal_;
+  const bool has_created_node_;
   Mutex mutex_;  // is held over disk calls, so that no open overtakes the marking
   Restore restore_ DQLITE_GUARDED_BY(mutex_);
   vfs::Adopter adopter_;

@@ -41,9 +41,13 @@ Status check_guess(ByteView guess, const std::vector<std::string>& names) {
               "or first open a database that the cluster has there"};
 }
 
-void discard_misplaced_node(const std::string& node_directory) {
-  std::error_code ignored;  // a node that stays is refused again
-  std::filesystem::remove_all(node_directory, ignored);
+Status give_up_misplaced_node(const std::string& node_directory, bool is_new, const Status& refusal) {
+  std::error_code failure;
+  if (is_new) std::filesystem::remove_all(node_directory, failure);
+  if (is_new && !failure) return refusal;
+
+  return {refusal.code(),
+          refusal.message() + "; before that, stop the program, and move " + node_directory + " away"};
 }
 
 }  // namespace dqlite::extension

@@ -17,8 +17,8 @@ namespace dqlite::extension {
 Bytes describe_guess(const vfs::OpenRequest& first_open);
 // Returns kRefused if the guess does not fit the names of the cluster's databases. Pure.
 Status check_guess(ByteView guess, const std::vector<std::string>& names);
-// Removes the files of a node whose join `check_guess` has refused, because they would keep the subdirectory from belonging to
-// the right node. Such a node has no data, and stops when it finds its files gone.
-void discard_misplaced_node(const std::string& node_directory);
+// The files of a refused node keep the subdirectory from belonging to the right node. They are removed if this start has created
+// them, and the node then stops. Older files may be the user's. Returns `refusal`, with the remedy if files remain.
+Status give_up_misplaced_node(const std::string& node_directory, bool is_new, const Status& refusal);
 
 }  // namespace dqlite::extension

@@ -142,7 +142,7 @@ Result<PreparedStart> prepare_start(const vfs::NodePaths& paths, const StartCall
   if (parameters.subdirectories == true)
     DQLITE_TRY(vfs::mark_subdirectories(vfs::posix_files(), paths.directory, true));
   const bool has_address = !listen_address(parameters, start.identity->identity().listen).empty();
-  note_nested_node(paths.directory, inspection->facts.node == StartFacts::Node::kNone, has_address);
+  note_nested_node(paths.directory, start.plan.creates_node, has_address);
   return start;
 }
 

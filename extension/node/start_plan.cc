@@ -282,8 +282,9 @@ class StartPlanner {
     DQLITE_TRY(choose_restore());
     const std::string listen = listen_address(parameters_, facts_.listen);
     plan_.may_be_provisional = belongs_to_nothing && !facts_.has_adopted && listen.empty();
+    plan_.creates_node = facts_.node == Node::kNone;
     plan_.description =
-        (facts_.node == Node::kNone ? "create a node in " : "start the new node in ") + facts_.directory;
+        (plan_.creates_node ? "create a node in " : "start the new node in ") + facts_.directory;
 
     if (facts_.has_adopted && facts_.node != Node::kJoining) {
       plan_.completes_adoption = true;

@@ -133,6 +133,7 @@ struct StartPlan {
   std::string archive{};  // the location to which the node writes; may be empty
   RestoreRequest restore{};
   archive::Descent::Duty duty = archive::Descent::Duty::kNone;  // of the node's next cluster
+  bool creates_node = false;                                    // true if `dqlite-node` does not exist yet
   bool renews_instance = false;     // true if a copy that belongs to no cluster becomes a node of its own
   bool completes_adoption = false;  // true if the cluster is founded at once
   bool continues_restore = false;   // true if an earlier start has begun a download

@@ -76,6 +76,19 @@ class GuessedDirectoryTest(ScratchTest):
         second.enter(self.cluster.uri("n2", f"join={member}&subdirectories=1"))
         self.assertEqual(["acme"], second.enter("file:n2/acme/main.db?vfs=dqlite").rows())
 
+    def test_refusal_keeps_an_older_node_directory(self):
+        self.cluster.node("n1", "subdirectories=1").sql("CREATE TABLE t(x)")
+        for directory in ("n1/acme", "n2/acme/dqlite-node"):
+            (self.directory / directory).mkdir(parents=True)
+        self.cluster.node("n1").enter("file:n1/acme/main.db?vfs=dqlite").sql("CREATE TABLE t(x)")
+        own_file = self.directory / "n2/acme/dqlite-node/notes.txt"
+        own_file.write_text("keep")
+
+        member, own = self.cluster.addresses["n1"], self.cluster.addresses["n2"]
+        _, message = self.idle().fails(child.enter, f"file:n2/acme/main.db?vfs=dqlite&timeout=60s&listen={own}&join={member}")
+        self.assertEqual("keep", own_file.read_text())
+        self.assertIn("n2/acme/dqlite-node away", message)
+
 
 class LinearizableTest(ScratchTest):
     def test_a_joining_node_opens_and_is_busy_as_with_local_reads(self):
