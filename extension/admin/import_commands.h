@@ -12,7 +12,8 @@ extern const AdminCommand kImportCommand;
 // Returns a text that says how far the newest import has come.
 extern const AdminCommand kImportProgressCommand;
 // Returns why the node is not ready, or no row if it is ready or if waiting would not help. Takes the number of machines
-// in `join`. A follower that is ready, but has fewer voters than those should provide, returns an empty text.
+// in `join`, and 1 if the node was a member before its start. A follower that is ready, but
+// has fewer voters than those should provide, returns an empty text.
 extern const AdminCommand kStartObstacleCommand;
 // Returns vfs::unreplicated_text after a complete search, or no row if all selected files are replicated.
 extern const AdminCommand kUnreplicatedCommand;

@@ -13,6 +13,7 @@
 #include "extension/process/node_registry.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/interrupt_probe.h"
+#include "raft/log/identity.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
@@ -84,12 +85,8 @@ void warn_of_missing_file(const vfs::Selection& selection) {
                                   others.front().name + " does; check --database");
 }
 
-}  // namespace
-
-Status import_at_start(const std::string& directory) {
-  const vfs::Path node =
-      vfs::locate_with_environment(vfs::without_links(vfs::normal_path(directory)) / vfs::kNodeOnly);
-  const vfs::Selection selection = vfs::selection_of(node.directory);
+Status import_selected_files(const std::string& directory) {
+  const vfs::Selection selection = vfs::selection_of(directory);
   std::vector<Status> failures;
   const size_t found = vfs::find_unreplicated_files(selection, {}, Deadline::max(), &failures).size();
   if (found == 0) {
@@ -100,7 +97,7 @@ Status import_at_start(const std::string& directory) {
 
   const std::string name = selection.names.empty() ? "" : *selection.names.begin();
   DQLITE_TRY_VALUE(const ImportReport report,
-                   order_import(node.directory, {name_of_scope(selection.scope), name, int64_t{1}},
+                   order_import(directory, {name_of_scope(selection.scope), name, int64_t{1}},
                                 vfs::report_progress_to_launcher, {}));
   for (const std::string& problem : report.problems) {
     base::queue_log(problem);
@@ -115,7 +112,7 @@ Status import_at_start(const std::string& directory) {
   return Status::ok();
 }
 
-Status await_cluster_at_start(const std::string& directory) {
+Status await_first_readiness(const std::string& directory, bool was_member) {
   const std::string join = vfs::settings_in(environ)["join"];
   if (join.empty()) return Status::ok();
   const int64_t machines = std::ranges::count(join, ',') + 1;
@@ -127,7 +124,8 @@ Status await_cluster_at_start(const std::string& directory) {
   std::string reported;
   for (;; std::this_thread::sleep_for(kReadinessPoll)) {
     const Result<SqlRows> rows =
-        run_command_on(*opened.node, kStartObstacleCommand, {SqlRow{machines}, opened.timeout_ms});
+        run_command_on(*opened.node, kStartObstacleCommand,
+                       {SqlRow{machines, int64_t{was_member ? 1 : 0}}, opened.timeout_ms});
     const Code code = rows.status().code();
     if (code == Code::kUnknown || code == Code::kTimeout) continue;  // the host is changing
     if (!rows.is_ok() || rows->empty()) return rows.status();
@@ -141,6 +139,19 @@ Status await_cluster_at_start(const std::string& directory) {
     vfs::report_warning_to_launcher("--import waits until the node is ready: " + obstacle);
     reported = obstacle;
   }
+}
+
+}  // namespace
+
+Status import_at_start(const std::string& directory) {
+  const vfs::Path node =
+      vfs::locate_with_environment(vfs::without_links(vfs::normal_path(directory)) / vfs::kNodeOnly);
+  const auto stored = raft::IdentityFile::inspect(raft::posix_disk(), node.directory + "/dqlite-node");
+  const bool was_member = stored.is_ok() && (*stored)->identity().node_id != 0;
+
+  Status imported = import_selected_files(node.directory);
+  DQLITE_TRY(await_first_readiness(directory, was_member));
+  return imported;
 }
 
 Result<SqlRows> import_for_ctl(sqlite3* handle, const SqlRow& arguments) {

@@ -288,11 +288,7 @@ Status client_key(sqlite3_context* context, ConnectionNode& node, Arguments argu
 Status start(sqlite3_context*, Arguments arguments) {
   const SqlRow row = row_of_arguments(arguments);
   const std::string action = text_at(row, 1);
-  if (action == "import" && !text_at(row, 0).empty()) {
-    Status imported = import_at_start(text_at(row, 0));
-    DQLITE_TRY(await_cluster_at_start(text_at(row, 0)));
-    return imported;
-  }
+  if (action == "import" && !text_at(row, 0).empty()) return import_at_start(text_at(row, 0));
   if (text_at(row, 0).empty() ||
       (row.size() > 1 && action != "found" && action != "restore" && action != "flush")) {
     return {Code::kInvalid,

@@ -85,6 +85,17 @@ class WaitingProgramTest(ExistingDataTest):
         wait_until(lambda: self.started() == ["n1", "n2"], "the programs")
         self.assertEqual(["old"], self.idle(self.launcher("n1")).run(application, "n1/app.db"))
 
+    def test_import_does_not_delay_a_restart_without_a_majority(self):
+        self.make("n1/app.db", "old")
+        for name in NODES:
+            self.launch(name, "--import")
+        self.expect_rows(["old"])
+        for name in NODES:
+            self.programs[name].kill()
+
+        self.marking_start("n1", "--import", "--serve")
+        wait_until(lambda: self.started() == ["n1"], "the program")
+
     def tenants_on_n2(self, count):
         """Forms the cluster, and returns a guest on n1."""
         for number in range(count):
