@@ -39,7 +39,9 @@ void DataSurvey::refresh() {
   const bool selects_all = selection.scope != Scope::kNames;
   if (!selects_all) selection.scope = Scope::kDirectory;
   std::vector<Status> failures;
-  files_ = vfs::find_unreplicated_files(selection, is_recorded_, Deadline::max(), &failures);
+  files_ = vfs::find_unreplicated_files(selection, is_recorded_, Deadline::max(), &failures,
+                                        [this] { return is_cancelled_.load(); });
+  if (is_cancelled_) return;
   // A lack of descriptors or memory passes, and must not look like a lack of data.
   if (std::ranges::count(failures, Code::kFull, &Status::code) != 0) return;
 

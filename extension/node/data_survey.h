@@ -32,7 +32,7 @@ class DataSurvey {
   void refresh();
   // Reads the files whose checksums are requested and missing. Returns true if there were any.
   bool compute_checksums(bool may_call_sqlite);
-  // Makes `compute_checksums` return soon, now and later.
+  // Makes `refresh` and `compute_checksums` return soon, now and later.
   void cancel() { is_cancelled_ = true; }
 
  private:

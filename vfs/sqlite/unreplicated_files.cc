@@ -103,8 +103,8 @@ IsRecorded read_stored_catalog(const std::string& directory) {
 
 class FileSearch {
  public:
-  FileSearch(const Selection& selection, IsRecorded is_recorded, Deadline deadline)
-      : selection_(selection), is_recorded_(std::move(is_recorded)), deadline_(deadline) {}
+  FileSearch(const Selection& selection, IsRecorded is_recorded, Cancel must_end)
+      : selection_(selection), is_recorded_(std::move(is_recorded)), must_end_(std::move(must_end)) {}
 
   std::vector<UnreplicatedFile> run() {
     for (const std::string& name : selection_.names) {
@@ -113,7 +113,7 @@ class FileSearch {
     }
 
     if (selection_.scope != Selection::Scope::kNames) prefixes_.emplace_back();
-    while (!prefixes_.empty() && Clock::now() < deadline_) {
+    while (!prefixes_.empty() && !must_end_()) {
       const std::string prefix = std::move(prefixes_.back());
       prefixes_.pop_back();
       search_directory(prefix);
@@ -144,7 +144,7 @@ class FileSearch {
     if (!prefix.empty() && std::ranges::count(*entries, kNodeOnly) != 0) return;
 
     for (const std::string& entry : *entries) {
-      if (Clock::now() >= deadline_) return;
+      if (must_end_()) return;
       if (entry != kNodeOnly && !is_recorded_(prefix + entry)) examine(prefix + entry);
     }
   }
@@ -180,7 +180,7 @@ class FileSearch {
         std::filesystem::is_directory(target, failure)) {
       const Result<std::vector<std::string>> entries = posix_files().list(target);
       has_data = entries.is_ok() && std::ranges::any_of(*entries, [&](const std::string& entry) {
-                   return Clock::now() < deadline_ && is_plain_database(target + "/" + entry);
+                   return !must_end_() && is_plain_database(target + "/" + entry);
                  });
     }
     if (!has_data) return;
@@ -208,7 +208,7 @@ class FileSearch {
 
   const Selection& selection_;
   const IsRecorded is_recorded_;
-  const Deadline deadline_;
+  const Cancel must_end_;
   std::vector<std::string> prefixes_;  // the directories that are still to be searched, such as "acme/"
   std::map<std::string, UnreplicatedFile> found_;
   std::vector<Status> failures_;
@@ -237,10 +237,12 @@ Selection selection_of(const std::string& directory, const std::string& opened, 
 }
 
 std::vector<UnreplicatedFile> find_unreplicated_files(const Selection& selection, IsRecorded is_recorded,
-                                                      Deadline deadline, std::vector<Status>* failures) {
+                                                      Deadline deadline, std::vector<Status>* failures,
+                                                      const Cancel& is_cancelled) {
   if (!is_recorded) is_recorded = read_stored_catalog(selection.directory);
 
-  FileSearch search(selection, std::move(is_recorded), deadline);
+  FileSearch search(selection, std::move(is_recorded),
+                    [&] { return Clock::now() >= deadline || is_cancelled(); });
   std::vector<UnreplicatedFile> files = search.run();
   if (failures != nullptr) *failures = search.failures();
   return files;

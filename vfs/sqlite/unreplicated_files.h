@@ -16,6 +16,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
+#include "codec/base/worker.h"
 
 namespace dqlite::vfs {
 
@@ -43,10 +44,11 @@ struct UnreplicatedFile {
 using IsRecorded = std::function<bool(const std::string& name)>;
 
 // Returns the files in the order of their names. Without `is_recorded`, the catalog in dqlite-node decides, if there is one.
-// What cannot be read is skipped, and added to `failures`. At `deadline` the search ends with what it has found.
+// What cannot be read is skipped, and added to `failures`. At `deadline`, or if it is cancelled, the search ends with what it has found.
 std::vector<UnreplicatedFile> find_unreplicated_files(const Selection& selection, IsRecorded is_recorded = {},
                                                       Deadline deadline = Deadline::max(),
-                                                      std::vector<Status>* failures = nullptr);
+                                                      std::vector<Status>* failures = nullptr,
+                                                      const Cancel& is_cancelled = {});
 
 // Counts the files, and names some. The text ends with "run", and `dqlite-ctl import` must follow.
 std::string unreplicated_text(const std::vector<UnreplicatedFile>& files);
