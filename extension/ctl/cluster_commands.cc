@@ -187,7 +187,8 @@ Status found_cluster(const Invocation& invocation) {
   Status ready = invocation.target.reach_node();
   if (ready) {
     ready = invocation.confirm(
-        "Create a cluster without the missing machines? If one of them has data, it continues as a second cluster.");
+        "Prefer this machine's files, and continue without any missing machines? If one of them has data, "
+        "it continues as a second cluster.");
   }
   if (!ready) return ready;
   const Result<Table> result = change_cluster(invocation.target, "dqlite_found", "leader");

@@ -2,13 +2,6 @@
 
 #include <algorithm>
 
-#include "codec/base/log_queue.h"
-#include "codec/base/random.h"
-#include "codec/checksum.h"
-#include "codec/page.h"
-#include "vfs/file/file_header.h"
-#include "vfs/sqlite/stock_recovery.h"
-
 namespace dqlite::extension {
 
 void DataSurvey::select(const std::string& name) {
@@ -18,6 +11,7 @@ void DataSurvey::select(const std::string& name) {
 
 void DataSurvey::request_checksums(const std::set<std::string>& names) {
   const MutexLock lock(mutex_);
+  if (requested_.empty() && !names.empty()) summary_ = nullptr;  // it lacks the opened names
   if (requested_ != names) requested_ = names;
 }
 
@@ -26,14 +20,23 @@ raft::SharedSummary DataSurvey::summary() {
   return summary_;
 }
 
+// The names matter only if files are compared. Otherwise a version that takes them for files would expect another founder.
+std::set<std::string> DataSurvey::opened_to_report() const {
+  if (requested_.empty()) return {};
+  if (imports_all_) return {raft::DataSummary::kEveryName};
+  return opened_;
+}
+
 void DataSurvey::refresh() {
   using Scope = vfs::Selection::Scope;
   vfs::Selection selection = vfs::selection_of(directory_);
   size_t opened_count = 0;
+  std::set<std::string> opened;
   {
     const MutexLock lock(mutex_);
     selection.names.insert(opened_.begin(), opened_.end());
     opened_count = opened_.size();
+    opened = opened_to_report();
   }
 
   const bool selects_all = selection.scope != Scope::kNames;
@@ -49,26 +52,14 @@ void DataSurvey::refresh() {
   summarized.reserve(files_.size());
   for (const vfs::UnreplicatedFile& file : files_) {
     const bool is_selected = selects_all || selection.names.contains(file.name);
-    summarized.push_back({file.name, is_selected, known_checksum(file), file.size_bytes});
+    summarized.push_back({file.name, is_selected, checksums_.known(file.path), file.size_bytes});
   }
-  raft::SharedSummary summary = raft::DataSummary::of(std::move(summarized));
+  raft::SharedSummary summary = raft::DataSummary::of(std::move(summarized), opened);
 
   const MutexLock lock(mutex_);
   const bool is_same = summary_ != nullptr && summary_->digest() == summary->digest();
-  if (opened_count == opened_.size() && !is_same) summary_ = std::move(summary);
-}
-
-DataSurvey::FileVersion DataSurvey::version_of(const std::string& path) {
-  FileVersion version;
-  if (const auto file = vfs::posix_files().path_info(path); file.is_ok()) version.file = *file;
-  if (const auto wal = vfs::posix_files().path_info(path + "-wal"); wal.is_ok()) version.wal = *wal;
-  return version;
-}
-
-uint64_t DataSurvey::known_checksum(const vfs::UnreplicatedFile& file) const {
-  const auto known = checksums_.find(file.name);
-  if (known == checksums_.end() || known->second.version != version_of(file.path)) return 0;
-  return known->second.value;
+  if (opened_count == opened_.size() && opened == opened_to_report() && !is_same)
+    summary_ = std::move(summary);
 }
 
 bool DataSurvey::compute_checksums(bool may_call_sqlite) {
@@ -80,45 +71,10 @@ bool DataSurvey::compute_checksums(bool may_call_sqlite) {
 
   bool has_computed = false;
   for (const vfs::UnreplicatedFile& file : files_) {
-    if (is_cancelled_ || !requested.contains(file.name) || known_checksum(file) != 0) continue;
-    if (may_call_sqlite) (void)vfs::recover_with_sqlite(file.path);  // `read_checksum` notices a failure
-
-    const FileVersion version = version_of(file.path);
-    Result<uint64_t> checksum = read_checksum(file.path);
-    if (!checksum.is_ok() && !is_cancelled_) {
-      // The file counts as different from all others, so that a user decides.
-      base::queue_log(checksum.status().in("cannot compare " + file.path + " with other machines").message());
-      checksum = base::random_number();
-    }
-    if (!checksum.is_ok()) continue;
-
-    checksums_[file.name] = {version, std::max<uint64_t>(*checksum, 1)};
-    has_computed = true;
+    if (!requested.contains(file.name)) continue;
+    has_computed |= checksums_.compute(file.path, may_call_sqlite, [this] { return is_cancelled_.load(); });
   }
   return has_computed;
-}
-
-// Returns the checksum that the database would have in a cluster. Takes no lock, because a change during the read gives the file another version.
-Result<uint64_t> DataSurvey::read_checksum(const std::string& path) const {
-  DQLITE_TRY_VALUE(const bool is_incomplete, vfs::needs_recovery(path));
-  if (is_incomplete)
-    return Status(Code::kBusy, "it has a -wal or -journal; close other programs that use it");
-
-  DQLITE_TRY_VALUE(const std::shared_ptr<vfs::DataFile> file, vfs::posix_files().open_database(path, false));
-  DQLITE_TRY_VALUE(const vfs::FileHeader header, vfs::read_file_header(*file));
-  if (!header.is_sqlite) return Status(Code::kCorrupt, "it is not a SQLite database");
-  uint64_t page_count = header.file_size / header.page_size;
-  if (header.page_count != 0) page_count = std::min<uint64_t>(page_count, header.page_count);
-
-  uint64_t checksum = 0;
-  Bytes page(header.page_size);
-  for (uint64_t number = 1; number <= page_count; number++) {
-    if (is_cancelled_) return Status::unexplained(Code::kRefused);
-    DQLITE_TRY(file->read((number - 1) * page.size(), page));
-    if (number == 1) codec::make_canonical_page1(page);
-    checksum ^= codec::page_hash(static_cast<uint32_t>(number), page);
-  }
-  return checksum;
 }
 
 }  // namespace dqlite::extension

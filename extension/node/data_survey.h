@@ -6,13 +6,12 @@
 #pragma once
 
 #include <atomic>
-#include <map>
 #include <set>
 #include <string>
 
 #include "codec/base/mutex.h"
+#include "extension/node/file_checksums.h"
 #include "raft/bootstrap/data_summary.h"
-#include "vfs/os/files.h"
 #include "vfs/sqlite/unreplicated_files.h"
 
 namespace dqlite::extension {
@@ -36,25 +35,14 @@ class DataSurvey {
   void cancel() { is_cancelled_ = true; }
 
  private:
-  struct FileVersion {
-    vfs::FileInfo file{};
-    vfs::FileInfo wal{};
-    bool operator==(const FileVersion&) const = default;
-  };
-  struct Checksum {
-    FileVersion version;
-    uint64_t value = 0;
-  };
-
-  static FileVersion version_of(const std::string& path);
-  [[nodiscard]] uint64_t known_checksum(const vfs::UnreplicatedFile& file) const;
-  [[nodiscard]] Result<uint64_t> read_checksum(const std::string& path) const;
+  [[nodiscard]] std::set<std::string> opened_to_report() const DQLITE_REQUIRES(mutex_);
 
   const std::string directory_;
+  const bool imports_all_ = vfs::is_import_ordered(directory_);
   const vfs::IsRecorded is_recorded_;
   std::atomic<bool> is_cancelled_{false};
   std::vector<vfs::UnreplicatedFile> files_;
-  std::map<std::string, Checksum> checksums_;
+  FileChecksums checksums_;
 
   Mutex mutex_;
   std::set<std::string> opened_ DQLITE_GUARDED_BY(mutex_);

@@ -38,6 +38,7 @@ ExistingData::ExistingData(vfs::DatabaseSet& databases, const FoundingGate& gate
       reserved_files_(databases, reservations_, [this] { wake(); }) {}
 
 void ExistingData::begin(const Parts& parts, bool awaits_open) {
+  reserved_files_.begin(*parts.adopter, parts.timeout_ms, parts.may_call_sqlite);
   if (parts.node->recent_status().members.size() > 1) are_reservations_complete_ = true;
   {
     const MutexLock lock(mutex_);
@@ -80,9 +81,17 @@ std::optional<Bytes> ExistingData::known_guess() {
   return guess_;
 }
 
-void ExistingData::request_checksums(const std::set<std::string>& names) {
-  has_shared_names_ = !names.empty();
-  survey_.request_checksums(names);
+void ExistingData::note_comparison(const raft::DataComparison& comparison) {
+  has_shared_names_ = !comparison.shared_names.empty();
+  survey_.request_checksums(comparison.shared_names);
+
+  const MutexLock lock(mutex_);
+  if (undecided_ != comparison.undecided) undecided_ = comparison.undecided;
+}
+
+bool ExistingData::is_undecided(const std::string& name) {
+  const MutexLock lock(mutex_);
+  return undecided_.contains(name);
 }
 
 // Returns false until the checksums of the selected files are known.
@@ -143,12 +152,7 @@ Status ExistingData::admit_files(const Introduction& other) {
   }
 
   // Members that have joined earlier lack these names, and are stopped by ReservedFiles::check_creation.
-  std::vector<raft::SummarizedFile> files = other.files;
-  std::erase_if(files, [&](const raft::SummarizedFile& file) {
-    const std::optional<Reservations::Machine> holder = reservations_.holder_of(file.name);
-    return holder && holder->instance != other.instance;
-  });
-  reservations_.put_first({other.instance, other.address, raft::DataSummary::of(std::move(files))});
+  reservations_.put_first({other.instance, other.address, raft::DataSummary::of(other.files)});
   wake();
   return Status::ok();
 }
@@ -219,12 +223,7 @@ Deadline ExistingData::work() {
     return is_summary_wanted_ ? survey(parts) : Clock::now() + kReservationUpdatePause;
 
   if (must_reserve_own_ && !are_reservations_complete_) reserve_own_files(node.status());
-  reserved_files_.serve_requests(node, [&](const std::string& name) {
-    vfs::OpenRequest request;
-    request.path = {databases_.paths().directory, name};
-    request.may_call_sqlite = parts.may_call_sqlite;
-    return parts.adopter->adopt(request, parts.timeout_ms);
-  });
+  reserved_files_.serve_requests(node, [this] { return worker_.is_stopping(); });
   update_reservations(node);
 
   const bool is_saved = reservations_.save().is_ok();

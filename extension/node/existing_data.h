@@ -43,11 +43,13 @@ class ExistingData : public raft::LocalData {
   [[nodiscard]] bool was_refused() const { return was_refused_; }
   // True if another new machine has a file with the name of a selected one, so that a user may have to choose.
   [[nodiscard]] bool has_shared_names() const { return has_shared_names_; }
+  // True if several new machines have this name, and their files are neither chosen nor known to be equal.
+  [[nodiscard]] bool is_undecided(const std::string& name);
   [[nodiscard]] Reservations& reserved_names() { return reservations_; }
   [[nodiscard]] ReservedFiles& reserved_files() { return reserved_files_; }
 
   raft::SharedSummary summary() override;
-  void request_checksums(const std::set<std::string>& names) override;
+  void note_comparison(const raft::DataComparison& comparison) override;
   std::optional<Bytes> introduction(bool was_left_out) override;
   void not_admitted() override { was_refused_ = true; }
   Status admit(ByteView introduced) override;
@@ -84,6 +86,7 @@ class ExistingData : public raft::LocalData {
 
   Mutex mutex_;
   Parts parts_ DQLITE_GUARDED_BY(mutex_);
+  std::set<std::string> undecided_ DQLITE_GUARDED_BY(mutex_);
   std::optional<Bytes> guess_
       DQLITE_GUARDED_BY(mutex_);  // see guessed_directory.h; unset before the first open
   base::Worker worker_{"dqlite-existing", [this] { return work(); }};

@@ -217,6 +217,7 @@ Result<raft::Index> FirstFiles::poll() {
   DQLITE_TRY_VALUE(const raft::Index restored, polled);
   std::vector<std::string> names;
   if (restored == 0) names = accepted_names();
+  if (is_excluded_) std::erase_if(names, is_excluded_);
 
   const MutexLock lock(mutex_);
   chosen_ = std::move(names);

@@ -37,6 +37,10 @@ class FirstFiles : public raft::FirstState {
 
   // Completes an interrupted installation. Called before the consensus is opened.
   Status begin(const raft::Identity& identity);
+  // Keeps files out of the first state, because other machines may have different ones. Called before the consensus is opened.
+  void exclude(std::function<bool(const std::string& name)> is_excluded) {
+    is_excluded_ = std::move(is_excluded);
+  }
   // Offers the file of an open with join=, or all selected files after --import. Does nothing on a member.
   void offer_for(const vfs::OpenRequest& request);
   // A file that is unchanged since its last offer is not read again.
@@ -76,6 +80,7 @@ class FirstFiles : public raft::FirstState {
 
   vfs::DatabaseSet& databases_;
   raft::FirstState& restore_;
+  std::function<bool(const std::string&)> is_excluded_;
   ImportProgress progress_;
   std::atomic<bool> is_cancelled_{false};
   std::atomic<bool> must_offer_all_;

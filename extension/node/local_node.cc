@@ -106,6 +106,7 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
       std::make_unique<FoundingGate>(*databases_, remembered, file.identity().voters, parameters.join);
   existing_data_ = std::make_unique<ExistingData>(*databases_, *founding_gate_);
   DQLITE_TRY(existing_data_->load());
+  first_files_->exclude([this](const std::string& name) { return existing_data_->is_undecided(name); });
   replicator_.set_reserved_files(existing_data_->reserved_files());
 
   state_machine_ =

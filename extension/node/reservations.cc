@@ -1,30 +1,11 @@
 #include "extension/node/reservations.h"
 
 #include <algorithm>
-#include <map>
 
 #include "codec/fields.h"
 #include "raft/log/node_files.h"
 
 namespace dqlite::extension {
-namespace {
-
-// Returns, by name, the size below which a file is passed over. A smaller file may have only the tables of a migration.
-std::map<std::string, uint64_t> required_sizes(const std::vector<raft::MachineData>& machines) {
-  std::map<std::string, uint64_t> sizes;
-  if (machines.empty()) return sizes;
-
-  for (const raft::MachineData& machine : machines) {
-    for (const raft::SummarizedFile& file : machine.summary->files())
-      sizes[file.name] = std::max(sizes[file.name], file.size_bytes);
-  }
-  for (const raft::SummarizedFile& file : machines.front().summary->files()) {
-    if (file.checksum != 0) sizes[file.name] = 0;
-  }
-  return sizes;
-}
-
-}  // namespace
 
 Status Reservations::load() {
   DQLITE_TRY_VALUE(std::optional<std::vector<Holder>> stored,
@@ -80,16 +61,14 @@ void Reservations::changed() {
 }
 
 void Reservations::replace(const std::vector<raft::MachineData>& machines) {
-  const std::map<std::string, uint64_t> sizes = required_sizes(machines);
+  const raft::DataComparison comparison = raft::compare_data(machines);
   std::vector<Holder> holders;
   for (const raft::MachineData& machine : machines) {
-    std::set<std::string> smaller;
-    for (const raft::SummarizedFile& file : machine.summary->files()) {
-      if (file.size_bytes < sizes.at(file.name)) smaller.insert(file.name);
+    Holder& holder = holders.emplace_back(holder_for(machine));
+    for (const auto& [name, instance] : comparison.decided) {
+      if (instance == machine.instance) holder.names.push_back(name);
     }
-    holders.push_back(holder_for(machine));
-    std::erase_if(holders.back().names,
-                  [&smaller](const std::string& name) { return smaller.contains(name); });
+    std::ranges::sort(holder.names);
   }
 
   const MutexLock lock(mutex_);
@@ -128,13 +107,18 @@ std::vector<std::string> Reservations::names() {
   return all;
 }
 
-std::optional<Reservations::Machine> Reservations::holder_of(const std::string& name) {
+std::vector<Reservations::Machine> Reservations::holders_of(const std::string& name) {
+  std::vector<Machine> machines;
   const MutexLock lock(mutex_);
   for (const Holder& holder : holders_) {
+    const auto [first, end] = std::equal_range(holder.names.begin(), holder.names.end(), name);
+    const bool is_decided = end - first > 1;
+    if (is_decided) return {holder.machine};
+
     const bool may_have_it = holder.is_partial && !holder.absent.contains(name);
-    if (may_have_it || std::ranges::binary_search(holder.names, name)) return holder.machine;
+    if (may_have_it || first != end) machines.push_back(holder.machine);
   }
-  return std::nullopt;
+  return machines;
 }
 
 void Reservations::release(const std::string& name, uint64_t instance) {

@@ -3,12 +3,12 @@
 // A reservation ends when the cluster has the database, when the file is gone, or when its machine has left the cluster. Each
 // member finds that out by itself, and keeps the rest in the node file `reserved`. The Raft log cannot hold them, because older
 // members must be able to read it. The body of the file, and of JoinReply::reservations, is the list of the holders.
+// A holder lists a name twice if the founding has decided for its file. The other holders then count only if that file is lost.
 //
 // Any thread. Only `load` and `save` block on the disk.
 #pragma once
 
 #include <functional>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -33,7 +33,6 @@ class Reservations {
   // Returns null if there are no reservations.
   [[nodiscard]] SharedBytes encode();
 
-  // The first machine is the founder. Of files that were neither compared nor chosen, the largest one counts.
   void replace(const std::vector<raft::MachineData>& machines);
   Status replace(const SharedBytes& encoded);
   // Adds or replaces the files of a machine that the founding did not cover.
@@ -41,8 +40,8 @@ class Reservations {
 
   [[nodiscard]] bool is_empty();
   [[nodiscard]] std::vector<std::string> names();
-  // Returns the machine whose file is to become the database.
-  [[nodiscard]] std::optional<Machine> holder_of(const std::string& name);
+  // Returns the machines whose file may become the database. If there are several, their files must be compared.
+  [[nodiscard]] std::vector<Machine> holders_of(const std::string& name);
 
   // Called when that machine has no such file.
   void release(const std::string& name, uint64_t instance);
@@ -73,7 +72,7 @@ class Reservations {
   bool has_file_ DQLITE_GUARDED_BY(saving_) = false;
 
   Mutex mutex_;
-  std::vector<Holder> holders_ DQLITE_GUARDED_BY(mutex_);  // the first one that has a name counts
+  std::vector<Holder> holders_ DQLITE_GUARDED_BY(mutex_);
   uint64_t version_ DQLITE_GUARDED_BY(mutex_) = 0;
 };
 

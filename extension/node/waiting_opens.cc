@@ -21,7 +21,7 @@ bool WaitingOpens::is_older_than_cluster(const vfs::OpenRequest& request) {
   const raft::NodeState state = node_.node_state();
   if (state == raft::NodeState::kNew) return request.parameters.join.has_value();
   return state == raft::NodeState::kJoining || node_.replays_history() || gate_.is_closed() ||
-         data_.reserved_names().holder_of(request.path.name).has_value();
+         !data_.reserved_names().holders_of(request.path.name).empty();
 }
 
 // Returns what the open has to wait for, or an empty text.
@@ -35,9 +35,20 @@ std::string WaitingOpens::obstacle(const std::string& name) {
   if (node_.replays_history()) return "waiting for the cluster's databases to arrive";
   if (gate_.is_closed()) return gate_.reason();
 
-  const std::optional<Reservations::Machine> holder = data_.reserved_names().holder_of(name);
-  if (!holder || holder->instance == status.identity.instance) return {};
+  const std::vector<Reservations::Machine> holders = data_.reserved_names().holders_of(name);
+  if (holders.size() == 1 && holders.front().instance == status.identity.instance) return {};
   return data_.reserved_files().check(name).message();
+}
+
+// An import is no choice between different files, and must not wait for one.
+Status WaitingOpens::await_comparison(const std::string& name, int timeout_ms) {
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
+  for (Backoff backoff; data_.reserved_names().holders_of(name).size() > 1;) {
+    const bool has_failed = data_.reserved_files().has_just_failed(name);
+    Status reserved = data_.reserved_files().check(name);
+    if (reserved.is_ok() || has_failed || !backoff.pause(deadline)) return reserved;
+  }
+  return Status::ok();
 }
 
 Status WaitingOpens::adopt(const vfs::OpenRequest& request, int timeout_ms,
@@ -54,6 +65,8 @@ Status WaitingOpens::adopt(const vfs::OpenRequest& request, int timeout_ms,
   if (!has_file && !waits) return Status::ok();
 
   DQLITE_TRY(join());
+  if (request.is_import) DQLITE_TRY(await_comparison(name, timeout_ms));
+
   const bool has_given_up_join = node_.node_state() == raft::NodeState::kNew && !request.parameters.join;
   if (!waits || has_given_up_join) return as_final(adopter_.adopt(request, timeout_ms));
 

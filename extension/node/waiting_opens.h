@@ -30,6 +30,7 @@ class WaitingOpens {
 
  private:
   bool is_older_than_cluster(const vfs::OpenRequest& request);
+  Status await_comparison(const std::string& name, int timeout_ms);
   std::string obstacle(const std::string& name);
 
   raft::Node& node_;

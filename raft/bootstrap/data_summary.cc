@@ -11,6 +11,7 @@ namespace dqlite::raft {
 namespace {
 
 constexpr size_t kMaxNamedConflicts = 3;
+constexpr char kOpenedPrefix = '/';  // no database name begins with it
 
 struct FileOnMachine {
   const MachineData* machine;
@@ -37,6 +38,16 @@ std::string describe_conflict(const FilesOfName& files) {
   return text;
 }
 
+// Returns the machine whose file is to become the database, or null if that is still open.
+const MachineData* find_decided(const FilesOfName& files) {
+  bool are_equal = true;
+  for (const auto& [machine, file] : files) {
+    if (machine->is_chosen && file->checksum != 0) return machine;
+    are_equal &= file->checksum != 0 && file->checksum == files.front().file->checksum;
+  }
+  return are_equal ? files.front().machine : nullptr;
+}
+
 // The files that a summary leaves out may have any name.
 void add_partial_summaries(const std::vector<MachineData>& machines, DataComparison& result) {
   for (const MachineData& partial : machines) {
@@ -53,8 +64,9 @@ void add_partial_summaries(const std::vector<MachineData>& machines, DataCompari
 
 }  // namespace
 
-SharedSummary DataSummary::of(std::vector<SummarizedFile> files) {
+SharedSummary DataSummary::of(std::vector<SummarizedFile> files, const std::set<std::string>& opened) {
   auto summary = std::make_shared<DataSummary>();
+  for (const std::string& name : opened) files.push_back({kOpenedPrefix + name, false});
   std::stable_partition(files.begin(), files.end(), [](const auto& file) { return file.is_selected; });
 
   size_t size = write_fields(summary->is_partial_, summary->files_).size();
@@ -67,6 +79,7 @@ SharedSummary DataSummary::of(std::vector<SummarizedFile> files) {
 
   summary->bytes_ = std::make_shared<const Bytes>(write_fields(summary->is_partial_, summary->files_));
   summary->compute_digest();
+  summary->separate_opened();
   return summary;
 }
 
@@ -77,6 +90,7 @@ SharedSummary DataSummary::decode(const SharedBytes& bytes) {
 
   summary->bytes_ = bytes;
   summary->compute_digest();
+  summary->separate_opened();
   return summary;
 }
 
@@ -86,6 +100,13 @@ void DataSummary::compute_digest() {
   writer(is_partial_);
   for (const SummarizedFile& file : files_) writer(file.name, file.is_selected, file.checksum);
   digest_ = std::max(codec::checksum(covered), kUnknown + 1);
+}
+
+void DataSummary::separate_opened() {
+  while (!files_.empty() && files_.back().name.starts_with(kOpenedPrefix)) {
+    opened_.insert(files_.back().name.substr(1));
+    files_.pop_back();
+  }
 }
 
 DataComparison compare_data(const std::vector<MachineData>& machines) {
@@ -98,10 +119,19 @@ DataComparison compare_data(const std::vector<MachineData>& machines) {
       by_name[file.name].push_back({&machine, &file});
   }
 
-  size_t conflicts = 0;
+  const bool has_partial = std::ranges::any_of(machines, &DataSummary::is_partial, &MachineData::summary);
   const auto is_selected = [](const FileOnMachine& each) { return each.file->is_selected; };
   for (const auto& [name, files] : by_name) {
-    if (files.size() < 2 || std::ranges::none_of(files, is_selected)) continue;
+    if (files.size() < 2) continue;
+
+    const MachineData* decided = find_decided(files);
+    if (decided != nullptr && (decided->is_chosen || !has_partial)) {
+      result.decided.emplace(name, decided->instance);
+    } else {
+      result.undecided.emplace(name);
+    }
+
+    if (std::ranges::none_of(files, is_selected)) continue;
     result.shared_names.emplace(name);
 
     const bool differ = have_different_checksums(files);
@@ -111,11 +141,12 @@ DataComparison compare_data(const std::vector<MachineData>& machines) {
     }
     if (!differ) continue;
 
-    if (conflicts < kMaxNamedConflicts)
-      result.conflict += (conflicts == 0 ? "" : ", ") + describe_conflict(files);
-    conflicts++;
+    if (result.differing.size() < kMaxNamedConflicts)
+      result.conflict += (result.differing.empty() ? "" : ", ") + describe_conflict(files);
+    result.differing.emplace(name);
   }
 
+  const size_t conflicts = result.differing.size();
   if (conflicts > kMaxNamedConflicts)
     result.conflict += ", and " + std::to_string(conflicts - kMaxNamedConflicts) + " more";
   add_partial_summaries(machines, result);

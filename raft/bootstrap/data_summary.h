@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -34,24 +35,31 @@ class DataSummary {
   static constexpr uint64_t kUnsupported = 0;
   static constexpr uint64_t kUnknown = 1;
 
+  // Stands among the opened names if the machine is to import all its files.
+  static constexpr const char* kEveryName = "";
+
   // Leaves out the files that exceed kMaxBytes, the unselected ones first.
-  static SharedSummary of(std::vector<SummarizedFile> files);
+  static SharedSummary of(std::vector<SummarizedFile> files, const std::set<std::string>& opened = {});
   // Returns null if the bytes are malformed.
   static SharedSummary decode(const SharedBytes& bytes);
 
   [[nodiscard]] const std::vector<SummarizedFile>& files() const { return files_; }
   [[nodiscard]] bool has_selected() const { return !files_.empty() && files_.front().is_selected; }
+  // Returns the names that programs have opened on the machine, with or without a file.
+  [[nodiscard]] const std::set<std::string>& opened() const { return opened_; }
   // True if files were left out.
   [[nodiscard]] bool is_partial() const { return is_partial_; }
-  // u8 `is_partial`, and the files.
+  // u8 `is_partial`, and the files. An opened name follows as the unselected file "/NAME", which every version can read.
   [[nodiscard]] const SharedBytes& bytes() const { return bytes_; }
   // Covers everything but the sizes, so that a growing file does not delay the founding.
   [[nodiscard]] uint64_t digest() const { return digest_; }
 
  private:
   void compute_digest();
+  void separate_opened();
 
   std::vector<SummarizedFile> files_;  // the selected ones first
+  std::set<std::string> opened_;
   bool is_partial_ = false;
   SharedBytes bytes_;
   uint64_t digest_ = kUnknown;
@@ -61,6 +69,7 @@ struct MachineData {
   uint64_t instance = 0;
   std::string address;
   SharedSummary summary;
+  bool is_chosen = false;  // true if a user prefers its files
   bool operator==(const MachineData&) const = default;
 };
 
@@ -69,6 +78,10 @@ struct DataComparison {
   std::string unfinished;              // the address of a machine that lacks the checksum of such a name
   std::string conflict;                // says which machines have different files; empty if none do
   std::set<uint64_t> parties;          // the instances of those machines
+  std::set<std::string> differing;     // the names of those files
+  // Each name that several machines have is in one of these two.
+  std::map<std::string, uint64_t> decided;  // the instance whose file is chosen, or equal to all others
+  std::set<std::string> undecided;
 };
 
 DataComparison compare_data(const std::vector<MachineData>& machines);

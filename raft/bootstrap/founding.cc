@@ -85,7 +85,7 @@ void Founding::compare_summaries() {
     if (!is_listed && machine.summary != nullptr && !machine.summary->files().empty())
       machines.push_back(machine);
   };
-  add({instance_, address_, summary_});
+  add({instance_, address_, summary_, is_forced_});
   for (size_t position = 0; position < addresses_.size(); position++) {
     const Sighting& seen = sightings_[position];
     if (seen.instance != instance_) add({seen.instance, seen.address, summaries_[position]});
@@ -110,7 +110,7 @@ Founding::Step Founding::next() {
     return wait({std::move(unfinished)});
 
   const bool is_chosen = is_forced_ && comparison_.parties.contains(instance_);
-  if (!comparison_.conflict.empty() && !is_chosen) {
+  if (needs_choice() && !is_chosen) {
     problem_ = {conflict_problem()};
     return {std::exchange(is_forced_, false) ? Step::Kind::kRefuseForce : Step::Kind::kWait};
   }
@@ -126,6 +126,26 @@ Founding::Step Founding::next() {
   holds_back_older_ = !with_data_.empty();
   stage_ = Stage::kAskingPromises;
   return {Step::Kind::kContinue};
+}
+
+// See (D2). Files that no program has opened may be meant to stay plain, and to differ.
+bool Founding::needs_choice() const {
+  if (comparison_.conflict.empty()) return false;
+
+  std::vector<SharedSummary> summaries = summaries_;
+  summaries.push_back(summary_);
+  std::erase(summaries, nullptr);
+
+  bool has_waiting_program = false;
+  for (const SharedSummary& summary : summaries) {
+    if (summary->is_partial()) return true;
+
+    for (const std::string& name : summary->opened()) {
+      if (name == DataSummary::kEveryName || comparison_.differing.contains(name)) return true;
+      has_waiting_program = true;
+    }
+  }
+  return !has_waiting_program;
 }
 
 // Returns for whose summary this node waits, or an empty text.
@@ -146,7 +166,7 @@ std::string Founding::conflict_problem() const {
 }
 
 std::string Founding::standby_problem() const {
-  if (!comparison_.conflict.empty()) return conflict_problem();
+  if (needs_choice()) return conflict_problem();
 
   std::string problem =
       "waiting for a cluster: no member answers at " + list_ +

@@ -26,7 +26,8 @@
 // Why no data is overlooked:
 //   (D1) A node promises only if the request shows that the sender knows its present summary. So the founder
 //        knows the files of all machines, and reserves their names (raft/bootstrap/local_data.h).
-//   (D2) If files of one name differ, no node asks for promises, unless it has such a file and is forced.
+//   (D2) If files of one name differ, no node asks for promises, unless it has such a file and is forced, or
+//        programs have opened only other names. A name that is not decided stays reserved for all its machines.
 //   (D3) A version without summaries gets no promise from a node with data. It orders by instance alone, so the
 //        first node answers it with kFounding, which keeps it from competing for the promises of the others.
 //
@@ -113,8 +114,8 @@ class Founding {
 
   // Sets this node's summary; null while it is unknown. At first the node has no files.
   void set_summary(SharedSummary summary) { summary_ = std::move(summary); }
-  // Returns the names whose checksums the summary needs.
-  [[nodiscard]] const std::set<std::string>& shared_names() const { return comparison_.shared_names; }
+  // Returns the result of the last round of identification.
+  [[nodiscard]] const DataComparison& comparison() const { return comparison_; }
   // Returns the machines that have files, this one first, as of the last round of identification.
   [[nodiscard]] const std::vector<MachineData>& machines_with_data() const { return with_data_; }
 
@@ -150,6 +151,7 @@ class Founding {
   using Rank = std::tuple<int, uint64_t>;  // the lowest one comes first
 
   [[nodiscard]] Rank rank_of(const SharedSummary& summary, uint64_t instance) const;
+  [[nodiscard]] bool needs_choice() const;
   [[nodiscard]] bool comes_first() const;
   [[nodiscard]] bool accepts_as_founder(const net::FoundingRequest& request) const;
   [[nodiscard]] std::string unfinished_summary() const;

@@ -137,7 +137,7 @@ void FoundingClient::rest() {
 void FoundingClient::decide() {
   if (data_ != nullptr) founding_.set_summary(data_->summary());
   const Founding::Step step = founding_.next();
-  if (data_ != nullptr) data_->request_checksums(founding_.shared_names());
+  if (data_ != nullptr) data_->note_comparison(founding_.comparison());
 
   switch (step.kind) {
     case Founding::Step::Kind::kContinue:

@@ -5,8 +5,6 @@
 #pragma once
 
 #include <optional>
-#include <set>
-#include <string>
 #include <vector>
 
 #include "codec/base/status.h"
@@ -21,8 +19,8 @@ class LocalData {
   // --- a node without a cluster; loop thread, must not wait ---
   // Returns null while the summary is being made.
   virtual SharedSummary summary() = 0;
-  // Asks for later summaries to have the checksums of these files.
-  virtual void request_checksums(const std::set<std::string>& names) = 0;
+  // Later summaries must have the checksums of the shared names. No undecided name may be in the cluster's first state.
+  virtual void note_comparison(const DataComparison& comparison) = 0;
   // Returns what a member's `admit` needs to know. No request to join is sent while this is unset.
   // `was_left_out`: a machine of this node's list has founded the cluster without asking this node.
   virtual std::optional<Bytes> introduction(bool was_left_out) = 0;
@@ -36,7 +34,6 @@ class LocalData {
   virtual SharedBytes reservations() = 0;
 
   // --- reader thread; each replaces the earlier reservations, durably ---
-  // If several machines have a name, the first one's file counts.
   virtual Status reserve(const std::vector<MachineData>& machines) = 0;
   virtual Status receive_reservations(const SharedBytes& reservations) = 0;
 };

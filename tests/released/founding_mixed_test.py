@@ -50,3 +50,13 @@ class MixedFoundingTest(ExistingDataTest):
             self.assertEqual(["unopened"], self.programs["n3"].insist(application, "n3/unopened.db"))
             self.assertEqual([], self.files_aside())
             self.check_one_cluster()
+
+    def test_an_older_machine_does_not_take_the_name_of_an_interrupted_adoption(self):
+        self.make("n1/app.db", "old")
+        self.make("n1/users.db.dqlite-adopting", "interrupted")
+        self.launch_all(older=["n3"])
+        self.expect_rows(["old"], ["n1", "n2"])
+        self.programs["n3"].outcome()
+
+        self.assertEqual(["interrupted"], self.programs["n3"].insist(application, "n3/users.db"))
+        self.assertEqual([], self.files_aside())

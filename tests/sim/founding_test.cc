@@ -48,6 +48,7 @@ class FoundingWorld {
     machines_[at].disk.files = std::move(files);
     if (machines_[at].founding != nullptr) summarize(at);
   }
+  void open(size_t at, const std::string& name) { machines_[at].opened.insert(name); }
   void make_standby(size_t at) { machines_[at].is_standby = true; }
   // Gives the machine a version that neither sends nor reads summaries.
   void make_older(size_t at) { machines_[at].is_older = true; }
@@ -125,6 +126,7 @@ class FoundingWorld {
     std::unique_ptr<Founding> founding;  // null: down
     bool is_standby = false;
     bool is_older = false;
+    std::set<std::string> opened;
     std::map<uint64_t, PlainFiles>
         promised_with;  // by the asker's instance: the files when its counted promise was given
   };
@@ -136,8 +138,9 @@ class FoundingWorld {
     Machine& machine = machines_[at];
     std::vector<SummarizedFile> files;
     for (const auto& [name, checksum] : machine.disk.files)
-      files.push_back({name, true, machine.founding->shared_names().contains(name) ? checksum : 0});
-    machine.founding->set_summary(DataSummary::of(files));
+      files.push_back(
+          {name, true, machine.founding->comparison().shared_names.contains(name) ? checksum : 0});
+    machine.founding->set_summary(DataSummary::of(files, machine.opened));
   }
 
   void check_founder(size_t at) {
@@ -149,6 +152,8 @@ class FoundingWorld {
         reserved.emplace(machine.address, file.name);
     }
 
+    const bool has_program =
+        std::ranges::any_of(machines_, [](const Machine& each) { return !each.opened.empty(); });
     PlainFiles chosen = founder.disk.files;
     for (Machine& machine : machines_) {
       const PlainFiles& files =
@@ -156,7 +161,8 @@ class FoundingWorld {
       for (const auto& [name, checksum] : files) {
         const bool differs = chosen.try_emplace(name, checksum).first->second != checksum;
         if (!reserved.contains({machine.address, name})) violation_ = "a file is not reserved";
-        if (differs && !(is_forced && founder.disk.files.contains(name)))
+        const bool is_deferred = has_program && founder.founding->comparison().undecided.contains(name);
+        if (differs && !is_deferred && !(is_forced && founder.disk.files.contains(name)))
           violation_ = "a file is replaced without an order";
         if (founder.disk.files.empty() && !machine.is_standby && !is_forced)
           violation_ = "a machine without data founds";
@@ -486,6 +492,25 @@ TEST(FoundingSimulation, different_files_of_one_name_wait_for_a_choice) {
     world.force(seed % 2);
     check_one_cluster(seed, world, 4);
     LONGS_EQUAL(seed % 2, world.founder());
+  }
+}
+
+TEST(FoundingSimulation, different_files_delay_another_program_only_if_they_are_opened_or_imported) {
+  const std::vector<std::string> names{"app.db", "cache.db", DataSummary::kEveryName};
+  for (uint64_t seed = 1; seed <= seeds() / 20; seed++) {
+    FoundingWorld world(seed, 3);
+    world.set_files(0, {{"cache.db", 1}});
+    world.set_files(1, {{"cache.db", 2}});
+    world.open(world.below(3), "app.db");
+    world.open(world.below(3), names[seed % 3]);
+    start_with_faults(world, 3);
+
+    if (names[seed % 3] == "app.db") {
+      check_one_cluster(seed, world, 3);
+    } else {
+      world.run_until(17000);
+      CHECK_TEXT(world.founded() == 0, of_seed(seed, world).c_str());
+    }
   }
 }
 

@@ -112,6 +112,20 @@ TEST(AdoptionCrash, B8_an_adoption_stopped_at_any_call_is_completed_by_the_next_
   CHECK(call > 30);
 }
 
+TEST(AdoptionCrash, a_database_without_pages_stays_reserved) {
+  std::vector<LogEntry> log = log_with({"new.db"});
+  const auto creation =
+      std::ranges::find_if(log, [](const LogEntry& entry) { return entry.payload != nullptr; });
+  log.erase(creation + 1, log.end());
+  TestNode node(directory.path(), log);
+  CHECK(node.database("new.db").id() != 0);
+
+  node.cluster().reserves_names = true;
+  Sql sql(node, "new.db");
+  CHECK(sql.attempt("CREATE TABLE t(x)") != SQLITE_OK);
+  STRCMP_CONTAINS("the name is reserved", sql.message().c_str());
+}
+
 TEST(AdoptionCrash, a_stray_file_and_its_wal_stay_together_after_a_stop_at_any_call) {
   const std::vector<LogEntry> log = log_with({"new.db"});
   const Bytes wal(2000, 'w');

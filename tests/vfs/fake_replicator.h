@@ -47,6 +47,9 @@ class FakeReplicator : public Replicator {
   uint64_t applied_index() override { return databases_.applier().applied_point().index; }
   bool is_caught_up() override;
   bool awaits_first_state() override { return awaits_first_state_; }
+  Status check_creation(const std::string& /*name*/, Deadline /*deadline*/) override {
+    return reserves_names ? Status(Code::kBusy, "the name is reserved") : Status::ok();
+  }
   Status wait_caught_up(Deadline deadline) override;
   Status wait_leader(Deadline deadline) override;
   Result<uint64_t> request_checkpoint(Deadline deadline) override;
@@ -70,7 +73,8 @@ class FakeReplicator : public Replicator {
   void fill_log(bool full);
   // The next expect_entry() finds no memory, and resets this.
   std::atomic<bool> expecting_fails{false};
-  void wait_proposed(size_t count);  // until this many proposals have arrived, in all
+  std::atomic<bool> reserves_names{false};  // true if check_creation() fails
+  void wait_proposed(size_t count);         // until this many proposals have arrived, in all
   // Makes another node the leader. With `keep` it has the uncommitted entries, and commits them; else it
   // overwrites them.
   void lose_leadership(bool keep);

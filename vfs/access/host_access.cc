@@ -341,12 +341,17 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
     return changes.empty() ? databases_.replicator().confirm_leadership(term, deadline) : base_is_lost();
   }
   for (const DatabaseCommit& change : changes) {
-    if (change.base.database != 0 || change.database->is_dropped()) continue;
-    const Status prepared = databases_.prepare_creation(change.database->name(), deadline);
+    if (change.base.mark.page_count != 0 || change.database->is_dropped()) continue;
+
+    // An interrupted adoption may have left a database without pages.
+    const std::string& name = change.database->name();
+    const Status prepared = change.base.database == 0
+                                ? databases_.prepare_creation(name, deadline)
+                                : databases_.replicator().check_creation(name, deadline);
     if (prepared) continue;
     for (CommitPart& part : parts) part.access->write_lock().release(part.change.holder);
     return {prepared.code() == Code::kFull ? Code::kFull : Code::kNotCommitted,
-            "cannot create " + change.database->name() + ": " + prepared.message()};
+            "cannot create " + name + ": " + prepared.message()};
   }
   std::function<Status()> admit;
   if (terms.named_after != 0)

@@ -113,7 +113,7 @@ Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
   {
     const MutexLock lock(mutex_);
     while (running_.contains(name)) ended_.wait(mutex_);
-    running_.insert(name);
+    running_[name] = false;
   }
   struct Running {
     ~Running() {
@@ -221,7 +221,21 @@ Status Adopter::commit_file(const OpenRequest& request, CommitPart& part, int ti
   change.frames = frames.take();
   change.page_count = found.page_count;
   // Another program must not write to the candidate until the outcome is known, so `file` stays open.
-  return node_.commit({&part, 1}, {.timeout_ms = timeout_ms});
+  set_committing(name, true);
+  Status committed = node_.commit({&part, 1}, {.timeout_ms = timeout_ms});
+  set_committing(name, false);
+  return committed;
+}
+
+void Adopter::set_committing(const std::string& name, bool is_committing) {
+  const MutexLock lock(mutex_);
+  running_[name] = is_committing;
+}
+
+bool Adopter::is_committing(const std::string& name) {
+  const MutexLock lock(mutex_);
+  const auto found = running_.find(name);
+  return found != running_.end() && found->second;
 }
 
 }  // namespace dqlite::vfs

@@ -15,7 +15,7 @@
 #pragma once
 
 #include <functional>
-#include <set>
+#include <map>
 #include <string>
 
 #include "codec/base/mutex.h"
@@ -49,6 +49,8 @@ class Adopter {
   [[nodiscard]] bool is_needed(const std::string& name);
   // Ok also if the cluster has the database already; a different file has then been moved aside.
   Status adopt(const OpenRequest& request, int timeout_ms);
+  // True while an adoption has the write lock of the database, and waits for the outcome of step 4. Never waits.
+  [[nodiscard]] bool is_committing(const std::string& name);
   // Waits for the COMMIT for which the node has created the file, because a program that finds the file expects its tables.
   // After the timeout, or without a leader, the database opens empty.
   void await_first_commit(Database& database, int timeout_ms);
@@ -56,13 +58,14 @@ class Adopter {
  private:
   Status attempt(const OpenRequest& request, int timeout_ms, Deadline deadline);
   Status commit_file(const OpenRequest& request, CommitPart& part, int timeout_ms);
+  void set_committing(const std::string& name, bool is_committing);
   [[nodiscard]] std::string path_of(const std::string& name) const { return node_.directory() + "/" + name; }
 
   HostAccess& node_;
   const Found found_;
   Mutex mutex_;
   Condition ended_;
-  std::set<std::string> running_ DQLITE_GUARDED_BY(mutex_);  // names
+  std::map<std::string, bool> running_ DQLITE_GUARDED_BY(mutex_);  // by name; true if it is committing
 };
 
 }  // namespace dqlite::vfs

@@ -210,12 +210,16 @@ class SeveralServersTest(ExistingDataTest):
             self.assertEqual(["unopened"], self.programs[name].insist(application, f"{name}/unopened.db"))
         self.assertEqual([], self.files_aside())
 
-    def test_the_largest_of_unselected_files_is_adopted(self):
+    def test_size_does_not_decide_between_unselected_files(self):
         self.make("n1/app.db", "app")
         self.make("n1/users.db", "")
         self.make("n2/users.db", "x" * 9000)
         self.cluster.form()
-        self.assertEqual([9000], self.cluster.node("n1").enter("file:n1/users.db?vfs=dqlite").sql("SELECT length(x) FROM t"))
+        third = self.cluster.guest("n3").enter("file:n3/users.db?vfs=dqlite&timeout=300", 0)
+        wait_until(lambda: "existing databases differ" in third.fails("SELECT * FROM t")[1], "the conflict")
+
+        self.cluster.node("n1").sql("SELECT dqlite_found()")
+        self.assertEqual([0], third.insist("SELECT length(x) FROM t"))
 
 
 class UnopenedFilesTest(ExistingDataTest):

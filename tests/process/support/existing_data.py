@@ -83,9 +83,9 @@ class ExistingDataTest(ScratchTest):
     def expect_error_output(self, name, text):
         wait_until(lambda: text in self.errors(name), f"{name} to print {text}")
 
-    def ctl(self, name, *arguments):
+    def ctl(self, name, *arguments, database="app.db"):
         """Returns the exit status and all output of dqlite-ctl."""
-        done = subprocess.run([EXTENSION.with_name("dqlite-ctl"), *arguments, "--database", f"{name}/app.db"], cwd=self.directory,
+        done = subprocess.run([EXTENSION.with_name("dqlite-ctl"), *arguments, "--database", f"{name}/{database}"], cwd=self.directory,
                               text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         return done.returncode, done.stdout
 

@@ -34,6 +34,25 @@ TEST(DataSummary, different_files_conflict_if_one_is_selected) {
                compare({{"app.db", false, 7, 512}}, {{"app.db", true, 8, 1024}}).conflict.c_str());
 }
 
+TEST(DataSummary, only_equal_or_chosen_files_are_decided) {
+  std::vector<MachineData> machines{
+      {1, "a:1", DataSummary::of({{"equal", true, 7}, {"different", true, 7}, {"unread", false}})},
+      {2, "b:1", DataSummary::of({{"equal", true, 7}, {"different", true, 8}, {"unread", false}})}};
+  CHECK(compare_data(machines).undecided == (std::set<std::string>{"different", "unread"}));
+
+  machines[1].is_chosen = true;
+  CHECK(compare_data(machines).undecided == std::set<std::string>{"unread"});
+  LONGS_EQUAL(2, compare_data(machines).decided.at("different"));
+}
+
+TEST(DataSummary, opened_names_are_sent_and_are_not_files) {
+  const std::set<std::string> opened{DataSummary::kEveryName, "app.db"};
+  const SharedSummary sent = DataSummary::of({}, opened);
+  const SharedSummary received = DataSummary::decode(sent->bytes());
+  CHECK(received->opened() == opened && received->files().empty());
+  CHECK(received->digest() == sent->digest() && sent->digest() != DataSummary::of({})->digest());
+}
+
 TEST(DataSummary, many_conflicts_make_a_short_message) {
   const std::string conflict = compare(tenants(10000, 7), tenants(10000, 8)).conflict;
   CHECK(conflict.ends_with("and 9997 more") && conflict.size() < 1000);
