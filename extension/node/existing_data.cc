@@ -34,6 +34,8 @@ ExistingData::ExistingData(vfs::DatabaseSet& databases, const FoundingGate& gate
       gate_(gate),
       survey_(databases.paths().directory,
               [this](const std::string& name) { return reserved_files_.is_replicated(name); }),
+      remaining_(databases.paths().directory,
+                 [this](const std::string& name) { return reserved_files_.is_replicated(name); }),
       reservations_(databases.paths().node_directory),
       reserved_files_(databases, reservations_, [this] { wake(); }) {}
 
@@ -151,9 +153,12 @@ Status ExistingData::admit_files(const Introduction& other) {
                         " bytes) and on " + founder + " (" + std::to_string(own_bytes) + " bytes)");
   }
 
-  // Members that have joined earlier lack these names, and are stopped by ReservedFiles::check_creation.
-  reservations_.put_first({other.instance, other.address, raft::DataSummary::of(other.files)});
+  const raft::MachineData holder{other.instance, other.address, raft::DataSummary::of(other.files)};
+  reservations_.put_first(holder);
+  const bool is_announced = notices_.add(holder);
   wake();
+  if (!is_announced)
+    return {Code::kBusy, "the members are still reserving the names of this machine's databases"};
   return Status::ok();
 }
 
@@ -203,6 +208,7 @@ void ExistingData::wake() {
 
 void ExistingData::stop() {
   survey_.cancel();
+  remaining_.cancel();
   worker_.join();
 }
 
@@ -225,6 +231,7 @@ Deadline ExistingData::work() {
   if (must_reserve_own_ && !are_reservations_complete_) reserve_own_files(node.status());
   reserved_files_.serve_requests(node, [this] { return worker_.is_stopping(); });
   update_reservations(node);
+  notices_.send(node);
 
   const bool is_saved = reservations_.save().is_ok();
   if (is_saved && reservations_.is_empty()) return base::Worker::kWhenWoken;
@@ -261,6 +268,32 @@ void ExistingData::update_reservations(raft::Node& node) {
   if (std::exchange(updated_at_, status.applied_index) != status.applied_index)
     reservations_.release_names(
         [this](const std::string& name) { return reserved_files_.is_replicated(name); });
+
+  if (reservations_.is_partial(status.identity.instance)) list_remaining_files(status);
+}
+
+// Ends the reservation of every name, as soon as adoptions have left few enough files to list.
+void ExistingData::list_remaining_files(const raft::NodeStatus& status) {
+  const Deadline began = Clock::now();
+  if (began < next_listing_) return;
+  const size_t databases = databases_.databases().size();
+  if (databases == databases_at_listing_) return;
+
+  remaining_.refresh();
+  const raft::SharedSummary listed = remaining_.summary();
+  next_listing_ = Clock::now() + (Clock::now() - began) * kSurveyPauseFactor;
+  if (listed == nullptr) return;
+  if (listed->is_partial()) {
+    databases_at_listing_ = databases;
+    return;
+  }
+
+  // A search may miss a file that an adoption renames meanwhile.
+  remaining_.refresh();
+  if (remaining_.summary()->digest() != listed->digest()) return;
+
+  notices_.add({status.identity.instance, status.address, listed});
+  next_listing_ = Deadline::max();
 }
 
 }  // namespace dqlite::extension

@@ -10,6 +10,7 @@
 #include "codec/base/worker.h"
 #include "extension/node/data_survey.h"
 #include "extension/node/founding_gate.h"
+#include "extension/node/holder_notices.h"
 #include "extension/node/reserved_files.h"
 #include "raft/bootstrap/local_data.h"
 #include "vfs/sqlite/adopter.h"
@@ -69,11 +70,14 @@ class ExistingData : public raft::LocalData {
   Deadline survey(const Parts& parts);
   void reserve_own_files(const raft::NodeStatus& status);
   void update_reservations(raft::Node& node);
+  void list_remaining_files(const raft::NodeStatus& status);
 
   vfs::DatabaseSet& databases_;
   const FoundingGate& gate_;
   DataSurvey survey_;
+  DataSurvey remaining_;  // of a partial holder, after the join has cancelled `survey_`
   Reservations reservations_;
+  HolderNotices notices_{reservations_};
   ReservedFiles reserved_files_;
   std::atomic<bool> was_refused_{false};
   std::atomic<bool> has_shared_names_{false};
@@ -81,8 +85,10 @@ class ExistingData : public raft::LocalData {
   // True on a founder without a list from the first request to join until it has reserved its own files.
   std::atomic<bool> must_reserve_own_{false};
   std::atomic<bool> are_reservations_complete_{false};
-  Deadline next_update_{};  // these two belong to the thread
+  Deadline next_update_{};  // these four belong to the thread
   raft::Index updated_at_ = 0;
+  Deadline next_listing_{};
+  size_t databases_at_listing_ = 0;
 
   Mutex mutex_;
   Parts parts_ DQLITE_GUARDED_BY(mutex_);

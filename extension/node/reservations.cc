@@ -6,6 +6,12 @@
 #include "raft/log/node_files.h"
 
 namespace dqlite::extension {
+namespace {
+
+// A name that is forgotten costs another inquiry, unless its database has been created.
+constexpr size_t kMaxAbsentNames = 10000;
+
+}  // namespace
 
 Status Reservations::load() {
   DQLITE_TRY_VALUE(std::optional<std::vector<Holder>> stored,
@@ -100,6 +106,19 @@ bool Reservations::is_empty() {
   return holders_.empty();
 }
 
+bool Reservations::has_holder(uint64_t instance) {
+  const MutexLock lock(mutex_);
+  return std::ranges::any_of(holders_,
+                             [instance](const Holder& each) { return each.machine.instance == instance; });
+}
+
+bool Reservations::is_partial(uint64_t instance) {
+  const MutexLock lock(mutex_);
+  return std::ranges::any_of(holders_, [instance](const Holder& each) {
+    return each.machine.instance == instance && each.is_partial;
+  });
+}
+
 std::vector<std::string> Reservations::names() {
   const MutexLock lock(mutex_);
   std::vector<std::string> all;
@@ -127,6 +146,7 @@ void Reservations::release(const std::string& name, uint64_t instance) {
   for (Holder& holder : holders_) {
     if (holder.machine.instance != instance) continue;
     released += std::erase(holder.names, name);
+    if (holder.absent.size() >= kMaxAbsentNames) holder.absent.clear();
     if (holder.is_partial) holder.absent.insert(name);
   }
   if (released != 0) changed();

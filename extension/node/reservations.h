@@ -39,6 +39,9 @@ class Reservations {
   void put_first(const raft::MachineData& machine);
 
   [[nodiscard]] bool is_empty();
+  [[nodiscard]] bool has_holder(uint64_t instance);
+  // True if the machine had too many files to list, so that every name is reserved for it.
+  [[nodiscard]] bool is_partial(uint64_t instance);
   [[nodiscard]] std::vector<std::string> names();
   // Returns the machines whose file may become the database. If there are several, their files must be compared.
   [[nodiscard]] std::vector<Machine> holders_of(const std::string& name);

@@ -6,6 +6,7 @@
 #include "codec/command.h"
 #include "codec/fields.h"
 #include "extension/node/backoff.h"
+#include "extension/node/holder_notices.h"
 
 namespace dqlite::extension {
 namespace {
@@ -161,10 +162,16 @@ ReservedFiles::FileState ReservedFiles::own_state(const std::string& name) {
 
 bool ReservedFiles::is_question(ByteView question) {
   const uint16_t tag = codec::Reader(question).u16();
-  return tag == kReservedFileTag || tag == kFileStateTag;
+  return tag == kReservedFileTag || tag == kFileStateTag || HolderNotices::is_notice(question);
 }
 
 Result<Bytes> ReservedFiles::answer(ByteView question) {
+  if (HolderNotices::is_notice(question)) {
+    DQLITE_TRY(HolderNotices::receive(question, reservations_));
+    wake_();
+    return Bytes();
+  }
+
   uint16_t tag = 0;
   std::string name;
   if (!read_fields(question, tag, name) || !codec::is_database_name(name))

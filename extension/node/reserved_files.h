@@ -83,9 +83,9 @@ class ReservedFiles {
   FileChecksums checksums_;
 
   Mutex mutex_;
-  std::set<std::string> compared_
-      DQLITE_GUARDED_BY(mutex_);                            // the names of files whose checksum was asked for
-  std::set<std::string> unread_ DQLITE_GUARDED_BY(mutex_);  // those that lacked it
+  // The names of the files whose checksum was asked for, and of those among them that are still to be read.
+  std::set<std::string> compared_ DQLITE_GUARDED_BY(mutex_);
+  std::set<std::string> unread_ DQLITE_GUARDED_BY(mutex_);
   std::map<std::string, Request> requests_ DQLITE_GUARDED_BY(mutex_);
 };
 

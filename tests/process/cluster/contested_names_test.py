@@ -29,6 +29,17 @@ class ContestedNamesTest(ExistingDataTest):
             return text in message and message
         return wait_until(message, text)
 
+    def test_a_local_file_that_is_opened_later_stays_plain(self):
+        self.make("n1/app.db", "old")
+        for name in NODES:
+            self.make(f"{name}/cache.db", name)
+            self.launch(name, "--serve", database="")
+        self.expect_rows(["old"])
+
+        for name, program in self.programs.items():
+            self.assertEqual([name], program.run(read_without_waiting, f"file:{name}/cache.db?vfs=unix"))
+            program.exit()
+
     def test_found_chooses_only_the_files_that_are_in_use(self):
         self.launch_with_different("users.db", "cache.db")
         self.programs["n1"].send(application, "n1/users.db")

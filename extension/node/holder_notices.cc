@@ -1,0 +1,84 @@
+#include "extension/node/holder_notices.h"
+
+#include "codec/fields.h"
+
+namespace dqlite::extension {
+namespace {
+
+constexpr uint16_t kHolderNoticeTag = 0x4e48;
+constexpr std::chrono::seconds kHolderNoticeSilence{2};
+// Much longer than the wait for a silent member, during which the thread adopts no file.
+constexpr std::chrono::seconds kHolderNoticeRetry{20};
+
+}  // namespace
+
+bool HolderNotices::add(const raft::MachineData& holder) {
+  const MutexLock lock(mutex_);
+  const auto known = notices_.find(holder.instance);
+  if (known != notices_.end() && known->second->holder.summary->digest() == holder.summary->digest())
+    return known->second->was_tried;
+
+  auto notice = std::make_shared<Notice>();
+  notice->holder = holder;
+  notices_[holder.instance] = std::move(notice);
+  return false;
+}
+
+void HolderNotices::send(raft::Node& node) {
+  std::map<uint64_t, std::shared_ptr<Notice>> notices;
+  {
+    const MutexLock lock(mutex_);
+    notices = notices_;
+  }
+
+  for (const auto& [instance, notice] : notices) {
+    if (Clock::now() < notice->due_at) continue;
+
+    const bool is_done = !reservations_.has_holder(instance) || deliver(node, *notice);
+    notice->due_at = is_done ? Deadline::max() : Clock::now() + kHolderNoticeRetry;
+    notice->was_tried = true;
+  }
+}
+
+// Returns true if every member has the notice, or has a version without notices.
+bool HolderNotices::deliver(raft::Node& node, Notice& notice) {
+  const raft::MachineData& holder = notice.holder;
+  const auto question = std::make_shared<const Bytes>(
+      write_fields(kHolderNoticeTag, holder.instance, holder.address, holder.summary->bytes()));
+  const raft::NodeStatus status = node.status();
+
+  bool is_complete = !status.members.empty();
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.is_self || notice.informed.contains(each.member.id)) continue;
+
+    const std::optional<Result<Bytes>> reply =
+        node.inquire(each.member.id, question, kHolderNoticeSilence)->wait(Clock::now() + kHolderNoticeRetry);
+    if (reply && (reply->is_ok() || reply->status().code() == Code::kUnsupported)) {
+      notice.informed.insert(each.member.id);
+    } else {
+      is_complete = false;
+    }
+  }
+
+  if (is_complete && holder.instance == status.identity.instance) reservations_.put_first(holder);
+  return is_complete;
+}
+
+bool HolderNotices::is_notice(ByteView question) {
+  return codec::Reader(question).u16() == kHolderNoticeTag;
+}
+
+Status HolderNotices::receive(ByteView question, Reservations& reservations) {
+  uint16_t tag = 0;
+  raft::MachineData holder;
+  SharedBytes summary;
+  if (read_fields(question, tag, holder.instance, holder.address, summary))
+    holder.summary = raft::DataSummary::decode(summary);
+  if (holder.summary == nullptr)
+    return {Code::kInvalid, "malformed list of reserved database names received"};
+
+  reservations.put_first(holder);
+  return Status::ok();
+}
+
+}  // namespace dqlite::extension
