@@ -166,6 +166,18 @@ std::string tidy_addresses(std::string typed) {
   return list;
 }
 
+// A database has the name of its file, so a machine without the link would open another, empty database.
+void warn_of_renaming_link(Options& options) {
+  const std::filesystem::path target = vfs::without_links(options.database);
+  const std::string name = std::filesystem::path(options.database).filename();
+  if (!target.has_filename() || target.filename() == name) return;
+
+  options.warnings.push_back(options.database + " is a symbolic link, so the cluster knows the database as " +
+                             target.filename().string() +
+                             "; create the same link on every machine, because " + name +
+                             " is another database without it");
+}
+
 // The library refuses these values only at an open, and in the words of a URI. They are not refused here, because the
 // program may create the key, or override an option in its URI.
 void warn_of_values(const CommandLine& line, const vfs::Settings& inherited, Options& options) {
@@ -190,6 +202,8 @@ void warn_of_values(const CommandLine& line, const vfs::Settings& inherited, Opt
   if (line.values.contains("join") && !line.values.contains("listen") && !inherited.contains("listen") &&
       !vfs::has_node(directory))
     options.warnings.emplace_back("--join requires an address for this node; add --listen HOST:PORT");
+  if ((line.values.contains("join") || inherited.contains("join")) && !vfs::has_node(directory))
+    warn_of_renaming_link(options);
 }
 
 // An option comes before the environment.

@@ -212,6 +212,12 @@ class ImportTest(ExistingFilesTest):
         self.plain("n1/app.db")
         self.assertIn("ap.db does not exist, but app.db", self.execute(RUN, "--import", "--database", "n1/ap.db", "--", "true").stderr)
 
+    def test_link_with_another_name_is_reported_before_the_join(self):
+        (self.directory / "app.db").symlink_to(self.plain("n1/real.db"))
+        for database, is_reported in ("app.db", True), ("n1/real.db", False):
+            errors = self.execute(RUN, "--database", database, "--join", self.cluster.addresses["n2"], "--", "true").stderr
+            self.assertEqual(is_reported, "knows the database as real.db" in errors, errors)
+
     def test_links_to_outside_are_named(self):
         self.tenants()
         outside = self.plain("outside/main.db")
