@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "codec/base/journal.h"
+#include "codec/base/standard_streams.h"
 #include "codec/base/status.h"
 #include "extension/launcher/archive_variables.h"
 #include "extension/launcher/check.h"
@@ -24,7 +25,6 @@
 #include "extension/launcher/node_calls.h"
 #include "extension/launcher/node_process.h"
 #include "extension/launcher/run_options.h"
-#include "extension/launcher/supervisor/process_setup.h"
 #include "extension/launcher/supervisor/supervisor.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
@@ -190,7 +190,7 @@ int run(const std::vector<std::string>& words) {
   const std::string& extension = *found;
   export_settings(*options, extension);
   if (options->program.empty()) {
-    launcher::fill_standard_streams();
+    base::fill_standard_streams();
     launcher::warn_if_hidden_behind_shell();
     const Status ended = launcher::run_node(options->database, extension);
     return ended ? 0 : fail(1, ended.message());

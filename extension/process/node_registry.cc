@@ -21,6 +21,7 @@
 #include "codec/base/memory_retry.h"
 #include "codec/base/node_files.h"
 #include "codec/base/quoting.h"
+#include "codec/base/standard_streams.h"
 #include "codec/base/thread.h"
 #include "extension/gateway/guest_session.h"
 #include "extension/node/backoff.h"
@@ -91,6 +92,7 @@ bool brings_file_to_cluster(const vfs::OpenRequest& request) {
 // The statics that this initializes have locks, which a child must not inherit.
 void prepare_process() {
   const base::NoFork no_fork;
+  base::fill_standard_streams();
   install_exit_handler();
   if (Gateway::may_call_sqlite()) lock_sqlite_around_forks();
 }
@@ -319,7 +321,8 @@ Status NodeRegistry::enter(NodeEntry& entry, const vfs::OpenRequest& request, bo
 // Returns null if another process has the lock.
 Result<NodeServer*> NodeRegistry::start(NodeEntry& entry, const vfs::OpenParameters& parameters,
                                         const StartCaller& caller) {
-  const base::NoFork no_fork;  // until a child can find all descriptors to close
+  const base::NoFork no_fork;     // until a child can find all descriptors to close
+  base::fill_standard_streams();  // a guest may have closed them since its open
   if (!base::can_open(kDescriptors)) return too_few_descriptors();
   const auto may_resign = [&entry](LocalNode&, ResignationCause cause) {
     HostWatcher* watcher = entry.watcher();

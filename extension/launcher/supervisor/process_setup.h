@@ -10,8 +10,6 @@
 
 namespace dqlite::launcher {
 
-// Opens /dev/null for each standard stream that is closed, so that no socket or database file gets its number.
-void fill_standard_streams();
 // Closes all descriptors but standard error and `kept`. Otherwise whoever waits for the end of the program's output,
 // or has passed it a socket, would wait for this process, too.
 void give_up_descriptors(std::initializer_list<int> kept);

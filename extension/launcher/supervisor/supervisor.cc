@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "codec/base/standard_streams.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/supervisor/child_program.h"
 #include "extension/launcher/supervisor/process_setup.h"
@@ -84,7 +85,7 @@ Result<int> fork_supervisor(const NodeTask& task) {
 }  // namespace
 
 Status start_supervisor(const NodeTask& task, const std::function<Status()>& prepare) {
-  fill_standard_streams();
+  base::fill_standard_streams();
   warn_if_hidden_behind_shell();
   DQLITE_TRY_VALUE(const int gate, fork_supervisor(task));
   DQLITE_TRY(prepare());
