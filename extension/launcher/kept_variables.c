@@ -199,6 +199,17 @@ static int lacks_entry(char* const* environment, const struct List* list) {
   return list->entry && !(value && strstr(value, list->entry));
 }
 
+/* An env file that lists DQLITE_ARCHIVE_KEY without a value must not turn encryption off. `name` may be followed by "=VALUE". */
+static int is_emptied_setting(char* const* environment, const char* name) {
+  if (strncmp(name, "DQLITE_ARCHIVE_", strlen("DQLITE_ARCHIVE_")) != 0) return 0;
+  const char* value = value_in(environment, name);
+  if (!value || !kept_value(name)) return 0;
+
+  size_t length = 0;
+  trimmed(value, &length);
+  return length == 0;
+}
+
 static size_t pointers_for(char* const* environment) {
   return count_of(environment) + count_of(kept) + kLists + 1;
 }
@@ -228,7 +239,7 @@ struct Restored restore_variables(char* const* environment, char** room) {
 
   char** next = room;
   for (char* const* each = environment; each && *each; each++) {
-    int is_replaced = 0;
+    int is_replaced = is_emptied_setting(environment, *each);
     for (const struct List* list = lists; list != lists + kLists; list++)
       is_replaced |= has_name(*each, list->name) && lacks_entry(environment, list);
     if (!is_replaced) *next++ = *each;
@@ -236,7 +247,8 @@ struct Restored restore_variables(char* const* environment, char** room) {
   char** const added = next;
   const int keeps_node = !named || is_same_node(named, own);
   for (char** each = kept; *each; each++) {
-    if (!value_in(environment, *each) && (keeps_node || has_name(*each, "DQLITE_EXTENSION"))) *next++ = *each;
+    const int is_missing = !value_in(environment, *each) || is_emptied_setting(environment, *each);
+    if (is_missing && (keeps_node || has_name(*each, "DQLITE_EXTENSION"))) *next++ = *each;
   }
   char* text = (char*)(room + pointers_for(environment));
   for (const struct List* list = lists; list != lists + kLists; list++) {

@@ -115,6 +115,12 @@ class ArchiveVariablesTest(ScratchTest):
         self.assertTrue(self.store.objects)
         self.assertFalse(self.has_clear_text())
 
+    def test_key_that_the_program_empties_still_encrypts(self):
+        self.write(prefix=("env", "DQLITE_ARCHIVE_KEY="), DQLITE_ARCHIVE_KEY=KEY)
+        self.write(own={"DQLITE_ARCHIVE_KEY": ""}, DQLITE_ARCHIVE_KEY=KEY)
+        self.assertTrue(self.store.objects)
+        self.assertFalse(self.has_clear_text())
+
     def test_program_may_supply_the_credentials(self):
         own, self.credentials = self.credentials, {}
         self.write(own=own)
