@@ -11,9 +11,14 @@ namespace dqlite::extension {
 
 Bytes describe_guess(const vfs::OpenRequest& first_open) {
   const auto& [directory, name] = first_open.path;
-  if (name == vfs::kNodeOnly || codec::is_in_subdirectory(name) ||
-      vfs::environment_names(directory + "/" + name))
-    return {};
+  if (codec::is_in_subdirectory(name)) return {};
+
+  // With --subdirectories, the program may never open that file, so the cluster need not have it.
+  const std::filesystem::path given = vfs::given_database();
+  if (given.has_filename() && given.parent_path() == directory)
+    return write_fields(directory, given.filename().string(), false);
+
+  if (name == vfs::kNodeOnly || vfs::environment_names(directory + "/" + name)) return {};
   return write_fields(directory, name, first_open.parameters.subdirectories.value_or(false));
 }
 

@@ -1,7 +1,7 @@
 // Keeps a tenant's subdirectory from joining a cluster as a node's directory.
 //
-// Without DQLITE_DATABASE or dqlite_start(), the directory of the first database becomes that of a new node. If that database is
-// acme/main.db, the node would call it main.db, and share it with every other tenant that is opened first on some machine. So the
+// Unless DQLITE_DATABASE or dqlite_start() names a directory, the directory of the first database becomes that of a new node.
+// If that database is acme/main.db, the node would call it main.db, and share it with every other tenant that is opened first on some machine. So the
 // node tells its guess when it asks to join (raft::LocalData::introduction), and the member compares it with its databases.
 #pragma once
 

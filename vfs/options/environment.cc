@@ -119,9 +119,13 @@ bool environment_names_databases() {
   return known != nullptr && !known->database.empty();
 }
 
-std::filesystem::path named_database() {
+std::filesystem::path given_database() {
   if (!environment_names_databases()) return {};
-  std::filesystem::path named = without_links(known_environment.load()->database);
+  return without_links(known_environment.load()->database);
+}
+
+std::filesystem::path named_database() {
+  std::filesystem::path named = given_database();
   return wants_subdirectories() ? named.remove_filename() : named;
 }
 

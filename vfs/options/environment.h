@@ -28,6 +28,8 @@ Status read_environment();
 bool environment_names_databases();
 // Returns what it names at present, without links; a directory ends with a slash. Empty if it is not set.
 std::filesystem::path named_database();
+// Returns the same, but a file stays a file with DQLITE_SUBDIRECTORIES.
+std::filesystem::path given_database();
 // True if DQLITE_DATABASE names the file `path`. If that file is a link, it is not followed.
 bool environment_names(const std::string& path);
 // Like locate_database, but DQLITE_SUBDIRECTORIES counts even before the node exists.

@@ -1,8 +1,10 @@
 """A node that cannot be the member that its user expects says so, and serves no wrong data."""
 
 import sqlite3
+import subprocess
 
 import child
+from launching import RUN
 from processes import ScratchTest, wait_until
 
 
@@ -71,6 +73,10 @@ class GuessedDirectoryTest(ScratchTest):
                            ("zenith/other.db", f"{member}&subdirectories=1"), ("zenith/main.db", member), ("acme/app.db", member)):
             _, message = second.fails(child.enter, f"file:n2/{name}?vfs=dqlite&timeout=60s&listen={own}&join={join}")
             self.assertIn("cannot tell the node's directory", message)
+        for options in [], ["--serve"], ["--import"]:
+            command = RUN, *options, "--database", "n2/acme/main.db", "--subdirectories", "--timeout", "60s", "--listen", own, "--join", member
+            done = subprocess.run([*command, "--", "sqlite3", "n2/acme/main.db", ".tables"], cwd=self.directory, capture_output=True, text=True)
+            self.assertIn("cannot tell the node's directory", done.stderr)
         self.assertEqual([1], first.sql("SELECT count(*) FROM dqlite_cluster"))
 
         second.enter(self.cluster.uri("n2", f"join={member}&subdirectories=1"))
