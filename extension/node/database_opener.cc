@@ -172,6 +172,7 @@ Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters, bool 
   if (has_joined || node_.is_standby()) consensus_.set_discovery_addresses(*parameters.join);
   if (has_joined) {
     bootstrap_.gate().check_join(*parameters.join, node_.deadline());
+    if (warns && bootstrap_.gate().is_closed()) report_other_cluster();
     return Status::ok();
   }
 
@@ -185,6 +186,13 @@ Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters, bool 
   base::queue_log(joined.message());  // the join continues in the background
   if (warns) vfs::report_warning_to_launcher(joined.message());
   return Status::ok();
+}
+
+// The program itself gets only SQLITE_BUSY.
+void DatabaseOpener::report_other_cluster() {
+  const std::string warning = other_cluster_warning(consensus_.recent_status());
+  if (!warning.empty() && !has_reported_other_cluster_.exchange(true))
+    vfs::report_warning_to_launcher(warning);
 }
 
 Status DatabaseOpener::mark_restore_provisional() {

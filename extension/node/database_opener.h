@@ -4,6 +4,7 @@
 // adopts an existing file [B8]. It also drops a database whose file was deleted, with on_delete=drop. Any thread.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <string>
 
@@ -49,6 +50,7 @@ class DatabaseOpener {
   // Joins the cluster of `join`, or tells a member where to find the others.
   // Without `warns`, the caller reports a join that has not finished.
   Status find_cluster(const vfs::OpenParameters& parameters, bool warns = true);
+  void report_other_cluster();
 
   LocalNode& node_;
   vfs::DatabaseSet& databases_;
@@ -56,6 +58,7 @@ class DatabaseOpener {
   ClusterBootstrap& bootstrap_;
   const std::string adoption_refusal_;
   const bool has_created_node_;
+  std::atomic<bool> has_reported_other_cluster_{false};
   Mutex mutex_;  // is held over disk calls, so that no open overtakes the marking
   Restore restore_ DQLITE_GUARDED_BY(mutex_);
   vfs::Adopter adopter_;

@@ -36,6 +36,12 @@ class OtherClusterTest(ScratchTest):
             self.assertEqual([], node.rows())
             node.kill()
 
+    def test_launcher_prints_the_other_cluster(self):
+        for options in [], ["--serve"]:
+            command = RUN, *options, "--database", "new/app.db", "--timeout", "60s", "--listen", self.cluster.addresses["new"], "--join", self.member
+            done = subprocess.run([*command, "--", "sqlite3", "new/app.db", ".tables"], cwd=self.directory, capture_output=True, text=True)
+            self.assertEqual(1, done.stderr.count(f"{self.member} belongs to cluster"), done.stderr)
+
     def test_an_unreachable_member_stops_no_write_until_it_answers(self):
         self.cluster.node("n1").kill()
         node = self.start_new(self.member)
