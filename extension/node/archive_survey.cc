@@ -164,23 +164,24 @@ StartFacts::Restorable probe_restore(const std::string& location, const std::str
 }
 
 // The replay ends when it would open the file, as the restore would.
-bool restores_database(const std::string& location, const std::string& at, const std::string& name) {
-  const auto read = [at, name](archive::ObjectStore& objects, const Cancel& is_late) -> Result<bool> {
-    bool is_written = false;
+ArchivedFile find_archived_file(const std::string& location, const std::string& at, const std::string& name) {
+  const auto read = [at, name](archive::ObjectStore& objects, const Cancel& is_late) -> Result<ArchivedFile> {
+    ArchivedFile found;
     archive::ReplayOptions options{.database = name, .may_use_older_base = false, .is_cancelled = is_late};
     options.open_image = [&](const std::string&) -> Result<std::shared_ptr<vfs::DataFile>> {
-      is_written = true;
+      found.is_written = true;
       return interrupted();
     };
 
     DQLITE_TRY_VALUE(archive::RestorePlan plan, archive::plan_restore(objects, at, is_late));
     const auto replay = archive::Replay::begin(objects, std::move(plan), std::move(options));
-    if (replay.is_ok()) (void)(*replay)->finish();  // the restore reports a corrupt archive
-    return is_written;
+    // The restore itself reports a corrupt archive.
+    if (replay.is_ok() && (*replay)->finish().is_ok()) found.names = (*replay)->names();
+    return found;
   };
 
-  const Result<bool> answer = survey<bool>(location, false, read);
-  return answer.is_ok() && *answer;
+  const Result<ArchivedFile> answer = survey<ArchivedFile>(location, {}, read);
+  return answer.is_ok() ? *answer : ArchivedFile();
 }
 
 }  // namespace dqlite::extension

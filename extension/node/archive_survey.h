@@ -3,6 +3,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "codec/base/worker.h"
 #include "extension/archive/descent.h"
@@ -21,7 +22,12 @@ StartFacts::History compare_history(const std::string& location, const archive::
                                     const archive::Descent& descent);
 // Returns kYes if the store lists all objects that a restore of `at` needs.
 StartFacts::Restorable probe_restore(const std::string& location, const std::string& at);
-// Returns true if a restore of `at` is known to write the database `name`.
-bool restores_database(const std::string& location, const std::string& at, const std::string& name);
+
+struct ArchivedFile {
+  bool is_written = false;  // true if the restore is known to write the database
+  std::optional<std::vector<std::string>>
+      names{};  // of all databases, if the restore is known not to write it
+};
+ArchivedFile find_archived_file(const std::string& location, const std::string& at, const std::string& name);
 
 }  // namespace dqlite::extension

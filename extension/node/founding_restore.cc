@@ -183,6 +183,7 @@ void FoundingRestore::run(const RestoreRequest& wanted, bool was_interrupted) {
 
 Result<raft::Index> FoundingRestore::attempt(const RestoreRequest& wanted, bool was_interrupted) {
   StartFacts facts = new_node_facts(StartCaller::Kind::kFounder);
+  facts.is_file_archived = false;  // the download finds that out
   if (was_interrupted) facts.unfinished_restore = wanted;
   DQLITE_TRY_VALUE(const StartPlan plan, plan_founding(facts, wanted));
   show_notice(plan.notice);

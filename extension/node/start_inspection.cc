@@ -128,6 +128,13 @@ void verify_all_files(StartInspection& inspection) {
   }
 }
 
+void inspect_archived_file(StartFacts& facts, const StartPlan& plan) {
+  const std::string& source = plan.restore.from.empty() ? plan.archive : plan.restore.from;
+  const ArchivedFile found = find_archived_file(source, plan.restore.moment(), facts.caller.database);
+  facts.is_file_archived = found.is_written;
+  if (!facts.archived_names) facts.archived_names = found.names;
+}
+
 void answer_question(StartInspection& inspection, const StartPlan& plan) {
   using Question = StartPlan::Question;
   StartFacts& facts = inspection.facts;
@@ -150,8 +157,7 @@ void answer_question(StartInspection& inspection, const StartPlan& plan) {
       verify_all_files(inspection);
       break;
     case Question::kArchivedFile:
-      facts.is_file_archived = restores_database(plan.restore.from.empty() ? plan.archive : plan.restore.from,
-                                                 plan.restore.moment(), facts.caller.database);
+      inspect_archived_file(facts, plan);
       break;
     case Question::kArchive:
       facts.archive_has_data = probe_archive(plan.archive);

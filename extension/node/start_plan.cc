@@ -349,7 +349,7 @@ class StartPlanner {
   Status plan_founding() {
     const RestoreRequest& restore = plan_.restore;
     if (source().empty() || restore.at == "none") return found_without_archive();
-    if (restore.at.empty() && facts_.file == StartFacts::File::kUnrecorded) return found_without_archive();
+    if (restore.at.empty() && facts_.file == StartFacts::File::kUnrecorded) return adopt_beside_archive();
     if (!is_for(Kind::kFounder)) return restore.at.empty() ? found_without_archive() : found_from_archive();
 
     if (!restore.at.empty() && restore.at != "required") {
@@ -363,6 +363,19 @@ class StartPlanner {
     const Result<bool>& has_data = *facts_.archive_has_data;
     if (!has_data.is_ok()) return refuse_unanswered(has_data.status());
     return *has_data ? plan_beside_data() : plan_beside_empty_archive();
+  }
+
+  // The file may be the only copy of newer data, so it is adopted even if the store does not answer.
+  Status adopt_beside_archive() {
+    const std::optional<Result<bool>>& has_data = facts_.archive_has_data;
+    if (!has_data && !is_for(Kind::kFounder) && !is_in_use()) return ask(Question::kArchive);
+
+    if (has_data && has_data->is_ok() && **has_data) {
+      plan_.warning = "nothing is restored: the existing " + facts_.caller.database +
+                      " begins a new cluster, although the archive " + plan_.archive +
+                      " has the databases of another one; run dqlite-ctl archive to choose between them";
+    }
+    return found_without_archive();
   }
 
   // A write does not wait for kNotLeader in its busy handler.
@@ -422,9 +435,10 @@ class StartPlanner {
   }
 
   Status found_from_archive() {
-    if (is_for(Kind::kFounder) && facts_.file != StartFacts::File::kEmpty && !facts_.archived_names) {
+    const bool has_file = facts_.file != StartFacts::File::kEmpty;
+    if (is_for(Kind::kFounder) && (has_file || facts_.caller.is_main_database) && !facts_.archived_names) {
       if (!facts_.is_file_archived) return ask(Question::kArchivedFile);
-      if (*facts_.is_file_archived)
+      if (has_file && *facts_.is_file_archived)
         return refuse_restore(file_prevents_restore(facts_.directory + "/" + facts_.caller.database));
     }
     DQLITE_TRY(check_archived_names());

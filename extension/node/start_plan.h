@@ -99,7 +99,7 @@ struct StartFacts {
   std::optional<Result<bool>> source_has_data{};  // of `restore_from=`
   std::optional<bool> is_file_archived{};  // true if the restore is known to write the caller's database
 
-  // Known only after a download, and of an unused provisional restore.
+  // Known after a download, of an unused provisional restore, and if the archive was found to lack the caller's database.
   std::optional<std::vector<std::string>> archived_names{};
 };
 

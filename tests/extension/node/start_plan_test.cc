@@ -188,11 +188,14 @@ class Enumeration {
     if (plan.action == Action::kCreate) require(!has_file_, "an existing file is adopted");
     if (plan.duty == Duty::kClose) require(given_.restore == "none", "only an order replaces the archive");
 
+    const auto& has_data = facts_.archive_has_data;
+    if (plan.action == Action::kAdopt && has_data && has_data->is_ok() && **has_data)
+      require(!plan.warning.empty(), "an adoption beside an archive with data warns");
+
     const bool adopts_nothing =
         plan.action == Action::kAdopt && facts_.file == File::kWithoutTables && !facts_.has_adopted;
     if ((plan.action == Action::kCreate || adopts_nothing) && is_for(Kind::kFounder) &&
         given_.restore != "none") {
-      const auto& has_data = facts_.archive_has_data;
       const bool is_empty = has_data && has_data->is_ok() && !**has_data;
       require(!has_archive() || is_empty, "an empty cluster needs an empty archive");
       require(!requires_data(), "a required restore never begins empty");
@@ -216,7 +219,8 @@ class Enumeration {
 
   // Rule 2.
   void check_deletion(const StartPlan& plan) {
-    require(facts_.is_file_archived != true, "a restore overwrites no file");
+    const bool keeps_file = has_file_ && (plan.undo == Undo::kNone || plan.undo == Undo::kKeepFiles);
+    if (keeps_file) require(facts_.is_file_archived != true, "a restore overwrites no file");
     if (plan.undo == Undo::kNone) return;
     require(may_undo(), "only an unused restore is undone");
     if (facts_.unfinished_restore.wants_data())

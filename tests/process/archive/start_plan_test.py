@@ -180,6 +180,19 @@ class MistakenRestoreTest(ContainerTest):
         self.assertEqual("1\n", done.stdout)
         self.assertIn("has app.db, but not main.db", done.stderr)
 
+    def test_check_refuses_another_file_name(self):
+        self.assertEqual(0, self.container("green", "sqlite3", options=["--check"]).returncode)
+        done = self.container("green", "sqlite3", name="main.db", options=["--check"])
+        self.assertEqual(1, done.returncode)
+        self.assertIn("has app.db, but not main.db", done.stdout)
+
+    def test_adoption_beside_an_archive_with_data_warns(self):
+        (self.directory / "green").mkdir(exist_ok=True)
+        self.stock("green/seed.db", "CREATE TABLE t(x)")
+        done = self.container("green", "sqlite3", "green/seed.db", ".tables", name="", restore=None)
+        self.assertEqual("t\n", done.stdout)
+        self.assertIn("nothing is restored", done.stderr)
+
     def test_the_first_open_in_a_directory_may_be_a_new_tenant(self):
         done = self.container("green", "sqlite3", "green/new.db", "CREATE TABLE t(x)", name="")
         self.assertEqual((0, ""), (done.returncode, done.stderr))
