@@ -1,7 +1,9 @@
 #include "extension/launcher/archive_variables.h"
 
+#include <sys/wait.h>
 #include <unistd.h>
 
+#include <csignal>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -9,6 +11,7 @@
 
 #include "extension/archive/store/settings.h"
 #include "extension/archive/store/variable_names.h"
+#include "extension/launcher/supervisor/process_setup.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
@@ -18,17 +21,17 @@ namespace {
 
 namespace archive = extension::archive;
 
+// A mount that hangs delays the start by this time.
+constexpr int kSettingsTimeoutMs = 2000;
+
 // What an archive takes from the variables of a bucket. Each value includes the one before it.
 enum class BucketNeeds : uint8_t { kNothing, kServer, kSecrets };
 
-BucketNeeds needs_of_archive(const std::string& typed, const vfs::Settings& variables) {
-  const Result<std::string> location = vfs::archive_location_of(typed);
-  if (!location.is_ok()) return BucketNeeds::kNothing;
-
-  Result<archive::Settings> settings = archive::Settings{.store = *location};
-  if (std::error_code ignored; std::filesystem::is_regular_file(*location, ignored)) {
+BucketNeeds read_needs(const std::string& location, const vfs::Settings& variables) {
+  Result<archive::Settings> settings = archive::Settings{.store = location};
+  if (std::error_code ignored; std::filesystem::is_regular_file(location, ignored)) {
     std::string text(archive::kMostSettingsBytes, '\0');
-    text.resize(static_cast<size_t>(std::ifstream(*location).read(text.data(), std::ssize(text)).gcount()));
+    text.resize(static_cast<size_t>(std::ifstream(location).read(text.data(), std::ssize(text)).gcount()));
     settings = archive::parse_settings(text, "/");
   }
 
@@ -36,6 +39,32 @@ BucketNeeds needs_of_archive(const std::string& typed, const vfs::Settings& vari
   const bool is_valid = settings.is_ok() && archive::add_variables(variables, *settings).is_ok();
   if (!is_valid || !archive::is_url(settings->store)) return BucketNeeds::kNothing;
   return settings->secret.empty() ? BucketNeeds::kSecrets : BucketNeeds::kServer;
+}
+
+// A child process reads the location, because it may be on a mount that hangs, and a member must start without its archive.
+BucketNeeds needs_of_archive(const std::string& typed, const vfs::Settings& variables) {
+  const Result<std::string> location = vfs::archive_location_of(typed);
+  if (!location.is_ok() || location->empty()) return BucketNeeds::kNothing;
+  if (archive::is_url(*location)) return read_needs(*location, variables);
+
+  const Result<Forked> reader = fork_with_socket();
+  if (!reader.is_ok()) return BucketNeeds::kNothing;
+  if (reader->child == 0) {
+    send_byte(reader->socket, static_cast<char>(read_needs(*location, variables)));
+    ::_exit(0);
+  }
+
+  BucketNeeds needs = BucketNeeds::kNothing;
+  if (is_readable(reader->socket, kSettingsTimeoutMs))
+    needs = static_cast<BucketNeeds>(receive_byte(reader->socket));
+
+  // Some file systems ignore SIGKILL. The socket becomes readable when the child exits.
+  if (::waitpid(reader->child, nullptr, WNOHANG) == 0) {
+    ::kill(reader->child, SIGKILL);
+    if (is_readable(reader->socket, kSettingsTimeoutMs)) ::waitpid(reader->child, nullptr, 0);
+  }
+  ::close(reader->socket);
+  return needs;
 }
 
 bool is_bucket_variable(std::string_view name) {

@@ -1,6 +1,8 @@
 """An archive that is configured by variables alone, beside a program with variables of its own. The servers are mocks on loopback."""
 
+import fcntl
 import os
+import signal
 import sqlite3
 import subprocess
 
@@ -134,6 +136,19 @@ class ArchiveVariablesTest(ScratchTest):
     def test_region_of_other_credentials_is_ignored(self):
         self.write(own={"AWS_ACCESS_KEY_ID": "uploads", "AWS_REGION": "eu-north-1"})
         self.assertNotIn("eu-north-1", "".join(str(request.headers) for request in self.store.received))
+
+    def test_location_that_hangs_stops_no_program(self):
+        # A lease blocks every other open of the file, by default for 45 s.
+        with open(self.directory / "bucket.conf", "w") as settings:
+            fcntl.fcntl(settings, fcntl.F_SETSIG, signal.SIGURG)
+            fcntl.fcntl(settings, fcntl.F_SETLEASE, fcntl.F_WRLCK)
+            locks = self.execute(RUN, "--database", "app.db", "--archive", "../bucket.conf", "--", "cat", "/proc/locks").stdout
+            self.assertRegex(locks, f"BREAKING.*:{os.fstat(settings.fileno()).st_ino} ")
+
+    def test_settings_file_takes_the_launchers_credentials(self):
+        (self.directory / "bucket.conf").write_text("store=s3://bucket/app")
+        self.write(("--archive", "../bucket.conf"), own={"AWS_ACCESS_KEY_ID": "uploads", "AWS_ENDPOINT_URL": self.other.url})
+        self.assertTrue(self.has_clear_text())
 
     def test_secret_is_not_passed_on_unless_the_archive_needs_it(self):
         (self.directory / "bucket.conf").write_text(self.store.settings())
