@@ -41,7 +41,10 @@ ExistingData::ExistingData(vfs::DatabaseSet& databases, const FoundingGate& gate
 
 void ExistingData::begin(const Parts& parts, bool awaits_open) {
   reserved_files_.begin(*parts.adopter, parts.timeout_ms, parts.may_call_sqlite);
-  if (parts.node->recent_status().members.size() > 1) are_reservations_complete_ = true;
+  if (parts.node->recent_status().members.size() > 1) {
+    are_reservations_complete_ = true;
+    expect_announcement();
+  }
   {
     const MutexLock lock(mutex_);
     parts_ = parts;
@@ -154,7 +157,7 @@ Status ExistingData::admit_files(const Introduction& other) {
   }
 
   const raft::MachineData holder{other.instance, other.address, raft::DataSummary::of(other.files)};
-  reservations_.put_first(holder);
+  reservations_.add(holder);
   const bool is_announced = notices_.add(holder);
   wake();
   if (!is_announced)
@@ -195,6 +198,7 @@ Status ExistingData::receive_reservations(const SharedBytes& encoded) {
   was_refused_ = false;
   DQLITE_TRY(reservations_.replace(encoded));
   are_reservations_complete_ = true;
+  expect_announcement();
   if (encoded != nullptr) wake();
   return reservations_.save();
 }
@@ -234,6 +238,7 @@ Deadline ExistingData::work() {
   notices_.send(node);
 
   const bool is_saved = reservations_.save().is_ok();
+  if (must_announce_ && !node.is_spare()) return Clock::now() + kSurveyPause;
   if (is_saved && reservations_.is_empty()) return base::Worker::kWhenWoken;
   return Clock::now() + kReservationUpdatePause;
 }
@@ -252,7 +257,7 @@ void ExistingData::reserve_own_files(const raft::NodeStatus& status) {
   const raft::SharedSummary own = survey_.summary();
   if (own == nullptr) return;
 
-  reservations_.put_first({status.identity.instance, status.address, own});
+  reservations_.add({status.identity.instance, status.address, own});
   are_reservations_complete_ = reservations_.save().is_ok();
 }
 
@@ -265,11 +270,33 @@ void ExistingData::update_reservations(raft::Node& node) {
   if (own_member(status) == nullptr) return;
   reservations_.follow_members(status.members);
 
-  if (std::exchange(updated_at_, status.applied_index) != status.applied_index)
+  if (must_announce_ && !node.is_spare()) announce_own_files(status);
+
+  const std::pair current(status.applied_index, reservations_.version());
+  if (std::exchange(updated_at_, current) != current)
     reservations_.release_names(
         [this](const std::string& name) { return reserved_files_.is_replicated(name); });
 
   if (reservations_.is_partial(status.identity.instance)) list_remaining_files(status);
+}
+
+// A file that is selected by its name is adopted by its open.
+void ExistingData::expect_announcement() {
+  must_announce_ = vfs::selection_of(databases_.paths().directory).scope != vfs::Selection::Scope::kNames;
+  if (must_announce_) wake();
+}
+
+// The founding has not covered this machine if it has joined later, or if an older version was the founder.
+void ExistingData::announce_own_files(const raft::NodeStatus& status) {
+  if (!reservations_.is_partial(status.identity.instance)) {
+    remaining_.refresh();
+    const raft::MachineData own{status.identity.instance, status.address, remaining_.summary()};
+    if (own.summary == nullptr) return;
+
+    reservations_.add(own);
+    notices_.add(own);
+  }
+  must_announce_ = false;
 }
 
 // Ends the reservation of every name, as soon as adoptions have left few enough files to list.

@@ -1,7 +1,7 @@
 // Tells the consensus about the plain files that this machine had before its cluster, and runs the thread that surveys them
 // (data_survey.h) and adopts them on request (reserved_files.h).
 //
-// The thread has work only while the node joins, or names are reserved. Any thread, unless raft::LocalData says otherwise.
+// The thread has work only while the node starts or joins, or names are reserved. Any thread, unless raft::LocalData says otherwise.
 #pragma once
 
 #include <functional>
@@ -70,12 +70,14 @@ class ExistingData : public raft::LocalData {
   Deadline survey(const Parts& parts);
   void reserve_own_files(const raft::NodeStatus& status);
   void update_reservations(raft::Node& node);
+  void expect_announcement();
+  void announce_own_files(const raft::NodeStatus& status);
   void list_remaining_files(const raft::NodeStatus& status);
 
   vfs::DatabaseSet& databases_;
   const FoundingGate& gate_;
   DataSurvey survey_;
-  DataSurvey remaining_;  // of a partial holder, after the join has cancelled `survey_`
+  DataSurvey remaining_;  // of a member, because the join has cancelled `survey_`
   Reservations reservations_;
   HolderNotices notices_{reservations_};
   ReservedFiles reserved_files_;
@@ -85,8 +87,9 @@ class ExistingData : public raft::LocalData {
   // True on a founder without a list from the first request to join until it has reserved its own files.
   std::atomic<bool> must_reserve_own_{false};
   std::atomic<bool> are_reservations_complete_{false};
-  Deadline next_update_{};  // these four belong to the thread
-  raft::Index updated_at_ = 0;
+  std::atomic<bool> must_announce_{false};
+  Deadline next_update_{};                       // these four belong to the thread
+  std::pair<raft::Index, uint64_t> updated_at_;  // the applied index, and the version of the reservations
   Deadline next_listing_{};
   size_t databases_at_listing_ = 0;
 

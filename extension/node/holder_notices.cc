@@ -7,8 +7,10 @@ namespace {
 
 constexpr uint16_t kHolderNoticeTag = 0x4e48;
 constexpr std::chrono::seconds kHolderNoticeSilence{2};
-// Much longer than the wait for a silent member, during which the thread adopts no file.
-constexpr std::chrono::seconds kHolderNoticeRetry{20};
+constexpr std::chrono::seconds kHolderNoticeTimeout{20};
+constexpr std::chrono::seconds kHolderNoticeRetry{1};
+// The pause grows by this multiple of an attempt's time, during which the thread adopts no file.
+constexpr int kHolderNoticePauseFactor = 5;
 
 }  // namespace
 
@@ -32,15 +34,17 @@ void HolderNotices::send(raft::Node& node) {
   }
 
   for (const auto& [instance, notice] : notices) {
-    if (Clock::now() < notice->due_at) continue;
+    const Deadline began = Clock::now();
+    if (began < notice->due_at) continue;
 
     const bool is_done = !reservations_.has_holder(instance) || deliver(node, *notice);
-    notice->due_at = is_done ? Deadline::max() : Clock::now() + kHolderNoticeRetry;
+    const Clock::duration pause = kHolderNoticeRetry + (Clock::now() - began) * kHolderNoticePauseFactor;
+    notice->due_at = is_done ? Deadline::max() : Clock::now() + pause;
     notice->was_tried = true;
   }
 }
 
-// Returns true if every member has the notice, or has a version without notices.
+// Returns true if every member has the notice.
 bool HolderNotices::deliver(raft::Node& node, Notice& notice) {
   const raft::MachineData& holder = notice.holder;
   const auto question = std::make_shared<const Bytes>(
@@ -51,16 +55,16 @@ bool HolderNotices::deliver(raft::Node& node, Notice& notice) {
   for (const raft::MemberStatus& each : status.members) {
     if (each.is_self || notice.informed.contains(each.member.id)) continue;
 
-    const std::optional<Result<Bytes>> reply =
-        node.inquire(each.member.id, question, kHolderNoticeSilence)->wait(Clock::now() + kHolderNoticeRetry);
-    if (reply && (reply->is_ok() || reply->status().code() == Code::kUnsupported)) {
+    const std::optional<Result<Bytes>> reply = node.inquire(each.member.id, question, kHolderNoticeSilence)
+                                                   ->wait(Clock::now() + kHolderNoticeTimeout);
+    if (reply && reply->is_ok()) {
       notice.informed.insert(each.member.id);
     } else {
       is_complete = false;
     }
   }
 
-  if (is_complete && holder.instance == status.identity.instance) reservations_.put_first(holder);
+  if (is_complete && holder.instance == status.identity.instance) reservations_.add(holder);
   return is_complete;
 }
 
@@ -77,7 +81,7 @@ Status HolderNotices::receive(ByteView question, Reservations& reservations) {
   if (holder.summary == nullptr)
     return {Code::kInvalid, "malformed list of reserved database names received"};
 
-  reservations.put_first(holder);
+  reservations.add(holder);
   return Status::ok();
 }
 

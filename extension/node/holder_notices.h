@@ -1,7 +1,7 @@
 // Tells the other members of a holder whose files were not known when they joined (reservations.h).
 //
-// A notice is an inquiry: u16 tag, u64 instance, the address, and the summary. It replaces that holder's reservations. A member
-// that does not answer is asked again for as long as this process runs. Any thread, unless a function says otherwise.
+// A notice is an inquiry: u16 tag, u64 instance, the address, and the summary. A member
+// that does not answer, or is too old, is asked again for as long as this process runs. Any thread, unless a function says otherwise.
 #pragma once
 
 #include <atomic>
@@ -19,7 +19,7 @@ class HolderNotices {
 
   // Returns true if `send` has tried to give the same notice to every member.
   bool add(const raft::MachineData& holder);
-  // One thread; blocks on the cluster. A notice about this machine takes effect here last, so that a restart repeats it.
+  // One thread; blocks on the cluster. A notice about this machine is added here when all other members have it.
   void send(raft::Node& node);
 
   static bool is_notice(ByteView question);

@@ -1,6 +1,7 @@
 #include "extension/node/reservations.h"
 
 #include <algorithm>
+#include <iterator>
 
 #include "codec/fields.h"
 #include "raft/log/node_files.h"
@@ -28,12 +29,8 @@ Status Reservations::load() {
 
 Status Reservations::save() {
   const MutexLock saving(saving_);
-  uint64_t version = 0;
-  {
-    const MutexLock lock(mutex_);
-    version = version_;
-  }
-  if (version == saved_version_) return Status::ok();
+  const uint64_t current = version();
+  if (current == saved_version_) return Status::ok();
 
   if (const SharedBytes body = encode()) {
     has_file_ = true;
@@ -44,7 +41,7 @@ Status Reservations::save() {
     has_file_ = false;
   }
 
-  saved_version_ = version;
+  saved_version_ = current;
   return Status::ok();
 }
 
@@ -93,12 +90,29 @@ Status Reservations::replace(const SharedBytes& encoded) {
   return Status::ok();
 }
 
-void Reservations::put_first(const raft::MachineData& machine) {
+void Reservations::add(const raft::MachineData& machine) {
+  Holder added = holder_for(machine);
   const MutexLock lock(mutex_);
-  std::erase_if(holders_,
-                [&machine](const Holder& each) { return each.machine.instance == machine.instance; });
-  holders_.insert(holders_.begin(), holder_for(machine));
+  const auto known =
+      std::ranges::find(holders_, machine.instance, [](const Holder& each) { return each.machine.instance; });
+  if (known == holders_.end()) {
+    holders_.push_back(std::move(added));
+    return changed();
+  }
+
+  if (known->is_partial && !added.is_partial) known->names.clear();
+  std::vector<std::string> all;
+  std::ranges::set_union(known->names, added.names, std::back_inserter(all));
+  if (all == known->names && known->is_partial == added.is_partial) return;
+
+  known->names = std::move(all);
+  known->is_partial = added.is_partial;
   changed();
+}
+
+uint64_t Reservations::version() {
+  const MutexLock lock(mutex_);
+  return version_;
 }
 
 bool Reservations::is_empty() {

@@ -1,4 +1,5 @@
-// The names under which machines had plain files with data when the cluster was founded (raft/bootstrap/local_data.h).
+// The names under which machines had plain files with data at the founding (raft/bootstrap/local_data.h), or at a later
+// start (holder_notices.h).
 //
 // A reservation ends when the cluster has the database, when the file is gone, or when its machine has left the cluster. Each
 // member finds that out by itself, and keeps the rest in the node file `reserved`. The Raft log cannot hold them, because older
@@ -35,9 +36,11 @@ class Reservations {
 
   void replace(const std::vector<raft::MachineData>& machines);
   Status replace(const SharedBytes& encoded);
-  // Adds or replaces the files of a machine that the founding did not cover.
-  void put_first(const raft::MachineData& machine);
+  // Adds files that the founding did not cover. A complete list replaces a partial one.
+  void add(const raft::MachineData& machine);
 
+  // Returns a number that grows with each change.
+  [[nodiscard]] uint64_t version();
   [[nodiscard]] bool is_empty();
   [[nodiscard]] bool has_holder(uint64_t instance);
   // True if the machine had too many files to list, so that every name is reserved for it.

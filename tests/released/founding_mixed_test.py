@@ -3,7 +3,7 @@
 import child
 from existing_data import ExistingDataTest, application
 from nodes import NODES
-from processes import EXTENSION, IS_LONG
+from processes import EXTENSION, IS_LONG, wait_until
 from upgrade_test import released
 
 WITHOUT_SUMMARIES = "c117ef97"
@@ -60,3 +60,14 @@ class MixedFoundingTest(ExistingDataTest):
 
         self.assertEqual(["interrupted"], self.programs["n3"].insist(application, "n3/users.db"))
         self.assertEqual([], self.files_aside())
+
+    def test_a_rolling_upgrade_reserves_the_unopened_files(self):
+        self.make("n1/users.db", "old")
+        self.launch_all(older=NODES)
+        self.expect_rows([])
+        for name in NODES:
+            self.programs[name].kill()
+            self.launch(name, database="").outcome()
+
+        wait_until((self.directory / "n3/dqlite-node/reserved").exists, "the reservation")
+        self.assertEqual(["old"], self.programs["n3"].insist(application, "n3/users.db"))

@@ -41,11 +41,7 @@ class LateReservationsTest(ExistingDataTest):
         self.programs["n1"].kill()  # skips the pause between two searches
         self.launch("n1", database="").answer()
         self.assertEqual(["last"], self.programs["n2"].insist(application, "n2/last.db"))
-
-        def are_released():
-            self.programs["n2"].insist("INSERT INTO t VALUES(1)")  # members release names after a commit
-            return not list(self.directory.glob("n?/dqlite-node/reserved*"))
-        wait_until(are_released, "the end of the reservations")
+        wait_until(lambda: not list(self.directory.glob("n?/dqlite-node/reserved*")), "the end of the reservations")
 
         self.programs["n1"].kill()
         self.assertEqual([], self.programs["n2"].insist(application, "n2/new.db"))
