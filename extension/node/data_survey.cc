@@ -1,12 +1,18 @@
 #include "extension/node/data_survey.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace dqlite::extension {
 
 void DataSurvey::select(const std::string& name) {
   const MutexLock lock(mutex_);
   if (opened_.insert(name).second) summary_ = nullptr;
+}
+
+void DataSurvey::set_restores(bool restores) {
+  const MutexLock lock(mutex_);
+  if (std::exchange(restores_, restores) != restores) summary_ = nullptr;
 }
 
 void DataSurvey::request_checksums(const std::set<std::string>& names) {
@@ -22,9 +28,13 @@ raft::SharedSummary DataSurvey::summary() {
 
 // The names matter only if files are compared. Otherwise a version that takes them for files would expect another founder.
 std::set<std::string> DataSurvey::opened_to_report() const {
-  if (requested_.empty()) return {};
-  if (imports_all_) return {raft::DataSummary::kEveryName};
-  return opened_;
+  std::set<std::string> names;
+  if (restores_) names.insert(raft::DataSummary::kArchive);
+  if (requested_.empty()) return names;
+
+  if (imports_all_) names.insert(raft::DataSummary::kEveryName);
+  names.insert(opened_.begin(), opened_.end());
+  return names;
 }
 
 void DataSurvey::refresh() {

@@ -23,6 +23,7 @@ class DataSurvey {
 
   // Selects a file because a program opens it.
   void select(const std::string& name);
+  void set_restores(bool restores);
   void request_checksums(const std::set<std::string>& names);
   // Returns null until `refresh` has seen all selected names.
   [[nodiscard]] raft::SharedSummary summary();
@@ -47,6 +48,7 @@ class DataSurvey {
   Mutex mutex_;
   std::set<std::string> opened_ DQLITE_GUARDED_BY(mutex_);
   std::set<std::string> requested_ DQLITE_GUARDED_BY(mutex_);
+  bool restores_ DQLITE_GUARDED_BY(mutex_) = false;
   raft::SharedSummary summary_ DQLITE_GUARDED_BY(mutex_);
 };
 

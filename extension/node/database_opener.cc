@@ -65,6 +65,7 @@ std::string DatabaseOpener::warning_about(const std::string& name) {
 Status DatabaseOpener::maybe_restore(const vfs::OpenRequest& request) {
   if (consensus_.node_state() > raft::NodeState::kJoining) return Status::ok();
   DQLITE_TRY(bootstrap_.restore().request(request));
+  node_.existing_data().set_restores(bootstrap_.restore().is_requested());
   if (request.parameters.join || node_.is_meant_to_join()) return Status::ok();
   DQLITE_TRY(bootstrap_.maybe_restore(node_.deadline()));
   // A process that exits without a transaction must have made its choice, too. After a failure the archiver retries.

@@ -124,6 +124,7 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
   log_start();
 
   start_access(plan, opened.refusal);
+  existing_data_->set_restores(founding_restore_->is_requested());
   existing_data_->begin({consensus_.get(), &opener_->adopter(), timeout_ms_, hooks_.may_call_sqlite},
                         !takes_over);
   if (archive_) archive_->begin(*consensus_);

@@ -37,6 +37,8 @@ class DataSummary {
 
   // Stands among the opened names if the machine is to import all its files.
   static constexpr const char* kEveryName = "";
+  // Stands among them if the machine is asked to restore from an archive.
+  static constexpr const char* kArchive = "/archive";
 
   // Leaves out the files that exceed kMaxBytes, the unselected ones first.
   static SharedSummary of(std::vector<SummarizedFile> files, const std::set<std::string>& opened = {});
@@ -47,6 +49,8 @@ class DataSummary {
   [[nodiscard]] bool has_selected() const { return !files_.empty() && files_.front().is_selected; }
   // Returns the names that programs have opened on the machine, with or without a file.
   [[nodiscard]] const std::set<std::string>& opened() const { return opened_; }
+  [[nodiscard]] bool restores() const { return opened_.contains(kArchive); }
+  [[nodiscard]] bool has_data() const { return !files_.empty() || restores(); }
   // True if files were left out.
   [[nodiscard]] bool is_partial() const { return is_partial_; }
   // u8 `is_partial`, and the files. An opened name follows as the unselected file "/NAME", which every version can read.

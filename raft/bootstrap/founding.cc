@@ -82,8 +82,7 @@ void Founding::compare_summaries() {
   std::vector<MachineData> machines;
   const auto add = [&machines](const MachineData& machine) {
     const bool is_listed = std::ranges::count(machines, machine.instance, &MachineData::instance) != 0;
-    if (!is_listed && machine.summary != nullptr && !machine.summary->files().empty())
-      machines.push_back(machine);
+    if (!is_listed && machine.summary != nullptr && machine.summary->has_data()) machines.push_back(machine);
   };
   add({instance_, address_, summary_, is_forced_});
   for (size_t position = 0; position < addresses_.size(); position++) {
@@ -142,7 +141,7 @@ bool Founding::needs_choice() const {
 
     for (const std::string& name : summary->opened()) {
       if (name == DataSummary::kEveryName || comparison_.differing.contains(name)) return true;
-      has_waiting_program = true;
+      has_waiting_program |= name != DataSummary::kArchive;
     }
   }
   return !has_waiting_program;
@@ -308,9 +307,10 @@ Founding::Problem Founding::obstacle() const {
 
 // `summary` is null for a version without summaries. If no machine has data, all versions order alike.
 Founding::Rank Founding::rank_of(const SharedSummary& summary, uint64_t instance) const {
-  enum : uint8_t { kSelectedData, kOtherData, kNoData, kOlderVersion };
+  enum : uint8_t { kSelectedData, kArchiveAndOtherData, kArchive, kOtherData, kNoData, kOlderVersion };
   if (summary == nullptr) return {with_data_.empty() ? kNoData : kOlderVersion, instance};
   if (summary->has_selected()) return {kSelectedData, instance};
+  if (summary->restores()) return {summary->files().empty() ? kArchive : kArchiveAndOtherData, instance};
   return {summary->files().empty() ? kNoData : kOtherData, instance};
 }
 
@@ -351,7 +351,7 @@ bool Founding::accepts_as_founder(const net::FoundingRequest& request) const {
   if (summary_ == nullptr) return false;
   if (request.known_digest != DataSummary::kUnsupported) return request.known_digest == summary_->digest();
   if (is_standby_) return !summary_->has_selected();
-  return summary_->files().empty() && with_data_.empty();
+  return !summary_->has_data() && with_data_.empty();
 }
 
 Founding::Answer Founding::answer(const net::FoundingRequest& request) {

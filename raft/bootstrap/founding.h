@@ -116,7 +116,7 @@ class Founding {
   void set_summary(SharedSummary summary) { summary_ = std::move(summary); }
   // Returns the result of the last round of identification.
   [[nodiscard]] const DataComparison& comparison() const { return comparison_; }
-  // Returns the machines that have files, this one first, as of the last round of identification.
+  // Returns the machines that have files or restore, this one first, as of the last round of identification.
   [[nodiscard]] const std::vector<MachineData>& machines_with_data() const { return with_data_; }
 
   // Begins a round, and returns its questions. Answers to earlier rounds no longer count.

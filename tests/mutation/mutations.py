@@ -630,7 +630,7 @@ FOUNDING = "raft/bootstrap/founding.cc"
 mutation("the founder is chosen without regard to data", FOUNDING, "return {kSelectedData, instance};", "return {kNoData, instance};")
 mutation("a promise is given to a node with a stale summary", FOUNDING, "return request.known_digest == summary_->digest();", "return true;")
 mutation("a founder overlooks its own new file", FOUNDING, "  if (digest_of(summary_) != compared_digest_) return {Step::Kind::kContinue};\n", "")
-mutation("an older version may found over existing data", FOUNDING, "return summary_->files().empty() && with_data_.empty();", "return true;")
+mutation("an older version may found over existing data", FOUNDING, "return !summary_->has_data() && with_data_.empty();", "return true;")
 mutation("older versions compete with the node that has data", FOUNDING, "  holds_back_older_ = !with_data_.empty();\n", "")
 mutation("a machine without the file chooses between different files", FOUNDING, " && comparison_.parties.contains(instance_)", "")
 mutation("a cluster is founded before the checksums are known", FOUNDING, ": comparison_.unfinished;", ': "";')

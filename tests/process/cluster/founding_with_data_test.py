@@ -118,7 +118,7 @@ class OneServerTest(ExistingDataTest):
         for program in self.programs.values():
             program.exit()
 
-    def test_an_archive_does_not_replace_a_file_of_the_same_name(self):
+    def make_archive(self):
         for directory in ("archive", "lost"):
             (self.directory / directory).mkdir()
         lost = self.idle().enter(f"file:lost/app.db?vfs=dqlite&timeout=60s&archive={self.directory}/archive")
@@ -126,6 +126,18 @@ class OneServerTest(ExistingDataTest):
         lost.sql("SELECT dqlite_archive_now()")
         lost.exit()
 
+    def test_the_only_machine_that_restores_founds(self):
+        self.make_archive()
+        self.make("n1/unselected.db", "local")
+        self.launch("n1")
+        self.launch("n2")
+        self.launch("n3", "--archive", self.directory / "archive", "--restore", "required")
+        self.expect_rows(["archived"])
+        for program in self.programs.values():
+            program.exit()
+
+    def test_an_archive_does_not_replace_a_file_of_the_same_name(self):
+        self.make_archive()
         self.make("n2/app.db", "old")
         for name in NODES:
             self.launch(name, "--archive", self.directory / "archive", "--restore", "latest")
