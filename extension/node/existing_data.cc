@@ -151,6 +151,14 @@ Status ExistingData::admit_files(const Introduction& other) {
     const vfs::DatabaseView own = database == nullptr ? vfs::DatabaseView() : database->committed();
     if (!file.is_selected || own.mark.page_count == 0 || own.mark.checksum == file.checksum) continue;
 
+    if (own.mark.page_count == 1) {
+      return {
+          Code::kBusy,
+          "existing databases differ: " + file.name + " has data on this machine, but no tables on " +
+              founder +
+              ", which has created a cluster by itself; stop the other nodes, move their directories away, and start them again"};
+    }
+
     const uint64_t own_bytes = uint64_t{own.mark.page_count} * own.page_size;
     return needs_choice(file.name + " on this machine (" + std::to_string(file.size_bytes) +
                         " bytes) and on " + founder + " (" + std::to_string(own_bytes) + " bytes)");

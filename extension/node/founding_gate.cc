@@ -101,6 +101,8 @@ void FoundingGate::judge_listed_nodes(const raft::NodeStatus& status) {
   std::string text;
   if (finding == ListedFinding::kOtherCluster) {
     text = other_cluster_warning(status);
+    // A start without join= must not wait for this list, and a start with it stores its size again.
+    if (machines_ > 1 && text != objection()) (void)store(1);
     held_term_ = term_;
     const MutexLock applying(databases_.applier().applying());
     if (is_committing) databases_.leadership_lost();

@@ -284,8 +284,12 @@ Founding::Problem Founding::obstacle() const {
     const Sighting& seen = sightings_[position];
     if (counts_standbys_ || !seen.is_standby) machines.insert(seen.instance);
     if (seen.reply.code != FoundingCode::kOtherList) continue;
-    return {"join= lists differ: the node at " + addresses_[position] +
-            (seen.reply.list.empty() ? " has no list" : " has join=" + seen.reply.list) +
+    if (seen.reply.list.empty()) {
+      return {"waiting for " + addresses_[position] +
+              ": it is still checking its existing databases, or it has no list; " +
+              "if it was started without join=" + list_ + ", restart it with that list"};
+    }
+    return {"join= lists differ: the node at " + addresses_[position] + " has join=" + seen.reply.list +
             ", but this node has join=" + list_ + "; give all nodes the same list, and restart them"};
   }
   if (!machines.contains(instance_)) {

@@ -208,6 +208,23 @@ class SeveralServersTest(ExistingDataTest):
         self.programs["n2"].sql("SELECT dqlite_found()")
         self.expect_rows(["migrated"], ["n1"])
 
+    def test_no_advice_prefers_a_database_without_tables(self):
+        self.make("n1/app.db", "old")
+        alone = self.idle().enter("file:n2/app.db?vfs=dqlite&timeout=60s")
+        alone.sql("PRAGMA user_version = 1")
+        alone.exit()
+        for name in NODES:
+            self.launch(name)
+
+        self.expect_error_output("n1", "existing databases differ")
+        self.assertIn("no tables on " + self.addresses["n2"], self.errors("n1"))
+
+    def test_a_machine_that_has_not_begun_to_join_is_awaited(self):
+        self.cluster.node("n1")
+        for name in ("n2", "n3"):
+            self.launch(name)
+        self.expect_status("n2", "still checking")
+
     def test_a_machine_that_ran_alone_reserves_the_files_of_others(self):
         self.make("n1/app.db", "old")
         self.make("n1/unopened.db", "unopened")

@@ -36,6 +36,8 @@ class OtherClusterTest(ScratchTest):
             self.assertEqual([], node.rows())
             node.kill()
 
+        self.idle().enter(self.cluster.uri("new", timeout="5s"), 5).sql("INSERT INTO t VALUES(1)")
+
     def test_launcher_prints_the_other_cluster(self):
         for options in [], ["--serve"]:
             command = RUN, *options, "--database", "new/app.db", "--timeout", "60s", "--listen", self.cluster.addresses["new"], "--join", self.member
