@@ -34,8 +34,7 @@ ExistingData::ExistingData(vfs::DatabaseSet& databases, const FoundingGate& gate
       gate_(gate),
       survey_(databases.paths().directory,
               [this](const std::string& name) { return reserved_files_.is_replicated(name); }),
-      remaining_(databases.paths().directory,
-                 [this](const std::string& name) { return reserved_files_.is_replicated(name); }),
+      remaining_(databases.paths().directory, {}),  // lookups would make all databases recent
       reservations_(databases.paths().node_directory),
       reserved_files_(databases, reservations_, [this] { wake(); }) {}
 
