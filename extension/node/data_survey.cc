@@ -17,7 +17,6 @@ void DataSurvey::set_restores(bool restores) {
 
 void DataSurvey::request_checksums(const std::set<std::string>& names) {
   const MutexLock lock(mutex_);
-  if (requested_.empty() && !names.empty()) summary_ = nullptr;  // it lacks the opened names
   if (requested_ != names) requested_ = names;
 }
 
@@ -26,28 +25,19 @@ raft::SharedSummary DataSurvey::summary() {
   return summary_;
 }
 
-// The names matter only if files are compared. Otherwise a version that takes them for files would expect another founder.
-std::set<std::string> DataSurvey::opened_to_report() const {
-  std::set<std::string> names;
-  if (restores_) names.insert(raft::DataSummary::kArchive);
-  if (requested_.empty()) return names;
-
-  if (imports_all_) names.insert(raft::DataSummary::kEveryName);
-  names.insert(opened_.begin(), opened_.end());
-  return names;
+raft::DataRequests DataSurvey::present_requests() const {
+  return {.opened = {opened_.begin(), opened_.end()}, .imports_all = imports_all_, .restores = restores_};
 }
 
 void DataSurvey::refresh() {
   using Scope = vfs::Selection::Scope;
   vfs::Selection selection = vfs::selection_of(directory_);
-  size_t opened_count = 0;
-  std::set<std::string> opened;
+  raft::DataRequests requests;
   {
     const MutexLock lock(mutex_);
-    selection.names.insert(opened_.begin(), opened_.end());
-    opened_count = opened_.size();
-    opened = opened_to_report();
+    requests = present_requests();
   }
+  selection.names.insert(requests.opened.begin(), requests.opened.end());
 
   const bool selects_all = selection.scope != Scope::kNames;
   if (!selects_all) selection.scope = Scope::kDirectory;
@@ -64,12 +54,11 @@ void DataSurvey::refresh() {
     const bool is_selected = selects_all || selection.names.contains(file.name);
     summarized.push_back({file.name, is_selected, checksums_.known(file.path), file.size_bytes});
   }
-  raft::SharedSummary summary = raft::DataSummary::of(std::move(summarized), opened);
+  raft::SharedSummary summary = raft::DataSummary::of(std::move(summarized), requests);
 
   const MutexLock lock(mutex_);
   const bool is_same = summary_ != nullptr && summary_->digest() == summary->digest();
-  if (opened_count == opened_.size() && opened == opened_to_report() && !is_same)
-    summary_ = std::move(summary);
+  if (requests == present_requests() && !is_same) summary_ = std::move(summary);
 }
 
 bool DataSurvey::compute_checksums(bool may_call_sqlite) {

@@ -36,7 +36,7 @@ class DataSurvey {
   void cancel() { is_cancelled_ = true; }
 
  private:
-  [[nodiscard]] std::set<std::string> opened_to_report() const DQLITE_REQUIRES(mutex_);
+  [[nodiscard]] raft::DataRequests present_requests() const DQLITE_REQUIRES(mutex_);
 
   const std::string directory_;
   const bool imports_all_ = vfs::is_import_ordered(directory_);

@@ -11,7 +11,6 @@ namespace dqlite::raft {
 namespace {
 
 constexpr size_t kMaxNamedConflicts = 3;
-constexpr char kOpenedPrefix = '/';  // no database name begins with it
 
 struct FileOnMachine {
   const MachineData* machine;
@@ -64,12 +63,12 @@ void add_partial_summaries(const std::vector<MachineData>& machines, DataCompari
 
 }  // namespace
 
-SharedSummary DataSummary::of(std::vector<SummarizedFile> files, const std::set<std::string>& opened) {
+SharedSummary DataSummary::of(std::vector<SummarizedFile> files, DataRequests requests) {
   auto summary = std::make_shared<DataSummary>();
-  for (const std::string& name : opened) files.push_back({kOpenedPrefix + name, false});
+  summary->requests_ = std::move(requests);
   std::stable_partition(files.begin(), files.end(), [](const auto& file) { return file.is_selected; });
 
-  size_t size = write_fields(summary->is_partial_, summary->files_).size();
+  size_t size = write_fields(summary->is_partial_, summary->files_, summary->requests_).size();
   for (SummarizedFile& file : files) {
     size += write_fields(file).size();
     summary->is_partial_ = size > kMaxBytes;
@@ -77,36 +76,28 @@ SharedSummary DataSummary::of(std::vector<SummarizedFile> files, const std::set<
     summary->files_.push_back(std::move(file));
   }
 
-  summary->bytes_ = std::make_shared<const Bytes>(write_fields(summary->is_partial_, summary->files_));
+  summary->bytes_ =
+      std::make_shared<const Bytes>(write_fields(summary->is_partial_, summary->files_, summary->requests_));
   summary->compute_digest();
-  summary->separate_opened();
   return summary;
 }
 
 SharedSummary DataSummary::decode(const SharedBytes& bytes) {
   auto summary = std::make_shared<DataSummary>();
   if (bytes == nullptr || bytes->size() > kMaxBytes) return nullptr;
-  if (!read_fields(*bytes, summary->is_partial_, summary->files_)) return nullptr;
+  if (!read_fields(*bytes, summary->is_partial_, summary->files_, summary->requests_)) return nullptr;
 
   summary->bytes_ = bytes;
   summary->compute_digest();
-  summary->separate_opened();
   return summary;
 }
 
 void DataSummary::compute_digest() {
   Bytes covered;
   FieldWriter writer(covered);
-  writer(is_partial_);
+  writer(is_partial_, requests_);
   for (const SummarizedFile& file : files_) writer(file.name, file.is_selected, file.checksum);
   digest_ = std::max(codec::checksum(covered), kUnknown + 1);
-}
-
-void DataSummary::separate_opened() {
-  while (!files_.empty() && files_.back().name.starts_with(kOpenedPrefix)) {
-    opened_.insert(files_.back().name.substr(1));
-    files_.pop_back();
-  }
 }
 
 DataComparison compare_data(const std::vector<MachineData>& machines) {

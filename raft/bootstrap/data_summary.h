@@ -17,11 +17,20 @@ namespace dqlite::raft {
 
 struct SummarizedFile {
   std::string name;
-  bool is_selected =
-      true;  // false if the file only lies in the node's directory, and may be meant to stay plain
+  // False if the file only lies in the node's directory, and may be meant to stay plain.
+  bool is_selected = true;
   uint64_t checksum = 0;    // 0: not computed
   uint64_t size_bytes = 0;  // only for messages
   static void fields(auto& m, auto& each) { each(m.name, m.is_selected, m.checksum, m.size_bytes); }
+};
+
+// What the programs and the options of a machine ask for.
+struct DataRequests {
+  std::vector<std::string> opened{};  // the names that programs have opened, with or without a file
+  bool imports_all = false;
+  bool restores = false;
+  bool operator==(const DataRequests&) const = default;
+  static void fields(auto& m, auto& each) { each(m.opened, m.imports_all, m.restores); }
 };
 
 class DataSummary;
@@ -35,35 +44,27 @@ class DataSummary {
   static constexpr uint64_t kUnsupported = 0;
   static constexpr uint64_t kUnknown = 1;
 
-  // Stands among the opened names if the machine is to import all its files.
-  static constexpr const char* kEveryName = "";
-  // Stands among them if the machine is asked to restore from an archive.
-  static constexpr const char* kArchive = "/archive";
-
   // Leaves out the files that exceed kMaxBytes, the unselected ones first.
-  static SharedSummary of(std::vector<SummarizedFile> files, const std::set<std::string>& opened = {});
+  static SharedSummary of(std::vector<SummarizedFile> files, DataRequests requests = {});
   // Returns null if the bytes are malformed.
   static SharedSummary decode(const SharedBytes& bytes);
 
   [[nodiscard]] const std::vector<SummarizedFile>& files() const { return files_; }
   [[nodiscard]] bool has_selected() const { return !files_.empty() && files_.front().is_selected; }
-  // Returns the names that programs have opened on the machine, with or without a file.
-  [[nodiscard]] const std::set<std::string>& opened() const { return opened_; }
-  [[nodiscard]] bool restores() const { return opened_.contains(kArchive); }
-  [[nodiscard]] bool has_data() const { return !files_.empty() || restores(); }
+  [[nodiscard]] const DataRequests& requests() const { return requests_; }
+  [[nodiscard]] bool has_data() const { return !files_.empty() || requests_.restores; }
   // True if files were left out.
   [[nodiscard]] bool is_partial() const { return is_partial_; }
-  // u8 `is_partial`, and the files. An opened name follows as the unselected file "/NAME", which every version can read.
+  // u8 `is_partial`, the files, and the requests.
   [[nodiscard]] const SharedBytes& bytes() const { return bytes_; }
   // Covers everything but the sizes, so that a growing file does not delay the founding.
   [[nodiscard]] uint64_t digest() const { return digest_; }
 
  private:
   void compute_digest();
-  void separate_opened();
 
   std::vector<SummarizedFile> files_;  // the selected ones first
-  std::set<std::string> opened_;
+  DataRequests requests_;
   bool is_partial_ = false;
   SharedBytes bytes_;
   uint64_t digest_ = kUnknown;

@@ -137,11 +137,11 @@ bool Founding::needs_choice() const {
 
   bool has_waiting_program = false;
   for (const SharedSummary& summary : summaries) {
-    if (summary->is_partial()) return true;
+    if (summary->is_partial() || summary->requests().imports_all) return true;
 
-    for (const std::string& name : summary->opened()) {
-      if (name == DataSummary::kEveryName || comparison_.differing.contains(name)) return true;
-      has_waiting_program |= name != DataSummary::kArchive;
+    for (const std::string& name : summary->requests().opened) {
+      if (comparison_.differing.contains(name)) return true;
+      has_waiting_program = true;
     }
   }
   return !has_waiting_program;
@@ -314,7 +314,8 @@ Founding::Rank Founding::rank_of(const SharedSummary& summary, uint64_t instance
   enum : uint8_t { kSelectedData, kArchiveAndOtherData, kArchive, kOtherData, kNoData, kOlderVersion };
   if (summary == nullptr) return {with_data_.empty() ? kNoData : kOlderVersion, instance};
   if (summary->has_selected()) return {kSelectedData, instance};
-  if (summary->restores()) return {summary->files().empty() ? kArchive : kArchiveAndOtherData, instance};
+  if (summary->requests().restores)
+    return {summary->files().empty() ? kArchive : kArchiveAndOtherData, instance};
   return {summary->files().empty() ? kNoData : kOtherData, instance};
 }
 

@@ -634,7 +634,7 @@ mutation("an older version may found over existing data", FOUNDING, "return !sum
 mutation("older versions compete with the node that has data", FOUNDING, "  holds_back_older_ = !with_data_.empty();\n", "")
 mutation("a machine without the file chooses between different files", FOUNDING, " && comparison_.parties.contains(instance_)", "")
 mutation("a cluster is founded before the checksums are known", FOUNDING, ": comparison_.unfinished;", ': "";')
-mutation("a cluster is founded although an opened file differs", FOUNDING, " || comparison_.differing.contains(name)", "")
+mutation("a cluster is founded although an opened file differs", FOUNDING, "comparison_.differing.contains(name)", "false")
 mutation("different files are adopted at their first use", "extension/node/reserved_files.cc", "if (comparison.conflict.empty()) return true;",
          "if (!machines.empty()) return true;", process_test="test_size_does_not_decide_between_unselected_files")
 mutation("reserved names are forgotten with the process", "extension/node/reservations.cc", "  holders_ = std::move(*stored);\n", "",

@@ -48,7 +48,8 @@ class FoundingWorld {
     machines_[at].disk.files = std::move(files);
     if (machines_[at].founding != nullptr) summarize(at);
   }
-  void open(size_t at, const std::string& name) { machines_[at].opened.insert(name); }
+  void open(size_t at, const std::string& name) { machines_[at].requests.opened.push_back(name); }
+  void import_all(size_t at) { machines_[at].requests.imports_all = true; }
   void make_standby(size_t at) { machines_[at].is_standby = true; }
   // Gives the machine a version that neither sends nor reads summaries.
   void make_older(size_t at) { machines_[at].is_older = true; }
@@ -126,7 +127,7 @@ class FoundingWorld {
     std::unique_ptr<Founding> founding;  // null: down
     bool is_standby = false;
     bool is_older = false;
-    std::set<std::string> opened;
+    DataRequests requests;
     std::map<uint64_t, PlainFiles>
         promised_with;  // by the asker's instance: the files when its counted promise was given
   };
@@ -140,7 +141,7 @@ class FoundingWorld {
     for (const auto& [name, checksum] : machine.disk.files)
       files.push_back(
           {name, true, machine.founding->comparison().shared_names.contains(name) ? checksum : 0});
-    machine.founding->set_summary(DataSummary::of(files, machine.opened));
+    machine.founding->set_summary(DataSummary::of(files, machine.requests));
   }
 
   void check_founder(size_t at) {
@@ -153,7 +154,7 @@ class FoundingWorld {
     }
 
     const bool has_program =
-        std::ranges::any_of(machines_, [](const Machine& each) { return !each.opened.empty(); });
+        std::ranges::any_of(machines_, [](const Machine& each) { return !each.requests.opened.empty(); });
     PlainFiles chosen = founder.disk.files;
     for (Machine& machine : machines_) {
       const PlainFiles& files =
@@ -496,16 +497,16 @@ TEST(FoundingSimulation, different_files_of_one_name_wait_for_a_choice) {
 }
 
 TEST(FoundingSimulation, different_files_delay_another_program_only_if_they_are_opened_or_imported) {
-  const std::vector<std::string> names{"app.db", "cache.db", DataSummary::kEveryName};
   for (uint64_t seed = 1; seed <= seeds() / 20; seed++) {
     FoundingWorld world(seed, 3);
     world.set_files(0, {{"cache.db", 1}});
     world.set_files(1, {{"cache.db", 2}});
     world.open(world.below(3), "app.db");
-    world.open(world.below(3), names[seed % 3]);
+    if (seed % 3 == 1) world.open(world.below(3), "cache.db");
+    if (seed % 3 == 2) world.import_all(world.below(3));
     start_with_faults(world, 3);
 
-    if (names[seed % 3] == "app.db") {
+    if (seed % 3 == 0) {
       check_one_cluster(seed, world, 3);
     } else {
       world.run_until(17000);

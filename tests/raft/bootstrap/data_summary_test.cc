@@ -45,11 +45,11 @@ TEST(DataSummary, only_equal_or_chosen_files_are_decided) {
   LONGS_EQUAL(2, compare_data(machines).decided.at("different"));
 }
 
-TEST(DataSummary, opened_names_are_sent_and_are_not_files) {
-  const std::set<std::string> opened{DataSummary::kEveryName, "app.db"};
-  const SharedSummary sent = DataSummary::of({}, opened);
+TEST(DataSummary, requests_are_sent_and_are_not_files) {
+  const DataRequests requests{.opened = {"app.db"}, .imports_all = true, .restores = true};
+  const SharedSummary sent = DataSummary::of({}, requests);
   const SharedSummary received = DataSummary::decode(sent->bytes());
-  CHECK(received->opened() == opened && received->files().empty());
+  CHECK(received->requests() == requests && received->files().empty());
   CHECK(received->digest() == sent->digest() && sent->digest() != DataSummary::of({})->digest());
 }
 
