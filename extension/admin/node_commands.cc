@@ -44,9 +44,11 @@ Result<SqlRows> found_without_missing(LocalNode& node, const CommandCall& call) 
   const Status founded = node.cluster_bootstrap().found_without_missing(call.deadline());
   if (founded.code() != Code::kRefused) DQLITE_TRY(founded);
 
-  // A member of a running cluster may still wait for a choice, or for the files of a machine that has never joined.
-  DQLITE_TRY_VALUE(const bool has_chosen, node.existing_data().reserved_files().choose_own_files());
-  if (!founded.is_ok() && !has_chosen && !node.existing_data().release_missing_machines()) return founded;
+  // A member of a running cluster may still wait for the files of a machine that has never joined, or else for a choice.
+  if (!founded.is_ok() && !node.existing_data().release_missing_machines()) {
+    DQLITE_TRY_VALUE(const bool has_chosen, node.existing_data().reserved_files().choose_own_files());
+    if (!has_chosen) return founded;
+  }
   return one_value(node.consensus().status().leader_address);
 }
 

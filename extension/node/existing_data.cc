@@ -5,6 +5,7 @@
 #include "codec/fields.h"
 #include "extension/node/guessed_directory.h"
 #include "extension/node/node_condition.h"
+#include "extension/node/start_inspection.h"
 
 namespace dqlite::extension {
 namespace {
@@ -53,12 +54,31 @@ void ExistingData::begin(const Parts& parts, bool awaits_open) {
 }
 
 void ExistingData::note_open(const vfs::OpenRequest& request) {
-  if (databases_.replicator().node_state() > vfs::NodeState::kJoining) return;
+  if (databases_.replicator().node_state() > vfs::NodeState::kJoining) return contest_name(request.path.name);
   if (request.path.name != vfs::kNodeOnly) survey_.select(request.path.name);
 
   Bytes guess = describe_guess(request);
   const MutexLock lock(mutex_);
   if (!guess_) guess_ = std::move(guess);
+}
+
+// A file that no list has covered must be compared with those of the holders, or one of theirs would replace it.
+void ExistingData::contest_name(const std::string& name) {
+  if (reservations_.holders_of(name).empty() || reserved_files_.is_replicated(name)) return;
+
+  const raft::NodeStatus status = known_parts().node->recent_status();
+  const uint64_t self = status.identity.instance;
+  const bool has_data =
+      inspect_plain_file(databases_.paths().directory, name) == StartFacts::File::kUnrecorded;
+  if (!has_data || reservations_.is_partial(self)) return;
+
+  const uint64_t former_version = reservations_.version();
+  reservations_.add({self, status.address, raft::DataSummary::of({{name}})});
+  if (reservations_.version() == former_version) return;
+
+  remaining_.select(name);
+  must_announce_ = true;
+  wake();
 }
 
 bool ExistingData::release_missing_machines() {
@@ -240,13 +260,14 @@ Deadline ExistingData::work() {
     return is_summary_wanted_ ? survey(parts) : Clock::now() + kReservationUpdatePause;
 
   if (must_reserve_own_ && !are_reservations_complete_) reserve_own_files(node.status());
-  reserved_files_.serve_requests(node, [this] { return worker_.is_stopping(); });
+  (void)reservations_.save();  // the next steps may be slow; a failure is handled below
   update_reservations(node);
-  notices_.send(node);
+  notices_.send(node);  // before any adoption, which the leader accepts only from a holder that it knows
+  reserved_files_.serve_requests(node, [this] { return worker_.is_stopping(); });
 
   const bool is_saved = reservations_.save().is_ok();
   if (must_announce_ && !node.is_spare()) return Clock::now() + kSurveyPause;
-  if (is_saved && reservations_.is_empty()) return base::Worker::kWhenWoken;
+  if (is_saved && reservations_.is_empty() && !must_announce_) return base::Worker::kWhenWoken;
   return Clock::now() + kReservationUpdatePause;
 }
 
@@ -270,7 +291,8 @@ void ExistingData::reserve_own_files(const raft::NodeStatus& status) {
 
 // A member that replays the past would take a machine that has joined later for a removed one.
 void ExistingData::update_reservations(raft::Node& node) {
-  if (Clock::now() < next_update_ || node.replays_history() || !node.is_caught_up()) return;
+  const bool is_due = must_announce_ || Clock::now() >= next_update_;
+  if (!is_due || node.replays_history() || !node.is_caught_up()) return;
   next_update_ = Clock::now() + kReservationUpdatePause;
 
   const raft::NodeStatus status = node.status();
@@ -295,15 +317,18 @@ void ExistingData::expect_announcement() {
 
 // The founding has not covered this machine if it has joined later, or if an older version was the founder.
 void ExistingData::announce_own_files(const raft::NodeStatus& status) {
-  if (!reservations_.is_partial(status.identity.instance)) {
-    remaining_.refresh();
-    const raft::MachineData own{status.identity.instance, status.address, remaining_.summary()};
-    if (own.summary == nullptr) return;
-
-    reservations_.add(own);
-    notices_.add(own);
-  }
   must_announce_ = false;
+  if (reservations_.is_partial(status.identity.instance)) return;
+
+  remaining_.refresh();
+  const raft::MachineData own{status.identity.instance, status.address, remaining_.summary()};
+  if (own.summary == nullptr) {
+    must_announce_ = true;
+    return;
+  }
+
+  reservations_.add(own);
+  notices_.add(own);
 }
 
 // Ends the reservation of every name, as soon as adoptions have left few enough files to list.
@@ -324,7 +349,8 @@ void ExistingData::list_remaining_files(const raft::NodeStatus& status) {
 
   // A search may miss a file that an adoption renames meanwhile.
   remaining_.refresh();
-  if (remaining_.summary()->digest() != listed->digest()) return;
+  const raft::SharedSummary confirmed = remaining_.summary();
+  if (confirmed == nullptr || confirmed->digest() != listed->digest()) return;
 
   notices_.add({status.identity.instance, status.address, listed});
   next_listing_ = Deadline::max();

@@ -66,6 +66,7 @@ class ExistingData : public raft::LocalData {
   [[nodiscard]] std::optional<Bytes> known_guess();
   bool add_files(Introduction& own);
   Status admit_files(const Introduction& other);
+  void contest_name(const std::string& name);
   void wake();
   [[nodiscard]] Parts known_parts();
   Deadline work();

@@ -1,5 +1,7 @@
 #include "extension/node/holder_notices.h"
 
+#include <algorithm>
+
 #include "codec/fields.h"
 
 namespace dqlite::extension {
@@ -8,7 +10,8 @@ namespace {
 constexpr uint16_t kHolderNoticeTag = 0x4e48;
 constexpr std::chrono::seconds kHolderNoticeSilence{2};
 constexpr std::chrono::seconds kHolderNoticeTimeout{20};
-constexpr std::chrono::seconds kHolderNoticeRetry{1};
+// A member of an older version refuses every notice, which may have megabytes.
+constexpr std::chrono::seconds kMaxHolderNoticeRetry{16};
 // The pause grows by this multiple of an attempt's time, during which the thread adopts no file.
 constexpr int kHolderNoticePauseFactor = 5;
 
@@ -38,8 +41,9 @@ void HolderNotices::send(raft::Node& node) {
     if (began < notice->due_at) continue;
 
     const bool is_done = !reservations_.has_holder(instance) || deliver(node, *notice);
-    const Clock::duration pause = kHolderNoticeRetry + (Clock::now() - began) * kHolderNoticePauseFactor;
+    const Clock::duration pause = notice->retry + (Clock::now() - began) * kHolderNoticePauseFactor;
     notice->due_at = is_done ? Deadline::max() : Clock::now() + pause;
+    notice->retry = std::min(notice->retry * 2, kMaxHolderNoticeRetry);
     notice->was_tried = true;
   }
 }

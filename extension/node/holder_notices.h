@@ -29,7 +29,8 @@ class HolderNotices {
  private:
   struct Notice {
     raft::MachineData holder;
-    std::set<raft::NodeId> informed{};  // belongs to the thread of `send`, as does `due_at`
+    std::set<raft::NodeId> informed{};  // belongs to the thread of `send`, as do the next two
+    std::chrono::seconds retry{1};
     Deadline due_at{};
     std::atomic<bool> was_tried{false};
   };

@@ -208,19 +208,20 @@ Result<bool> ReservedFiles::compare(raft::Node& node, const std::string& name,
                         raft::DataSummary::of({{name, true, file.checksum, file.size_bytes}})});
   };
 
+  const raft::NodeStatus status = node.recent_status();
+  add({status.identity.instance, status.address}, own_state(name));
   for (const Reservations::Machine& other : others) {
     const Result<FileState> file = inquire_of_holder<FileState>(
         node, other, write_fields(kFileStateTag, name), Clock::now() + kHolderSilence);
     if (!file.is_ok())
-      return Status(Code::kBusy,
-                    "the comparison needs the file on " + other.address + "; " + file.status().message());
+      return Status(Code::kBusy, "the comparison needs the file on " + other.address +
+                                     ", unless dqlite-ctl found on " + status.address +
+                                     " chooses the file there; " + file.status().message());
 
     if (file->progress == Progress::kNoFile) reservations_.release(name, other.instance);
     if (file->progress != Progress::kPlain) return false;
     add(other, *file);
   }
-  const raft::NodeStatus status = node.recent_status();
-  add({status.identity.instance, status.address}, own_state(name));
 
   const raft::DataComparison comparison = raft::compare_data(machines);
   if (!comparison.unfinished.empty()) return false;

@@ -56,6 +56,26 @@ class ContestedNamesTest(ExistingDataTest):
         for name in ("n1", "n2"):
             self.assertEqual([name], self.programs[name].run(read_without_waiting, f"file:{name}/cache.db?vfs=unix"))
 
+    def test_a_file_that_arrives_later_is_compared_with_the_reserved_one(self):
+        self.make("n1/users.db", "stale")
+        for name in NODES:
+            self.launch(name, database="")
+        self.expect_rows([])
+
+        self.make("n2/users.db", "copied")
+        self.programs["n2"].send(application, "n2/users.db")
+        self.expect_error_output("n2", "existing databases differ: users.db")
+        wait_until(lambda: self.ctl("n2", "found", "--yes")[0] == 0, "the choice")
+        self.expect_rows(["copied"], ["n2"])
+
+    def test_found_chooses_while_the_other_holder_is_down(self):
+        self.launch_with_different("users.db")
+        self.programs["n2"].kill()
+        self.programs["n1"].send(application, "n1/users.db")
+        self.expect_error_output("n1", "the comparison needs the file")
+        wait_until(lambda: self.ctl("n1", "found", "--yes")[0] == 0, "the choice")
+        self.expect_rows(["n1"], ["n1"])
+
     def test_an_import_chooses_nothing_and_moving_a_file_away_does(self):
         self.launch_with_different("users.db")
         code, output = self.ctl("n1", "import", "n1/users.db")
