@@ -70,15 +70,15 @@ Result<SqlRows> describe_start_obstacle(LocalNode& node, const CommandCall& call
   if (state == raft::NodeState::kJoining && !facts.status.warning.empty())
     return one_value(facts.status.warning);
 
-  const auto* machines = value_at<int64_t>(call.arguments, 0);
   const auto* was_member = value_at<int64_t>(call.arguments, 1);
-  const bool awaits_voters = machines != nullptr && may_await_voters(facts.status, *machines);
-  const bool is_founding = awaits_voters || node.cluster_bootstrap().gate().is_closed();
-  if (was_member != nullptr && *was_member == 1 && !is_founding) return SqlRows{};
+  if (was_member != nullptr && *was_member == 1 && !node.cluster_bootstrap().gate().is_closed())
+    return SqlRows{};
 
   if (node.consensus().is_spare()) return SqlRows{};
   if (const Health health = assess_health(facts); !health.is_ready) return one_value(health.summary);
-  if (awaits_voters) return one_value(std::string());
+
+  const auto* machines = value_at<int64_t>(call.arguments, 0);
+  if (machines != nullptr && may_await_voters(facts.status, *machines)) return one_value(std::string());
   return SqlRows{};
 }
 
