@@ -37,6 +37,7 @@ class DqliteRunPageTest(LaunchingTest):
 
     def test_the_variables_are_those_of_the_code(self):
         read = variables_in("extension/launcher/*.c*", "vfs/options/*.cc") - INTERNAL
+        read.remove("DQLITE_ARCHIVE_")  # a prefix, for which the page has DQLITE_ARCHIVE_KEY
         self.assertEqual(read - self.parameters, first_column("Environment", r"DQLITE_\w+") - self.parameters)
 
     def test_the_commands_run_as_printed(self):
