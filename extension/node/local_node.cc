@@ -10,6 +10,7 @@
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
+#include "extension/node/backoff.h"
 #include "extension/node/changed_files.h"
 #include "extension/node/nested_nodes.h"
 #include "extension/node/network_file_system.h"
