@@ -78,9 +78,14 @@ class ChecksTest(ClusterTest):
             self.wait_for(spare, path, 503)
         wait_until(lambda: self.nodes[spare].status("role") == "spare", "the role", TIMEOUT_S)
         self.assertIn("it is a spare and stores no data", self.nodes[spare].fails("SELECT dqlite_position()")[1])
-        # After a restart it knows no leader, which is no reason for an alarm.
-        self.nodes[spare].end()
-        self.assertEqual("leaderless", self.open(spare).status("state"))
+
+        def state_after_restart():
+            self.nodes[spare].end()
+            self.nodes[spare] = self.open(spare)
+            return self.nodes[spare].status("state")
+
+        # After a restart it knows no leader, which is no reason for an alarm. The leader may contact it for one more election timeout.
+        wait_until(lambda: state_after_restart() == "leaderless", "a start without a leader", TIMEOUT_S)
         metrics = samples(self.get(spare, "/metrics")[1])
         self.assertEqual(['dqlite_state{state="spare"}'], [name for name in metrics if name.startswith("dqlite_state") and metrics[name]])
         self.assertEqual(0, metrics["dqlite_warnings"])
