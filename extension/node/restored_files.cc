@@ -8,6 +8,7 @@
 #include "codec/checksum.h"
 #include "codec/command.h"
 #include "codec/page.h"
+#include "extension/node/start_inspection.h"
 #include "raft/log/checked_file.h"
 #include "vfs/replica/database_set.h"
 
@@ -119,7 +120,10 @@ Status RestoredFiles::replay_all(archive::ObjectStore& objects, const archive::S
         name, node_directory() + "/" + kRestoredPrefix + "new-" + std::to_string(paths.size()));
     const std::string path = databases_.paths().directory + "/" + name;
     DQLITE_TRY(databases_.check_name(name));
-    if (vfs::is_occupied(files, path)) return Status(Code::kRefused, file_prevents_restore(path));
+    if (vfs::is_occupied(files, path)) {
+      const StartFacts::File file = inspect_plain_file(databases_.paths().directory, name);
+      return Status(Code::kRefused, file_prevents_restore(path, file));
+    }
     return files.open(known->second, is_new);
   };
   options.open_image = open;

@@ -439,7 +439,8 @@ class StartPlanner {
     if (is_for(Kind::kFounder) && (has_file || facts_.caller.is_main_database) && !facts_.archived_names) {
       if (!facts_.is_file_archived) return ask(Question::kArchivedFile);
       if (has_file && *facts_.is_file_archived)
-        return refuse_restore(file_prevents_restore(facts_.directory + "/" + facts_.caller.database));
+        return refuse_restore(
+            file_prevents_restore(facts_.directory + "/" + facts_.caller.database, facts_.file));
     }
     DQLITE_TRY(check_archived_names());
 
@@ -499,7 +500,12 @@ Status archive_unanswered(const std::string& archive, const std::string& cause) 
                                "; make the archive available, or use restore=none to begin without data"};
 }
 
-std::string file_prevents_restore(const std::string& path) {
+std::string file_prevents_restore(const std::string& path, StartFacts::File file) {
+  if (file == StartFacts::File::kWithoutTables) {
+    return path +
+           " exists without tables, and the archive has a database of that name; move the file away, and do not "
+           "open it with plain SQLite before the restore";
+  }
   return path +
          " exists, and the archive has a database of that name; move the file away, or use restore=none to "
          "adopt it instead";

@@ -153,7 +153,7 @@ Status check_join(const std::string& join, const std::string& listen, bool is_ow
 // Returns the refusal to found a cluster while the store does not answer. The code is temporary.
 Status archive_unanswered(const std::string& archive, const std::string& cause);
 // Returns the cause and the remedy for a file that a restore would overwrite.
-std::string file_prevents_restore(const std::string& path);
+std::string file_prevents_restore(const std::string& path, StartFacts::File file);
 // Returns the steps by which a sole member gets its databases from the archive.
 std::string restore_advice(const std::string& directory, const std::string& archive);
 // Returns the refusal for a database whose file a sole member has lost.

@@ -149,6 +149,10 @@ class MistakenRestoreTest(ContainerTest):
             self.assertEqual("", done.stdout)
             self.assertIn("--restore latest", done.stderr)
 
+        refusal = self.refusal("n1", restore="required")
+        self.assertIn("exists without tables", refusal)
+        self.assertNotIn("none", refusal)
+
     def test_the_check_knows_the_existing_files(self):
         self.stock("n1/app.db", "CREATE TABLE t(x); INSERT INTO t VALUES(7)")
         (self.directory / "green").mkdir()
