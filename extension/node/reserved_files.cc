@@ -199,6 +199,19 @@ Result<ReservedFiles::Progress> ReservedFiles::ask(raft::Node& node, const Reser
   return progress;
 }
 
+// A timeout is remembered, because an import would otherwise wait for it with each of its files.
+Result<ReservedFiles::FileState> ReservedFiles::ask_for_state(raft::Node& node,
+                                                              const Reservations::Machine& holder,
+                                                              const std::string& name) {
+  Silence& silence = silent_holders_[holder.instance];
+  if (Clock::now() < silence.until) return silence.failure;
+
+  Result<FileState> file = inquire_of_holder<FileState>(node, holder, write_fields(kFileStateTag, name),
+                                                        Clock::now() + kHolderSilence);
+  if (file.status().code() == Code::kTimeout) silence = {file.status(), Clock::now() + kHolderSilence};
+  return file;
+}
+
 // Returns true if the files of `others` equal this machine's, and false if that is not known yet.
 Result<bool> ReservedFiles::compare(raft::Node& node, const std::string& name,
                                     const std::vector<Reservations::Machine>& others) {
@@ -211,8 +224,7 @@ Result<bool> ReservedFiles::compare(raft::Node& node, const std::string& name,
   const raft::NodeStatus status = node.recent_status();
   add({status.identity.instance, status.address}, own_state(name));
   for (const Reservations::Machine& other : others) {
-    const Result<FileState> file = inquire_of_holder<FileState>(
-        node, other, write_fields(kFileStateTag, name), Clock::now() + kHolderSilence);
+    const Result<FileState> file = ask_for_state(node, other, name);
     if (!file.is_ok())
       return Status(Code::kBusy, "the comparison needs the file on " + other.address +
                                      ", unless dqlite-ctl found on " + status.address +

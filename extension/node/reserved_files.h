@@ -62,7 +62,14 @@ class ReservedFiles {
     Deadline retry_at{};
   };
 
+  struct Silence {
+    Status failure;
+    Deadline until;
+  };
+
   Status request(const std::string& name, bool is_own_file);
+  Result<FileState> ask_for_state(raft::Node& node, const Reservations::Machine& holder,
+                                  const std::string& name);
   Status serve(raft::Node& node, const std::string& name, bool is_own_file);
   Result<bool> compare(raft::Node& node, const std::string& name,
                        const std::vector<Reservations::Machine>& others);
@@ -81,6 +88,7 @@ class ReservedFiles {
   bool may_call_sqlite_ = false;
   std::atomic<vfs::Adopter*> adopter_{nullptr};
   FileChecksums checksums_;
+  std::map<uint64_t, Silence> silent_holders_;  // by instance; belongs to the thread of `serve_requests`
 
   Mutex mutex_;
   // The names of the files whose checksum was asked for, and of those among them that are still to be read.
