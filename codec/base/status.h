@@ -46,8 +46,9 @@ constexpr FailureClass failure_class(Code code) {
 // Distinguishes failures that have the same code. Programs decide by the code and the reason, never by the message.
 enum class Reason : uint8_t {
   kNone,
-  kDropped,      // the database was dropped
-  kUnexplained,  // there is no message, because the caller knows better what it was waiting for
+  kDropped,              // the database was dropped
+  kUnexplained,          // there is no message, because the caller knows better what it was waiting for
+  kUnreadableDirectory,  // a search has skipped a directory
 };
 
 // Part of every message with Reason::kDropped. Other versions recognize the reason by it, so it must not change.

@@ -25,6 +25,11 @@ raft::SharedSummary DataSurvey::summary() {
   return summary_;
 }
 
+std::string DataSurvey::unreadable_directory() {
+  const MutexLock lock(mutex_);
+  return unreadable_directory_;
+}
+
 raft::DataRequests DataSurvey::present_requests() const {
   return {.opened = {opened_.begin(), opened_.end()}, .imports_all = imports_all_, .restores = restores_};
 }
@@ -55,8 +60,10 @@ void DataSurvey::refresh() {
     summarized.push_back({file.name, is_selected, checksums_.known(file.path), file.size_bytes});
   }
   raft::SharedSummary summary = raft::DataSummary::of(std::move(summarized), requests);
+  const auto unreadable = std::ranges::find(failures, Reason::kUnreadableDirectory, &Status::reason);
 
   const MutexLock lock(mutex_);
+  unreadable_directory_ = unreadable == failures.end() ? "" : unreadable->message();
   const bool is_same = summary_ != nullptr && summary_->digest() == summary->digest();
   if (requests == present_requests() && !is_same) summary_ = std::move(summary);
 }

@@ -27,6 +27,9 @@ class DataSurvey {
   void request_checksums(const std::set<std::string>& names);
   // Returns null until `refresh` has seen all selected names.
   [[nodiscard]] raft::SharedSummary summary();
+  // Returns why the summary lacks the files of a subdirectory, or an empty text.
+  [[nodiscard]] std::string unreadable_directory();
+  [[nodiscard]] bool imports_all() const { return imports_all_; }
 
   // Searches the directory. A file that has changed loses its checksum.
   void refresh();
@@ -50,6 +53,7 @@ class DataSurvey {
   std::set<std::string> requested_ DQLITE_GUARDED_BY(mutex_);
   bool restores_ DQLITE_GUARDED_BY(mutex_) = false;
   raft::SharedSummary summary_ DQLITE_GUARDED_BY(mutex_);
+  std::string unreadable_directory_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::extension

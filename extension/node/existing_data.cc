@@ -2,10 +2,12 @@
 
 #include <algorithm>
 
+#include "codec/base/log_queue.h"
 #include "codec/fields.h"
 #include "extension/node/guessed_directory.h"
 #include "extension/node/node_condition.h"
 #include "extension/node/start_inspection.h"
+#include "vfs/os/launcher.h"
 
 namespace dqlite::extension {
 namespace {
@@ -30,7 +32,7 @@ struct ExistingData::Introduction {
   static void fields(auto& m, auto& each) { each(m.guess, m.files, m.has_more_files, m.instance, m.address); }
 };
 
-ExistingData::ExistingData(vfs::DatabaseSet& databases, const FoundingGate& gate)
+ExistingData::ExistingData(vfs::DatabaseSet& databases, FoundingGate& gate)
     : databases_(databases),
       gate_(gate),
       survey_(databases.paths().directory,
@@ -97,7 +99,23 @@ raft::SharedSummary ExistingData::summary() {
   raft::SharedSummary known = survey_.summary();
   is_summary_wanted_ = true;
   if (known == nullptr) wake();
-  return known;
+  return is_search_incomplete() ? nullptr : known;
+}
+
+// The other machines could create empty databases in the place of the files that an import is meant to bring.
+bool ExistingData::is_search_incomplete() {
+  return survey_.imports_all() && !survey_.unreadable_directory().empty();
+}
+
+void ExistingData::report_unreadable_directory() {
+  const std::string failure = survey_.unreadable_directory();
+  if (failure == std::exchange(reported_failure_, failure) || failure.empty()) return;
+
+  const std::string effect = is_search_incomplete()
+                                 ? "; the new cluster waits until it can be read"
+                                 : "; other machines may create empty databases in its place";
+  base::queue_log(failure + effect);
+  vfs::report_warning_to_launcher(failure + effect);
 }
 
 std::optional<Bytes> ExistingData::known_guess() {
@@ -152,7 +170,7 @@ std::optional<Bytes> ExistingData::introduction(bool was_left_out) {
 }
 
 // This founder has run without its list, so it may have no database, or only the empty tables of a migration.
-Status ExistingData::admit_files(const Introduction& other) {
+Status ExistingData::compare_files(const Introduction& other) {
   const raft::Node* node = known_parts().node;
   const std::string founder = node == nullptr ? "the founder" : node->recent_status().address;
   const auto needs_choice = [](const std::string& difference) {
@@ -182,6 +200,14 @@ Status ExistingData::admit_files(const Introduction& other) {
     return needs_choice(file.name + " on this machine (" + std::to_string(file.size_bytes) +
                         " bytes) and on " + founder + " (" + std::to_string(own_bytes) + " bytes)");
   }
+  return Status::ok();
+}
+
+Status ExistingData::admit_files(const Introduction& other) {
+  if (Status compared = compare_files(other); !compared.is_ok()) {
+    gate_.note_conflict();
+    return compared;
+  }
 
   const raft::MachineData holder{other.instance, other.address, raft::DataSummary::of(other.files)};
   reservations_.add(holder);
@@ -210,7 +236,7 @@ Status ExistingData::admit(ByteView introduced) {
     DQLITE_TRY(check_guess(other.guess, names));
   }
 
-  if (other.files.empty() || !gate_.awaits_listed_machines()) return Status::ok();
+  if (other.files.empty() || !gate_.is_forming()) return Status::ok();
   return admit_files(other);
 }
 
@@ -275,6 +301,7 @@ Deadline ExistingData::survey(const Parts& parts) {
   const Deadline began = Clock::now();
   survey_.refresh();
   const Clock::duration search_time = Clock::now() - began;
+  report_unreadable_directory();
 
   if (survey_.compute_checksums(parts.may_call_sqlite)) survey_.refresh();
   return Clock::now() + std::max<Clock::duration>(kSurveyPause, search_time * kSurveyPauseFactor);

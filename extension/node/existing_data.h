@@ -27,7 +27,7 @@ class ExistingData : public raft::LocalData {
   };
 
   // The references must outlive this object.
-  ExistingData(vfs::DatabaseSet& databases, const FoundingGate& gate);
+  ExistingData(vfs::DatabaseSet& databases, FoundingGate& gate);
   ~ExistingData() override { stop(); }
 
   // Called before the consensus is opened.
@@ -64,7 +64,10 @@ class ExistingData : public raft::LocalData {
   struct Introduction;
 
   [[nodiscard]] std::optional<Bytes> known_guess();
+  [[nodiscard]] bool is_search_incomplete();
+  void report_unreadable_directory();
   bool add_files(Introduction& own);
+  Status compare_files(const Introduction& other);
   Status admit_files(const Introduction& other);
   void contest_name(const std::string& name);
   void wake();
@@ -78,7 +81,7 @@ class ExistingData : public raft::LocalData {
   void list_remaining_files(const raft::NodeStatus& status);
 
   vfs::DatabaseSet& databases_;
-  const FoundingGate& gate_;
+  FoundingGate& gate_;
   DataSurvey survey_;
   DataSurvey remaining_;  // of a member, because the join has cancelled `survey_`
   Reservations reservations_;
@@ -91,10 +94,11 @@ class ExistingData : public raft::LocalData {
   std::atomic<bool> must_reserve_own_{false};
   std::atomic<bool> are_reservations_complete_{false};
   std::atomic<bool> must_announce_{false};
-  Deadline next_update_{};                       // these four belong to the thread
+  Deadline next_update_{};                       // these five belong to the thread
   std::pair<raft::Index, uint64_t> updated_at_;  // the applied index, and the version of the reservations
   Deadline next_listing_{};
   size_t databases_at_listing_ = 0;
+  std::string reported_failure_;
 
   Mutex mutex_;
   Parts parts_ DQLITE_GUARDED_BY(mutex_);

@@ -118,6 +118,7 @@ Status FoundingGate::open() {
   DQLITE_TRY(expect(0));
   const MutexLock lock(mutex_);
   is_opened_by_user_ = true;
+  has_conflict_ = false;
   reconsider();
   return Status::ok();
 }

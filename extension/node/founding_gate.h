@@ -57,8 +57,12 @@ class FoundingGate {
 
   // True on a founder that is a member, and must not commit.
   [[nodiscard]] bool is_closed();
-  // True on a founder until enough machines of its list have joined. Never waits.
-  [[nodiscard]] bool awaits_listed_machines() const { return machines_ > 1; }
+  // True on a founder until enough machines of its list have joined, or after `note_conflict`. Never waits.
+  [[nodiscard]] bool awaits_listed_machines() const { return machines_ > 1 || has_conflict_; }
+  // Like `awaits_listed_machines`, but also true on a founder without a list until it has a second voter. Never waits.
+  [[nodiscard]] bool is_forming() const { return machines_ != 0 || has_conflict_; }
+  // Called when a machine is refused for its files. Other machines that join must not end that refusal. Never waits.
+  void note_conflict() { has_conflict_ = true; }
   // Returns why a closed gate is closed.
   [[nodiscard]] std::string reason() const;
   // Returns why this node leads and does not commit; empty if that is not so.
@@ -86,6 +90,7 @@ class FoundingGate {
   bool is_opened_by_user_ DQLITE_GUARDED_BY(mutex_) = false;
   bool knows_join_ DQLITE_GUARDED_BY(mutex_) = false;  // true if this process has used or checked `join`
   std::atomic<bool> checks_listed_nodes_{false};
+  std::atomic<bool> has_conflict_{false};  // until `open`
   mutable Mutex objection_mutex_;
   std::string objection_ DQLITE_GUARDED_BY(objection_mutex_);  // why those nodes keep the gate closed
 };

@@ -128,10 +128,11 @@ class FileSearch {
   [[nodiscard]] const std::vector<Status>& failures() const { return failures_; }
 
  private:
-  void note_failure(const Status& failure) {
+  void note_failure(const Status& failure, Reason reason = Reason::kNone) {
     if (failure.code() == Code::kNotFound) return;
-    failures_.emplace_back(failure.code(), "cannot search for databases: " + failure.message() +
-                                               "; correct that, and import again");
+    failures_.emplace_back(
+        failure.code(),
+        "cannot search for databases: " + failure.message() + "; correct that, and import again", reason);
   }
 
   [[nodiscard]] std::string path_of(const std::string& name) const {
@@ -140,7 +141,7 @@ class FileSearch {
 
   void search_directory(const std::string& prefix) {
     const Result<std::vector<std::string>> entries = posix_files().list(path_of(prefix));
-    if (!entries.is_ok()) return note_failure(entries.status());
+    if (!entries.is_ok()) return note_failure(entries.status(), Reason::kUnreadableDirectory);
     if (!prefix.empty() && std::ranges::count(*entries, kNodeOnly) != 0) return;
 
     for (const std::string& entry : *entries) {

@@ -208,6 +208,19 @@ class SeveralServersTest(ExistingDataTest):
         self.programs["n2"].sql("SELECT dqlite_found()")
         self.expect_rows(["migrated"], ["n1"])
 
+    def test_a_founder_without_the_list_replaces_no_different_file(self):
+        self.make("n1/app.db", "old")
+        self.make("n2/app.db", "new")
+        founder = self.program(child.enter, f"file:n2/app.db?vfs=dqlite&timeout=60s&listen={self.addresses['n2']}")
+        for name in ("n1", "n3"):
+            self.launch(name)
+
+        self.expect_error_output("n1", "existing databases differ")
+        self.assertEqual([], self.files_aside())
+
+        founder.sql("SELECT dqlite_found()")
+        self.expect_rows(["new"], ["n1", "n3"])
+
     def test_no_advice_prefers_a_database_without_tables(self):
         self.make("n1/app.db", "old")
         alone = self.idle().enter("file:n2/app.db?vfs=dqlite&timeout=60s")

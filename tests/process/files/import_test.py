@@ -290,6 +290,19 @@ class ImportTest(ExistingFilesTest):
         self.ctl("n1", "import")
         self.assert_tenants()
 
+    def test_unreadable_directory_delays_the_founding(self):
+        self.tenants()
+        (self.directory / "n1/cato").chmod(0)
+        self.launch("n1", "--import", *self.listen("n1", "n1", "n2"), prefix=self.with_faults())
+        self.launch("n2", *self.listen("n2", "n1", "n2"))
+        wait_until(lambda: "the new cluster waits" in self.errors(), "the warning")
+        wait_until(lambda: "still checking" in self.execute(CTL, "status", "--database", "n2").stdout, "the wait")
+
+        (self.directory / "n1/cato").chmod(0o700)
+        wait_until(lambda: (self.directory / "n2/cato").exists() or "is running" in self.errors(), "the founding")
+        self.ctl("n1", "import")
+        self.assert_tenants()
+
     def test_files_change_during_the_wait_for_other_machines(self):
         self.tenants()
         damaged = self.plain("n1/a-damaged.db")
