@@ -87,8 +87,9 @@ Status import_files(const Invocation& invocation) {
   const std::string imported = count.at(0, "imported").text;
   const size_t total = std::stoull(imported) + problems.rows.size();
   const std::string sentence =
-      total == 0 ? "nothing to import on this machine: its selected files with tables are replicated"
-                 : "imported " + imported + " of " + std::to_string(total) + " databases";
+      total == 0
+          ? "nothing to import on this machine: its selected files with tables are replicated; to import another file, name it"
+          : "imported " + imported + " of " + std::to_string(total) + " databases";
   std::cout << (invocation.wants_json() ? json : sentence) << "\n";
   return problems.rows.empty() ? Status::ok()
                                : Status::unexplained(Code::kRefused);  // the warnings have said why
