@@ -14,7 +14,7 @@ option(DQLITE_QUICK_BUILD "Compile the directories that have little effect on sp
 set(DQLITE_COLD_DIRECTORIES
   extension extension/admin extension/archive extension/archive/history extension/archive/store extension/client extension/http
   extension/node extension/process extension/sharing extension/sql
-  raft/bootstrap raft/membership raft/net raft/recovery raft/tls
+  raft/bootstrap raft/locks raft/membership raft/net raft/recovery raft/tls
   vfs/link vfs/options vfs/replica)
 if(NOT DQLITE_QUICK_BUILD AND NOT DQLITE_SANITIZE)
   set(DQLITE_COLD_DIRECTORIES "")  # fewer units compile faster

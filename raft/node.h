@@ -18,6 +18,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
+#include "codec/cluster_lock.h"
 #include "raft/core/role_policy.h"
 #include "raft/log/identity.h"
 #include "raft/net/client_arrival.h"
@@ -140,6 +141,14 @@ struct ListedNodes {
   std::string detail{};  // why nobody answers, or who belongs to which cluster
 };
 
+// A lock of `dqlite-run --single` that is held, or that somebody waits for.
+struct LockStatus {
+  codec::LockView view;
+  // True if the leader has sent the view in the last seconds. Otherwise it has only the holder in this node's Raft log.
+  bool is_from_leader = false;
+  bool is_active_here = false;  // true if the holder's program runs, and renews through this node
+};
+
 struct NodeStatus {
   NodeState node_state = NodeState::kNew;
   Identity identity;
@@ -188,6 +197,7 @@ struct NodeStatus {
   std::vector<MemberStatus> members;
   ReplicaSettings replica{};  // of this node
   ListedNodes listed_nodes{};
+  std::vector<LockStatus> locks{};
 };
 
 // Result of a change of the members.
@@ -270,9 +280,14 @@ class Node {
   // Makes a follower apply entries up to `index` as soon as it can, not several at a time. Never waits.
   virtual void expect_entry(Index index) = 0;
   // Proposes a command that depends on no earlier entry, on whichever node leads. Returns the index at which
-  // it was committed. `ended_stream`: see Proposal. The same stream may be ended more than once.
-  virtual Result<Index> propose_anywhere(SharedBytes payload, Deadline deadline,
-                                         uint64_t ended_stream = 0) = 0;
+  // it was committed. `ended_stream` and `fence`: see Proposal. The same stream may be ended more than once.
+  virtual Result<Index> propose_anywhere(SharedBytes payload, Deadline deadline, uint64_t ended_stream = 0,
+                                         codec::Fence fence = {}) = 0;
+  // Takes a request to the leader, and returns all locks (raft/locks/README.md). Needs kFeatureLevelLocks.
+  virtual Result<std::vector<codec::LockView>> ask_locks(const codec::LockRequest& request,
+                                                         Deadline deadline) = 0;
+  // Returns an error if this node knows that the leader would refuse a proposal with this fence. Never waits.
+  [[nodiscard]] virtual Status check_fence(const codec::Fence& fence) const = 0;
   // Confirms that this node leads `term`, with a ReadIndex round that begins after the call. The applied
   // state is not waited for: a leader that published everything it acknowledged needs no more.
   virtual Status confirm_leadership(Term term, Deadline deadline) = 0;

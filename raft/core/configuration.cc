@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "codec/fields.h"
+
 namespace dqlite::raft {
 namespace {
 
@@ -14,6 +16,20 @@ Status corrupt(const std::string& what, size_t offset) {
 }
 
 }  // namespace
+
+Status fenced_off(const codec::Fence& fence) {
+  return {Code::kRefused, "this program has lost its --single lock (epoch " + std::to_string(fence.epoch) +
+                              "), so another instance may be running; the program must exit"};
+}
+
+const HeldLock* Configuration::find_lock(const std::string& name) const {
+  const auto found = std::ranges::find(locks, name, &HeldLock::name);
+  return found == locks.end() ? nullptr : &*found;
+}
+
+bool Configuration::is_current(const codec::Fence& fence) const {
+  return std::ranges::count(locks, fence, &HeldLock::fence) != 0;
+}
 
 const Member* Configuration::find(NodeId id) const {
   for (const Member& member : members) {
@@ -76,7 +92,7 @@ std::string text(const Configuration& configuration) {
 
 Bytes encode(const Configuration& configuration) {
   Bytes bytes;
-  codec::Writer writer(bytes);
+  FieldWriter writer(bytes);
   writer.u8(static_cast<uint8_t>(configuration.feature_level));
   writer.u32(static_cast<uint32_t>(configuration.members.size()));
   for (const Member& member : configuration.members) {
@@ -86,11 +102,12 @@ Bytes encode(const Configuration& configuration) {
     writer.u8(static_cast<uint8_t>((member.promote ? kPromote : 0) | (member.pinned ? kPinned : 0)));
     writer.text(member.address);
   }
+  if (configuration.feature_level >= kFeatureLevelLocks) writer(configuration.locks);
   return bytes;
 }
 
 Result<Configuration> decode_configuration(ByteView bytes) {
-  codec::Reader reader(bytes);
+  FieldReader reader(bytes);
   const uint8_t version = reader.u8();
   if (reader.failed()) return corrupt("no data", 0);
   if (version < kFirstFeatureLevel || version > kSupportedFeatureLevel) {
@@ -124,6 +141,8 @@ Result<Configuration> decode_configuration(ByteView bytes) {
     previous = member.id;
     configuration.members.push_back(std::move(member));
   }
+  if (version >= kFeatureLevelLocks) reader(configuration.locks);
+  if (reader.failed()) return corrupt("truncated lock", reader.position());
   if (!reader.finished()) return corrupt("trailing bytes", reader.position());
   return configuration;
 }

@@ -12,6 +12,7 @@
 //       1  0.1.0
 //       2  0.6.0  entries that end a stream (Proposal::ended_stream), with which databases are dropped
 //       3  0.11.0 databases in subdirectories
+//       4  0.15.0 the holders of locks (raft/locks/README.md)
 //
 // Above level 1, older versions are kept away in three places. A member stores the level as the format version of
 // its identity file before it stores anything else of that level, so an older library refuses the directory before
@@ -27,14 +28,32 @@
 
 #include "codec/base/status.h"
 #include "codec/bytes.h"
+#include "codec/fence.h"
 #include "raft/core/types.h"
 
 namespace dqlite::raft {
 
+// A lock stays held after its member was removed, until it expires.
+struct HeldLock {
+  std::string name;
+  codec::Fence fence{};
+  NodeId member = 0;
+  uint32_t takeover_ms = 0;
+  uint64_t since_unix_ms = 0;
+  bool operator==(const HeldLock&) const = default;
+  static void fields(auto& m, auto& each) { each(m.name, m.fence, m.member, m.takeover_ms, m.since_unix_ms); }
+};
+
+// Returns the error for a transaction of a program that has lost its lock.
+Status fenced_off(const codec::Fence& fence);
+
 struct Configuration {
   std::vector<Member> members;  // ascending by id
   uint32_t feature_level = kFirstFeatureLevel;
+  std::vector<HeldLock> locks{};
 
+  [[nodiscard]] const HeldLock* find_lock(const std::string& name) const;
+  [[nodiscard]] bool is_current(const codec::Fence& fence) const;
   [[nodiscard]] const Member* find(NodeId id) const;
   [[nodiscard]] const Member* find_instance(uint64_t instance) const;
   [[nodiscard]] bool is_voter(NodeId id) const;
@@ -53,6 +72,7 @@ std::string text(const Configuration& configuration);
 // role, u8 flags (1: promote, 2: pinned), u32 length of the address, address. Example: level 1, with voter 1 of
 // instance 11 at a:1:
 //     01  01 00 00 00  01 00 00 00 00 00 00 00  0b 00 00 00 00 00 00 00  01  00  03 00 00 00  61 3a 31
+// From level 4 on, the list of the locks follows (codec/fields.h).
 Bytes encode(const Configuration& configuration);
 Result<Configuration> decode_configuration(ByteView bytes);
 // Returns the level of a configuration entry, and the first level for any other entry.

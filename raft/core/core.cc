@@ -288,6 +288,10 @@ Result<Index> Core::raise_feature_level(uint32_t level) {
   return state_->raise_feature_level(level);
 }
 
+Result<Index> Core::set_lock(HeldLock holder) {
+  return state_->set_lock(std::move(holder));
+}
+
 Result<Index> Core::force_new_cluster(uint64_t instance, const std::string& address, uint32_t feature_level) {
   return state_->force_new_cluster(instance, address, feature_level);
 }
@@ -419,6 +423,10 @@ EntryId Core::log_start() const {
 
 Index Core::committed_configuration_index() const {
   return state_->configurations.at(state_->commit).first;
+}
+
+bool Core::is_configuration_committed() const {
+  return state_->configurations.newest_index() <= state_->commit;
 }
 
 Result<LogStart> Core::log_start_at(Index index) const {

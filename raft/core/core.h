@@ -136,6 +136,8 @@ struct Proposal {
   // Null, or a small command that is appended before `preface` in the same way, unless the previous mark of this term
   // is equal to it.
   SharedBytes mark{};
+  // If it is set, the proposal is refused unless the newest configuration has this holder of a lock.
+  codec::Fence fence{};
 
   [[nodiscard]] size_t size_bytes() const {
     return (payload ? payload->size() : 0) + (preface ? preface->size() : 0) + (mark ? mark->size() : 0);
@@ -269,6 +271,9 @@ class Core {
   Result<Index> remove_member(NodeId id, const std::vector<NodeId>& replicas = {});
   // The caller has checked that every member supports `level`. Appends nothing if the level is reached already.
   Result<Index> raise_feature_level(uint32_t level);
+  // Replaces the holder of the lock of that name. The lock becomes free if `holder` has no claim. Otherwise its epoch
+  // becomes the returned index. Needs kFeatureLevelLocks.
+  Result<Index> set_lock(HeldLock holder);
   // Leader: whether `id` can lose its vote, since a majority of the other voters answers now, or since `id` does
   // not answer either. False: the members are being asked, so call it again.
   [[nodiscard]] bool majority_answers_without(NodeId id);
@@ -346,6 +351,7 @@ class Core {
   [[nodiscard]] const Configuration& configuration() const;  // the newest in the log
   [[nodiscard]] const Configuration& committed_configuration() const;
   [[nodiscard]] Index committed_configuration_index() const;
+  [[nodiscard]] bool is_configuration_committed() const;
   [[nodiscard]] EntryId log_start() const;  // the log begins after this entry
   // The log start at `index`: the term there, and the last configuration committed at or below it.
   [[nodiscard]] Result<LogStart> log_start_at(Index index) const;

@@ -155,6 +155,7 @@ struct Core::State {
   Result<Index> demote_until_caught_up(NodeId id);
   Result<Index> remove_member(NodeId id, const std::vector<NodeId>& replicas);
   Result<Index> raise_feature_level(uint32_t level);
+  Result<Index> set_lock(HeldLock holder);
   Result<Index> force_new_cluster(uint64_t instance, const std::string& address, uint32_t feature_level);
   [[nodiscard]] Status may_change_membership() const;
   Result<Index> change_configuration(Configuration next);

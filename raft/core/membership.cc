@@ -163,6 +163,20 @@ Result<Index> Core::State::raise_feature_level(uint32_t level) {
   return change_configuration(std::move(next));
 }
 
+Result<Index> Core::State::set_lock(HeldLock holder) {
+  DQLITE_TRY(may_change_membership());
+  if (configuration().feature_level < kFeatureLevelLocks) {
+    return Status(Code::kRefused, "cannot grant a lock: the cluster has not reached feature level " +
+                                      std::to_string(kFeatureLevelLocks));
+  }
+
+  Configuration next = configuration();
+  std::erase_if(next.locks, [&](const HeldLock& lock) { return lock.name == holder.name; });
+  holder.fence.epoch = log.last_index() + 1;
+  if (holder.fence.claim != 0) next.locks.push_back(std::move(holder));
+  return change_configuration(std::move(next));
+}
+
 // The only change that needs no agreement: the majority is lost, so none of the conditions above can be met.
 // It is safe because the result is another cluster, which no member of the old one talks to
 // (raft/recovery/force_new_cluster.h). Uncommitted entries stay, since the majority may have acknowledged them

@@ -38,6 +38,8 @@ Status Core::State::admit(const Proposal& proposal) const {
                                      ", but this node is the leader of term " + std::to_string(term) +
                                      "; nothing was appended, so retry"};
   }
+  if (proposal.fence.is_set() && !configuration().is_current(proposal.fence))
+    return fenced_off(proposal.fence);
   if (transfer) {
     return {Code::kBusy, "leadership is being transferred to member " + std::to_string(transfer->target) +
                              "; nothing was appended, so retry"};

@@ -18,7 +18,7 @@ bool is_between(uint16_t type, FrameType first, FrameType last) {
 
 bool is_known(uint16_t type) {
   return is_between(type, FrameType::kHello, FrameType::kBootReport) ||
-         is_between(type, FrameType::kRaft, FrameType::kInquiryReply) ||
+         is_between(type, FrameType::kRaft, FrameType::kLockReply) ||
          is_between(type, FrameType::kFoundingRequest, FrameType::kFoundingReply);
 }
 

@@ -56,6 +56,9 @@ enum class FrameType : uint16_t {
   kRaft = 16,  // a raft::Message
   kInquiry = 17,
   kInquiryReply = 18,
+  // These two are sent only in a cluster that has kFeatureLevelLocks.
+  kLockCall = 19,
+  kLockReply = 20,
   // Types of version 2, sent only to nodes whose hello says that they know it.
   kFoundingRequest = 32,
   kFoundingReply = 33,

@@ -32,8 +32,9 @@ class Network {
   // Returns false if there is no connection, too: then one is begun, and the request is not queued. So if a
   // link is lost, only requests that were really sent have an unknown outcome.
   virtual bool send_member_request(NodeId peer, const MemberRequest& request) = 0;
-  // Behaves like `send_member_request`.
+  // These two behave like `send_member_request`.
   virtual bool send_inquiry(NodeId peer, const Inquiry& inquiry) = 0;
+  virtual bool send_lock_call(NodeId peer, const LockCall& call) = 0;
   // Connects to the peer if there is no connection. The hello tells it where this node is.
   virtual void wake(NodeId peer) = 0;
   // Returns false if the report was dropped.
@@ -54,6 +55,7 @@ class Network {
   virtual void reply(ConnectionId to, const ForwardReply& reply) = 0;
   virtual void reply(ConnectionId to, const MemberReply& reply) = 0;
   virtual void reply(ConnectionId to, const InquiryReply& reply) = 0;
+  virtual void reply(ConnectionId to, const LockReply& reply) = 0;
   // Returns why the link to `peer` is down, or ok.
   [[nodiscard]] virtual Status link_failure(NodeId peer) const = 0;
   // Returns ok for a peer that is only unreachable, and otherwise the same as `link_failure`: a failure that

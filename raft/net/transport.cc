@@ -281,6 +281,10 @@ bool Transport::send_inquiry(NodeId peer, const Inquiry& inquiry) {
   return send_or_wake(peer, inquiry);
 }
 
+bool Transport::send_lock_call(NodeId peer, const LockCall& call) {
+  return send_or_wake(peer, call);
+}
+
 void Transport::wake(NodeId peer) {
   const auto link = links_.find(peer);
   if (!closed_ && link != links_.end()) link->second->wake();
@@ -354,6 +358,10 @@ void Transport::reply(ConnectionId to, const MemberReply& reply) {
 }
 
 void Transport::reply(ConnectionId to, const InquiryReply& reply) {
+  if (Inbound* inbound = find(to)) inbound->send(encode(reply));
+}
+
+void Transport::reply(ConnectionId to, const LockReply& reply) {
   if (Inbound* inbound = find(to)) inbound->send(encode(reply));
 }
 

@@ -78,6 +78,7 @@ class Transport final : public Network, private PeerLinkDelegate {
   bool send_forward(NodeId peer, const ForwardRequest& request) override;
   bool send_member_request(NodeId peer, const MemberRequest& request) override;
   bool send_inquiry(NodeId peer, const Inquiry& inquiry) override;
+  bool send_lock_call(NodeId peer, const LockCall& call) override;
   void wake(NodeId peer) override;
   bool send_boot_report(NodeId peer, const BootReport& report) override;
   void send_lag_report(NodeId peer, const LagReport& report) override;
@@ -89,6 +90,7 @@ class Transport final : public Network, private PeerLinkDelegate {
   void reply(ConnectionId to, const ForwardReply& reply) override;
   void reply(ConnectionId to, const MemberReply& reply) override;
   void reply(ConnectionId to, const InquiryReply& reply) override;
+  void reply(ConnectionId to, const LockReply& reply) override;
   [[nodiscard]] Status link_failure(NodeId peer) const override;
   [[nodiscard]] Status link_refusal(NodeId peer) const override;
 

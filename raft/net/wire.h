@@ -14,6 +14,7 @@
 #include <string>
 #include <variant>
 
+#include "codec/cluster_lock.h"
 #include "raft/core/configuration.h"
 #include "raft/core/message.h"
 #include "raft/core/peer_record.h"
@@ -168,10 +169,13 @@ struct ForwardRequest {
   static constexpr const char* kName = "forwarded command";
   uint64_t request_id = 0;
   Bytes payload;
-  uint64_t ended_stream = 0;  // see Proposal
+  uint64_t ended_stream = 0;  // see Proposal for these two
+  codec::Fence fence{};
   static void fields(auto& m, auto& each) {
     each(m.request_id, m.payload);
+    if (m.fence.is_set()) return each(m.ended_stream, m.fence);
     each.appended(m.ended_stream, 0);
+    each.appended(m.fence, {});
   }
 };
 
@@ -263,6 +267,25 @@ struct InquiryReply {
   }
 };
 
+// A request to the leader about a lock (raft/locks/README.md).
+struct LockCall {
+  static constexpr FrameType kType = FrameType::kLockCall;
+  static constexpr const char* kName = "lock request";
+  uint64_t id = 0;
+  codec::LockRequest request;
+  static void fields(auto& m, auto& each) { each(m.id, m.request); }
+};
+
+// The answer to a LockCall, with all locks. After a temporary failure or kNotLeader, the call is repeated.
+struct LockReply {
+  static constexpr FrameType kType = FrameType::kLockReply;
+  static constexpr const char* kName = "lock response";
+  uint64_t id = 0;
+  Status status;
+  std::vector<codec::LockView> locks{};
+  static void fields(auto& m, auto& each) { each(m.id, StatusCode(m.status), m.locks, StatusText(m.status)); }
+};
+
 Bytes encode(const Hello& hello);
 Bytes encode(const HelloAck& ack);
 // Body: u64 from, u64 to, u64 term, u8 kind (1 to 12 in the order of raft::Body), then the fields of that kind
@@ -340,8 +363,8 @@ struct FoundingReply {
 // A request arrives on a connection that another node made, and its reply goes back there; a reply arrives on a link
 // of this node.
 
-using Request = std::variant<JoinRequest, ForwardRequest, MemberRequest, Inquiry>;
-using Reply = std::variant<ForwardReply, MemberReply, InquiryReply>;
+using Request = std::variant<JoinRequest, ForwardRequest, MemberRequest, Inquiry, LockCall>;
+using Reply = std::variant<ForwardReply, MemberReply, InquiryReply, LockReply>;
 
 // Decodes the alternative of `Any`, a Request or a Reply, that has the frame's type. Returns kUnsupported if there is none.
 template <typename Any, size_t kIndex = 0>

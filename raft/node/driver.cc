@@ -41,7 +41,33 @@ void EventReporter::observe(const NodeStatus& status) {
               {{"member", member.member.address}, {"id", member.member.id}, {"node", node_}});
   }
   report_leader(status);
+  report_locks(status);
   before_ = status;
+}
+
+void EventReporter::report_locks(const NodeStatus& status) const {
+  const auto view_in = [](const NodeStatus& of, const std::string& name) {
+    const auto found =
+        std::ranges::find(of.locks, name, [](const LockStatus& lock) { return lock.view.name; });
+    return found == of.locks.end() ? codec::LockView{name} : found->view;
+  };
+  const auto report = [this](const char* words, const codec::LockView& lock) {
+    log_event(Level::kInfo, words,
+              {{"name", lock.name}, {"holder", lock.address}, {"epoch", lock.fence.epoch}, {"node", node_}});
+  };
+
+  for (const LockStatus& lock : before_.locks) {
+    if (lock.view.fence.is_set() && view_in(status, lock.view.name).fence != lock.view.fence)
+      report("a lock was released or has expired", lock.view);
+  }
+  for (const LockStatus& lock : status.locks) {
+    const codec::LockView before = view_in(before_, lock.view.name);
+    if (lock.view.fence.is_set() && before.fence != lock.view.fence) report("a lock was granted", lock.view);
+    if (!lock.is_from_leader || before.ready_waiters() == lock.view.ready_waiters()) continue;
+
+    log_event(Level::kInfo, "the launchers that wait for a lock have changed",
+              {{"name", lock.view.name}, {"waiting", uint64_t{lock.view.ready_waiters()}}, {"node", node_}});
+  }
 }
 
 void EventReporter::report_leader(const NodeStatus& status) {

@@ -30,6 +30,7 @@ class EventReporter {
 
  private:
   void report_leader(const NodeStatus& status);
+  void report_locks(const NodeStatus& status) const;
   void report_member(const MemberStatus& member, const MemberStatus* before, bool leads) const;
   [[nodiscard]] std::string why_elected(const NodeStatus& status) const;
 

@@ -85,6 +85,13 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
       quorum_probe_(core_, services.network, services.handshake, services.options.election_ticks),
       state_queries_(identity.node_id, services.network, services.loop, services.state_machine,
                      identity.boot_nonce),
+      lock_server_(
+          core_, services.network, services.loop,
+          [this](std::function<void(const Status&)> done) { confirm_term(core_.term(), std::move(done)); },
+          [this](const net::LockReply& reply) { lock_client_.handle_reply(reply); }),
+      lock_client_(
+          core_, services.network, services.loop,
+          [this](const net::LockCall& call) { lock_server_.handle(0, call); }, identity.boot_nonce),
       space_(files.log, services.writer, services.options),
       peer_records_(
           {core_, services.network, services.loop, services.reader, services.disk, services.handshake,
@@ -124,6 +131,7 @@ void MemberRuntime::link_lost(NodeId peer) {
   core_.peer_unreachable(peer);
   forwarder_.handle_link_lost(peer);
   member_client_.handle_link_lost(peer);
+  lock_client_.handle_link_lost(peer);
 }
 
 void MemberRuntime::handle_request(net::ConnectionId from, net::Request request) {
@@ -132,6 +140,7 @@ void MemberRuntime::handle_request(net::ConnectionId from, net::Request request)
                  [&](net::ForwardRequest& forward) { forwarder_.handle_request(from, std::move(forward)); },
                  [&](net::MemberRequest& change) { membership_handler_.handle(from, change); },
                  [&](net::Inquiry& inquiry) { state_queries_.handle_inquiry(from, std::move(inquiry)); },
+                 [&](net::LockCall& call) { lock_server_.handle(from, call); },
              },
              request);
 }
@@ -149,6 +158,7 @@ void MemberRuntime::handle_reply(NodeId from, net::Reply reply) {
                  [&](net::ForwardReply& forward) { forwarder_.handle_reply(from, forward); },
                  [&](net::MemberReply& change) { member_client_.handle_reply(from, change); },
                  [&](net::InquiryReply& inquiry) { state_queries_.handle_reply(from, std::move(inquiry)); },
+                 [&](net::LockReply& locks) { lock_client_.handle_reply(locks); },
              },
              reply);
 }
@@ -158,10 +168,15 @@ void MemberRuntime::propose(Proposal proposal) {
   proposer_.propose(origin, std::move(proposal));
 }
 
-void MemberRuntime::propose_anywhere(SharedBytes payload, uint64_t ended_stream, Deadline deadline,
-                                     IndexCompletion completion) {
+void MemberRuntime::propose_anywhere(Proposal command, Deadline deadline, IndexCompletion completion) {
   if (is_removed()) return completion->complete(refusal_of_removed());
-  forwarder_.begin(std::move(payload), ended_stream, deadline, std::move(completion));
+  forwarder_.begin(std::move(command), deadline, std::move(completion));
+}
+
+void MemberRuntime::ask_locks(codec::LockRequest request, Deadline deadline, LocksCompletion completion) {
+  if (is_removed()) return completion->complete(refusal_of_removed());
+  request.weight = services_.handshake.placement_of(core_.self()).value_or(Placement{}).weight;
+  lock_client_.begin(std::move(request), deadline, std::move(completion));
 }
 
 void MemberRuntime::change_members(const MemberChange& change, Deadline deadline,
@@ -180,8 +195,12 @@ void MemberRuntime::confirm_leadership(Term term, const StatusCompletion& comple
   if (term == 0)
     return completion->complete(
         {Code::kNotLeader, "this node is not the leader: no election has taken place yet"});
+  confirm_term(term, [completion](const Status& status) { completion->complete(status); });
+}
+
+void MemberRuntime::confirm_term(Term term, std::function<void(const Status&)> done) {
   const uint64_t id = next_read_++;
-  reads_[id] = [completion](const Status& status, Index) { completion->complete(status); };
+  reads_[id] = [done = std::move(done)](const Status& status, Index) { done(status); };
   core_.read(id, term);
 }
 
@@ -211,6 +230,8 @@ void MemberRuntime::tick() {
   forwarder_.try_waiting();
   member_client_.tick();
   state_queries_.tick();
+  lock_server_.tick();
+  if (!removed_) lock_client_.tick();
   role_manager_.tick(replacement_.expects_joiner());
   replacement_.tick();
   replicas_.tick();
@@ -287,10 +308,12 @@ Result<Index> MemberRuntime::force_new_cluster(const Identity& identity, uint32_
 void MemberRuntime::iterate() {
   tell_core_persisted();
   applies_.tell_core();
-  for (Output output = core_.take(); !output.empty(); output = core_.take()) {
-    if (output.poisoned) return services_.poison(*output.poisoned);
-    process(output);
-  }
+  do {
+    for (Output output = core_.take(); !output.empty(); output = core_.take()) {
+      if (output.poisoned) return services_.poison(*output.poisoned);
+      process(output);
+    }
+  } while (lock_server_.answer_confirmed());
   // `process` has only queued the messages. The log writer is woken first: that is quicker than a send.
   if (leads_others()) services_.writer.wake();
   space_.iteration_ended();
@@ -428,6 +451,7 @@ void MemberRuntime::become_removed() {
   removed_ = true;
   core_.set_may_campaign(false);
   member_client_.fail_all(refusal_of_removed());
+  lock_client_.fail_all(refusal_of_removed());
   services_.removed();
 }
 
@@ -509,6 +533,7 @@ void MemberRuntime::fail_all(const Status& reason) {
   member_client_.fail_all(reason);
   quorum_probe_.fail_all(reason);
   state_queries_.fail_all(reason);
+  lock_client_.fail_all(reason);
   compactor_.fail_all(reason);
   proposer_.forget_waiting();
   for (const auto& [id, answer] : reads_) answer(reason, 0);

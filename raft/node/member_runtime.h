@@ -9,6 +9,8 @@
 #include <unordered_map>
 
 #include "codec/base/clock.h"
+#include "raft/locks/lock_client.h"
+#include "raft/locks/lock_server.h"
 #include "raft/membership/departures.h"
 #include "raft/membership/feature_levels.h"
 #include "raft/membership/handshake_policy.h"
@@ -75,8 +77,8 @@ class MemberRuntime {
   void expect_entry(Index index) { applies_.expect(index); }
   [[nodiscard]] bool is_gathering() const { return core_.is_gathering(); }
   [[nodiscard]] bool moves_snapshot() const { return sender_.is_sending() || receiver_.is_receiving(); }
-  void propose_anywhere(SharedBytes payload, uint64_t ended_stream, Deadline deadline,
-                        IndexCompletion completion);
+  void propose_anywhere(Proposal command, Deadline deadline, IndexCompletion completion);
+  void ask_locks(codec::LockRequest request, Deadline deadline, LocksCompletion completion);
   void change_members(const MemberChange& change, Deadline deadline, MemberCompletion completion);
   void raise_feature_level(uint32_t level, Deadline deadline, MemberCompletion completion);
   void inquire(NodeId member, SharedBytes question, Clock::duration silence, AnswerCompletion completion) {
@@ -151,6 +153,7 @@ class MemberRuntime {
   };
 
   void handle_join(net::ConnectionId from, const net::JoinRequest& request);
+  void confirm_term(Term term, std::function<void(const Status&)> done);
   void tell_core_persisted();
   void process(Output& output);
   void process_configuration();
@@ -194,6 +197,8 @@ class MemberRuntime {
   RoleManager role_manager_;
   QuorumProbe quorum_probe_;
   StateQueries state_queries_;
+  LockServer lock_server_;
+  LockClient lock_client_;
   DiskSpaceMonitor space_;
   Proposer proposer_{core_, services_.applier, space_, compactor_};
   Forwarder forwarder_{core_, services_.network, services_.loop, proposer_};

@@ -161,6 +161,7 @@ void MemberRuntime::update_shared_state() {
   shared.durable.store(durable);
   shared.leader.store(removed_ ? 0 : core_.leader());
   shared.caught_up.store(caught_up);
+  shared.fences.update(core_.committed_configuration_index(), core_.committed_configuration());
   shared.changed();
   const bool leads = noop_ != 0 && shared.applied.load() >= noop_;
   if (!leads || leading_waiters_.empty()) return;
@@ -288,6 +289,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.corruption = corruption_;
   status.log_full = space_.is_full() ? space_.trouble() : "";
   std::tie(status.snapshot_received, status.snapshot_size) = receiver_.progress();
+  if (!removed_) status.locks = lock_client_.status();
   status.members.clear();
   for (const PeerStatus& peer : core_.peers()) {
     MemberStatus member;

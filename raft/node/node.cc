@@ -116,7 +116,17 @@ class RealNode final : public Node {
     if (shared_.applied.load() < index)
       post_to_member([index](MemberRuntime& member) { member.expect_entry(index); });
   }
-  Result<Index> propose_anywhere(SharedBytes payload, Deadline deadline, uint64_t ended_stream) override;
+  Result<Index> propose_anywhere(SharedBytes payload, Deadline deadline, uint64_t ended_stream,
+                                 codec::Fence fence) override;
+  Result<std::vector<codec::LockView>> ask_locks(const codec::LockRequest& request,
+                                                 Deadline deadline) override {
+    return call_on_loop<Result<std::vector<codec::LockView>>>(&MemberRuntime::ask_locks, request, deadline)
+        ->wait(deadline + kGrace)
+        .value_or(timed_out("the node to ask its leader"));
+  }
+  [[nodiscard]] Status check_fence(const codec::Fence& fence) const override {
+    return shared_.fences.check(fence);
+  }
   Status confirm_leadership(Term term, Deadline deadline) override {
     return call_on_loop<Status>(&MemberRuntime::confirm_leadership, term)
         ->wait(deadline)
@@ -495,9 +505,10 @@ void RealNode::propose(Proposal proposal) {
   }
 }
 
-Result<Index> RealNode::propose_anywhere(SharedBytes payload, Deadline deadline, uint64_t ended_stream) {
-  const auto completion = call_on_loop<Result<Index>>(&MemberRuntime::propose_anywhere, std::move(payload),
-                                                      ended_stream, deadline);
+Result<Index> RealNode::propose_anywhere(SharedBytes payload, Deadline deadline, uint64_t ended_stream,
+                                         codec::Fence fence) {
+  const Proposal command{.payload = std::move(payload), .ended_stream = ended_stream, .fence = fence};
+  const auto completion = call_on_loop<Result<Index>>(&MemberRuntime::propose_anywhere, command, deadline);
   // The loop ends the request at the deadline, with the reason.
   return completion->wait(deadline + kGrace)
       .value_or(

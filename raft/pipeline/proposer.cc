@@ -63,12 +63,10 @@ void Proposer::handle_outcome(const ProposalOutcome& outcome) {
   }
 }
 
-void Forwarder::begin(SharedBytes payload, uint64_t ended_stream, Deadline deadline,
-                      IndexCompletion completion) {
+void Forwarder::begin(Proposal proposal, Deadline deadline, IndexCompletion completion) {
   const uint64_t id = next_id_++;
   Command& command = commands_[id];
-  command.payload = std::move(payload);
-  command.ended_stream = ended_stream;
+  command.proposal = std::move(proposal);
   command.deadline = deadline;
   command.completion = std::move(completion);
   try_now(id, command);
@@ -78,15 +76,16 @@ void Forwarder::try_now(uint64_t id, Command& command) {
   if (command.proposed || command.sent_to != 0) return;
   if (core_.role() == Role::kLeader) {
     command.proposed = true;
-    proposer_.propose({0, id}, {.payload = command.payload, .ended_stream = command.ended_stream});
+    proposer_.propose({0, id}, command.proposal);
     return;
   }
   const NodeId leader = core_.leader();
   if (leader == 0) return;
   net::ForwardRequest request;
   request.request_id = id;
-  request.payload = *command.payload;
-  request.ended_stream = command.ended_stream;
+  request.payload = *command.proposal.payload;
+  request.ended_stream = command.proposal.ended_stream;
+  request.fence = command.proposal.fence;
   if (network_.send_forward(leader, request)) command.sent_to = leader;
 }
 
@@ -115,7 +114,8 @@ void Forwarder::handle_request(net::ConnectionId from, net::ForwardRequest reque
   const uint64_t ticket = next_id_++;
   guests_[ticket] = {from, request.request_id};
   proposer_.propose({0, ticket}, {.payload = std::make_shared<const Bytes>(std::move(request.payload)),
-                                  .ended_stream = request.ended_stream});
+                                  .ended_stream = request.ended_stream,
+                                  .fence = request.fence});
 }
 
 void Forwarder::decided(uint64_t ticket, const Result<Index>& outcome) {

@@ -52,7 +52,8 @@ class Forwarder {
   Forwarder(Core& core, net::Network& network, const EventLoop& loop, Proposer& proposer)
       : core_(core), network_(network), loop_(loop), proposer_(proposer) {}
 
-  void begin(SharedBytes payload, uint64_t ended_stream, Deadline deadline, IndexCompletion completion);
+  // Takes the payload, the ended stream and the fence of `proposal`.
+  void begin(Proposal proposal, Deadline deadline, IndexCompletion completion);
   void handle_request(net::ConnectionId from, net::ForwardRequest request);
   void handle_reply(NodeId from, const net::ForwardReply& reply);
   void handle_link_lost(NodeId peer);
@@ -64,8 +65,7 @@ class Forwarder {
 
  private:
   struct Command {
-    SharedBytes payload;
-    uint64_t ended_stream = 0;
+    Proposal proposal;
     Deadline deadline;
     IndexCompletion completion;
     NodeId sent_to = 0;     // leader that has it; 0: none

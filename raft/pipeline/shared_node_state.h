@@ -12,6 +12,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "raft/node.h"
+#include "raft/pipeline/current_fences.h"
 
 namespace dqlite::raft {
 
@@ -32,6 +33,7 @@ class SharedNodeState {
   std::atomic<NodeId> leader{0};
   std::atomic<Term> leader_term{0};  // 0: no leader is known
   std::atomic<uint64_t> messages_sent{0};
+  CurrentFences fences;
 
   // Wakes the waiters. Called after one of the atomics has changed.
   void changed();

@@ -3,7 +3,7 @@
 
 A folder may include itself, the folders before it in its module, and the modules that its module uses. Admin commands run
 on threads that must not call SQLite, so extension/admin must not include SQLite's API, not even through another header.
-In extension/launcher and its subfolder, the units (a header and the source of the same name) must not include each other in a circle.
+In extension/launcher and its subfolders, the units (a header and the source of the same name) must not include each other in a circle.
 """
 
 import functools
@@ -15,7 +15,7 @@ import sys
 FOLDERS = {
     "codec": ("codec/base", "codec"),
     "raft": ("raft/core", "raft/log", "raft/tls", "raft/net", "raft", "raft/loop", "raft/recovery", "raft/pipeline",
-             "raft/membership", "raft/bootstrap", "raft/node"),
+             "raft/membership", "raft/locks", "raft/bootstrap", "raft/node"),
     "vfs": ("vfs/os", "vfs/pages", "vfs/file", "vfs/lock", "vfs/database", "vfs/commit", "vfs/replica", "vfs/link", "vfs/access",
             "vfs/sharing", "vfs/options", "vfs/sqlite"),
     "extension": ("extension/client", "extension/archive/store", "extension/archive", "extension/archive/history", "extension/node",
@@ -33,8 +33,8 @@ def allowed_for(folder: str) -> set[str]:
 
 
 def folder_of(name: str) -> str:
-    """The supervisor is a part of the launcher, whose units `circle_in` checks."""
-    return name.rpartition("/")[0].removesuffix("/supervisor")
+    """The launcher's subfolders are a part of it, and `circle_in` checks its units."""
+    return name.rpartition("/")[0].removesuffix("/supervisor").removesuffix("/single")
 
 
 def includes(path: pathlib.Path) -> list[str]:

@@ -87,6 +87,13 @@ const char* Counters::name(Count count) {
       "downgrades",
       "older members refused",
       "replicas removed",
+      "programs started",
+      "programs stopped without a renewal",
+      "programs killed",
+      "programs started beside an unsupervised one",
+      "switchovers",
+      "fenced writes committed",
+      "fenced writes refused",
   };
   return kNames.at(static_cast<size_t>(count));
 }

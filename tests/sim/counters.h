@@ -91,6 +91,13 @@ enum class Count : uint8_t {
   kDowngrades,
   kOlderRefused,
   kReplicasRemoved,
+  kProgramsStarted,
+  kProgramsExpired,
+  kProgramsKilled,
+  kProgramsOverlapped,
+  kSwitchovers,
+  kFencedCommitted,
+  kFencedRefused,
   kEnd,
 };
 

@@ -48,6 +48,7 @@ constexpr std::array<const char*, kFaults> kNames{
     "change-version",
     "lose-file",
     "replica",
+    "single",
 };
 
 // Range of the mean time between two events of a class, and how many seeds of a thousand have that class.
@@ -57,7 +58,7 @@ struct Usual {
   Micros most;
   uint64_t seeds;
 };
-constexpr std::array<Usual, 31> kUsual{{
+constexpr std::array<Usual, 32> kUsual{{
     {Fault::kKill, 2 * kSecond, 15 * kSecond, 400},
     {Fault::kPowerLoss, 2 * kSecond, 15 * kSecond, 400},
     {Fault::kCrashInTheMiddle, 2 * kSecond, 15 * kSecond, 500},
@@ -89,6 +90,7 @@ constexpr std::array<Usual, 31> kUsual{{
     {Fault::kChangeVersion, 300 * kMillisecond, 3 * kSecond, 400},
     {Fault::kLoseFile, 300 * kMillisecond, 3 * kSecond, 400},
     {Fault::kReplica, 1 * kSecond, 4 * kSecond, 300},
+    {Fault::kSingle, 200 * kMillisecond, 1500 * kMillisecond, 350},
 }};
 
 // Faults that a seed with restore-many may have besides. With hosts that are away as well, or members that

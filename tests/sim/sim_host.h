@@ -12,6 +12,7 @@
 
 #include "raft/recovery/member_files.h"
 #include "tests/lib/fault_file_system.h"
+#include "tests/sim/lock_checker.h"
 #include "tests/sim/sim_network.h"
 #include "tests/sim/sim_state_machine.h"
 
@@ -28,6 +29,7 @@ struct World {
   Counters counters;
   Trace trace;
   InvariantChecker checker;
+  LockChecker locks{checker, timeline, counters};
   SimNetwork network;
   uint64_t next_generation = 1;
   uint64_t next_lease = 1;

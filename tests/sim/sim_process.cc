@@ -147,6 +147,7 @@ void SimProcess::tick() {
 
 void SimProcess::jump_clock(int ticks) {
   if (!member_ || poisoned_) return;
+  host_.world.locks.clock_jumped();
   clock_ahead_ += static_cast<Micros>(ticks) * static_cast<Micros>(host_.options.tick_ms) * kMillisecond;
   for (; ticks > 0 && !poisoned_; ticks--) member_->tick();
   request_iteration();
@@ -195,13 +196,21 @@ bool SimProcess::answers(NodeId peer) const {
 }
 
 bool SimProcess::send_member_request(NodeId to, const net::MemberRequest& request) {
+  return send_or_wake(to, net::encode(request));
+}
+
+bool SimProcess::send_lock_call(NodeId to, const net::LockCall& call) {
+  return send_or_wake(to, net::encode(call));
+}
+
+bool SimProcess::send_or_wake(NodeId to, Bytes request) {
   const auto peer = peers_.find(to);
   if (poisoned_ || peer == peers_.end()) return false;
   if (!host_.world.network.is_connected(*this, peer->second)) {
     wake(to);
     return false;
   }
-  host_.world.network.send(*this, peer->second, to, net::encode(request), true);
+  host_.world.network.send(*this, peer->second, to, std::move(request), true);
   return true;
 }
 
@@ -218,6 +227,10 @@ void SimProcess::refuse_members(const std::function<Status(const net::Hello&)>& 
 }
 
 void SimProcess::reply(net::ConnectionId to, const net::MemberReply& reply) {
+  if (!poisoned_) host_.world.network.reply(*this, to, net::encode(reply));
+}
+
+void SimProcess::reply(net::ConnectionId to, const net::LockReply& reply) {
   if (!poisoned_) host_.world.network.reply(*this, to, net::encode(reply));
 }
 
@@ -319,6 +332,7 @@ void SimProcess::handle_frame(net::ConnectionId from, NodeId sender, const net::
       return checker.fail("an older version was asked to raise the feature level");
     // The simulated network may deliver a request to the next process of its receiver.
     if (change != nullptr && change->change.feature_level > host_.plan.supported_level) return;
+    if (frame.type == net::FrameType::kLockCall && host_.plan.supported_level < kFeatureLevelLocks) return;
     member_->handle_request(from, std::move(*request));
   } else if (Result<net::Reply> reply = net::decode_any<net::Reply>(frame)) {
     member_->handle_reply(sender, std::move(*reply));

@@ -6,6 +6,7 @@
 // Everything else is the node's own code.
 #pragma once
 
+#include <list>
 #include <optional>
 
 #include "codec/base/clock.h"
@@ -18,6 +19,8 @@ namespace dqlite::raft::sim {
 
 class SimProcess final : public EventLoop, public net::Network, public BootMemory, public NetworkHost {
  public:
+  using LockCallback = std::function<void(const codec::LockAnswer&)>;
+
   explicit SimProcess(SimHost& host);
   ~SimProcess() override;
 
@@ -36,6 +39,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   bool send_forward(NodeId peer, const net::ForwardRequest& request) override;
   bool send_member_request(NodeId peer, const net::MemberRequest& request) override;
   bool send_inquiry(NodeId, const net::Inquiry&) override { return false; }
+  bool send_lock_call(NodeId peer, const net::LockCall& call) override;
   bool send_boot_report(NodeId peer, const net::BootReport& report) override;
   [[nodiscard]] bool hears(uint64_t instance, uint64_t boot_nonce) const override {
     return host_.world.network.hears(*this, instance, boot_nonce);
@@ -46,6 +50,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void reply(net::ConnectionId to, const net::MemberReply& reply) override;
   void reply(net::ConnectionId, const net::InquiryReply&) override {}
   void reply(net::ConnectionId to, const net::ForwardReply& reply) override;
+  void reply(net::ConnectionId to, const net::LockReply& reply) override;
   [[nodiscard]] Status link_failure(NodeId peer) const override;
   [[nodiscard]] Status link_refusal(NodeId peer) const override { return link_failure(peer); }
 
@@ -83,10 +88,12 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
 
   // --- requests of clients and operators; each outcome goes to the invariant checker ---
   // Changes the database `name`, or creates it if it was dropped. Name 0: a write that depends on nothing.
-  void write(uint64_t name, size_t padding);
+  void write(uint64_t name, size_t padding, const codec::Fence& fence = {});
   // `raises_level`: false for a caller that omits that step, which the leader must notice.
-  void drop(uint64_t name, bool raises_level, Micros timeout);
-  void write_anywhere(size_t padding, Micros timeout);
+  void drop(uint64_t name, bool raises_level, Micros timeout, const codec::Fence& fence = {});
+  void write_anywhere(size_t padding, Micros timeout, const codec::Fence& fence = {});
+  // Does what extension/admin/lock_commands.cc does for a launcher. `done` is not called if the process ends first.
+  void ask_about_lock(const codec::LockRequest& request, Micros timeout, LockCallback done);
   void confirm_leadership();
   void hand_over();
   void change_members(const MemberChange& change, Micros timeout);
@@ -125,6 +132,14 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
     uint64_t stream;
     Micros timeout;
     MemberCompletion raised;
+    codec::Fence fence;
+  };
+  struct LockQuestion {
+    codec::LockRequest request;
+    Deadline deadline;
+    LockCallback done;
+    MemberCompletion raised{};  // only for the claim of a launcher that waits
+    LocksCompletion asked{};
   };
   struct Read {
     Index acked_before;
@@ -135,6 +150,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void schedule(Micros delay, std::function<void()> event) {
     host_.schedule(delay, generation_, std::move(event));
   }
+  bool send_or_wake(NodeId peer, Bytes request);
   void iterate();
   void tick();
   void poison(const Status& reason);
@@ -142,10 +158,13 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   [[nodiscard]] bool understands(const Message& message) const;
   Status raise_directory_level(uint32_t level);
   void check_directory_level(uint32_t needed);
-  void propose_anywhere(const Write& write, size_t padding, Micros timeout);
-  void end_stream(uint64_t stream, Micros timeout);
+  void propose_anywhere(const Write& write, size_t padding, Micros timeout, const codec::Fence& fence);
+  void end_stream(uint64_t stream, Micros timeout, const codec::Fence& fence);
   bool allow_subdirectories();
   void settle_drops();
+  [[nodiscard]] bool is_ready_for_program() const;
+  void ask_leader(LockQuestion& question);
+  std::optional<codec::LockAnswer> pursue(LockQuestion& question);
   void ask_to_join(const std::string& target);
   void handle_join_reply(const net::JoinReply& reply);
   void enter(const net::JoinReply& reply);
@@ -182,6 +201,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   // --- open requests ---
   std::vector<Command> commands_;
   std::vector<Drop> drops_;
+  std::list<LockQuestion> lock_questions_;
   MemberCompletion subdirectory_level_;
   std::vector<Read> reads_;
   std::vector<StatusCompletion> transfers_;

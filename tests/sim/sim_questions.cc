@@ -20,13 +20,15 @@ auto answer_of(const std::shared_ptr<Completion<T>>& completion) {
 
 // --- requests ---
 
-void SimProcess::write(uint64_t name, size_t padding) {
+void SimProcess::write(uint64_t name, size_t padding, const codec::Fence& fence) {
   const Term term = state_machine_.leads();
   if (!member_ || poisoned_ || term == 0) return;
   const uint64_t stream = state_machine_.stream_of(name);
   Write write{host_.world.checker.new_write(), stream, {}};
   Proposal proposal;
   proposal.id = write.id;
+  proposal.fence = fence;
+  host_.world.locks.proposed(write.id, fence);
   if (state_machine_.state().ended.contains(stream)) {
     if (name == kTenantName && !allow_subdirectories()) return;
     write.kind = Write::Kind::kCreate;
@@ -79,28 +81,33 @@ std::string SimProcess::leader_address() const {
   return leads() ? host_.address : address_of(shared_.leader.load());
 }
 
-void SimProcess::write_anywhere(size_t padding, Micros timeout) {
+void SimProcess::write_anywhere(size_t padding, Micros timeout, const codec::Fence& fence) {
   if (!member_ || poisoned_) return;
-  propose_anywhere({host_.world.checker.new_write(), 0, {}}, padding, timeout);
+  propose_anywhere({host_.world.checker.new_write(), 0, {}}, padding, timeout, fence);
 }
 
-void SimProcess::propose_anywhere(const Write& write, size_t padding, Micros timeout) {
+void SimProcess::propose_anywhere(const Write& write, size_t padding, Micros timeout,
+                                  const codec::Fence& fence) {
   const bool is_drop = write.kind == Write::Kind::kDrop;
   auto completion = std::make_shared<Completion<Result<Index>>>();
   commands_.push_back({write.id, completion, is_drop ? Count::kDropsAcked : Count::kForwardsAcked});
-  auto payload = std::make_shared<const Bytes>(encode(write, padding));
-  post([this, payload, ended = is_drop ? write.stream : 0, timeout, completion] {
+  host_.world.locks.proposed(write.id, fence);
+
+  const Proposal command{.payload = std::make_shared<const Bytes>(encode(write, padding)),
+                         .ended_stream = is_drop ? write.stream : 0,
+                         .fence = fence};
+  post([this, command, timeout, completion] {
     if (!poisoned_)
-      member_->propose_anywhere(payload, ended, now() + std::chrono::microseconds(timeout), completion);
+      member_->propose_anywhere(command, now() + std::chrono::microseconds(timeout), completion);
   });
 }
 
-void SimProcess::drop(uint64_t name, bool raises_level, Micros timeout) {
+void SimProcess::drop(uint64_t name, bool raises_level, Micros timeout, const codec::Fence& fence) {
   if (!member_ || poisoned_ || host_.plan.supported_level < kFeatureLevelEndedStreams) return;
   const uint64_t stream = state_machine_.stream_of(name);
-  if (!raises_level) return end_stream(stream, timeout);
+  if (!raises_level) return end_stream(stream, timeout, fence);
   auto raised = std::make_shared<MemberCompletion::element_type>();
-  drops_.push_back({stream, timeout, raised});
+  drops_.push_back({stream, timeout, raised, fence});
   post([this, timeout, raised] {
     if (!poisoned_)
       member_->raise_feature_level(kFeatureLevelEndedStreams, now() + std::chrono::microseconds(timeout),
@@ -108,10 +115,10 @@ void SimProcess::drop(uint64_t name, bool raises_level, Micros timeout) {
   });
 }
 
-void SimProcess::end_stream(uint64_t stream, Micros timeout) {
+void SimProcess::end_stream(uint64_t stream, Micros timeout, const codec::Fence& fence) {
   propose_anywhere(
       {.id = host_.world.checker.new_write(), .stream = stream, .base = {}, .kind = Write::Kind::kDrop}, 0,
-      timeout);
+      timeout, fence);
 }
 
 void SimProcess::confirm_leadership() {
@@ -157,6 +164,62 @@ void SimProcess::make_checkpoint() {
   });
 }
 
+// --- locks ---
+
+void SimProcess::ask_about_lock(const codec::LockRequest& request, Micros timeout, LockCallback done) {
+  if (!member_ || poisoned_ || host_.plan.supported_level < kFeatureLevelLocks)
+    return done({Status(Code::kRefused, "this node cannot ask about a lock")});
+
+  LockQuestion& question = lock_questions_.emplace_back(
+      LockQuestion{request, now() + std::chrono::microseconds(timeout), std::move(done)});
+  const bool waits = request.action == codec::LockRequest::Action::kClaim && !request.fence.is_set();
+  if (!waits) return ask_leader(question);
+
+  question.raised = std::make_shared<MemberCompletion::element_type>();
+  post([this, deadline = question.deadline, raised = question.raised] {
+    if (!poisoned_) member_->raise_feature_level(kFeatureLevelLocks, deadline, raised);
+  });
+}
+
+// Less strict than the real check, so that a node that lags is granted locks too.
+bool SimProcess::is_ready_for_program() const {
+  const Member* self = core().configuration().find(core().self());
+  return core().leader() != 0 && self != nullptr && self->role != MemberRole::kSpare;
+}
+
+void SimProcess::ask_leader(LockQuestion& question) {
+  question.asked = std::make_shared<LocksCompletion::element_type>();
+  post([this, request = question.request, deadline = question.deadline, asked = question.asked] {
+    if (!poisoned_) member_->ask_locks(request, deadline, asked);
+  });
+}
+
+// Takes the next step, and returns the answer if it is complete.
+std::optional<codec::LockAnswer> SimProcess::pursue(LockQuestion& question) {
+  codec::LockRequest& request = question.request;
+  if (question.asked == nullptr) {
+    const auto raised = answer_of(question.raised);
+    if (!raised) return std::nullopt;
+    if (!raised->is_ok()) return codec::LockAnswer{raised->status()};
+
+    request.is_ready = is_ready_for_program();
+    ask_leader(question);
+    return std::nullopt;
+  }
+
+  const auto locks = answer_of(question.asked);
+  if (!locks) return std::nullopt;
+  if (!locks->is_ok()) return codec::LockAnswer{locks->status()};
+
+  const codec::LockAnswer answer{.lock = codec::lock_named(**locks, request.name),
+                                 .is_ready = request.is_ready,
+                                 .applied_index = state_machine_.state().last.index};
+  const bool is_granted = question.raised != nullptr && answer.lock.fence.claim == request.fence.claim;
+  if (is_granted && answer.applied_index < answer.lock.fence.epoch && now() < question.deadline)
+    return std::nullopt;
+  return answer;
+}
+
 // --- answers ---
 
 void SimProcess::handle_own_outcome(uint64_t write, const Result<Index>& outcome) {
@@ -175,6 +238,8 @@ void SimProcess::handle_own_outcome(uint64_t write, const Result<Index>& outcome
     counters[Count::kWritesDropped]++;
     if (outcome.status().message().find("was dropped") != std::string::npos)
       counters[Count::kWritesAfterDrop]++;
+    if (outcome.status().message().find("--single lock") != std::string::npos)
+      counters[Count::kFencedRefused]++;
     checker.dropped(write);
   }
 }
@@ -185,6 +250,7 @@ void SimProcess::handle_applied(const Entry& entry, ProposalId own) {
                              text(entry.id()));
   host_.world.checker.committed(host(), entry.id(), core().term());
   host_.world.checker.applied(host(), entry, state_machine_.state().hash);
+  host_.world.locks.applied(entry);
   if (entry.kind == EntryKind::kCommand && decode_write(entry.payload).kind == Write::Kind::kCreate)
     host_.world.counters[Count::kRecreations]++;
   database_.applied(entry, own);
@@ -203,7 +269,7 @@ void SimProcess::settle_drops() {
   std::erase_if(drops_, [this](const Drop& drop) {
     const auto answer = answer_of(drop.raised);
     if (!answer) return false;
-    if (*answer) end_stream(drop.stream, drop.timeout);
+    if (*answer) end_stream(drop.stream, drop.timeout, drop.fence);
     if (answer->status().message().find("older version") != std::string::npos)
       host_.world.counters[Count::kRaisesRefused]++;
     return true;
@@ -212,6 +278,11 @@ void SimProcess::settle_drops() {
 
 void SimProcess::settle_questions() {
   settle_drops();
+  std::erase_if(lock_questions_, [this](LockQuestion& question) {
+    const std::optional<codec::LockAnswer> answer = pursue(question);
+    if (answer) question.done(*answer);
+    return answer.has_value();
+  });
   std::erase_if(commands_, [this](const Command& command) {
     const auto answer = answer_of(command.completion);
     if (!answer) return false;

@@ -61,7 +61,8 @@ void Simulation::begin() {
   for (int number = 1; number <= plan_.hosts; number++) {
     if (plan_.drift > 0)
       cluster_.plan.clock_per_thousand = 1000 - plan_.drift / 2 + client_random_.below(plan_.drift + 1);
-    cluster_.plan.is_older_version = client_random_.below(8) == 0;
+    // A single older host would keep all launchers waiting. The class change-version tries that.
+    cluster_.plan.is_older_version = client_random_.below(8) == 0 && plan_.interval_of(Fault::kSingle) == 0;
     add_host();
   }
   clients();
@@ -78,7 +79,9 @@ void Simulation::begin() {
 void Simulation::add_host() {
   Random& random = randoms_.at(static_cast<size_t>(Fault::kChangeVersion));
   const bool is_older = plan_.interval_of(Fault::kChangeVersion) != 0 && random.below(3) == 0;
-  cluster_.plan.supported_level = is_older ? kFirstFeatureLevel : kSupportedFeatureLevel;
+  const uint32_t newest =
+      cluster_.plan.is_older_version ? kFeatureLevelSubdirectories : kSupportedFeatureLevel;
+  cluster_.plan.supported_level = is_older ? kFirstFeatureLevel : newest;
   if (plan_.interval_of(Fault::kReplica) != 0) {
     Random& placement = randoms_.at(static_cast<size_t>(Fault::kReplica));
     cluster_.options.weight = placement.below(3);
@@ -100,6 +103,8 @@ void Simulation::begin_faults() {
   for (size_t i = 0; i < kFaults; i++) {
     if (plan_.interval.at(i) != 0) repeat(static_cast<Fault>(i));
   }
+  if (plan_.interval_of(Fault::kSingle) == 0) return;
+  for (const auto& [number, host] : cluster_.hosts()) add_launcher(*host);
 }
 
 void Simulation::repeat(Fault fault) {
@@ -123,6 +128,7 @@ void Simulation::happen(Fault fault, Random& random) {
   if (fault == Fault::kRestore) return restore(host, random);
   if (fault == Fault::kLoseFile) return lose_file(host, random);
   if (fault == Fault::kReplica) return add_or_pause_replica(host, random);
+  if (fault == Fault::kSingle) return disturb_launcher(host, random);
   if (fault == Fault::kRestoreMany) return restore_many(random);
   if (fault == Fault::kReplace) return host.replace_process(random.below(3) == 0);
   if (fault == Fault::kChangeVersion)
@@ -296,7 +302,7 @@ void Simulation::operate(Fault fault, SimHost& host, Random& random) {
 // yet, and has to refuse the member later.
 void Simulation::maybe_downgrade(const SimHost& dropping, Random& random) {
   const auto is_older = [](const auto& item) {
-    return item.second->plan.supported_level < kSupportedFeatureLevel;
+    return item.second->plan.supported_level < kFeatureLevelSubdirectories;
   };
   if (plan_.interval_of(Fault::kChangeVersion) == 0 || std::ranges::any_of(cluster_.hosts(), is_older))
     return;
@@ -453,7 +459,8 @@ void Simulation::calm() {
     if (host->is_up() && !has_restored_many_ && (host->process()->is_poisoned() || host->is_damaged()))
       host->end(SimHost::End::kKill, false);
     // A member that was downgraded while the level rose is refused until it is upgraded.
-    if (plan_.interval_of(Fault::kDrop) != 0) host->change_version(kSupportedFeatureLevel);
+    if (plan_.interval_of(Fault::kDrop) != 0 || !launchers_.empty())
+      host->change_version(kSupportedFeatureLevel);
     host->crash_next_start(0);
     host->plan.disk = 500;
     host->plan.full_installs = 0;
@@ -494,6 +501,7 @@ void Simulation::live() {
   // The clients end, and all members reach the same state.
   plan_.write_interval = 100000 * kSecond;
   cluster_.run_for(kSecond);
+  if (!launchers_.empty()) check_programs_run(limit);
   if (!transactions_.empty()) {
     check_transactions_end();
     if (cluster_.settle(limit)) check_every_member_writes();

@@ -9,6 +9,7 @@
 #pragma once
 
 #include "tests/sim/fault_plan.h"
+#include "tests/sim/sim_launcher.h"
 
 namespace dqlite::raft::sim {
 
@@ -53,6 +54,9 @@ class Simulation {
   void lose_file(SimHost& host, Random& random);
   void restore_many(Random& random);
   void note_loss(const std::set<int>& gone_back);
+  void add_launcher(SimHost& host);
+  SimLauncher& any_launcher(Random& random);
+  void disturb_launcher(SimHost& host, Random& random);
   [[nodiscard]] bool is_whole();
   [[nodiscard]] bool may_be_damaged();
   [[nodiscard]] bool others_know_all(SimHost& host);
@@ -66,6 +70,8 @@ class Simulation {
   void check_transactions_end();
   void check_every_member_writes();
   void check_loss_is_told();
+  [[nodiscard]] bool programs_run();
+  void check_programs_run(Micros limit);
 
   const SimulationOptions options_;
   FaultPlan plan_;
@@ -73,6 +79,7 @@ class Simulation {
   Random client_random_;
   std::array<Random, kFaults> randoms_;
   std::vector<std::shared_ptr<SimLeaseClient>> transactions_;
+  std::vector<std::unique_ptr<SimLauncher>> launchers_;
   bool is_calm_ = false;
   bool has_restored_many_ = false;
   bool is_loss_known_ = false;     // to a host that did not go back

@@ -30,6 +30,42 @@ TEST(Configuration, what_is_encoded_comes_back) {
   CHECK(decode_configuration(encode(Configuration{})).value() == Configuration{});
 }
 
+TEST(Configuration, locks_follow_the_members_from_level_4_on) {
+  Configuration configuration{{{1, 11, "a:1", MemberRole::kVoter}}, kFeatureLevelSubdirectories};
+  // clang-format off
+  Bytes expected = {3,  1, 0, 0, 0,  1, 0, 0, 0, 0, 0, 0, 0,  11, 0, 0, 0, 0, 0, 0, 0,  1,  0,  3, 0, 0, 0, 'a', ':', '1'};
+  const Bytes locks = {1, 0, 0, 0,                       // count
+                       3, 0, 0, 0, 'a', 'p', 'p',        // name
+                       0x21, 0, 0, 0, 0, 0, 0, 0,        // epoch
+                       0x22, 0, 0, 0, 0, 0, 0, 0,        // claim
+                       1, 0, 0, 0, 0, 0, 0, 0,           // member
+                       0x10, 0x27, 0, 0,                 // takeover_ms
+                       0x23, 0, 0, 0, 0, 0, 0, 0};       // since_unix_ms
+  // clang-format on
+  CHECK(encode(configuration) == expected);
+
+  configuration.feature_level = expected[0] = kFeatureLevelLocks;
+  CHECK(decode_configuration(encode(configuration)).value() == configuration);
+
+  configuration.locks = {{"app", {0x21, 0x22}, 1, 10000, 0x23}};
+  for (const uint8_t byte : locks) expected.push_back(byte);
+  CHECK(encode(configuration) == expected);
+  CHECK(decode_configuration(expected).value() == configuration);
+
+  for (size_t size = 0; size < expected.size(); size++)
+    CHECK(decode_configuration(ByteView(expected).first(size)).status().code() == Code::kCorrupt);
+  expected[0] = kFeatureLevelSubdirectories;
+  CHECK(decode_configuration(expected).status().code() == Code::kCorrupt);
+}
+
+TEST(Configuration, fence_is_current_only_with_its_epoch_and_its_claim) {
+  Configuration configuration;
+  configuration.locks = {{"app", {20, 7}}, {"scheduler", {30, 8}}};
+  CHECK(configuration.is_current({20, 7}) && configuration.is_current({30, 8}));
+  CHECK_FALSE(configuration.is_current({20, 8}));
+  CHECK_FALSE(configuration.is_current({21, 7}));
+}
+
 TEST(Configuration, finds_members_and_counts_voters) {
   const Configuration configuration = three();
   CHECK_EQUAL(55, configuration.find(5)->instance);

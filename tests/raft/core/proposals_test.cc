@@ -45,6 +45,28 @@ TEST(Proposals, a_content_that_depends_on_nothing_is_accepted_in_any_term) {
   CHECK_EQUAL(2, cluster.member(1).proposals.front().entry.index);
 }
 
+TEST(Proposals, fence_follows_the_newest_appended_holder) {
+  Cluster cluster(3);
+  cluster.elect(1);
+  const auto propose = [&cluster](codec::Fence fence) {
+    return cluster.try_propose(1, {.id = 1, .payload = command("a"), .fence = fence});
+  };
+  CHECK(cluster.core(1).set_lock({"app", {0, 7}, 1}).status().code() == Code::kRefused);
+  CHECK(cluster.core(1).raise_feature_level(kFeatureLevelLocks).is_ok());
+  cluster.tick_all();
+
+  const codec::Fence fence{cluster.core(1).set_lock({"app", {0, 7}, 1}).value(), 7};
+  CHECK(cluster.core(1).set_lock({"app"}).status().code() == Code::kBusy);
+  cluster.tick_all();
+  CHECK(propose(fence).is_ok());
+  CHECK(propose({fence.epoch, 8}).code() == Code::kRefused);
+
+  CHECK(cluster.core(1).set_lock({"app"}).is_ok());
+  CHECK_FALSE(cluster.core(1).is_configuration_committed());
+  STRCMP_CONTAINS("lost its --single lock", propose(fence).message().c_str());
+  CHECK(propose({}).is_ok());
+}
+
 TEST(Proposals, A1_each_entry_of_a_stream_depends_on_the_one_before) {
   Pipeline p(1);
   p.cluster.settle();

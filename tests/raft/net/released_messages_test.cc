@@ -125,6 +125,31 @@ std::map<std::string, Bytes> present_frames() {
   frames["forward_request_with_end"] = encode(ForwardRequest{0x67, {1, 2, 3}, 0x6a});
   frames["member_request_with_level"] =
       encode(MemberRequest{0x71, {MemberAction::kRaiseFeatureLevel, 0, "", MemberRole::kVoter, 2}});
+  frames["forward_request_with_fence"] = encode(ForwardRequest{0x67, {1, 2, 3}, 0, {0x6b, 0x6c}});
+  frames["lock_call"] = encode(LockCall{0xb1,
+                                        {codec::LockRequest::Action::kClaim,
+                                         "app",
+                                         {0xb2, 0xb3},
+                                         0xb4,
+                                         10000,
+                                         0xb5,
+                                         0xb6,
+                                         ":3000",
+                                         true,
+                                         0xb7,
+                                         0xb8}});
+  const codec::LockView lock{"app",
+                             {0xc2, 0xc3},
+                             0xc4,
+                             "db1:9001",
+                             0xc5,
+                             10000,
+                             true,
+                             ":3000",
+                             false,
+                             0xc6,
+                             {{0xc7, "db2:9001", true}}};
+  frames["lock_reply"] = encode(LockReply{0xc1, later, {lock}});
   for (const auto& [name, body] : bodies()) frames[name] = encode(Message{0x01, 0x02, 0x03, body});
   return frames;
 }
@@ -136,7 +161,9 @@ std::map<std::string, Bytes> present_bodies() {
       {"lease_acquire", dqlite::write_fields(sharing::Acquire{"app.db", 0xa1, 1, 0, 1})},
       {"lease_grant",
        dqlite::write_fields(sharing::Grant{0xa2, 0xa3, 0xa4, 0xa5, 1, 0xa6, 0xa7, {{0xa8, {1, 2}}}})},
-      {"lease_proposal", dqlite::write_fields(sharing::Proposal{0xa9, 0xaa, {3, 4}})}};
+      {"lease_proposal", dqlite::write_fields(sharing::Proposal{0xa9, 0xaa, {3, 4}})},
+      {"lease_proposal_with_fence",
+       dqlite::write_fields(sharing::Proposal{0xa9, 0xaa, {3, 4}, {0xab, 0xac}})}};
   for (const auto& [name, frame] : present_frames())
     all[name].assign(frame.begin() + kFrameHeaderSize, frame.end());
   return all;

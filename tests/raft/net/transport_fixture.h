@@ -49,6 +49,7 @@ class End final : public TransportDelegate {
     if (const auto* forward = std::get_if<ForwardReply>(&reply)) replies.push_back(*forward);
     if (const auto* change = std::get_if<MemberReply>(&reply)) member_replies.push_back(*change);
     if (const auto* inquiry = std::get_if<InquiryReply>(&reply)) inquiry_replies.push_back(*inquiry);
+    if (const auto* locks = std::get_if<LockReply>(&reply)) lock_replies.push_back(*locks);
   }
   void handle_boot_report(NodeId, const BootReport&) override {}
   void handle_link_lost(NodeId) override { lost++; }
@@ -82,6 +83,9 @@ class End final : public TransportDelegate {
   void answer(ConnectionId from, const Inquiry& inquiry) {
     transport.reply(from, InquiryReply{inquiry.id, {}, inquiry.question});
   }
+  void answer(ConnectionId from, const LockCall& call) {
+    transport.reply(from, LockReply{call.id, {}, {codec::LockView{call.request.name}}});
+  }
 
   const NodeId id_;
   const ClusterId cluster_;
@@ -93,6 +97,7 @@ class End final : public TransportDelegate {
   std::vector<ForwardReply> replies;
   std::vector<MemberReply> member_replies;
   std::vector<InquiryReply> inquiry_replies;
+  std::vector<LockReply> lock_replies;
   int heard = 0;
   int lost = 0;
   int client = -2;  // descriptor of the client; -1: the next client is accepted

@@ -169,6 +169,16 @@ TEST(Transport, an_inquiry_is_answered) {
   CHECK_FALSE(a.transport.send_inquiry(3, inquiry));
 }
 
+TEST(Transport, lock_call_is_answered) {
+  End a(*context, 1, 7), b(*context, 2, 7);
+  a.know(b);
+  const LockCall call{42, {codec::LockRequest::Action::kRelease, "app"}};
+  CHECK(eventually([&] { return a.transport.send_lock_call(2, call); }, {&a.transport, &b.transport}));
+  CHECK(eventually([&] { return a.lock_replies.size() == 1; }, {&a.transport, &b.transport}));
+  LONGS_EQUAL(42, a.lock_replies[0].id);
+  STRCMP_EQUAL("app", a.lock_replies[0].locks.at(0).name.c_str());
+}
+
 TEST(Transport, M9_a_member_that_is_not_wanted_any_more_is_told_why) {
   End a(*context, 1, 7), b(*context, 2, 7);
   a.know(b);

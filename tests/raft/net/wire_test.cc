@@ -62,6 +62,10 @@ Bytes body_of(const Bytes& frame) {
   return {frame.begin() + kFrameHeaderSize, frame.end()};
 }
 
+LockCall claim_call() {
+  return {5, {codec::LockRequest::Action::kClaim, "app", {6, 7}, 8, 10000, 9, 10, ":3000", true, 11, 12}};
+}
+
 // A frame's body, and the decoder for it.
 struct Sample {
   Bytes body;
@@ -99,6 +103,10 @@ std::vector<Sample> all_samples() {
       {body_of(encode(Inquiry{5, {1, 2, 3}})), [](ByteView b) { return decode<Inquiry>(b).status(); }});
   samples.push_back({body_of(encode(InquiryReply{5, {Code::kBusy, "later"}, {1, 2}})),
                      [](ByteView b) { return decode<InquiryReply>(b).status(); }});
+  samples.push_back({body_of(encode(claim_call())), [](ByteView b) { return decode<LockCall>(b).status(); }});
+  const codec::LockView lock{.name = "app", .fence = {6, 7}, .waiters = {{8, "a:1", true}}};
+  samples.push_back({body_of(encode(LockReply{5, {Code::kBusy, "later"}, {lock}})),
+                     [](ByteView b) { return decode<LockReply>(b).status(); }});
   for (const Message& each : all_messages()) {
     samples.push_back({body_of(encode(each)), [](ByteView b) { return decode_message(b).status(); }});
   }
@@ -239,6 +247,29 @@ TEST(Wire, an_inquiry_and_its_answer_keep_each_field) {
   CHECK(reply->status.code() == Code::kRefused);
   STRCMP_EQUAL("no", reply->status.message().c_str());
   CHECK(reply->answer == Bytes({4, 5}));
+}
+
+TEST(Wire, forwarded_command_keeps_its_fence_and_its_ended_stream) {
+  for (const uint64_t ended_stream : {0, 9}) {
+    for (const codec::Fence fence : {codec::Fence{}, codec::Fence{6, 7}}) {
+      const Result<ForwardRequest> request =
+          decode<ForwardRequest>(body_of(encode(ForwardRequest{5, {1, 2, 3}, ended_stream, fence})));
+      LONGS_EQUAL(ended_stream, request->ended_stream);
+      CHECK(request->fence == fence);
+    }
+  }
+}
+
+TEST(Wire, invalid_lock_request_is_refused) {
+  CHECK(encode(*decode<LockCall>(body_of(encode(claim_call())))) == encode(claim_call()));
+
+  std::vector<LockCall> calls(5, claim_call());
+  calls[0].request.action = static_cast<codec::LockRequest::Action>(9);
+  calls[1].request.name = "a/b";
+  calls[2].request.name = std::string(65, 'a');
+  calls[3].request.takeover_ms = codec::kMinTakeoverMs - 1;
+  calls[4].request.takeover_ms = codec::kMaxTakeoverMs + 1;
+  for (const LockCall& call : calls) CHECK_FALSE(decode<LockCall>(body_of(encode(call))).is_ok());
 }
 
 TEST(Wire, B7_a_report_of_starts_keeps_each_field) {

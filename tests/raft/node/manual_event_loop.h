@@ -61,6 +61,7 @@ class KeepingNetwork final : public net::Network {
     return false;
   }
   bool send_inquiry(NodeId, const net::Inquiry&) override { return false; }
+  bool send_lock_call(NodeId, const net::LockCall&) override { return false; }
   void wake(NodeId) override {}
   bool send_boot_report(NodeId, const net::BootReport&) override { return false; }
   [[nodiscard]] bool hears(uint64_t, uint64_t) const override { return false; }
@@ -72,6 +73,7 @@ class KeepingNetwork final : public net::Network {
   void reply(net::ConnectionId, const net::ForwardReply&) override {}
   void reply(net::ConnectionId, const net::MemberReply& reply) override { replies.push_back(reply); }
   void reply(net::ConnectionId, const net::InquiryReply&) override {}
+  void reply(net::ConnectionId, const net::LockReply&) override {}
   [[nodiscard]] Status link_failure(NodeId) const override { return Status::ok(); }
   [[nodiscard]] Status link_refusal(NodeId peer) const override {
     const auto found = refusals.find(peer);

@@ -1,0 +1,124 @@
+// The requests and replies about the locks of `dqlite-run --single` (raft/locks/README.md). They travel from a launcher through
+// its node to the leader. `fields` gives the order of the bytes (codec/fields.h). Plain data.
+#pragma once
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "codec/base/status.h"
+#include "codec/fence.h"
+
+namespace dqlite::codec {
+
+inline constexpr const char* kDefaultLockName = "default";
+inline constexpr const char* kLockNameRule = "a name has 1 to 64 letters, digits, '.', '_' and '-'";
+
+// A launcher repeats its claim this often. If it were longer, a successor would start later.
+inline constexpr std::chrono::milliseconds kClaimInterval{200};
+inline constexpr uint32_t kMinTakeoverMs = 1000;
+inline constexpr uint32_t kMaxTakeoverMs = 3600 * 1000;
+
+inline bool is_lock_name(std::string_view name) {
+  constexpr size_t kMaxLength = 64;
+  constexpr std::string_view kCharacters =
+      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
+  return !name.empty() && name.size() <= kMaxLength &&
+         name.find_first_not_of(kCharacters) == std::string_view::npos;
+}
+
+// These two return when a holder asks its program to stop, and when it kills the program, counted from the sending of its
+// last confirmed renewal. The rest of the period is the margin for clocks that run at different rates.
+inline std::chrono::milliseconds time_to_stop(uint32_t takeover_ms) {
+  return std::chrono::milliseconds(takeover_ms / 10 * 8);
+}
+inline std::chrono::milliseconds time_to_kill(uint32_t takeover_ms) {
+  return std::chrono::milliseconds(takeover_ms / 10 * 9);
+}
+
+struct LockRequest {
+  enum class Action : uint8_t {
+    kList = 1,
+    kClaim,       // waits for the lock, or renews it
+    kRelease,     // gives up the lock, or the wait
+    kSwitchover,  // asks the holder of `fence` to give the lock to `successor`
+  };
+
+  Action action = Action::kList;
+  std::string name{};
+  Fence fence{};           // its epoch is 0 until the program has started
+  uint64_t successor = 0;  // the member that should get the lock next; 0: any
+
+  // A launcher sets these four for kClaim.
+  uint32_t takeover_ms = 0;
+  uint64_t waited_ms = 0;
+  uint64_t unix_time_ms = 0;  // is only shown
+  std::string forward{};      // the value of --forward, as [HOST]:PORT; may be empty
+
+  // Its node sets these three.
+  bool is_ready = false;
+  uint64_t member = 0;
+  uint64_t weight = 0;
+
+  static void fields(auto& m, auto& each) {
+    each(m.action, m.name, m.fence, m.successor, m.takeover_ms, m.waited_ms, m.unix_time_ms, m.forward,
+         m.is_ready, m.member, m.weight);
+    each.require(m.action >= Action::kList && m.action <= Action::kSwitchover);
+    each.require(m.action == Action::kList || is_lock_name(m.name));
+    each.require(m.action != Action::kClaim ||
+                 (m.takeover_ms >= kMinTakeoverMs && m.takeover_ms <= kMaxTakeoverMs));
+  }
+};
+
+// One lock as the leader sees it.
+struct LockView {
+  struct Waiter {
+    uint64_t member = 0;
+    std::string address{};
+    bool is_ready = false;
+    static void fields(auto& m, auto& each) { each(m.member, m.address, m.is_ready); }
+  };
+
+  std::string name{};
+  Fence fence{};  // unset while the lock is free; the other fields about the holder are then empty
+  uint64_t member = 0;
+  std::string address{};
+  uint64_t since_unix_ms = 0;
+  uint32_t takeover_ms = 0;
+  bool is_running = false;  // true if the holder has told this leader that its program has started
+  std::string forward{};    // of the holder; set with `is_running`
+  bool is_switching = false;
+  uint64_t successor = 0;         // of the switchover
+  std::vector<Waiter> waiters{};  // in the order in which they would get the lock
+
+  [[nodiscard]] size_t ready_waiters() const {
+    return static_cast<size_t>(std::ranges::count(waiters, true, &Waiter::is_ready));
+  }
+  static void fields(auto& m, auto& each) {
+    each(m.name, m.fence, m.member, m.address, m.since_unix_ms, m.takeover_ms, m.is_running, m.forward,
+         m.is_switching, m.successor, m.waiters);
+  }
+};
+
+// Returns a free lock if `locks` has none of that name.
+inline LockView lock_named(const std::vector<LockView>& locks, const std::string& name) {
+  const auto found = std::ranges::find(locks, name, &LockView::name);
+  return found == locks.end() ? LockView{name} : *found;
+}
+
+// What a launcher hears from its node.
+struct LockAnswer {
+  Status status{};  // if it is ok, a majority has confirmed the leader after the request reached it
+  LockView lock{};
+  bool is_ready = false;  // as in the request
+  uint64_t applied_index = 0;
+  std::string own_address{};
+  static void fields(auto& m, auto& each) {
+    each(m.status, m.lock, m.is_ready, m.applied_index, m.own_address);
+  }
+};
+
+}  // namespace dqlite::codec

@@ -1,0 +1,128 @@
+#include "extension/launcher/single/claimant.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace dqlite::launcher {
+namespace {
+
+constexpr std::chrono::milliseconds kShortRequestTimeout{1000};
+// After this time a release is given up, and the lock expires instead. A holder's time outlasts an election.
+constexpr std::chrono::milliseconds kReleaseTime{3000};
+constexpr std::chrono::milliseconds kWithdrawalTime{500};
+
+}  // namespace
+
+Claimant::Transition Claimant::transition(State state, Event event) {
+  struct Row {
+    State from;
+    Event event;
+    Transition to;
+  };
+  constexpr Row kRows[] = {
+      {State::kWaiting, Event::kGranted, {State::kRunning, Action::kStartProgram}},
+      {State::kWaiting, Event::kWithdrawn, {State::kReleasing}},
+      {State::kRunning, Event::kSwitchover, {State::kSwitching, Action::kTerminateProgram}},
+      {State::kRunning, Event::kExpiring, {State::kExpiring, Action::kTerminateProgram}},
+      {State::kRunning, Event::kLost, {State::kKilled, Action::kKillProgram}},
+      {State::kRunning, Event::kProgramEnded, {State::kReleasing}},
+      {State::kSwitching, Event::kExpiring, {State::kExpiring}},
+      {State::kSwitching, Event::kLost, {State::kKilled, Action::kKillProgram}},
+      {State::kSwitching, Event::kProgramEnded, {State::kReleasing}},
+      {State::kExpiring, Event::kLost, {State::kKilled, Action::kKillProgram}},
+      {State::kExpiring, Event::kProgramEnded, {State::kReleasing}},
+      {State::kKilled, Event::kProgramEnded, {State::kReleasing}},
+      {State::kReleasing, Event::kReleased, {State::kDone}},
+  };
+
+  for (const Row& row : kRows) {
+    if (row.from == state && row.event == event) return row.to;
+  }
+  return {state};
+}
+
+Claimant::Claimant(codec::LockRequest claim, Deadline now)
+    : claim_(std::move(claim)), waits_since_(now), next_request_at_(now) {}
+
+Claimant::Action Claimant::handle(Event event, Deadline now) {
+  const Transition next = transition(state_, event);
+  if (next.state == State::kReleasing && state_ != State::kReleasing) begin_release(now);
+
+  state_ = next.state;
+  has_ended_program_ |= next.action == Action::kTerminateProgram || next.action == Action::kKillProgram;
+  return next.action;
+}
+
+void Claimant::begin_release(Deadline now) {
+  gives_up_at_ = now + (has_program() ? kReleaseTime : kWithdrawalTime);
+  next_request_at_ = now;
+}
+
+Claimant::Action Claimant::advance(Deadline now) {
+  if (state_ == State::kReleasing && now >= gives_up_at_) return handle(Event::kReleased, now);
+  if (has_program() && now >= kill_at()) return handle(Event::kLost, now);
+  if (has_program() && now >= stop_at()) return handle(Event::kExpiring, now);
+  return Action::kNone;
+}
+
+bool Claimant::sends_requests() const {
+  return !sent_at_ && (state_ == State::kWaiting || renews() || state_ == State::kReleasing);
+}
+
+std::optional<codec::LockRequest> Claimant::take_request(Deadline now) {
+  if (!sends_requests() || now < next_request_at_) return std::nullopt;
+  sent_at_ = now;
+  next_request_at_ = now + codec::kClaimInterval;
+  is_release_open_ = state_ == State::kReleasing;
+
+  codec::LockRequest request = claim_;
+  request.action =
+      is_release_open_ ? codec::LockRequest::Action::kRelease : codec::LockRequest::Action::kClaim;
+  request.waited_ms = static_cast<uint64_t>((now - waits_since_) / std::chrono::milliseconds(1));
+  return request;
+}
+
+Claimant::Action Claimant::handle_answer(const codec::LockAnswer& answer, Deadline now) {
+  const std::optional<Deadline> sent_at = std::exchange(sent_at_, std::nullopt);
+  if (!sent_at || !answer.status.is_ok()) return Action::kNone;
+
+  if (is_release_open_) return handle(Event::kReleased, now);
+  if (state_ == State::kWaiting) return handle_grant(answer, *sent_at, now);
+  if (answer.lock.fence != claim_.fence) return handle(Event::kLost, now);
+
+  if (renews()) confirmed_at_ = *sent_at;
+  if (!answer.lock.is_switching) return Action::kNone;
+
+  claim_.successor = answer.lock.successor;
+  return handle(Event::kSwitchover, now);
+}
+
+// The leader counts a waiter's claim as a renewal only if the node was ready.
+Claimant::Action Claimant::handle_grant(const codec::LockAnswer& answer, Deadline sent_at, Deadline now) {
+  const codec::Fence& holder = answer.lock.fence;
+  if (holder.claim != claim_.fence.claim || !answer.is_ready) return Action::kNone;
+  if (answer.applied_index < holder.epoch) return Action::kNone;
+
+  confirmed_at_ = sent_at;
+  if (now >= stop_at()) return Action::kNone;
+
+  claim_.fence = holder;
+  next_request_at_ = now;  // tells the cluster that the program runs
+  return handle(Event::kGranted, now);
+}
+
+Deadline Claimant::next_deadline() const {
+  Deadline next = sends_requests() ? next_request_at_ : Deadline::max();
+  if (renews()) next = std::min(next, stop_at());
+  if (state_ == State::kExpiring) next = std::min(next, kill_at());
+  if (state_ == State::kReleasing) next = std::min(next, gives_up_at_);
+  return next;
+}
+
+// A renewal may take longer, because a busy cluster must not cost the program its lock.
+std::chrono::milliseconds Claimant::request_timeout() const {
+  if (!renews()) return kShortRequestTimeout;
+  return std::clamp(std::chrono::milliseconds(claim_.takeover_ms / 3), kShortRequestTimeout, kReleaseTime);
+}
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,86 @@
+// The launcher's side of a lock (raft/locks/README.md): decides when to claim, and when to start and to end the program.
+//
+// One object serves one claim, and so at most one run of the program. Pure: the caller brings the time, from a clock that runs
+// during suspend, and carries out the actions. One request is open at a time.
+#pragma once
+
+#include <optional>
+
+#include "codec/base/clock.h"
+#include "codec/cluster_lock.h"
+
+namespace dqlite::launcher {
+
+class Claimant {
+ public:
+  enum class State : uint8_t {
+    kWaiting,
+    kRunning,
+    kSwitching,  // the program has got SIGTERM for a switchover, and keeps the lock until it exits
+    kExpiring,   // it has got SIGTERM because renewals fail, and is killed before the lock expires
+    kKilled,
+    kReleasing,
+    kDone,
+  };
+  enum class Event : uint8_t {
+    kGranted,
+    kSwitchover,
+    kExpiring,
+    kLost,
+    kWithdrawn,
+    kProgramEnded,
+    kReleased
+  };
+  enum class Action : uint8_t { kNone, kStartProgram, kTerminateProgram, kKillProgram };
+  struct Transition {
+    State state;
+    Action action = Action::kNone;
+    bool operator==(const Transition&) const = default;
+  };
+
+  static Transition transition(State state, Event event);
+
+  // `claim` has the name, a random `fence.claim`, `takeover_ms` and `forward`.
+  Claimant(codec::LockRequest claim, Deadline now);
+
+  // Must be called at `next_deadline`, and before the other inputs whenever time has passed.
+  Action advance(Deadline now);
+  // Returns a request if one is due. The caller must then call `handle_answer`, also if the request is lost.
+  std::optional<codec::LockRequest> take_request(Deadline now);
+  Action handle_answer(const codec::LockAnswer& answer, Deadline now);
+  // Gives up the wait. Has no effect after the program has started.
+  void withdraw(Deadline now) { (void)handle(Event::kWithdrawn, now); }
+  // Called when the program and all its processes have ended.
+  void program_ended(Deadline now) { (void)handle(Event::kProgramEnded, now); }
+
+  [[nodiscard]] State state() const { return state_; }
+  [[nodiscard]] const codec::Fence& fence() const { return claim_.fence; }
+  // True if this object has ended the program, so that the launcher should wait again.
+  [[nodiscard]] bool has_ended_program() const { return has_ended_program_; }
+  [[nodiscard]] Deadline next_deadline() const;
+  // Returns how long the node should try to answer the open request.
+  [[nodiscard]] std::chrono::milliseconds request_timeout() const;
+
+ private:
+  Action handle(Event event, Deadline now);
+  Action handle_grant(const codec::LockAnswer& answer, Deadline sent_at, Deadline now);
+  void begin_release(Deadline now);
+  [[nodiscard]] bool has_program() const { return state_ >= State::kRunning && state_ <= State::kKilled; }
+  [[nodiscard]] bool renews() const { return state_ == State::kRunning || state_ == State::kSwitching; }
+  [[nodiscard]] bool sends_requests() const;
+  [[nodiscard]] Deadline stop_at() const { return confirmed_at_ + codec::time_to_stop(claim_.takeover_ms); }
+  [[nodiscard]] Deadline kill_at() const { return confirmed_at_ + codec::time_to_kill(claim_.takeover_ms); }
+
+  codec::LockRequest claim_;
+  const Deadline waits_since_;
+  State state_ = State::kWaiting;
+  bool has_ended_program_ = false;
+
+  std::optional<Deadline> sent_at_;  // of the open request
+  bool is_release_open_ = false;     // true if that request is a release
+  Deadline next_request_at_;
+  Deadline confirmed_at_{};  // when the last confirmed renewal was sent
+  Deadline gives_up_at_{};   // in kReleasing
+};
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,197 @@
+#include "raft/locks/lock_arbiter.h"
+
+#include <algorithm>
+#include <tuple>
+
+namespace dqlite::raft {
+namespace {
+
+// Ten years. A much longer time would overflow a Deadline.
+constexpr uint64_t kMaxWaitedMs = uint64_t{3650} * 24 * 3600 * 1000;
+
+std::string address_in(const Configuration& configuration, NodeId id) {
+  const Member* member = configuration.find(id);
+  return member == nullptr ? "" : member->address;
+}
+
+// A launcher learns its epoch only when it starts its program.
+bool is_from_holder(const codec::LockRequest& request, const std::optional<HeldLock>& holder) {
+  if (!holder || holder->fence.claim != request.fence.claim) return false;
+  return request.fence.epoch == 0 || request.fence.epoch == holder->fence.epoch;
+}
+
+}  // namespace
+
+codec::LockView view_of(const HeldLock& holder, const Configuration& configuration) {
+  return {.name = holder.name,
+          .fence = holder.fence,
+          .member = holder.member,
+          .address = address_in(configuration, holder.member),
+          .since_unix_ms = holder.since_unix_ms,
+          .takeover_ms = holder.takeover_ms};
+}
+
+// A holder's period begins when this leader first sees it, which is after the election and after the grant.
+void LockArbiter::observe(const Configuration& configuration, Deadline now) {
+  for (const HeldLock& held : configuration.locks) {
+    Lock& lock = locks_[held.name];
+    if (lock.holder == held) continue;
+
+    lock.holder = held;
+    lock.tenure = {.renewed_at = now};
+    lock.last_member = held.member;
+    lock.successor = 0;
+    lock.waiters.erase(held.fence.claim);
+  }
+
+  for (auto& [name, lock] : locks_) {
+    if (configuration.find_lock(name) == nullptr) lock.holder.reset();
+    std::erase_if(lock.waiters, [&](const auto& each) {
+      const Waiter& waiter = each.second;
+      return now > waiter.heard_at + kWaiterTimeout || configuration.find(waiter.request.member) == nullptr;
+    });
+  }
+  std::erase_if(locks_, [](const auto& each) { return !each.second.holder && each.second.waiters.empty(); });
+}
+
+Status LockArbiter::handle(const codec::LockRequest& request, const Configuration& configuration,
+                           Deadline now) {
+  observe(configuration, now);
+  if (configuration.find(request.member) == nullptr)
+    return {Code::kRefused, "this node is not a member of the cluster, so it can hold no lock"};
+
+  switch (request.action) {
+    case codec::LockRequest::Action::kList:
+      break;
+    case codec::LockRequest::Action::kClaim:
+      return claim(request, now);
+    case codec::LockRequest::Action::kRelease:
+      release(request, now);
+      break;
+    case codec::LockRequest::Action::kSwitchover:
+      return switch_over(request, configuration, now);
+  }
+  return Status::ok();
+}
+
+Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
+  // The core would take a grant to this claim for a release.
+  if (request.fence.claim == 0) return {Code::kInvalid, "malformed lock request: the claim has no number"};
+
+  const bool has_started = request.fence.epoch != 0;
+  if (!locks_.contains(request.name) && locks_.size() >= kMaxLocks && !has_started) {
+    return {Code::kRefused, "too many locks: the cluster already has " + std::to_string(kMaxLocks) +
+                                " names of --single in use"};
+  }
+
+  Lock& lock = locks_[request.name];
+  if (is_from_holder(request, lock.holder)) {
+    // A node that stays unready after the grant must not keep the program from running elsewhere.
+    if (has_started || request.is_ready) lock.tenure.renewed_at = now;
+    lock.tenure.is_running |= has_started;
+    if (has_started) lock.tenure.forward = request.forward;
+    return Status::ok();
+  }
+  if (has_started) return Status::ok();  // the reply shows that the lock is lost
+
+  const Deadline waits_since = now - std::chrono::milliseconds(std::min(request.waited_ms, kMaxWaitedMs));
+  Waiter& waiter = lock.waiters.try_emplace(request.fence.claim, Waiter{{}, now, waits_since}).first->second;
+  waiter.request = request;
+  waiter.heard_at = now;
+  return Status::ok();
+}
+
+void LockArbiter::release(const codec::LockRequest& request, Deadline now) {
+  const auto found = locks_.find(request.name);
+  if (found == locks_.end()) return;
+
+  Lock& lock = found->second;
+  lock.waiters[request.fence.claim] = {request, now, now, true};
+  if (!is_from_holder(request, lock.holder)) return;
+
+  lock.tenure.is_released = true;
+  if (request.successor != 0) lock.successor = request.successor;  // an earlier leader may have ordered it
+}
+
+Status LockArbiter::switch_over(const codec::LockRequest& request, const Configuration& configuration,
+                                Deadline now) {
+  const auto found = locks_.find(request.name);
+  if (found == locks_.end() || !found->second.holder || found->second.holder->fence != request.fence)
+    return Status::ok();  // that run has ended already
+
+  Lock& lock = found->second;
+  if (lock.tenure.is_switching && lock.successor == request.successor) return Status::ok();
+
+  const bool has_waiter = std::ranges::any_of(queue_of(lock), [&](const Waiter* waiter) {
+    return waiter->request.is_ready &&
+           (request.successor == 0 || waiter->request.member == request.successor);
+  });
+  if (!has_waiter) {
+    const std::string where =
+        request.successor == 0 ? "any machine" : address_in(configuration, request.successor);
+    return {is_gathering(now) ? Code::kBusy : Code::kRefused,
+            "switchover refused: no launcher on a ready node waits for the lock '" + request.name + "' on " +
+                where + "; start the same dqlite-run command there"};
+  }
+
+  lock.tenure.is_switching = true;
+  lock.successor = request.successor;
+  return Status::ok();
+}
+
+std::vector<const LockArbiter::Waiter*> LockArbiter::queue_of(const Lock& lock) {
+  std::vector<const Waiter*> queue;
+  for (const auto& [claim, waiter] : lock.waiters) {
+    if (!waiter.has_left) queue.push_back(&waiter);
+  }
+
+  std::ranges::stable_sort(queue, {}, [&lock](const Waiter* waiter) {
+    const codec::LockRequest& request = waiter->request;
+    return std::tuple(!request.is_ready, request.member != lock.successor, request.member == lock.last_member,
+                      request.weight, waiter->waits_since);
+  });
+  return queue;
+}
+
+std::optional<HeldLock> LockArbiter::next_change(const Configuration& configuration, Deadline now) {
+  observe(configuration, now);
+  for (const auto& [name, lock] : locks_) {
+    if (lock.holder) {
+      const Deadline expires_at =
+          lock.tenure.renewed_at + std::chrono::milliseconds(lock.holder->takeover_ms);
+      if (!lock.tenure.is_released && now < expires_at) continue;
+    }
+
+    const std::vector<const Waiter*> queue = queue_of(lock);
+    if (!queue.empty() && queue.front()->request.is_ready && !is_gathering(now)) {
+      const codec::LockRequest& next = queue.front()->request;
+      return HeldLock{name, {0, next.fence.claim}, next.member, next.takeover_ms, next.unix_time_ms};
+    }
+    if (lock.holder) return HeldLock{name};
+  }
+  return std::nullopt;
+}
+
+std::vector<codec::LockView> LockArbiter::views(const Configuration& configuration, Deadline now) {
+  observe(configuration, now);
+  std::vector<codec::LockView> views;
+  for (const auto& [name, lock] : locks_) {
+    codec::LockView view{name};
+    if (lock.holder) {
+      view = view_of(*lock.holder, configuration);
+      view.is_running = lock.tenure.is_running;
+      view.forward = lock.tenure.forward;
+      view.is_switching = lock.tenure.is_switching;
+      view.successor = lock.successor;
+    }
+
+    for (const Waiter* waiter : queue_of(lock)) {
+      const codec::LockRequest& request = waiter->request;
+      view.waiters.push_back({request.member, address_in(configuration, request.member), request.is_ready});
+    }
+    if (lock.holder || !view.waiters.empty()) views.push_back(std::move(view));
+  }
+  return views;
+}
+
+}  // namespace dqlite::raft

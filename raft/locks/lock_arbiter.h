@@ -1,0 +1,71 @@
+// Decides, on the leader, who holds each lock and who gets it next. One object serves one term.
+//
+// Pure: the caller brings the time and the newest configuration, and appends the changes. Nothing here changes until the
+// configuration shows a change, so a change that the core refuses is simply proposed again.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "codec/cluster_lock.h"
+#include "raft/core/configuration.h"
+
+namespace dqlite::raft {
+
+class LockArbiter {
+ public:
+  // Limits the size of a configuration.
+  static constexpr size_t kMaxLocks = 64;
+  // A waiter that is silent for longer gets no lock.
+  static constexpr auto kWaiterTimeout = 5 * codec::kClaimInterval;
+  // A new leader grants nothing for this long, because it has not heard all waiters yet.
+  static constexpr auto kGatherTime = 2 * codec::kClaimInterval;
+
+  explicit LockArbiter(Deadline elected_at) : elected_at_(elected_at) {}
+
+  // Returns kBusy if the request may succeed in a moment.
+  Status handle(const codec::LockRequest& request, const Configuration& configuration, Deadline now);
+  // Returns the argument for Core::set_lock, if a lock must change hands.
+  std::optional<HeldLock> next_change(const Configuration& configuration, Deadline now);
+  [[nodiscard]] std::vector<codec::LockView> views(const Configuration& configuration, Deadline now);
+
+ private:
+  struct Waiter {
+    codec::LockRequest request;
+    Deadline heard_at;
+    Deadline waits_since;
+    bool has_left = false;  // is remembered, so that a delayed claim gets no lock
+  };
+  struct Tenure {
+    Deadline renewed_at{};
+    bool is_running = false;
+    std::string forward{};
+    bool is_switching = false;
+    bool is_released = false;
+  };
+  struct Lock {
+    std::optional<HeldLock> holder;
+    Tenure tenure;  // of `holder`
+    NodeId last_member = 0;
+    NodeId successor = 0;
+    std::map<uint64_t, Waiter> waiters;  // by claim
+  };
+
+  void observe(const Configuration& configuration, Deadline now);
+  Status claim(const codec::LockRequest& request, Deadline now);
+  void release(const codec::LockRequest& request, Deadline now);
+  Status switch_over(const codec::LockRequest& request, const Configuration& configuration, Deadline now);
+  [[nodiscard]] static std::vector<const Waiter*> queue_of(const Lock& lock);
+  [[nodiscard]] bool is_gathering(Deadline now) const { return now < elected_at_ + kGatherTime; }
+
+  const Deadline elected_at_;
+  std::map<std::string, Lock> locks_;
+};
+
+// Returns what the configuration alone says about a lock.
+codec::LockView view_of(const HeldLock& holder, const Configuration& configuration);
+
+}  // namespace dqlite::raft

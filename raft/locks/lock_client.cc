@@ -1,0 +1,132 @@
+#include "raft/locks/lock_client.h"
+
+#include <utility>
+
+#include "raft/locks/lock_arbiter.h"
+
+namespace dqlite::raft {
+namespace {
+
+// A member without a launcher asks this often, for its status.
+constexpr std::chrono::seconds kLockRefreshInterval{1};
+constexpr std::chrono::seconds kLockViewLifetime{3};
+
+Status lock_call_timed_out(const Status& last_refusal) {
+  if (last_refusal.code() == Code::kBusy) return last_refusal;
+  return {
+      Code::kNoQuorum,
+      "no leader has answered: a majority of the cluster's voters (a quorum) must be running and reachable"};
+}
+
+}  // namespace
+
+void LockClient::begin(codec::LockRequest request, Deadline deadline, LocksCompletion completion) {
+  // A leader of an older version would close the connection.
+  if (core_.committed_configuration().feature_level < kFeatureLevelLocks)
+    return completion->complete(
+        Status(Code::kBusy, "this node has not reached the feature level of locks yet"));
+
+  request.member = core_.self();
+  const auto run = local_runs_.find(request.name);
+  const bool is_release = request.action == codec::LockRequest::Action::kRelease;
+  if (is_release && run != local_runs_.end() && run->second.fence == request.fence) local_runs_.erase(run);
+
+  const uint64_t id = next_id_++;
+  calls_[id] = {std::move(request), loop_.now(), deadline, std::move(completion)};
+  send(id);
+}
+
+void LockClient::send(uint64_t id) {
+  Call& call = calls_.at(id);
+  const NodeId leader = core_.leader();
+  if (leader == 0 || (call.asked == leader && call.asked_in == core_.term())) return;
+  if (leader != core_.self() && !network_.send_lock_call(leader, {id, call.request})) return;
+
+  call.asked = leader;
+  call.asked_in = core_.term();
+  if (leader == core_.self()) ask_here_({id, call.request});
+}
+
+void LockClient::handle_reply(const net::LockReply& reply) {
+  const auto found = calls_.find(reply.id);
+  if (found == calls_.end()) return;
+
+  Call& call = found->second;
+  if (reply.status.code() == Code::kNotLeader || reply.status.code() == Code::kBusy) {
+    call.asked = 0;
+    call.last_refusal = reply.status;
+    return;
+  }
+
+  if (reply.status.is_ok()) {
+    remember(call, reply.locks);
+    call.completion->complete(reply.locks);
+  } else {
+    call.completion->complete(reply.status);
+  }
+  calls_.erase(found);
+}
+
+void LockClient::remember(const Call& call, const std::vector<codec::LockView>& locks) {
+  views_ = locks;
+  viewed_at_ = loop_.now();
+
+  const codec::LockRequest& request = call.request;
+  const bool is_renewal = request.action == codec::LockRequest::Action::kClaim && request.fence.is_set();
+  if (is_renewal && codec::lock_named(locks, request.name).fence == request.fence)
+    local_runs_[request.name] = {request.fence, call.began_at + codec::time_to_stop(request.takeover_ms)};
+}
+
+void LockClient::handle_link_lost(NodeId peer) {
+  for (auto& [id, call] : calls_) {
+    if (call.asked == peer) call.asked = 0;
+  }
+}
+
+void LockClient::tick() {
+  const Deadline now = loop_.now();
+  std::erase_if(local_runs_, [now](const auto& each) { return now >= each.second.until; });
+  std::erase_if(calls_, [now](const auto& each) {
+    const Call& call = each.second;
+    if (now >= call.deadline) call.completion->complete(lock_call_timed_out(call.last_refusal));
+    return now >= call.deadline;
+  });
+
+  for (auto next = calls_.begin(); next != calls_.end();)
+    send((next++)->first);  // an answer may erase the call
+  maybe_refresh();
+}
+
+void LockClient::maybe_refresh() {
+  const bool has_locks = !core_.committed_configuration().locks.empty() || !views_.empty();
+  if (!has_locks || !calls_.empty() || core_.leader() == 0) return;
+
+  const Index configuration = core_.committed_configuration_index();
+  const bool is_recent = viewed_at_ && loop_.now() < *viewed_at_ + kLockRefreshInterval;
+  if (std::exchange(viewed_configuration_, configuration) == configuration && is_recent) return;
+
+  begin({}, loop_.now() + kLockRefreshInterval, std::make_shared<LocksCompletion::element_type>());
+}
+
+void LockClient::fail_all(const Status& reason) {
+  for (const auto& [id, call] : std::exchange(calls_, {})) call.completion->complete(reason);
+  local_runs_.clear();
+}
+
+std::vector<LockStatus> LockClient::status() const {
+  std::vector<LockStatus> locks;
+  if (viewed_at_ && loop_.now() < *viewed_at_ + kLockViewLifetime) {
+    for (const codec::LockView& view : views_) locks.push_back({view, true});
+  } else {
+    const Configuration& configuration = core_.committed_configuration();
+    for (const HeldLock& held : configuration.locks) locks.push_back({view_of(held, configuration), false});
+  }
+
+  for (LockStatus& lock : locks) {
+    const auto run = local_runs_.find(lock.view.name);
+    lock.is_active_here = run != local_runs_.end() && run->second.fence == lock.view.fence;
+  }
+  return locks;
+}
+
+}  // namespace dqlite::raft

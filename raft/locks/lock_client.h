@@ -1,0 +1,72 @@
+// A member's side of the locks: takes a request to whichever node leads, and remembers the replies for the node's status.
+// Loop thread.
+//
+// Every request is idempotent, so it is repeated after a temporary failure and after a change of the leader.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "raft/core/core.h"
+#include "raft/loop/completion.h"
+#include "raft/loop/event_loop.h"
+#include "raft/net/network.h"
+#include "raft/node.h"
+
+namespace dqlite::raft {
+
+using LocksCompletion = std::shared_ptr<Completion<Result<std::vector<codec::LockView>>>>;
+
+class LockClient {
+ public:
+  // Passes a call to this node's own LockServer, which may answer at once.
+  using AskHere = std::function<void(const net::LockCall&)>;
+
+  // `first_id` must differ from the IDs of this member's earlier processes; a random number will do.
+  LockClient(const Core& core, net::Network& network, const EventLoop& loop, AskHere ask_here,
+             uint64_t first_id)
+      : core_(core), network_(network), loop_(loop), ask_here_(std::move(ask_here)), next_id_(first_id) {}
+
+  void begin(codec::LockRequest request, Deadline deadline, LocksCompletion completion);
+  void handle_reply(const net::LockReply& reply);
+  void handle_link_lost(NodeId peer);
+  void tick();
+  void fail_all(const Status& reason);
+
+  [[nodiscard]] std::vector<LockStatus> status() const;
+
+ private:
+  struct Call {
+    codec::LockRequest request;
+    Deadline began_at;
+    Deadline deadline;
+    LocksCompletion completion;
+    NodeId asked = 0;  // the leader that has the request
+    Term asked_in = 0;
+    Status last_refusal{};
+  };
+  struct LocalRun {
+    codec::Fence fence;
+    Deadline until;
+  };
+
+  void send(uint64_t id);
+  void remember(const Call& call, const std::vector<codec::LockView>& locks);
+  void maybe_refresh();
+
+  const Core& core_;
+  net::Network& network_;
+  const EventLoop& loop_;
+  const AskHere ask_here_;
+  uint64_t next_id_;
+  std::map<uint64_t, Call> calls_;
+
+  std::vector<codec::LockView> views_;  // of the newest reply
+  std::optional<Deadline> viewed_at_;
+  Index viewed_configuration_ = 0;
+  std::map<std::string, LocalRun> local_runs_;  // by name
+};
+
+}  // namespace dqlite::raft

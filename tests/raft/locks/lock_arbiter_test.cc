@@ -1,0 +1,334 @@
+// Who gets a lock, and when. tests/sim/scenario_lock_test.cc tests the arbiter in a cluster.
+#include "raft/locks/lock_arbiter.h"
+
+#include <CppUTest/TestHarness.h>
+
+namespace dqlite::raft {
+
+TEST_GROUP(LockArbiter) {
+  using Request = codec::LockRequest;
+
+  Deadline now{std::chrono::hours(1)};
+  std::unique_ptr<LockArbiter> arbiter;
+  Configuration configuration;
+  Index last_index = 10;
+
+  void setup() override {
+    for (NodeId id = 1; id <= 4; id++) configuration.members.push_back({id, id, "n" + std::to_string(id)});
+    elect();
+    now += LockArbiter::kGatherTime;
+  }
+  void elect() {
+    arbiter = std::make_unique<LockArbiter>(now);
+  }
+  void pass(int milliseconds) {
+    now += std::chrono::milliseconds(milliseconds);
+  }
+  static Request claim_of(NodeId member, uint64_t waited_ms = 0, uint64_t weight = 0) {
+    return {.action = Request::Action::kClaim,
+            .name = "app",
+            .fence = {0, 100 + member},
+            .takeover_ms = 10000,
+            .waited_ms = waited_ms,
+            .is_ready = true,
+            .member = member,
+            .weight = weight};
+  }
+  static Request unready(Request claim) {
+    claim.is_ready = false;
+    return claim;
+  }
+  static Request release_of(Request claim) {
+    claim.action = Request::Action::kRelease;
+    return claim;
+  }
+  Status handle(const Request& request) {
+    return arbiter->handle(request, configuration, now);
+  }
+  void accept(const Request& request) {
+    const Status handled = handle(request);
+    CHECK_TEXT(handled.is_ok(), handled.message().c_str());
+  }
+  Status switch_over(const Request& holder, NodeId successor) {
+    return handle({.action = Request::Action::kSwitchover,
+                   .name = "app",
+                   .fence = holder.fence,
+                   .successor = successor,
+                   .member = 1});
+  }
+  // Makes the change that is due, as the core would. Returns the member that holds the lock then, or 0.
+  NodeId settle() {
+    if (std::optional<HeldLock> change = arbiter->next_change(configuration, now)) {
+      const std::string name = change->name;
+      std::erase_if(configuration.locks, [&name](const HeldLock& lock) { return lock.name == name; });
+      change->fence.epoch = ++last_index;
+      if (change->fence.claim != 0) configuration.locks.push_back(*change);
+    }
+    return view().member;
+  }
+  // Returns the renewal of a program that has started on `member`.
+  Request start_on(NodeId member) {
+    Request renewal = claim_of(member);
+    accept(renewal);
+    LONGS_EQUAL(member, settle());
+    renewal.fence = view().fence;
+    accept(renewal);
+    return renewal;
+  }
+  codec::LockView view() {
+    return codec::lock_named(arbiter->views(configuration, now), "app");
+  }
+  void check_queue(const char* expected) {
+    std::string addresses;
+    for (const codec::LockView::Waiter& waiter : view().waiters) addresses += waiter.address;
+    STRCMP_EQUAL(expected, addresses.c_str());
+  }
+};
+
+// --- the order of waiters ---
+
+TEST(LockArbiter, lowest_weight_wins_and_then_the_longest_wait) {
+  accept(claim_of(1, 9000, 2));
+  accept(claim_of(2, 100, 1));
+  accept(claim_of(3, 500, 1));
+  check_queue("n3n2n1");
+  LONGS_EQUAL(3, settle());
+  check_queue("n2n1");
+}
+
+TEST(LockArbiter, absurd_waiting_time_does_not_overflow) {
+  accept(claim_of(1, 9000));
+  accept(claim_of(2, UINT64_MAX));
+  check_queue("n2n1");
+}
+
+TEST(LockArbiter, member_that_has_just_released_comes_last) {
+  const Request holder = start_on(1);
+  Request second_launcher = claim_of(1, 9000);
+  second_launcher.fence.claim = 7;
+  accept(second_launcher);
+  accept(claim_of(2, 0, 5));
+
+  accept(release_of(holder));
+  LONGS_EQUAL(2, settle());
+}
+
+TEST(LockArbiter, only_waiter_gets_the_lock_that_its_member_has_released) {
+  accept(release_of(start_on(1)));
+  LONGS_EQUAL(0, settle());
+
+  Request next_run = claim_of(1);
+  next_run.fence.claim = 7;
+  accept(next_run);
+  LONGS_EQUAL(1, settle());
+}
+
+TEST(LockArbiter, unready_node_gets_no_lock) {
+  accept(unready(claim_of(1, 9000)));
+  LONGS_EQUAL(0, settle());
+
+  accept(claim_of(2));
+  check_queue("n2n1");
+  LONGS_EQUAL(1, view().ready_waiters());
+  LONGS_EQUAL(2, settle());
+}
+
+TEST(LockArbiter, silent_or_removed_waiter_is_forgotten) {
+  start_on(1);
+  accept(claim_of(2));
+  pass(1000);
+  accept(claim_of(3));
+  accept(claim_of(4));
+  check_queue("n2n3n4");
+
+  pass(1);
+  configuration.members.pop_back();
+  check_queue("n3");
+  CHECK(handle(claim_of(4)).code() == Code::kRefused);
+}
+
+TEST(LockArbiter, new_leader_gathers_the_waiters_first) {
+  elect();
+  accept(claim_of(1));
+  pass(399);
+  LONGS_EQUAL(0, settle());
+
+  accept(claim_of(2, 9000));
+  pass(1);
+  LONGS_EQUAL(2, settle());
+}
+
+// --- expiry and release ---
+
+TEST(LockArbiter, lock_expires_a_period_after_the_last_renewal) {
+  const Request holder = start_on(1);
+  pass(9000);
+  accept(holder);
+  pass(9999);
+  accept(claim_of(2));
+  LONGS_EQUAL(1, settle());
+
+  pass(1);
+  LONGS_EQUAL(2, settle());
+  pass(10000);
+  LONGS_EQUAL(0, settle());
+}
+
+TEST(LockArbiter, new_leader_gives_the_holder_a_full_period) {
+  start_on(1);
+  pass(9000);
+  elect();
+  LONGS_EQUAL(1, settle());
+  pass(9999);
+  LONGS_EQUAL(1, settle());
+  pass(1);
+  LONGS_EQUAL(0, settle());
+}
+
+TEST(LockArbiter, unready_node_renews_only_for_a_program_that_has_started) {
+  const Request holder = start_on(1);
+  pass(9000);
+  accept(unready(holder));
+  pass(9000);
+  LONGS_EQUAL(1, settle());
+
+  accept(release_of(holder));
+  accept(claim_of(2));
+  LONGS_EQUAL(2, settle());
+  pass(9000);
+  accept(unready(claim_of(2)));
+  pass(1000);
+  LONGS_EQUAL(0, settle());
+}
+
+TEST(LockArbiter, refused_change_is_proposed_again) {
+  accept(claim_of(1));
+  const std::optional<HeldLock> refused = arbiter->next_change(configuration, now);
+  CHECK(refused.has_value());
+  CHECK(arbiter->next_change(configuration, now) == refused);
+  CHECK_FALSE(view().fence.is_set());
+}
+
+TEST(LockArbiter, another_run_neither_renews_nor_releases) {
+  const Request holder = start_on(1);
+  Request other_epoch = holder;
+  other_epoch.fence.epoch--;
+  Request other_claim = holder;
+  other_claim.fence.claim++;
+
+  pass(9999);
+  for (const Request& stale : {other_epoch, other_claim}) {
+    accept(stale);
+    check_queue("");
+    accept(release_of(stale));
+    LONGS_EQUAL(1, settle());
+  }
+  pass(1);
+  LONGS_EQUAL(0, settle());
+}
+
+TEST(LockArbiter, claim_that_arrives_after_its_release_gets_no_lock) {
+  const Request holder = start_on(1);
+  accept(claim_of(2));
+  accept(release_of(claim_of(2)));
+  accept(release_of(holder));
+  LONGS_EQUAL(0, settle());
+
+  accept(claim_of(1));
+  accept(claim_of(2));
+  LONGS_EQUAL(0, settle());
+}
+
+TEST(LockArbiter, withdrawal_releases_a_grant_that_the_launcher_has_not_seen) {
+  accept(claim_of(1));
+  LONGS_EQUAL(1, settle());
+  accept(release_of(claim_of(1)));
+  LONGS_EQUAL(0, settle());
+}
+
+TEST(LockArbiter, view_shows_whether_the_program_has_started) {
+  Request claim = claim_of(1);
+  claim.forward = ":3000";
+  claim.unix_time_ms = 77;
+  accept(claim);
+  settle();
+  CHECK(!view().is_running && view().forward.empty());
+
+  claim.fence = view().fence;
+  accept(claim);
+  CHECK(view().is_running);
+  STRCMP_EQUAL(":3000", view().forward.c_str());
+  STRCMP_EQUAL("n1", view().address.c_str());
+  LONGS_EQUAL(77, view().since_unix_ms);
+}
+
+// --- switchover ---
+
+TEST(LockArbiter, switchover_prefers_the_successor_after_the_release) {
+  const Request holder = start_on(1);
+  accept(claim_of(2, 9000));
+  accept(claim_of(3, 0, 5));
+  CHECK(switch_over(holder, 3).is_ok());
+  CHECK(view().is_switching);
+  LONGS_EQUAL(1, settle());
+
+  accept(release_of(holder));
+  LONGS_EQUAL(3, settle());
+  CHECK(switch_over(holder, 2).is_ok());  // a repeated order does not concern the next run
+  CHECK_FALSE(view().is_switching);
+}
+
+TEST(LockArbiter, switchover_needs_a_ready_waiter) {
+  const Request holder = start_on(1);
+  STRCMP_CONTAINS("another machine", switch_over(holder, 0).message().c_str());
+
+  accept(claim_of(2));
+  accept(unready(claim_of(3)));
+  for (const NodeId successor : {3, 4}) CHECK(switch_over(holder, successor).code() == Code::kRefused);
+  CHECK_FALSE(view().is_switching);
+  CHECK(switch_over(holder, 0).is_ok());
+
+  elect();
+  CHECK(switch_over(holder, 2).code() == Code::kBusy);
+}
+
+TEST(LockArbiter, release_tells_a_new_leader_the_successor) {
+  Request release = release_of(start_on(1));
+  release.successor = 3;
+  elect();
+  accept(release);
+  LONGS_EQUAL(0, settle());
+
+  accept(claim_of(2, 9000));
+  accept(claim_of(3));
+  pass(400);
+  LONGS_EQUAL(3, settle());
+}
+
+// --- limits ---
+
+TEST(LockArbiter, number_of_names_is_limited) {
+  Request claim = claim_of(1);
+  for (size_t i = 0; i < LockArbiter::kMaxLocks; i++) {
+    claim.name = std::to_string(i);
+    accept(claim);
+    settle();
+  }
+  LONGS_EQUAL(LockArbiter::kMaxLocks, configuration.locks.size());
+  STRCMP_CONTAINS("too many locks", handle(claim_of(2)).message().c_str());
+  accept(claim);
+
+  accept(release_of(claim));
+  settle();
+  pass(1001);
+  accept(claim_of(2));
+}
+
+TEST(LockArbiter, claim_without_a_number_is_refused) {
+  Request claim = claim_of(1);
+  claim.fence.claim = 0;
+  CHECK(handle(claim).code() == Code::kInvalid);
+  CHECK_FALSE(arbiter->next_change(configuration, now).has_value());
+}
+
+}  // namespace dqlite::raft

@@ -1,0 +1,214 @@
+// The launcher's side of a lock, without a cluster: its table and its timing.
+#include "extension/launcher/single/claimant.h"
+
+#include <CppUTest/TestHarness.h>
+
+#include <map>
+
+namespace dqlite::launcher {
+
+TEST_GROUP(Claimant) {
+  using State = Claimant::State;
+  using Event = Claimant::Event;
+  using Action = Claimant::Action;
+  using Request = codec::LockRequest;
+
+  static constexpr codec::Fence kFence{20, 7};
+  Claimant claimant{{.name = "app", .fence = {0, kFence.claim}, .takeover_ms = 10000}, at(0)};
+
+  static Deadline at(int milliseconds) {
+    return Deadline(std::chrono::hours(1) + std::chrono::milliseconds(milliseconds));
+  }
+  static codec::LockAnswer held_by(codec::Fence holder) {
+    return {.lock = {"app", holder}, .is_ready = true, .applied_index = holder.epoch};
+  }
+  Request take(int now) {
+    const std::optional<Request> request = claimant.take_request(at(now));
+    CHECK(request.has_value());
+    return request.value_or(Request());
+  }
+  Action exchange(int sent, const codec::LockAnswer& answer, int received) {
+    take(sent);
+    return claimant.handle_answer(answer, at(received));
+  }
+  void start_program() {
+    CHECK(exchange(0, held_by(kFence), 0) == Action::kStartProgram);
+  }
+};
+
+TEST(Claimant, table_has_exactly_these_rows) {
+  const std::map<std::pair<State, Event>, Claimant::Transition> rows = {
+      {{State::kWaiting, Event::kGranted}, {State::kRunning, Action::kStartProgram}},
+      {{State::kWaiting, Event::kWithdrawn}, {State::kReleasing}},
+      {{State::kRunning, Event::kSwitchover}, {State::kSwitching, Action::kTerminateProgram}},
+      {{State::kRunning, Event::kExpiring}, {State::kExpiring, Action::kTerminateProgram}},
+      {{State::kRunning, Event::kLost}, {State::kKilled, Action::kKillProgram}},
+      {{State::kRunning, Event::kProgramEnded}, {State::kReleasing}},
+      {{State::kSwitching, Event::kExpiring}, {State::kExpiring}},
+      {{State::kSwitching, Event::kLost}, {State::kKilled, Action::kKillProgram}},
+      {{State::kSwitching, Event::kProgramEnded}, {State::kReleasing}},
+      {{State::kExpiring, Event::kLost}, {State::kKilled, Action::kKillProgram}},
+      {{State::kExpiring, Event::kProgramEnded}, {State::kReleasing}},
+      {{State::kKilled, Event::kProgramEnded}, {State::kReleasing}},
+      {{State::kReleasing, Event::kReleased}, {State::kDone}},
+  };
+
+  for (int from = 0; from <= static_cast<int>(State::kDone); from++) {
+    for (int by = 0; by <= static_cast<int>(Event::kReleased); by++) {
+      const auto state = static_cast<State>(from);
+      const auto event = static_cast<Event>(by);
+      const auto row = rows.find({state, event});
+      const Claimant::Transition expected = row == rows.end() ? Claimant::Transition{state} : row->second;
+      const std::string cell = "state " + std::to_string(from) + ", event " + std::to_string(by);
+      CHECK_TEXT(Claimant::transition(state, event) == expected, cell.c_str());
+    }
+  }
+}
+
+TEST(Claimant, claims_are_spaced_and_one_is_open_at_a_time) {
+  CHECK(exchange(0, held_by({10, 8}), 5) == Action::kNone);
+  CHECK(claimant.next_deadline() == at(200));
+  CHECK_FALSE(claimant.take_request(at(199)).has_value());
+
+  const Request claim = take(200);
+  CHECK(claim.action == Request::Action::kClaim);
+  CHECK_FALSE(claim.fence.is_set());
+  LONGS_EQUAL(200, claim.waited_ms);
+  CHECK(claimant.next_deadline() == Deadline::max());
+  CHECK_FALSE(claimant.take_request(at(900)).has_value());
+}
+
+TEST(Claimant, start_needs_a_confirmed_applied_grant_on_a_ready_node) {
+  codec::LockAnswer unconfirmed = held_by(kFence);
+  unconfirmed.status = {Code::kNoQuorum, "no leader"};
+  codec::LockAnswer unready = held_by(kFence);
+  unready.is_ready = false;
+  codec::LockAnswer unapplied = held_by(kFence);
+  unapplied.applied_index--;
+
+  int now = 0;
+  for (const codec::LockAnswer& answer : {held_by({}), unconfirmed, unready, unapplied}) {
+    CHECK(exchange(now, answer, now) == Action::kNone);
+    now += 200;
+  }
+  CHECK(claimant.handle_answer(held_by(kFence), at(now)) == Action::kNone);  // no request is open
+
+  CHECK(exchange(now, held_by(kFence), now) == Action::kStartProgram);
+  CHECK(claimant.fence() == kFence);
+  CHECK(take(now).fence == kFence);
+}
+
+TEST(Claimant, stale_grant_starts_nothing) {
+  CHECK(exchange(0, held_by(kFence), 8000) == Action::kNone);
+  CHECK(exchange(8000, held_by(kFence), 15999) == Action::kStartProgram);
+  CHECK(claimant.advance(at(16000)) == Action::kTerminateProgram);
+}
+
+TEST(Claimant, period_counts_from_the_sending_of_a_renewal) {
+  start_program();
+  CHECK(exchange(1000, held_by(kFence), 4000) == Action::kNone);
+  CHECK(exchange(4000, {Status(Code::kNoQuorum, "no leader")}, 7000) == Action::kNone);
+  take(7000);
+
+  CHECK(claimant.next_deadline() == at(9000));
+  CHECK(claimant.advance(at(8999)) == Action::kNone);
+  CHECK_FALSE(claimant.has_ended_program());
+  CHECK(claimant.advance(at(9000)) == Action::kTerminateProgram);
+  CHECK(claimant.has_ended_program());
+
+  CHECK(claimant.next_deadline() == at(10000));
+  CHECK(claimant.advance(at(9999)) == Action::kNone);
+  CHECK(claimant.advance(at(10000)) == Action::kKillProgram);
+  CHECK(claimant.next_deadline() == Deadline::max());
+}
+
+TEST(Claimant, confirmation_after_sigterm_does_not_delay_the_kill) {
+  start_program();
+  take(7900);
+  CHECK(claimant.advance(at(8000)) == Action::kTerminateProgram);
+  CHECK(claimant.handle_answer(held_by(kFence), at(8100)) == Action::kNone);
+
+  CHECK_FALSE(claimant.take_request(at(8500)).has_value());
+  CHECK(claimant.advance(at(9000)) == Action::kKillProgram);
+}
+
+TEST(Claimant, program_is_killed_at_once_after_a_long_pause) {
+  start_program();
+  CHECK(claimant.advance(at(60000)) == Action::kKillProgram);
+}
+
+TEST(Claimant, second_grant_to_the_same_claim_is_a_loss) {
+  start_program();
+  CHECK(exchange(200, held_by({30, kFence.claim}), 200) == Action::kKillProgram);
+  CHECK(claimant.fence() == kFence);
+}
+
+TEST(Claimant, switchover_renews_until_the_program_has_ended) {
+  start_program();
+  codec::LockAnswer switching = held_by(kFence);
+  switching.lock.is_switching = true;
+  switching.lock.successor = 5;
+  CHECK(exchange(200, switching, 200) == Action::kTerminateProgram);
+  CHECK(exchange(7000, switching, 7000) == Action::kNone);
+  CHECK(exchange(14000, held_by(kFence), 14000) == Action::kNone);  // from a new leader
+  CHECK(claimant.advance(at(21000)) == Action::kNone);
+
+  claimant.program_ended(at(21000));
+  const Request release = take(21000);
+  CHECK(release.action == Request::Action::kRelease);
+  CHECK(release.fence == kFence);
+  LONGS_EQUAL(5, release.successor);
+}
+
+TEST(Claimant, killed_program_is_released_only_after_its_end) {
+  start_program();
+  CHECK(exchange(200, held_by({}), 200) == Action::kKillProgram);
+  claimant.withdraw(at(300));
+  CHECK_FALSE(claimant.take_request(at(5000)).has_value());
+
+  claimant.program_ended(at(5000));
+  CHECK(take(5000).action == Request::Action::kRelease);
+}
+
+TEST(Claimant, answer_to_a_renewal_does_not_confirm_the_release) {
+  start_program();
+  take(200);
+  claimant.program_ended(at(210));
+  CHECK(claimant.handle_answer(held_by(kFence), at(220)) == Action::kNone);
+  CHECK(claimant.state() == State::kReleasing);
+
+  exchange(220, held_by({}), 230);
+  CHECK(claimant.state() == State::kDone);
+  CHECK_FALSE(claimant.has_ended_program());
+  CHECK_FALSE(claimant.take_request(at(1000)).has_value());
+}
+
+TEST(Claimant, release_is_retried_for_three_seconds) {
+  start_program();
+  claimant.program_ended(at(100));
+  exchange(100, {Status(Code::kNoQuorum, "no leader")}, 1100);
+  CHECK(take(1100).action == Request::Action::kRelease);
+  CHECK(claimant.next_deadline() == at(3100));
+
+  claimant.advance(at(3099));
+  CHECK(claimant.state() == State::kReleasing);
+  claimant.advance(at(3100));
+  CHECK(claimant.state() == State::kDone);
+}
+
+TEST(Claimant, grant_after_a_withdrawal_starts_nothing) {
+  take(0);
+  claimant.withdraw(at(10));
+  CHECK(claimant.handle_answer(held_by(kFence), at(20)) == Action::kNone);
+
+  CHECK(take(20).action == Request::Action::kRelease);
+  CHECK(claimant.next_deadline() == at(510));
+}
+
+TEST(Claimant, renewal_has_a_longer_timeout_than_a_claim) {
+  LONGS_EQUAL(1000, claimant.request_timeout().count());
+  start_program();
+  LONGS_EQUAL(3000, claimant.request_timeout().count());
+}
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,341 @@
+// The seven rules of `dqlite-run --single` (raft/locks/README.md). LockChecker judges each scenario as well.
+#include "tests/sim/sim_launcher.h"
+
+// clang-format off
+#include "tests/sim/scenario.h"
+// clang-format on
+
+using dqlite::codec::Fence;
+using dqlite::codec::LockAnswer;
+using dqlite::codec::LockRequest;
+
+TEST_GROUP_BASE(SimLocks, SimScenario) {
+  static constexpr Micros kPeriod = 10 * kSecond;
+  static constexpr Micros kIgnoresSigterm = 1000 * kSecond;
+
+  SimNetwork& network = cluster.world.network;
+  Counters& counters = cluster.world.counters;
+  Timeline& timeline = cluster.world.timeline;
+  std::vector<std::unique_ptr<SimLauncher>> launchers;
+  SimHost* leader = nullptr;
+  std::vector<SimHost*> followers;
+
+  void setup() override {
+    cluster.options.log_tail_bytes = 0;
+    cluster.form(3);
+    leader = cluster.leader();
+    for (const auto& [number, host] : cluster.hosts()) {
+      if (host.get() != leader) followers.push_back(host.get());
+    }
+  }
+  SimLauncher& launch(SimHost * host, const LauncherPlan& plan) {
+    launchers.push_back(std::make_unique<SimLauncher>(*host, plan, launchers.size() + 1));
+    launchers.back()->start();
+    cluster.run_for(kSecond);
+    return *launchers.back();
+  }
+  SimLauncher& holder_on(SimHost * host, const LauncherPlan& plan = {}) {
+    SimLauncher& holder = launch(host, plan);
+    await_start(holder);
+    return holder;
+  }
+  SimLauncher& waiter_on(SimHost * host, const LauncherPlan& plan = {}) {
+    SimLauncher& waiter = launch(host, plan);
+    CHECK_FALSE(waiter.runs_program());
+    return waiter;
+  }
+  // Returns how long it took.
+  Micros await_start(const SimLauncher& launcher) {
+    const Micros began = timeline.now();
+    const bool has_started = cluster.run_until([&] { return launcher.runs_program(); });
+    CHECK_TEXT(has_started, cluster.violation().c_str());
+    return timeline.now() - began;
+  }
+  // Stops at the very event that makes the condition true.
+  void step_until(const std::function<bool()>& condition) {
+    const Micros end = timeline.now() + 3 * kPeriod;
+    while (!condition() && timeline.now() < end) timeline.run_next();
+    CHECK(condition());
+  }
+  LockAnswer ask(SimHost * host, const LockRequest& request) {
+    const auto answers = std::make_shared<std::vector<LockAnswer>>();
+    host->process()->ask_about_lock(request, 3 * kSecond,
+                                    [answers](const LockAnswer& answer) { answers->push_back(answer); });
+    step_until([&] { return !answers->empty(); });
+    return answers->front();
+  }
+  static LockRequest request_of(const SimLauncher& launcher, LockRequest::Action action) {
+    return {action, launcher.plan.name, launcher.fence(), 0, launcher.plan.takeover_ms};
+  }
+  // Returns when the leader has appended the successor's grant, which the slow disks are far from committing.
+  void append_next_grant(SimLauncher & holder) {
+    holder.pause();
+    for (SimHost* follower : followers) follower->plan.disk = 100 * kMillisecond;
+    const Core& core = leader->process()->core();
+    step_until([&] { return !core.configuration().is_current(holder.fence()); });
+    CHECK(core.committed_configuration().is_current(holder.fence()));
+  }
+};
+
+// --- rule 1 ---
+
+TEST(SimLocks, replaced_program_cannot_write_create_or_drop) {
+  SimLauncher& holder = holder_on(leader, {.write_interval = 0});
+  const SimLauncher& waiter = waiter_on(followers[0], {.write_interval = 0});
+  leader->process()->drop(1, false, kSecond, holder.fence());
+  holder.pause();
+  await_start(waiter);
+  CHECK(holder.runs_program());
+  LONGS_EQUAL(1, counters[Count::kFencedCommitted]);
+
+  leader->process()->write(1, 0, holder.fence());  // creates the dropped database
+  leader->process()->write(2, 0, holder.fence());
+  followers[1]->process()->write_anywhere(0, kSecond, holder.fence());
+  followers[1]->process()->drop(2, false, kSecond, holder.fence());
+  cluster.run_for(kSecond);
+  LONGS_EQUAL(4, counters[Count::kFencedRefused]);
+
+  followers[1]->process()->write_anywhere(0, kSecond, waiter.fence());
+  cluster.run_for(kSecond);
+  LONGS_EQUAL(2, counters[Count::kFencedCommitted]);
+  CHECK(cluster.write(1));  // without a fence
+}
+
+TEST(SimLocks, write_that_is_sent_again_is_checked_again) {
+  SimLauncher& holder = holder_on(followers[0], {.write_interval = 0});
+  const SimLauncher& waiter = waiter_on(followers[1], {.write_interval = 0});
+  holder.pause();
+  cluster.isolate(holder.host());
+  cluster.run_for(3 * kSecond);
+  holder.host().process()->write_anywhere(0, 3 * kPeriod, holder.fence());
+  await_start(waiter);
+
+  network.heal();
+  CHECK(cluster.run_until([this] { return counters[Count::kFencedRefused] == 1; }));
+}
+
+// --- rule 2 ---
+
+TEST(SimLocks, uncommitted_grant_fences_a_write) {
+  SimLauncher& holder = holder_on(leader, {.write_interval = 0});
+  const SimLauncher& waiter = waiter_on(followers[0], {.write_interval = 0});
+  append_next_grant(holder);
+
+  leader->process()->write(1, 0, holder.fence());
+  await_start(waiter);
+  LONGS_EQUAL(1, counters[Count::kFencedRefused]);
+}
+
+TEST(SimLocks, uncommitted_grant_refuses_a_renewal) {
+  SimLauncher& holder = holder_on(leader);
+  waiter_on(followers[0]);
+  append_next_grant(holder);
+
+  const LockAnswer answer = ask(leader, request_of(holder, LockRequest::Action::kClaim));
+  CHECK(answer.lock.fence.epoch > holder.fence().epoch);
+  CHECK(leader->process()->core().commit_index() >= answer.lock.fence.epoch);
+}
+
+// --- rule 3 ---
+
+TEST(SimLocks, deposed_leader_confirms_no_renewal) {
+  const SimLauncher& holder = holder_on(leader);
+  const SimLauncher& waiter = waiter_on(followers[0]);
+  leader->process()->starve(3 * kPeriod);  // so that it does not step down
+  cluster.isolate(*leader);
+
+  await_start(waiter);
+  CHECK(leader->process()->leads());
+  CHECK_FALSE(holder.runs_program());
+}
+
+// --- rule 4 ---
+
+TEST(SimLocks, new_leader_waits_a_full_period) {
+  holder_on(leader, {.shutdown_time = kIgnoresSigterm});
+  const SimLauncher& waiter = waiter_on(followers[0]);
+  cluster.isolate(*leader);
+
+  const Micros takeover = await_start(waiter);
+  CHECK(takeover > kPeriod && takeover < kPeriod + 3 * kSecond);
+}
+
+TEST(SimLocks, program_outlives_elections_and_restarts_of_nodes) {
+  const SimLauncher& holder = holder_on(followers[0]);
+  waiter_on(followers[1]);
+  leader->process()->hand_over();
+  cluster.run_for(kPeriod);
+
+  for (const auto& [number, host] : cluster.hosts()) {
+    host->process()->make_checkpoint();
+    cluster.restart(*host);
+    cluster.run_for(kPeriod);
+  }
+  for (const auto& [number, host] : cluster.hosts()) cluster.restart(*host);
+  cluster.run_for(2 * kPeriod);
+  CHECK(holder.runs_program());
+  LONGS_EQUAL(1, counters[Count::kProgramsStarted]);
+}
+
+// --- rule 5 ---
+
+TEST(SimLocks, late_confirmation_does_not_extend_the_period) {
+  SimLauncher& holder = holder_on(followers[0], {.shutdown_time = kIgnoresSigterm});
+  const SimLauncher& waiter = waiter_on(followers[1]);
+  step_until([&] { return !holder.awaits_answer(); });
+  step_until([&] { return holder.awaits_answer(); });
+  holder.pause();
+  cluster.run_for(3 * kSecond);
+  cluster.isolate(holder.host());
+  holder.resume();
+
+  await_start(waiter);
+  CHECK_FALSE(holder.runs_program());
+}
+
+TEST(SimLocks, margin_covers_a_slow_clock) {
+  const SimLauncher& holder =
+      holder_on(followers[0], {.clock_per_thousand = 910, .shutdown_time = kIgnoresSigterm});
+  const SimLauncher& waiter = waiter_on(leader);
+  cluster.isolate(holder.host());
+
+  await_start(waiter);
+  LONGS_EQUAL(1, counters[Count::kProgramsKilled]);
+}
+
+// --- rule 6 ---
+
+TEST(SimLocks, program_starts_after_its_node_has_applied_the_grant) {
+  SimLauncher& holder = holder_on(leader);
+  const SimLauncher& waiter = waiter_on(followers[0]);
+  waiter.host().hang_disk(5 * kSecond);
+  cluster.run_for(kSecond);
+  holder.exit_program();
+
+  CHECK(await_start(waiter) > 3 * kSecond);
+}
+
+TEST(SimLocks, each_run_has_a_new_epoch) {
+  SimLauncher& holder = holder_on(followers[0]);
+  const Fence first = holder.fence();
+  holder.exit_program();
+  cluster.run_for(kSecond);
+
+  CHECK(holder.runs_program());
+  CHECK(holder.fence().epoch > first.epoch);
+}
+
+// --- rule 7 ---
+
+TEST(SimLocks, late_release_does_not_free_the_successor) {
+  SimLauncher& holder = holder_on(followers[0]);
+  const SimLauncher& waiter = waiter_on(followers[1]);
+  holder.pause();
+  await_start(waiter);
+  const Fence fence = waiter.fence();
+
+  holder.resume();
+  cluster.run_for(kPeriod);
+  CHECK_FALSE(holder.runs_program());
+  CHECK(waiter.runs_program() && waiter.fence() == fence);
+}
+
+TEST(SimLocks, switchover_waits_for_a_slow_shutdown) {
+  const SimLauncher& holder = holder_on(leader, {.shutdown_time = 2 * kPeriod});
+  waiter_on(followers[0]);
+  const SimLauncher& chosen = waiter_on(followers[1]);
+  LockRequest order = request_of(holder, LockRequest::Action::kSwitchover);
+  order.successor = chosen.host().identity.node_id;
+  CHECK(ask(followers[0], order).status.is_ok());
+  cluster.run_for(kSecond);
+  leader->process()->hand_over();  // the next leader learns of the successor from the release
+
+  const Micros waited = await_start(chosen);
+  CHECK(waited > 2 * kPeriod - 2 * kSecond && waited < 2 * kPeriod);
+  LONGS_EQUAL(2, counters[Count::kProgramsStarted]);
+  LONGS_EQUAL(0, counters[Count::kFencedRefused]);
+}
+
+TEST(SimLocks, exit_frees_the_lock_at_once) {
+  SimLauncher& holder = holder_on(followers[0]);
+  const SimLauncher& waiter = waiter_on(followers[1]);
+  holder.exit_program();
+
+  CHECK(await_start(waiter) < 500 * kMillisecond);
+}
+
+// --- the cluster ---
+
+TEST(SimLocks, idle_holder_appends_nothing) {
+  const SimLauncher& holder = holder_on(followers[0], {.write_interval = 0});
+  waiter_on(followers[1]);
+  const Index last = leader->process()->core().last().index;
+
+  cluster.run_for(3 * kPeriod);
+  CHECK(holder.runs_program());
+  LONGS_EQUAL(last, leader->process()->core().last().index);
+}
+
+TEST(SimLocks, program_runs_nowhere_without_a_majority) {
+  const SimLauncher& holder = holder_on(leader);
+  for (SimHost* follower : followers) follower->pause();
+  cluster.run_for(kPeriod);
+  CHECK_FALSE(holder.runs_program());
+
+  followers[0]->resume();
+  await_start(holder);
+}
+
+TEST(SimLocks, lock_of_a_removed_member_expires) {
+  holder_on(followers[0], {.shutdown_time = kIgnoresSigterm});
+  const SimLauncher& waiter = waiter_on(leader);
+  const NodeId removed = followers[0]->identity.node_id;
+  CHECK(leader->process()->change([removed](Core& core) { return core.remove_member(removed); }).is_ok());
+
+  CHECK(await_start(waiter) > kPeriod - kSecond);
+}
+
+TEST(SimLocks, holder_reaches_a_joiner_by_snapshot) {
+  const SimLauncher& holder = holder_on(leader);
+  CHECK(cluster.run_until([&] {
+    leader->process()->make_checkpoint();
+    return leader->process()->core().log_start().index > holder.fence().epoch;
+  }));
+
+  const SimHost& joiner = cluster.add_host();
+  CHECK(cluster.run_until([this] { return counters[Count::kSnapshotsInstalled] > 0; }));
+  cluster.run_for(kSecond);
+  CHECK(joiner.process()->core().committed_configuration().is_current(holder.fence()));
+}
+
+TEST(SimLocks, older_member_keeps_launchers_waiting) {
+  followers[1]->change_version(kFeatureLevelSubdirectories);
+  followers[1]->start();
+  cluster.run_for(5 * kSecond);  // until the leader has accepted the new process
+  const SimLauncher& waiter = waiter_on(followers[0]);
+  const LockAnswer answer = ask(followers[0], {LockRequest::Action::kClaim, "other", {0, 1}, 0, 1000});
+  STRCMP_CONTAINS("older version", answer.status.message().c_str());
+
+  followers[1]->change_version(kFeatureLevelLocks);
+  followers[1]->start();
+  await_start(waiter);
+}
+
+TEST(SimLocks, forced_recovery_frees_the_locks) {
+  SimHost& survivor = *followers[0];
+  const SimLauncher& holder = holder_on(leader, {.takeover_ms = 600000, .write_interval = 0});
+  const SimLauncher& waiter = waiter_on(&survivor);
+  launchers.front()->kill(0);
+  for (SimHost* lost : {leader, followers[1]}) lost->end(SimHost::End::kPowerLoss, false);
+  cluster.run_for(kPeriod);
+
+  const auto recover = [&survivor](Core& core) {
+    return core.force_new_cluster(survivor.identity.instance, survivor.address, kFeatureLevelLocks);
+  };
+  CHECK(survivor.process()->change(recover).is_ok());
+  CHECK(await_start(waiter) < 3 * kSecond);
+
+  survivor.process()->write_anywhere(0, kSecond, holder.fence());
+  cluster.run_for(kSecond);
+  LONGS_EQUAL(1, counters[Count::kFencedRefused]);
+}

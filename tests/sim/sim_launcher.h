@@ -1,0 +1,83 @@
+// A `dqlite-run --single` and its program, around the real Claimant.
+//
+// The launcher uses the node of its host, whichever process has that, and outlives it. After each run it waits again, as it would
+// under a service manager. The program writes with its fence until it ends, whatever happens to the launcher.
+#pragma once
+
+#include <memory>
+#include <optional>
+
+#include "extension/launcher/single/claimant.h"
+#include "tests/sim/sim_host.h"
+
+namespace dqlite::raft::sim {
+
+struct LauncherPlan {
+  std::string name = codec::kDefaultLockName;
+  uint32_t takeover_ms = 10000;
+  uint64_t clock_per_thousand = 1000;
+  Micros write_interval = 50 * kMillisecond;  // of the program; 0: it is idle
+  Micros shutdown_time = 50 * kMillisecond;   // from SIGTERM until the program exits
+  bool resends = false;  // true if some writes are proposed much later, as a COMMIT that is sent again
+};
+
+class SimLauncher {
+ public:
+  SimLauncher(SimHost& host, LauncherPlan plan, uint64_t seed);
+
+  // Does nothing if the launcher runs already.
+  void start();
+  // Sends SIGTERM. The launcher then does not wait again.
+  void stop();
+  // The program lives on for `orphan_time`.
+  void kill(Micros orphan_time);
+  void pause();
+  void resume();
+  void exit_program();
+
+  [[nodiscard]] SimHost& host() const { return host_; }
+  [[nodiscard]] bool runs_program() const { return program_ != nullptr && program_->is_alive; }
+  // Returns the fence of the newest run, which may have ended.
+  [[nodiscard]] const codec::Fence& fence() const { return newest_fence_; }
+  [[nodiscard]] bool awaits_answer() const { return open_request_ != 0; }
+
+  LauncherPlan plan;
+
+ private:
+  using Claimant = launcher::Claimant;
+  struct Program {
+    codec::Fence fence;
+    bool is_alive = true;
+  };
+
+  [[nodiscard]] Deadline now() const;
+  // Runs the event after `delay`, but not while the launcher is paused, and only for the present claim.
+  void schedule(Micros delay, std::function<void()> event);
+  void run(uint64_t claim_number, const std::function<void()>& event);
+  void step();
+  void end_claim();
+  void send(const codec::LockRequest& request);
+  void handle_answer(uint64_t request, const codec::LockAnswer& answer);
+  void perform(Claimant::Action action);
+  void start_program();
+  void end_program(Micros delay);
+  void keep_writing(const std::shared_ptr<Program>& program);
+  void write(const codec::Fence& fence);
+
+  SimHost& host_;
+  World& world_;
+  Random random_;
+  std::optional<Claimant> claimant_;
+  std::shared_ptr<Program> program_;  // of the present claim
+  codec::Fence newest_fence_;
+  uint64_t claim_number_ = 0;
+  uint64_t timer_number_ = 0;
+  uint64_t request_number_ = 0;
+  uint64_t open_request_ = 0;
+  Index applied_index_ = 0;  // of the node, when it gave the newest answer
+  bool is_stopping_ = false;
+  bool is_paused_ = false;
+  std::vector<std::function<void()>> deferred_;
+};
+
+}  // namespace dqlite::raft::sim
