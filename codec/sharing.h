@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "codec/base/status.h"
+#include "codec/fence.h"
 #include "codec/fields.h"
 
 namespace dqlite::codec::sharing {
@@ -62,8 +63,9 @@ struct Hello {
   // A follower's cluster and its id there.
   std::string cluster{};
   uint64_t member = 0;
+  uint32_t sends_fence = 0;  // 1: the sender passes the fence of its process on
   static void fields(auto& m, auto& each) {
-    each(m.oldest_version, m.newest_version, m.who, m.cluster, m.member);
+    each(m.oldest_version, m.newest_version, m.who, m.cluster, m.member, m.sends_fence);
   }
 };
 
@@ -140,7 +142,8 @@ struct Proposal {
   uint64_t name = 0;         // as in Commit
   uint64_t named_after = 0;  // as in Commit
   Bytes entry{};             // an encoded codec::Transaction with the pages of one database
-  static void fields(auto& m, auto& each) { each(m.name, m.named_after, m.entry); }
+  Fence fence{};             // as in Commit
+  static void fields(auto& m, auto& each) { each(m.name, m.named_after, m.entry, m.fence); }
 };
 
 // The client's heartbeat, from Acquire until the lease ends. No answer.
@@ -203,8 +206,9 @@ struct Commit {
   uint64_t sent_after = 0;
   // Not 0: the application asked for `name` when the log was committed up to this index.
   uint64_t named_after = 0;
+  Fence fence{};
   static void fields(auto& m, auto& each) {
-    each(m.parts, m.timeout_ms, m.name, m.sent_term, m.sent_after, m.named_after);
+    each(m.parts, m.timeout_ms, m.name, m.sent_term, m.sent_after, m.named_after, m.fence);
   }
 };
 

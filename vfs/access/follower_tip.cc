@@ -75,6 +75,8 @@ std::optional<Status> FollowerTip::commit(LeaseClient& client, CommitPart& part,
                                           bool& is_applied) {
   const sharing::Grant grant = part.grant.lease->grant();
   if (terms.sent_term != 0 || !can_propose(part, grant)) return std::nullopt;
+  // The leader refuses such a transaction, and nobody must build on it here meanwhile.
+  if (terms.fence.is_set() && !databases_.replicator().check_fence(terms.fence).is_ok()) return std::nullopt;
   const Result<uint64_t> name = terms.name != 0 ? terms.name : client.next_name();
   if (!name) return std::nullopt;
   Sent sent{
@@ -107,7 +109,7 @@ bool FollowerTip::send(LeaseClient& client, CommitPart& part, const sharing::Gra
   codec::Transaction transaction;
   transaction.changes.push_back(std::move(*whole));
   const sharing::Proposal proposal{key.name, sent.retry.named_after,
-                                   codec::encode(codec::Command(std::move(transaction)))};
+                                   codec::encode(codec::Command(std::move(transaction))), sent.retry.fence};
   const CommitMark mark{.index = CommitMark::kProposed,
                         .term = grant.term,
                         .page_count = key.page_count,

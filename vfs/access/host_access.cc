@@ -360,7 +360,7 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
     };
   DQLITE_TRY_VALUE(const Committer::After after,
                    databases_.committer().commit(std::move(changes), term, deadline, unchanged, terms.name,
-                                                 std::move(admit)));
+                                                 std::move(admit), terms.fence));
   for (CommitPart& part : parts) {
     if (const auto found = after.find(&database_of(part)); found != after.end()) part.after = found->second;
   }

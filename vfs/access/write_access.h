@@ -79,6 +79,7 @@ struct CommitTerms {
   Cancel is_cancelled{};
   // Not 0: the application has asked for `name`. See TransactionName::after.
   uint64_t named_after = 0;
+  codec::Fence fence{};  // of the program that commits
 };
 
 }  // namespace dqlite::vfs

@@ -52,7 +52,8 @@ class HeldLocks {
 
 Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, uint64_t term,
                                            Deadline deadline, const std::vector<HeldLock>& unchanged,
-                                           uint64_t name, std::function<Status()> admit) {
+                                           uint64_t name, std::function<Status()> admit,
+                                           const codec::Fence& fence) {
   // Allocated before anything is proposed: after that, a lack of memory must not look like a refusal.
   const auto pending = std::make_shared<Pending>();
   After after;
@@ -60,14 +61,16 @@ Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, ui
   pending->parts = std::move(parts);
   pending->name = name;
   pending->admit = std::move(admit);
+  pending->fence = fence;
   {
     const HeldLocks locks(pending->parts, unchanged);
     for (const DatabaseCommit& part : pending->parts)
       pending->bytes += part.frames.size() * part.frames.front().size();
     pending->total_bytes = &size_bytes_;
     size_bytes_ += pending->bytes;
-    Status status = check_paths(pending->parts, deadline);
-    if (status) status = create_missing(pending->parts, term, deadline);
+    Status status = check_fence(*pending);
+    if (status) status = check_paths(pending->parts, deadline);
+    if (status) status = create_missing(pending->parts, term, fence, deadline);
     if (status) status = check_page_sizes(pending->parts);
     // A codec::Transaction has its changes in this order.
     std::sort(
@@ -86,6 +89,13 @@ Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, ui
     after.find(pending->parts[i].database.get())->second = pending->marks[i];
   }
   return after;
+}
+
+Status Committer::check_fence(const Pending& pending) {
+  if (!pending.fence.is_set()) return Status::ok();
+
+  const Status checked = replicator_.check_fence(pending.fence);
+  return checked.is_ok() ? Status::ok() : outcome(pending, false, checked);
 }
 
 // Checks that no database was dropped, and that no file was deleted or replaced. Waits half of the time at most for a deleted one to
@@ -110,7 +120,8 @@ Status Committer::check_page_sizes(const std::vector<DatabaseCommit>& parts) {
   return Status::ok();
 }
 
-Status Committer::create_missing(std::vector<DatabaseCommit>& parts, uint64_t term, Deadline deadline) {
+Status Committer::create_missing(std::vector<DatabaseCommit>& parts, uint64_t term, const codec::Fence& fence,
+                                 Deadline deadline) {
   for (DatabaseCommit& part : parts) {
     if (part.base.database != 0) continue;
     if (!base::can_open(kDescriptorsOfNew)) {
@@ -126,6 +137,7 @@ Status Committer::create_missing(std::vector<DatabaseCommit>& parts, uint64_t te
     proposal.payload = std::make_shared<const Bytes>(
         codec::encode(codec::Command(codec::CreateDatabase{part.database->name(), page_size})));
     const auto pending = std::make_shared<Pending>();
+    pending->fence = fence;
     Status status = propose(pending, std::move(proposal));
     if (status) status = wait(*pending, deadline);
     // One more empty database is no effect that anybody sees.
@@ -151,6 +163,7 @@ size_t Committer::writers_to_wait_for(const Pending& pending) {
 
 Status Committer::propose(const Handle& pending, ReplicatedProposal proposal) {
   const uint64_t id = proposal.id;
+  proposal.fence = pending->fence;
   pending->proposed_at = Clock::now();
   try {
     {

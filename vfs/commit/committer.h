@@ -87,7 +87,8 @@ class Committer {
   // the tips afterwards.
   Committer(Replicator& replicator, const std::atomic<uint64_t>& write_term,
             const TransactionLimits& limits = {}, const LockTimings& timings = kLockTimings)
-      : batch_(replicator, timings, [this](uint64_t id) { drop_unsent(id); }),
+      : replicator_(replicator),
+        batch_(replicator, timings, [this](uint64_t id) { drop_unsent(id); }),
         write_term_(write_term),
         limits_(limits),
         timings_(timings),
@@ -105,9 +106,10 @@ class Committer {
   // why the pages could not be read. With fragments, the time until `deadline` counts from the last progress.
   // `name`: see vfs/commit/outcomes.h; 0: none. With a name, kBusy is without effect, too. `admit`, if
   // set, may refuse the transaction at the last moment. It is called under the mutex that `close_name` takes.
+  // `fence`: see ReplicatedProposal.
   Result<After> commit(std::vector<DatabaseCommit> parts, uint64_t term, Deadline deadline,
                        const std::vector<HeldLock>& unchanged = {}, uint64_t name = 0,
-                       std::function<Status()> admit = {});
+                       std::function<Status()> admit = {}, const codec::Fence& fence = {});
 
   // A transaction that a follower has encoded on its own tip.
   struct RemoteProposal {
@@ -119,6 +121,7 @@ class Committer {
     // Called once, on the applier thread or with `mutex_` held, unless the proposal is refused at once. It must
     // neither block nor throw.
     std::function<void(const Status& outcome)> on_decided{};
+    codec::Fence fence{};
   };
   // Proposes the entry as it is, if it decodes on the tip, and does not wait. The caller holds the write lock, and
   // keeps it. After a failure nothing was proposed.
@@ -164,6 +167,7 @@ class Committer {
     std::atomic<uint64_t>* total_bytes = nullptr;
     uint64_t name = 0;
     std::function<Status()> admit;
+    codec::Fence fence;
     std::function<void(const Status& outcome)> on_decided;  // set if no thread waits
     Deadline proposed_at;
     bool begins_batch = false;
@@ -183,7 +187,9 @@ class Committer {
   };
   class FragmentSender;
 
-  Status create_missing(std::vector<DatabaseCommit>& parts, uint64_t term, Deadline deadline);
+  Status check_fence(const Pending& pending);
+  Status create_missing(std::vector<DatabaseCommit>& parts, uint64_t term, const codec::Fence& fence,
+                        Deadline deadline);
   static Status check_paths(const std::vector<DatabaseCommit>& parts, Deadline deadline);
   static Status check_page_sizes(const std::vector<DatabaseCommit>& parts);
   // Proposes a transaction of any size (committer_proposals.cc), after which the write locks may be released. Moves
@@ -203,6 +209,7 @@ class Committer {
   static Status outcome(const Pending& pending, bool unknown, const Status& reason);
   void finish(const Handle& pending, Status status) DQLITE_REQUIRES(mutex_);
 
+  Replicator& replicator_;
   ProposalBatch batch_;
   const std::atomic<uint64_t>& write_term_;
   const TransactionLimits limits_;

@@ -14,6 +14,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "codec/bytes.h"
+#include "codec/fence.h"
 
 namespace dqlite::vfs {
 
@@ -33,6 +34,7 @@ struct ReplicatedProposal {
   SharedBytes payload;    // an encoded codec::Command
   SharedBytes preface{};  // null, or a command for the entry right before it: both are appended, or neither
   bool is_held = false;   // true: followers learn that it is committed only after this node has applied it
+  codec::Fence fence{};   // if it is set, the entry is appended only while it is current
 };
 
 enum class NodeState : uint8_t {
@@ -68,6 +70,8 @@ class Replicator {
   // Proposes an entry and does not wait; the outcome arrives at the DatabaseSet. If it throws, nothing was
   // proposed.
   virtual void propose(ReplicatedProposal proposal) = 0;
+  // Returns an error if a proposal with this fence would certainly be refused. Never waits.
+  virtual Status check_fence(const codec::Fence& /*fence*/) { return Status::ok(); }
   // Tells the followers at once what is committed: one of them waits for that [G49]. Never waits.
   virtual void tell_commit() {}
   // Has this follower apply entries up to `index` without delay. Never waits.

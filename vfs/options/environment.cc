@@ -7,6 +7,7 @@
 #include <atomic>
 #include <filesystem>
 #include <memory>
+#include <sstream>
 #include <system_error>
 
 #include "codec/base/event_log.h"
@@ -160,6 +161,20 @@ Settings environment_of(const std::string& directory) {
       known->database.empty() ||
       is_same_directory(locate_database(named_database().replace_filename(kNodeOnly)).directory, directory);
   return is_meant ? known->variables : Settings();
+}
+
+codec::Fence fence_of(const std::string& directory) {
+  const Environment* known = known_environment.load();
+  if (known == nullptr || !known->variables.contains("run_fence")) return {};
+
+  std::istringstream text(known->variables.at("run_fence"));
+  codec::Fence fence;
+  char colon = 0;
+  std::string fenced_directory;
+  std::getline(text >> fence.epoch >> colon >> fence.claim >> colon, fenced_directory, '\0');
+  if (!text || !is_same_directory(std::filesystem::path(fenced_directory).parent_path(), directory))
+    return {};
+  return fence;
 }
 
 std::string source_of(std::string_view name, bool is_variable) {

@@ -15,6 +15,7 @@
 #include <string_view>
 
 #include "codec/base/status.h"
+#include "codec/fence.h"
 #include "vfs/options/settings.h"
 #include "vfs/os/database_path.h"
 
@@ -38,6 +39,9 @@ Path locate_with_environment(const std::string& path);
 Settings environment_variables();
 // Returns the variables that count for the node of `directory`.
 Settings environment_of(const std::string& directory);
+// Returns the fence that this process has for the node of `directory`, if any. dqlite-run --single gives it to its program as
+// DQLITE_RUN_FENCE=EPOCH:CLAIM:DIRECTORY/.
+codec::Fence fence_of(const std::string& directory);
 // Returns the words with which a message says where the value of a parameter comes from. dqlite-run passes its options
 // as variables, and lists them in DQLITE_RUN_OPTIONS: `--join --failure-domain`.
 std::string source_of(std::string_view name, bool is_variable);

@@ -217,6 +217,7 @@ Result<OpenRequest> read_open_request(const char* file_name, const Path& path, b
   if (is_mistaken_uri(file_name)) return mistaken_uri(file_name);
   OpenRequest request;
   request.path = path;
+  request.fence = fence_of(path.directory);
   UriParameters uri(file_name);
   // The log comes first, so that it gets the refusal of this very open.
   if (const auto log = uri.find("log")) base::set_event_destination(log_destination_of(*log));

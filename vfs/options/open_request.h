@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "codec/base/status.h"
+#include "codec/fence.h"
 #include "vfs/os/database_path.h"
 
 namespace dqlite::vfs {
@@ -61,6 +62,7 @@ struct OpenRequest {
       true;  // false on a thread of the node if the process's SQLite is single-threaded [G37]
   std::optional<int> max_transaction_mb;
   std::set<std::string> variables;  // the parameters that come from the environment
+  codec::Fence fence{};             // of the program that opens
 };
 
 // True if SQLite took a URI for the name of a file: it accepts URIs only if the program asks for them. A file

@@ -137,7 +137,8 @@ Status LinkHandler::check_hello() {
                                 std::to_string(hello->newest_version) +
                                 "; stop the programs that use the older version first"};
   }
-  return peer_.origin == Origin::kMember ? server_.service().admit_member(*hello) : Status::ok();
+  return peer_.origin == Origin::kMember ? server_.service().admit_member(*hello)
+                                         : server_.service().admit_guest(*hello);
 }
 
 bool LinkHandler::dispatch(const sharing::Frame& frame) {

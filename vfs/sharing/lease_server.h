@@ -49,6 +49,8 @@ class LeaseService {
   virtual ~LeaseService() = default;
   // Checks the hello of a follower. kBusy: it may retry.
   virtual Status admit_member(const sharing::Hello& hello) = 0;
+  // Checks the hello of a guest.
+  virtual Status admit_guest(const sharing::Hello& /*hello*/) { return Status::ok(); }
   // Answers GuestNode::call. `is_cancelled` returns true when nobody waits for the reply any more.
   virtual Result<Bytes> call(ByteView request, const Cancel& is_cancelled) = 0;
 };

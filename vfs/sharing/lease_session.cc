@@ -196,6 +196,7 @@ bool LeaseSession::serve(const sharing::Proposal& request) {
     return false;
   Committer::RemoteProposal proposal{&leased->writer.database(), leased->grant.term, request.name,
                                      std::make_shared<const Bytes>(request.entry)};
+  proposal.fence = request.fence;
   if (request.named_after != 0) {
     proposal.admit = [&outcomes = databases_.applier().outcomes(),
                       named = TransactionName{request.name, request.named_after}] {
@@ -315,7 +316,8 @@ Result<sharing::Outcome> LeaseSession::commit(const sharing::Commit& request, co
                           request.sent_term,
                           request.sent_after,
                           [this] { return link_.wait_ended(Clock::now()); },
-                          request.named_after};
+                          request.named_after,
+                          request.fence};
   const Status status =
       upstream_leases != 0 ? server_.node().commit(parts, terms) : commit_as_leader(request, parts, terms);
   if (!status) return status;

@@ -167,6 +167,7 @@ Status Adopter::attempt(const OpenRequest& request, int timeout_ms, Deadline dea
   const std::string& name = request.path.name;
   if (!request.is_read_only) DQLITE_TRY(node_.become_writable(true, timeout_ms, {}));
   if (Status current = node_.read_barrier(deadline); !current || !is_needed(name)) return current;
+  if (request.fence.is_set()) DQLITE_TRY(databases.replicator().check_fence(request.fence));
   if (request.is_read_only) {
     return {Code::kRefused,
             "the cluster has no database of that name, and this open is read-only; open the file once for "
@@ -222,7 +223,7 @@ Status Adopter::commit_file(const OpenRequest& request, CommitPart& part, int ti
   change.page_count = found.page_count;
   // Another program must not write to the candidate until the outcome is known, so `file` stays open.
   set_committing(name, true);
-  Status committed = node_.commit({&part, 1}, {.timeout_ms = timeout_ms});
+  Status committed = node_.commit({&part, 1}, {.timeout_ms = timeout_ms, .fence = request.fence});
   set_committing(name, false);
   return committed;
 }

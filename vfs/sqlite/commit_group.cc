@@ -159,8 +159,8 @@ Status CommitGroup::prepare(const std::vector<PendingWrite*>& changed) {
 
 // Proposes the parts, releases their write locks, and waits for the outcome.
 Status CommitGroup::propose(std::span<CommitPart> parts, const TransactionName& named) {
-  Status status =
-      node().commit(parts, {.timeout_ms = timeout_ms_, .name = named.name, .named_after = named.after});
+  Status status = node().commit(
+      parts, {.timeout_ms = timeout_ms_, .name = named.name, .named_after = named.after, .fence = fence_});
   // A named transaction gets kBusy while leadership is handed over, and only a LeaseClient retries it.
   if (named.name != 0 && status.code() == Code::kBusy) return {Code::kNotCommitted, status.message()};
   return status;

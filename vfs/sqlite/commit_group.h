@@ -48,8 +48,13 @@ class CommitGroup {
  public:
   // `own` belongs to the database that SQLite calls. `all` belong to the connections of `writer`, the handle that commits.
   CommitGroup(PendingWrite& own, std::vector<PendingWrite*> all, const sqlite3* writer, SqliteHandle& handle,
-              int timeout_ms)
-      : own_(own), all_(std::move(all)), writer_(writer), handle_(handle), timeout_ms_(timeout_ms) {}
+              int timeout_ms, const codec::Fence& fence = {})
+      : own_(own),
+        all_(std::move(all)),
+        writer_(writer),
+        handle_(handle),
+        timeout_ms_(timeout_ms),
+        fence_(fence) {}
 
   // True if SQLite has sealed changes in any database of the node.
   [[nodiscard]] bool has_changes() const;
@@ -75,6 +80,7 @@ class CommitGroup {
   const sqlite3* const writer_;
   SqliteHandle& handle_;
   const int timeout_ms_;
+  const codec::Fence fence_;
 };
 
 }  // namespace dqlite::vfs

@@ -47,7 +47,8 @@ Connection::Connection(const sqlite3_file* file, std::shared_ptr<void> node_owne
       view_(access_, handle_, options_.timeout_ms, options_.renumber_after),
       schema_(access_, handle_, view_, parts_of<JoiningSchema, &Connection::schema_>,
               [this] { return move_to(*access_.node, 0).is_ok(); }),
-      lock_(access_, handle_, options_.timeout_ms, parts_of<LockClient, &Connection::lock_>),
+      lock_(access_, handle_, options_.write_timeout_ms, parts_of<LockClient, &Connection::lock_>,
+            request.fence.is_set()),
       write_(access_, handle_, view_, lock_, options_.max_transaction_mb, options_.idle_ms),
       upgrade_(access_, handle_, view_, lock_, write_),
       request_(std::move(request)) {
@@ -86,7 +87,16 @@ const PendingWrite* Connection::write_of(sqlite3* handle, const char* schema) {
 }
 
 CommitGroup Connection::commit_group(sqlite3* writer) {
-  return {write_, parts_of<PendingWrite, &Connection::write_>(writer), writer, handle_, options_.timeout_ms};
+  std::vector<PendingWrite*> all = parts_of<PendingWrite, &Connection::write_>(writer);
+  // `set_fence` concerns the attached databases, too.
+  const Connection* main = all.size() > 1 && !fence().is_set() ? connection_of(writer, "main") : nullptr;
+  const bool has_same_node = main != nullptr && main->request_.path.directory == request_.path.directory;
+  return {write_,
+          std::move(all),
+          writer,
+          handle_,
+          options_.write_timeout_ms,
+          has_same_node ? main->fence() : fence()};
 }
 
 // SQLite's first check of the schema finds a database without pages, so that PRAGMA page_size and auto_vacuum still

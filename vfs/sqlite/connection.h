@@ -39,6 +39,8 @@ struct ConnectionOptions {
   uint64_t max_transaction_mb = 4096;  // limit for the pages that a transaction changes in this database
   uint64_t renumber_after = kRenumberAfter;
   uint32_t idle_ms = 0;  // idle timeout of a write transaction on a follower; 0: that of the host
+  int write_timeout_ms =
+      timeout_ms;  // replaces `timeout_ms` for COMMIT, and for the wait of a write for a leader
 };
 
 class Connection {
@@ -91,6 +93,9 @@ class Connection {
   // Makes writes fail unless this node leads, as the clients of the gateway expect.
   void write_on_leader_only() { lock_.forbid_leases(); }
   [[nodiscard]] const ConnectionOptions& options() const { return options_; }
+  [[nodiscard]] const codec::Fence& fence() const { return fence_; }
+  // Replaces the fence of this process, on a connection that serves another process.
+  void set_fence(const codec::Fence& fence) { fence_ = fence; }
   [[nodiscard]] std::thread::id last_thread() const { return last_thread_.load(); }
 
   // True if this connection has committed a change. Any thread may call this.
@@ -182,6 +187,7 @@ class Connection {
   std::atomic<bool> has_written_{false};
   CheckpointState checkpoint_;
   const OpenRequest request_;  // with which a forked child opens the database again
+  codec::Fence fence_ = request_.fence;
   std::optional<OpenMark> open_mark_{std::in_place, request_.path};
 };
 

@@ -171,9 +171,21 @@ Status LockClient::begin_request() {
 LockClient::Attempt LockClient::try_acquire() {
   if (!write_lock().acquire(this, may_overtake_)) return {false, Status::unexplained(Code::kTimeout)};
   const Deadline begin = Clock::now();
-  Result<WriteGrant> grant = access_.write->request_grant({}, timeout_ms_);
+  Result<WriteGrant> grant = request_grant();
   if (!grant) credit_ += Clock::now() - begin;
   return {true, std::move(grant)};
+}
+
+// A grant is late if another process writes, or if the leader or the host is gone. Only in the second case is a read barrier
+// slow, too. Neither wait depends on a lock of the application, so neither can be a deadlock [V-B1].
+Result<WriteGrant> LockClient::request_grant() {
+  Result<WriteGrant> grant = access_.write->request_grant({}, timeout_ms_);
+  if (!outlasts_failover_ || grant.status().code() != Code::kTimeout) return grant;
+
+  const Deadline begin = Clock::now();
+  const bool has_leader = access_.node->read_barrier(begin + std::chrono::milliseconds(timeout_ms_)).is_ok();
+  if (!has_leader || Clock::now() < begin + timings().first_reply) return grant;
+  return access_.write->request_grant(Clock::now() + timings().grace_for_guests, timeout_ms_);
 }
 
 // SQLite calls no busy handler within a transaction, because with stock SQLite a wait could not help [V-B2].
@@ -361,7 +373,7 @@ Result<WriteGrant> LockClient::wait_for_grant(WaitLimit& limit, Deadline end) {
   try {
     for (bool retries = true; retries;) {
       const Status writable = end == Deadline::max() ? become_writable() : Status::ok();
-      grant = writable ? access_.write->request_grant({}, timeout_ms_) : writable;
+      grant = writable ? request_grant() : writable;
       expect_lock();
       awaited.has_lock = true;
       awaited.credit = credit;

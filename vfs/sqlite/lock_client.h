@@ -49,9 +49,14 @@ class LockClient : public LockOwner {
     Clock::duration think_time{};  // from the first read of a deferred transaction to its request
   };
 
+  // With `outlasts_failover`, the wait for a leader or a host does not count against the busy timeout.
   LockClient(const DatabaseAccess& access, SqliteHandle& handle, int timeout_ms,
-             PartsOf<LockClient> clients_of)
-      : access_(access), handle_(handle), timeout_ms_(timeout_ms), clients_of_(clients_of) {}
+             PartsOf<LockClient> clients_of, bool outlasts_failover = false)
+      : access_(access),
+        handle_(handle),
+        timeout_ms_(timeout_ms),
+        clients_of_(clients_of),
+        outlasts_failover_(outlasts_failover) {}
   ~LockClient();
   LockClient(const LockClient&) = delete;
   LockClient& operator=(const LockClient&) = delete;
@@ -134,6 +139,7 @@ class LockClient : public LockOwner {
   bool predict_write();
   void expect_lock();
   Status become_writable();
+  Result<WriteGrant> request_grant();
   bool try_reserve_lock();
   bool lock_early(bool is_deferred);
   bool wait_for_lock(WaitLimit& limit);
@@ -143,6 +149,7 @@ class LockClient : public LockOwner {
   SqliteHandle& handle_;
   const int timeout_ms_;
   const PartsOf<LockClient> clients_of_;
+  const bool outlasts_failover_;
   bool may_lease_ = true;
   bool has_seen_drop_ = false;
 

@@ -10,6 +10,7 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/memory_retry.h"
+#include "codec/cluster_lock.h"
 #include "codec/command.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
@@ -340,6 +341,9 @@ Status open_main(const char* name, sqlite3_file* file, int flags, int attempts =
                                 " bytes; the page size cannot be changed after the database is created"};
   }
   ConnectionOptions options{node->timeout_ms, request.page_size, request.linearizable};
+  // Without a majority, dqlite-run --single ends its program before this timeout.
+  if (request.fence.is_set() && !request.parameters.timeout_ms)
+    options.write_timeout_ms = codec::kMaxTakeoverMs;
   options.renumber_after = node->renumber_after;
   options.idle_ms = static_cast<uint32_t>(request.parameters.idle_ms.value_or(0));
   if (request.max_transaction_mb) {
