@@ -52,7 +52,8 @@ struct CommandCall {
   Cancel is_cancelled{};
   // Lets the application's busy handler wait for a moment, if set. Returns false if the handler gives up.
   std::function<bool()> busy_handler{};
-  bool may_call_sqlite = true;  // see vfs::OpenRequest
+  bool may_call_sqlite = true;  // see vfs::OpenRequest for these two
+  codec::Fence fence{};
 
   // The cluster must answer by then.
   [[nodiscard]] Deadline deadline() const { return Clock::now() + std::chrono::milliseconds(timeout_ms); }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "extension/admin/lock_commands.h"
 #include "extension/admin/table_rows.h"
 #include "extension/node/advisor.h"
 #include "extension/node/json_text.h"
@@ -229,12 +230,14 @@ SqlValue from_protocol(const codec::Value& value) {
 const AdminCommand kHealthCommand = {"dqlite_health", collect_health};
 
 Result<Bytes> answer_health_request(LocalNode& node, HealthScope scope, const Cancel& is_cancelled) {
-  DQLITE_TRY_VALUE(const SqlRows rows, health_rows(node, scope, is_cancelled));
+  static_assert(std::size(kLockColumns) <= kHealthColumnCount);
+  DQLITE_TRY_VALUE(const SqlRows rows, scope == HealthScope::kLocks ? kLocksCommand.run(node, {})
+                                                                    : health_rows(node, scope, is_cancelled));
   const std::vector<std::string> unnamed_columns(kHealthColumnCount);
   Bytes message;
   codec::RowsWriter writer(message, unnamed_columns);
   for (const SqlRow& row : rows) {
-    std::vector<codec::Value> values(row.size());
+    std::vector<codec::Value> values(kHealthColumnCount);
     std::ranges::transform(row, values.begin(), to_protocol);
     writer.add(values);
   }

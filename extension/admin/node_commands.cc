@@ -91,7 +91,7 @@ Result<SqlRows> drop_named_database(LocalNode& node, const CommandCall& call) {
                   "invalid argument to dqlite_drop(): expected the name of a database file in " +
                       node.directory() + ", as in dqlite_drop('tenant.db')");
   }
-  DQLITE_TRY_VALUE(const uint64_t index, drop_database(node, name, call.deadline()));
+  DQLITE_TRY_VALUE(const uint64_t index, drop_database(node, name, call.deadline(), call.fence));
   return one_value(static_cast<int64_t>(index));
 }
 
@@ -119,22 +119,6 @@ Result<SqlRows> recover_node(LocalNode& node, const CommandCall& call) {
   const bool force = text_at(call.arguments, 0) == "force";
   DQLITE_TRY_VALUE(std::string text, node.recover(force, call.deadline()));
   return one_value(text);
-}
-
-// Reads the first argument, which names a member by its id or its address.
-Status name_member(const SqlRow& arguments, const char* function, MemberChange& change) {
-  if (const auto* id = value_at<int64_t>(arguments, 0); id != nullptr && *id > 0) {
-    change.id = static_cast<raft::NodeId>(*id);
-    return Status::ok();
-  }
-  if (const std::string address = text_at(arguments, 0); !address.empty()) {
-    const Result<std::string> whole = raft::net::complete_address(address);
-    change.address = whole ? *whole : address;
-    return Status::ok();
-  }
-  return {Code::kInvalid,
-          std::string("invalid argument to ") + function +
-              "(): expected a member's ID as a number or its address as text; see dqlite_cluster for both"};
 }
 
 Result<SqlRows> transfer_leadership(LocalNode& node, const CommandCall& call) {
@@ -203,6 +187,21 @@ Result<SqlRows> archive_applied(LocalNode& node, const CommandCall& call) {
 }
 
 }  // namespace
+
+Status name_member(const SqlRow& arguments, const char* function, MemberChange& change) {
+  if (const auto* id = value_at<int64_t>(arguments, 0); id != nullptr && *id > 0) {
+    change.id = static_cast<raft::NodeId>(*id);
+    return Status::ok();
+  }
+  if (const std::string address = text_at(arguments, 0); !address.empty()) {
+    const Result<std::string> whole = raft::net::complete_address(address);
+    change.address = whole ? *whole : address;
+    return Status::ok();
+  }
+  return {Code::kInvalid,
+          std::string("invalid argument to ") + function +
+              "(): expected a member's ID as a number or its address as text; see dqlite_cluster for both"};
+}
 
 Result<raft::MemberAnswer> transfer_between_transactions(LocalNode& node, const MemberChange& change,
                                                          int timeout_ms, Deadline deadline) {

@@ -22,6 +22,9 @@ extern const AdminCommand kRoleCommand;
 // Returns one row: the path of the node's key, and whether it allows plain text. None without encryption.
 extern const AdminCommand kSecurityCommand;
 
+// Reads the first argument, which names a member by its id or its address.
+Status name_member(const SqlRow& arguments, const char* function, raft::MemberChange& change);
+
 // Hands leadership over when no transaction is under way, or after a fifth of `timeout_ms` all the same: the
 // writer may be the caller itself.
 Result<raft::MemberAnswer> transfer_between_transactions(LocalNode& node, const raft::MemberChange& change,

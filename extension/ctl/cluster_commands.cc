@@ -1,4 +1,4 @@
-// The subcommands that wait for a node and change the members of a cluster.
+// The subcommands that wait for a node, change the members of a cluster, and move a program to another member.
 //
 // A change of the cluster is never interrupted: it is atomic and has a timeout, and an interrupt would only hide its
 // outcome.
@@ -9,6 +9,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/quoting.h"
 #include "codec/base/utf8.h"
+#include "codec/cluster_lock.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
 #include "extension/ctl/wording.h"
@@ -149,6 +150,32 @@ Status transfer_leadership(const Invocation& invocation) {
           ? change_cluster(invocation.target, "dqlite_transfer", "leader")
           : change_member(invocation.target, "dqlite_transfer", "leader", typed_member(invocation));
   if (result) invocation.report(*result, "the leader is now " + result->at(0, "leader").text);
+  return result.status();
+}
+
+// The wait lasts as long as the program's shutdown, so it can be interrupted. The switchover then continues.
+Status switch_over(const Invocation& invocation) {
+  Target& target = invocation.target;
+  std::string lock = "NULL";
+  if (invocation.line.values.contains("single")) {
+    const std::string name = invocation.option("single");
+    if (!codec::is_lock_name(name))
+      return {Code::kInvalid, "invalid --single '" + name + "': " + codec::kLockNameRule};
+    lock = base::sql_literal(name);
+  }
+
+  DQLITE_TRY(target.reach_node());
+  target.set_default_timeout(kDefaultWaitMs);
+  const Progress quietly("", [&target] { target.interrupt(); });
+  const Result<Table> result =
+      invocation.arguments.empty()
+          ? change_cluster(target, "dqlite_switchover", "address", {"NULL", lock})
+          : change_member(target, "dqlite_switchover", "address", typed_member(invocation), {lock});
+  if (!result && stop_signal() != 0)
+    return {Code::kRefused,
+            "interrupted; a switchover that has begun continues, as 'dqlite-ctl status' shows"};
+
+  if (result) invocation.report(*result, "the program now runs on " + result->at(0, "address").text);
   return result.status();
 }
 

@@ -1,4 +1,4 @@
-// The subcommand that shows the members of a cluster and their problems.
+// The subcommand that shows the members of a cluster, their problems, and the locks of `dqlite-run --single`.
 #include <algorithm>
 #include <cerrno>
 #include <iostream>
@@ -37,6 +37,30 @@ Table status_table(const Table& health) {
                           health.at(row, "lag"), health.at(row, "version")});
   }
   return table;
+}
+
+std::string waiters_text(const Table& locks, size_t row) {
+  if (locks.at(row, "waiting").type == Cell::Type::kNull) return "unknown without a leader";
+  if (locks.at(row, "waiting").text != "0") return locks.at(row, "waiting_on").text;
+  return locks.at(row, "holder").type == Cell::Type::kNull ? "no node is ready" : "nobody: no failover";
+}
+
+Table lock_table(const Table& locks) {
+  Table table{{"LOCK", "HOLDER", "SINCE (UTC)", "WAITING"}};
+  for (size_t row = 0; row < locks.rows.size(); row++) {
+    table.rows.push_back({locks.at(row, "name"),
+                          locks.at(row, "address"),
+                          locks.at(row, "since"),
+                          {Cell::Type::kText, waiters_text(locks, row)}});
+  }
+  return table;
+}
+
+// Returns no rows if the node cannot tell, because it is older. The members are shown in any case.
+Table known_locks(Target& target) {
+  const Result<Table> locks = with_progress(
+      "asking the leader", [&target] { target.interrupt(); }, [&target] { return target.locks(); });
+  return locks ? *locks : Table{};
 }
 
 // One line of output, and the members that have reported it.
@@ -118,11 +142,16 @@ Status show_status(const Invocation& invocation) {
   const Result<Table> health = with_progress(
       "asking the members", [&target] { target.interrupt(); }, [&target] { return target.health(); });
   DQLITE_TRY(health);
+  const Table locks = known_locks(target);
+  DQLITE_TRY(check_not_stopped());
+
   if (invocation.wants_json()) {
     std::cout << "{\"healthy\": " << (is_healthy(*health) ? "true" : "false") << ", \"members\":\n"
-              << json_array(*health) << "}\n";
+              << json_array(*health) << (locks.rows.empty() ? "" : ",\n\"single\":\n" + json_array(locks))
+              << "}\n";
   } else {
     std::cout << aligned_text(status_table(*health));
+    if (!locks.rows.empty()) std::cout << "\n" << aligned_text(lock_table(locks));
     DQLITE_TRY(print_warnings(invocation, *health));
   }
   return is_healthy(*health) ? Status::ok()

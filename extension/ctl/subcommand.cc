@@ -18,7 +18,8 @@ constexpr Subcommand kSubcommands[] = {
      .details =
          "Works without a leader or a majority. LAG is the number of committed Raft log entries that a member\n"
          "lacks. The exit status is 0 if every voter and standby is ready, even with warnings, and otherwise 1.\n"
-         "A member that runs but cannot report, because it accepts no clients, counts as ready.",
+         "A member that runs but cannot report, because it accepts no clients, counts as ready.\n"
+         "The locks of dqlite-run --single follow the members, and do not affect the exit status.",
      .example = "--node 10.0.0.1:9001 --tls /etc/app/cluster.key",
      .run = show_status},
     {.name = "wait",
@@ -35,6 +36,19 @@ constexpr Subcommand kSubcommands[] = {
          "MEMBER is an id or an address. Without it, the voter that is most up to date becomes the leader.",
      .example = "10.0.0.2:9001 --database /var/lib/app/app.db",
      .run = transfer_leadership},
+    {.name = "switchover",
+     .arguments = "[MEMBER]",
+     .most_arguments = 1,
+     .options = {"single"},
+     .summary = "move a program under dqlite-run --single to another machine",
+     .details =
+         "The program gets SIGTERM, and starts on MEMBER when it has exited. MEMBER is an id or an address. Without it,\n"
+         "the first launcher in line takes over. The switchover is refused if no launcher waits there.\n\n"
+         "Waits until the program has started, for 60s by default. With --node, the leader's own timeout applies\n"
+         "instead, and the answer can be lost if leadership follows the program. After a timeout, a lost answer or\n"
+         "Ctrl-C the switchover continues, and 'dqlite-ctl status' shows its outcome.",
+     .example = "10.0.0.2:9001 --single scheduler --database /var/lib/app/app.db",
+     .run = switch_over},
     {.name = "remove",
      .arguments = "MEMBER",
      .least_arguments = 1,

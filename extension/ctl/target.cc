@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "codec/base/quoting.h"
+#include "extension/admin/lock_columns.h"
 #include "extension/archive/store/variable_names.h"
 #include "extension/ctl/contact.h"
 #include "extension/ctl/terminal.h"
@@ -101,6 +102,19 @@ Result<Table> Target::health() {
   return query_health(
       "SELECT id, address, role, state, lag, version, is_self, is_ready, silent_ms, problem, is_replica, advice "
       "FROM dqlite_ctl_health(?, ?) ORDER BY id");
+}
+
+Result<Table> Target::locks() {
+  std::string columns;
+  for (const char* name : extension::kLockColumns) {
+    if (!columns.empty()) columns += ", ";
+    columns.append("json_extract(value, '$.").append(name).append("') AS ").append(name);
+  }
+
+  const std::string node = location_.is_local() ? location_.directory.string() : remote_name("");
+  const std::string timeout_ms = std::to_string(std::max(wait_ms(), kShortestContactMs));
+  return memory_.query("SELECT " + columns + " FROM json_each(dqlite_ctl_locks(?, " + timeout_ms + "))",
+                       {node});
 }
 
 // A new node is ready to create a cluster. But if it has a warning, it may be a member that has lost its directory.

@@ -32,6 +32,9 @@ class Target {
 
   // Returns the rows of dqlite_health. Needs no database, leader or majority.
   Result<Table> health();
+  // Returns the rows of dqlite_single from the node that has answered `health`. Needs no database, leader or majority.
+  // Fails if that node is older than 0.15.0.
+  Result<Table> locks();
   // Returns an empty text if the node is ready to serve a read of current data and a write.
   Result<std::string> why_not_ready();
   // Returns the names of the databases that were ever written on any member, those of this node first.
@@ -69,6 +72,8 @@ class Target {
   }
   [[nodiscard]] const Location& location() const { return location_; }
   [[nodiscard]] std::optional<int> timeout_ms() const { return timeout_ms_; }
+  // Applies to later calls, unless `--timeout` was given.
+  void set_default_timeout(int timeout_ms) { timeout_ms_ = timeout_ms_.value_or(timeout_ms); }
   // Makes the running statement fail. Any thread.
   void interrupt() { connection().interrupt(); }
 

@@ -140,6 +140,7 @@ Failure ClientDatabase::open(const ClientRequest& request) {
 Failure ClientDatabase::set_up() {
   vfs::Connection* connection = vfs::connection_of(handle_, "main");
   if (connection != nullptr && node_ != nullptr) connection->write_on_leader_only();
+  if (connection != nullptr) connection->set_fence({});  // this process may have one
   vfs_ = sqlite3_vfs_find("dqlite");
   sqlite3_extended_result_codes(handle_, 1);
   sqlite3_limit(handle_, SQLITE_LIMIT_LENGTH, static_cast<int>(kLongestRequest));
@@ -149,6 +150,7 @@ Failure ClientDatabase::set_up() {
   rights_ = {socket_.rights(), timeout_ms_};
   if (limit_rights(handle_, rights_) != SQLITE_OK) return failure_of(handle_);
   if (register_foreign_key_switch(handle_) != SQLITE_OK) return failure_of(handle_);
+  if (register_fence_function(handle_) != SQLITE_OK) return failure_of(handle_);
   const auto progress = [](void* self) -> int {
     return static_cast<ClientDatabase*>(self)->may_continue() ? 0 : 1;
   };

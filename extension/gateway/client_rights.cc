@@ -6,6 +6,8 @@
 #include <cstdlib>
 #include <span>
 
+#include "vfs/sqlite/sqlite_vfs.h"
+
 namespace dqlite::extension {
 namespace {
 
@@ -29,6 +31,7 @@ constexpr LimitedFunction kLimitedFunctions[] = {{"dqlite_checkpoint", Caller::k
                                                  {"dqlite_remove", Caller::kNode},
                                                  {"dqlite_role", Caller::kNode},
                                                  {"dqlite_transfer", Caller::kNode},
+                                                 {"dqlite_switchover", Caller::kNode},
                                                  {"dqlite_backup", Caller::kNobody},
                                                  {"dqlite_backup_all", Caller::kNobody},
                                                  {"dqlite_recover", Caller::kNobody},
@@ -124,6 +127,14 @@ void switch_foreign_keys(sqlite3_context* context, int, sqlite3_value** values) 
   sqlite3_result_int(context, has_violations);
 }
 
+void set_client_fence(sqlite3_context* context, int, sqlite3_value** values) {
+  vfs::Connection* connection = vfs::connection_of(sqlite3_context_db_handle(context), "main");
+  if (connection == nullptr) return refuse_call(context, 0, nullptr);
+
+  connection->set_fence({static_cast<uint64_t>(sqlite3_value_int64(values[0])),
+                         static_cast<uint64_t>(sqlite3_value_int64(values[1]))});
+}
+
 }  // namespace
 
 // The authorizer is not enough: SQLite does not ask it about the DEFAULT of a temporary table, nor about a table
@@ -140,6 +151,11 @@ int limit_rights(sqlite3* handle, ClientRights& client) {
 
 bool is_client_connection(const sqlite3* handle) {
   return handle == client_connection;
+}
+
+int register_fence_function(sqlite3* handle) {
+  return sqlite3_create_function_v2(handle, "dqlite_run_fence", 2, SQLITE_UTF8 | SQLITE_DIRECTONLY, nullptr,
+                                    set_client_fence, nullptr, nullptr, nullptr);
 }
 
 int register_foreign_key_switch(sqlite3* handle) {

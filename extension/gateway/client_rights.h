@@ -24,6 +24,9 @@ struct ClientRights {
 // True if this thread has limited the rights of `handle`. dqlite_query() refuses such a connection.
 bool is_client_connection(const sqlite3* handle);
 
+// Adds the function dqlite_run_fence(epoch, claim), with which dqlite_exec() passes on the fence of its process. It can only make
+// the connection's own transactions fail.
+int register_fence_function(sqlite3* handle);
 // Adds the function dqlite_ctl_foreign_keys(0 or 1), which switches the enforcement of foreign keys even within a transaction.
 // It returns 1 if the transaction has deferred violations. dqlite-ctl of any later version may call it as a client.
 [[nodiscard]] int register_foreign_key_switch(sqlite3* handle);

@@ -75,7 +75,7 @@ Failure ClusterRequests::describe(const ClientRequest& request) {
 }
 
 Failure ClusterRequests::health(const ClientRequest& request) {
-  if (request.number > static_cast<uint64_t>(HealthScope::kAllMembers)) return unknown_format(request.number);
+  if (request.number > static_cast<uint64_t>(HealthScope::kLocks)) return unknown_format(request.number);
   const Cancel is_cancelled = [this] { return socket_.poll_interest() != ClientSocket::Interest::kAnswer; };
   const Result<Bytes> answer =
       answer_health_request(node_, static_cast<HealthScope>(request.number), is_cancelled);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "codec/base/utf8.h"
+#include "extension/admin/lock_commands.h"
 #include "extension/admin/table_rows.h"
 #include "extension/http/reports.h"
 #include "extension/node/json_text.h"
@@ -94,7 +95,23 @@ Response check_replica(const raft::NodeStatus& status, const Health& health,
   return check_with_lag(status, serves ? "" : health.summary, lag);
 }
 
+Response check_active(const raft::NodeStatus& status, const std::string& name) {
+  if (!codec::is_lock_name(name))
+    return {400, std::string("invalid name of a lock: ") + codec::kLockNameRule + "\n"};
+
+  const auto lock =
+      std::ranges::find(status.locks, name, [](const raft::LockStatus& each) { return each.view.name; });
+  if (lock == status.locks.end() || !lock->view.fence.is_set())
+    return unavailable("nobody holds the lock '" + name + "'");
+  if (lock->is_active_here) return {200, "active\n"};
+
+  const bool runs_elsewhere = lock->view.is_running && lock->view.member != status.identity.node_id;
+  return unavailable("the lock '" + name + "' is held by " + lock->view.address +
+                     (runs_elsewhere ? ", which runs the program" : ", but its program is not known to run"));
+}
+
 Response Endpoints::answer(const Request& request) {
+  constexpr std::string_view kActivePrefix = "/active/";
   const std::string& path = request.path;
   if (node_.is_stopped()) return unavailable("the node is shutting down in this process");
   refresh();
@@ -103,6 +120,8 @@ Response Endpoints::answer(const Request& request) {
   if (path == "/health" || path == "/liveness") return check_health(status_, health_);
   if (path == "/ready" || path == "/readiness" || path == "/read-only")
     return check_readiness(status_, health_, request.parameter("lag"));
+  if (path == "/active") return check_active(status_, codec::kDefaultLockName);
+  if (path.starts_with(kActivePrefix)) return check_active(status_, path.substr(kActivePrefix.size()));
   if (path == "/status") return status_json(node_, status_, health_);
   if (path == "/metrics")
     return metrics(node_, status_, health_,
@@ -110,7 +129,7 @@ Response Endpoints::answer(const Request& request) {
   if (path == "/") return page(node_, status_, health_);
   return {
       404,
-      "unknown path; the valid paths are /, /leader, /primary, /replica, /health, /ready, /status and /metrics\n"};
+      "unknown path; the valid paths are /, /leader, /primary, /replica, /health, /ready, /active, /status and /metrics\n"};
 }
 
 // A leader that is cut off still believes that it leads, for an election time-out. So it asks the others.
@@ -148,9 +167,11 @@ Response status_json(LocalNode& node, const raft::NodeStatus& status, const Heal
   std::string members;
   for (const raft::MemberStatus& member : status.members)
     add_item(members, ",", "\n    " + json_member(member));
+  SqlRows locks;
+  for (const raft::LockStatus& lock : status.locks) locks.push_back(lock_row(lock));
   return {200,
           "{\n  \"status\": {\n" + values + "    \"database\": [" + databases + "]\n  },\n  \"cluster\": [" +
-              members + "\n  ]\n}\n",
+              members + "\n  ],\n  \"single\": " + lock_rows_json(locks) + "\n}\n",
           "application/json"};
 }
 

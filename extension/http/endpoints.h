@@ -22,6 +22,8 @@ Response check_readiness(const raft::NodeStatus& status, const Health& health,
                          const std::optional<std::string>& lag);
 Response check_replica(const raft::NodeStatus& status, const Health& health,
                        const std::optional<std::string>& lag);
+// `name`: the lock of `dqlite-run --single`, as the request has it.
+Response check_active(const raft::NodeStatus& status, const std::string& name);
 
 class Endpoints {
  public:

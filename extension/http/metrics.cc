@@ -138,6 +138,19 @@ void write_members(Exposition& out, const raft::NodeStatus& status) {
   }
 }
 
+void write_locks(Exposition& out, const raft::NodeStatus& status) {
+  out.family("single_active", Type::kGauge,
+             "1 if this machine runs the program of a lock of dqlite-run --single.");
+  for (const raft::LockStatus& lock : status.locks)
+    out.sample(lock.is_active_here ? 1 : 0, {{"name", lock.view.name}});
+
+  out.family("single_waiting", Type::kGauge,
+             "Number of launchers on ready nodes that wait for a lock. Not reported without a leader.");
+  for (const raft::LockStatus& lock : status.locks) {
+    if (lock.is_from_leader) out.sample(lock.view.ready_waiters(), {{"name", lock.view.name}});
+  }
+}
+
 void write_commits(Exposition& out, LocalNode& node) {
   const vfs::CommitStatistics& statistics = node.access().statistics();
   out.counter("commits", "Transactions that this node has committed as the leader.",
@@ -213,6 +226,7 @@ Response metrics(LocalNode& node, const raft::NodeStatus& status, const Health& 
   Exposition out(is_open_metrics);
   write_node(out, node, status, health);
   write_members(out, status);
+  write_locks(out, status);
   write_commits(out, node);
   write_storage(out, node, status);
   if (node.archiver() != nullptr) write_archive(out, node.archiver()->state());

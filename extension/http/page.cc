@@ -108,6 +108,35 @@ std::string members_html(const raft::NodeStatus& status) {
   return html + "</table>\n";
 }
 
+std::string holder_html(const raft::LockStatus& lock) {
+  const codec::LockView& view = lock.view;
+  if (!view.fence.is_set()) return "<strong>nobody</strong><td>&ndash;";
+
+  const archive::UtcTime since{std::chrono::milliseconds(view.since_unix_ms)};
+  return escaped(view.address) + (lock.is_active_here ? "<small>runs on this machine</small>" : "") + "<td>" +
+         archive::time_text(since) + "&nbsp;UTC";
+}
+
+std::string waiters_html(const raft::LockStatus& lock) {
+  if (!lock.is_from_leader) return "<small>unknown without a leader</small>";
+
+  const bool lacks_failover = lock.view.fence.is_set() && lock.view.ready_waiters() == 0;
+  std::string html = lacks_failover ? "<strong>no failover</strong>" : "";
+  for (const codec::LockView::Waiter& waiter : lock.view.waiters)
+    html += "<div>" + escaped(waiter.address) + (waiter.is_ready ? "" : " (not ready)") + "</div>";
+  return html;
+}
+
+std::string locks_html(const raft::NodeStatus& status) {
+  if (status.locks.empty()) return "";
+
+  std::string html = "<h2>Single instances</h2><table><tr><th>Lock<th>Holder<th>Since<th>Waiting\n";
+  for (const raft::LockStatus& lock : status.locks)
+    html += "<tr><td>" + escaped(lock.view.name) + "<td>" + holder_html(lock) + "<td>" + waiters_html(lock) +
+            "\n";
+  return html + "</table>\n";
+}
+
 constexpr double kPlotHeight = 100;
 
 std::string short_text(double value) {
@@ -211,8 +240,8 @@ Response page(LocalNode& node, const raft::NodeStatus& status, const Health& hea
       (node.addresses().is_guessed ? " &middot; address detected automatically; set advertise= to override it"
                                    : "") +
       "</small>\n";
-  html += summary_html(status, health) + members_html(status) + commits_html(node) + archive_html(node) +
-          databases_html(node, health.context);
+  html += summary_html(status, health) + members_html(status) + locks_html(status) + commits_html(node) +
+          archive_html(node) + databases_html(node, health.context);
   html +=
       "<footer><small>dqlite " DQLITE_VERSION " &middot; term " + std::to_string(status.term) +
       " &middot; commit index " + std::to_string(status.commit_index) + " &middot; Raft log " +

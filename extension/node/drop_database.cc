@@ -4,28 +4,40 @@
 #include "codec/command.h"
 
 namespace dqlite::extension {
+namespace {
 
-Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCause cause, Deadline deadline) {
+// The consensus refuses a fence with kRefused, so that it does not retry the command.
+Status as_not_committed(Status outcome, const codec::Fence& fence) {
+  if (!fence.is_set() || outcome.code() != Code::kRefused) return outcome;
+  return {Code::kNotCommitted, outcome.message()};
+}
+
+}  // namespace
+
+Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCause cause, Deadline deadline,
+                               const codec::Fence& fence) {
   const std::string failure = "cannot drop " + database.name();
+  raft::Node& consensus = node.consensus();
+  if (fence.is_set()) DQLITE_TRY(as_not_committed(consensus.check_fence(fence), fence).in(failure));
+
   const uint64_t id = database.id();
   if (id == 0) {
     const Status dropped = node.databases().drop_unwritten(database);
     return dropped ? Result<uint64_t>(0) : dropped.in(failure);
   }
-  raft::Node& consensus = node.consensus();
   if (Status raised = consensus.raise_feature_level(raft::kFeatureLevelEndedStreams, deadline); !raised)
     return raised.in(failure);
   // An explicit drop needs a mark only to cancel the mark of a failed inferred drop.
   if (const bool is_inferred = cause == DropCause::kInferred;
       is_inferred || node.databases().dropped_copies().is_marked(id)) {
     const auto mark = std::make_shared<const Bytes>(codec::encode_drop_mark({id, is_inferred}));
-    DQLITE_TRY(consensus.propose_anywhere(mark, deadline).status().in(failure));
+    DQLITE_TRY(consensus.propose_anywhere(mark, deadline, 0, fence).status().in(failure));
   }
   const Result<raft::Index> index = consensus.propose_anywhere(
-      std::make_shared<const Bytes>(codec::encode(codec::DropDatabase{id})), deadline, id);
+      std::make_shared<const Bytes>(codec::encode(codec::DropDatabase{id})), deadline, id, fence);
   if (index.status().code() == Code::kUnknown)
     return index.status().in("the outcome of dropping " + database.name() + " is unknown");
-  if (!index) return index.status().in(failure);
+  if (!index) return as_not_committed(index.status(), fence).in(failure);
   base::log_event(base::Level::kInfo, "database dropped",
                   {{"database", database.name()}, {"index", *index}, {"node", node.directory()}});
   consensus.expect_entry(*index);
@@ -34,11 +46,12 @@ Result<uint64_t> drop_database(LocalNode& node, vfs::Database& database, DropCau
   return *index;
 }
 
-Result<uint64_t> drop_database(LocalNode& node, const std::string& name, Deadline deadline) {
+Result<uint64_t> drop_database(LocalNode& node, const std::string& name, Deadline deadline,
+                               const codec::Fence& fence) {
   if (Status current = node.access().read_barrier(deadline); !current)
     return current.in("cannot drop " + name);
   const vfs::SharedDatabase database = node.databases().find_name(name);
-  if (database != nullptr) return drop_database(node, *database, DropCause::kOrdered, deadline);
+  if (database != nullptr) return drop_database(node, *database, DropCause::kOrdered, deadline, fence);
   return Status(Code::kNotFound,
                 "cannot drop " + name + ": the cluster has no database of that name; see dqlite_databases");
 }

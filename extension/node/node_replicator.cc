@@ -82,7 +82,13 @@ void NodeReplicator::propose(vfs::ReplicatedProposal proposal) {
   translated.payload = std::move(proposal.payload);
   translated.preface = std::move(proposal.preface);
   translated.is_held = proposal.is_held;
+  translated.fence = proposal.fence;
   opened->propose(std::move(translated));
+}
+
+Status NodeReplicator::check_fence(const codec::Fence& fence) {
+  raft::Node* opened = node();
+  return opened == nullptr ? Status::ok() : opened->check_fence(fence);
 }
 
 void NodeReplicator::tell_commit() {

@@ -29,6 +29,7 @@ class NodeReplicator : public vfs::Replicator {
   Status bootstrap(bool adopted, Deadline deadline) override;
   Status allow_subdirectories(Deadline deadline) override;
   void propose(vfs::ReplicatedProposal proposal) override;
+  Status check_fence(const codec::Fence& fence) override;
   void tell_commit() override;
   void expect_entry(uint64_t index) override;
   Status confirm_leadership(uint64_t term, Deadline deadline) override;

@@ -22,9 +22,10 @@ struct OpenCall {
   uint32_t is_read_only = 0;
   uint32_t is_standby = 0;
   std::vector<int32_t> remove_after_ms{};
+  codec::Fence fence{};
   static void fields(auto& m, auto& each) {
     each(m.name, m.create, m.parameter_error, m.listen, m.join, m.timeout_ms, m.tls, m.is_read_only,
-         m.is_standby, m.remove_after_ms);
+         m.is_standby, m.remove_after_ms, m.fence);
   }
 };
 
@@ -38,6 +39,16 @@ Status NodeLeaseService::admit_member(const codec::sharing::Hello& hello) {
   if (is_member) return Status::ok();
   return {Code::kBusy,
           node_.consensus().status().address + " does not recognize this node as a member of its cluster"};
+}
+
+// The host cannot tell whether an older guest belongs to a program under --single, whose writes must be fenced.
+Status NodeLeaseService::admit_guest(const codec::sharing::Hello& hello) {
+  if (hello.sends_fence != 0 || node_.consensus().status().feature_level < raft::kFeatureLevelLocks)
+    return Status::ok();
+  return {Code::kRefused,
+          "cannot use the node of " + node_.directory() +
+              ": its cluster uses dqlite-run --single, and this program has loaded a dqlite library before "
+              "0.15.0; upgrade that library"};
 }
 
 Result<Bytes> NodeLeaseService::call(ByteView request, const Cancel& is_cancelled) {
@@ -60,6 +71,7 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   if (parameters.join) call.join.push_back(*parameters.join);
   if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));
   if (parameters.tls) call.tls.push_back(*parameters.tls);
+  call.fence = request.fence;
   call.is_read_only = request.is_read_only ? 1 : 0;
   call.is_standby = parameters.is_standby ? 1 : 0;
   if (parameters.remove_after_ms) call.remove_after_ms.push_back(*parameters.remove_after_ms);
@@ -87,6 +99,7 @@ Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   if (!call.join.empty()) request.parameters.join = call.join.front();
   if (!call.timeout_ms.empty()) request.parameters.timeout_ms = static_cast<int>(call.timeout_ms.front());
   if (!call.tls.empty()) request.parameters.tls = call.tls.front();
+  request.fence = call.fence;
   request.is_read_only = call.is_read_only != 0;
   request.parameters.is_standby = call.is_standby != 0;
   if (!call.remove_after_ms.empty()) request.parameters.remove_after_ms = call.remove_after_ms.front();

@@ -17,6 +17,7 @@ class NodeLeaseService final : public vfs::LeaseService {
   explicit NodeLeaseService(LocalNode& node) : node_(node) {}
 
   Status admit_member(const codec::sharing::Hello& hello) override;
+  Status admit_guest(const codec::sharing::Hello& hello) override;
   Result<Bytes> call(ByteView request, const Cancel& is_cancelled) override;
 
  private:

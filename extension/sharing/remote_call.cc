@@ -9,6 +9,7 @@
 #include "extension/admin/health_rows.h"
 #include "extension/admin/import_commands.h"
 #include "extension/admin/leader_commands.h"
+#include "extension/admin/lock_commands.h"
 #include "extension/admin/node_commands.h"
 #include "extension/admin/position_commands.h"
 #include "extension/admin/table_rows.h"
@@ -43,7 +44,9 @@ const AdminCommand* find_command(const std::string& name) {
                                       &kArchiveChooseCommand, &kArchiveFlushCommand,
                                       &kImportCommand,        &kImportProgressCommand,
                                       &kUnreplicatedCommand,  &kIsLostCommand,
-                                      &kDropLostCommand,      &kStartObstacleCommand}) {
+                                      &kDropLostCommand,      &kStartObstacleCommand,
+                                      &kClaimCommand,         &kFenceCommand,
+                                      &kLocksCommand,         &kSwitchoverCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;
@@ -62,7 +65,8 @@ struct CommandRequest {
   std::string name{};
   uint32_t timeout_ms = 0;
   SentRow arguments{};
-  static void fields(auto& m, auto& each) { each(m.name, m.timeout_ms, m.arguments); }
+  codec::Fence fence{};
+  static void fields(auto& m, auto& each) { each(m.name, m.timeout_ms, m.arguments, m.fence); }
 };
 
 struct CommandAnswer {
@@ -99,7 +103,7 @@ SqlRow from_sent(const SentRow& sent) {
 
 Bytes request_for(const AdminCommand& command, const CommandCall& call) {
   return write_fields(kCommandRequest, CommandRequest{command.name, static_cast<uint32_t>(call.timeout_ms),
-                                                      to_sent(call.arguments)});
+                                                      to_sent(call.arguments), call.fence});
 }
 
 // Decides how long a guest waits. Commands have time limits of their own, or none, so after each time-out of
@@ -195,7 +199,8 @@ Result<Bytes> answer_call(LocalNode& node, ByteView rest, const Cancel& is_cance
                                             static_cast<int>(request.timeout_ms),
                                             is_over,
                                             {},
-                                            Gateway::may_call_sqlite()});
+                                            Gateway::may_call_sqlite(),
+                                            request.fence});
   if (command->effect == AdminCommand::Effect::kIdempotent && is_over())
     return write_fields(CommandAnswer{.is_leaving = 1});
   CommandAnswer answer{.code = static_cast<uint32_t>(rows.status().code()),

@@ -1,6 +1,6 @@
 // Carries an admin command (extension/admin/admin_command.h) from a guest to its host, and the rows back.
 //
-//   request: u8 kCommandRequest | text name | u32 time-out in ms | row
+//   request: u8 kCommandRequest | text name | u32 time-out in ms | row | codec::Fence
 //   answer:  u32 1 if the next host is to be asked | u32 Code | text message | list of rows
 //
 // A row is a list of values: u32 type | u64 integer, or bits of a real | text. Texts and lists are those of

@@ -36,6 +36,7 @@ bool ConnectionNode::is_stopped() const {
 
 Result<SqlRows> ConnectionNode::run(const AdminCommand& command, CommandCall call) const {
   call.timeout_ms = connection->options().timeout_ms;
+  call.fence = connection->fence();
   return run_command_on(connection->node(), command, call);
 }
 

@@ -4,7 +4,9 @@
 #include <exception>
 #include <string>
 
+#include "extension/admin/health_rows.h"
 #include "extension/admin/import_commands.h"
+#include "extension/admin/lock_commands.h"
 #include "extension/admin/node_commands.h"
 #include "extension/client/port_probe.h"
 #include "extension/gateway/client_rights.h"
@@ -12,6 +14,7 @@
 #include "extension/sql/connection_node.h"
 #include "extension/sql/import_functions.h"
 #include "extension/sql/interrupt_probe.h"
+#include "extension/sql/key_functions.h"
 #include "extension/sql/script_table.h"
 #include "extension/sql/tables.h"
 #include "raft/log/directory_lock.h"
@@ -38,19 +41,44 @@ Result<SqlRows> owner_of_port(sqlite3* handle, const SqlRow& arguments) {
       probe_port(text_at(arguments, 0), deadline, [&probe] { return probe.is_interrupted(); })));
 }
 
-Result<SqlRows> call_in_directory(sqlite3*, const SqlRow& arguments) {
-  for (const AdminCommand* command :
-       {&kFoundCommand, &kRecoverCommand, &kTransferCommand, &kRemoveCommand, &kRoleCommand,
-        &kCheckpointCommand, &kDropCommand, &kIsLostCommand, &kDropLostCommand, &kUnreplicatedCommand}) {
+Result<SqlRows> call_in_directory(sqlite3* handle, const SqlRow& arguments) {
+  InterruptProbe probe(handle);
+  for (const AdminCommand* command : {&kFoundCommand, &kRecoverCommand, &kTransferCommand, &kRemoveCommand,
+                                      &kRoleCommand, &kCheckpointCommand, &kDropCommand, &kIsLostCommand,
+                                      &kDropLostCommand, &kUnreplicatedCommand, &kSwitchoverCommand}) {
     if (text_at(arguments, 2) != command->name) continue;
     DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(text_at(arguments, 0)));
     const auto* timeout_ms = value_at<int64_t>(arguments, 1);
     return run_command_on(
         *opened.node, *command,
         {.arguments = SqlRow(arguments.begin() + 3, arguments.end()),
-         .timeout_ms = timeout_ms == nullptr ? opened.timeout_ms : static_cast<int>(*timeout_ms)});
+         .timeout_ms = timeout_ms == nullptr ? opened.timeout_ms : static_cast<int>(*timeout_ms),
+         .is_cancelled = [&probe] { return probe.is_interrupted(); }});
   }
   return Status(Code::kInvalid, "no such function: " + text_at(arguments, 2));
+}
+
+// `node` is a directory or an address.
+Result<SqlRows> lock_rows_of(sqlite3* handle, std::string node, const CommandCall& call) {
+  if (node.starts_with('/')) {
+    DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(node));
+    return run_command_on(*opened.node, kLocksCommand, call);
+  }
+
+  DQLITE_TRY_VALUE(const raft::tls::Security security, take_security(handle, node));
+  DQLITE_TRY_VALUE(
+      RemoteNode remote,
+      RemoteNode::connect(node, security, std::chrono::milliseconds(call.timeout_ms), call.is_cancelled));
+  return request_health(remote, HealthScope::kLocks);
+}
+
+Result<SqlRows> locks_of_node(sqlite3* handle, const SqlRow& arguments) {
+  InterruptProbe probe(handle);
+  const auto* timeout_ms = value_at<int64_t>(arguments, 1);
+  const CommandCall call{.timeout_ms = timeout_ms == nullptr ? 0 : static_cast<int>(*timeout_ms),
+                         .is_cancelled = [&probe] { return probe.is_interrupted(); }};
+  DQLITE_TRY_VALUE(const SqlRows rows, lock_rows_of(handle, text_at(arguments, 0), call));
+  return one_value(lock_rows_json(rows));
 }
 
 Result<SqlRows> client_key_in_directory(sqlite3*, const SqlRow& arguments) {
@@ -107,6 +135,7 @@ int register_ctl_functions(sqlite3* handle) {
   add("dqlite_ctl_is_running", ctl_function<is_node_running>);
   add("dqlite_ctl_probe", ctl_function<owner_of_port>);
   add("dqlite_ctl_call", ctl_function<call_in_directory>);
+  add("dqlite_ctl_locks", ctl_function<locks_of_node>);
   add("dqlite_ctl_import", ctl_function<import_for_ctl>);
   add("dqlite_ctl_client_key", ctl_function<client_key_in_directory>);
   return rc;

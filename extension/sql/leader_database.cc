@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "extension/admin/leader_commands.h"
+#include "extension/admin/lock_commands.h"
 #include "extension/gateway/client_socket.h"
 #include "extension/gateway/failure.h"
 #include "extension/gateway/sql_text.h"
@@ -156,6 +157,10 @@ Result<SqlRows> LeaderDatabase::run_on_node(const AdminCommand& command, SqlRow 
                    {.arguments = std::move(arguments), .is_cancelled = [this] { return is_interrupted(); }});
 }
 
+bool LeaderDatabase::has_fence() const {
+  return own_ && target_.address.empty() && own_->connection->fence().is_set();
+}
+
 // --- finding the leader ---
 
 Result<LeaderDatabase::Target> LeaderDatabase::find(std::optional<std::string> location) {
@@ -230,6 +235,12 @@ Status LeaderDatabase::connect(Clock::time_point deadline) {
   session_ = std::move(leader.session);
   Status opened =
       node_->ask({.type = RequestType::kOpen, .text = target_.database}, ResponseType::kDatabase).status();
+  if (opened && has_fence()) {
+    const codec::Fence& fence = own_->connection->fence();
+    const std::string setting = "SELECT 1 WHERE dqlite_run_fence(" + std::to_string(fence.epoch) + ", " +
+                                std::to_string(static_cast<int64_t>(fence.claim)) + ")";
+    opened = node_->ask({.type = RequestType::kExecSql, .text = setting}, ResponseType::kResult).status();
+  }
   if (opened && script_timeout_) {
     const std::string setting =
         script_settings_ + "PRAGMA busy_timeout = " + std::to_string(script_timeout_->count());
@@ -272,6 +283,10 @@ std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string
     const Status status = ask(request, expected, answer, deadline);
     if (status) return std::nullopt;
     if (!may_be_retried(status) || is_interrupted() || Clock::now() >= deadline) return failure_of(status);
+
+    // The client protocol reports a fenced transaction like a change of the leader.
+    const Status fence = has_fence() ? run_on_node(kFenceCommand).status() : Status::ok();
+    if (fence.code() == Code::kNotCommitted) return RemoteFailure{vfs::kNotCommitted, fence.message()};
     std::this_thread::sleep_for(kBetweenAttempts);
   }
 }

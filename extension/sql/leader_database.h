@@ -97,6 +97,7 @@ class LeaderDatabase {
   Status ask(const codec::ClientRequest& request, codec::ResponseType expected, ByteView& answer,
              Clock::time_point deadline);
   bool is_interrupted();
+  [[nodiscard]] bool has_fence() const;
   [[nodiscard]] bool may_be_retried(const Status& status) const;
   RemoteFailure failure_of(const Status& status);
   // Rolls back on the leader. Returns whether a transaction was open there; unset if nobody knows.

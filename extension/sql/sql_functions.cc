@@ -13,6 +13,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/random.h"
 #include "extension/admin/leader_commands.h"
+#include "extension/admin/lock_commands.h"
 #include "extension/admin/node_commands.h"
 #include "extension/admin/position_commands.h"
 #include "extension/gateway/failure.h"
@@ -22,6 +23,7 @@
 #include "extension/process/signal_watch.h"
 #include "extension/sql/archive_functions.h"
 #include "extension/sql/backup_function.h"
+#include "extension/sql/claim_function.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/import_functions.h"
 #include "extension/sql/interrupt_probe.h"
@@ -130,6 +132,10 @@ Result<SqlRows> outcome_of_transaction(const ConnectionNode& node, const Command
   const std::string reason = rows && !rows->empty() ? text_at(rows->front(), 1) : "";
   if (!reason.empty()) vfs::report_error(node.connection->handle(), SQLITE_WARNING, reason);
   return rows;
+}
+
+Result<SqlRows> switch_program_over(const ConnectionNode& node, const CommandCall& call) {
+  return node.run(kSwitchoverCommand, call);
 }
 
 // How soon dqlite_serve() notices an interrupt.
@@ -428,6 +434,9 @@ constexpr Function kFunctions[] = {
     {"dqlite_progress", 2, SQLITE_DIRECTONLY, [](sqlite3_context*, int, sqlite3_value**) {}},
     {"dqlite_transfer", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kTransferCommand>>},
     {"dqlite_transfer", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kTransferCommand>>},
+    {"dqlite_switchover", 0, SQLITE_DIRECTONLY, kWithNode<interruptible<switch_program_over>>},
+    {"dqlite_switchover", 1, SQLITE_DIRECTONLY, kWithNode<interruptible<switch_program_over>>},
+    {"dqlite_switchover", 2, SQLITE_DIRECTONLY, kWithNode<interruptible<switch_program_over>>},
     {"dqlite_remove", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kRemoveCommand>>},
     {"dqlite_role", 2, SQLITE_DIRECTONLY, kWithNode<run_command<kRoleCommand>>},
     {"dqlite_recover", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kRecoverCommand>>},
@@ -455,6 +464,7 @@ int register_functions(sqlite3* handle) {
                                         nullptr, nullptr);
     if (rc != SQLITE_OK) return rc;
   }
+  if (int rc = register_claim_function(handle); rc != SQLITE_OK) return rc;
   return sqlite3_create_function_v2(handle, "dqlite_last_error", 0, SQLITE_UTF8, handle, guarded<last_error>,
                                     nullptr, nullptr, forget_connection);
 }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "extension/admin/health_rows.h"
+#include "extension/admin/lock_commands.h"
 #include "extension/admin/table_rows.h"
 #include "extension/gateway/client_rights.h"
 #include "extension/gateway/failure.h"
@@ -86,6 +87,10 @@ Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
   return node.run(kClusterCommand);
 }
 
+Result<SqlRows> rows_of_locks(sqlite3*, const ConnectionNode& node) {
+  return node.run(kLocksCommand);
+}
+
 Result<SqlRows> rows_of_databases(sqlite3*, const ConnectionNode& node) {
   return node.run(kDatabasesCommand);
 }
@@ -142,6 +147,10 @@ constexpr RowTable kTables[] = {
      rows_of_cluster},
     {"dqlite_databases", "CREATE TABLE dqlite_databases(name TEXT, size INTEGER, state TEXT, problem TEXT)",
      rows_of_databases},
+    {"dqlite_single",
+     "CREATE TABLE dqlite_single(name TEXT, holder INTEGER, address TEXT, is_self INTEGER, since TEXT, epoch INTEGER, "
+     "takeover_ms INTEGER, waiting INTEGER, waiting_on TEXT)",
+     rows_of_locks},
     {"dqlite_status", "CREATE TABLE dqlite_status(name TEXT, value)", rows_of_status},
     {"dqlite_verify",
      "CREATE TABLE dqlite_verify(member INTEGER, address TEXT, database TEXT, log_index INTEGER, pages INTEGER, "

@@ -1,0 +1,236 @@
+#include "extension/admin/lock_commands.h"
+
+#include <algorithm>
+
+#include "codec/cluster_lock.h"
+#include "codec/fields.h"
+#include "extension/admin/node_commands.h"
+#include "extension/archive/utc_time.h"
+#include "extension/node/backoff.h"
+#include "extension/node/json_text.h"
+
+namespace dqlite::extension {
+namespace {
+
+using codec::LockRequest;
+using codec::LockView;
+
+// Without a leader, the table shows the holders that this node knows.
+constexpr std::chrono::milliseconds kLockListTimeout{500};
+
+// --- a launcher's request ---
+
+// No program will make the first write, because it starts only when it has the lock.
+Status become_member(LocalNode& node, Deadline deadline) {
+  raft::Node& consensus = node.consensus();
+  if (consensus.node_state() == raft::NodeState::kNew && !node.is_meant_to_join() && !node.is_standby())
+    return node.cluster_bootstrap().found(deadline);
+  if (consensus.node_state() > raft::NodeState::kJoining) return Status::ok();
+  return {Code::kNoQuorum, assess_health(node.health_facts()).summary};
+}
+
+// A program would take a database that is still a plain file on another machine for its first start.
+bool is_ready_for_program(LocalNode& node, const std::string& database) {
+  if (!assess_health(node.health_facts()).is_ready) return false;
+  return database.empty() || node.existing_data().reserved_files().check(database).is_ok();
+}
+
+// Programs look at the size of the file to decide whether to create their tables.
+raft::Index catch_up_with_grant(LocalNode& node, const LockView& lock, const std::string& database,
+                                Deadline deadline) {
+  node.consensus().expect_entry(lock.fence.epoch);
+  if (!node.consensus().wait_applied(lock.fence.epoch, deadline).is_ok()) return 0;
+
+  node.databases().checkpointer().update_file(database, vfs::FileUpdate::kFirstContent,
+                                              deadline - Clock::now());
+  return Clock::now() < deadline ? node.consensus().status().applied_index : 0;
+}
+
+Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string& database, Deadline deadline,
+                        codec::LockAnswer& answer) {
+  raft::Node& consensus = node.consensus();
+  const bool waits = request.action == LockRequest::Action::kClaim && !request.fence.is_set();
+  if (waits) {
+    DQLITE_TRY(become_member(node, deadline));
+    DQLITE_TRY(consensus.raise_feature_level(raft::kFeatureLevelLocks, deadline).in("cannot use --single"));
+    answer.is_ready = request.is_ready = is_ready_for_program(node, database);
+  } else if (!request.fence.is_set() && consensus.recent_status().feature_level < raft::kFeatureLevelLocks) {
+    return Status::ok();  // no claim has reached a leader
+  }
+
+  DQLITE_TRY_VALUE(const std::vector<LockView> locks, consensus.ask_locks(request, deadline));
+  answer.lock = codec::lock_named(locks, request.name);
+  answer.own_address = consensus.recent_status().address;
+  if (waits && answer.lock.fence.claim == request.fence.claim)
+    answer.applied_index = catch_up_with_grant(node, answer.lock, database, deadline);
+  return Status::ok();
+}
+
+Result<SqlRows> answer_launcher(LocalNode& node, const CommandCall& call) {
+  const std::string encoded = text_at(call.arguments, 0);
+  LockRequest request;
+  if (!read_fields(Bytes(encoded.begin(), encoded.end()), request))
+    return Status(Code::kInvalid, "malformed lock request: dqlite-run and the node have different versions");
+
+  codec::LockAnswer answer;
+  const Status asked = ask_for_launcher(node, request, text_at(call.arguments, 1), call.deadline(), answer);
+  answer.status = with_refusal(asked, node.consensus());
+
+  const Bytes bytes = write_fields(answer);
+  return one_value(std::string(bytes.begin(), bytes.end()));
+}
+
+Result<SqlRows> check_caller_fence(LocalNode& node, const CommandCall& call) {
+  const Status checked = node.consensus().check_fence(call.fence);
+  if (checked.is_ok()) return SqlRows{};
+  return Status(Code::kNotCommitted, "transaction not committed: " + checked.message());
+}
+
+// --- the table ---
+
+Result<SqlRows> list_locks(LocalNode& node, const CommandCall&) {
+  raft::Node& consensus = node.consensus();
+  if (consensus.status().feature_level >= raft::kFeatureLevelLocks)
+    (void)consensus.ask_locks({}, Clock::now() + kLockListTimeout);  // the status keeps the reply
+
+  SqlRows rows;
+  for (const raft::LockStatus& lock : consensus.status().locks) rows.push_back(lock_row(lock));
+  return rows;
+}
+
+void append_lock_json(std::string& json, const SqlRow& row) {
+  for (size_t i = 0; i < std::size(kLockColumns); i++) {
+    json += i == 0 ? "{" : ", ";
+    append_json_text(json, kLockColumns[i]);
+    json += ": ";
+
+    if (const auto* text = value_at<std::string>(row, i)) {
+      append_json_text(json, *text);
+    } else {
+      const auto* number = value_at<int64_t>(row, i);
+      json += number == nullptr ? "null" : std::to_string(*number);
+    }
+  }
+  json += '}';
+}
+
+// --- switchover ---
+
+// Returns an empty text if the second argument is missing or NULL.
+Result<std::string> lock_name_in(const SqlRow& arguments) {
+  if (arguments.size() < 2 || value_at<std::nullptr_t>(arguments, 1) != nullptr) return std::string();
+
+  std::string name = text_at(arguments, 1);
+  if (codec::is_lock_name(name)) return name;
+  return Status(
+      Code::kInvalid,
+      std::string("invalid argument to dqlite_switchover(): expected the name of a lock as text; ") +
+          codec::kLockNameRule);
+}
+
+Result<LockView> choose_lock(std::vector<LockView> locks, const std::string& name) {
+  std::erase_if(locks, [](const LockView& lock) { return !lock.fence.is_set(); });
+  if (locks.empty())
+    return Status(Code::kRefused, "switchover refused: no program runs under dqlite-run --single");
+  if (name.empty() && locks.size() == 1) return locks.front();
+  if (const LockView named = codec::lock_named(locks, name); named.fence.is_set()) return named;
+
+  std::string names;
+  for (const LockView& lock : locks) names += (names.empty() ? "" : ", ") + lock.name;
+  const std::string cause = name.empty() ? "several locks are held" : "nobody holds the lock '" + name + "'";
+  return Status(Code::kRefused, "switchover refused: " + cause + "; name one of these locks: " + names);
+}
+
+// Returns 0 if the first argument names no member.
+Result<raft::NodeId> choose_successor(const SqlRow& arguments, const raft::NodeStatus& status) {
+  if (arguments.empty() || value_at<std::nullptr_t>(arguments, 0) != nullptr) return raft::NodeId{0};
+
+  raft::MemberChange named;
+  DQLITE_TRY(name_member(arguments, "dqlite_switchover", named));
+  raft::Configuration members;
+  for (const raft::MemberStatus& each : status.members) {
+    if (named.id != 0 ? each.member.id == named.id : each.member.address == named.address)
+      return each.member.id;
+    members.members.push_back(each.member);
+  }
+  return Status(Code::kNotFound, "there is no member " +
+                                     (named.id != 0 ? std::to_string(named.id) : "at " + named.address) +
+                                     "; the members are " + raft::text(members));
+}
+
+// The order is repeated, because a new leader does not know it.
+Result<LockView> await_successor(LocalNode& node, const LockRequest& order, const CommandCall& call) {
+  const Deadline deadline = call.deadline();
+  for (Backoff backoff;;) {
+    DQLITE_TRY_VALUE(const std::vector<LockView> locks, node.consensus().ask_locks(order, call.deadline()));
+    const LockView lock = codec::lock_named(locks, order.name);
+    if (lock.fence != order.fence && lock.is_running) return lock;
+
+    if (call.is_cancelled()) return interrupted();
+    if (backoff.pause(deadline)) continue;
+    return Status(Code::kTimeout,
+                  lock.fence == order.fence
+                      ? "timed out: the program on " + lock.address +
+                            " has not exited after SIGTERM yet; the switchover continues when it does"
+                      : "timed out: the program has stopped, and has not started on another machine yet");
+  }
+}
+
+Result<SqlRows> switch_over(LocalNode& node, const CommandCall& call) {
+  raft::Node& consensus = node.consensus();
+  const raft::NodeStatus status = consensus.status();
+  DQLITE_TRY_VALUE(const std::string name, lock_name_in(call.arguments));
+  DQLITE_TRY_VALUE(const raft::NodeId successor, choose_successor(call.arguments, status));
+
+  std::vector<LockView> locks;
+  if (status.feature_level >= raft::kFeatureLevelLocks) {
+    DQLITE_TRY_VALUE(locks, consensus.ask_locks({}, call.deadline()));
+  }
+  DQLITE_TRY_VALUE(const LockView before, choose_lock(std::move(locks), name));
+  if (before.member == successor) return one_value(before.address);
+
+  const LockRequest order{LockRequest::Action::kSwitchover, before.name, before.fence, successor};
+  DQLITE_TRY_VALUE(const LockView after, await_successor(node, order, call));
+  if (successor == 0 || after.member == successor) return one_value(after.address);
+  return Status(Code::kRefused,
+                "switchover failed: the program runs on " + after.address +
+                    " instead, because the chosen launcher has stopped waiting or its node is not ready");
+}
+
+}  // namespace
+
+SqlRow lock_row(const raft::LockStatus& lock) {
+  const LockView& view = lock.view;
+  const bool is_held = view.fence.is_set();
+  const archive::UtcTime since{std::chrono::milliseconds(view.since_unix_ms)};
+
+  std::string waiting_on;
+  for (const LockView::Waiter& waiter : view.waiters) {
+    if (waiter.is_ready) waiting_on += (waiting_on.empty() ? "" : ",") + waiter.address;
+  }
+  return {view.name,
+          number_if(is_held, view.member),
+          text_or_null(view.address),
+          int64_t{lock.is_active_here ? 1 : 0},
+          text_or_null(is_held ? archive::time_text(since) : ""),
+          number_if(is_held, view.fence.epoch),
+          number_if(is_held, view.takeover_ms),
+          number_if(lock.is_from_leader, view.ready_waiters()),
+          text_or_null(waiting_on)};
+}
+
+std::string lock_rows_json(const SqlRows& rows) {
+  std::string json = "[";
+  for (const SqlRow& row : rows) {
+    if (json.size() > 1) json += ", ";
+    append_lock_json(json, row);
+  }
+  return json + "]";
+}
+
+const AdminCommand kClaimCommand = {"claim", answer_launcher};
+const AdminCommand kFenceCommand = {"check_fence", check_caller_fence};
+const AdminCommand kLocksCommand = {"dqlite_single", list_locks};
+const AdminCommand kSwitchoverCommand = {"dqlite_switchover", switch_over, AdminCommand::Effect::kOnce};
+
+}  // namespace dqlite::extension

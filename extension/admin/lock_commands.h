@@ -1,0 +1,24 @@
+// The admin commands about the locks of `dqlite-run --single` (raft/locks/README.md).
+#pragma once
+
+#include "extension/admin/admin_command.h"
+#include "extension/admin/lock_columns.h"
+
+namespace dqlite::extension {
+
+// Takes an encoded codec::LockRequest of a launcher, and the name of its database, which may be empty. Returns an encoded
+// codec::LockAnswer.
+extern const AdminCommand kClaimCommand;
+// Fails with kNotCommitted if this node knows that the fence of the call is out of date.
+extern const AdminCommand kFenceCommand;
+// Returns the rows of dqlite_single.
+extern const AdminCommand kLocksCommand;
+// Takes a member and the name of a lock, each of which may be NULL. Returns the address at which the program then runs.
+extern const AdminCommand kSwitchoverCommand;
+
+// Returns a value for each of kLockColumns.
+SqlRow lock_row(const raft::LockStatus& lock);
+// Returns such rows as a JSON array of objects.
+std::string lock_rows_json(const SqlRows& rows);
+
+}  // namespace dqlite::extension

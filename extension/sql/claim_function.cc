@@ -1,0 +1,55 @@
+#include "extension/sql/claim_function.h"
+
+#include <cstdlib>
+
+#include "codec/cluster_lock.h"
+#include "codec/fields.h"
+#include "extension/admin/lock_commands.h"
+#include "extension/gateway/client_rights.h"
+#include "extension/process/node_registry.h"
+#include "extension/sql/connection_node.h"
+
+namespace dqlite::extension {
+namespace {
+
+const bool kIsClaimingProcess = ::secure_getenv(kClaimVariable) != nullptr;
+
+std::string bytes_of_value(sqlite3_value* value) {
+  const auto* bytes = static_cast<const char*>(sqlite3_value_blob(value));
+  return bytes == nullptr ? "" : std::string(bytes, static_cast<size_t>(sqlite3_value_bytes(value)));
+}
+
+Result<SqlRows> run_claim(sqlite3_value** values) {
+  const std::string directory = bytes_of_value(values[0]);
+  const std::shared_ptr<vfs::NodeAccess> node = node_registry().find(directory);
+  if (node == nullptr) return Status(Code::kRefused, "the node of " + directory + " has stopped");
+
+  return run_command_on(*node, kClaimCommand,
+                        {.arguments = {bytes_of_value(values[3]), bytes_of_value(values[1])},
+                         .timeout_ms = sqlite3_value_int(values[2])});
+}
+
+void claim_function(sqlite3_context* context, int, sqlite3_value** values) {
+  if (is_client_connection(sqlite3_context_db_handle(context)))
+    return sqlite3_result_error(context, "not authorized", -1);
+
+  try {
+    const Result<SqlRows> rows = run_claim(values);
+    const Bytes failure = write_fields(codec::LockAnswer{rows.status()});
+    const std::string answer =
+        rows.is_ok() ? text_at(rows->at(0), 0) : std::string(failure.begin(), failure.end());
+    sqlite3_result_blob(context, answer.data(), static_cast<int>(answer.size()), SQLITE_TRANSIENT);
+  } catch (const std::exception& error) {
+    sqlite3_result_error(context, error.what(), -1);
+  }
+}
+
+}  // namespace
+
+int register_claim_function(sqlite3* handle) {
+  if (!kIsClaimingProcess) return SQLITE_OK;
+  return sqlite3_create_function_v2(handle, "dqlite_run_claim", 4, SQLITE_UTF8 | SQLITE_DIRECTONLY, nullptr,
+                                    claim_function, nullptr, nullptr, nullptr);
+}
+
+}  // namespace dqlite::extension
