@@ -64,6 +64,7 @@ Result<CommandLine> read_command_line(const std::vector<std::string>& arguments,
       continue;
     }
     const std::string argument(vfs::trimmed(*next++));
+    line.last_option = name_of(argument);
     if (argument == "--") break;
     line.wants_help = argument == "--help" || argument == "-h";
     line.wants_version = argument == "--version";

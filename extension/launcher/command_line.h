@@ -33,6 +33,7 @@ struct CommandLine {
   std::set<std::string> flags;
   std::map<std::string, std::string> values;
   std::vector<std::string> words;
+  std::string last_option;  // the name of the option directly before the words; empty after `--`
 };
 
 // Returns kInvalid for an unknown option, a missing value, or two different values of one option.

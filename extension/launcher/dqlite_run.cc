@@ -25,6 +25,7 @@
 #include "extension/launcher/node_calls.h"
 #include "extension/launcher/node_process.h"
 #include "extension/launcher/run_options.h"
+#include "extension/launcher/single/single_supervisor.h"
 #include "extension/launcher/supervisor/supervisor.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
@@ -43,6 +44,7 @@ constexpr int kNotFound = 127;
 constexpr const char* kHelp =
     "usage: dqlite-run --database FILE [--listen HOST:PORT] [--join HOST:PORT,...] [--tls KEY]\n"
     "                  [--PARAMETER VALUE ...] [--serve] [--import] [--allow-unreplicated] [-- PROGRAM [ARGUMENT...]]\n"
+    "       dqlite-run --single[=NAME] [--takeover TIME] [--forward [HOST:]PORT] OPTION... -- PROGRAM [ARGUMENT...]\n"
     "       dqlite-run --check [OPTION...] [-- PROGRAM [ARGUMENT...]]\n"
     "\n"
     "Runs PROGRAM, and replicates the database FILE when the program opens it by its plain path. If FILE is a\n"
@@ -52,6 +54,10 @@ constexpr const char* kHelp =
     "With --serve, the node runs for as long as the program does, whether or not the program opens the database.\n"
     "With --import, all existing databases are replicated first. Otherwise each is replicated when it is opened.\n"
     "With --archive, a restore precedes the program, and the last transactions are archived however the program ends.\n"
+    "\n"
+    "With --single, every machine runs its node, but only one at a time runs the program. If that machine fails,\n"
+    "another starts the program after --takeover, by default 10s. Each NAME is a lock of its own. With --forward, a\n"
+    "machine that waits passes the TCP connections to that port on to the machine that runs the program.\n"
     "\n"
     "A program whose own SQLite cannot be reached is not started, unless --allow-unreplicated is given.\n"
     "If the program starts such a program, a warning is printed.\n"
@@ -107,6 +113,10 @@ Status admit(const Reachability& found) {
   return Status::ok();
 }
 
+std::string node_directory_of(const Options& options) {
+  return vfs::locate_database(vfs::without_links(options.database)).directory;
+}
+
 // An archive needs a process that outlives the program, which a signal or _exit() may end at any time.
 Status start_node_processes(const Options& options, const std::string& extension, Reach reach) {
   // With --serve the node process imports, so that the node does not restart before the program.
@@ -117,7 +127,7 @@ Status start_node_processes(const Options& options, const std::string& extension
   const bool archives = launcher::names_archive("archive") && may_host && reach != kUnreachable;
   if (!options.serves && !archives) return Status::ok();
 
-  const std::string directory = vfs::locate_database(vfs::without_links(options.database)).directory;
+  const std::string directory = node_directory_of(options);
   const launcher::NodeTask task{options.database, directory, extension, options.serves};
   if (options.serves) {
     DQLITE_TRY(launcher::start_supervisor(task, Status::ok));
@@ -140,6 +150,30 @@ int become(const Options& options) {
   const int error = errno;
   return fail(error == ENOENT ? kNotFound : kCannotRun,
               "cannot run " + options.program[0] + ": " + std::strerror(error) + options.advice_on_program);
+}
+
+// Returns only if the program cannot be run.
+int become_with_preload(const Options& options, const std::string& library, bool accepts_preload) {
+  if (!accepts_preload) return become(options);
+
+  if (const Status set = preload(library); !set) return fail(1, set.message());
+  ::setenv("DQLITE_WATCHED", vfs::without_links(options.database).c_str(), 1);
+  return become(options);
+}
+
+// Returns only if the supervisor cannot begin.
+int run_single(const Options& options, const std::string& extension, const std::string& library,
+               const std::optional<Reachability>& reach) {
+  if (!reach) {
+    return fail(kNotFound, "cannot run " + options.program[0] +
+                               ": it is not a program, or its interpreter is missing" +
+                               options.advice_on_program);
+  }
+  if (const Status admitted = admit(*reach); !admitted.is_ok()) return fail(1, admitted.message());
+
+  const launcher::NodeTask task{options.database, node_directory_of(options), extension, true, true};
+  const auto execute = [&] { return become_with_preload(options, library, reach->accepts_preload != 0); };
+  return fail(1, launcher::supervise_single(task, *options.single, execute).message());
 }
 
 // Variables with untidy names get their exact ones, since shells do not pass the others on.
@@ -198,16 +232,15 @@ int run(const std::vector<std::string>& words) {
 
   if (options->allows_unreplicated) ::setenv("DQLITE_ALLOW_UNREPLICATED", "1", 1);
   const std::optional<Reachability> reach = launcher::examine_command(options->program, false);
+  if (options->single) return run_single(*options, extension, *preloaded, reach);
+
   // Otherwise the exec will fail, and a node would remember the options of a command line that may be cut off.
   if (reach) {
     if (const Status admitted = admit(*reach); !admitted) return fail(1, admitted.message());
     if (const Status started = start_node_processes(*options, extension, reach->reach); !started)
       return fail(1, started.message());
-    if (reach->accepts_preload == 0) return become(*options);
   }
-  if (const Status set = preload(*preloaded); !set) return fail(1, set.message());
-  ::setenv("DQLITE_WATCHED", vfs::without_links(options->database).c_str(), 1);
-  return become(*options);
+  return become_with_preload(*options, *preloaded, !reach || reach->accepts_preload != 0);
 }
 
 }  // namespace

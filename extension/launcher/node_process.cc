@@ -9,6 +9,7 @@
 #include <atomic>
 #include <cerrno>
 #include <csignal>
+#include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <iostream>
@@ -21,6 +22,7 @@
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/node_calls.h"
+#include "extension/sql/claim_function.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
 
@@ -30,6 +32,8 @@ namespace {
 // An open that takes longer is probably waiting for other machines, and no longer delays the program.
 constexpr std::chrono::seconds kQuickOpenTime{1};
 constexpr int kFilePollMs = 20;
+
+enum class NodeUse : uint8_t { kAlone, kBesideProgram, kClaims };
 
 // The open has its own thread, because it waits for other machines without a limit.
 struct BackgroundOpen {
@@ -65,17 +69,21 @@ bool awaits_adoption() {
   return loaded_planner() != nullptr && loaded_planner()->has_file_to_adopt();
 }
 
-void open_database(void* library, const std::string& database, bool founds,
+void open_database(void* library, const std::string& database, NodeUse use,
                    const std::shared_ptr<BackgroundOpen>& outcome) {
   maybe_import(library, database);
 
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
-  const bool is_file = vfs::without_links(database).has_filename();
+  const std::filesystem::path path = vfs::without_links(database);
+  const bool founds = use == NodeUse::kAlone;
+  // A program under --single may take a missing file as the sign of its first start.
+  const bool is_file = path.has_filename() && (use != NodeUse::kClaims || awaits_adoption());
+  const std::string directory = path.has_filename() ? path.parent_path().string() : database;
   void* handle = nullptr;
   const bool is_open = open(is_file ? database.c_str() : ":memory:", &handle) == 0;
   if (is_open &&
       (is_file ? !founds || found_if_new(library, handle)
-               : start_directory(library, handle, database, founds && !awaits_adoption() ? "found" : ""))) {
+               : start_directory(library, handle, directory, founds && !awaits_adoption() ? "found" : ""))) {
     std::cerr << "dqlite-run: the node of " + database + " is running\n";
     ::eventfd_write(outcome->done, 1);
     // If another process runs the node, this one is next. The signals stay blocked.
@@ -105,15 +113,15 @@ bool may_program_precede_open(const std::string& database) {
   return !joins || !vfs::without_links(database).has_filename() || !awaits_adoption();
 }
 
-Status serve(const std::string& database, const std::string& extension, bool founds, int until,
+Status serve(const std::string& database, const std::string& extension, NodeUse use, int until,
              const std::function<void(NodeProgress)>& report) {
   const auto open = std::make_shared<BackgroundOpen>();
   if (until < 0 || open->done < 0)
     return {Code::kFull, std::string("cannot start the node: ") + std::strerror(errno)};
 
   DQLITE_TRY_VALUE(void* const library, load_system_sqlite(extension));
-  bool watches_files = may_program_precede_open(database);
-  std::thread(open_database, library, database, founds, open).detach();
+  bool watches_files = use != NodeUse::kClaims && may_program_precede_open(database);
+  std::thread(open_database, library, database, use, open).detach();
 
   const Deadline quick_end = Clock::now() + kQuickOpenTime;
   pollfd watched[] = {{until, POLLIN, 0}, {open->done, POLLIN, 0}};
@@ -135,12 +143,18 @@ Status serve(const std::string& database, const std::string& extension, bool fou
 }  // namespace
 
 Status run_node(const std::string& database, const std::string& extension) {
-  return serve(database, extension, true, watch_ending_signals(), [](NodeProgress) {});
+  return serve(database, extension, NodeUse::kAlone, watch_ending_signals(), [](NodeProgress) {});
 }
 
 Status run_node_beside_program(const std::string& database, const std::string& extension, int until,
                                const std::function<void(NodeProgress)>& report) {
-  return serve(database, extension, false, until, report);
+  return serve(database, extension, NodeUse::kBesideProgram, until, report);
+}
+
+Status run_node_for_claims(const std::string& database, const std::string& extension, int until,
+                           const std::function<void(NodeProgress)>& report) {
+  ::setenv(extension::kClaimVariable, "1", 1);
+  return serve(database, extension, NodeUse::kClaims, until, report);
 }
 
 void flush_archive(const std::string& directory, const std::string& extension) {

@@ -18,6 +18,9 @@ Status run_node(const std::string& database, const std::string& extension);
 // Starts the node without founding a cluster, and waits until the descriptor `until` is readable.
 Status run_node_beside_program(const std::string& database, const std::string& extension, int until,
                                const std::function<void(NodeProgress)>& report);
+// Does the same for --single. It creates no database file, and reports only kRunning.
+Status run_node_for_claims(const std::string& database, const std::string& extension, int until,
+                           const std::function<void(NodeProgress)>& report);
 // Archives the last transactions of a node that has not shut down cleanly, if there is an archive. If that fails, prints
 // the cause and exits.
 void flush_archive(const std::string& directory, const std::string& extension);

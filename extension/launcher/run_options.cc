@@ -80,7 +80,8 @@ std::string advice_on_program(const Words& before, const Words& program, const C
 void warn_of_late_options(const CommandSyntax& syntax, const vfs::Settings& inherited, Options& options) {
   for (const std::string& word : options.program) {
     const std::string name = word.starts_with("--") ? option_name_in(word, syntax) : "";
-    if (name != "listen" && name != "join" && name != "tls" && name != "archive") continue;
+    const bool is_late_single = name == "single" && !options.single;
+    if (name != "listen" && name != "join" && name != "tls" && name != "archive" && !is_late_single) continue;
     if (inherited.contains(name) || options.variables.contains(vfs::variable_of(name))) continue;
     options.warnings.push_back(option_text(name) + " follows the program, so it is passed to " +
                                options.program[0] +
@@ -210,7 +211,7 @@ void warn_of_values(const CommandLine& line, const vfs::Settings& inherited, Opt
 Status set_variables(const CommandLine& line, const vfs::Settings& inherited, Options& options) {
   std::string given;  // see vfs::source_of
   for (const auto& [name, value] : line.values) {
-    if (name == "database") continue;
+    if (name == "database" || std::ranges::count(kSingleOptionNames, name) != 0) continue;
     options.variables.emplace(vfs::variable_of(name), value);
     given += (given.empty() ? "" : " ") + option_text(name);
   }
@@ -227,10 +228,12 @@ Status set_variables(const CommandLine& line, const vfs::Settings& inherited, Op
 }  // namespace
 
 Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
-  CommandSyntax syntax{.flags = {"serve", "check", "allow_unreplicated", "subdirectories", "import"},
-                       .options = {"database"},
-                       .stops_at_first_word = true};
+  CommandSyntax syntax{
+      .flags = {"serve", "check", "allow_unreplicated", "subdirectories", "import", "single"},
+      .options = {"database"},
+      .stops_at_first_word = true};
   syntax.options.insert(syntax.options.end(), vfs::kParameterNames.begin(), vfs::kParameterNames.end());
+  syntax.options.insert(syntax.options.end(), std::begin(kSingleOptionNames), std::end(kSingleOptionNames));
   syntax.advise = [&syntax](const std::string& typed) { return advice_on_option(typed, syntax); };
   DQLITE_TRY_VALUE(const CommandLine line, read_command_line(arguments, syntax));
   Options options;
@@ -240,6 +243,7 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
   options.serves = line.flags.contains("serve");
   options.checks = line.flags.contains("check");
   options.allows_unreplicated = line.flags.contains("allow_unreplicated");
+  DQLITE_TRY_VALUE(options.single, read_single_options(line));
   options.program = line.words;
   const Words before(arguments.begin(), arguments.end() - std::ssize(options.program));
   if (!options.program.empty())

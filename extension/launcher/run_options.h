@@ -2,10 +2,12 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "codec/base/status.h"
+#include "extension/launcher/single/single_options.h"
 #include "vfs/options/settings.h"
 
 namespace dqlite::launcher {
@@ -13,10 +15,11 @@ namespace dqlite::launcher {
 struct Options {
   bool wants_help = false;
   bool wants_version = false;
-  bool serves = false;                           // --serve
-  bool checks = false;                           // --check
-  bool judges_only_program = false;              // true if the exit status of --check ignores the database
-  bool allows_unreplicated = false;              // --allow-unreplicated
+  bool serves = false;               // --serve
+  bool checks = false;               // --check
+  bool judges_only_program = false;  // true if the exit status of --check ignores the database
+  bool allows_unreplicated = false;  // --allow-unreplicated
+  std::optional<SingleOptions> single;
   std::map<std::string, std::string> variables;  // to be set: DQLITE_LISTEN, db1:9001
   std::string database;                          // absolute; empty only with --check
   std::vector<std::string> program;              // with its arguments; empty: only the node runs

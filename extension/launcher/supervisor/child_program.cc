@@ -4,9 +4,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <cstdlib>
+#include <string>
 #include <utility>
 
 #include "extension/launcher/supervisor/process_setup.h"
+#include "extension/launcher/supervisor/service_program.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -30,10 +33,17 @@ bool is_continued() {
 
 }  // namespace
 
+void begin_as_child_program(pid_t supervisor) {
+  die_with_parent(supervisor);
+  // Socket activation names the process that may use the sockets.
+  if (variable_names_process("LISTEN_PID", supervisor))
+    ::setenv("LISTEN_PID", std::to_string(::getpid()).c_str(), 1);
+}
+
 ChildProgram::ChildProgram(pid_t pid, std::span<const ProcessInfo> lineage,
-                           std::vector<ProcessInfo> inherited)
+                           std::vector<ProcessInfo> inherited, bool ends_all_processes)
     : pid_(pid),
-      ends_container_(is_main_process_of_container(lineage)),
+      ends_container_(ends_all_processes),
       terminal_(pid, lineage.size() > 1 && is_shell(lineage[1].command)),
       leftovers_(pid, std::move(inherited)) {}
 
@@ -122,10 +132,21 @@ void ChildProgram::end_as_failed() {
   if (exited_at_) return;
 
   kill_at_ = Clock::now() + kFailedProgramTimeout;
+  terminate();
+}
+
+void ChildProgram::terminate() {
   if (end_request_ != SIGTERM) signal_program(SIGTERM);
 }
 
+void ChildProgram::kill() {
+  is_killed_ = true;
+  signal_program(SIGKILL);  // it may have left its group
+  signal_group(SIGKILL);
+}
+
 bool ChildProgram::has_ended(pid_t node) {
+  if (is_killed_) leftovers_.kill_all(node);
   if (exited_at_) return leftovers_.advance(describe_end(), Clock::now() - *exited_at_, node);
 
   if (kill_at_ && Clock::now() >= *kill_at_) signal_group(SIGKILL);
@@ -146,15 +167,19 @@ ProgramEnd ChildProgram::describe_end() const {
 }
 
 Program::Wait ChildProgram::next_wait() const {
-  if (exited_at_ || kill_at_) return {.timeout_ms = kEndingPollMs};
+  if (exited_at_ || kill_at_ || is_killed_) return {.timeout_ms = kEndingPollMs};
   return {};
 }
 
 void ChildProgram::exit_like_program() const {
   if (kill_at_) ::_exit(1);
-  if (WIFEXITED(status_)) ::_exit(WEXITSTATUS(status_));
+  exit_like(status_);
+}
 
-  const int signal = WTERMSIG(status_);
+void exit_like(int status) {
+  if (WIFEXITED(status)) ::_exit(WEXITSTATUS(status));
+
+  const int signal = WTERMSIG(status);
   ::prctl(PR_SET_DUMPABLE, 0);  // the program's core dump must not be overwritten
   std::signal(signal, SIG_DFL);
   ::raise(signal);

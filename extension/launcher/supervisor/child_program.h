@@ -15,12 +15,26 @@
 
 namespace dqlite::launcher {
 
+// Called in the process that is to become the program.
+void begin_as_child_program(pid_t supervisor);
+// Ends this process as a child with this result of waitpid() has ended.
+[[noreturn]] void exit_like(int status);
+
 class ChildProgram : public Program {
  public:
-  // `lineage` and `inherited` are own_lineage() and own_children() from before the fork.
-  ChildProgram(pid_t pid, std::span<const ProcessInfo> lineage, std::vector<ProcessInfo> inherited);
+  // `lineage` and `inherited` are own_lineage() and own_children() from before the fork. With `ends_all_processes`, none of
+  // the program's processes outlives it.
+  ChildProgram(pid_t pid, std::span<const ProcessInfo> lineage, std::vector<ProcessInfo> inherited,
+               bool ends_all_processes);
 
+  [[nodiscard]] pid_t pid() const { return pid_; }
   [[nodiscard]] int terminal_descriptor() const { return terminal_.descriptor(); }
+  [[nodiscard]] bool has_exited() const { return exited_at_.has_value(); }
+
+  // Sends SIGTERM, unless the program has got it already.
+  void terminate();
+  // Kills the program and all its processes.
+  void kill();
 
   void handle_signal(const signalfd_siginfo& signal) override;
   void handle_child(pid_t child, int status) override;
@@ -46,6 +60,7 @@ class ChildProgram : public Program {
   std::map<int, Route> last_routes_;  // by signal
   int end_request_ = 0;               // the last signal that has asked only the program to end
   bool is_stop_requested_ = false;
+  bool is_killed_ = false;
   std::optional<Deadline> kill_at_;  // set by end_as_failed()
   std::optional<Clock::time_point> exited_at_;
   int status_ = 0;

@@ -49,6 +49,10 @@ bool Leftovers::advance(const ProgramEnd& end, Clock::duration since_exit, pid_t
   return since_exit >= kLeftoverTimeout + kKilledExitTimeout;
 }
 
+void Leftovers::kill_all(pid_t node) const {
+  for (const ProcessInfo& process : find(node)) ::kill(process.pid, SIGKILL);
+}
+
 std::vector<ProcessInfo> Leftovers::find(pid_t node) const {
   std::optional<std::vector<ProcessInfo>> children = own_children();
   if (!children) {

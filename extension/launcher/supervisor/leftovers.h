@@ -19,6 +19,7 @@ class Leftovers {
 
   // Sends the signals that are due. Returns true if nothing is left to wait for. `node` is the node process.
   bool advance(const ProgramEnd& end, Clock::duration since_exit, pid_t node);
+  void kill_all(pid_t node) const;
 
  private:
   [[nodiscard]] std::vector<ProcessInfo> find(pid_t node) const;

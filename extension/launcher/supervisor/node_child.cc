@@ -6,14 +6,16 @@
 
 #include "extension/launcher/messages.h"
 #include "extension/launcher/node_process.h"
+#include "extension/launcher/supervisor/claim_relay.h"
 #include "extension/launcher/supervisor/process_setup.h"
 #include "extension/launcher/supervisor/service_program.h"
 
 namespace dqlite::launcher {
 namespace {
 
-void wait_for_end_of_program(WatchedProgram program, int socket) {
-  if (receive_byte(socket) != 0) return;
+// Called when the supervisor has been killed.
+void outlast_program(WatchedProgram program) {
+  if (program.pid == 0) return;
 
   ServiceProgram orphan(program);
   if (program.dies_with_supervisor) {
@@ -30,16 +32,40 @@ void wait_for_end_of_program(WatchedProgram program, int socket) {
   }
 }
 
+void wait_for_end_of_program(WatchedProgram program, int socket) {
+  if (receive_byte(socket) == 0) outlast_program(program);
+}
+
+// If the supervisor is killed, the lock is released in its place, so that the successor need not wait for the expiry.
+void relay_claims(const NodeTask& task, WatchedProgram program, int socket) {
+  ClaimRelay relay(task.directory, task.database);
+  std::optional<ClaimPacket> last;
+  for (Bytes packet = receive_packet(socket); !packet.empty(); packet = receive_packet(socket)) {
+    last = decode_claim_packet(packet);
+    if (!last) return;
+
+    program.pid = last->program;
+    send_packet(socket, relay.ask(*last));
+  }
+
+  outlast_program(program);
+  if (!last) return;
+  last->request.action = codec::LockRequest::Action::kRelease;
+  (void)relay.ask(*last);
+}
+
 void report_progress(int socket, NodeProgress progress) {
   send_byte(socket, static_cast<char>(progress));
 }
 
 void serve_beside(const NodeTask& task, WatchedProgram program, int socket, std::chrono::milliseconds pause) {
   if (!is_readable(socket, static_cast<int>(pause.count()))) {
-    const Status served = run_node_beside_program(task.database, task.extension, socket,
-                                                  std::bind_front(report_progress, socket));
+    const auto run = task.claims ? run_node_for_claims : run_node_beside_program;
+    const Status served =
+        run(task.database, task.extension, socket, std::bind_front(report_progress, socket));
     if (!served.is_ok()) return print_problem(LOG_ERR, served.message());
   }
+  if (task.claims) return relay_claims(task, program, socket);
   wait_for_end_of_program(program, socket);
 }
 

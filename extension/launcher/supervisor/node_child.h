@@ -17,6 +17,8 @@ struct NodeTask {
   std::string extension;  // the path of dqlite.so
   // True if the process runs the node. Otherwise it only archives the last transactions after the program.
   bool serves = false;
+  bool claims =
+      false;  // true under --single: the process also passes lock requests to the node (claim_relay.h)
 };
 
 // Sends the values of NodeProgress to `socket`. Starts the node after `pause`. Prints the cause of a failure.

@@ -39,12 +39,19 @@ void NodeKeeper::stop() {
 
 void NodeKeeper::read_reports() {
   while (is_readable(socket_)) {
-    const char report = receive_byte(socket_);
-    if (report == 0) return close_socket();
+    const Bytes report = receive_packet(socket_);
+    if (report.empty()) return close_socket();
 
     may_start_program_ = true;
-    if (report == static_cast<char>(NodeProgress::kRunning)) running_since_ = Clock::now();
+    if (report.front() == static_cast<uint8_t>(NodeProgress::kRunning)) running_since_ = Clock::now();
+    if (report.front() == kClaimTag && std::exchange(is_claim_open_, false))
+      answer_ = decode_claim_answer(report);
   }
+}
+
+void NodeKeeper::send_claim(const codec::LockRequest& request, std::chrono::milliseconds timeout) {
+  is_claim_open_ = true;
+  send_packet(socket_, encode_claim_packet({program_.pid, static_cast<int32_t>(timeout.count()), request}));
 }
 
 void NodeKeeper::handle_exit(int status) {
@@ -52,6 +59,7 @@ void NodeKeeper::handle_exit(int status) {
   close_socket();
   const std::string failure = describe_node_exit(std::exchange(pid_, 0), status);
   const bool was_killed = WIFSIGNALED(status);
+  if (std::exchange(is_claim_open_, false)) answer_ = codec::LockAnswer{{Code::kUnknown, failure}};
 
   if (is_stopping_) {
     if (was_killed) print_problem(LOG_ERR, failure + " during its shutdown");

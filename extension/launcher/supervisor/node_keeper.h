@@ -2,8 +2,10 @@
 #pragma once
 
 #include <optional>
+#include <utility>
 
 #include "codec/base/clock.h"
+#include "extension/launcher/supervisor/claim_relay.h"
 #include "extension/launcher/supervisor/node_child.h"
 #include "extension/launcher/supervisor/rules.h"
 
@@ -21,6 +23,15 @@ class NodeKeeper {
   // `status` is the result of waitpid() for pid().
   void handle_exit(int status);
 
+  // --- with --single ---
+  // True if the node runs, and no request is open.
+  [[nodiscard]] bool takes_claim() const { return running_since_ && socket_ >= 0 && !is_claim_open_; }
+  // Each request gets one answer, which is a failure if the node process exits.
+  void send_claim(const codec::LockRequest& request, std::chrono::milliseconds timeout);
+  std::optional<codec::LockAnswer> take_answer() { return std::exchange(answer_, std::nullopt); }
+  // Names the program that the node process kills if the supervisor is killed; 0 for none.
+  void set_program(pid_t program) { program_.pid = program; }
+
   [[nodiscard]] pid_t pid() const { return pid_; }
   [[nodiscard]] int socket() const { return socket_; }
   [[nodiscard]] bool may_start_program() const { return may_start_program_; }
@@ -34,7 +45,7 @@ class NodeKeeper {
   void close_socket();
 
   NodeTask task_;
-  const WatchedProgram program_;
+  WatchedProgram program_;
   RestartPolicy restarts_;
 
   pid_t pid_ = 0;
@@ -44,6 +55,8 @@ class NodeKeeper {
   bool has_failed_ = false;
   bool is_stopping_ = false;
   bool has_retried_flush_ = false;
+  bool is_claim_open_ = false;
+  std::optional<codec::LockAnswer> answer_;
 };
 
 }  // namespace dqlite::launcher

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/prctl.h>
+#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -58,9 +59,22 @@ void die_with_parent(pid_t parent) {
   if (::getppid() != parent) ::_exit(1);
 }
 
+BlockedSignals::BlockedSignals() {
+  const sigset_t all = all_signals();
+  ::sigprocmask(SIG_BLOCK, &all, &first_mask_);
+  first_child_action_ = std::signal(SIGCHLD, SIG_DFL);  // while it is ignored, no exit status is kept
+  descriptor_ = ::signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
+}
+
+void BlockedSignals::restore() const {
+  ::close(descriptor_);
+  std::signal(SIGCHLD, first_child_action_);
+  ::sigprocmask(SIG_SETMASK, &first_mask_, nullptr);
+}
+
 Result<Forked> fork_with_socket() {
   int ends[2];
-  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) return cannot_supervise();
+  if (::socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) return cannot_supervise();
 
   const pid_t child = ::fork();
   if (child < 0) {
@@ -83,6 +97,21 @@ char receive_byte(int socket) {
   while (::read(socket, &byte, 1) < 0 && errno == EINTR) {
   }
   return byte;
+}
+
+void send_packet(int socket, ByteView packet) {
+  ::send(socket, packet.data(), packet.size(), MSG_NOSIGNAL);
+}
+
+Bytes receive_packet(int socket) {
+  ssize_t size = -1;
+  do {
+    size = ::recv(socket, nullptr, 0, MSG_PEEK | MSG_TRUNC);
+  } while (size < 0 && errno == EINTR);
+  if (size <= 0) return {};
+
+  Bytes packet(static_cast<size_t>(size));
+  return ::recv(socket, packet.data(), packet.size(), 0) == size ? packet : Bytes();
 }
 
 bool is_readable(int descriptor, int timeout_ms) {

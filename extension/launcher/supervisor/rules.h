@@ -54,7 +54,7 @@ struct ProgramEnd {
   int signal = 0;  // the signal that has asked the program to end, or 0
   bool was_handled = false;
   bool has_reached_group = false;
-  bool ends_container = false;
+  bool ends_container = false;  // also true under --single, where no process may outlive the program either
 };
 
 struct LeftoverPlan {

@@ -1,9 +1,12 @@
 #include "extension/launcher/supervisor/service_program.h"
 
+#include <sys/socket.h>
 #include <sys/syscall.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <cerrno>
+#include <cstddef>
 #include <cstdlib>
 #include <string>
 
@@ -34,6 +37,22 @@ bool is_started_as_service() {
 bool variable_names_process(const char* name, pid_t process) {
   const char* value = std::getenv(name);
   return value != nullptr && value == std::to_string(process);
+}
+
+void notify_service_manager(const std::string& lines) {
+  const char* variable = std::getenv("NOTIFY_SOCKET");
+  const std::string path = variable != nullptr ? variable : "";
+  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
+  if (path.empty() || path.size() > sizeof address.sun_path) return;
+
+  path.copy(address.sun_path, path.size());
+  if (path.front() == '@') address.sun_path[0] = 0;  // the abstract namespace
+  const auto size = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + path.size());
+
+  const int socket = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+  ::sendto(socket, lines.data(), lines.size(), MSG_DONTWAIT | MSG_NOSIGNAL,
+           reinterpret_cast<sockaddr*>(&address), size);
+  ::close(socket);
 }
 
 ServiceProgram::ServiceProgram(WatchedProgram program)

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <optional>
+#include <string>
 
 #include "codec/base/clock.h"
 #include "extension/launcher/supervisor/program.h"
@@ -13,6 +14,8 @@ namespace dqlite::launcher {
 bool is_started_as_service();
 // True if the environment variable has the ID of `process`.
 bool variable_names_process(const char* name, pid_t process);
+// Sends lines such as READY=1 to the service manager, if it listens for them.
+void notify_service_manager(const std::string& lines);
 
 class ServiceProgram : public Program {
  public:

@@ -28,14 +28,11 @@ Result<int> supervise_as_parent(const NodeTask& task, int signals) {
   DQLITE_TRY_VALUE(const Forked forked, fork_with_socket());
   ::setpgid(forked.child, forked.child);  // in both processes, because either may run first
   if (forked.child == 0) {
-    die_with_parent(supervisor);
-    // Socket activation names the process that may use the sockets.
-    if (variable_names_process("LISTEN_PID", supervisor))
-      ::setenv("LISTEN_PID", std::to_string(::getpid()).c_str(), 1);
+    begin_as_child_program(supervisor);
     return forked.socket;
   }
 
-  ChildProgram program(forked.child, lineage, std::move(inherited));
+  ChildProgram program(forked.child, lineage, std::move(inherited), is_main_process_of_container(lineage));
   give_up_descriptors({signals, forked.socket, program.terminal_descriptor()});
   NodeKeeper node(task, {.pid = forked.child, .owns_group = true, .dies_with_supervisor = true});
   run_supervisor_loop(program, node, signals, forked.socket);
@@ -63,22 +60,14 @@ Result<int> supervise_beside_service(const NodeTask& task, int signals) {
   ::_exit(0);
 }
 
-// The supervisor keeps all signals blocked. The program gets the mask and the actions that dqlite-run has inherited.
 Result<int> fork_supervisor(const NodeTask& task) {
-  const sigset_t all = all_signals();
-  const int signals = ::signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
+  const BlockedSignals blocked;
+  const int signals = blocked.descriptor();
   if (signals < 0) return cannot_supervise();
-
-  sigset_t first_mask;
-  ::sigprocmask(SIG_BLOCK, &all, &first_mask);
-  const auto first_action = std::signal(SIGCHLD, SIG_DFL);  // while it is ignored, no exit status is kept
 
   Result<int> gate =
       is_started_as_service() ? supervise_beside_service(task, signals) : supervise_as_parent(task, signals);
-
-  ::close(signals);
-  std::signal(SIGCHLD, first_action);
-  ::sigprocmask(SIG_SETMASK, &first_mask, nullptr);
+  blocked.restore();
   return gate;
 }
 

@@ -10,6 +10,7 @@ namespace dqlite::launcher {
 //
 // `gate` is the socket to the future program, which sends a byte when the node may start. It then gets a byte when the node
 // is ready for it. If the node cannot start, the socket is closed instead.
+// If `gate` is negative, the caller has started the node, and the program watches it.
 void run_supervisor_loop(Program& program, NodeKeeper& node, int signals, int gate);
 
 }  // namespace dqlite::launcher

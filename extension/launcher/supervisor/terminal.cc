@@ -65,6 +65,10 @@ Terminal::Terminal(pid_t program, bool is_child_of_shell) : program_(program), d
   offer_to_program();
 }
 
+Terminal::~Terminal() {
+  if (descriptor_ >= 0) ::close(descriptor_);
+}
+
 Foreground Terminal::foreground() const {
   const pid_t group = ::tcgetpgrp(descriptor_);
   if (group < 0) return Foreground::kNone;

@@ -17,6 +17,9 @@ class Terminal {
  public:
   // Must be called while this process has its original standard streams.
   Terminal(pid_t program, bool is_child_of_shell);
+  ~Terminal();
+  Terminal(const Terminal&) = delete;
+  Terminal& operator=(const Terminal&) = delete;
 
   [[nodiscard]] int descriptor() const { return descriptor_; }
   [[nodiscard]] bool is_relay(pid_t process) const { return relay_ > 0 && process == relay_; }

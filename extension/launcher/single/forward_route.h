@@ -1,0 +1,61 @@
+// Decides where `--forward` listens, and where connections go. Pure.
+//
+// A launcher forwards only to an epoch that is newer than any that it has held, and that is the newest that it has seen. So
+// epochs rise along any chain of launchers, and there is no circle.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "codec/cluster_lock.h"
+
+namespace dqlite::launcher {
+
+struct HostAndPort {
+  std::string host{};  // without brackets; may be empty
+  uint16_t port = 0;   // 0 if there is no address
+
+  [[nodiscard]] bool is_set() const { return port != 0; }
+  [[nodiscard]] std::string text() const;
+  bool operator==(const HostAndPort&) const = default;
+  static void fields(auto& m, auto& each) { each(m.host, m.port); }
+};
+
+// Reads PORT, :PORT, HOST:PORT or [IPv6]:PORT.
+std::optional<HostAndPort> parse_host_and_port(std::string_view text);
+
+struct ForwardRoute {
+  HostAndPort listen{};  // unset if the port must be free
+  HostAndPort target{};  // unset if new connections must be held
+  uint64_t epoch = 0;    // of the target
+
+  static void fields(auto& m, auto& each) { each(m.listen, m.target, m.epoch); }
+};
+
+class ForwardRouter {
+ public:
+  // `address` is the value of `--forward`.
+  explicit ForwardRouter(HostAndPort address) : address_(std::move(address)) {}
+
+  // Returns the route after a confirmed answer. `claim` is this launcher's.
+  const ForwardRoute& follow(const codec::LockAnswer& answer, uint64_t claim);
+  // Called when the last claim that was passed to `follow` starts its program.
+  void note_program_started() { started_claim_ = claim_; }
+  // Returns where the launcher listens while it may. Unset before the first answer.
+  [[nodiscard]] const HostAndPort& listen_address() const { return listen_address_; }
+
+ private:
+  [[nodiscard]] HostAndPort target_of(const codec::LockView& lock) const;
+
+  const HostAndPort address_;
+  HostAndPort listen_address_;
+  ForwardRoute route_;
+  uint64_t claim_ = 0;
+  uint64_t started_claim_ = 0;
+  uint64_t held_epoch_ = 0;
+  uint64_t newest_epoch_ = 0;
+};
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,65 @@
+#include "extension/launcher/single/single_options.h"
+
+#include <algorithm>
+
+#include "codec/cluster_lock.h"
+#include "extension/launcher/single/port_forwarder.h"
+#include "vfs/options/amounts.h"
+
+namespace dqlite::launcher {
+namespace {
+
+Result<uint32_t> read_takeover(const std::string& typed) {
+  const std::optional<int> milliseconds =
+      vfs::amount_of(typed, codec::kMinTakeoverMs, codec::kMaxTakeoverMs, vfs::kTimeUnits);
+  if (milliseconds) return static_cast<uint32_t>(*milliseconds);
+  return Status(Code::kInvalid,
+                "invalid --takeover '" + typed +
+                    "': expected a whole number with a unit from 1s to 1h, as in --takeover 10s");
+}
+
+Status check_single_program(const CommandLine& line) {
+  if (line.words.empty() && !line.flags.contains("check")) {
+    return {
+        Code::kInvalid,
+        "--single requires a program, as in: dqlite-run --single --database FILE -- PROGRAM; omit it to run only the node"};
+  }
+
+  // The name has ended the options, and so is the first word.
+  const bool has_separate_name = line.flags.contains("single") && line.words.size() > 1 &&
+                                 codec::is_lock_name(line.words[0]) && line.last_option == "single" &&
+                                 std::ranges::count(line.words, "--") != 0 && line.words[1].starts_with("--");
+  if (!has_separate_name) return Status::ok();
+  return {Code::kInvalid, "'" + line.words[0] +
+                              "' follows --single; if it is the lock's name, write --single=" +
+                              line.words[0] + "; if it is the program, put -- before it"};
+}
+
+}  // namespace
+
+Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line) {
+  const bool has_name = line.values.contains("single");
+  if (!has_name && !line.flags.contains("single")) {
+    for (const char* name : {"takeover", "forward"}) {
+      if (line.values.contains(name))
+        return Status(Code::kInvalid, option_text(name) + " requires --single; add that option");
+    }
+    return std::optional<SingleOptions>();
+  }
+  DQLITE_TRY(check_single_program(line));
+
+  SingleOptions options{has_name ? line.values.at("single") : codec::kDefaultLockName};
+  if (!codec::is_lock_name(options.name)) {
+    return Status(Code::kInvalid, "invalid --single '" + options.name + "': " + codec::kLockNameRule +
+                                      ", as in --single=scheduler");
+  }
+  if (line.values.contains("takeover")) {
+    DQLITE_TRY_VALUE(options.takeover_ms, read_takeover(line.values.at("takeover")));
+  }
+  if (line.values.contains("forward")) {
+    DQLITE_TRY_VALUE(options.forward, read_forward_address(line.values.at("forward")));
+  }
+  return std::optional(options);
+}
+
+}  // namespace dqlite::launcher

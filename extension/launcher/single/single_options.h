@@ -1,0 +1,23 @@
+// The options of dqlite-run for a program that must run once. They are no URI parameters, and are not passed on as variables.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "codec/base/status.h"
+#include "extension/launcher/command_line.h"
+
+namespace dqlite::launcher {
+
+struct SingleOptions {
+  std::string name;
+  uint32_t takeover_ms = 10000;
+  std::string forward{};  // see read_forward_address; empty without --forward
+};
+
+inline constexpr std::string_view kSingleOptionNames[] = {"single", "takeover", "forward"};
+
+// Returns nothing without --single.
+Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line);
+
+}  // namespace dqlite::launcher

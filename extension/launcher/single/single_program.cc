@@ -1,0 +1,218 @@
+#include "extension/launcher/single/single_program.h"
+
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <ctime>
+#include <utility>
+
+#include "codec/base/random.h"
+#include "extension/launcher/messages.h"
+#include "extension/launcher/supervisor/process_setup.h"
+#include "extension/launcher/supervisor/service_program.h"
+
+namespace dqlite::launcher {
+namespace {
+
+// Unlike Clock, this clock runs while the machine is suspended.
+Deadline boot_time() {
+  timespec now{};
+  ::clock_gettime(CLOCK_BOOTTIME, &now);
+  return Deadline(std::chrono::seconds(now.tv_sec) + std::chrono::nanoseconds(now.tv_nsec));
+}
+
+uint64_t unix_time_ms() {
+  return static_cast<uint64_t>(std::chrono::system_clock::now().time_since_epoch() /
+                               std::chrono::milliseconds(1));
+}
+
+// An ignored signal, as under nohup, stays ignored. A SIGHUP from a process asks for a reload.
+bool ends_the_wait(const signalfd_siginfo& signal) {
+  const int number = static_cast<int>(signal.ssi_signo);
+  struct sigaction action {};
+  if (::sigaction(number, nullptr, &action) != 0 || action.sa_handler == SIG_IGN) return false;
+  return asks_to_end(number) || (number == SIGHUP && signal.ssi_code > 0);
+}
+
+}  // namespace
+
+SingleProgram::SingleProgram(SingleOptions options, NodeKeeper& node, Execute execute)
+    : options_(std::move(options)),
+      node_(node),
+      execute_(std::move(execute)),
+      forwarder_(options_.forward),
+      report_(options_.name) {
+  begin_claim();
+}
+
+void SingleProgram::begin_claim() {
+  const Result<uint64_t> claim = base::random_number();
+  claimant_.emplace(codec::LockRequest{.name = options_.name,
+                                       .fence = {0, claim.is_ok() ? *claim : 0},
+                                       .takeover_ms = options_.takeover_ms,
+                                       .forward = options_.forward},
+                    boot_time());
+  if (!claim.is_ok()) fail(claim.status().message());
+}
+
+// --- inputs ---
+
+void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
+  const int number = static_cast<int>(signal.ssi_signo);
+  if (child_) {
+    must_exit_ |= ends_the_wait(signal);
+    return child_->handle_signal(signal);
+  }
+
+  if (number == SIGTSTP) {
+    ::raise(SIGTSTP);
+    return deliver_pending(SIGTSTP);
+  }
+  if (!ends_the_wait(signal) || must_exit_) return;
+
+  // An exit status of 0 would tell a script that the program has run.
+  exit_status_ = W_EXITCODE(0, number);
+  stop_waiting();
+}
+
+void SingleProgram::handle_child(pid_t child, int status) {
+  if (!WIFSTOPPED(status) && forwarder_.handle_exit(child, status)) return;
+  if (!child_) return;
+
+  // After a pause of this process, the program may have exited because it was fenced.
+  carry_out(claimant_->advance(boot_time()));
+  child_->handle_child(child, status);
+  if (child != child_->pid() || WIFSTOPPED(status)) return;
+
+  exit_status_ = status;
+  must_exit_ |= !claimant_->has_ended_program();
+}
+
+void SingleProgram::handle_answer(const codec::LockAnswer& answer) {
+  if (is_waiting() && failure_class(answer.status.code()) == FailureClass::kCaller)
+    fail(answer.status.message());
+
+  const uint64_t claim = claimant_->fence().claim;
+  report_.note_answer(answer);
+  carry_out(claimant_->handle_answer(answer, boot_time()));
+  if (!is_waiting()) return;
+
+  report_.report_wait(answer, claim);
+  if (answer.status.is_ok()) forwarder_.follow(answer, claim);
+}
+
+void SingleProgram::end_as_failed() {
+  fail(child_ ? "ending the program: its node cannot be restarted; see the errors above"
+              : program_not_started().message());
+}
+
+void SingleProgram::fail(const std::string& message) {
+  if (std::exchange(has_failed_, true)) return;
+
+  print_problem(LOG_ERR, message);
+  if (child_) child_->end_as_failed();
+  stop_waiting();
+}
+
+void SingleProgram::stop_waiting() {
+  must_exit_ = true;
+  claimant_->withdraw(boot_time());
+}
+
+// --- steps ---
+
+bool SingleProgram::has_ended(pid_t node) {
+  carry_out(claimant_->advance(boot_time()));
+  if (const std::optional<codec::LockAnswer> answer = node_.take_answer()) handle_answer(*answer);
+  if (node_.has_failed()) end_as_failed();
+  if (child_ && child_->has_ended(node)) end_run();
+
+  const bool is_done = claimant_->state() == Claimant::State::kDone;
+  if (must_exit_ && (is_done || !has_claimed_)) {
+    forwarder_.stop();
+    return true;
+  }
+
+  if (is_done) begin_claim();
+  send_request();
+  return false;
+}
+
+void SingleProgram::send_request() {
+  if (!node_.takes_claim()) return;
+
+  std::optional<codec::LockRequest> request = claimant_->take_request(boot_time());
+  if (!request) return;
+
+  request->unix_time_ms = unix_time_ms();
+  node_.send_claim(*request, claimant_->request_timeout());
+  if (!std::exchange(has_claimed_, true)) notify_service_manager("READY=1");
+}
+
+void SingleProgram::carry_out(Claimant::Action action) {
+  switch (action) {
+    case Claimant::Action::kNone:
+      return;
+    case Claimant::Action::kStartProgram:
+      return start_program();
+    case Claimant::Action::kTerminateProgram:
+      report_.report_stop(claimant_->state() == Claimant::State::kSwitching);
+      return child_->terminate();
+    case Claimant::Action::kKillProgram:
+      child_->kill();
+      return report_.report_kill();
+  }
+}
+
+void SingleProgram::start_program() {
+  forwarder_.yield_port();
+  report_.report_start(claimant_->fence().epoch);
+
+  const pid_t supervisor = ::getpid();
+  const std::vector<ProcessInfo> lineage = own_lineage();
+  std::vector<ProcessInfo> inherited = own_children().value_or(std::vector<ProcessInfo>());
+
+  // This process may have been paused since the renewal.
+  const bool has_lock = claimant_->advance(boot_time()) == Claimant::Action::kNone;
+  const pid_t child = has_lock ? ::fork() : -1;
+  if (child < 0) {
+    if (has_lock) fail(cannot_supervise().message());
+    return claimant_->program_ended(boot_time());
+  }
+
+  ::setpgid(child, child);  // in both processes, because either may run first
+  if (child == 0) {
+    begin_as_child_program(supervisor);
+    ::_exit(execute_(claimant_->fence()));
+  }
+
+  child_.emplace(child, lineage, std::move(inherited), true);
+  node_.set_program(child);
+}
+
+void SingleProgram::end_run() {
+  child_.reset();
+  node_.set_program(0);
+  claimant_->program_ended(boot_time());
+}
+
+// The wait is short, because poll() does not count the time of a suspend.
+Program::Wait SingleProgram::next_wait() const {
+  std::chrono::milliseconds wait = codec::kClaimInterval / 2;
+  const Deadline now = boot_time();
+  const Deadline next = claimant_->next_deadline();
+
+  // A request that is overdue waits for the node, whose report ends the wait.
+  if (next > now || node_.takes_claim())
+    wait =
+        std::clamp(std::chrono::ceil<std::chrono::milliseconds>(std::min(next, now + wait) - now), {}, wait);
+  return {.timeout_ms = static_cast<int>(wait.count())};
+}
+
+void SingleProgram::exit_like_program() const {
+  if (has_failed_) ::_exit(1);
+  exit_like(exit_status_);
+}
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,59 @@
+// A program under `--single`, as the supervisor's loop sees it. It waits for the lock, runs the program as a ChildProgram, and
+// carries out what its Claimant decides. If the claimant has ended the program, it waits again with a new claim.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "extension/launcher/single/claimant.h"
+#include "extension/launcher/single/port_forwarder.h"
+#include "extension/launcher/single/single_options.h"
+#include "extension/launcher/single/wait_report.h"
+#include "extension/launcher/supervisor/child_program.h"
+#include "extension/launcher/supervisor/node_keeper.h"
+
+namespace dqlite::launcher {
+
+class SingleProgram : public Program {
+ public:
+  // Runs the program in a forked child, and returns an exit status if that fails.
+  using Execute = std::function<int(const codec::Fence&)>;
+
+  SingleProgram(SingleOptions options, NodeKeeper& node, Execute execute);
+
+  void handle_signal(const signalfd_siginfo& signal) override;
+  void handle_child(pid_t child, int status) override;
+  void end_as_failed() override;
+  bool has_ended(pid_t node) override;
+  [[nodiscard]] Wait next_wait() const override;
+
+  [[noreturn]] void exit_like_program() const;
+
+ private:
+  void begin_claim();
+  void send_request();
+  void handle_answer(const codec::LockAnswer& answer);
+  void carry_out(Claimant::Action action);
+  void start_program();
+  void end_run();
+  void stop_waiting();
+  void fail(const std::string& message);
+  [[nodiscard]] bool is_waiting() const { return claimant_->state() == Claimant::State::kWaiting; }
+
+  const SingleOptions options_;
+  NodeKeeper& node_;
+  const Execute execute_;
+  PortForwarder forwarder_;
+  WaitReport report_;
+
+  std::optional<Claimant> claimant_;  // always set
+  bool has_claimed_ = false;          // true once a request was sent
+  std::optional<ChildProgram> child_;
+
+  bool must_exit_ = false;
+  bool has_failed_ = false;
+  int exit_status_ = 0;  // in the form of waitpid()
+};
+
+}  // namespace dqlite::launcher

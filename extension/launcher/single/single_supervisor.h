@@ -1,0 +1,17 @@
+// The supervisor of `--single`. README.md describes its processes. Called before any thread exists.
+#pragma once
+
+#include <functional>
+
+#include "codec/base/status.h"
+#include "extension/launcher/single/single_options.h"
+#include "extension/launcher/supervisor/node_child.h"
+
+namespace dqlite::launcher {
+
+// Runs the node, and the program whenever this launcher holds the lock. Exits like the program, and returns only if it cannot
+// begin. `execute` runs the program in a child process, and returns an exit status if that fails.
+Status supervise_single(const NodeTask& task, const SingleOptions& options,
+                        const std::function<int()>& execute);
+
+}  // namespace dqlite::launcher

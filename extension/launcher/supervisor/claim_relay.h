@@ -1,0 +1,47 @@
+// Carries the lock requests of `--single` from the supervisor to the node. The supervisor keeps the lock's clock, because it can
+// end the program whatever happens to the node process.
+//
+// A request is a packet with kClaimTag and a ClaimPacket. Its answer is a packet with kClaimTag and a codec::LockAnswer.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "codec/bytes.h"
+#include "codec/cluster_lock.h"
+
+namespace dqlite::launcher {
+
+// Differs from all other bytes that the supervisor and the node process exchange.
+inline constexpr uint8_t kClaimTag = 0x80;
+
+struct ClaimPacket {
+  int32_t program = 0;  // the process ID; 0 while no program runs
+  int32_t timeout_ms = 0;
+  codec::LockRequest request{};
+  static void fields(auto& m, auto& each) { each(m.program, m.timeout_ms, m.request); }
+};
+
+Bytes encode_claim_packet(const ClaimPacket& claim);
+// Returns nothing for any other packet.
+std::optional<ClaimPacket> decode_claim_packet(ByteView packet);
+codec::LockAnswer decode_claim_answer(ByteView packet);
+
+// The node process's side. The node must have been opened before `ask` is called.
+class ClaimRelay {
+ public:
+  ClaimRelay(std::string directory, const std::string& database);
+
+  // Returns the packet of the answer. Blocks for about the timeout of the request at most.
+  Bytes ask(const ClaimPacket& claim);
+
+ private:
+  Result<Bytes> call_node(const ClaimPacket& claim);
+
+  const std::string directory_;
+  const std::string name_;  // of the database; empty if a directory is selected
+  void* library_ = nullptr;
+  void* handle_ = nullptr;
+};
+
+}  // namespace dqlite::launcher
