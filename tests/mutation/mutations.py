@@ -7,16 +7,17 @@ belong here.
 
 import collections
 
-Mutation = collections.namedtuple("Mutation", "name file edits process_test")
+Mutation = collections.namedtuple("Mutation", "name file edits process_test sim_group")
 ALL = []
 
 
-def mutation(name, file, *texts, process_test=None):
+def mutation(name, file, *texts, process_test=None, sim_group=None):
     """texts: what is there, what takes its place, and again.
 
     process_test: the name of a test in tests/process, which is run instead of the unit tests.
+    sim_group: the name of a group in tests/sim, which is run instead of the unit tests.
     """
-    ALL.append(Mutation(name, file, list(zip(texts[::2], texts[1::2])), process_test))
+    ALL.append(Mutation(name, file, list(zip(texts[::2], texts[1::2])), process_test, sim_group))
 
 
 # --- directories that were set back ---
@@ -653,3 +654,20 @@ mutation("a member needs the store to start", PLAN, "if (facts_.history == Histo
 mutation("a takeover asks the store", PLAN, "!plan_.archive.empty() && !is_in_use();", "!plan_.archive.empty();")
 mutation("a refusal advises deleting the databases", PLAN, "move its remaining databases away", "delete its remaining databases")
 mutation("join in the program's URI is ignored after a restore", PLAN, "may_join = parameters_.join || parameters_.listen;", "may_join = false;")
+
+# --- the seven rules of dqlite-run --single, in their order (raft/locks/README.md) ---
+ARBITER = "raft/locks/lock_arbiter.cc"
+CLAIMANT = "extension/launcher/single/claimant.cc"
+mutation("a forwarded command loses its fence", "raft/pipeline/proposer.cc", "  request.fence = command.proposal.fence;\n", "",
+         sim_group="SimLocks")
+mutation("a fence is current until the next grant is committed", "raft/core/proposals.cc",
+         "!configuration().is_current(proposal.fence)", "!configurations.at(commit).second.is_current(proposal.fence)", sim_group="SimLocks")
+mutation("a renewal is confirmed without a majority", "raft/locks/lock_server.cc",
+         "pending_[ticket] = {from, call.id};", "pending_[ticket] = {from, call.id, true};", sim_group="SimLocks")
+mutation("a new leader gives a holder half a period", ARBITER, "lock.tenure = {.renewed_at = now};",
+         "lock.tenure = {.renewed_at = now - std::chrono::milliseconds(is_gathering(now) ? held.takeover_ms / 2 : 0)};", sim_group="SimLocks")
+mutation("a holder counts its period from the confirmation", CLAIMANT,
+         "if (renews()) confirmed_at_ = *sent_at;", "if (renews()) confirmed_at_ = now;", sim_group="SimLocks")
+mutation("a program starts before its node has applied the grant", CLAIMANT,
+         "  if (answer.applied_index < holder.epoch) return Action::kNone;\n", "", sim_group="SimLocks")
+mutation("any release frees a lock", ARBITER, "  if (!is_from_holder(request, lock.holder)) return;\n", "", sim_group="SimLocks")

@@ -198,6 +198,24 @@ def three_with_replica(cluster, addresses):
     return [40]
 
 
+def three_with_locks(cluster, addresses):
+    """At feature level 4. The Raft log has the grant and the release of one lock, and another lock is held."""
+    begin_three(cluster, addresses)
+    launcher = [cluster.extension.with_name("dqlite-run"), "--database", "n2/", "--takeover", "1h"]
+    options = {"cwd": cluster.root, "env": os.environ | cluster.environment}
+    subprocess.run([*launcher, "--single=migrate", "--", "true"], check=True, **options)
+    holder = subprocess.Popen([*launcher, "--single", "--", "sleep", "60"], **options)
+    cluster.wait_answer("n1", "SELECT name FROM dqlite_single WHERE epoch;", ["default"])
+    write_rows(cluster, "n1", 21, 40)
+    holder.send_signal(signal.SIGSTOP)
+    with open(f"/proc/{holder.pid}/task/{holder.pid}/children", encoding="ascii") as children:
+        for pid in children.read().split():
+            os.kill(int(pid), signal.SIGKILL)
+    holder.kill()
+    kill_all(cluster)
+    return [40]
+
+
 def archive_and_lose(cluster):
     """Returns the archive of another cluster, which has 20 rows."""
     store = cluster.root / "store"
@@ -228,7 +246,7 @@ def alone_provisional(cluster, _):
 
 
 STATES = (alone_ended, alone_killed, alone_adopted, alone_in_large, alone_in_checkpoint, three_ended, three_killed,
-          three_in_large, three_dropped, three_with_subdirectories, three_with_replica, alone_restored, alone_provisional)
+          three_in_large, three_dropped, three_with_subdirectories, three_with_replica, alone_restored, alone_provisional, three_with_locks)
 
 
 def describe(archive, addresses, extension, scratch):

@@ -211,7 +211,7 @@ class SeveralServersTest(ExistingDataTest):
     def test_a_founder_without_the_list_replaces_no_different_file(self):
         self.make("n1/app.db", "old")
         self.make("n2/app.db", "new")
-        founder = self.program(child.enter, f"file:n2/app.db?vfs=dqlite&timeout=60s&listen={self.addresses['n2']}")
+        founder = self.idle().enter(f"file:n2/app.db?vfs=dqlite&timeout=60s&listen={self.addresses['n2']}")
         for name in ("n1", "n3"):
             self.launch(name)
 

@@ -10,7 +10,7 @@ from processes import REPOSITORY
 PAGE = "dqlite-run.md"
 TEXT = (REPOSITORY / "docs" / PAGE).read_text()
 # dqlite-run sets these for its own libraries.
-INTERNAL = {"DQLITE_EXTENSION", "DQLITE_RUN_COMPARED", "DQLITE_RUN_OPTIONS", "DQLITE_WATCHED"}
+INTERNAL = {"DQLITE_EXTENSION", "DQLITE_RUN_COMPARED", "DQLITE_RUN_FENCE", "DQLITE_RUN_OPTIONS", "DQLITE_WATCHED"}
 
 
 def first_column(heading, pattern):
@@ -41,8 +41,7 @@ class DqliteRunPageTest(LaunchingTest):
         self.assertEqual(read - self.parameters, first_column("Environment", r"DQLITE_\w+") - self.parameters)
 
     def test_the_commands_run_as_printed(self):
-        *commands, _cron_script = blocks(PAGE)  # applications_test.py runs that one on three nodes
-        create, plan, insert, check = (self.output("sh", "-ec", command, PATH=f"{RUN.parent}:{os.environ['PATH']}") for command in commands)
+        create, plan, insert, check = (self.output("sh", "-ec", command, PATH=f"{RUN.parent}:{os.environ['PATH']}") for command in blocks(PAGE))
         self.assertEqual(("1\n", "hello\n"), (create, insert))
         self.assertIn("can be reached", check)
         self.assertIn("app.db", plan)

@@ -1,4 +1,4 @@
-"""Runs every code block of docs/applications.md, and the cron script of docs/dqlite-run.md, against real nodes."""
+"""Runs every code block of docs/applications.md against real nodes."""
 
 import contextlib
 import os
@@ -17,7 +17,6 @@ PAGE = "applications.md"
 REQUEST_TABLE, RUN_ONCE, DELETE_REQUESTS = code_blocks(PAGE, "Retrying")
 DIAGNOSIS, = code_blocks(PAGE, "Database is locked")
 ONE_NODE, THREE_NODES = code_blocks(PAGE, "Developing on one machine")
-CRON_SCRIPT, = code_blocks("dqlite-run.md", "Other people's applications")
 TAKE_JOB, = code_blocks(PAGE, "Polling for jobs")
 COMMITS, TRIGGERS, CHANGES, DELETE_CHANGES = code_blocks(PAGE, "Noticing changes on any machine")
 
@@ -159,12 +158,6 @@ class ApplicationsTest(ScratchTest):
         self.assertEqual([], self.cluster.run(self.followers[0], "BEGIN IMMEDIATE; INSERT INTO effect VALUES(1);"))
         self.assertIn("database is locked", str(self.cluster.run(self.leader, "PRAGMA busy_timeout = 1; INSERT INTO effect VALUES(2);")))
         wait_until(lambda: any(line.startswith("writer|app.db") for line in self.cluster.run(self.leader, DIAGNOSIS)), "the writer")
-
-    def test_the_cron_script_runs_the_job_on_the_leader_only(self):
-        def runs_job(name):
-            script = CRON_SCRIPT.replace("/var/lib/app", name).replace("send-reminders", "echo sent")
-            return subprocess.check_output(["sh", "-c", script], cwd=self.directory, env=WITH_LAUNCHER) == b"sent\n"
-        wait_until(lambda: list(filter(runs_job, NODES)) == [self.cluster.wait_leader(NODES)], "one job, on the leader")
 
     def test_an_idle_worker_needs_no_write_lock_and_a_job_is_taken_once(self):
         def take_job(name):

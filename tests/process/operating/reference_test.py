@@ -1,12 +1,15 @@
 """docs/reference.md agrees with the code: functions, columns, URI parameters, error codes, status names and metrics."""
 
 import re
+import subprocess
 import sys
 
 from child import connect
 from cluster import REPOSITORY
 from clusters import ClusterTest
-from processes import ScratchTest, free_port
+from launching import RUN
+from nodes import TIMEOUT_S
+from processes import ScratchTest, free_port, wait_until
 from web import fetch
 
 sys.path.append(str(REPOSITORY / "tests" / "released"))
@@ -98,6 +101,10 @@ class MetricsTest(ClusterTest):
         node = self.open("n1", f"tls=n1.key&http={address}&archive=store")
         node.sql("CREATE TABLE t(x)")
         node.fails("SELECT dqlite_remove(77)")  # dqlite_errors_total has no sample before the first error
+        launcher = subprocess.Popen([RUN, "--single", "--database", "n1/app.db", "--", "sleep", "600"], cwd=self.directory)
+        self.addCleanup(launcher.wait)
+        self.addCleanup(launcher.terminate)
+        wait_until(lambda: fetch(address, "/active")[0] == 200, "a lock, without which its metrics have no samples", TIMEOUT_S)
         served = {}
         for name, kind, samples in re.findall(r"^# TYPE (\w+) (\w+)\n((?:\w.*\n)*)", fetch(address, "/metrics")[1], re.M):
             self.assertTrue(samples, f"{name} has no sample, so its labels are unknown")

@@ -307,6 +307,7 @@ class ClientsTest(ClusterTest):
         reader = self.client(self.client_key("report", "read")).open("app.db")
         harmless = {"dqlite_version", "dqlite_leader", "dqlite_last_error", "dqlite_position", "dqlite_wait", "dqlite_transaction", "dqlite_outcome"}
         harmless.add("dqlite_ctl_foreign_keys")  # equivalent to PRAGMA foreign_keys, which every client may set
+        harmless.add("dqlite_run_fence")  # can only make the client's own transactions fail
         functions = reader.query("SELECT name, narg FROM pragma_function_list WHERE name LIKE 'dqlite%'")
         self.assertGreater(len(functions), 15)
         for number_, (name, count) in enumerate(each for each in functions if each[0] not in harmless):

@@ -1,0 +1,289 @@
+"""dqlite-run --single --forward: a waiting launcher passes connections on to the machine that runs the program."""
+
+import contextlib
+import os
+import pathlib
+import random
+import re
+import signal
+import socket
+import zlib
+
+from launching import RUN
+from nodes import NODES, TIMEOUT_S
+from processes import IS_LONG, PYTHON, SUPPORT, free_port
+from single import SingleTest
+from supervising import stat_of, until
+
+MEGABYTE = 1 << 20
+
+
+def peak_memory(pid):
+    return int(re.search(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{pid}/status").read_text())[1]) * 1024
+
+
+def read_line(connection):
+    line = b""
+    while not line.endswith(b"\n") and (byte := connection.recv(1)):
+        line += byte
+    return line.decode().strip()
+
+
+def read_all(connection):
+    return b"".join(iter(lambda: connection.recv(MEGABYTE), b""))
+
+
+class ForwardTest(SingleTest):
+    """The program is forwarded_server.py."""
+
+    def setUp(self):
+        super().setUp()
+        self.port = free_port()
+        self.endpoints = {name: (host, self.port) for name, host in self.hosts.items()}
+        self.gate = self.directory / "closed"  # while it exists, no program listens
+
+    def launch_server(self, name, forward=None, tag=None, **settings):
+        program = [PYTHON, "-S", SUPPORT / "forwarded_server.py", tag or name, *self.endpoints[name]]
+        return self.launch(name, "--forward", forward or str(self.port), program=program, tag=tag, **settings)
+
+    def launch_servers(self, forward=lambda name: None, **settings):
+        """Returns the name of the active machine, and those of the two that wait."""
+        for name in NODES:
+            self.launch_server(name, forward(name), **settings)
+        active = self.run_number(1).launcher
+        self.wait_for_waiters(active, 2)
+        return active, *(name for name in NODES if name != active)
+
+    def request(self, name, command):
+        """Waits until a machine accepts a connection, sends a command, and returns the socket."""
+        def connect():
+            with contextlib.suppress(ConnectionRefusedError):
+                return socket.create_connection(self.endpoints[name], TIMEOUT_S)
+
+        connection = until(connect, f"{name} to listen")
+        self.addCleanup(connection.close)
+        connection.sendall(f"{command}\n".encode())
+        return connection
+
+    def session(self, name, command):
+        """Like `request`, but also waits for the program's first line."""
+        connection = self.request(name, command)
+        self.assertTrue(read_line(connection))
+        return connection
+
+    def answering(self, name):
+        """Returns the name of the program that answers on a machine."""
+        with self.request(name, "name") as connection:
+            return read_all(connection).decode().strip()
+
+    def relay(self, tag):
+        def find():
+            with contextlib.suppress(OSError):
+                return [pid for pid in self.children_of(self.launchers[tag].pid) if pathlib.Path(f"/proc/{pid}/comm").read_text() == "dqlite-forward\n"]
+        return until(find, f"the relay of {tag}")[0]
+
+    def assert_echoes(self, connection):
+        connection.sendall(b"ping\n")
+        self.assertEqual("ping", read_line(connection))
+
+    def switch_over(self, name):
+        done = self.ctl(name, "switchover", self.addresses[name])
+        self.assertEqual(0, done.returncode, done.stderr)
+
+
+class StreamTest(ForwardTest):
+    def test_streams(self):
+        self.gate.touch()
+        active, waiter, _ = self.launch_servers(prefix=["prlimit", "--nofile=128:160"])
+        self.check_more_connections_than_descriptors(waiter)
+        self.assertEqual([active] * 3, [self.answering(name) for name in NODES])
+        stream = self.session(waiter, "echo")
+
+        for check in self.check_half_close_by_program, self.check_reset, self.check_large_upload, self.check_slow_reader:
+            with self.subTest(check.__name__):
+                check(waiter)
+                self.assert_echoes(stream)
+
+        for name in NODES:
+            self.assertNotIn("--forward", self.errors(name))
+
+    def check_more_connections_than_descriptors(self, name):
+        connections = [self.request(name, "name") for _ in range(120)]
+        self.assertRegex(pathlib.Path(f"/proc/{self.relay(name)}/limits").read_text(), r"open files +160 +160")
+
+        self.gate.unlink()
+        for connection in connections:
+            with connection:
+                self.assertIn(read_line(connection), NODES)
+
+    def check_half_close_by_program(self, name):
+        connection = self.session(name, "listen")
+        self.assertEqual(b"", read_all(connection))
+
+        connection.sendall(b"after the end")
+        connection.close()
+        heard = self.directory / "heard"
+        until(lambda: heard.exists() and heard.read_bytes() == b"after the end", "the program to read the bytes")
+
+    def check_reset(self, name):
+        connection = self.session(name, "reset")
+        connection.sendall(b"x")
+        self.assertRaises(ConnectionResetError, read_all, connection)
+
+    def check_large_upload(self, name):
+        before = peak_memory(self.relay(name))
+        connection = self.session(name, "checksum")
+        block, count, checksum = random.randbytes(MEGABYTE + 1), 1024 if IS_LONG else 100, 0
+        for _ in range(count):
+            connection.sendall(block)
+            checksum = zlib.crc32(block, checksum)
+
+        connection.shutdown(socket.SHUT_WR)
+        self.assertEqual(f"{count * len(block)} {checksum}".encode(), read_all(connection))
+        self.assertLess(peak_memory(self.relay(name)), before + 4 * MEGABYTE)
+
+    def check_slow_reader(self, name):
+        before = peak_memory(self.relay(name))
+        slow = self.session(name, f"send {50 * MEGABYTE}")
+        self.assertEqual(50 * MEGABYTE, len(read_all(self.session(name, f"send {50 * MEGABYTE}"))))
+
+        self.assertEqual(50 * MEGABYTE, len(read_all(slow)))
+        self.assertLess(peak_memory(self.relay(name)), before + 4 * MEGABYTE)
+
+    def test_killed_relay_and_exit(self):
+        active, waiter, _ = self.launch_servers()
+        stream, relay = self.session(waiter, "echo"), self.relay(waiter)
+        os.kill(relay, signal.SIGKILL)
+        self.assertRaises(ConnectionResetError, read_all, stream)
+        self.expect_error_output(waiter, "the relay process of --forward was killed by signal 9")
+        self.assertEqual(active, self.answering(waiter))
+
+        # The request that never ends must not keep the launcher from exiting.
+        in_flight, endless = self.session(waiter, "checksum"), self.session(waiter, "checksum")
+        for connection in in_flight, endless:
+            connection.sendall(b"x")
+        relay = self.relay(waiter)
+        self.launchers[waiter].process.terminate()
+
+        def is_port_closed():
+            with socket.socket() as probe:
+                return probe.connect_ex(self.endpoints[waiter]) != 0
+        until(is_port_closed, "the listener to be closed")
+        in_flight.shutdown(socket.SHUT_WR)
+        self.assertEqual(f"1 {zlib.crc32(b'x')}".encode(), read_all(in_flight))
+
+        self.launchers[waiter].process.wait(TIMEOUT_S)
+        self.assertRaises(ConnectionResetError, read_all, endless)
+        self.assertEqual("X", stat_of(relay)[0])
+
+
+class HandoverTest(ForwardTest):
+    def test_takeover(self):
+        active, *waiters = self.launch_servers(takeover="2s")
+        streams = [self.session(name, "echo") for name in waiters]
+        self.gate.touch()
+        self.session(active, "refuse")
+        held = [self.request(name, "name") for name in waiters]
+
+        # Like a dead machine, a stopped program does not close its connections.
+        for pid in self.launchers[active].pid, *self.children_of(self.launchers[active].pid):
+            os.kill(pid, signal.SIGSTOP)
+        self.run_number(2)
+        self.gate.unlink()
+
+        for connection in held:
+            self.assertIn(read_line(connection), waiters)
+        for stream in streams:
+            self.assertRaises(ConnectionResetError, read_all, stream)
+
+    def test_switchover(self):
+        self.gate.touch()
+        first, second, third = self.launch_servers()
+        held = [self.request(name, "echo") for name in (second, third)]
+
+        self.switch_over(second)
+        self.run_number(2)
+        held.append(self.request(first, "echo"))
+        self.gate.unlink()
+        self.assertEqual([second] * 3, [read_line(connection) for connection in held])
+        for connection in held:
+            self.assert_echoes(connection)
+
+        # A stopped relay cannot free the port, so it is killed. The open connection does not keep the program from listening.
+        os.kill(self.relay(third), signal.SIGSTOP)
+        self.switch_over(third)
+        self.run_number(3)
+        self.assertEqual([third] * 3, [self.answering(name) for name in (third, first, second)])
+
+    def test_two_launchers_on_one_machine(self):
+        self.launch_server("n1", tag="first", alone=True)
+        self.run_number(1)
+        self.launch_server("n1", tag="second", alone=True)
+        self.expect_error_output("second", "another launcher on this machine")
+        self.assertEqual("first", self.answering("n1"))
+
+        self.launchers["first"].process.terminate()
+        self.assertEqual("second", self.run_number(2).launcher)
+        self.assertEqual("second", self.answering("n1"))
+        self.assertNotIn("--forward", self.errors("first") + self.errors("second"))
+
+    def test_two_waiters_on_one_machine(self):
+        active, waiter, _ = self.launch_servers()
+        self.assertEqual(active, self.answering(waiter))
+        self.launch_server(waiter, tag="other")
+        self.expect_error_output("other", "cannot listen on")
+
+        # The launcher without the port gets the lock, because the launcher with the port has not been heard for a while.
+        self.launchers[waiter].stop()
+        self.wait_for_waiters(active, 2)
+        self.gate.touch()
+        self.switch_over(waiter)
+        self.assertEqual("other", self.run_number(2).launcher)
+        self.launchers[waiter].resume()
+
+        def is_port_free():
+            with contextlib.suppress(OSError), socket.socket() as probe:
+                probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                probe.bind(self.endpoints[waiter])
+                return True
+        until(is_port_free, "the waiting launcher to free the port")
+        self.gate.unlink()
+        self.assertEqual("other", self.answering(active))
+
+
+class AddressTest(ForwardTest):
+    def test_each_machine_has_its_own_address(self):
+        self.endpoints = {"n1": ("127.0.0.1", free_port()), "n2": ("127.0.0.1", free_port()), "n3": ("127.0.0.21", free_port())}
+        with contextlib.suppress(OSError), socket.create_server(("::1", 0), family=socket.AF_INET6):
+            self.endpoints["n3"] = "::1", free_port()
+        hosts = {"n1": "localhost", "n2": "localhost", "n3": self.endpoints["n3"][0].replace("::1", "[::1]")}
+
+        active, _, _ = self.launch_servers(lambda name: f"{hosts[name]}:{self.endpoints[name][1]}")
+        self.assertEqual([active] * 3, [self.answering(name) for name in NODES])
+
+        successor = "n1" if active == "n3" else "n3"
+        self.switch_over(successor)
+        self.run_number(2)
+        self.assertEqual([successor] * 3, [self.answering(name) for name in NODES])
+
+    def test_taken_port_and_circle(self):
+        self.gate.touch()
+        self.endpoints = {name: ("127.0.0.21", self.port) for name in NODES}
+        with socket.create_server(self.endpoints["n1"]):
+            _, *waiters = self.launch_servers(lambda name: f"127.0.0.21:{self.port}")
+            for name in waiters:
+                self.expect_error_output(name, f"cannot listen on 127.0.0.21:{self.port} for --forward: Address")
+
+        # One of the two gets the port, which is also its target.
+        self.request("n1", "name")
+        until(lambda: any("leads back to this launcher" in self.errors(name) for name in waiters), "the warning")
+        for name in waiters:
+            self.assertEqual(1, self.errors(name).count("cannot listen"))
+            self.assertLess(len(os.listdir(f"/proc/{self.relay(name)}/fd")), 16)
+
+    def test_invalid_values(self):
+        for value in "http", "0", "65536", "-1", "+80", "8 0", ":", "host:", "::1:80", "[::1]", "[]:80", "[host]:80", "a b:80", "http://host:80":
+            with self.subTest(value):
+                done = self.execute(RUN, "--single", f"--forward={value}", "--database", "n1/app.db", "--", "true")
+                self.assertNotEqual(0, done.returncode)
+                self.assertIn(f"invalid --forward '{value}': expected PORT or HOST:PORT, as in --forward 3000", done.stderr)

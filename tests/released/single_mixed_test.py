@@ -1,0 +1,44 @@
+"""The first use of --single raises the feature level. Older members prevent that, and older libraries are refused afterwards."""
+
+import child
+from launching import RUN
+from processes import EXTENSION
+from single import SingleTest
+from upgrade_test import NEWEST, released
+
+
+class SingleMixedTest(SingleTest):
+    def with_library(self, library, uri):
+        self.extension = library
+        program = self.idle()
+        self.extension = EXTENSION
+        return program, f"file:{uri}&vfs=dqlite&timeout=60s"
+
+    def single(self, *program):
+        return self.execute(RUN, "--single", "--database", "n1/app.db", "--", *program)
+
+    def test_an_older_member_is_named_and_the_cluster_can_still_be_downgraded(self):
+        first = self.cluster.node("n1")
+        first.sql("CREATE TABLE t AS SELECT 7 AS x")
+        older, uri = self.with_library(released(NEWEST), f"n2/app.db?listen={self.addresses['n2']}&join={self.cluster.addresses['n1']}")
+        older.enter(uri)
+
+        done = self.single("touch", "started")
+        self.assertEqual(1, done.returncode)
+        self.assertIn(f"({self.addresses['n2']}) runs an older version", done.stderr)
+        self.assertFalse((self.directory / "started").exists())
+
+        first.end()
+        downgraded, uri = self.with_library(released(NEWEST), "n1/app.db?log=off")
+        self.assertEqual([7], downgraded.enter(uri).rows())
+
+    def test_a_program_with_an_older_library_is_refused(self):
+        self.launch("n1", program=["sleep", "1000"], alone=True)
+        self.run_number(1)
+
+        older, uri = self.with_library(released(NEWEST), "n1/app.db?log=off")
+        self.assertIn("upgrade that library", older.fails(child.enter, uri)[1])
+
+        self.launchers["n1"].process.terminate()
+        self.launchers["n1"].process.wait()
+        self.assertRegex(older.fails(child.enter, uri)[1], "format version 4.*use the newer build")
