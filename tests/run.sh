@@ -224,6 +224,7 @@ step toolchain release tests "the example with the newest gcc, CMake and OpenSSL
 step versions release repeats "the oldest supported and the newest SQLite" tests/integration/versions/run -n 3
 step languages release tests "nodes in PHP, Go, Ruby, Perl, Node.js and Bun" with_product tests/integration/languages/run -n 2
 step servers release tests "gunicorn, PHP-FPM, Puma and Node.js under load and faults" with_product tests/integration/servers/run
+step apps-single release tests "Buildbot under --single, behind HAProxy" with_product tests/integration/applications/run --buildbot
 step unit quick tests "unit tests" unit
 step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" when_idle tests/sim/run --seeds $sim_seeds
 step packages ci tests "the wheel, the npm package and the .deb, installed" tests/packages/run
@@ -241,7 +242,7 @@ step names quick checks "named tests and files exist; the words of the manual" w
 
 # A long run has one step at a time, so the order of its own steps does not matter.
 step deploy long tests "HAProxy, nginx and Prometheus while the leader is killed" tests/integration/deploy/run
-step apps long tests "Gitea, MediaWiki and PowerDNS while the leader is killed" tests/integration/applications/run
+step apps long tests "Gitea, MediaWiki and PowerDNS while the leader is killed; Buildbot and Prefect under --single" tests/integration/applications/run
 step loaded long repeats "unit tests, twice, beside two busy processes" unit_under_load
 step fuzz long checks "untrusted input, 120 s for each decoder" tests/fuzz/run 120
 step alone long checks "each source includes all that it needs" tests/lib/includes.py

@@ -36,7 +36,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [address, bare-12, bare-13, corpus, languages, packages, servers, toolchain, versions, vm-power, vm-systemd, workflow]
+        step: [address, apps-single, bare-12, bare-13, corpus, languages, packages, servers, toolchain, versions, vm-power, vm-systemd, workflow]
     runs-on: ubuntu-24.04
     container: {image: 'debian:12', options: --init --privileged --shm-size 4g}
     timeout-minutes: 90

@@ -44,3 +44,17 @@ groups:
         expr: dqlite_archive_lag_seconds > 300 or dqlite_archive_problem == 1
         for: 5m
         annotations: {summary: "The archive of {{ $labels.instance }} is behind or has a problem; see archive_problem in /status"}
+      # The next two rules watch dqlite-run --single. Their 15 minutes must be longer than a migration holds its lock.
+      - alert: DqliteSingleNoFailover
+        expr: max by (job, name) (dqlite_single_waiting) == 0 and max by (job, name) (dqlite_single_active) == 1
+        for: 15m
+        annotations: {summary: "No launcher waits for the lock {{ $labels.name }}, so its program has no failover; start it on the other machines"}
+      # A lock has no metrics once all its launchers are gone, so the second part remembers the programs that ran for about 15 minutes
+      # without a break during the last day. Silence this alert for a day when you retire a name.
+      - alert: DqliteSingleRunsNowhere
+        expr: >-
+          (max by (job, name) (dqlite_single_active)
+           or max_over_time((sum_over_time((max by (job, name) (dqlite_single_active))[15m:1m]) >= 15)[1d:5m]))
+          unless max by (job, name) (dqlite_single_active) == 1
+        for: 2m
+        annotations: {summary: "The program of the lock {{ $labels.name }} runs nowhere; check its launchers and dqlite-ctl status"}

@@ -8,6 +8,7 @@ import itertools
 import json
 import os
 import re
+import socket
 import subprocess
 import threading
 
@@ -65,8 +66,10 @@ class Machine:
         return done.stdout
 
     def start(self, command, variables=VARIABLES):
+        """Returns the process whose only child runs the command."""
         with open(self.directory / "log", "a") as log:
             self.processes.append(subprocess.Popen(**self._shell(f"{variables}DQLITE_LOG=stderr exec {CONTAINER} {command}"), stdout=log, stderr=log))
+        return self.processes[-1]
 
     def kill(self):
         while self.processes:
@@ -75,12 +78,20 @@ class Machine:
             process.wait()
         wait_until(lambda: self.node_status("/health") == 0, f"the node on {self.host} to exit")
 
+    def logs(self):
+        """Returns the paths of the commands' output, and of the log files in their directories."""
+        return [*self.directory.glob("log"), *self.directory.glob("*/*.log")]
+
+    def is_listening(self, port):
+        with socket.socket() as probe:
+            return probe.connect_ex((self.host, port)) == 0
+
     def node_status(self, path):
         return fetch(f"{self.host}:9001", path)[0]
 
-    def request(self, method, path, body=None, headers={}):
+    def request(self, method, path, body=None, headers={}, port=8000):
         """Sends a request to the application. Returns the text and the headers of the response."""
-        with contextlib.closing(http.client.HTTPConnection(self.host, 8000, timeout=TIMEOUT_S)) as connection:
+        with contextlib.closing(http.client.HTTPConnection(self.host, port, timeout=TIMEOUT_S)) as connection:
             try:
                 connection.request(method, path, body, headers)
                 response = connection.getresponse()
@@ -92,19 +103,21 @@ class Machine:
         return text, response.headers
 
 
-class FailoverTest(ScratchTest):
-    """A subclass defines start(machine), write(machine, name), and read(machine), which returns the names of all items."""
+class ApplicationTest(ScratchTest):
+    """Three machines. A subclass defines start(machine)."""
 
     LONGEST_S = 900
+    TIMEOUT_S = TIMEOUT_S
 
     def setUp(self):
         super().setUp()
         self.machines = [Machine(self.directory, number) for number in (1, 2, 3)]
-        self.acknowledged = {machine: [] for machine in self.machines}
         self.errors = collections.Counter()
-        self._numbers = itertools.count(1)
         for machine in self.machines:
             self.addCleanup(machine.kill)
+
+    def logged_machines(self):
+        return self.machines
 
     def wait_for(self, condition, what):
         """Waits until the condition is true and does not fail. Shows the applications' output if it times out."""
@@ -115,9 +128,10 @@ class FailoverTest(ScratchTest):
                 last_error[:] = [error]
         last_error = []
         try:
-            return wait_until(attempt, what, TIMEOUT_S)
+            return wait_until(attempt, what, self.TIMEOUT_S)
         except TimeoutError as error:
-            logs = [f"\n{machine.host}:\n{(machine.directory / 'log').read_text()[-2000:]}" for machine in self.machines]
+            paths = [path for machine in self.logged_machines() for path in machine.logs()]
+            logs = [f"\n{path}:\n{path.read_text()[-2000:]}" for path in paths]
             raise AssertionError(f"{error}; {last_error} {self.errors}{''.join(logs)}") from None
 
     def start_all(self):
@@ -125,6 +139,20 @@ class FailoverTest(ScratchTest):
             self.start(machine)
         for machine in self.machines:
             self.wait_for(lambda: machine.node_status("/ready") == 200, f"the node on {machine.host}")
+
+    def check_copies(self, machine, database):
+        copies = json.loads(machine.run(f"dqlite-ctl verify --json --database /var/lib/app/{database}"))
+        self.assertEqual({"ok"}, {copy["result"] for copy in copies})
+        self.assertEqual(3, sum(copy["database"] == database for copy in copies))
+
+
+class FailoverTest(ApplicationTest):
+    """A subclass also defines write(machine, name), and read(machine), which returns the names of all items."""
+
+    def setUp(self):
+        super().setUp()
+        self.acknowledged = {machine: [] for machine in self.machines}
+        self._numbers = itertools.count(1)
 
     def keep_writing(self, machine, is_over):
         while not is_over.wait(0.05):
@@ -160,6 +188,4 @@ class FailoverTest(ScratchTest):
         print(f"{len(acknowledged)} writes; errors: {dict(self.errors)}", flush=True)
         for machine in self.machines:
             self.wait_for(lambda: acknowledged <= set(self.read(machine)), f"all acknowledged writes on {machine.host}")
-        copies = json.loads(leader.run(f"dqlite-ctl verify --json --database /var/lib/app/{database}"))
-        self.assertEqual({"ok"}, {copy["result"] for copy in copies})
-        self.assertEqual(3, sum(copy["database"] == database for copy in copies))
+        self.check_copies(leader, database)

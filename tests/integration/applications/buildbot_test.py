@@ -1,0 +1,99 @@
+"""Buildbot under --single: a periodic scheduler requests builds, and a worker connects through HAProxy."""
+
+import concurrent.futures
+import itertools
+
+from failover import DEBIAN
+from manual import code_blocks
+from single_instance import PAGE, VARIABLES, SingleInstanceTest
+
+INSTALL, SETTINGS, SCRIPT, COMMAND, HAPROXY = code_blocks(PAGE, "Buildbot")
+PREFIX = DEBIAN.with_name("buildbot") / "usr"  # filled by run
+SEARCH_PATHS = f"export PATH={PREFIX}/bin:{PREFIX}/sbin:$PATH PYTHONPATH={PREFIX}/lib/python3/dist-packages\n"
+PERIOD_S = 4
+CONFIGURATION = f"""
+from buildbot.plugins import schedulers, steps, util, worker
+
+scheduled_time = util.renderer(lambda _: str(scheduler.lastActuated))
+scheduler = schedulers.Periodic(name="timer", builderNames=["job"], periodicBuildTimer={PERIOD_S}, properties={{"time": scheduled_time}})
+step = steps.ShellCommand(command=["sh", "/srv/shared/job", util.Property("time")])
+c = BuildmasterConfig = {{
+    "workers": [worker.Worker("worker", "secret")],
+    "schedulers": [scheduler],
+    "builders": [util.BuilderConfig(name="job", workernames=["worker"], factory=util.BuildFactory([step]), collapseRequests=False)],
+}}
+"""
+SUCCESS, RETRY = 0, 5
+BUILDS = """
+SELECT property_value, builds.results FROM buildset_properties
+JOIN buildrequests USING (buildsetid) LEFT JOIN builds ON buildrequestid = buildrequests.id
+WHERE property_name = 'time' ORDER BY builds.id
+"""
+
+
+class Buildbot(SingleInstanceTest):
+    DATABASE = "buildbot.db"
+
+    def launch(self, machine):
+        return machine.start(COMMAND, VARIABLES + SEARCH_PATHS)
+
+    def is_serving(self, machine):
+        return machine.is_listening(9989)
+
+    def install(self):
+        for machine in self.machines:
+            machine.run(SEARCH_PATHS + INSTALL)
+            machine.write_file("run-master", SCRIPT)
+            machine.write_file("master/master.cfg", CONFIGURATION + SETTINGS.replace("9989", f'"tcp:9989:interface={machine.host}"'))
+        self.outside.write_file("haproxy.cfg", HAPROXY.replace("bind :", f"bind {self.outside.host}:"))
+        self.outside.run(f"{SEARCH_PATHS}buildbot-worker create-worker --maxdelay 2 worker {self.outside.host}:9989 worker secret")
+
+    def results(self):
+        """Returns the results of the builds in the database, by their scheduled time."""
+        results = {}
+        for value, result in self.query(BUILDS):
+            results.setdefault(float(value.split('"')[1]), []).append(result)
+        return results
+
+    def stop_during_a_build(self, stop):
+        """Calls `stop()`, and lets the running build finish only when the active master waits for it."""
+        active = self.active_machine()
+        log = active.directory / "master" / "twistd.log"
+        offset = len(log.read_text())
+        with concurrent.futures.ThreadPoolExecutor(1) as pool, self.running_job():
+            stopping = pool.submit(stop)
+            self.wait_for(lambda: stopping.done() or "build(s) to finish" in log.read_text()[offset:], "the master to wait for its build")
+            self.assertEqual(200, active.node_status("/active"))
+        stopping.result()
+        self.assertIsNot(active, self.active_machine())
+        self.wait_for_jobs(2)
+
+    def test_each_scheduled_build_succeeds_once(self):
+        self.install()
+        self.start_all()
+        self.outside.start("haproxy -f haproxy.cfg", SEARCH_PATHS)
+        self.outside.start("buildbot-worker start --nodaemon worker", SEARCH_PATHS)
+        self.wait_for_jobs(2)
+
+        first = self.active_machine()
+        with self.running_job() as interrupted:
+            first.kill()
+            self.wait_for(lambda: self.jobs("started").count(interrupted) == 2, "the interrupted build to start again")
+        self.wait_for_jobs(2)
+        self.start(first)
+
+        self.stop_during_a_build(lambda: self.switch_over(first))
+        self.assertIs(first, self.active_machine())
+        self.stop_during_a_build(lambda: self.restart_in_order(first))
+
+        # The jobs that were scheduled so far include some of the last master.
+        last = max(self.results())
+        self.wait_for(lambda: any(results[-1] == SUCCESS for job, results in self.results().items() if job > last), "the queued builds")
+        finished = [job for job in self.check_jobs(repeated=[interrupted]) if job <= last]
+        expected = {job: [RETRY, SUCCESS] if job == interrupted else [SUCCESS] for job in finished}
+        self.assertEqual(expected, {job: results for job, results in self.results().items() if job <= last})
+
+        # Buildbot computes each time from the previous one. A second scheduler, or a lost record of that time, would shorten an interval.
+        for earlier, later in itertools.pairwise(finished):
+            self.assertGreaterEqual(round(later - earlier, 3), PERIOD_S)
+        self.check_copies(first, self.DATABASE)
