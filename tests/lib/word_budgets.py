@@ -31,6 +31,7 @@ BUDGETS = {
     "docs/promises.md": 2300,
     "docs/reference.md": 6800,
     "docs/security.md": 1400,
+    "docs/single.md": 800,
     "docs/tenants.md": 650,
     "docs/troubleshooting.md": 1400,
 }
