@@ -1,4 +1,4 @@
-"""Both example units, and the manual's "Three machines" with its archive on NFS, from the .deb under a real systemd.
+"""The example units, and the manual's "Three machines" with its archive on NFS, from the .deb under a real systemd.
 
 All tests share one virtual machine, and the tests of a class share one cluster. Each test leaves that cluster running.
 """
@@ -175,7 +175,7 @@ class PackagedUnitTest(AnyUnit, unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        vm.run("""useradd --system app
+        vm.run("""id app || useradd --system app
             install -D -m 644 /kit/examples/web/app.py /srv/app/app.py
             echo 'app = application' >>/srv/app/app.py
             cp /usr/share/doc/sqlite-quorum/examples/app.service /etc/systemd/system/
@@ -189,6 +189,63 @@ class PackagedUnitTest(AnyUnit, unittest.TestCase):
         self.write(1)
         vm.reboot()
         self.check_all_machines()
+
+
+class SingleInstanceTest(unittest.TestCase):
+    """The units of docs/single.md. Each machine has a node, and one of them runs the application."""
+
+    nodes = ("app-node", "app-node2", "app-node3")
+    launchers = ("app-single", "app-single2", "app-single3")
+
+    @classmethod
+    def setUpClass(cls):
+        vm.run("""id app || useradd --system app
+            install -D -m 644 /kit/examples/web/app.py /srv/app/app.py
+            mkdir -p /etc/app
+            printf '%s\\n' DQLITE_LISTEN=:9001 DQLITE_JOIN=10.0.0.1,10.0.0.2,10.0.0.3 >/etc/app/dqlite.env
+            cp /kit/examples/deploy/app-node.service /kit/examples/deploy/app-single.service /etc/systemd/system/
+            cd /etc/systemd/system
+            sed -i 's/node server.js/gunicorn --bind 0.0.0.0:8000 app/' app-single.service
+            /kit/copy-unit app-node
+            /kit/copy-unit app-single
+            for number in 2 3; do sed -i "s/=app-node.service/=app-node$number.service/" app-single$number.service; done""")
+        vm.run(f"systemctl enable --now {shlex.join(cls.launchers)}")
+        vm.wait_for(f"dqlite-ctl wait {DATABASE}")
+        vm.run(MIGRATE)
+        cls.notes = []
+
+    @classmethod
+    def tearDownClass(cls):
+        vm.run(f"systemctl disable --now {shlex.join(cls.launchers + cls.nodes)}; rm -r /var/lib/app /var/lib/app2 /var/lib/app3")
+
+    def check_one_instance(self):
+        """Each machine answers with all notes, and one unit has processes of the application. Returns that unit."""
+        vm.wait_for(f"dqlite-ctl sql {DATABASE} 'SELECT 1234 FROM dqlite_single WHERE holder AND waiting = 2' | grep 1234")
+        for machine in MACHINES:
+            self.notes.append(f"note-{len(self.notes)}")
+            vm.wait_for(request(machine, f"--post-data {self.notes[-1]}"))
+            self.assertEqual(self.notes, list(dict.fromkeys(vm.run(request(machine)).split()[1::2])))
+
+        groups = vm.run("for name in $(grep -lx gunicorn /proc/[0-9]*/comm); do cat ${name%comm}cgroup; done")
+        active, = (unit for unit in self.launchers if f"/{unit}.service" in groups)
+        return active
+
+    def test_a_restart_moves_the_application_and_leaves_the_node_running(self):
+        first = self.check_one_instance()
+        show_nodes = f"systemctl show --value -p MainPID {shlex.join(self.nodes)}"
+        nodes = vm.run(show_nodes)
+
+        vm.run(f"systemctl stop {first}")
+        self.assertEqual("success", vm.run(f"systemctl show --value -p Result {first}"))
+        vm.run(f"systemctl start {first}")
+        self.assertNotEqual(first, self.check_one_instance())
+        self.assertEqual(nodes, vm.run(show_nodes))
+
+    def test_a_killed_launcher_leaves_one_instance(self):
+        first = self.check_one_instance()
+        vm.run(f"systemctl kill --kill-whom=main -s KILL {first}")
+        vm.wait_for(f"systemctl show --value -p NRestarts {first} | grep -x 1")
+        self.check_one_instance()
 
 
 class SupervisorTest(unittest.TestCase):
