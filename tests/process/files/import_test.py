@@ -296,7 +296,7 @@ class ImportTest(ExistingFilesTest):
         self.launch("n1", "--import", *self.listen("n1", "n1", "n2"), prefix=self.with_faults())
         self.launch("n2", *self.listen("n2", "n1", "n2"))
         wait_until(lambda: "the new cluster waits" in self.errors(), "the warning")
-        wait_until(lambda: "still checking" in self.execute(CTL, "status", "--database", "n2").stdout, "the wait")
+        wait_until(lambda: "its existing database" in self.execute(CTL, "status", "--database", "n2").stdout, "the wait")
 
         (self.directory / "n1/cato").chmod(0o700)
         wait_until(lambda: (self.directory / "n2/cato").exists() or "is running" in self.errors(), "the founding")

@@ -280,7 +280,7 @@ TEST(LockArbiter, switchover_prefers_the_successor_after_the_release) {
 
 TEST(LockArbiter, switchover_needs_a_ready_waiter) {
   const Request holder = start_on(1);
-  STRCMP_CONTAINS("another machine", switch_over(holder, 0).message().c_str());
+  STRCMP_CONTAINS("any machine", switch_over(holder, 0).message().c_str());
 
   accept(claim_of(2));
   accept(unready(claim_of(3)));
