@@ -175,8 +175,11 @@ Status switch_over(const Invocation& invocation) {
     return {Code::kRefused,
             "interrupted; a switchover that has begun continues, as 'dqlite-ctl status' shows"};
 
-  if (result) invocation.report(*result, "the program now runs on " + result->at(0, "address").text);
-  return result.status();
+  if (!result) return result.status();
+
+  const std::string address = result->at(0, "address").text;
+  invocation.report(*result, "the program now runs on " + (address.empty() ? "this machine" : address));
+  return Status::ok();
 }
 
 Status remove_member(const Invocation& invocation) {

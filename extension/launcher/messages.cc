@@ -1,5 +1,8 @@
 #include "extension/launcher/messages.h"
 
+#include <poll.h>
+#include <unistd.h>
+
 #include <cerrno>
 #include <cstring>
 #include <iostream>
@@ -7,13 +10,26 @@
 namespace dqlite::launcher {
 namespace {
 
+constexpr int kFullStreamWaitMs = 20;
+
 bool prints_warnings = true;
+bool may_block = true;
+
+bool is_stream_full() {
+  pollfd stream{.fd = STDERR_FILENO, .events = POLLOUT, .revents = 0};
+  return ::poll(&stream, 1, kFullStreamWaitMs) == 0;
+}
 
 }  // namespace
 
 // Uses one write, because the program shares standard error.
 void print_problem(int priority, const std::string& message) {
+  if (!may_block && is_stream_full()) return;
   std::cerr << std::string(journal_prefix(priority)) + "dqlite-run: " + message + "\n";
+}
+
+void drop_messages_that_would_block() {
+  may_block = false;
 }
 
 void silence_node_warnings() {

@@ -1,6 +1,7 @@
 #include "extension/launcher/single/single_options.h"
 
 #include <algorithm>
+#include <cstdlib>
 
 #include "codec/cluster_lock.h"
 #include "extension/launcher/single/port_forwarder.h"
@@ -19,6 +20,14 @@ Result<uint32_t> read_takeover(const std::string& typed) {
 }
 
 Status check_single_program(const CommandLine& line) {
+  // A process has one fence, so the child of a replaced instance could commit with that of a second lock.
+  if (std::getenv("DQLITE_RUN_FENCE") != nullptr && !line.flags.contains("check")) {
+    return {
+        Code::kInvalid,
+        "--single cannot be nested: this command already runs under --single, and so on one machine at a time; omit "
+        "the option here"};
+  }
+
   if (line.words.empty() && !line.flags.contains("check")) {
     return {
         Code::kInvalid,

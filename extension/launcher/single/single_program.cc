@@ -157,8 +157,8 @@ void SingleProgram::carry_out(Claimant::Action action) {
     case Claimant::Action::kStartProgram:
       return start_program();
     case Claimant::Action::kTerminateProgram:
-      report_.report_stop(claimant_->state() == Claimant::State::kSwitching);
-      return child_->terminate();
+      child_->terminate();
+      return report_.report_stop(claimant_->state() == Claimant::State::kSwitching);
     case Claimant::Action::kKillProgram:
       child_->kill();
       return report_.report_kill();

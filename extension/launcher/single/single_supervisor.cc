@@ -37,6 +37,7 @@ Status supervise_single(const NodeTask& task, const SingleOptions& options,
                         const std::function<int()>& execute) {
   base::fill_standard_streams();
   warn_if_hidden_behind_shell();
+  drop_messages_that_would_block();  // a blocked supervisor could not stop the program
 
   const BlockedSignals signals;
   if (signals.descriptor() < 0) return cannot_supervise();

@@ -1,5 +1,6 @@
 """dqlite-run --single runs a program on one machine at a time."""
 
+import contextlib
 import os
 import signal
 import socket
@@ -101,6 +102,28 @@ class OneMachineTest(SingleTest):
         first.kill()
         self.assertEqual("second", self.run_number(2).launcher)
         self.assertTrue(is_gone(worker))
+
+    def test_a_full_pipe_on_standard_error_does_not_delay_a_switchover(self):
+        os.mkfifo(self.directory / "n1.err")
+        pipe = os.open(self.directory / "n1.err", os.O_RDWR | os.O_NONBLOCK)
+        self.addCleanup(os.close, pipe)
+        self.launch("n1", program=IDLE, alone=True)
+        first = self.run_number(1)
+        self.launch("n1", program=IDLE, tag="second", alone=True)
+        self.wait_for_waiters("n1", 1)
+        with contextlib.suppress(BlockingIOError):
+            while os.write(pipe, b"x"):
+                pass
+
+        self.assertEqual(0, self.ctl("n1", "switchover").returncode)
+        self.assertEqual("second", self.run_number(2).launcher)
+        self.assertTrue(is_gone(first.pid))
+
+    def test_a_program_cannot_replace_its_fence_by_a_second_lock(self):
+        done = self.single(RUN, "--single=job", "--", "touch", "ran")
+        self.assertEqual(2, done.returncode)
+        self.assertIn("already runs under --single", done.stderr)
+        self.assertFalse((self.directory / "ran").exists())
 
     def test_the_options_are_not_inherited(self):
         variables = self.single("env", options=["--takeover", "5s"]).stdout
