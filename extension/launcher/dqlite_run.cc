@@ -56,7 +56,7 @@ constexpr const char* kHelp =
     "With --archive, a restore precedes the program, and the last transactions are archived however the program ends.\n"
     "\n"
     "With --single, every machine runs its node, but only one at a time runs the program. If that machine fails,\n"
-    "another starts the program after --takeover, by default 10s. Each NAME is a lock of its own. With --forward, a\n"
+    "another starts the program after --takeover, by default 10s. Each NAME is a separate lock. With --forward, a\n"
     "machine that waits passes the TCP connections to that port on to the machine that runs the program.\n"
     "\n"
     "A program whose own SQLite cannot be reached is not started, unless --allow-unreplicated is given.\n"
@@ -161,14 +161,21 @@ int become_with_preload(const Options& options, const std::string& library, bool
   return become(options);
 }
 
+// Does not try the exec, which would run the program without its lock if it succeeded.
+int refuse_program(const Options& options) {
+  const std::string& program = options.program[0];
+  const bool is_path = program.find('/') != std::string::npos;
+  if (is_path && ::access(program.c_str(), X_OK) != 0 && errno == EACCES)
+    return fail(kCannotRun, "cannot run " + program + ": " + std::strerror(EACCES));
+
+  return fail(kNotFound, "cannot run " + program + ": the program or its interpreter was not found" +
+                             options.advice_on_program);
+}
+
 // Returns only if the supervisor cannot begin.
 int run_single(const Options& options, const std::string& extension, const std::string& library,
                const std::optional<Reachability>& reach) {
-  if (!reach) {
-    return fail(kNotFound, "cannot run " + options.program[0] +
-                               ": it is not a program, or its interpreter is missing" +
-                               options.advice_on_program);
-  }
+  if (!reach) return refuse_program(options);
   if (const Status admitted = admit(*reach); !admitted.is_ok()) return fail(1, admitted.message());
 
   const launcher::NodeTask task{options.database, node_directory_of(options), extension, true, true};

@@ -1,6 +1,6 @@
 // The launcher's side of a lock (raft/locks/README.md): decides when to claim, and when to start and to end the program.
 //
-// One object serves one claim, and so at most one run of the program. Pure: the caller brings the time, from a clock that runs
+// One object serves one claim, and so at most one run of the program. Pure: the caller passes the time, from a clock that runs
 // during suspend, and carries out the actions. One request is open at a time.
 #pragma once
 

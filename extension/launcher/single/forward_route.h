@@ -1,7 +1,7 @@
 // Decides where `--forward` listens, and where connections go. Pure.
 //
 // A launcher forwards only to an epoch that is newer than any that it has held, and that is the newest that it has seen. So
-// epochs rise along any chain of launchers, and there is no circle.
+// epochs rise along any chain of launchers, and there is no forwarding loop.
 #pragma once
 
 #include <cstdint>

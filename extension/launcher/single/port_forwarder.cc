@@ -62,7 +62,7 @@ void PortForwarder::yield_port() {
                            receive_byte(socket_) != 0;
   if (!has_yielded) kill_relay();
 
-  // Another launcher on this machine frees the port only when it hears of the grant.
+  // Another launcher on this machine frees the port only when it is notified of the grant.
   while (is_port_taken(router_.listen_address()) && Clock::now() < deadline)
     ::poll(nullptr, 0, kPortProbeIntervalMs);
 }

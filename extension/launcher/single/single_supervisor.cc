@@ -27,7 +27,7 @@ void export_single_variables(const std::string& directory, const codec::Fence& f
   ::setenv("DQLITE_RUN_FENCE", value.c_str(), 1);
   // The node must survive when the program is killed.
   ::setenv("DQLITE_MAY_HOST", "0", 0);
-  // The service goes on waiting after the program has stopped, so only the launcher speaks for it.
+  // The service goes on waiting after the program has stopped, so only the launcher notifies systemd.
   ::unsetenv("NOTIFY_SOCKET");
 }
 

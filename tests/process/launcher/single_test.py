@@ -39,6 +39,9 @@ class OneMachineTest(SingleTest):
         self.assertEqual(-signal.SIGUSR1, self.single("sh", "-c", "kill -USR1 $$", options=["--takeover", "1h"]).returncode)
         self.assertEqual("1\n", self.single("sqlite3", "n1/app.db", "CREATE TABLE t(x); INSERT INTO t VALUES(1); SELECT x FROM t").stdout)
 
+    def test_a_program_that_cannot_run_gets_the_status_of_a_shell(self):
+        self.assertEqual([126, 127], [self.single(program).returncode for program in ("./runs", "missing-program")])
+
     def test_the_file_exists_only_if_the_cluster_has_the_database(self):
         for _ in range(2):
             self.assertEqual(1, self.single("test", "-e", "n1/app.db").returncode)
