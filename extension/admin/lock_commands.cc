@@ -53,10 +53,12 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
   if (waits) {
     DQLITE_TRY(become_member(node, deadline));
     DQLITE_TRY(consensus.raise_feature_level(raft::kFeatureLevelLocks, deadline).in("cannot use --single"));
-    answer.is_ready = request.is_ready = is_ready_for_program(node, database);
   } else if (!request.fence.is_set() && consensus.recent_status().feature_level < raft::kFeatureLevelLocks) {
     return Status::ok();  // no claim has reached a leader
   }
+
+  if (request.action == LockRequest::Action::kClaim)
+    answer.is_ready = request.is_ready = is_ready_for_program(node, database);
 
   DQLITE_TRY_VALUE(const std::vector<LockView> locks, consensus.ask_locks(request, deadline));
   answer.lock = codec::lock_named(locks, request.name);

@@ -160,6 +160,22 @@ TEST(Claimant, switchover_renews_until_the_program_has_ended) {
   LONGS_EQUAL(5, release.successor);
 }
 
+TEST(Claimant, unready_node_yields_after_a_period_and_only_to_a_ready_waiter) {
+  start_program();
+  codec::LockAnswer unready = held_by(kFence);
+  unready.is_ready = false;
+  unready.lock.waiters = {{.member = 2, .is_ready = true}};
+  CHECK(exchange(5000, unready, 5000) == Action::kNone);
+  CHECK(exchange(6000, held_by(kFence), 6000) == Action::kNone);
+  CHECK(exchange(11000, unready, 11000) == Action::kNone);
+
+  unready.lock.waiters[0].is_ready = false;
+  CHECK(exchange(16000, unready, 16000) == Action::kNone);
+  unready.lock.waiters[0].is_ready = true;
+  CHECK(exchange(16200, unready, 16200) == Action::kTerminateProgram);
+  CHECK(claimant.state() == State::kSwitching);
+}
+
 TEST(Claimant, killed_program_is_released_only_after_its_end) {
   start_program();
   CHECK(exchange(200, held_by({}), 200) == Action::kKillProgram);

@@ -256,6 +256,17 @@ TEST(SimLocks, switchover_waits_for_a_slow_shutdown) {
   LONGS_EQUAL(0, counters[Count::kFencedRefused]);
 }
 
+TEST(SimLocks, program_leaves_a_full_disk_when_a_successor_waits) {
+  const SimLauncher& holder = holder_on(followers[0]);
+  followers[0]->fill_disk();
+  cluster.run_for(2 * kPeriod);
+  CHECK(holder.runs_program());
+
+  await_start(launch(followers[1], {}));
+  LONGS_EQUAL(1, counters[Count::kSwitchovers]);
+  LONGS_EQUAL(2, counters[Count::kProgramsStarted]);
+}
+
 TEST(SimLocks, exit_frees_the_lock_at_once) {
   SimLauncher& holder = holder_on(followers[0]);
   const SimLauncher& waiter = waiter_on(followers[1]);

@@ -104,6 +104,7 @@ class SimHost {
   void fail_disk_at(uint64_t call);
   void fill_disk();
   void empty_disk();
+  [[nodiscard]] bool has_full_disk() const { return is_full_; }
   void hang_disk(Micros duration);
   // Copies everything that outlives a process, while the process runs.
   void take_snapshot();

@@ -184,7 +184,8 @@ void SimProcess::ask_about_lock(const codec::LockRequest& request, Micros timeou
 // Less strict than the real check, so that a node that lags is granted locks too.
 bool SimProcess::is_ready_for_program() const {
   const Member* self = core().configuration().find(core().self());
-  return core().leader() != 0 && self != nullptr && self->role != MemberRole::kSpare;
+  return core().leader() != 0 && self != nullptr && self->role != MemberRole::kSpare &&
+         !host_.has_full_disk();
 }
 
 void SimProcess::ask_leader(LockQuestion& question) {
@@ -211,9 +212,10 @@ std::optional<codec::LockAnswer> SimProcess::pursue(LockQuestion& question) {
   if (!locks) return std::nullopt;
   if (!locks->is_ok()) return codec::LockAnswer{locks->status()};
 
-  const codec::LockAnswer answer{.lock = codec::lock_named(**locks, request.name),
-                                 .is_ready = request.is_ready,
-                                 .applied_index = state_machine_.state().last.index};
+  const codec::LockAnswer answer{
+      .lock = codec::lock_named(**locks, request.name),
+      .is_ready = question.raised != nullptr ? request.is_ready : is_ready_for_program(),
+      .applied_index = state_machine_.state().last.index};
   const bool is_granted = question.raised != nullptr && answer.lock.fence.claim == request.fence.claim;
   if (is_granted && answer.applied_index < answer.lock.fence.epoch && now() < question.deadline)
     return std::nullopt;

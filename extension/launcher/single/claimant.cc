@@ -87,14 +87,20 @@ Claimant::Action Claimant::handle_answer(const codec::LockAnswer& answer, Deadli
   if (!sent_at || !answer.status.is_ok()) return Action::kNone;
 
   if (is_release_open_) return handle(Event::kReleased, now);
+  if (answer.is_ready) ready_at_ = now;
   if (state_ == State::kWaiting) return handle_grant(answer, *sent_at, now);
   if (answer.lock.fence != claim_.fence) return handle(Event::kLost, now);
 
   if (renews()) confirmed_at_ = *sent_at;
-  if (!answer.lock.is_switching) return Action::kNone;
+  if (!answer.lock.is_switching && !should_yield(answer.lock, now)) return Action::kNone;
 
   claim_.successor = answer.lock.successor;
   return handle(Event::kSwitchover, now);
+}
+
+// A node with a full or hung disk still renews. Without a successor, the program is better left running.
+bool Claimant::should_yield(const codec::LockView& lock, Deadline now) const {
+  return now - ready_at_ >= std::chrono::milliseconds(claim_.takeover_ms) && lock.ready_waiters() > 0;
 }
 
 // The leader counts a waiter's claim as a renewal only if the node was ready.

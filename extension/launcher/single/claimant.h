@@ -64,6 +64,7 @@ class Claimant {
  private:
   Action handle(Event event, Deadline now);
   Action handle_grant(const codec::LockAnswer& answer, Deadline sent_at, Deadline now);
+  [[nodiscard]] bool should_yield(const codec::LockView& lock, Deadline now) const;
   void begin_release(Deadline now);
   [[nodiscard]] bool has_program() const { return state_ >= State::kRunning && state_ <= State::kKilled; }
   [[nodiscard]] bool renews() const { return state_ == State::kRunning || state_ == State::kSwitching; }
@@ -80,6 +81,7 @@ class Claimant {
   bool is_release_open_ = false;     // true if that request is a release
   Deadline next_request_at_;
   Deadline confirmed_at_{};  // when the last confirmed renewal was sent
+  Deadline ready_at_{};      // when the node last said that it is ready
   Deadline gives_up_at_{};   // in kReleasing
 };
 

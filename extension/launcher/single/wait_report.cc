@@ -15,6 +15,7 @@ constexpr std::chrono::seconds kObstacleRepeatDelay{10};
 
 void WaitReport::note_answer(const codec::LockAnswer& answer) {
   last_failure_ = answer.status.message();
+  is_node_ready_ = answer.is_ready;
 }
 
 void WaitReport::report_wait(const codec::LockAnswer& answer, uint64_t claim) {
@@ -46,6 +47,9 @@ void WaitReport::report_start(uint64_t epoch) {
 }
 
 void WaitReport::report_stop(bool is_switchover) {
+  if (is_switchover && !is_node_ready_)
+    return print(LOG_WARNING,
+                 "stopping the program for a switchover: this node is not ready; see dqlite-ctl status");
   if (is_switchover) return print(LOG_INFO, "stopping the program for a switchover");
   print(LOG_WARNING, "stopping the program: cannot renew " + lock() + renewal_failure());
 }

@@ -32,6 +32,7 @@ class WaitReport {
   const std::string name_;
   std::string last_line_;
   std::string last_failure_;  // empty after a confirmed answer
+  bool is_node_ready_ = false;
   std::optional<Deadline> obstacle_due_at_;
 };
 

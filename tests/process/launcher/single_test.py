@@ -222,6 +222,19 @@ class ThreeMachinesTest(SingleTest):
             other.send_signal(signal.SIGCONT)
         self.run_number(count + 1)
 
+    def test_the_program_leaves_a_node_that_is_not_ready(self):
+        for name in ("n2", "n3"):
+            self.sidecar(name)
+        self.launch("n1", program=IDLE, takeover="3s")
+        self.run_number(1)
+        self.assertEqual(0, self.ctl("n1", "sql", "CREATE TABLE t(x); SELECT dqlite_checkpoint()").returncode)
+        self.launch("n2", program=IDLE)
+        self.wait_for_voters("n1")
+
+        self.stock("other.db", "CREATE TABLE other(x)")
+        os.rename(self.directory / "other.db", self.directory / "n1/app.db")
+        until(lambda: self.runs()[-1].launcher == "n2", "the switchover")
+
     def test_elections_and_restarts_of_nodes_do_not_disturb_the_program(self):
         active = self.launch_all()
         program = self.launchers[active]
