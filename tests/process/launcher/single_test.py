@@ -284,12 +284,15 @@ class ThreeMachinesTest(SingleTest):
         others = [self.sidecar(name) for name in ("n1", "n2")]
         survivor = self.sidecar("n3")
         holder = self.launch("n1", program=IDLE, takeover="1h")
+        self.run_number(1)
         until(lambda: self.lock("n3").get("address") == self.addresses["n1"], "the grant")
         self.wait_for_voters("n3")
 
-        for process in (holder.process, *others):
-            for pid in [process.pid, *self.children_of(process.pid)]:
-                os.kill(pid, signal.SIGKILL)
+        # All processes stop before any dies, so that none releases the lock or takes over a node.
+        pids = [pid for process in (holder.process, *others) for pid in [*self.children_of(process.pid), process.pid]]
+        for number in (signal.SIGSTOP, signal.SIGKILL):
+            for pid in pids:
+                os.kill(pid, number)
         until(lambda: self.ctl("n3", "recover", "--yes").returncode == 0, "the recovery")
         self.assertIsNone(survivor.poll())
 
