@@ -58,7 +58,8 @@ target_compile_definitions(test_raft PRIVATE DQLITE_TRANSCRIPTS="${CMAKE_CURRENT
 dqlite_tests(vfs vfs fault_file_system PkgConfig::SQLITE)
 set_tests_properties(raft vfs PROPERTIES COST 2)  # the longest ones begin first
 dqlite_tests(extension extension fault_file_system PkgConfig::SQLITE)
-target_sources(test_extension PRIVATE ${CMAKE_SOURCE_DIR}/extension/launcher/supervisor/rules.cc)
+target_sources(test_extension PRIVATE ${CMAKE_SOURCE_DIR}/extension/launcher/supervisor/rules.cc
+  ${CMAKE_SOURCE_DIR}/extension/launcher/single/forward_route.cc)
 if(DQLITE_SANITIZE STREQUAL "thread")
   target_sources(test_extension PRIVATE raft/node/thread_sanitizer.cc)
 endif()

@@ -3,7 +3,6 @@
 #include <arpa/inet.h>
 #include <netinet/in.h>
 
-#include <algorithm>
 #include <charconv>
 
 namespace dqlite::launcher {
@@ -70,8 +69,6 @@ const ForwardRoute& ForwardRouter::follow(const codec::LockAnswer& answer, uint6
   const bool is_own = holder.is_set() && (holder.claim == claim || holder.claim == started_claim_);
 
   claim_ = claim;
-  newest_epoch_ = std::max(newest_epoch_, holder.epoch);
-  if (is_own) held_epoch_ = std::max(held_epoch_, holder.epoch);
 
   listen_address_ = address_;
   if (address_.host.empty() && is_loopback_host(own_host)) listen_address_.host = own_host;
@@ -80,7 +77,7 @@ const ForwardRoute& ForwardRouter::follow(const codec::LockAnswer& answer, uint6
 
   // The target of an epoch is kept, because a new leader does not know at once that the program runs.
   if (holder.epoch != route_.epoch) route_ = {.listen = route_.listen};
-  if (answer.lock.is_running && holder.epoch == newest_epoch_ && holder.epoch > held_epoch_) {
+  if (answer.lock.is_running && !is_own) {
     route_.target = target_of(answer.lock);
     route_.epoch = holder.epoch;
   }

@@ -1,7 +1,8 @@
 // Decides where `--forward` listens, and where connections go. Pure.
 //
-// A launcher forwards only to an epoch that is newer than any that it has held, and that is the newest that it has seen. So
-// epochs rise along any chain of launchers, and there is no forwarding loop.
+// A launcher forwards only to the running holder in its latest answer, and never to its own run. A majority has confirmed each
+// answer, so any other holder is newer than the launcher's own runs. Each step of a chain of launchers thus leads to a later run,
+// and there is no forwarding loop. Epochs are not compared, because a restore starts them again.
 #pragma once
 
 #include <cstdint>
@@ -54,8 +55,6 @@ class ForwardRouter {
   ForwardRoute route_;
   uint64_t claim_ = 0;
   uint64_t started_claim_ = 0;
-  uint64_t held_epoch_ = 0;
-  uint64_t newest_epoch_ = 0;
 };
 
 }  // namespace dqlite::launcher
