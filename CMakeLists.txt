@@ -156,7 +156,8 @@ endfunction()
 
 file(GLOB_RECURSE launcher_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/launcher/*.cc)
 list(FILTER launcher_sources EXCLUDE REGEX "/open_plan\\.cc$")
-dqlite_command(dqlite-run ${launcher_sources} extension/archive/store/settings.cc vfs/options/similar_names.cc)
+dqlite_command(dqlite-run ${launcher_sources} extension/archive/store/settings.cc extension/archive/utc_time.cc
+  vfs/options/similar_names.cc)
 # The part of `dqlite-run --check` that runs in the extension.
 add_library(open_plan OBJECT extension/launcher/open_plan.cc)
 target_link_libraries(open_plan PRIVATE vfs raft)

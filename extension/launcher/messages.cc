@@ -44,6 +44,10 @@ Status program_not_started() {
   return {Code::kRefused, "the program was not started because the node failed to start"};
 }
 
+Status node_not_restarted() {
+  return {Code::kRefused, "ending the program: its node cannot be restarted; see the errors above"};
+}
+
 }  // namespace dqlite::launcher
 
 // The extension looks this up by name (vfs/os/launcher.h). In a program, dqlite-preload.so defines it.

@@ -18,5 +18,6 @@ void silence_node_warnings();
 // Returns the error for a failed fork() or pipe(), with errno as its cause.
 Status cannot_supervise();
 Status program_not_started();
+Status node_not_restarted();
 
 }  // namespace dqlite::launcher

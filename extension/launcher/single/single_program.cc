@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "codec/base/random.h"
+#include "extension/archive/utc_time.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/supervisor/process_setup.h"
 #include "extension/launcher/supervisor/service_program.h"
@@ -20,11 +21,6 @@ Deadline boot_time() {
   timespec now{};
   ::clock_gettime(CLOCK_BOOTTIME, &now);
   return Deadline(std::chrono::seconds(now.tv_sec) + std::chrono::nanoseconds(now.tv_nsec));
-}
-
-uint64_t unix_time_ms() {
-  return static_cast<uint64_t>(std::chrono::system_clock::now().time_since_epoch() /
-                               std::chrono::milliseconds(1));
 }
 
 // An ignored signal, as under nohup, stays ignored. A SIGHUP from a process asks for a reload.
@@ -103,8 +99,7 @@ void SingleProgram::handle_answer(const codec::LockAnswer& answer) {
 }
 
 void SingleProgram::end_as_failed() {
-  fail(child_ ? "ending the program: its node cannot be restarted; see the errors above"
-              : program_not_started().message());
+  fail((child_ ? node_not_restarted() : program_not_started()).message());
 }
 
 void SingleProgram::fail(const std::string& message) {
@@ -145,7 +140,7 @@ void SingleProgram::send_request() {
   std::optional<codec::LockRequest> request = claimant_->take_request(boot_time());
   if (!request) return;
 
-  request->unix_time_ms = unix_time_ms();
+  request->unix_time_ms = static_cast<uint64_t>(extension::archive::utc_now().time_since_epoch().count());
   node_.send_claim(*request, claimant_->request_timeout());
   if (!std::exchange(has_claimed_, true)) notify_service_manager("READY=1");
 }

@@ -89,7 +89,7 @@ class SupervisorLoop {
     if (!needs_node_ || !node_.has_failed()) return;
 
     needs_node_ = false;
-    print_problem(LOG_ERR, "ending the program: its node cannot be restarted; see the errors above");
+    print_problem(LOG_ERR, node_not_restarted().message());
     program_.end_as_failed();
   }
 
