@@ -153,6 +153,14 @@ Status transfer_leadership(const Invocation& invocation) {
   return result.status();
 }
 
+Status with_advice_on_lock_name(Status failure, const Invocation& invocation) {
+  if (invocation.arguments.empty() || invocation.line.values.contains("single")) return failure;
+
+  const std::string& typed = invocation.arguments[0];
+  if (!codec::is_lock_name(typed) || !failure.message().starts_with("there is no member at")) return failure;
+  return {failure.code(), failure.message() + "; to name a lock, write --single " + typed};
+}
+
 // The wait lasts as long as the program's shutdown, so it can be interrupted. The switchover then continues.
 Status switch_over(const Invocation& invocation) {
   Target& target = invocation.target;
@@ -175,10 +183,10 @@ Status switch_over(const Invocation& invocation) {
     return {Code::kRefused,
             "interrupted; a switchover that has begun continues, as 'dqlite-ctl status' shows"};
 
-  if (!result) return result.status();
+  if (!result) return with_advice_on_lock_name(result.status(), invocation);
 
   const std::string address = result->at(0, "address").text;
-  invocation.report(*result, "the program now runs on " + (address.empty() ? "this machine" : address));
+  invocation.report(*result, "the program runs on " + (address.empty() ? "this machine" : address));
   return Status::ok();
 }
 

@@ -34,8 +34,11 @@ Status unknown_option(const std::string& option, const CommandSyntax& syntax) {
 Status add_value(const std::string& option, const std::string& value, CommandLine& line) {
   const auto [known, is_new] = line.values.emplace(name_of(option), value);
   if (is_new || known->second == value) return Status::ok();
+
+  const bool is_list = known->first == "join" || known->first == "node";
   return {Code::kInvalid, option + " is given twice, as '" + known->second + "' and as '" + value +
-                              "'; give it once, and separate the addresses of a list with commas"};
+                              "'; give it once" +
+                              (is_list ? ", and separate the addresses with commas" : "")};
 }
 
 // A word may begin with a hyphen if it is `-` alone, or has white space where an option has its name, as an SQL comment

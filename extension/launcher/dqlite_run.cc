@@ -214,7 +214,9 @@ int check(const Options& options) {
   if (!extension) return fail(refused, extension.status().message());
   export_settings(options, *extension);
   if (code != 0) std::cout << "The next lines hold only for a program that can be reached.\n";
-  return launcher::print_open_plan(*extension, !options.program.empty()) ? code : refused;
+  if (!launcher::print_open_plan(*extension, !options.program.empty())) return refused;
+  if (options.single) std::cout << launcher::describe(*options.single) << "\n";
+  return code;
 }
 
 int run(const std::vector<std::string>& words) {

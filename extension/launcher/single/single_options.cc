@@ -11,12 +11,32 @@ namespace dqlite::launcher {
 namespace {
 
 Result<uint32_t> read_takeover(const std::string& typed) {
+  // A number alone would count as milliseconds, where most users mean seconds.
+  const bool has_unit = typed.find_first_not_of("0123456789 ") != std::string::npos;
   const std::optional<int> milliseconds =
       vfs::amount_of(typed, codec::kMinTakeoverMs, codec::kMaxTakeoverMs, vfs::kTimeUnits);
-  if (milliseconds) return static_cast<uint32_t>(*milliseconds);
+  if (milliseconds && has_unit) return static_cast<uint32_t>(*milliseconds);
   return Status(Code::kInvalid,
                 "invalid --takeover '" + typed +
                     "': expected a whole number with a unit from 1s to 1h, as in --takeover 10s");
+}
+
+// The node and the relay of --forward would take the port from each other.
+Result<std::string> read_forward(const CommandLine& line) {
+  const std::string& typed = line.values.at("forward");
+  DQLITE_TRY_VALUE(std::string address, read_forward_address(typed));
+  const HostAndPort forward = parse_host_and_port(address).value_or(HostAndPort{});
+
+  for (const char* name : {"listen", "http"}) {
+    if (!line.values.contains(name)) continue;
+
+    const HostAndPort node = parse_host_and_port(line.values.at(name)).value_or(HostAndPort{});
+    const bool is_other_host = !forward.host.empty() && !node.host.empty() && forward.host != node.host;
+    if (node.port != forward.port || is_other_host) continue;
+    return Status(Code::kInvalid, "invalid --forward '" + typed + "': the node uses that port for " +
+                                      option_text(name) + "; give the port on which the program listens");
+  }
+  return address;
 }
 
 Status check_single_program(const CommandLine& line) {
@@ -66,9 +86,16 @@ Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line
     DQLITE_TRY_VALUE(options.takeover_ms, read_takeover(line.values.at("takeover")));
   }
   if (line.values.contains("forward")) {
-    DQLITE_TRY_VALUE(options.forward, read_forward_address(line.values.at("forward")));
+    DQLITE_TRY_VALUE(options.forward, read_forward(line));
   }
   return std::optional(options);
+}
+
+std::string describe(const SingleOptions& options) {
+  std::string text = "The program would run only while this machine holds the lock '" + options.name + "'.";
+  if (!options.forward.empty())
+    text += " Otherwise, connections to " + options.forward + " would be forwarded.";
+  return text;
 }
 
 }  // namespace dqlite::launcher

@@ -19,5 +19,7 @@ inline constexpr std::string_view kSingleOptionNames[] = {"single", "takeover", 
 
 // Returns nothing without --single.
 Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line);
+// Returns the line for --check.
+std::string describe(const SingleOptions& options);
 
 }  // namespace dqlite::launcher

@@ -149,6 +149,10 @@ class OneMachineTest(SingleTest):
         done = self.execute(*CONTAINER, RUN, "--single", "--database", "n1/app.db", "--", "sh", "-c", "sleep 1000 & exit 5")
         self.assertEqual(5, done.returncode, done.stderr)
 
+    def test_a_check_names_the_lock(self):
+        done = self.execute(RUN, "--check", "--single=jobs", "--forward", "8080", "--database", "n1/app.db")
+        self.assertRegex(done.stdout, "holds the lock 'jobs'.* :8080 would be forwarded")
+
     def test_wrong_options_get_the_right_form(self):
         cases = {
             "--single": "requires a program",
@@ -157,6 +161,9 @@ class OneMachineTest(SingleTest):
             "--single scheduler -- true": "write --single=scheduler",
             "--single --takeover 10 -- true": "--takeover 10s",
             "--single --takeover 2h -- true": "--takeover 10s",
+            "--single --takeover 3600 -- true": "--takeover 10s",
+            "--single --listen 127.0.0.1:9001 --forward 9001 -- true": "the node uses that port for --listen",
+            "--single=a --single=b -- true": "give it once\n",
             "--takeover 5s -- true": "requires --single",
             "--forward 80 -- true": "requires --single",
             "--singel -- true": "did you mean --single",

@@ -124,7 +124,7 @@ class SingleStatusTest(SingleTest):
     def test_a_switchover_moves_the_program(self):
         first = self.launch_all(program=SLEEP)
         second, third = (name for name in NODES if name != first)
-        self.assertEqual(f"the program now runs on {self.addresses[third]}\n", self.control("switchover", self.addresses[third], "--database", second))
+        self.assertEqual(f"the program runs on {self.addresses[third]}\n", self.control("switchover", self.addresses[third], "--database", second))
         self.assertEqual(third, self.run_number(2).launcher)
         self.expect_http(third, "/active", 200)
         self.expect_http(first, "/active", 503, self.addresses[third])
@@ -153,6 +153,7 @@ class SingleStatusTest(SingleTest):
                 (("--single", "web"), 1, "no launcher on a ready node waits for the lock 'web' on any machine"),
                 ((self.addresses["n2"], "--single=web"), 1, f"waits for the lock 'web' on {self.addresses['n2']}"),
                 (("77", "--single", "web"), 1, "there is no member 77"),
+                (("web",), 1, "to name a lock, write --single web"),
                 (("--single", "a b"), 2, "invalid --single 'a b'"),
                 (("--lock", "web"), 2, "did you mean --single?"),
                 (("1", "2"), 2, "one too many")):
