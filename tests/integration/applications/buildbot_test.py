@@ -10,6 +10,7 @@ from single_instance import PAGE, VARIABLES, SingleInstanceTest
 INSTALL, SETTINGS, SCRIPT, COMMAND, HAPROXY = code_blocks(PAGE, "Buildbot")
 PREFIX = DEBIAN.with_name("buildbot") / "usr"  # filled by run
 SEARCH_PATHS = f"export PATH={PREFIX}/bin:{PREFIX}/sbin:$PATH PYTHONPATH={PREFIX}/lib/python3/dist-packages\n"
+NEWER_SEARCH_PATHS = f"export PATH={DEBIAN.with_name('buildbot-newer')}/command:$PATH\n"
 PERIOD_S = 4
 CONFIGURATION = f"""
 from buildbot.plugins import schedulers, steps, util, worker
@@ -33,9 +34,10 @@ WHERE property_name = 'time' ORDER BY builds.id
 
 class Buildbot(SingleInstanceTest):
     DATABASE = "buildbot.db"
+    search_paths = SEARCH_PATHS  # for the next launcher
 
     def launch(self, machine):
-        return machine.start(COMMAND, VARIABLES + SEARCH_PATHS)
+        return machine.start(COMMAND, VARIABLES + self.search_paths)
 
     def is_serving(self, machine):
         return machine.is_listening(9989)
@@ -84,7 +86,11 @@ class Buildbot(SingleInstanceTest):
 
         self.stop_during_a_build(lambda: self.switch_over(first))
         self.assertIs(first, self.active_machine())
+
+        old_schema = self.query("SELECT version_num FROM alembic_version")
+        self.search_paths = NEWER_SEARCH_PATHS
         self.stop_during_a_build(lambda: self.restart_in_order(first))
+        self.assertNotEqual(old_schema, self.query("SELECT version_num FROM alembic_version"))
 
         # The jobs that were scheduled so far include some of the last master.
         last = max(self.results())
