@@ -3,6 +3,7 @@
 // A change of the cluster is never interrupted: it is atomic and has a timeout, and an interrupt would only hide its
 // outcome.
 #include <algorithm>
+#include <cctype>
 #include <iostream>
 #include <thread>
 
@@ -157,7 +158,12 @@ Status with_advice_on_lock_name(Status failure, const Invocation& invocation) {
   if (invocation.arguments.empty() || invocation.line.values.contains("single")) return failure;
 
   const std::string& typed = invocation.arguments[0];
-  if (!codec::is_lock_name(typed) || !failure.message().starts_with("there is no member at")) return failure;
+  if (!codec::is_lock_name(typed) || std::isalpha(static_cast<unsigned char>(typed[0])) == 0) return failure;
+
+  const Result<Table> health = invocation.target.health();
+  for (size_t row = 0; health.is_ok() && row < health->rows.size(); row++) {
+    if (is_row_of(*health, row, typed)) return failure;
+  }
   return {failure.code(), failure.message() + "; to name a lock, write --single " + typed};
 }
 
