@@ -1,5 +1,7 @@
 #include "raft/pipeline/state_queries.h"
 
+#include <algorithm>
+
 namespace dqlite::raft {
 
 namespace {
@@ -34,8 +36,11 @@ void StateQueries::send(uint64_t id, const Ask& ask) {
 void StateQueries::handle_reply(NodeId from, net::InquiryReply reply) {
   const auto found = asks_.find(reply.id);
   if (found == asks_.end() || found->second.member != from) return;
+  // The replies to the other questions may be queued behind this one.
+  for (auto& [id, each] : asks_) {
+    if (each.member == from) each.silent_at = loop_.now() + each.silence;
+  }
   Ask& ask = found->second;
-  ask.silent_at = loop_.now() + ask.silence;
   if (reply.status.code() == Code::kBusy) return;
   ask.completion->complete(reply.status ? Result<Bytes>(std::move(reply.answer))
                                         : Result<Bytes>(reply.status));
@@ -46,19 +51,30 @@ void StateQueries::handle_inquiry(net::ConnectionId from, net::Inquiry inquiry) 
   const uint64_t id = inquiry.id;
   const bool is_new = works_.find(id) == works_.end();
   // Answers are kept only in case a reply is lost. They must not limit the rate of questions.
-  if (is_new && works_.size() >= kMaxWorks)
-    std::erase_if(works_, [](const auto& item) { return item.second.is_done; });
+  if (is_new && works_.size() >= kMaxWorks) forget_oldest_answer();
   if (is_new && works_.size() >= kMaxWorks) return reply_busy(from, id);
   Work& work = works_[id];
   work.asker = from;
   work.idle_ticks = 0;
-  if (is_new) begin_work(std::move(inquiry));
+  if (is_new) {
+    work.number = works_begun_++;
+    begin_work(std::move(inquiry));
+  }
   reply(id);
 }
 
+// The newer answers may still be travelling, and a repeated question would have them sent again.
+void StateQueries::forget_oldest_answer() {
+  const auto oldest = std::ranges::min_element(
+      works_, {}, [](const auto& item) { return std::pair(!item.second.is_done, item.second.number); });
+  if (oldest->second.is_done) works_.erase(oldest);
+}
+
 void StateQueries::reply(uint64_t id) {
-  const Work& work = works_.at(id);
-  if (!work.is_done) return reply_busy(work.asker, id);
+  Work& work = works_.at(id);
+  if (!work.is_done || (work.asker != 0 && work.asker == work.answered)) return reply_busy(work.asker, id);
+
+  work.answered = work.asker;
   send_reply(work.asker, {.id = id, .status = work.status, .answer = work.answer});
 }
 

@@ -3,7 +3,9 @@
 //
 // An answer may take minutes. So a question is repeated under its id, which also shows whether the other
 // member still runs. That member replies that it is busy, and begins anew if it was restarted meanwhile. It
-// sends the answer when it is ready, and keeps it for a while, since it may be lost. Loop thread.
+// sends the answer when it is ready, and keeps it for a while, since it may be lost with its connection. An answer
+// is sent once on each connection, because on a slow link the question is repeated while the answer travels.
+// Loop thread.
 #pragma once
 
 #include <functional>
@@ -45,14 +47,17 @@ class StateQueries {
     int ticks = 0;  // since the question was sent
   };
   struct Work {
+    uint64_t number = 0;  // in the order of arrival
     bool is_done = false;
     Status status{};
     Bytes answer{};
     int idle_ticks = 0;  // since the question last came
     net::ConnectionId asker = 0;
+    net::ConnectionId answered = 0;  // the connection on which the answer was sent
   };
 
   void send(uint64_t id, const Ask& ask);
+  void forget_oldest_answer();
   void begin_work(net::Inquiry inquiry);
   void reply(uint64_t id);
   void reply_busy(net::ConnectionId to, uint64_t id);
@@ -65,6 +70,7 @@ class StateQueries {
   uint64_t next_id_;
   std::map<uint64_t, Ask> asks_;
   std::map<uint64_t, Work> works_;
+  uint64_t works_begun_ = 0;
 };
 
 }  // namespace dqlite::raft

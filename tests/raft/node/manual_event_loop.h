@@ -72,7 +72,7 @@ class KeepingNetwork final : public net::Network {
   void reply(net::ConnectionId, const net::JoinReply&) override {}
   void reply(net::ConnectionId, const net::ForwardReply&) override {}
   void reply(net::ConnectionId, const net::MemberReply& reply) override { replies.push_back(reply); }
-  void reply(net::ConnectionId, const net::InquiryReply&) override {}
+  void reply(net::ConnectionId, const net::InquiryReply& reply) override { inquiry_replies.push_back(reply); }
   void reply(net::ConnectionId, const net::LockReply&) override {}
   [[nodiscard]] Status link_failure(NodeId) const override { return Status::ok(); }
   [[nodiscard]] Status link_refusal(NodeId peer) const override {
@@ -81,6 +81,7 @@ class KeepingNetwork final : public net::Network {
   }
 
   std::deque<Message> sent;
+  std::vector<net::InquiryReply> inquiry_replies;
   std::optional<std::vector<NodeId>> kept;
   std::vector<net::Hello> accepted_hellos;
   std::vector<NodeId> asked;  // to change the members
