@@ -29,8 +29,15 @@ class SnapshotSource {
   virtual Result<Bytes> read(uint64_t offset, size_t size) = 0;
 };
 
+// How far a state machine has fetched the parts of a snapshot that are not in its stream.
+struct SnapshotFetchState {
+  uint64_t held_bytes = 0;
+  uint64_t total_bytes = 0;
+  std::optional<Status> outcome = Status::ok();  // unset while the fetch continues
+};
+
 // Destination of an arriving snapshot. Used by the reader thread. If it is destroyed without `install` or
-// `keep`, it leaves no trace.
+// `keep`, the stream leaves no trace, and a fetch is cancelled.
 class SnapshotSink {
  public:
   virtual ~SnapshotSink() = default;
@@ -40,6 +47,11 @@ class SnapshotSink {
   // Keeps what was written, for the next installation to begin with. It also stays if the process is killed.
   virtual void keep() = 0;
   virtual Status write(uint64_t offset, ByteView bytes) = 0;
+  // Called when the whole stream is written. A stream may only describe the state, whose content the state machine
+  // then fetches from `sender` by its own questions. The sender's source stays open meanwhile. Does not wait.
+  virtual Status begin_fetch(NodeId /*sender*/) { return Status::ok(); }
+  // Called on the loop thread after `begin_fetch` has returned, until it has an outcome. Never waits.
+  [[nodiscard]] virtual SnapshotFetchState fetch_state() const { return {}; }
   // Replaces the state at once; durable on return. Called by the applier, so that no entry is applied
   // meanwhile, when everything was written and its checksum was right. A state that is newer already stays: a
   // member whose log was damaged may be ahead of the snapshot.
@@ -75,12 +87,16 @@ class StateMachine {
   // Opens a snapshot, which stays valid while later checkpoints run. Its `last` must not be before `log_start`,
   // which was a durable point once, because the log could not continue it. Any thread.
   virtual Result<std::unique_ptr<SnapshotSource>> open_snapshot(EntryId log_start) = 0;
+  // Like `open_snapshot`, for a member that can fetch (SnapshotSink::begin_fetch).
+  virtual Result<std::unique_ptr<SnapshotSource>> open_snapshot_to_fetch(EntryId log_start) {
+    return open_snapshot(log_start);
+  }
   virtual Result<std::unique_ptr<SnapshotSink>> begin_install(EntryId last, uint64_t size_bytes) = 0;
   // Answers a question of the state machine of a member, this one or another. Only state machines know what
   // the bytes mean. Loop thread: never waits. `answer` is called once, by any thread, at any time, or never
   // if the node ends.
   virtual void inquire(Bytes question, std::function<void(Result<Bytes>)> answer) = 0;
-  // Removes what `keep` or a killed process left of an installation that nobody continues.
+  // Removes what an interrupted snapshot has left. Called when the log has made that snapshot unnecessary.
   virtual void discard_kept_install() = 0;
 };
 

@@ -34,7 +34,12 @@ std::string normal_obstacle(const HealthFacts& facts) {
   if (!takes_part(status)) return condition_of(status);
   if (status.node_state == NodeState::kLeaderless)
     return facts.is_caught_up && !lacks_leader(status) ? "" : condition_of(status);
-  return facts.is_caught_up && status.snapshot_size == 0 ? "" : "this node is catching up";
+  if (status.snapshot_size == 0) return facts.is_caught_up ? "" : "this node is catching up";
+
+  constexpr uint64_t kMegabyte = 1000000;
+  return "this node is catching up: it has " + std::to_string(status.snapshot_received / kMegabyte) +
+         " of the " + std::to_string((status.snapshot_size + kMegabyte - 1) / kMegabyte) +
+         " MB of a snapshot";
 }
 
 // Returns a condition that is worth telling although it needs no attention, or an empty text.

@@ -13,6 +13,12 @@ namespace {
 // A member that is silent for kMemberSilence is skipped, and is not asked again for kSilenceRemembered.
 constexpr std::chrono::seconds kMemberSilence{2};
 constexpr std::chrono::seconds kSilenceRemembered{20};
+// A reply of a transfer has 128 KiB, so this allows for links down to 250 kbit/s.
+constexpr std::chrono::seconds kTransferSilence{5};
+
+Status not_responding(raft::NodeId member) {
+  return {Code::kTimeout, "member " + std::to_string(member) + " did not respond to a recent request"};
+}
 
 Status not_open_yet() {
   return {Code::kNoQuorum, "the node is still reading its Raft log"};
@@ -181,7 +187,7 @@ Result<Bytes> NodeReplicator::ask_others(const Bytes& question, Deadline deadlin
   for (const raft::MemberStatus& other : others_by_contact(opened->status().members)) {
     const raft::NodeId id = other.member.id;
     if (was_silent(id)) {
-      failure = {Code::kTimeout, "member " + std::to_string(id) + " did not respond to a recent request"};
+      failure = not_responding(id);
       continue;
     }
     const std::optional<Result<Bytes>> answer = opened->inquire(id, shared, kMemberSilence)->wait(deadline);
@@ -218,6 +224,39 @@ Result<Bytes> NodeReplicator::ask_leader(const Bytes& question, Deadline deadlin
   return opened->inquire(status.leader, std::make_shared<const Bytes>(question), kMemberSilence)
       ->wait(deadline)
       .value_or(Status(Code::kTimeout, "timed out waiting for the leader to respond"));
+}
+
+Result<std::vector<uint64_t>> NodeReplicator::members_to_ask(bool only_leader) {
+  raft::Node* opened = node();
+  if (opened == nullptr) return not_open_yet();
+
+  const raft::NodeStatus status = opened->status();
+  if (only_leader) {
+    if (status.leader == 0 || status.leader == status.identity.node_id)
+      return Status(Code::kNoQuorum, vfs::kNoLeader);
+    return std::vector<uint64_t>{status.leader};
+  }
+
+  const std::vector<raft::MemberStatus> others = others_by_contact(status.members);
+  std::vector<uint64_t> members;
+  for (const raft::MemberStatus& other : others) {
+    if (!was_silent(other.member.id)) members.push_back(other.member.id);
+  }
+  if (members.empty() && !others.empty()) return not_responding(others.back().member.id);
+  return members;
+}
+
+vfs::PendingAnswer NodeReplicator::send_question(uint64_t member, Bytes question) {
+  raft::Node* opened = node();
+  if (opened == nullptr) return [](Deadline) { return not_open_yet(); };
+
+  const std::shared_ptr<raft::PendingAnswer> pending =
+      opened->inquire(member, std::make_shared<const Bytes>(std::move(question)), kTransferSilence);
+  return [this, member, pending](Deadline deadline) {
+    std::optional<Result<Bytes>> answer = pending->wait(deadline);
+    if (answer && answer->status().code() == Code::kTimeout) note_silence(member);
+    return answer;
+  };
 }
 
 bool NodeReplicator::was_silent(raft::NodeId id) {

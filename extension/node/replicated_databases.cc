@@ -28,11 +28,27 @@ class DatabasesSink : public raft::SnapshotSink {
   Result<std::vector<uint64_t>> held(size_t piece_bytes) override { return writer_->held(piece_bytes); }
   void keep() override { writer_->keep(); }
   Status write(uint64_t offset, ByteView bytes) override { return writer_->write(offset, bytes); }
+  Status begin_fetch(raft::NodeId sender) override { return writer_->begin_fetch(sender); }
+  [[nodiscard]] raft::SnapshotFetchState fetch_state() const override {
+    const vfs::SnapshotFetch* fetch = writer_->fetch();
+    if (fetch == nullptr) return {};
+
+    const std::optional<Status> outcome = fetch->has_ended ? std::optional(fetch->outcome) : std::nullopt;
+    return {fetch->held_bytes, fetch->total_bytes, outcome};
+  }
   Status install() override { return writer_->install(); }
 
  private:
   std::unique_ptr<vfs::SnapshotWriter> writer_;
 };
+
+Result<std::unique_ptr<raft::SnapshotSource>> open_source(vfs::DatabaseSet& databases,
+                                                          raft::EntryId log_start,
+                                                          vfs::SnapshotReader::Pages pages) {
+  DQLITE_TRY_VALUE(std::unique_ptr<vfs::SnapshotReader> reader,
+                   vfs::SnapshotReader::open(databases, {log_start.index, log_start.term}, pages));
+  return std::unique_ptr<raft::SnapshotSource>(std::make_unique<DatabasesSource>(std::move(reader)));
+}
 
 }  // namespace
 
@@ -69,9 +85,12 @@ raft::EntryId ReplicatedDatabases::newest_held() {
 }
 
 Result<std::unique_ptr<raft::SnapshotSource>> ReplicatedDatabases::open_snapshot(raft::EntryId log_start) {
-  DQLITE_TRY_VALUE(std::unique_ptr<vfs::SnapshotReader> reader,
-                   vfs::SnapshotReader::open(databases_, {log_start.index, log_start.term}));
-  return std::unique_ptr<raft::SnapshotSource>(std::make_unique<DatabasesSource>(std::move(reader)));
+  return open_source(databases_, log_start, vfs::SnapshotReader::Pages::kInStream);
+}
+
+Result<std::unique_ptr<raft::SnapshotSource>> ReplicatedDatabases::open_snapshot_to_fetch(
+    raft::EntryId log_start) {
+  return open_source(databases_, log_start, vfs::SnapshotReader::Pages::kExported);
 }
 
 Result<std::unique_ptr<raft::SnapshotSink>> ReplicatedDatabases::begin_install(raft::EntryId, uint64_t) {
@@ -84,7 +103,7 @@ void ReplicatedDatabases::inquire(Bytes question, std::function<void(Result<Byte
   if (vfs::DroppedCopies::is_question(question)) return answer(databases_.dropped_copies().answer());
   if (reserved_files_ != nullptr && ReservedFiles::is_question(question))
     return answer(reserved_files_->answer(question));
-  databases_.verifier().ask(question, std::move(answer));
+  databases_.responder().ask(question, std::move(answer));
 }
 
 // If the file cannot be removed, the next installation begins with it.

@@ -37,6 +37,7 @@ class ReplicatedDatabases : public raft::StateMachine {
   raft::EntryId durable_point() override;
   raft::EntryId newest_held() override;
   Result<std::unique_ptr<raft::SnapshotSource>> open_snapshot(raft::EntryId log_start) override;
+  Result<std::unique_ptr<raft::SnapshotSource>> open_snapshot_to_fetch(raft::EntryId log_start) override;
   Result<std::unique_ptr<raft::SnapshotSink>> begin_install(raft::EntryId last, uint64_t size_bytes) override;
   void discard_kept_install() override;
   void inquire(Bytes question, std::function<void(Result<Bytes>)> answer) override;

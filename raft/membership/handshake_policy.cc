@@ -53,6 +53,11 @@ bool HandshakePolicy::takes_partial_snapshots(NodeId id) const {
   return found != libraries_.end() && found->second.takes_partial_snapshots;
 }
 
+bool HandshakePolicy::fetches_snapshots(NodeId id) const {
+  const auto found = libraries_.find(id);
+  return found != libraries_.end() && found->second.fetches_snapshots;
+}
+
 bool HandshakePolicy::knows_replicas(NodeId id) const {
   const auto found = libraries_.find(id);
   return found != libraries_.end() && found->second.knows_replicas;
@@ -90,6 +95,7 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
     hello.grants_leases = true;
     hello.takes_partial_snapshots = true;
     hello.knows_replicas = true;
+    hello.fetches_snapshots = true;
     hello.release = DQLITE_VERSION;
   }
   return hello;
@@ -226,9 +232,10 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
                 kJoinAnew};
   }
   placements_[hello.node_id] = {hello.failure_domain, hello.weight, hello.url};
-  libraries_[hello.node_id] = {hello.boot_counter,
-                               hello.release.empty() ? kUnannouncedVersion : hello.release,
-                               hello.grants_leases, hello.takes_partial_snapshots, hello.knows_replicas};
+  libraries_[hello.node_id] = {
+      hello.boot_counter,   hello.release.empty() ? kUnannouncedVersion : hello.release,
+      hello.grants_leases,  hello.takes_partial_snapshots,
+      hello.knows_replicas, hello.fetches_snapshots};
   remember(hello.instance, {hello.boot_counter, hello.boot_nonce, hello.address});
   return judge_level(hello);
 }

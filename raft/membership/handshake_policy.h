@@ -66,6 +66,7 @@ class HandshakePolicy {
   // process started.
   [[nodiscard]] std::optional<bool> grants_leases(NodeId id) const;
   [[nodiscard]] bool takes_partial_snapshots(NodeId id) const;
+  [[nodiscard]] bool fetches_snapshots(NodeId id) const;
   [[nodiscard]] bool knows_replicas(NodeId id) const;
   // Version of the library that a member runs. Empty if its newest known start has sent no hello to this
   // process.
@@ -137,6 +138,7 @@ class HandshakePolicy {
     bool grants_leases = false;
     bool takes_partial_snapshots = false;
     bool knows_replicas = false;
+    bool fetches_snapshots = false;
   };
 
   [[nodiscard]] Status judge_cluster(const net::Hello& hello) const;

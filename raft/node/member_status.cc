@@ -238,8 +238,8 @@ std::optional<Status> MemberRuntime::link_to(const std::string& address) const {
 std::string MemberRuntime::own_trouble() const {
   std::string all = damage_;
   // The log of a removed node is expected to lack the cluster's newer entries.
-  for (const std::string& trouble :
-       {corruption_, log_read_failure_, space_.trouble(), removed_ ? "" : peer_records_.trouble()}) {
+  for (const std::string& trouble : {corruption_, log_read_failure_, space_.trouble(), receiver_.trouble(),
+                                     removed_ ? "" : peer_records_.trouble()}) {
     if (!trouble.empty()) all += (all.empty() ? "" : "; ") + trouble;
   }
   return all;

@@ -92,12 +92,13 @@ bool SnapshotReceiver::begin(const Message& message, const SnapshotChunk& chunk)
   Stream stream;
   stream.id = chunk.stream;
   stream.from = message.from;
+  stream.term = message.term;
   stream.start = {chunk.last, std::move(*configuration), chunk.configuration_index};
   stream.total = chunk.total;
   stream.incoming = std::make_shared<Incoming>();
   stream_ = std::move(stream);
   may_have_leftover_ = true;
-  leftover_ticks_ = 0;
+  stalled_commit_ = core_.commit_index();
   reader_.post(
       [this, id = chunk.stream, incoming = stream_->incoming, last = chunk.last, total = chunk.total] {
         Result<std::unique_ptr<SnapshotSink>> sink = state_machine_.begin_install(last, total);
@@ -142,16 +143,54 @@ bool SnapshotReceiver::take(const SnapshotChunk& chunk) {
 
 void SnapshotReceiver::piece_stored(uint64_t id, uint64_t stored, const Status& status) {
   if (!stream_ || stream_->id != id) return;
-  if (!status) {
-    if (stream_->whole) core_.snapshot_failed();
-    return give_up_stream();
-  }
+  if (!status) return fail_stream(status);
   stream_->stored = stored;
   if (stored == stream_->taken || stored >= stream_->told + kToldBytes) {
     stream_->told = stored;
     acknowledge(stream_->from, {.stream = id, .next_offset = stored});
   }
-  if (stream_->whole && stored == stream_->total) begin_install();
+  if (stream_->whole && stored == stream_->total) begin_fetch();
+}
+
+void SnapshotReceiver::fail_stream(const Status& cause) {
+  trouble_ =
+      "cannot receive a snapshot from member " + std::to_string(stream_->from) + ": " + cause.message();
+  if (stream_->whole) core_.snapshot_failed();
+  give_up_stream();
+}
+
+void SnapshotReceiver::begin_fetch() {
+  reader_.post([this, id = stream_->id, from = stream_->from, incoming = stream_->incoming] {
+    loop_.post([this, id, begun = incoming->sink->begin_fetch(from)] {
+      if (!stream_ || stream_->id != id) return;
+      if (!begun.is_ok()) return fail_stream(begun);
+
+      stream_->is_fetching = true;
+      poll_fetch();
+    });
+  });
+}
+
+void SnapshotReceiver::poll_fetch() {
+  stream_->fetch = stream_->incoming->sink->fetch_state();
+  const std::optional<Status> outcome = stream_->fetch.outcome;
+  if (outcome && outcome->is_ok()) {
+    stream_->is_fetching = false;
+    return begin_install();
+  }
+
+  // The former leader has closed its snapshot, and this node must listen to the next one.
+  if (core_.term() != stream_->term) {
+    core_.snapshot_failed();
+    return give_up_stream();
+  }
+  if (outcome) return fail_stream(*outcome);
+  if (stream_->fetch.held_bytes != 0) trouble_.clear();
+}
+
+std::pair<uint64_t, uint64_t> SnapshotReceiver::progress() const {
+  if (!stream_) return {};
+  return {stream_->stored + stream_->fetch.held_bytes, stream_->total + stream_->fetch.total_bytes};
 }
 
 void SnapshotReceiver::give_up_stream() {
@@ -211,10 +250,8 @@ void SnapshotReceiver::finish(const LogStart& start) {
 }
 
 void SnapshotReceiver::finished(const LogStart& start, const Status& status) {
-  if (is_untouched(status)) {
-    core_.snapshot_failed();
-    return give_up_stream();
-  }
+  if (is_untouched(status)) return fail_stream(status);
+  trouble_.clear();
   const Stream stream = std::move(*stream_);
   stream_.reset();
   if (!status) return events_.failed(status.in("installing a snapshot"));
@@ -222,16 +259,21 @@ void SnapshotReceiver::finished(const LogStart& start, const Status& status) {
   acknowledge(stream.from, {.stream = stream.id, .next_offset = stream.total, .installed = true});
 }
 
+void SnapshotReceiver::tick_without_stream() {
+  if (!may_have_leftover_ || core_.commit_index() <= stalled_commit_) return;
+
+  may_have_leftover_ = false;
+  trouble_.clear();
+  reader_.post([this] { state_machine_.discard_kept_install(); });
+}
+
 void SnapshotReceiver::tick() {
-  if (!stream_) {
-    if (!may_have_leftover_ || ++leftover_ticks_ <= kMaxIdleTicks) return;
-    may_have_leftover_ = false;
-    reader_.post([this] { state_machine_.discard_kept_install(); });
-    return;
-  }
+  if (stream_ && stream_->is_fetching) poll_fetch();
+  if (!stream_) return tick_without_stream();
+
   stream_->idle_ticks++;
   if (!stream_->whole) {
-    if (stream_->idle_ticks > kMaxIdleTicks) forget_stream(Kept::kNothing);
+    if (stream_->idle_ticks > kMaxIdleTicks) forget_stream(Kept::kWhatCame);
     return;
   }
   // The core hands out no chunks while it waits for the outcome, so the leader is told from time to time that

@@ -3,11 +3,12 @@
 // The reader thread stores the pieces in their order. The leader is told the stored offset every 256 KiB, and
 // when no piece waits; after a loss it sends again from there. A restart or a change of leader may cut a
 // stream off. Its pieces are kept, and reported to the leader at the beginning of the next stream, so that
-// they are not sent again. Without a next stream they are removed after a minute.
+// they are not sent again. They are removed if the log makes a snapshot unnecessary.
 //
 // When all pieces are there and the checksums are right:
 //   1. The core takes no appends and does not campaign until it is told of the outcome. The core hands out the
-//      last piece only when no entry is on its way to the disk.
+//      last piece only when no entry is on its way to the disk. The state machine then fetches what the stream
+//      only describes; a new term cancels that.
 //   2. The reader writes the install marker, with the log start that belongs to the snapshot
 //      (raft/recovery/marker_files.h).
 //   3. The applier installs the snapshot in the state machine, durably.
@@ -55,9 +56,9 @@ class SnapshotReceiver {
   [[nodiscard]] bool is_receiving() const { return stream_.has_value(); }
 
   // Stored bytes and size of the snapshot that is arriving; zeros if none is.
-  [[nodiscard]] std::pair<uint64_t, uint64_t> progress() const {
-    return stream_ ? std::pair(stream_->stored, stream_->total) : std::pair<uint64_t, uint64_t>();
-  }
+  [[nodiscard]] std::pair<uint64_t, uint64_t> progress() const;
+  // Returns why the last snapshot failed, as long as the node still needs one. Otherwise the text is empty.
+  [[nodiscard]] const std::string& trouble() const { return trouble_; }
 
  private:
   // Created and used by jobs on the reader thread, then handed to the applier.
@@ -68,6 +69,7 @@ class SnapshotReceiver {
   struct Stream {
     uint64_t id = 0;
     NodeId from = 0;
+    Term term = 0;
     LogStart start;
     uint64_t total = 0;
     uint64_t taken = 0;  // handed to the reader
@@ -77,6 +79,8 @@ class SnapshotReceiver {
     // Checksums of the pieces that were here before the stream; unset until they are known.
     std::optional<std::vector<uint64_t>> held;
     bool whole = false;  // the last piece was taken: the core waits for the outcome
+    bool is_fetching = false;
+    SnapshotFetchState fetch;
     int idle_ticks = 0;
     std::shared_ptr<Incoming> incoming;
   };
@@ -92,6 +96,10 @@ class SnapshotReceiver {
   void forget_stream(Kept kept);
   void give_up_stream();
   void acknowledge(NodeId to, const SnapshotAck& ack);
+  void fail_stream(const Status& cause);
+  void begin_fetch();
+  void poll_fetch();
+  void tick_without_stream();
   void begin_install();
   void state_installed(const LogStart& start, const Status& status);
   void finish(const LogStart& start);
@@ -109,10 +117,10 @@ class SnapshotReceiver {
   const Events events_;
   std::optional<Stream> stream_;
   std::optional<LogStart> unfinished_;  // of an installed state, while the log has no space
-  // True if pieces of an earlier stream or start may be left. They are removed after some time without a
-  // stream.
-  bool may_have_leftover_ = true;
-  int leftover_ticks_ = 0;
+  bool may_have_leftover_ = true;       // true if pieces of an earlier stream or start may be left
+  // The commit index when the last stream began, or at the start. A higher one shows that the log continues.
+  Index stalled_commit_ = core_.commit_index();
+  std::string trouble_;
 };
 
 }  // namespace dqlite::raft

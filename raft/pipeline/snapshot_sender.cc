@@ -29,14 +29,16 @@ uint64_t extend_chain(uint64_t chain, uint64_t piece_checksum) {
 }
 
 SnapshotSender::SnapshotSender(Core& core, net::Network& network, EventLoop& loop, JobQueue& reader,
-                               StateMachine& state_machine, int election_ticks, uint64_t first_stream)
+                               StateMachine& state_machine, int election_ticks, uint64_t first_stream,
+                               Fetches fetches)
     : core_(core),
       network_(network),
       loop_(loop),
       reader_(reader),
       state_machine_(state_machine),
       election_ticks_(election_ticks),
-      next_stream_(first_stream) {}
+      next_stream_(first_stream),
+      fetches_(std::move(fetches)) {}
 
 void SnapshotSender::begin(NodeId peer, bool takes_partial) {
   for (const auto& [id, stream] : streams_) {
@@ -45,8 +47,10 @@ void SnapshotSender::begin(NodeId peer, bool takes_partial) {
   const uint64_t id = next_stream_++;
   streams_[id].peer = peer;
   streams_[id].term = core_.term();
-  reader_.post([this, id, takes_partial, log_start = core_.log_start()] {
-    Result<std::unique_ptr<SnapshotSource>> source = state_machine_.open_snapshot(log_start);
+  const bool fetches = streams_[id].is_fetched = fetches_(peer);
+  reader_.post([this, id, takes_partial, fetches, log_start = core_.log_start()] {
+    Result<std::unique_ptr<SnapshotSource>> source =
+        fetches ? state_machine_.open_snapshot_to_fetch(log_start) : state_machine_.open_snapshot(log_start);
     if (source && (*source)->is_partial() && !takes_partial) source = Status::unexplained(Code::kUnsupported);
     const std::shared_ptr<SnapshotSource> shared = source ? std::move(*source) : nullptr;
     loop_.post([this, id, shared, status = source.status()] { opened(id, shared, status); });
@@ -106,7 +110,8 @@ void SnapshotSender::piece_read(uint64_t id, uint64_t offset, Result<Bytes> piec
   Stream& stream = found->second;
   stream.reading.pop_front();
   if (!may_continue(stream)) return;
-  if (!piece) return finish(found, false);
+  // A member that has restarted with an older version would fail on such a stream.
+  if (!piece || (stream.is_fetched && !fetches_(stream.peer))) return finish(found, false);
   if (offset != stream.next) return pump(id, stream);  // the receiver asked for another one
   // An empty stream has one piece, after which `next` is 1.
   stream.next = stream.total == 0 ? 1 : offset + piece->size();

@@ -5,7 +5,7 @@
 // there.
 //
 // At the beginning the receiver reports the checksums of the pieces that it holds already, from a stream that
-// was cut off or from its own state. Of these only the checksums are sent. Each piece carries its checksum,
+// was cut off or, before version 0.16.0, from its own state. Of these only the checksums are sent. Each piece carries its checksum,
 // and the last piece also the chain over all of them:
 //   chain(0) = 0
 //   chain(n) = checksum(checksum of piece n, seed chain(n-1))
@@ -16,6 +16,7 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -34,8 +35,12 @@ uint64_t extend_chain(uint64_t chain, uint64_t piece_checksum);
 
 class SnapshotSender {
  public:
-  SnapshotSender(Core& core, net::Network& network, EventLoop& loop, JobQueue& reader,
-                 StateMachine& state_machine, int election_ticks, uint64_t first_stream);
+  // Returns true if the present version of a member can fetch (SnapshotSink::begin_fetch).
+  using Fetches = std::function<bool(NodeId)>;
+
+  SnapshotSender(
+      Core& core, net::Network& network, EventLoop& loop, JobQueue& reader, StateMachine& state_machine,
+      int election_ticks, uint64_t first_stream, Fetches fetches = [](NodeId) { return false; });
 
   // `takes_partial`: see SnapshotSource::is_partial.
   void begin(NodeId peer, bool takes_partial = false);
@@ -52,6 +57,7 @@ class SnapshotSender {
     NodeId peer = 0;
     Term term = 0;                           // in which this node leads while it sends
     std::shared_ptr<SnapshotSource> source;  // null while it is being opened
+    bool is_fetched = false;
     LogStart start;
     Bytes configuration;
     uint64_t total = 0;
@@ -87,6 +93,7 @@ class SnapshotSender {
   StateMachine& state_machine_;
   const int election_ticks_;
   uint64_t next_stream_;
+  const Fetches fetches_;
   Streams streams_;
   std::map<NodeId, Linger> lingering_;
 };

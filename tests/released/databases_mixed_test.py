@@ -120,6 +120,23 @@ class MixedDatabasesTest(ScratchTest):
     def test_a_snapshot_carries_drops_that_its_sender_knows_only_from_the_release(self):
         self.check_snapshots(self.old, EXTENSION, EXTENSION)
 
+    def check_repair(self, sender, receiver):
+        self.voters = 1
+        self.found(sender)
+        self.open("n2", receiver)
+        self.check()
+        self.cluster.quit("n2")
+        (self.directory / "n2/idle.db").unlink()
+        self.open("n2", receiver)
+        self.cluster.wait_answer("n2", "SELECT state FROM dqlite_databases WHERE name = 'idle.db';", ["ok"])
+        wait_until(lambda: self.run_in("n2", "idle.db", "SELECT x FROM t;") == [self.rows["idle.db"]], "the repair")
+
+    def test_the_release_provides_a_lost_database(self):
+        self.check_repair(self.old, EXTENSION)
+
+    def test_the_release_gets_a_lost_database(self):
+        self.check_repair(EXTENSION, self.old)
+
     def check_second_upgrade(self, names, stop):
         """The release does not update the files that only the present version knows."""
         self.voters = len(names)

@@ -100,7 +100,27 @@ class SimStateMachine::Sink final : public SnapshotSink {
     return Status::ok();
   }
 
+  // With faults, a fetch may last for several election timeouts, and may fail.
+  Status begin_fetch(NodeId /*sender*/) override {
+    constexpr uint64_t kMaxFetchTicks = 60;
+    polls_left_ = last_.index % 3;
+    if (state_machine_.full_installs_ == 0) return Status::ok();
+
+    polls_left_ = state_machine_.random_.below(kMaxFetchTicks);
+    if (state_machine_.random_.below(1000) < state_machine_.full_installs_)
+      outcome_ = {Code::kTimeout, "the fetch has failed: injected fault"};
+    return Status::ok();
+  }
+  [[nodiscard]] SnapshotFetchState fetch_state() const override {
+    has_fetched_ = polls_left_ == 0 && outcome_.is_ok();
+    if (polls_left_ == 0) return {.outcome = outcome_};
+
+    polls_left_--;
+    return {.outcome = std::nullopt};
+  }
+
   Status install() override {
+    if (!has_fetched_) state_machine_.checker_.fail("a snapshot was installed before it was fetched");
     if (state_machine_.random_.below(1000) < state_machine_.full_installs_)
       return {Code::kFull, "no space for a snapshot: injected fault"};
     Bytes bytes = std::exchange(state_machine_.storage_.incoming, {});
@@ -126,6 +146,9 @@ class SimStateMachine::Sink final : public SnapshotSink {
   const EntryId last_;
   const uint64_t size_;
   bool is_kept_ = false;
+  Status outcome_;
+  mutable uint64_t polls_left_ = 0;
+  mutable bool has_fetched_ = false;
 };
 
 Status SimStateMachine::apply(const Entry& entry, std::optional<ProposalId> own) {

@@ -440,7 +440,7 @@ Result<Bytes> FakeReplicator::ask_others(const Bytes& question, Deadline deadlin
   if (other == nullptr) return Status(Code::kRefused, "there is no other member to ask");
   auto answer = std::make_shared<std::promise<Result<Bytes>>>();
   std::future<Result<Bytes>> answered = answer->get_future();
-  other->verifier().ask(question, [answer](Result<Bytes> given) { answer->set_value(std::move(given)); });
+  other->responder().ask(question, [answer](Result<Bytes> given) { answer->set_value(std::move(given)); });
   if (answered.wait_until(deadline) != std::future_status::ready) return Status(Code::kTimeout, "no answer");
   return answered.get();
 }
@@ -455,6 +455,40 @@ Result<Bytes> FakeReplicator::ask_leader(const Bytes& question, Deadline deadlin
   std::lock_guard lock(mutex_);
   if (other_ != nullptr && DroppedCopies::is_question(question)) return other_->dropped_copies().answer();
   return Replicator::ask_leader(question, deadline);
+}
+
+Result<std::vector<uint64_t>> FakeReplicator::members_to_ask(bool only_leader) {
+  if (only_leader) return Status(Code::kNoQuorum, kNoLeader);
+
+  std::lock_guard lock(mutex_);
+  return std::vector<uint64_t>(other_ == nullptr ? 0 : 1, 2);
+}
+
+PendingAnswer FakeReplicator::send_question(uint64_t /*member*/, Bytes question) {
+  DatabaseSet* other = nullptr;
+  AnswerHook hook;
+  {
+    std::lock_guard lock(mutex_);
+    other = other_;
+    hook = at_answer_;
+  }
+  if (other == nullptr) return [](Deadline) { return Status(Code::kTimeout, "no answer"); };
+
+  auto promise = std::make_shared<std::promise<Result<Bytes>>>();
+  other->responder().ask(question, [promise](Result<Bytes> given) { promise->set_value(std::move(given)); });
+  return [this, hook, question, promise, future = promise->get_future().share()](Deadline deadline) {
+    if (future.wait_until(deadline) != std::future_status::ready) return std::optional<Result<Bytes>>();
+
+    Result<Bytes> answer = future.get();
+    if (hook) hook(*decode_question(question), answer);
+    if (answer.is_ok()) answer_bytes += answer->size();
+    return std::optional(std::move(answer));
+  };
+}
+
+void FakeReplicator::at_answer(AnswerHook hook) {
+  std::lock_guard lock(mutex_);
+  at_answer_ = std::move(hook);
 }
 
 void FakeReplicator::set_other(DatabaseSet* other) {

@@ -59,6 +59,8 @@ class FakeReplicator : public Replicator {
   Result<Bytes> ask_leader(const Bytes& question, Deadline deadline) override;
   Result<Bytes> ask_others(const Bytes& question, Deadline deadline) override;
   std::vector<Result<Bytes>> ask_each(const Bytes& question, Deadline deadline) override;
+  Result<std::vector<uint64_t>> members_to_ask(bool only_leader) override;
+  PendingAnswer send_question(uint64_t member, Bytes question) override;
   std::string fault() override { return "a test"; }
   std::string leader_address() override { return "127.0.0.1:9999"; }
 
@@ -96,8 +98,12 @@ class FakeReplicator : public Replicator {
   void hold_durable(uint64_t index);  // durable_index() stops at `index`, as with a slow disk; 0: no limit
   void set_caught_up(bool caught_up);
   void await_first_state(bool awaits) { awaits_first_state_ = awaits; }
-  // Sets the node whose verifier `ask_others` asks; null: there is none.
+  // Sets the node that is asked; null: there is none.
   void set_other(DatabaseSet* other);
+  // Calls `hook` with each answer to `send_question`, on the thread that takes it. The hook may change the answer.
+  using AnswerHook = std::function<void(const Question&, Result<Bytes>& answer)>;
+  void at_answer(AnswerHook hook);
+  std::atomic<uint64_t> answer_bytes{0};  // of all these answers
   [[nodiscard]] std::string corruption();
   // Returns every corruption that was reported, in order.
   [[nodiscard]] std::vector<std::string> corruption_reports();
@@ -170,6 +176,7 @@ class FakeReplicator : public Replicator {
   std::atomic<size_t> waits_{0};
   std::function<Status()> at_barrier_;
   Listener at_commit_;
+  AnswerHook at_answer_;
   std::atomic<size_t> checkpoints_{0};
   std::atomic<uint64_t> droppable_{0};
   std::thread thread_;

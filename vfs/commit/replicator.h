@@ -8,6 +8,8 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -56,6 +58,9 @@ inline Status refusal_of_spare() {
       Code::kNotLeader,
       "this node is a spare and stores no data; use a voter or a standby, or call dqlite_exec() or dqlite_query()"};
 }
+
+// Waits for the answer of a member, and returns nothing if the deadline comes first. Destroying it gives the question up.
+using PendingAnswer = std::function<std::optional<Result<Bytes>>(Deadline)>;
 
 class Replicator {
  public:
@@ -115,6 +120,15 @@ class Replicator {
   // Asks the leader a question. Fails at once if no other member is known to lead.
   virtual Result<Bytes> ask_leader(const Bytes& /*question*/, Deadline /*deadline*/) {
     return Status(Code::kNoQuorum, kNoLeader);
+  }
+  // Returns the IDs of the other members, the most promising first, or only that of the leader. Fails if there are some,
+  // but none can be asked now.
+  virtual Result<std::vector<uint64_t>> members_to_ask(bool /*only_leader*/) {
+    return std::vector<uint64_t>();
+  }
+  // Sends a question to one member, and does not wait.
+  virtual PendingAnswer send_question(uint64_t /*member*/, Bytes /*question*/) {
+    return [](Deadline) { return Status(Code::kNoQuorum, kNoLeader); };
   }
   // Texts for messages: the reason for kFailed, kRemoved or kJoining, if there is more to say than that, and
   // who leads.

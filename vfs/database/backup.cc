@@ -9,7 +9,7 @@
 
 namespace dqlite::vfs {
 
-Status copy_to_backup(BackupFile& file, const CheckpointRecord& state, const DatabaseFile::PageSource& read,
+Status copy_to_backup(BackupFile& file, const CheckpointRecord& state, const PageSource& read,
                       const std::string& subject, const Cancel& is_cancelled) {
   Bytes page(state.page_size);
   uint64_t checksum = 0;

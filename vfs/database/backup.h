@@ -29,7 +29,7 @@ Result<uint64_t> write_backup(Files& files, Database& database, const std::strin
 
 // The part that a guest shares: writes the pages of `state` to `file`, which has begun, and finishes it. `subject`
 // follows "the pages" in the message about a wrong checksum.
-Status copy_to_backup(BackupFile& file, const CheckpointRecord& state, const DatabaseFile::PageSource& read,
+Status copy_to_backup(BackupFile& file, const CheckpointRecord& state, const PageSource& read,
                       const std::string& subject, const Cancel& is_cancelled);
 
 }  // namespace dqlite::vfs

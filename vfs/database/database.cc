@@ -454,8 +454,7 @@ Status Database::prepare_replacing() {
   return is_damaged ? versions_.file().begin_replacing() : Status::ok();
 }
 
-Status Database::replace(const CheckpointRecord& record, const DatabaseFile::PageSource& source,
-                         Deadline deadline) {
+Status Database::replace(const CheckpointRecord& record, const PageSource& source, Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
   DQLITE_TRY(prepare_replacing());
   Status status = versions_.replace([&](const auto& before_copy) {
@@ -468,6 +467,7 @@ Status Database::replace(const CheckpointRecord& record, const DatabaseFile::Pag
 Status Database::take(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes,
                       Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
+  if (is_dropped_) return availability();
   const Status checked = file_watcher_.check_now();
   if (checked.code() == Code::kRefused) return {Code::kBusy, checked.message()};
   Status status = versions_.replace([&](const auto& before_copy) {
@@ -477,18 +477,17 @@ Status Database::take(const CheckpointRecord& record, const std::string& path, s
   return status;
 }
 
-Status Database::replace_state(const CheckpointRecord& record, const std::vector<PageImage>& pages,
+Status Database::replace_state(const CheckpointRecord& record, const PageChanges& changes,
                                Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
   DQLITE_TRY(prepare_replacing());
   DatabaseFile& file = versions_.file();
   Status status;
   if (record.index != file.record().index) {
-    status = versions_.replace([&](const auto& before_copy) {
-      return file.checkpoint(record, pages, deadline, before_copy).status();
-    });
-  } else if (!pages.empty()) {  // otherwise only the frames in memory were wrong
-    status = file.repair(pages);
+    status = versions_.replace(
+        [&](const auto& before_copy) { return file.apply(record, changes, deadline, before_copy).status(); });
+  } else if (!changes.numbers.empty()) {  // otherwise only the frames in memory were wrong
+    status = file.repair(changes);
   }
   if (!status) return status;
   replaced_by(record);

@@ -195,13 +195,12 @@ class Database : public std::enable_shared_from_this<Database> {
   // Proposals are discarded, because they depend on the state before it.
   void publish(const std::vector<PageImage>& frames, const CommitMark& mark);
   // Replaces the whole database by another copy, from a snapshot (vfs/replica/snapshot.h).
-  Status replace(const CheckpointRecord& record, const DatabaseFile::PageSource& source, Deadline deadline);
-  // Replaces a database that has no page yet by the file at `path`: see DatabaseFile::take.
+  Status replace(const CheckpointRecord& record, const PageSource& source, Deadline deadline);
+  // Replaces a database whose file has no page by the file at `path`: see DatabaseFile::take.
   Status take(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes,
               Deadline deadline);
-  // Replaces the whole database by another copy, of which only `pages` differ from the file.
-  Status replace_state(const CheckpointRecord& record, const std::vector<PageImage>& pages,
-                       Deadline deadline);
+  // Replaces the whole database by another copy, of which only `changes` differ from the file.
+  Status replace_state(const CheckpointRecord& record, const PageChanges& changes, Deadline deadline);
   void skip_entry(uint64_t index);
   // Refuses all further transactions, and removes the files. Open snapshots can be read to their end. May be repeated
   // after a failure. `before_removal` is called when nothing writes to the files any more.

@@ -32,21 +32,51 @@ bool StateReader::is_in_file(uint32_t page_number) const {
   return page_number <= file_page_count_ && find_change(page_number) == nullptr;
 }
 
-uint64_t StateReader::expected_hash(uint32_t page_number) const {
-  if (const PageImage* change = find_change(page_number)) return change->hash();
-  return page_number <= file_page_count_ ? database_.versions().file().expected_hash(page_number) : 0;
-}
-
 Status StateReader::read(uint32_t page_number, std::span<uint8_t> out) {
   std::ranges::fill(out, uint8_t{0});
   if (const PageImage* change = find_change(page_number)) return change->read(out);
   if (page_number > file_page_count_) return Status::ok();
+  return read_file([&](const FileVersion& file) {
+    return database_.versions().read(file, page_number, out, FileVersions::Cache::kBypass);
+  });
+}
+
+Status StateReader::read_run(uint32_t first_page, std::span<uint8_t> out) {
+  const size_t size = state_.page_size;
+  const uint64_t last_page = uint64_t{first_page} + out.size() / size - 1;
+  const auto change = std::ranges::lower_bound(changes_, first_page, {}, &PageImage::number);
+  if (last_page <= file_page_count_ && (change == changes_.end() || change->number > last_page)) {
+    return read_file(
+        [&](const FileVersion& file) { return database_.versions().read_run(file, first_page, out); });
+  }
+
+  for (; !out.empty(); out = out.subspan(size)) DQLITE_TRY(read(first_page++, out.first(size)));
+  return Status::ok();
+}
+
+Status StateReader::read_hashes(uint32_t first_page, std::span<uint64_t> out) {
+  std::ranges::fill(out, 0);
+  if (first_page <= file_page_count_) {
+    const std::span<uint64_t> in_file =
+        out.first(std::min<size_t>(out.size(), file_page_count_ - first_page + 1));
+    DQLITE_TRY(read_file([&](const FileVersion& file) {
+      return database_.versions().read_hashes(file, first_page, in_file);
+    }));
+  }
+
+  auto change = std::ranges::lower_bound(changes_, first_page, {}, &PageImage::number);
+  for (; change != changes_.end() && change->number - first_page < out.size(); ++change)
+    out[change->number - first_page] = change->hash();
+  return Status::ok();
+}
+
+Status StateReader::read_file(const std::function<Status(const FileVersion&)>& read) {
   const auto pinned_file = [this] {
     const MutexLock lock(database_.mutex());
     return reader_.scanned_file;
   };
   if (const PinnedVersion file = pinned_file()) {
-    Status status = database_.versions().read(*file, page_number, out, FileVersions::Cache::kBypass);
+    Status status = read(*file);
     if (status.code() == Code::kBusy) {
       status = {Code::kBusy, "the copy of " + database_.name() +
                                  " was replaced by a newer one while it was being read; try again"};

@@ -9,6 +9,7 @@
 // One thread at a time. The database must outlive the reader.
 #pragma once
 
+#include <functional>
 #include <span>
 #include <vector>
 
@@ -31,13 +32,16 @@ class StateReader {
   [[nodiscard]] const CheckpointRecord& state() const { return state_; }
   // True if the page is read from the file, in which another member can repair it.
   [[nodiscard]] bool is_in_file(uint32_t page_number) const;
-  // Returns the hash that the page should have. The result is wrong if a checkpoint has overwritten the page.
-  [[nodiscard]] uint64_t expected_hash(uint32_t page_number) const;
   // Reads a page in canonical form. kBusy: another copy of the database has replaced this one. kFull: a checkpoint
   // needed the space that the old pages took.
   Status read(uint32_t page_number, std::span<uint8_t> out);
+  // Reads consecutive pages, as many as `out` has room for. Fails like `read`.
+  Status read_run(uint32_t first_page, std::span<uint8_t> out);
+  // Fills `out` with the hashes of consecutive pages of the state. Fails like `read`.
+  Status read_hashes(uint32_t first_page, std::span<uint64_t> out);
 
  private:
+  Status read_file(const std::function<Status(const FileVersion&)>& read);
   // Returns null if the page has not changed since the last checkpoint.
   [[nodiscard]] const PageImage* find_change(uint32_t page_number) const;
 

@@ -136,12 +136,22 @@ void DatabaseFile::State::begin_copy(std::vector<uint32_t> page_numbers) {
 
 void DatabaseFile::State::end_copy(uint32_t new_page_size, uint32_t new_page_count, PageSums new_sums) {
   const ExclusiveLock guard(reads);
+  sums = std::move(new_sums);
+  show_record(new_page_size, new_page_count);
+}
+
+void DatabaseFile::State::end_copy(const PageChanges& changes) {
+  const ExclusiveLock guard(reads);
+  sums.apply(record.page_count, changes);
+  show_record(record.page_size, record.page_count);
+}
+
+void DatabaseFile::State::show_record(uint32_t new_page_size, uint32_t new_page_count) {
   page_size = new_page_size;
   page_count = new_page_count;
   header_stamp = codec::stamp_of(record.index);
-  sums = std::move(new_sums);
   has_sums = true;
-  copying.clear();
+  copying = {};
   generation++;
 }
 

@@ -36,6 +36,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "vfs/file/file_state.h"
+#include "vfs/file/page_changes.h"
 #include "vfs/os/files.h"
 #include "vfs/pages/frame_list.h"
 #include "vfs/pages/page.h"
@@ -161,15 +162,20 @@ class DatabaseFile {
       const CheckpointRecord& next, const std::vector<PageImage>& pages, Deadline deadline,
       const std::function<void()>& before_copy = [] {});
 
+  // Like `checkpoint`, for pages that are not in memory. kCorrupt, and nothing has changed: the pages do not lead to
+  // the checksum of `next`, or one of them does not have its hash.
+  Result<CheckpointCost> apply(
+      const CheckpointRecord& next, const PageChanges& changes, Deadline deadline,
+      const std::function<void()>& before_copy = [] {});
+
   // Replaces the whole content by another copy of the same database, such as a snapshot. Has the steps and
   // guarantees of a checkpoint, takes bounded memory, and leaves equal pages alone. `source` returns each
   // page from 1 to next.page_count in canonical form, and may be asked twice.
-  using PageSource = std::function<Status(uint32_t page_number, std::span<uint8_t> out)>;
   Result<CheckpointCost> replace(
       const CheckpointRecord& next, const PageSource& source, Deadline deadline,
       const std::function<void()>& before_copy = [] {});
 
-  // Replaces a file that has no page yet by the one at `path`, without copying. That is a plain, synced file
+  // Replaces a file that has no page, or awaits a copy, by the one at `path`, without copying. That is a plain file
   // which begins with the pages of `next`; `hashes` are theirs, from page 1. Nobody may have it open, since
   // closing that descriptor would be unsafe [V-C6]. kUnsupported, and nothing has changed: the database
   // has pages, or another program has its old file open and would never see the new one.
@@ -200,11 +206,14 @@ class DatabaseFile {
   // kInvalid. After a crash on the way a page is no worse than before, and the file opens as before, whatever else is
   // corrupt in it (checkpoint_record.h). A failed sync leaves the object failed, as in a checkpoint.
   Status repair(const std::vector<PageImage>& pages);
+  Status repair(const PageChanges& changes);
   // Prepares a file that another program wrote over for being replaced by a checkpoint: gives it its size,
   // and sets the repair mark, so that it can be opened after a crash on the way.
   Status begin_replacing();
   // Returns the hash of a page as of the last checkpoint; 0 for zeros, and above the end.
   [[nodiscard]] uint64_t expected_hash(uint32_t page_number) const;
+  // Fills `out` with these hashes, from `first_page` on. Any thread.
+  void expected_hashes(uint32_t first_page, std::span<uint64_t> out) const;
 
   // Why the file is unusable, or the failure that left it between two checkpoints. Otherwise ok.
   [[nodiscard]] const Status& failure() const;

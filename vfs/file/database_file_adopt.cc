@@ -177,8 +177,8 @@ Status DatabaseFile::State::check_adopted(const CheckpointRecord& first) {
   return Status::ok();
 }
 
-// Replaces a database file that has no page yet by a file that arrived: there is nothing to protect, and
-// nothing to copy. The steps:
+// Replaces a database file that has no page by a file that arrived: there is nothing to protect, and
+// nothing to copy. A lost file may come back in the state of its record, which needs only steps 1 and 3. The steps:
 //
 //   1. the arrived file gets the form of a checkpoint's file and is synced; RESERVED is held on it
 //   2. the new record is written beside the old one
@@ -192,11 +192,13 @@ Status DatabaseFile::take(const CheckpointRecord& next, const std::string& path,
                           Deadline deadline, const std::function<void()>& before_copy) {
   State& state = *state_;
   if (!state.failure.is_ok()) return state.failure;
-  DQLITE_TRY(state.check_next(next));
-  if (state.record.page_count != 0) return cannot_take(state.path, "it is not empty");
+  const bool is_lost = state.file_state == FileState::kAwaitingCopy;
+  const bool keeps_record = is_lost && next.index == state.record.index;
+  if (!keeps_record) DQLITE_TRY(state.check_next(next));
+  if (state.record.page_count != 0 && !is_lost) return cannot_take(state.path, "it is not empty");
   if (state.file->is_open_elsewhere()) return cannot_take(state.path, "it is open elsewhere");
   PageSums sums(std::move(hashes));
-  DQLITE_TRY(state.check_sums(next, sums));
+  DQLITE_TRY(state.check_total(keeps_record ? state.record : next, sums.total()));
   if (Status status = state.files.copy_owner(state.path, path); !status)
     return cannot_take(state.path, status.message());
   DQLITE_TRY_VALUE(auto arrived, state.files.open_database(path, false));
@@ -210,7 +212,11 @@ Status DatabaseFile::take(const CheckpointRecord& next, const std::string& path,
     state.file = std::move(arrived);
   }
   state.lock = std::move(arrived_lock);
-  state.moved_to(next, std::move(sums), nullptr);
+  if (!keeps_record) state.moved_to(next);
+  state.change_state(FileState::kAwaitingCopy, FileState::kInPlace);
+  state.is_replacing = false;
+  state.end_copy(next.page_size, next.page_count, std::move(sums));
+  state.write_hints(nullptr);
   return Status::ok();
 }
 
@@ -225,7 +231,7 @@ Status DatabaseFile::State::prepare(DataFile& arrived, const std::string& arrive
 // Called with EXCLUSIVE on the old file. After a failure all is as it was, or the object has failed.
 Status DatabaseFile::State::exchange_paths(const CheckpointRecord& next, const std::string& arrived_path,
                                            const std::function<void()>& before_copy) {
-  Status done = records->write(other(slot), next);
+  Status done = next.index == record.index ? Status::ok() : records->write(other(slot), next);
   if (done && file->is_open_elsewhere()) done = cannot_take(path, "it has just been opened elsewhere");
   if (done) {
     before_copy();

@@ -41,6 +41,27 @@ std::vector<uint32_t> pages_in_motion(const CheckpointRecord& base, const Checkp
   return overwritten;
 }
 
+Status wrong_replacement(uint32_t page_number, const std::string& path) {
+  return {Code::kInvalid, "cannot repair page " + std::to_string(page_number) + " of " + path +
+                              ": the replacement does not match the last checkpoint"};
+}
+
+// `pages` must outlive the result.
+PageChanges changes_of(const std::vector<PageImage>& pages, uint32_t page_size) {
+  PageChanges changes;
+  changes.numbers.reserve(pages.size());
+  changes.hashes.reserve(pages.size());
+  for (const PageImage& page : pages) {
+    if (page.number != lock_byte_page(page_size)) changes.add(page.number, page.hash());
+  }
+
+  changes.source = [&pages, position = pages.begin()](uint32_t number, std::span<uint8_t> out) mutable {
+    while (position->number != number) ++position;
+    return position->read(out);
+  };
+  return changes;
+}
+
 }  // namespace
 
 Result<CheckpointCost> DatabaseFile::checkpoint(const CheckpointRecord& next,
@@ -50,26 +71,7 @@ Result<CheckpointCost> DatabaseFile::checkpoint(const CheckpointRecord& next,
   if (!state.failure.is_ok()) return state.failure;
   DQLITE_TRY(state.check_next(next));
   DQLITE_TRY(state.check_pages(next, pages));
-  NewPages changed;
-  changed.before_copy = before_copy;
-  state.reads.assume_writer();
-  changed.sums_after = state.sums;
-  changed.sums_after.resize(next.page_count);
-  changed.numbers.reserve(pages.size());
-  const uint32_t lock_page = lock_byte_page(next.page_size);
-  for (const PageImage& page : pages) {
-    if (page.number == lock_page) continue;
-    changed.numbers.push_back(page.number);
-    changed.sums_after.set(page.number, page.hash());
-  }
-  // Pages are asked for in order, so the search continues where it stopped.
-  auto position = pages.begin();
-  changed.source = [&pages, position](uint32_t number, std::span<uint8_t> out) mutable {
-    if (position == pages.end() || position->number > number) position = pages.begin();
-    while (position->number != number) ++position;
-    return position->read(out);
-  };
-  return state.move_to(next, std::move(changed), deadline);
+  return apply(next, changes_of(pages, next.page_size), deadline, before_copy);
 }
 
 Result<CheckpointCost> DatabaseFile::replace(const CheckpointRecord& next, const PageSource& source,
@@ -77,9 +79,8 @@ Result<CheckpointCost> DatabaseFile::replace(const CheckpointRecord& next, const
   State& state = *state_;
   if (!state.failure.is_ok()) return state.failure;
   DQLITE_TRY(state.check_next(next));
-  DQLITE_TRY_VALUE(auto changed, state.compare_all(next, source));
-  changed.before_copy = before_copy;
-  return state.move_to(next, std::move(changed), deadline);
+  DQLITE_TRY_VALUE(const PageChanges changes, state.compare_all(next, source));
+  return apply(next, changes, deadline, before_copy);
 }
 
 Status DatabaseFile::State::check_next(const CheckpointRecord& next) const {
@@ -124,26 +125,40 @@ uint64_t DatabaseFile::expected_hash(uint32_t page_number) const {
   return page_number == 0 ? 0 : state_->sums.of(page_number);
 }
 
+void DatabaseFile::expected_hashes(uint32_t first_page, std::span<uint64_t> out) const {
+  const SharedLock guard(state_->reads);
+  state_->sums.copy_to(first_page, out);
+}
+
 Status DatabaseFile::repair(const std::vector<PageImage>& pages) {
+  const CheckpointRecord& record = state_->record;
+  for (const PageImage& page : pages) {
+    if (!page.is_zeros() && page.size() != record.page_size) return wrong_replacement(page.number, path());
+  }
+  return repair(changes_of(pages, record.page_size));
+}
+
+Status DatabaseFile::repair(const PageChanges& changes) {
   State& state = *state_;
   if (!state.failure.is_ok()) return state.failure;
-  if (state.file_state == FileState::kAwaitingCopy) DQLITE_TRY(state.end_loss(pages));
+
   const CheckpointRecord& record = state.record;
-  for (const PageImage& page : pages) {
-    const bool is_it = page.number >= 1 && page.number <= record.page_count &&
-                       (page.is_zeros() || page.size() == record.page_size) &&
-                       page.hash() == expected_hash(page.number);
-    if (is_it) continue;
-    return {Code::kInvalid, "cannot repair page " + std::to_string(page.number) + " of " + state.path +
-                                ": the replacement does not match the last checkpoint"};
+  const bool is_lost = state.file_state == FileState::kAwaitingCopy;
+  for (size_t i = 0; i < changes.numbers.size(); i++) {
+    const uint32_t number = changes.numbers[i];
+    const bool is_in_range = number >= 1 && number <= record.page_count;
+    if (!is_in_range || (!is_lost && changes.hashes[i] != expected_hash(number)))
+      return wrong_replacement(number, state.path);
   }
+  if (is_lost) DQLITE_TRY(state.end_loss(changes));
+
   DQLITE_TRY(state.begin_repair());
   Bytes bytes(record.page_size);
-  for (const PageImage& page : pages) {
-    if (page.number == lock_byte_page(record.page_size)) continue;
-    DQLITE_TRY(page.read(bytes));
-    if (page.number == 1) codec::stamp_page1(bytes, codec::stamp_of(record.index));
-    DQLITE_TRY(state.file->write(uint64_t{page.number - 1} * record.page_size, bytes));
+  for (size_t i = 0; i < changes.numbers.size(); i++) {
+    const uint32_t number = changes.numbers[i];
+    DQLITE_TRY(state.read_new_page(changes, i, bytes));
+    if (number == 1) codec::stamp_page1(bytes, codec::stamp_of(record.index));
+    DQLITE_TRY(state.file->write(uint64_t{number - 1} * record.page_size, bytes));
   }
   Status status = state.file->sync();
   // After a failed sync nobody knows what the disk holds, whatever the kernel's cache returns [A12].
@@ -177,17 +192,16 @@ Status DatabaseFile::State::begin_repair() {
 }
 
 // Compares the bytes and not the page sums: a page that is corrupt here is replaced as well.
-Result<NewPages> DatabaseFile::State::compare_all(const CheckpointRecord& next, const PageSource& source) {
-  NewPages changed;
-  changed.source = source;
-  changed.sums_after.resize(next.page_count);
+Result<PageChanges> DatabaseFile::State::compare_all(const CheckpointRecord& next, const PageSource& source) {
+  PageChanges changed{.source = source};
+  reads.assume_writer();
   const uint32_t lock_page = lock_byte_page(next.page_size);
   Bytes theirs(next.page_size), ours(next.page_size);
   for (uint64_t i = 1; i <= next.page_count; i++) {
     const uint32_t number = static_cast<uint32_t>(i);
     if (number == lock_page) continue;
     DQLITE_TRY(source(number, theirs));
-    changed.sums_after.set(number, codec::page_hash(number, theirs));
+    const uint64_t hash = codec::page_hash(number, theirs);
     size_t size = 0;
     if (number <= record.page_count) {
       auto got = file->read((i - 1) * next.page_size, ours);
@@ -195,15 +209,15 @@ Result<NewPages> DatabaseFile::State::compare_all(const CheckpointRecord& next, 
       size = got ? *got : 0;  // a page that cannot be read is written anew
       if (number == 1) codec::make_canonical_page1(ours);
     }
-    if (size != ours.size() || ours != theirs) changed.numbers.push_back(number);
+    if (size != ours.size() || ours != theirs || hash != sums.of(number)) changed.add(number, hash);
   }
   return changed;
 }
 
 // Compares the checksum that the caller expects with the sum of all pages: a page that was left out is found
 // here, before anything is written.
-Status DatabaseFile::State::check_sums(const CheckpointRecord& next, const PageSums& after) const {
-  if (uint64_t total = after.total(); total != next.checksum) {
+Status DatabaseFile::State::check_total(const CheckpointRecord& next, uint64_t total) const {
+  if (total != next.checksum) {
     return {Code::kCorrupt, "checksum mismatch: the pages for the checkpoint of " + path + " at index " +
                                 std::to_string(next.index) + " have checksum " + std::to_string(total) +
                                 ", expected " + std::to_string(next.checksum) + "; nothing was written"};
@@ -211,24 +225,44 @@ Status DatabaseFile::State::check_sums(const CheckpointRecord& next, const PageS
   return Status::ok();
 }
 
-Result<CheckpointCost> DatabaseFile::State::move_to(const CheckpointRecord& next, NewPages pages,
-                                                    Deadline deadline) {
-  DQLITE_TRY(check_sums(next, pages.sums_after));
-  DQLITE_TRY(check_page1());
-  DQLITE_TRY(check_beside());
-  DQLITE_TRY(lock->take_exclusive(deadline));
+// Once the file is written, nothing may fail for lack of memory. The table is copied outside the lock of the readers.
+void DatabaseFile::State::reserve_sums(uint32_t next_page_count) {
+  PageSums larger;
+  {
+    const SharedLock guard(reads);
+    if (sums.has_room_for(next_page_count)) return;
+    larger = sums.with_room_for(next_page_count);
+  }
+  const ExclusiveLock guard(reads);
+  std::swap(sums, larger);
+}
+
+Result<CheckpointCost> DatabaseFile::apply(const CheckpointRecord& next, const PageChanges& changes,
+                                           Deadline deadline, const std::function<void()>& before_copy) {
+  State& state = *state_;
+  if (!state.failure.is_ok()) return state.failure;
+  DQLITE_TRY(state.check_next(next));
+  state.reserve_sums(next.page_count);
+  state.reads.assume_writer();
+  DQLITE_TRY(state.check_total(next, state.sums.total_after(next.page_count, changes)));
+  DQLITE_TRY(state.check_page1());
+  DQLITE_TRY(state.check_beside());
+
+  DQLITE_TRY(state.lock->take_exclusive(deadline));
+  NewPages pages{changes, before_copy};
   CheckpointCost cost;
   try {
-    DQLITE_TRY(carry_out(next, pages, cost));
+    DQLITE_TRY(state.carry_out(next, pages, cost));
   } catch (const std::bad_alloc&) {
-    return give_up({Code::kIo, "out of memory"});
+    return state.give_up({Code::kIo, "out of memory"});
   }
-  if (Status status = lock->back_to_reserved(); !status) {
-    failure = status;
+  if (Status status = state.lock->back_to_reserved(); !status.is_ok()) {
+    state.failure = status;
     return status;
   }
+
   try {
-    check_for_damage(pages.numbers);
+    state.check_for_damage(changes.numbers);
   } catch (const std::bad_alloc&) {
     // Whoever reads a damaged page finds it, too.
   }
@@ -241,7 +275,10 @@ void DatabaseFile::State::check_for_damage(const std::vector<uint32_t>& written)
   (void)check_page1();
   uint32_t last = record.page_count;
   reads.assume_writer();
-  while (last > 1 && (sums.of(last) == 0 || std::binary_search(written.begin(), written.end(), last))) last--;
+  // A longer run of zeros is not searched, so that the time does not depend on the size of the file.
+  constexpr uint64_t kMaxZeroPages = 4096;
+  const uint64_t lowest = last - std::min<uint64_t>(last, written.size() + kMaxZeroPages);
+  while (last > lowest && (sums.of(last) == 0 || std::ranges::binary_search(written, last))) last--;
   if (last <= 1) return;
   Bytes page(record.page_size);
   (void)read(last, page);
@@ -270,7 +307,7 @@ Status DatabaseFile::State::check_beside() {
 // Called with EXCLUSIVE held. A failure is undone, and the file stays as it was, if no page was overwritten
 // yet, or if the reason is a lack of disk space or memory, or the source of the pages.
 Status DatabaseFile::State::carry_out(const CheckpointRecord& next, NewPages& pages, CheckpointCost& cost) {
-  const std::vector<uint32_t> journalled = pages_to_journal(record, next, pages.numbers);
+  const std::vector<uint32_t> journalled = pages_to_journal(record, next, pages.changes.numbers);
   JournalMark mark;
   mark.database = record.database;
   mark.base_index = record.index;
@@ -287,8 +324,8 @@ Status DatabaseFile::State::carry_out(const CheckpointRecord& next, NewPages& pa
     // The syncs took a while, and the copy would hide what another program did meanwhile.
     if (done && !is_replacing) done = check_kept();
     if (done) {
-      if (pages.before_copy) pages.before_copy();
-      begin_copy(pages_in_motion(record, next, pages.numbers));
+      pages.before_copy();
+      begin_copy(pages_in_motion(record, next, pages.changes.numbers));
       copied = true;
       done = copy_pages(next, pages, cost);
     }
@@ -300,7 +337,9 @@ Status DatabaseFile::State::carry_out(const CheckpointRecord& next, NewPages& pa
   }
   if (done) done = remove_journal();
   if (!done) return give_up(done);
-  moved_to(next, std::move(pages.sums_after), &pages.numbers);
+  moved_to(next);
+  end_copy(pages.changes);
+  write_hints(&pages.changes.numbers);
   return Status::ok();
 }
 
@@ -313,20 +352,16 @@ Status DatabaseFile::State::give_up(const Status& reason) {
   return reason;
 }
 
-// Called when the file is at `next`, whose record is beside the old one. `changed`: the pages that differ
-// from before; null: all may.
-void DatabaseFile::State::moved_to(const CheckpointRecord& next, PageSums sums_after,
-                                   const std::vector<uint32_t>* changed) {
+// Called when the file is at `next`, whose record is beside the old one.
+void DatabaseFile::State::moved_to(const CheckpointRecord& next) {
   const RecordSlot old_slot = slot;
   slot = other(slot);
   record = next;
   is_replacing = false;
   if (file_state != FileState::kNameless) file_state = FileState::kInPlace;
   found = {next.page_count == 0, next.page_size, next.page_count};
-  end_copy(next.page_size, next.page_count, std::move(sums_after));
   // If the removal is lost, the stamp shows that this record is old, and the next checkpoint overwrites it.
   (void)records->remove(old_slot);
-  write_hints(changed);
 }
 
 Status DatabaseFile::State::write_journal(const JournalMark& mark, const std::vector<uint32_t>& page_numbers,
@@ -380,26 +415,20 @@ Result<size_t> DatabaseFile::State::read_old(uint64_t offset, std::span<uint8_t>
 
 // Writes the pages and the stamp in place, adjacent pages in one call. Synced on return.
 Status DatabaseFile::State::copy_pages(const CheckpointRecord& next, NewPages& pages, CheckpointCost& cost) {
+  const std::vector<uint32_t>& numbers = pages.changes.numbers;
   const size_t size = next.page_size;
   const uint32_t stamp = codec::stamp_of(next.index);
   const size_t pages_in_run = kRunBytes / size;
-  Bytes buffer(std::min(pages_in_run, std::max<size_t>(1, pages.numbers.size())) * size);
-  for (size_t i = 0; i < pages.numbers.size();) {
-    const uint32_t first = pages.numbers[i];
+  Bytes buffer(std::min(pages_in_run, std::max<size_t>(1, numbers.size())) * size);
+  for (size_t i = 0; i < numbers.size();) {
+    const uint32_t first = numbers[i];
     size_t count = 0;
-    while (count < pages_in_run && i + count < pages.numbers.size() &&
-           pages.numbers[i + count] == first + count) {
+    while (count < pages_in_run && i + count < numbers.size() && numbers[i + count] == first + count) {
       std::span<uint8_t> page = std::span(buffer).subspan(count * size, size);
-      const uint32_t number = pages.numbers[i + count];
-      Status given = pages.source(number, page);
-      pages.source_failed = !given || codec::page_hash(number, page) != pages.sums_after.of(number);
-      if (!given) return given;
-      if (pages.source_failed) {
-        return {Code::kCorrupt, "page " + std::to_string(number) + " for the checkpoint of " + path +
-                                    " at index " + std::to_string(next.index) +
-                                    " changed while it was being copied"};
-      }
-      if (number == 1) codec::stamp_page1(page, stamp);
+      Status given = read_new_page(pages.changes, i + count, page);
+      pages.source_failed = !given.is_ok();
+      if (pages.source_failed) return given;
+      if (numbers[i + count] == 1) codec::stamp_page1(page, stamp);
       count++;
     }
     if (Status status = file->write(uint64_t{first - 1} * size, ByteView(buffer).first(count * size));
@@ -413,7 +442,7 @@ Status DatabaseFile::State::copy_pages(const CheckpointRecord& next, NewPages& p
     cost.bytes += count * size;
     i += count;
   }
-  if (next.page_count != 0 && (pages.numbers.empty() || pages.numbers.front() != 1)) {
+  if (next.page_count != 0 && (numbers.empty() || numbers.front() != 1)) {
     // kCorrupt: another program has just truncated the file. Its pages are corrupt then, and can be repaired.
     Status stamped = write_page1(*file, path, stamp, next.page_size);
     if (!stamped && stamped.code() != Code::kCorrupt) return stamped;
@@ -422,6 +451,15 @@ Status DatabaseFile::State::copy_pages(const CheckpointRecord& next, NewPages& p
   }
   DQLITE_TRY(set_size(uint64_t{next.page_count} * size));
   return file->sync();
+}
+
+Status DatabaseFile::State::read_new_page(const PageChanges& changes, size_t position,
+                                          std::span<uint8_t> out) const {
+  const uint32_t number = changes.numbers[position];
+  DQLITE_TRY(changes.source(number, out));
+  if (codec::page_hash(number, out) == changes.hashes[position]) return Status::ok();
+  return {Code::kCorrupt,
+          "page " + std::to_string(number) + " for " + path + " changed while it was being copied"};
 }
 
 Status DatabaseFile::State::write_page1(DataFile& target, const std::string& name, uint32_t stamp,

@@ -25,13 +25,11 @@ constexpr auto kOpenTimeout = std::chrono::milliseconds(500);
 // Adjacent pages are read and written in runs of up to this many bytes.
 constexpr size_t kRunBytes = 256 * 1024;
 
-// The pages that a checkpoint writes: their numbers, ascending, and where their content comes from.
+// The pages that a checkpoint writes.
 struct NewPages {
-  std::vector<uint32_t> numbers;
-  DatabaseFile::PageSource source;
-  PageSums sums_after;
-  std::function<void()> before_copy;  // called before the first page is overwritten
-  bool source_failed = false;         // the copy ended because of `source`, not of the disk
+  const PageChanges& changes;
+  const std::function<void()>& before_copy;  // called before the first page is overwritten
+  bool source_failed = false;                // the copy ended because of the pages' source, not of the disk
 };
 
 struct DatabaseFile::State {
@@ -66,7 +64,7 @@ struct DatabaseFile::State {
   bool is_newer_than(const CheckpointRecord& newest);
   bool has_pages_of_record();
   Result<std::string> move_aside();
-  Status end_loss(const std::vector<PageImage>& pages);
+  Status end_loss(const PageChanges& changes);
 
   // Checkpoint (database_file_checkpoint.cc).
   Status check_next(const CheckpointRecord& next) const;
@@ -75,18 +73,19 @@ struct DatabaseFile::State {
   void check_for_damage(const std::vector<uint32_t>& written);
   Status check_beside();
   Result<size_t> read_old(uint64_t offset, std::span<uint8_t> out, size_t size);
-  Result<NewPages> compare_all(const CheckpointRecord& next, const PageSource& source);
-  Status check_sums(const CheckpointRecord& next, const PageSums& after) const;
-  Result<CheckpointCost> move_to(const CheckpointRecord& next, NewPages pages, Deadline deadline);
+  Result<PageChanges> compare_all(const CheckpointRecord& next, const PageSource& source);
+  Status check_total(const CheckpointRecord& next, uint64_t total) const;
+  void reserve_sums(uint32_t next_page_count);
   Status carry_out(const CheckpointRecord& next, NewPages& pages, CheckpointCost& cost);
   Status write_journal(const JournalMark& mark, const std::vector<uint32_t>& page_numbers, uint64_t& bytes);
   Status copy_pages(const CheckpointRecord& next, NewPages& pages, CheckpointCost& cost);
   static Status write_page1(DataFile& target, const std::string& name, uint32_t stamp, uint32_t size);
+  Status read_new_page(const PageChanges& changes, size_t position, std::span<uint8_t> out) const;
   Status set_size(uint64_t size);
   Status remove_journal();
   Status undo(const JournalMark& mark, bool copied);
   Status give_up(const Status& reason);
-  void moved_to(const CheckpointRecord& next, PageSums sums_after, const std::vector<uint32_t>* changed);
+  void moved_to(const CheckpointRecord& next);
   void write_hints(const std::vector<uint32_t>* changed);
   Status begin_repair();
 
@@ -121,6 +120,8 @@ struct DatabaseFile::State {
   // Reads (database_file.cc).
   void begin_copy(std::vector<uint32_t> page_numbers);
   void end_copy(uint32_t page_size, uint32_t page_count, PageSums new_sums);
+  void end_copy(const PageChanges& changes);
+  void show_record(uint32_t page_size, uint32_t page_count) DQLITE_REQUIRES(reads);
   Status read(uint32_t page_number, std::span<uint8_t> out, PageCache* cache = nullptr);
   bool read_run(uint32_t first_page, std::span<uint8_t> out);
 

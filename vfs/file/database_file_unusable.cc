@@ -142,14 +142,12 @@ bool DatabaseFile::State::has_pages_of_record() {
   return summed && summed->total() == record.checksum;
 }
 
-// Takes the page sums from `pages`, which must be all pages of the record. The file then counts as one whose pages
-// are corrupt, until they are repaired.
-Status DatabaseFile::State::end_loss(const std::vector<PageImage>& pages) {
-  DQLITE_TRY(check_pages(record, pages));
+// Takes the page sums from `changes`, which must have all pages of the record that are not zeros. The file then counts
+// as one whose pages are corrupt, until they are repaired.
+Status DatabaseFile::State::end_loss(const PageChanges& changes) {
   PageSums fetched;
-  fetched.resize(record.page_count);
-  for (const PageImage& page : pages) fetched.set(page.number, page.hash());
-  DQLITE_TRY(check_sums(record, fetched));
+  fetched.apply(record.page_count, changes);
+  DQLITE_TRY(check_total(record, fetched.total()));
   DQLITE_TRY(fetched.save(files, records->sums_path()));
   end_copy(record.page_size, record.page_count, std::move(fetched));
   file_state = FileState::kInPlace;

@@ -53,12 +53,30 @@ Status FileVersions::read(const FileVersion& version, uint32_t page_number, std:
     DQLITE_TRY(kept->image.read(out));
     return kept->fault != nullptr ? *kept->fault : Status::ok();
   }
-  if (is_gone) {
-    return {Code::kBusy,
-            "read snapshot lost: this node's copy of " + file_->path() +
-                " was replaced by a newer one during the transaction; roll back and retry the read"};
+  return is_gone ? version_lost() : status;
+}
+
+Status FileVersions::version_lost() const {
+  return {Code::kBusy,
+          "read snapshot lost: this node's copy of " + file_->path() +
+              " was replaced by a newer one during the transaction; roll back and retry the read"};
+}
+
+Status FileVersions::read_hashes(const FileVersion& version, uint32_t first_page, std::span<uint64_t> out) {
+  file_->expected_hashes(first_page, out);
+  std::atomic_thread_fence(std::memory_order_acquire);  // as in `read`
+  if (!version.is_replaced_.load(std::memory_order_relaxed)) return Status::ok();
+
+  MutexLock lock(mutex_);
+  if (is_lost(version)) return version_lost();
+  for (size_t i = 0; i < out.size(); i++) {
+    const std::optional<FileVersion::KeptPage> kept =
+        find_kept(version, static_cast<uint32_t>(first_page + i));
+    if (!kept) continue;
+    if (kept->fault != nullptr) return *kept->fault;
+    out[i] = kept->image.hash();
   }
-  return status;
+  return Status::ok();
 }
 
 SharedPage FileVersions::cached_page(const FileVersion& version, uint32_t page_number) {

@@ -94,6 +94,8 @@ class FileVersions {
   SharedPage cached_page(const FileVersion& version, uint32_t page_number);
   // Reads consecutive pages, as many as `out` has room for; faster than one by one.
   Status read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out);
+  // Fills `out` with the hashes of consecutive pages as of `version`, which must have these pages. Fails like `read`.
+  Status read_hashes(const FileVersion& version, uint32_t first_page, std::span<uint64_t> out);
 
   // Runs DatabaseFile::checkpoint and keeps the old pages that pinned versions need.
   //
@@ -123,6 +125,7 @@ class FileVersions {
       DQLITE_REQUIRES(mutex_);
   // True if the file was replaced as a whole since `version`.
   [[nodiscard]] bool is_lost(const FileVersion& version) const DQLITE_REQUIRES(mutex_);
+  [[nodiscard]] Status version_lost() const;
   // True if none of these pages had been overwritten when they were read just before.
   [[nodiscard]] bool were_untouched(const FileVersion& version, uint32_t first_page, size_t count) const;
 

@@ -12,10 +12,36 @@ constexpr size_t kSumsInBlock = 512;  // 4096 bytes: a block of the disk is writ
 
 }  // namespace
 
-uint64_t PageSums::total() const {
-  uint64_t total = 0;
-  for (uint64_t sum : sums_) total ^= sum;
+PageSums::PageSums(std::vector<uint64_t> sums) : sums_(std::move(sums)) {
+  for (const uint64_t sum : sums_) total_ ^= sum;
+}
+
+void PageSums::copy_to(uint32_t first_page, std::span<uint64_t> out) const {
+  const size_t begin = std::min<size_t>(first_page - 1, sums_.size());
+  const size_t count = std::min(out.size(), sums_.size() - begin);
+  std::ranges::copy(std::span(sums_).subspan(begin, count), out.begin());
+  std::ranges::fill(out.subspan(count), 0);
+}
+
+uint64_t PageSums::total_after(uint32_t page_count, const PageChanges& changes) const {
+  uint64_t total = total_;
+  for (size_t i = page_count; i < sums_.size(); i++) total ^= sums_[i];
+  for (size_t i = 0; i < changes.numbers.size(); i++) total ^= of(changes.numbers[i]) ^ changes.hashes[i];
   return total;
+}
+
+void PageSums::apply(uint32_t page_count, const PageChanges& changes) {
+  total_ = total_after(page_count, changes);
+  sums_.resize(page_count, 0);
+  for (size_t i = 0; i < changes.numbers.size(); i++) sums_[changes.numbers[i] - 1] = changes.hashes[i];
+}
+
+PageSums PageSums::with_room_for(uint32_t page_count) const {
+  PageSums copy;
+  copy.sums_.reserve(size_t{page_count} + page_count / 8);
+  copy.sums_.assign(sums_.begin(), sums_.end());
+  copy.total_ = total_;
+  return copy;
 }
 
 Bytes PageSums::encode(size_t first, size_t count) const {

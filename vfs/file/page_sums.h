@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "codec/base/status.h"
+#include "vfs/file/page_changes.h"
 #include "vfs/os/files.h"
 
 namespace dqlite::vfs {
@@ -23,17 +24,24 @@ namespace dqlite::vfs {
 class PageSums {
  public:
   PageSums() = default;
-  explicit PageSums(std::vector<uint64_t> sums) : sums_(std::move(sums)) {}
+  explicit PageSums(std::vector<uint64_t> sums);
 
   [[nodiscard]] uint32_t page_count() const { return static_cast<uint32_t>(sums_.size()); }
   // Returns 0 above the end, as for a page of zeros.
   [[nodiscard]] uint64_t of(uint32_t page_number) const {
     return page_number <= sums_.size() ? sums_[page_number - 1] : 0;
   }
-  [[nodiscard]] uint64_t total() const;
+  // Fills `out` with the hashes from `first_page` on.
+  void copy_to(uint32_t first_page, std::span<uint64_t> out) const;
+  [[nodiscard]] uint64_t total() const { return total_; }
 
-  void resize(uint32_t page_count) { sums_.resize(page_count, 0); }
-  void set(uint32_t page_number, uint64_t sum) { sums_[page_number - 1] = sum; }
+  // Returns the total that `apply` would leave. The time depends only on the pages that change or are truncated.
+  [[nodiscard]] uint64_t total_after(uint32_t page_count, const PageChanges& changes) const;
+  // Needs no memory if `has_room_for(page_count)`.
+  void apply(uint32_t page_count, const PageChanges& changes);
+  [[nodiscard]] bool has_room_for(uint32_t page_count) const { return page_count <= sums_.capacity(); }
+  // Returns a copy with room for an eighth more than `page_count`, so that a growing table is seldom copied.
+  [[nodiscard]] PageSums with_room_for(uint32_t page_count) const;
 
   static Result<PageSums> load(Files& files, const std::string& path, uint32_t page_count);
   Status save(Files& files, const std::string& path) const;
@@ -44,6 +52,7 @@ class PageSums {
   [[nodiscard]] Bytes encode(size_t first, size_t count) const;
 
   std::vector<uint64_t> sums_;
+  uint64_t total_ = 0;
 };
 
 }  // namespace dqlite::vfs

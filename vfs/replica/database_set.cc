@@ -154,7 +154,7 @@ void DatabaseSet::attach(Replicator& replicator) {
 }
 
 void DatabaseSet::begin_reading(Members members) {
-  verifier_.begin_answering();
+  responder_.begin_answering();
   for (const SharedDatabase& database : databases()) request_copy(*database);
   repairer_.begin_checking(members);
 }
@@ -308,7 +308,6 @@ Status DatabaseSet::add_unusable(const CheckpointRecord& listed, const Status& c
   return catalog_.save();
 }
 
-// Best effort.
 void DatabaseSet::flush(Database& database) {
   (void)database.checkpoint(database.committed().mark.index, Clock::now() + kInstallTimeout);
 }
@@ -326,6 +325,7 @@ Status DatabaseSet::require_entries(Database& database, uint64_t index) {
 void DatabaseSet::copy_arrived(Database& database) {
   catalog_.set_outdated(database, false);
   (void)catalog_.save();
+  staging_.remove(database.id());
 }
 
 Status DatabaseSet::check_name(const std::string& name) {
@@ -454,6 +454,7 @@ Status DatabaseSet::remove(Database& database, Removal removal) {
   permissions_.forget(database.name());
   copy_modes_.forget(database.name());
   dropped_copies_.forget(database.id());
+  if (database.is_quarantined()) staging_.remove(database.id());
   return Status::ok();
 }
 
@@ -563,7 +564,27 @@ Result<SharedDatabase> DatabaseSet::find_or_create(const CheckpointRecord& recor
   return find_id(record.database);
 }
 
-Result<bool> DatabaseSet::install(const CheckpointRecord& record, const DatabaseFile::PageSource& source) {
+Result<bool> DatabaseSet::install(const CheckpointRecord& record, const PageSource& source) {
+  return install_with(record, [&](Database& database) -> Result<bool> {
+    DQLITE_TRY(database.replace(record, source, Clock::now() + kInstallTimeout));
+    return true;
+  });
+}
+
+Result<bool> DatabaseSet::install(const CheckpointRecord& record, StagedCopy* copy) {
+  return install_with(record, [&](Database& database) -> Result<bool> {
+    if (copy == nullptr || !copy->is_complete()) return false;
+
+    const Status installed = copy->install(database, Clock::now() + kInstallTimeout);
+    if (installed.code() == Code::kCorrupt && database.versions().file().failure().is_ok()) return false;
+    DQLITE_TRY(installed);
+    return true;
+  });
+}
+
+// `move` returns false if it lacks pages, and has changed nothing.
+Result<bool> DatabaseSet::install_with(const CheckpointRecord& record,
+                                       const std::function<Result<bool>(Database&)>& move) {
   MutexLock applying(applier_.applying());
   if (find_id(record.database) == nullptr && !lacks(record)) return false;
   DQLITE_TRY_VALUE(SharedDatabase database, find_or_create(record));
@@ -576,9 +597,13 @@ Result<bool> DatabaseSet::install(const CheckpointRecord& record, const Database
   if (record.index <= database->committed().file->record().index) return false;
   database->file_watcher().keep("a snapshot arrived for it");
   const uint64_t corrupt_pages = repairer_.pages_found();
-  Status replaced = database->replace(record, source, Clock::now() + kInstallTimeout);
+  Result<bool> has_moved = move(*database);
   repairer_.maybe_read_again(corrupt_pages);
-  DQLITE_TRY(replaced);
+  DQLITE_TRY(has_moved);
+  if (!*has_moved) {
+    DQLITE_TRY(require_entries(*database, record.index));
+    return false;
+  }
   copy_arrived(*database);
   return true;
 }

@@ -30,6 +30,9 @@
 #include "vfs/replica/node_exports.h"
 #include "vfs/replica/node_permissions.h"
 #include "vfs/replica/repairer.h"
+#include "vfs/replica/responder.h"
+#include "vfs/replica/snapshot_fetcher.h"
+#include "vfs/replica/staging_area.h"
 #include "vfs/replica/stray_files.h"
 #include "vfs/replica/verifier.h"
 
@@ -73,7 +76,9 @@ class DatabaseSet {
   void begin_reading(Members members = Members::kAlone);
   // Ends the threads that read and repair copies. Called before the consensus is destroyed, which they ask.
   void stop_reading() {
+    snapshot_fetcher_.stop();
     repairer_.stop();
+    responder_.stop();
     verifier_.stop();
   }
   // Leaves the files to another process: waits for the threads that write them, and unlocks them. Called when
@@ -92,6 +97,9 @@ class DatabaseSet {
   [[nodiscard]] NodeExports& exports() { return exports_; }
   [[nodiscard]] Verifier& verifier() { return verifier_; }
   [[nodiscard]] Repairer& repairer() { return repairer_; }
+  [[nodiscard]] Responder& responder() { return responder_; }
+  [[nodiscard]] SnapshotFetcher& snapshot_fetcher() { return snapshot_fetcher_; }
+  [[nodiscard]] StagingArea& staging() { return staging_; }
   [[nodiscard]] NodePermissions& permissions() { return permissions_; }
   [[nodiscard]] CopyModes& copy_modes() { return copy_modes_; }
   [[nodiscard]] DroppedCopies& dropped_copies() { return dropped_copies_; }
@@ -178,11 +186,13 @@ class DatabaseSet {
   [[nodiscard]] std::vector<SharedDatabase> active_databases();
   [[nodiscard]] PendingFrames pending_frames() { return {pending_->frames(), pending_->bytes()}; }
 
-  // True if the next snapshot must not begin as a copy of this node's state, because its header has another size.
-  [[nodiscard]] std::atomic<bool>& needs_empty_stream() { return needs_empty_stream_; }
+  // Moves the applied commits of a database to its file. Best effort.
+  static void flush(Database& database);
   // Moves one database to the state of a copy that arrived (vfs/replica/snapshot.h). Called on the applier
   // thread. False if its file has that state already.
-  Result<bool> install(const CheckpointRecord& record, const DatabaseFile::PageSource& source);
+  Result<bool> install(const CheckpointRecord& record, const PageSource& source);
+  // Does the same with fetched pages. If they are missing or do not fit the file, the database is left to the repairer.
+  Result<bool> install(const CheckpointRecord& record, StagedCopy* copy);
   // Gives the file at `path` to a database that has no page here: see DatabaseFile::take.
   Status install_file(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes);
   // Fails if the paths do not lead to this node any more. They may lead to the files of another one.
@@ -211,10 +221,11 @@ class DatabaseSet {
   Result<SharedDatabase> claim_for_commit(const std::string& name);
   Result<SharedDatabase> move_file_away(const std::string& name);
   Result<SharedDatabase> find_or_create(const CheckpointRecord& record);
+  Result<bool> install_with(const CheckpointRecord& record,
+                            const std::function<Result<bool>(Database&)>& move);
   Result<std::unique_ptr<DatabaseFile>> inspect(const CheckpointRecord& listed);
   Status load(const CheckpointRecord& listed);
   SharedDatabase add_inspected(std::unique_ptr<DatabaseFile> file, std::string quarantine_reason = "");
-  static void flush(Database& database);
   void watch(Database& database);
   SharedDatabase add(const std::string& name, std::unique_ptr<DatabaseFile> file,
                      const std::string& quarantine_reason = "");
@@ -231,7 +242,7 @@ class DatabaseSet {
   Catalog catalog_{files_, paths_.node_directory};
   DroppedCopies dropped_copies_{files_, paths_.node_directory, catalog_};
   StrayFiles strays_{files_, paths_.directory, paths_.node_directory, catalog_};
-  std::atomic<bool> needs_empty_stream_{false};
+  StagingArea staging_{files_, paths_.node_directory};
   std::atomic<OnDelete> on_delete_{OnDelete::kRestore};
   Leadership leadership_{catalog_, timings_};
   Replicator* replicator_ = nullptr;
@@ -241,9 +252,11 @@ class DatabaseSet {
   LogApplier applier_{*this};
   NodeExports exports_{*this};
   Mutex opening_;  // held while a database enters or leaves the catalog
-  // Last members: their threads use the others, and the verifier's uses the repairer.
+  // Last members: their threads use the others, and the later ones use the repairer.
   Repairer repairer_{*this};
   Verifier verifier_{*this};
+  Responder responder_{*this};
+  SnapshotFetcher snapshot_fetcher_{*this};
 };
 
 }  // namespace dqlite::vfs

@@ -133,6 +133,8 @@ void IncomingStream::find_parts() {
   const Result<SnapshotHeader> said = decode_snapshot_header(*bytes);
   if (!said) return;
   header_size_ = bytes->size();
+  if (said->first_export != 0) return;
+
   uint64_t begin = 0;
   for (const CheckpointRecord& record : said->databases) {
     parts_.push_back({record, begin});
@@ -228,7 +230,7 @@ uint64_t IncomingStream::complete_split(uint32_t number, uint64_t size, uint64_t
   return codec::page_hash(number, split_);
 }
 
-DatabaseFile::PageSource IncomingStream::pages_of(size_t database) {
+PageSource IncomingStream::pages_of(size_t database) {
   const Part& part = parts_[database];
   auto pages = std::make_shared<PagesInFile>(pages_, part.begin, part.record.page_size);
   return [pages](uint32_t number, std::span<uint8_t> out) { return pages->read(number, out); };
@@ -242,7 +244,7 @@ Result<std::vector<uint64_t>> IncomingStream::hashes_of(size_t database) {
     return unusable_snapshot("it is truncated in " + part.record.name);
   }
   part.hashes.resize(part.record.page_count);
-  const DatabaseFile::PageSource pages = pages_of(database);
+  const PageSource pages = pages_of(database);
   Bytes page(part.record.page_size);
   uint64_t checksum = 0;
   for (size_t i = 0; i < part.hashes.size(); i++) {
@@ -256,6 +258,10 @@ Result<std::vector<uint64_t>> IncomingStream::hashes_of(size_t database) {
   }
   if (checksum == part.record.checksum) return part.hashes;
   return unusable_snapshot("checksum mismatch in " + part.record.name);
+}
+
+Status IncomingStream::discard_pages() {
+  return pages_->truncate(0);
 }
 
 Status IncomingStream::complete() {

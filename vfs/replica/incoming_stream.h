@@ -34,7 +34,6 @@ class IncomingStream {
   // Removes pages that a crash left without their header. Called when a node starts.
   static Status sweep(Files& files, const std::string& node_directory);
 
-  [[nodiscard]] bool is_empty() const { return header_size_ == 0; }
   // Reads by offset in the stream. Returns fewer bytes at the end of what is there.
   Result<size_t> read(uint64_t offset, std::span<uint8_t> out);
   Status write(uint64_t offset, ByteView bytes);
@@ -43,10 +42,12 @@ class IncomingStream {
   Result<SnapshotHeader> header();
   // Returns a source for the pages of one database, which is named by its position in the header. It reads
   // ahead: in order is fastest.
-  DatabaseFile::PageSource pages_of(size_t database);
+  PageSource pages_of(size_t database);
   // Returns the hashes of these pages. kCorrupt if they do not add up to the checksum in the header.
   Result<std::vector<uint64_t>> hashes_of(size_t database);
 
+  // Frees the pages of an earlier stream, if this one has none.
+  Status discard_pages();
   // Called when all is there: makes the stream durable, and notes that an installation has begun.
   Status complete();
   [[nodiscard]] bool is_complete() const { return is_complete_; }  // perhaps also after `complete` failed

@@ -22,6 +22,14 @@ constexpr uint64_t kMostFetchesBeforeSnapshot = 10;
 // A comparison of catalogs holds up the applier for a time that grows with the number of databases.
 constexpr std::chrono::milliseconds kComparisonPausePerDatabase{1};
 
+std::string fetch_progress(uint64_t missing_bytes, const Status& failure) {
+  if (missing_bytes != 0) return "; " + megabytes_text(missing_bytes) + " remain to be fetched";
+  if (failure.is_ok()) return "";
+  if (failure.code() == Code::kFull) return "; " + failure.message();
+  return "; the last attempt failed (" + failure.message() +
+         "); if no member can provide it, restart the node, or load a copy with dqlite-ctl restore";
+}
+
 }  // namespace
 
 void Repairer::begin(Database& database, uint32_t page_number, const Status& fault) noexcept {
@@ -151,15 +159,10 @@ void Repairer::report_corruption() {
     // No other member would lead better. The node's health check reports these databases.
     if (difference.is_everywhere || (needs_operator && members_at_start_ != Members::kSeveral)) continue;
     if (needs_operator) return databases_.replicator().report_corrupt_copy(difference.reason.message());
-    databases_.replicator().report_corrupt_copy(
+    return databases_.replicator().report_corrupt_copy(
         database->versions().file().path() +
         " is unavailable on this node while it is fetched again from another member: " +
-        difference.reason.message() +
-        (difference.obstacle.is_ok()
-             ? ""
-             : "; the last attempt failed (" + difference.obstacle.message() +
-                   "); if no member can provide it, restart the node, or load a copy with dqlite-ctl restore"));
-    return;
+        difference.reason.message() + fetch_progress(difference.missing_bytes, difference.obstacle));
   }
   if (pages_.empty()) {
     databases_.replicator().report_corrupt_copy("");
@@ -226,13 +229,15 @@ void Repairer::resync_all() {
     const bool needs_findings =
         is_unusable(database->versions().file().state()) || databases_.catalog().is_outdated(id);
     if (!is_over && (Clock::now() < difference.retry_at || (needs_findings && !findings_))) continue;
+    const Deadline begin = Clock::now();
     const bool is_renewed = is_over || resync_copy(*database, difference);
     MutexLock lock(mutex_);
     Difference& known = differences_.at(database);
     if (!is_renewed) {
       known.obstacle = difference.obstacle;
       known.failures++;
-      known.retry_at = Clock::now() + kRetryInterval;
+      known.retry_at = Clock::now() + std::max<Clock::duration>(
+                                          kRetryInterval, pause_after(known.obstacle, Clock::now() - begin));
       continue;
     }
     // The new copy may be quarantined already, as by the end of a transaction whose first fragments were
@@ -248,9 +253,27 @@ Status Repairer::fetch_copy(Database& database, const Difference& difference) {
                            (findings_ && findings_->offered.contains(database.id()));
   if (!knows_index && !(findings_ && findings_->has_older_member))
     return {Code::kNotFound, "no member that is reachable and up to date has a copy"};
-  return Resync(databases_, database, {.was_served = difference.was_served, .asks_leader = !knows_index},
-                [this] { return worker_.is_stopping(); })
-      .run();
+
+  const auto observe = [&](std::optional<uint64_t> missing_bytes) {
+    if (missing_bytes) note_progress(database, *missing_bytes);
+    return worker_.is_stopping() || database.is_dropped();
+  };
+  Status resynced = Resync(databases_, database,
+                           {.was_served = difference.was_served, .asks_leader = !knows_index}, observe)
+                        .run();
+  note_progress(database, 0);
+  if (database.is_dropped()) databases_.staging().remove(database.id());
+  return resynced;
+}
+
+void Repairer::note_progress(Database& database, uint64_t missing_bytes) {
+  if (missing_bytes != 0 && Clock::now() < next_progress_report_) return;
+  next_progress_report_ = Clock::now() + kRetryInterval;
+
+  MutexLock lock(mutex_);
+  Difference& difference = differences_.at(database.shared_from_this());
+  if (std::exchange(difference.missing_bytes, missing_bytes) != missing_bytes && !worker_.is_stopping())
+    report_corruption();
 }
 
 bool Repairer::resync_copy(Database& database, Difference& difference) {

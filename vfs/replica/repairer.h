@@ -74,6 +74,7 @@ class Repairer {
     Deadline retry_at{};
     uint64_t reports = 0;
     uint64_t failures = 0;
+    uint64_t missing_bytes = 0;  // while pages are being fetched
     bool is_offered = true;      // false if no member offered a copy in the last comparison
     bool is_everywhere = false;  // true if those that answered lack it, too
   };
@@ -93,6 +94,7 @@ class Repairer {
   void maybe_compare_catalogs();
   std::optional<Difference> difference_of(Database& database);
   Status fetch_copy(Database& database, const Difference& difference);
+  void note_progress(Database& database, uint64_t missing_bytes);
   void resync_all();
   bool resync_copy(Database& database, Difference& difference);
   void report_corruption() DQLITE_REQUIRES(mutex_);
@@ -108,6 +110,7 @@ class Repairer {
   uint64_t horizon_ DQLITE_GUARDED_BY(mutex_) = 0;
   std::optional<CatalogFindings> findings_;  // of the comparison in this round; belongs to the thread
   Deadline next_comparison_;                 // unless one is requested; belongs to the thread
+  Deadline next_progress_report_;            // belongs to the thread
   base::Worker worker_{"dqlite-repair", [this] { return step(); }};
 };
 

@@ -6,13 +6,12 @@
 #include <optional>
 #include <set>
 
+#include "codec/base/random.h"
 #include "codec/checksum.h"
 #include "vfs/replica/incoming_stream.h"
 
 namespace dqlite::vfs {
 namespace {
-
-constexpr size_t kCopyBytes = 1 << 20;
 
 const std::string& directory_of(const DatabaseSet& databases) {
   return databases.paths().node_directory;
@@ -90,14 +89,9 @@ CheckpointRecord missing_record(Catalog& catalog, Database& database) {
   return record;
 }
 
-// Moves every database to a stream that is complete and durable, and removes the stream. `moved`: how many
-// have moved.
-Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> stream, size_t& moved) {
-  DQLITE_TRY_VALUE(const SnapshotHeader header, stream->header());
-  // First, so that a comparison which is under way does not add what the stream removes.
-  databases.repairer().check_catalog(std::max(header.last.index, header.last_drop.index));
-  databases.applier().installing(header.last);
-  DQLITE_TRY(handle_omitted(databases, header, moved));
+// Moves the databases to their pages in a plain stream.
+Status install_from_stream(DatabaseSet& databases, const SnapshotHeader& header,
+                           std::unique_ptr<IncomingStream> stream, size_t& moved) {
   const auto copy = [&](size_t i) {
     Result<bool> installed = databases.install(header.databases[i], stream->pages_of(i));
     if (installed && *installed) moved++;
@@ -125,6 +119,51 @@ Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> 
     }
     if (!taken) return taken;
   }
+  return Status::ok();
+}
+
+// Moves the databases to their fetched pages. A copy that is not in `copies`, as after a crash, is read from the
+// staging area.
+Status install_fetched(DatabaseSet& databases, const SnapshotHeader& header, StagedCopies& copies,
+                       size_t& moved) {
+  for (const CheckpointRecord& record : header.databases) {
+    std::optional<StagedCopy> copy;
+    if (auto fetched = copies.extract(record.database)) {
+      copy = std::move(fetched.mapped());
+    } else {
+      DQLITE_TRY_VALUE(copy, open_staged_copy(databases, record, {}));
+    }
+
+    DQLITE_TRY_VALUE(const bool has_moved, databases.install(record, copy ? &*copy : nullptr));
+    if (has_moved) moved++;
+  }
+  return Status::ok();
+}
+
+// A repair continues with the pages that were fetched for a quarantined database.
+void remove_staged_pages(DatabaseSet& databases) {
+  databases.staging().remove_unneeded([&databases](uint64_t id) {
+    const SharedDatabase database = databases.find_id(id);
+    return database != nullptr && database->is_quarantined();
+  });
+}
+
+// Moves every database to a stream that is complete and durable, and removes the stream. `moved`: how many
+// have moved.
+Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> stream, StagedCopies copies,
+                        size_t& moved) {
+  DQLITE_TRY_VALUE(const SnapshotHeader header, stream->header());
+  // First, so that a comparison which is under way does not add what the stream removes.
+  databases.repairer().check_catalog(std::max(header.last.index, header.last_drop.index));
+  databases.applier().installing(header.last);
+  DQLITE_TRY(handle_omitted(databases, header, moved));
+  if (header.first_export == 0) {
+    DQLITE_TRY(install_from_stream(databases, header, std::move(stream), moved));
+  } else {
+    DQLITE_TRY(install_fetched(databases, header, copies, moved));
+    remove_staged_pages(databases);
+  }
+
   DQLITE_TRY(install_catalog(databases, header));
   databases.applier().installed(header.last);
   databases.repairer().check_catalog(header.last.index);
@@ -133,8 +172,13 @@ Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> 
 
 }  // namespace
 
-Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(DatabaseSet& databases, LogPoint log_start) {
-  std::unique_ptr<SnapshotReader> reader(new SnapshotReader);
+Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(DatabaseSet& databases, LogPoint log_start,
+                                                             Pages pages) {
+  std::unique_ptr<SnapshotReader> reader(new SnapshotReader(databases.responder().exports()));
+  if (pages == Pages::kExported) {
+    DQLITE_TRY_VALUE(const uint64_t random, base::random_number());
+    reader->header_.first_export = random / 2 + 1;  // neither 0 nor about to overflow
+  }
   // Read first: entries that are applied afterwards only make the files newer than this says.
   LogPoint last = databases.applier().transaction_boundary();
   DQLITE_TRY(databases.catalog().check_complete());
@@ -148,14 +192,8 @@ Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(DatabaseSet& databa
       reader->header_.missing.push_back(missing_record(databases.catalog(), *database));
       continue;
     }
-    if (database->id() == 0) continue;
     // One that is dropped from here on can still be read, and the receiver finds its DROP in the log.
-    auto part = std::make_unique<Part>();
-    part->database = database;
-    reader->parts_.push_back(std::move(part));
-    Part& added = *reader->parts_.back();  // in parts_ already, so the destructor ends the read
-    added.file = database->begin_file_read(added.reader, last.index, last.term);
-    reader->header_.databases.push_back(added.file->record());
+    if (database->id() != 0) reader->add(database, last);
   }
   // A database's checkpoint is before the log's start if the database did not change between the two.
   reader->header_.last = last.index < log_start.index ? log_start : last;
@@ -168,7 +206,23 @@ Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(DatabaseSet& databa
   return reader;
 }
 
+// The database is listed first, so that the destructor releases its state after an exception.
+void SnapshotReader::add(const SharedDatabase& database, LogPoint& last) {
+  CheckpointRecord& record = header_.databases.emplace_back();
+  if (header_.first_export != 0) {
+    record = exports_.begin_held(header_.first_export + header_.databases.size() - 1, *database);
+    return;
+  }
+
+  Part& part = *parts_.emplace_back(std::make_unique<Part>());
+  part.database = database;
+  part.file = database->begin_file_read(part.reader, last.index, last.term);
+  record = part.file->record();
+}
+
 SnapshotReader::~SnapshotReader() {
+  for (size_t i = 0; header_.first_export != 0 && i < header_.databases.size(); i++)
+    exports_.end(header_.first_export + i);
   for (auto& part : parts_) part->database->remove_reader(part->reader);
 }
 
@@ -231,25 +285,7 @@ SnapshotWriter::SnapshotWriter(DatabaseSet& databases, std::unique_ptr<IncomingS
 Result<std::unique_ptr<SnapshotWriter>> SnapshotWriter::open(DatabaseSet& databases) {
   DQLITE_TRY_VALUE(std::unique_ptr<IncomingStream> stream,
                    IncomingStream::open(databases.files(), directory_of(databases)));
-  std::unique_ptr<SnapshotWriter> writer(new SnapshotWriter(databases, std::move(stream)));
-  if (databases.needs_empty_stream().exchange(false) || !writer->stream_->is_empty()) return writer;
-  DQLITE_TRY(writer->copy_local_state());
-  return writer;
-}
-
-Status SnapshotWriter::copy_local_state() {
-  Result<std::unique_ptr<SnapshotReader>> own = SnapshotReader::open(databases_);
-  // Nothing is taken from a copy that differs from the cluster's.
-  if (own.status().code() == Code::kCorrupt) return Status::ok();
-  DQLITE_TRY(own);
-  if ((*own)->is_empty()) return Status::ok();
-  for (uint64_t offset = 0; offset < (*own)->size_bytes(); offset += kCopyBytes) {
-    Result<Bytes> bytes = (*own)->read(offset, kCopyBytes);
-    // A page that is corrupt here comes from the sender.
-    if (!bytes) return bytes.status().code() == Code::kCorrupt ? Status::ok() : bytes.status();
-    DQLITE_TRY(stream_->write(offset, *bytes));
-  }
-  return Status::ok();
+  return std::unique_ptr<SnapshotWriter>(new SnapshotWriter(databases, std::move(stream)));
 }
 
 Result<std::vector<uint64_t>> SnapshotWriter::held(size_t piece_bytes) {
@@ -269,25 +305,41 @@ bool is_temporary(const Status& status) {
 SnapshotWriter::~SnapshotWriter() {
   stream_.reset();
   if (stays_) return;
-  (void)discard_kept_stream(databases_);  // if it stays, the next stream replaces it
+  (void)IncomingStream::discard(databases_.files(),
+                                directory_of(databases_));  // if it stays, the next stream replaces it
 }
 
 Status SnapshotWriter::write(uint64_t offset, ByteView bytes) {
-  Status written = stream_->write(offset, bytes);
-  if (written.code() == Code::kBusy) databases_.needs_empty_stream() = true;
-  return written;
+  return stream_->write(offset, bytes);
+}
+
+Status SnapshotWriter::begin_fetch(uint64_t member) {
+  DQLITE_TRY_VALUE(SnapshotHeader header, stream_->header());
+  if (header.first_export == 0) return Status::ok();
+
+  DQLITE_TRY(stream_->discard_pages());
+  DQLITE_TRY_VALUE(fetch_, databases_.snapshot_fetcher().begin(std::move(header), member));
+  return Status::ok();
 }
 
 Status SnapshotWriter::install() {
   DQLITE_TRY_VALUE(SnapshotHeader header, stream_->header());
-  for (size_t i = 0; i < header.databases.size(); i++) DQLITE_TRY(stream_->hashes_of(i).status());
+  StagedCopies copies;
+  if (header.first_export == 0) {
+    for (size_t i = 0; i < header.databases.size(); i++) DQLITE_TRY(stream_->hashes_of(i).status());
+  } else {
+    if (!DQLITE_CHECK(databases_.checks(), fetch_ != nullptr && fetch_->has_ended && fetch_->outcome.is_ok()))
+      return databases_.checks().failure();
+    copies = std::move(fetch_->copies);
+  }
+
   if (header.last_drop.index > databases_.catalog().last_drop().index && databases_.has_data())
     databases_.dropped_copies().fetch_marks(databases_.replicator());
   Status status = stream_->complete();
   stays_ = stream_->is_complete();
   if (!status) return status;
   size_t moved = 0;
-  status = install_complete(databases_, std::move(stream_), moved);
+  status = install_complete(databases_, std::move(stream_), std::move(copies), moved);
   if (!is_temporary(status)) return status;
   // After a temporary failure the node continues from its log as if nothing had happened. So if no database has
   // moved, the stream goes, and the next start does not find it. If one has, only a new start can complete
@@ -301,6 +353,7 @@ Status SnapshotWriter::install() {
 }
 
 Status discard_kept_stream(DatabaseSet& databases) {
+  if (const StagingArea::Lock staging = databases.staging().try_lock()) remove_staged_pages(databases);
   return IncomingStream::discard(databases.files(), directory_of(databases));
 }
 
@@ -310,7 +363,7 @@ Status finish_installation(DatabaseSet& databases) {
                    IncomingStream::open_complete(files, directory_of(databases)));
   if (stream == nullptr) return IncomingStream::sweep(files, directory_of(databases));
   size_t moved = 0;
-  return install_complete(databases, std::move(stream), moved);
+  return install_complete(databases, std::move(stream), {}, moved);
 }
 
 }  // namespace dqlite::vfs

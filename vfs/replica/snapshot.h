@@ -1,21 +1,22 @@
-// The state of all databases of a node as one byte stream, and its arrival on another node.
+// The state of all databases of a node, and its arrival on another node.
 //
-// The stream is a header (vfs/replica/snapshot_header.h), and then for each database the pages of its file as
-// of the newest checkpoint, in canonical form. Databases may be at different log indexes; each skips entries
-// at or below its own [A5]. The sender pins versions of the files, so its checkpoints continue. A database
-// that the sender lacks and cannot fetch is named as missing.
+// A snapshot's stream begins with a header (vfs/replica/snapshot_header.h). Databases may be at different log indexes;
+// each skips entries at or below its own [A5]. The sender pins their states, so its checkpoints continue. A database
+// that the sender lacks and cannot fetch is named as missing. The pages come in one of two ways:
 //
-// The receiver keeps the stream in files of the node's directory (vfs/replica/incoming_stream.h). These may
-// be left from a transfer that was interrupted; otherwise they begin as this node's own stream, so that equal
-// pieces need not travel. `install` then has these steps:
+//   - The receiver fetches the pages that differ from its own files (vfs/replica/page_transfer.h).
+//   - If one of the two members is older than version 0.16.0, all pages follow the header, as of each database's
+//     newest checkpoint. The archive stores this plain stream, too.
+//
+// The receiver keeps the stream in the node's directory (vfs/replica/incoming_stream.h). `install` has these steps:
 //
 //   1. every database in the stream is compared with its rolling checksum
-//   2. the stream is made durable, with a note that an installation has begun
+//   2. the stream and the fetched pages are made durable, with a note that an installation has begun
 //   3. databases that the stream names as dropped are erased, and others that may have been dropped are moved aside
 //   4. each database here moves to its state in the stream
 //   5. the sender's drops and missing databases are stored, and the stream is removed
 //
-// A database that has no page here takes the arrived file as its own, if its pages come first there. All
+// A database that has no page here takes the arrived file as its own. All
 // others move through the checkpoint journal. After a crash `finish_installation` completes the steps at the
 // next start [B10].
 #pragma once
@@ -30,17 +31,20 @@
 namespace dqlite::vfs {
 
 class IncomingStream;
+struct SnapshotFetch;
 
 // The sender's side. One thread at a time; the set must outlive it.
 class SnapshotReader {
  public:
+  enum class Pages : uint8_t { kInStream, kExported };
+
   // `log_start`: an entry whose effects are known to be in the files. `last` is not before it.
-  static Result<std::unique_ptr<SnapshotReader>> open(DatabaseSet& databases, LogPoint log_start = {});
+  static Result<std::unique_ptr<SnapshotReader>> open(DatabaseSet& databases, LogPoint log_start = {},
+                                                      Pages pages = Pages::kInStream);
   ~SnapshotReader();
 
   [[nodiscard]] LogPoint last() const { return header_.last; }
   [[nodiscard]] uint64_t size_bytes() const { return size_bytes_; }
-  [[nodiscard]] bool is_empty() const { return size_bytes_ == encoded_header_.size(); }  // no page at all
   [[nodiscard]] bool is_partial() const { return !header_.missing.empty(); }
   // Returns `size` bytes at `offset`, or fewer at the end. May be called again for the same offset.
   Result<Bytes> read(uint64_t offset, size_t size);
@@ -60,10 +64,12 @@ class SnapshotReader {
     Bytes bytes;
   };
 
-  SnapshotReader() = default;
+  explicit SnapshotReader(StateExports& exports) : exports_(exports) {}
+  void add(const SharedDatabase& database, LogPoint& last);
   Status read_pages(const Part& part, uint64_t offset, std::span<uint8_t> out);
   Status read_split(const Part& part, uint32_t page_number);
 
+  StateExports& exports_;
   SnapshotHeader header_;
   Bytes encoded_header_;
   SplitPage split_;
@@ -71,11 +77,11 @@ class SnapshotReader {
   uint64_t size_bytes_ = 0;
 };
 
-// The receiver's side: `write` on one thread, then `install` on the applier thread.
+// The receiver's side: `write` and `begin_fetch` on one thread, then `install` on the applier thread.
 class SnapshotWriter {
  public:
   static Result<std::unique_ptr<SnapshotWriter>> open(DatabaseSet& databases);
-  ~SnapshotWriter();  // leaves no trace without `install` or `keep`
+  ~SnapshotWriter();  // without `install` or `keep`, only the fetched pages stay
 
   // Returns codec::checksum of each piece that was there when the stream was opened; the last one may be
   // shorter.
@@ -83,20 +89,24 @@ class SnapshotWriter {
   // Keeps what was written, for the next transfer to begin with.
   void keep() { stays_ = true; }
   Status write(uint64_t offset, ByteView bytes);
+  // Called when the stream is complete. Begins to fetch its pages from `member`, unless they are in the stream.
+  Status begin_fetch(uint64_t member);
+  // Returns null if there is nothing to fetch. Otherwise `install` must wait until the fetch has succeeded.
+  [[nodiscard]] const SnapshotFetch* fetch() const { return fetch_.get(); }
   // Moves all databases to the stream's state. kCorrupt: the stream is not what its header says, and nothing
   // has changed.
   Status install();
 
  private:
   SnapshotWriter(DatabaseSet& databases, std::unique_ptr<IncomingStream> stream);
-  Status copy_local_state();
 
   DatabaseSet& databases_;
   std::unique_ptr<IncomingStream> stream_;
+  std::shared_ptr<SnapshotFetch> fetch_;
   bool stays_ = false;
 };
 
-// Removes what an interrupted transfer has left. Called when nobody continues with it.
+// Removes what an interrupted transfer has left. Called when the node needs no snapshot any more.
 Status discard_kept_stream(DatabaseSet& databases);
 
 // Completes an installation that a crash interrupted. Called when a node starts.

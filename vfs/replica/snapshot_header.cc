@@ -12,6 +12,7 @@ constexpr uint32_t kMagic = 0x4e535144;  // "DQSN"
 constexpr uint16_t kVersion = 1;
 constexpr uint16_t kVersionWithDrops = 2;
 constexpr uint16_t kVersionWithMissing = 3;
+constexpr uint16_t kVersionWithoutPages = 4;
 constexpr uint32_t kLongest = 16 << 20;
 constexpr size_t kUnit = 4096;
 
@@ -21,6 +22,7 @@ void versioned_fields(uint16_t version, auto& m, auto& each) {
   if (version >= kVersionWithDrops) each(m.last_drop);
   each(m.databases);
   if (version >= kVersionWithMissing) each(m.missing);
+  if (version >= kVersionWithoutPages) each(m.first_export);
 }
 
 Status check_databases(const std::vector<CheckpointRecord>& records) {
@@ -42,6 +44,7 @@ Status unusable_snapshot(const std::string& what) {
 Bytes encode(const SnapshotHeader& header) {
   uint16_t version = header.last_drop.index != 0 ? kVersionWithDrops : kVersion;
   if (!header.missing.empty()) version = kVersionWithMissing;
+  if (header.first_export != 0) version = kVersionWithoutPages;
   Bytes bytes = write_fields(kMagic, version, uint32_t{0});
   FieldWriter writer(bytes);
   versioned_fields(version, header, writer);
@@ -65,10 +68,10 @@ Result<SnapshotHeader> decode_snapshot_header(ByteView bytes) {
   const size_t size = snapshot_header_size(bytes);
   if (size == 0) return unusable_snapshot("it does not begin with a snapshot header");
   const uint16_t version = codec::Reader(bytes.subspan(4)).u16();
-  if (version < kVersion || version > kVersionWithMissing) {
+  if (version < kVersion || version > kVersionWithoutPages) {
     return Status(Code::kUnsupported, "the received snapshot has unsupported format version " +
                                           std::to_string(version) +
-                                          " (this build supports versions 1 to 3); upgrade this node");
+                                          " (this build supports versions 1 to 4); upgrade this node");
   }
   if (bytes.size() != size) return unusable_snapshot("its header is truncated");
   const ByteView checked = bytes.first(size - 8);

@@ -1,89 +1,153 @@
 #include "vfs/replica/state_export.h"
 
 #include <algorithm>
-#include <atomic>
-#include <random>
 
-#include "codec/base/fork.h"
+#include "codec/base/random.h"
+#include "codec/fields.h"
 
 namespace dqlite::vfs {
 namespace {
 
-// Attempts to read all hashes between two checkpoints: if one ends meanwhile, they are of two states.
-constexpr int kExportAttempts = 5;
-// An export may keep old pages, in the end on the disk. So there are few at once, and a new one replaces the
-// one that was not used for longest.
-constexpr size_t kMaxExports = 2;
+// An export may keep old pages, in the end on the disk. So a further one replaces the one that was not used for longest.
+constexpr size_t kMaxRepairExports = 4;
+// Older members ask for 1 MiB of pages at once.
+constexpr uint64_t kMaxExportAnswerBytes = 4 << 20;
 
-// Returns a random id: other members have exports of their own, and get the same questions.
-uint64_t new_number() {
-  struct Counter {
-    std::atomic<uint64_t> next{std::random_device()()};
-  };
-  static constinit base::ProcessLocal<Counter> counter;
-  std::atomic<uint64_t>& next = counter.get().next;
-  return (uint64_t{std::random_device()()} << 32) | (next.fetch_add(1) & UINT32_MAX);
+Status invalid_export_request(const CheckpointRecord& state) {
+  return {Code::kInvalid,
+          "invalid request for an export of " + state.name + ": it has too many or unknown pages"};
 }
 
 }  // namespace
 
-Result<std::unique_ptr<StateExport>> StateExport::open(Database& database, uint64_t at_least) {
-  Status status;
-  for (int i = 0; i < kExportAttempts; i++) {
-    database.wait_for_checkpoint();  // the hashes of the file change while one runs
-    std::unique_ptr<StateExport> state(new StateExport(database));
-    status = state->begin(at_least);
-    if (status) return state;
-    if (status.code() != Code::kBusy) break;
+Result<ExportedState> StateExports::begin_repair(Database& database, uint64_t at_least) {
+  if (Status served = database.availability(); !served.is_ok())
+    return Status(Code::kNotFound, served.message());
+  if (database.committed().mark.index < at_least) {
+    return Status(Code::kNotFound, "Raft log entry " + std::to_string(at_least) + " of " + database.name() +
+                                       " has not been applied on this member yet");
   }
-  return status;
+
+  // The ID is random, because an older member sends its questions to all others.
+  DQLITE_TRY_VALUE(const uint64_t export_id, base::random_number());
+  std::optional<uint64_t> replaced;
+  {
+    const MutexLock lock(mutex_);
+    if (repairs_used_at_.size() >= kMaxRepairExports)
+      replaced =
+          std::ranges::min_element(repairs_used_at_, {}, [](const auto& each) { return each.second; })->first;
+    repairs_used_at_[export_id] = Clock::now();
+  }
+  if (replaced) end(*replaced);
+  return ExportedState{export_id, begin_held(export_id, database)};
 }
 
-Status StateExport::begin(uint64_t at_least) {
-  if (Status served = database_->availability(); !served) return {Code::kNotFound, served.message()};
-  sums_.state = reader_.state();
-  if (sums_.state.index < at_least) {
-    return {Code::kNotFound, "Raft log entry " + std::to_string(at_least) + " of " + database_->name() +
-                                 " has not been applied on this member yet"};
-  }
-  sums_.hashes.resize(sums_.state.page_count);
-  for (uint32_t i = 0; i < sums_.state.page_count; i++) sums_.hashes[i] = reader_.expected_hash(i + 1);
-  return sums_.is_whole()
-             ? Status::ok()
-             : Status(Code::kBusy, "a checkpoint of " + database_->name() + " is just finishing");
+CheckpointRecord StateExports::begin_held(uint64_t export_id, Database& database) {
+  const auto begun = std::make_shared<Export>(database);
+  const MutexLock lock(mutex_);
+  exports_.emplace(export_id, begun);
+  return begun->reader.state();
 }
 
-Result<Bytes> StateExport::read(const std::vector<uint32_t>& page_numbers) {
-  const size_t size = sums_.state.page_size;
-  Bytes pages(page_numbers.size() * size);
-  for (size_t i = 0; i < page_numbers.size(); i++)
-    DQLITE_TRY(reader_.read(page_numbers[i], std::span(pages).subspan(i * size, size)));
+void StateExports::end(uint64_t export_id) {
+  std::map<uint64_t, std::shared_ptr<Export>>::node_type ended;  // is destroyed after the lock
+  const MutexLock lock(mutex_);
+  ended = exports_.extract(export_id);
+  repairs_used_at_.erase(export_id);
+}
+
+Result<std::shared_ptr<StateExports::Export>> StateExports::find(uint64_t export_id) {
+  const MutexLock lock(mutex_);
+  const auto found = exports_.find(export_id);
+  if (found == exports_.end())
+    return Status(Code::kNotFound, "the requested database export is unknown to this member or has expired");
+
+  if (repairs_used_at_.contains(export_id)) repairs_used_at_[export_id] = Clock::now();
+  return found->second;
+}
+
+Result<Bytes> StateExports::answer(const RangeHashes& question) {
+  DQLITE_TRY_VALUE(const std::shared_ptr<Export> found, find(question.export_id));
+  const CheckpointRecord& state = found->reader.state();
+  if (uint64_t{question.first_range} + question.count > range_count(state.page_count) ||
+      question.count * sizeof(uint64_t) > kMaxExportAnswerBytes)
+    return invalid_export_request(state);
+
+  std::vector<uint64_t> totals(question.count);
+  std::vector<uint64_t> hashes;
+  for (uint32_t i = 0; i < question.count; i++) {
+    const PageRange range = range_at(question.first_range + i, state.page_count);
+    hashes.resize(range.page_count);
+    DQLITE_TRY(found->reader.read_hashes(range.first_page, hashes));
+    for (const uint64_t hash : hashes) totals[i] ^= hash;
+  }
+  return write_fields(totals);
+}
+
+Result<Bytes> StateExports::answer(const PageHashes& question) {
+  DQLITE_TRY_VALUE(const std::shared_ptr<Export> found, find(question.export_id));
+  const CheckpointRecord& state = found->reader.state();
+  if (question.ranges.size() * kRangePages * sizeof(uint64_t) > kMaxExportAnswerBytes)
+    return invalid_export_request(state);
+
+  std::vector<uint64_t> hashes;
+  for (const uint32_t number : question.ranges) {
+    if (number >= range_count(state.page_count)) return invalid_export_request(state);
+
+    const PageRange range = range_at(number, state.page_count);
+    hashes.resize(hashes.size() + range.page_count);
+    DQLITE_TRY(found->reader.read_hashes(range.first_page, std::span(hashes).last(range.page_count)));
+  }
+  return write_fields(hashes);
+}
+
+Result<Bytes> StateExports::answer(const ExportedPages& question) {
+  DQLITE_TRY_VALUE(const std::shared_ptr<Export> found, find(question.export_id));
+  const CheckpointRecord& state = found->reader.state();
+  const std::vector<uint32_t>& numbers = question.page_numbers;
+  const size_t size = state.page_size;
+  const auto is_unknown = [&state](uint32_t number) { return number == 0 || number > state.page_count; };
+  if (numbers.size() * size > kMaxExportAnswerBytes || std::ranges::any_of(numbers, is_unknown))
+    return invalid_export_request(state);
+
+  Bytes pages(numbers.size() * size);
+  for (size_t begin = 0, end = 0; begin < numbers.size(); begin = end) {
+    while (end < numbers.size() && numbers[end] - numbers[begin] == end - begin) end++;
+    DQLITE_TRY(
+        found->reader.read_run(numbers[begin], std::span(pages).subspan(begin * size, (end - begin) * size)));
+  }
   return pages;
 }
 
-Result<Bytes> StateExports::begin_export(Database& database, uint64_t at_least) {
-  DQLITE_TRY_VALUE(std::unique_ptr<StateExport> state, StateExport::open(database, at_least));
-  if (states_.size() == kMaxExports) {
-    const auto is_older = [](const auto& a, const auto& b) { return a.second.used_at < b.second.used_at; };
-    states_.erase(std::min_element(states_.begin(), states_.end(), is_older));
+Result<std::vector<uint64_t>> StateExports::all_hashes(uint64_t export_id) {
+  DQLITE_TRY_VALUE(const std::shared_ptr<Export> found, find(export_id));
+  const uint32_t page_count = found->reader.state().page_count;
+
+  std::vector<uint64_t> hashes(page_count);
+  for (uint32_t number = 0; number < range_count(page_count); number++) {
+    const PageRange range = range_at(number, page_count);
+    DQLITE_TRY(found->reader.read_hashes(range.first_page,
+                                         std::span(hashes).subspan(range.first_page - 1, range.page_count)));
   }
-  const uint64_t number = new_number();
-  Bytes answer = encode_sums(number, state->sums());
-  states_[number] = {std::move(state), Clock::now()};
-  return answer;
+  return hashes;
 }
 
-Result<Bytes> StateExports::read(const ExportedPages& pages) {
-  const auto found = states_.find(pages.export_id);
-  if (found == states_.end())
-    return Status(Code::kNotFound, "the requested database export is unknown to this member or has expired");
-  found->second.used_at = Clock::now();
-  return found->second.state->read(pages.page_numbers);
-}
+Deadline StateExports::expire(Deadline now) {
+  std::vector<uint64_t> expired;
+  Deadline next = Deadline::max();
+  {
+    const MutexLock lock(mutex_);
+    for (const auto& [export_id, used_at] : repairs_used_at_) {
+      if (used_at + kIdleTime <= now) {
+        expired.push_back(export_id);
+      } else {
+        next = std::min(next, used_at + kIdleTime);
+      }
+    }
+  }
 
-void StateExports::tidy() {
-  const auto limit = Clock::now() - kIdleTime;
-  std::erase_if(states_, [limit](const auto& exported) { return exported.second.used_at < limit; });
+  for (const uint64_t export_id : expired) end(export_id);
+  return next;
 }
 
 }  // namespace dqlite::vfs

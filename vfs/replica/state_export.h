@@ -1,10 +1,9 @@
-// One committed state of a database, exported to another member that has to replace its copy
-// (vfs/replica/resync.h).
+// The committed states of databases that other members are fetching (vfs/replica/page_transfer.h).
 //
-// The state stays as it is while commits and checkpoints continue, as that of a snapshot does [B2]. The other
-// member gets the hash of every page first, and then asks for the pages that it does not have. All exports
-// belong to the thread that answers questions (vfs/replica/verifier.h). One that was not used for a while is
-// dropped.
+// An exported state stays as it is while commits and checkpoints continue [B2]. The export for a repair expires if it
+// is not used. The exports of a snapshot last until the snapshot ends them.
+//
+// Any thread, but only one at a time may call `answer`.
 #pragma once
 
 #include <chrono>
@@ -13,49 +12,45 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/mutex.h"
 #include "vfs/database/state_reader.h"
 #include "vfs/replica/verification.h"
 
 namespace dqlite::vfs {
 
-class StateExport {
- public:
-  // Exports the newest state. kNotFound: it does not reach entry `at_least` yet. kBusy: a checkpoint is under
-  // way.
-  static Result<std::unique_ptr<StateExport>> open(Database& database, uint64_t at_least);
-
-  // The hash of each page, from page 1. The XOR of all is the checksum that the cluster agreed on.
-  [[nodiscard]] const StateSums& sums() const { return sums_; }
-  // Returns the content of these pages, one after the other.
-  Result<Bytes> read(const std::vector<uint32_t>& page_numbers);
-
- private:
-  explicit StateExport(Database& database) : database_(database.shared_from_this()), reader_(database) {}
-  Status begin(uint64_t at_least);
-
-  const SharedDatabase database_;
-  StateReader reader_;
-  StateSums sums_;
-};
-
-// The states that this member has exported. One thread.
 class StateExports {
  public:
   static constexpr std::chrono::seconds kIdleTime{20};
 
-  // Exports a state, and returns its id and hashes as an answer to the other member.
-  Result<Bytes> begin_export(Database& database, uint64_t at_least);
-  Result<Bytes> read(const ExportedPages& pages);
-  // Drops exports that were not used for kIdleTime.
-  void tidy();
-  [[nodiscard]] bool empty() const { return states_.empty(); }
+  // Exports the newest state for a repair. kNotFound: the database is unavailable, or does not reach the entry
+  // `at_least` yet.
+  Result<ExportedState> begin_repair(Database& database, uint64_t at_least);
+  // Exports the newest state for a snapshot, under an ID of the caller's choice.
+  CheckpointRecord begin_held(uint64_t export_id, Database& database);
+  void end(uint64_t export_id);
+
+  // These return kNotFound for an unknown export, and kInvalid for pages that it does not have.
+  Result<Bytes> answer(const RangeHashes& question);
+  Result<Bytes> answer(const PageHashes& question);
+  Result<Bytes> answer(const ExportedPages& question);
+  // Returns the hashes of all pages, for a member before version 0.16.0.
+  Result<std::vector<uint64_t>> all_hashes(uint64_t export_id);
+
+  // Ends the exports for repairs that were not used for kIdleTime. Returns the time for the next call.
+  Deadline expire(Deadline now);
 
  private:
   struct Export {
-    std::unique_ptr<StateExport> state;
-    Deadline used_at;
+    explicit Export(Database& exported) : database(exported.shared_from_this()), reader(exported) {}
+    const SharedDatabase database;
+    StateReader reader;
   };
-  std::map<uint64_t, Export> states_;
+
+  Result<std::shared_ptr<Export>> find(uint64_t export_id);
+
+  Mutex mutex_;  // is held over no other call
+  std::map<uint64_t, std::shared_ptr<Export>> exports_ DQLITE_GUARDED_BY(mutex_);
+  std::map<uint64_t, Deadline> repairs_used_at_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::vfs

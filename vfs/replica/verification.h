@@ -15,18 +15,26 @@
 //            u32 pages, u64 expected checksum, u64 found, u32 pages that are wrong, u8 code, text message
 //   kind 2   one page: u64 database, u32 page number, u64 hash
 //   answer   the page that has this hash, canonical, or kNotFound
-//   kind 3   export a state (state_export.h): u64 database, u64 the index that it must have reached
+//   kind 3   like kind 6, between members of which one is older than version 0.16.0
 //   answer   u16 version (1), u64 export id, u64 index, u64 term, u32 page size, u64 rolling checksum,
 //            u32 pages, then per page u64 hash
 //   kind 4   pages of an export: u64 export id, u32 count, then for each u32 page number
 //   answer   the pages, canonical, or kNotFound
 //   kind 5   the databases of the member (catalog_check.h); from version 0.8.0 on
 //   answer   a snapshot header (snapshot_header.h) with its applied index and the newest commit of each
+//   kind 6   export a state (state_export.h): u64 database, u64 the index that it must have reached
+//   answer   u64 export id, and the state as in a snapshot header
+//   kind 7   hashes of consecutive ranges of an export: u64 export id, u32 first range, u32 count. Range 0 has the
+//            pages 1 to 256
+//   answer   u32 count, then per range u64 the XOR of its page hashes
+//   kind 8   hashes of the pages in some ranges: u64 export id, u32 count, then for each u32 range
+//   answer   u32 count, then per page u64 hash
 //
 // Example: the question for page 3 of database 7 is
 //   01 00 | 02 | 07 00 00 00 00 00 00 00 | 03 00 00 00 | hash
 #pragma once
 
+#include <algorithm>
 #include <string>
 #include <variant>
 #include <vector>
@@ -77,6 +85,47 @@ struct StateName {
   static void fields(auto& m, auto& each) { each(m.database, m.at_least); }
 };
 
+struct BeginExport : StateName {
+  static constexpr uint8_t kKind = 6;
+};
+
+struct ExportedState {
+  uint64_t export_id = 0;
+  CheckpointRecord state;
+  static void fields(auto& m, auto& each) { each(m.export_id, m.state); }
+};
+
+constexpr uint32_t kRangePages = 256;  // a part of the protocol
+
+struct PageRange {
+  uint32_t first_page = 0;
+  uint32_t page_count = 0;
+};
+
+constexpr uint32_t range_count(uint32_t page_count) {
+  return static_cast<uint32_t>((uint64_t{page_count} + kRangePages - 1) / kRangePages);
+}
+
+// `number` must be below range_count(page_count).
+constexpr PageRange range_at(uint32_t number, uint32_t page_count) {
+  return {number * kRangePages + 1, std::min(kRangePages, page_count - number * kRangePages)};
+}
+
+struct RangeHashes {
+  static constexpr uint8_t kKind = 7;
+  uint64_t export_id = 0;
+  uint32_t first_range = 0;
+  uint32_t count = 0;
+  static void fields(auto& m, auto& each) { each(m.export_id, m.first_range, m.count); }
+};
+
+struct PageHashes {
+  static constexpr uint8_t kKind = 8;
+  uint64_t export_id = 0;
+  std::vector<uint32_t> ranges;
+  static void fields(auto& m, auto& each) { each(m.export_id, m.ranges); }
+};
+
 struct ExportedPages {
   static constexpr uint8_t kKind = 4;
   uint64_t export_id = 0;
@@ -106,7 +155,8 @@ struct ListAll {
   static void fields(auto& /*m*/, auto& /*each*/) {}
 };
 
-using Question = std::variant<VerifyAll, PageName, StateName, ExportedPages, ListAll>;
+using Question = std::variant<VerifyAll, PageName, StateName, ExportedPages, ListAll, BeginExport,
+                              RangeHashes, PageHashes>;
 
 Bytes encode_question(const Question& question);
 // kUnsupported: this build does not know the version or the kind.

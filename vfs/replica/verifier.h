@@ -1,30 +1,43 @@
-// Thread on which a node reads its copies again when a member asks, and answers the other questions of
-// members (vfs/replica/verification.h).
+// Thread on which a node reads its copies again, when a member asks or a corrupt page was found
+// (vfs/replica/verification.h).
 //
-// It runs at the lowest priority, rests as long as it works, and keeps nobody waiting: neither the applier
-// nor checkpoints, nor a member that asks for a page meanwhile. A member that asks for a reading during one
-// gets the answer of the next.
+// It runs at the lowest priority, rests as long as it works, and keeps neither the applier nor checkpoints waiting. A
+// member that asks for a reading during one gets the answer of the next.
 //
 // Corrupt pages go to the repairer one by one, as with every reader. A copy that is wrong, and nobody can tell
-// where, is quarantined and fetched again, like one that differs when an entry is applied. The thread also
-// exports states to members that have to replace their copy (vfs/replica/state_export.h).
+// where, is quarantined and fetched again, like one that differs when an entry is applied.
 //
-// `ask` and `suspect` are called on any thread.
+// Any thread.
 #pragma once
 
-#include <atomic>
 #include <functional>
+#include <new>
 #include <vector>
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "codec/base/worker.h"
-#include "vfs/replica/state_export.h"
 #include "vfs/replica/verification.h"
 
 namespace dqlite::vfs {
 
 class DatabaseSet;
+
+using Answer = std::function<void(Result<Bytes>)>;
+
+// Passes the result of `find` to `answer`. If there is no memory for it, the asker is told so; if there is none for
+// that either, it gets nothing.
+template <typename Find>
+void give_answer(const Answer& answer, const Find& find) noexcept {
+  try {
+    answer(find());
+  } catch (const std::bad_alloc&) {
+    try {
+      answer(Status(Code::kFull, "out of memory"));
+    } catch (const std::bad_alloc&) {
+    }
+  }
+}
 
 class Verifier {
  public:
@@ -33,16 +46,10 @@ class Verifier {
   static constexpr int kRescanDelayFactor = 20;
   static constexpr std::chrono::minutes kMaxRescanDelay{10};
 
-  using Answer = std::function<void(Result<Bytes>)>;
-
   explicit Verifier(DatabaseSet& databases) : databases_(databases) {}
 
-  // Lets questions in, which are refused before. Whoever asks must outlive the thread, and a node that does
-  // not get through its log is destroyed while its databases are still there.
-  void begin_answering() { answers_ = true; }
-  // Takes a question and never waits. `answer` is called by the thread, or at once for a question that is
-  // refused; not at all if the verifier stops before, and never after `stop` has returned.
-  void ask(ByteView question, Answer answer);
+  // Begins a reading, and never waits. `answer` is called as by Responder::ask.
+  void verify_all(Answer answer);
   // Called when somebody met a corrupt page: where there is one there may be more. Causes a reading that
   // nobody asked for, unless it was a reading that met the page.
   void suspect();
@@ -50,31 +57,20 @@ class Verifier {
   void stop();
 
  private:
-  // A question that is answered at once, also between two pages of a reading.
-  struct ShortQuestion {
-    Question question;
-    Answer answer;
-  };
-
   Deadline step();
   Result<Bytes> read_all();
-  void answer_short();
-  Result<Bytes> find_answer(const Question& question);
   // Pauses a reading. Returns false if the verifier is stopping.
   bool rest();
 
   DatabaseSet& databases_;
-  std::atomic<bool> answers_{false};
   Mutex mutex_;
   std::vector<Answer> waiting_ DQLITE_GUARDED_BY(mutex_);
-  std::vector<ShortQuestion> short_questions_ DQLITE_GUARDED_BY(mutex_);
   bool is_suspicious_ DQLITE_GUARDED_BY(mutex_) = false;
   bool is_reading_ DQLITE_GUARDED_BY(mutex_) = false;
   Deadline rescan_at_ DQLITE_GUARDED_BY(mutex_);  // no reading that nobody asked for before this time
-  // These three belong to the thread.
+  // These two belong to the thread.
   bool has_low_priority_ = false;
   Deadline rested_at_;
-  StateExports exports_;
   base::Worker worker_{"dqlite-verify", [this] { return step(); }};
 };
 

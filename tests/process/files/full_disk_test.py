@@ -77,6 +77,37 @@ class FullDiskTest(ScratchTest):
         wait_until(lambda: node.write_rows(201, 201) == "done", "the node to recover")
         self.assertEqual("201 ok", node.ask("SELECT count(*), (SELECT * FROM pragma_integrity_check) FROM t"))
 
+    def test_a_snapshot_needs_space_only_for_the_changes_and_reports_a_shortage(self):
+        self.make_disks(n2=160)
+        (self.directory / "n1").mkdir()
+        first, second = (f"127.0.0.1:{free_port()}" for _ in range(2))
+        leader = self.node("n1", f"&listen={first}")
+        leader.insist("CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
+        leader.insist("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 2000) INSERT INTO t(x) SELECT randomblob(20000) FROM n")
+        leader.insist("SELECT dqlite_checkpoint()")
+        member = self.node("n2", f"&listen={second}&join={first}")
+        wait_until(lambda: member.ask("SELECT count(*) FROM t") == "2000", "the first snapshot")
+
+        def miss_entries(statement, free_mb):
+            """A leader keeps no Raft log for a spare."""
+            leader.insist("SELECT dqlite_role(?, 'spare')", second)
+            leader.insist(statement)
+            missed = leader.status("commit_index")
+            wait_until(lambda: leader.insist("SELECT dqlite_checkpoint()") and leader.status("log_start") >= missed, "the compaction")
+            with open(self.path("n2/filler"), "ab") as filler:
+                os.posix_fallocate(filler.fileno(), 0, self.free("n2") - free_mb * MB)
+            leader.insist("SELECT dqlite_role(?, 'standby')", second)
+
+        miss_entries("UPDATE t SET x = 'changed' WHERE id = 7", free_mb=30)
+        wait_until(lambda: member.ask("SELECT x FROM t WHERE id = 7") == "changed", "the second snapshot")
+        self.empty("n2")
+
+        miss_entries("UPDATE t SET x = randomblob(20001)", free_mb=30)
+        wait_until(lambda: "not enough disk space" in (member.status("warning") or ""), "a warning")
+        self.empty("n2")
+        wait_until(lambda: member.ask("SELECT min(length(x)) FROM t") == "20001", "the third snapshot")
+        wait_until(lambda: "snapshot" not in (member.status("warning") or ""), "the end of the warning")
+
     def test_a_node_that_is_killed_on_a_full_disk_starts_again(self):
         self.make_disks(n1=64)
         node = self.node("n1")

@@ -50,6 +50,7 @@ class FakeSink final : public SnapshotSink {
     state_machine_.write_incoming(offset, bytes);
     return Status::ok();
   }
+  [[nodiscard]] SnapshotFetchState fetch_state() const override { return state_machine_.fetch; }
   Status install() override {
     state_machine_.install();
     return Status::ok();

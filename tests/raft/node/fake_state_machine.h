@@ -48,6 +48,7 @@ class FakeStateMachine : public StateMachine {
   void inquire(Bytes question, std::function<void(Result<Bytes>)> answer) override;
 
   // --- tests ---
+  SnapshotFetchState fetch;  // what its sinks report; only for tests with one thread
   void checkpoint();
   void install();  // the snapshot that came in
   void write_incoming(uint64_t offset, ByteView bytes);

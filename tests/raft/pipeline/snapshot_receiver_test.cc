@@ -313,3 +313,52 @@ TEST(SnapshotReceiver, the_directory_is_marked_with_the_first_piece_of_a_higher_
   run_all();
   LONGS_EQUAL(kFeatureLevelEndedStreams, directory_level);
 }
+
+TEST(SnapshotReceiver, the_installation_waits_for_the_fetch_and_the_leader_hears_from_it) {
+  state_machine.fetch = {30, 100, std::nullopt};
+  for (size_t number = 0; number < 3; number++) arrives(piece(number));
+  network.sent.clear();
+  for (int i = 0; i < 5000; i++) receiver->tick();
+  run_all();
+  CHECK_FALSE(installed.has_value());
+  CHECK(receiver->progress() == std::pair(bytes.size() + 30, bytes.size() + 100));
+  stored_up_to(bytes.size());
+
+  state_machine.fetch.outcome = Status::ok();
+  receiver->tick();
+  run_all();
+  check_installed();
+}
+
+TEST(SnapshotReceiver, a_failed_fetch_is_reported_until_the_log_continues) {
+  state_machine.fetch.outcome = Status(Code::kFull, "no space");
+  for (size_t number = 0; number < 3; number++) arrives(piece(number));
+  CHECK_TRUE(last_answer().failed);
+  receiver->tick();
+  STRCMP_EQUAL("cannot receive a snapshot from member 2: no space", receiver->trouble().c_str());
+
+  core.step({kLeader, kReceiver, 1, AppendRequest{{}, 1, 0, {{1, 1, EntryKind::kNoop, nullptr}}}});
+  receiver->tick();
+  STRCMP_EQUAL("", receiver->trouble().c_str());
+}
+
+TEST(SnapshotReceiver, a_new_term_cancels_the_fetch) {
+  state_machine.fetch.outcome.reset();
+  for (size_t number = 0; number < 3; number++) arrives(piece(number));
+  core.step({kLeader, kReceiver, 2, AppendRequest{}});
+  receiver->tick();
+  CHECK_FALSE(core.is_installing() || receiver->is_receiving());
+  STRCMP_EQUAL("", receiver->trouble().c_str());
+}
+
+TEST(SnapshotReceiver, pieces_are_kept_through_any_pause_until_the_log_continues) {
+  arrives(piece(0));
+  for (int i = 0; i < 5000; i++) receiver->tick();
+  run_all();
+  LONGS_EQUAL(kSnapshotPieceBytes, state_machine.incoming().size());
+
+  core.step({kLeader, kReceiver, 1, AppendRequest{{}, 1, 0, {{1, 1, EntryKind::kNoop, nullptr}}}});
+  receiver->tick();
+  run_all();
+  CHECK(state_machine.incoming().empty());
+}

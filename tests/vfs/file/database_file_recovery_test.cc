@@ -127,12 +127,11 @@ TEST_GROUP(DatabaseFileRecovery) {
     auto info = (*files.open_database(kPath, false))->info();
     RecordStore store(files, kNode, 7);
     CHECK_TRUE(store.write_end(slot, record_of(image, index), *info).is_ok());
-    PageSums sums;
-    sums.resize(static_cast<uint32_t>(image.pages.size()));
-    for (uint32_t number = 1; number <= sums.page_count(); number++) {
-      sums.set(number, codec::page_hash(number, image.pages[number - 1]));
+    std::vector<uint64_t> hashes(image.pages.size());
+    for (uint32_t number = 1; number <= hashes.size(); number++) {
+      hashes[number - 1] = codec::page_hash(number, image.pages[number - 1]);
     }
-    CHECK_TRUE(sums.save(files, store.sums_path()).is_ok());
+    CHECK_TRUE(PageSums(hashes).save(files, store.sums_path()).is_ok());
   }
 
   std::map<std::string, Bytes> everything() {

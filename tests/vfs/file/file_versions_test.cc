@@ -73,7 +73,7 @@ TEST_GROUP(FileVersions) {
     }
     return all;
   }
-  Status replace(const CheckpointRecord& next, const DatabaseFile::PageSource& source) {
+  Status replace(const CheckpointRecord& next, const PageSource& source) {
     const Deadline deadline = Clock::now() + std::chrono::seconds(5);
     return versions->replace([&](const auto& before_copy) {
       return versions->file().replace(next, source, deadline, before_copy).status();

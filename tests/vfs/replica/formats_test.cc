@@ -65,6 +65,8 @@ TEST(ReplicaFormats, a_snapshot_header_has_the_lowest_version_that_holds_it) {
   header = {{9, 2}, {}, {}, {documented_record()}};
   check_snapshot_header(header,
                         with_documented_record(little_endian({{8, 0}, {8, 0}, {4, 0}, {4, 1}}, begin(3))));
+  header = {.last = {9, 2}, .databases = {}, .first_export = 7};
+  check_snapshot_header(header, little_endian({{8, 0}, {8, 0}, {4, 0}, {4, 0}, {8, 7}}, begin(4)));
 }
 
 TEST(ReplicaFormats, a_question_is_its_version_its_kind_and_its_fields) {
@@ -73,7 +75,10 @@ TEST(ReplicaFormats, a_question_is_its_version_its_kind_and_its_fields) {
   check_question(StateName{7, 9}, little_endian({{8, 7}, {8, 9}}, {1, 0, 3}));
   check_question(ExportedPages{7, {3}}, little_endian({{8, 7}, {4, 1}, {4, 3}}, {1, 0, 4}));
   check_question(ListAll{}, {1, 0, 5});
-  for (const Bytes& unknown : {Bytes{}, Bytes{2, 0, 1}, Bytes{1, 0, 6}, Bytes{1, 0, 2}})
+  check_question(BeginExport{{7, 9}}, little_endian({{8, 7}, {8, 9}}, {1, 0, 6}));
+  check_question(RangeHashes{7, 3, 2}, little_endian({{8, 7}, {4, 3}, {4, 2}}, {1, 0, 7}));
+  check_question(PageHashes{7, {3}}, little_endian({{8, 7}, {4, 1}, {4, 3}}, {1, 0, 8}));
+  for (const Bytes& unknown : {Bytes{}, Bytes{2, 0, 1}, Bytes{1, 0, 9}, Bytes{1, 0, 2}})
     CHECK(decode_question(unknown).status().code() == Code::kUnsupported);
 }
 

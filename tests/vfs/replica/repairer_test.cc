@@ -268,8 +268,8 @@ TEST(Repairer, a_copy_that_arrives_heals_pages_that_cannot_be_read) {
 TEST(Repairer, B9_corruption_is_reported_with_the_first_read_whatever_the_verifier_is_at) {
   std::mutex busy;
   std::unique_lock is_busy(busy);
-  node->databases().verifier().ask(encode_question(PageName{1, 1, 5}),
-                                   [&](const Result<Bytes>&) { std::lock_guard until_released(busy); });
+  node->databases().responder().ask(encode_question(PageName{1, 1, 5}),
+                                    [&](const Result<Bytes>&) { std::lock_guard until_released(busy); });
   spoil(*node, 11);
   Sql sql(*node);
   CHECK_EQUAL(SQLITE_IOERR_READ, sql.attempt("SELECT sum(length(x)) FROM t"));

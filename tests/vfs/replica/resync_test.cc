@@ -459,34 +459,80 @@ TEST(Resync, an_arrived_snapshot_ends_it_as_well) {
 TEST(Resync, an_exported_state_stays_as_it_was) {
   Sql writer(*leader);
   writer.run("UPDATE t SET x = randomblob(3000) WHERE id > 30");
-  Result<std::unique_ptr<StateExport>> exported = StateExport::open(leader->database(), 1);
-  if (!exported) FAIL(exported.status().message().c_str());
-  const StateSums& sums = (*exported)->sums();
-  CHECK(sums.is_whole());
+  StateExports& exports = leader->databases().responder().exports();
+  const ExportedState exported = *exports.begin_repair(leader->database(), 1);
   writer.run("UPDATE t SET x = randomblob(3000)");
   leader->checkpoint();
   writer.run("DELETE FROM t");
   writer.run("VACUUM");
   leader->checkpoint();
+
+  const StateSums sums{exported.state, *exports.all_hashes(exported.export_id)};
+  CHECK(sums.is_whole());
   for (uint32_t number = 1; number <= sums.state.page_count; number++) {
-    Result<Bytes> page = (*exported)->read({number});
+    Result<Bytes> page = exports.answer(ExportedPages{exported.export_id, {number}});
     if (!page) FAIL(page.status().message().c_str());
     CHECK(codec::page_hash(number, *page) == sums.hashes[number - 1]);
   }
 }
 
 TEST(Resync, a_state_that_is_not_there_yet_is_not_exported) {
+  StateExports& exports = leader->databases().responder().exports();
   const uint64_t newest = leader->database().committed().mark.index;
-  CHECK(StateExport::open(leader->database(), newest).is_ok());
-  CHECK(StateExport::open(leader->database(), newest + 1).status().code() == Code::kNotFound);
+  CHECK(exports.begin_repair(leader->database(), newest).is_ok());
+  CHECK(exports.begin_repair(leader->database(), newest + 1).status().code() == Code::kNotFound);
 }
 
-TEST(Resync, what_was_exported_is_checked) {
-  Result<std::unique_ptr<StateExport>> exported = StateExport::open(leader->database(), 1);
-  StateSums sums = (*exported)->sums();
+TEST(Resync, an_export_refuses_unknown_pages_and_expires) {
+  StateExports& exports = leader->databases().responder().exports();
+  const auto [id, state] = *exports.begin_repair(leader->database(), 1);
+  for (const uint32_t number : {0U, state.page_count + 1})
+    CHECK(exports.answer(ExportedPages{id, {number}}).status().code() == Code::kInvalid);
+  CHECK(exports.answer(PageHashes{id, {1}}).status().code() == Code::kInvalid);
+  CHECK(exports.answer(RangeHashes{id, UINT32_MAX, 2}).status().code() == Code::kInvalid);
+
+  CHECK(exports.answer(RangeHashes{id, 0, 1}).is_ok());
+  exports.expire(Clock::now() + StateExports::kIdleTime);
+  CHECK(exports.answer(RangeHashes{id, 0, 1}).status().code() == Code::kNotFound);
+}
+
+TEST(Resync, what_an_older_member_has_exported_is_checked) {
+  StateExports& exports = leader->databases().responder().exports();
+  const auto [id, state] = *exports.begin_repair(leader->database(), 1);
+  StateSums sums{state, *exports.all_hashes(id)};
   uint64_t export_id = 0;
   CHECK(decode_sums(encode_sums(7, sums), export_id).is_ok());
   CHECK_EQUAL(7, export_id);
   sums.hashes[3] ^= 1;
   CHECK(decode_sums(encode_sums(7, sums), export_id).status().code() == Code::kCorrupt);
+}
+
+TEST(Resync, an_older_member_provides_a_copy) {
+  node->cluster().at_answer([](const Question& question, Result<Bytes>& answer) {
+    const bool is_known =
+        std::holds_alternative<StateName>(question) || std::holds_alternative<ExportedPages>(question);
+    if (!is_known) answer = decode_question({}).status();
+  });
+  spoil(11);
+  Sql(*leader).run("UPDATE t SET x = randomblob(3000)");
+  leader->checkpoint();
+  catch_up();
+  CHECK(comes_true([this] { return is_equal() && is_served(); }));
+  check_whole();
+}
+
+TEST(Resync, a_copy_follows_a_database_that_shrinks_and_grows_between_attempts) {
+  const std::array changes{"DELETE FROM t WHERE id > 10; VACUUM", "UPDATE t SET x = randomblob(7000)",
+                           "INSERT INTO t(x) SELECT zeroblob(9000) FROM t"};
+  std::atomic<size_t> exports{0};
+  node->cluster().at_answer([&](const Question& question, Result<Bytes>&) {
+    if (!std::holds_alternative<BeginExport>(question) || exports >= changes.size()) return;
+    Sql(*leader).run(changes[exports++]);
+    node->database().skip_entry(leader->database().committed().mark.index);
+  });
+  catch_up();
+  node->databases().quarantine(node->database(), {Code::kCorrupt, "it differs"});
+
+  CHECK(comes_true([&] { return exports == changes.size() && is_equal() && is_served(); }));
+  check_whole();
 }

@@ -414,32 +414,6 @@ TEST(Snapshot, S3_what_came_of_a_stream_that_was_cut_off_is_held_by_the_next) {
   STRCMP_EQUAL("40", reader.value("SELECT count(*) FROM t").c_str());
 }
 
-TEST(Snapshot, a_stream_begins_as_the_nodes_own_state_so_that_only_what_differs_must_come) {
-  TestNode sender(sender_directory.path());
-  Sql sql(sender);
-  make_table(sender, sql, 100);
-  TestNode receiver(receiver_directory.path());
-  CHECK(arrive(receiver, snapshot_of(sender)).is_ok());
-  sql.run("UPDATE t SET x = zeroblob(2000) WHERE id = 50");
-  checkpoint(sender);
-  const Bytes stream = snapshot_of(sender);
-  Result<std::unique_ptr<SnapshotWriter>> writer = SnapshotWriter::open(receiver.databases());
-  CHECK(writer.is_ok());
-  constexpr size_t kPiece = 4096;
-  const std::vector<uint64_t> held = *(*writer)->held(kPiece);
-  size_t written = 0;
-  for (size_t i = 0; i * kPiece < stream.size(); i++) {
-    const ByteView piece = ByteView(stream).subspan(i * kPiece, std::min(kPiece, stream.size() - i * kPiece));
-    if (i < held.size() && held[i] == codec::checksum(piece)) continue;
-    CHECK((*writer)->write(i * kPiece, piece).is_ok());
-    written++;
-  }
-  CHECK(written > 0 && written < 6);  // the header, page 1, and what the row touches
-  CHECK((*writer)->install().is_ok());
-  Sql reader(receiver);
-  STRCMP_EQUAL(sql.rows("SELECT id, hex(x) FROM t").c_str(), reader.rows("SELECT id, hex(x) FROM t").c_str());
-}
-
 TEST(Snapshot, a_stream_that_nobody_continues_with_can_be_discarded) {
   TestNode receiver(receiver_directory.path());
   const std::string part = receiver_directory.path() + "/dqlite-node/incoming.part";

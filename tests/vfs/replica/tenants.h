@@ -1,6 +1,8 @@
 // Steps for tests of nodes with several databases.
 #pragma once
 
+#include <thread>
+
 #include "tests/vfs/fixture.h"
 #include "vfs/replica/snapshot.h"
 
@@ -26,6 +28,22 @@ inline Status receive(TestNode& node, const Bytes& stream) {
   if (!writer) return writer.status();
   const Status written = (*writer)->write(0, stream);
   return written ? (*writer)->install() : written;
+}
+
+// Has `receiver` fetch and install a snapshot of `sender`. `before_install` is called when the pages are there.
+inline Status fetch_snapshot(
+    TestNode& receiver, TestNode& sender, const std::function<void()>& before_install = [] {}) {
+  DQLITE_TRY_VALUE(const auto reader,
+                   SnapshotReader::open(sender.databases(), {}, SnapshotReader::Pages::kExported));
+  DQLITE_TRY_VALUE(const auto writer, SnapshotWriter::open(receiver.databases()));
+  receiver.cluster().set_other(&sender.databases());
+  DQLITE_TRY(writer->write(0, *reader->read(0, reader->size_bytes())));
+  DQLITE_TRY(writer->begin_fetch(2));
+
+  while (!writer->fetch()->has_ended) std::this_thread::sleep_for(std::chrono::microseconds(200));
+  DQLITE_TRY(writer->fetch()->outcome);
+  before_install();
+  return writer->install();
 }
 
 }  // namespace dqlite::vfs::test

@@ -177,8 +177,8 @@ TEST(Verification, the_thread_answers_all_who_asked_before_it_began) {
     answers.push_back(std::move(answer));
     changed.notify_all();
   };
-  for (int i = 0; i < 3; i++) node.databases().verifier().ask(encode_question(VerifyAll{}), take);
-  node.databases().verifier().ask(Bytes{9, 9, 9}, take);
+  for (int i = 0; i < 3; i++) node.databases().responder().ask(encode_question(VerifyAll{}), take);
+  node.databases().responder().ask(Bytes{9, 9, 9}, take);
   std::unique_lock lock(mutex);
   CHECK(changed.wait_for(lock, std::chrono::seconds(60), [&] { return answers.size() == 4; }));
   int refused = 0;
@@ -203,7 +203,7 @@ TEST(Verification, a_question_is_refused_until_the_log_is_replayed) {
   FakeReplicator cluster(**databases);
   Status answered;
   bool is_answered = false;
-  (*databases)->verifier().ask(encode_question(VerifyAll{}), [&](const Result<Bytes>& answer) {
+  (*databases)->responder().ask(encode_question(VerifyAll{}), [&](const Result<Bytes>& answer) {
     answered = answer.status();
     is_answered = true;
   });
@@ -229,8 +229,8 @@ TEST(Verification, who_has_no_memory_for_an_answer_keeps_no_other_from_it) {
   const uint64_t hash = codec::page_hash(1, **node.database().newest_page(1));
   const Bytes page = encode_question(PageName{node.database().id(), 1, hash});
   for (const Bytes& question : {page, encode_question(VerifyAll{})}) {
-    node.databases().verifier().ask(question, forget);
-    node.databases().verifier().ask(question, take);
+    node.databases().responder().ask(question, forget);
+    node.databases().responder().ask(question, take);
   }
   std::unique_lock lock(mutex);
   CHECK(changed.wait_for(lock, std::chrono::seconds(60), [&] { return answers >= 2; }));

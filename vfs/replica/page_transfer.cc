@@ -1,0 +1,207 @@
+#include "vfs/replica/page_transfer.h"
+
+#include <algorithm>
+
+#include "codec/fields.h"
+#include "vfs/replica/database_set.h"
+
+namespace dqlite::vfs {
+namespace {
+
+// The window has 2 MiB. Answers are small, because the leader's loop thread sends them between its commits.
+constexpr size_t kWindowRequests = 16;
+constexpr size_t kTransferAnswerBytes = 128 << 10;
+constexpr uint32_t kRangesPerPageRequest = kTransferAnswerBytes / sizeof(uint64_t) / kRangePages;
+// The sender reads 2 MB of page sums for such a request.
+constexpr uint32_t kRangesPerRangeRequest = 1024;
+// For a member that responds, but does not finish the answer, as with a disk that hangs.
+constexpr std::chrono::seconds kTransferAnswerTimeout{60};
+constexpr std::chrono::milliseconds kTransferCancelInterval{50};
+
+Result<std::vector<uint64_t>> decode_hashes(ByteView answer, size_t count, const CheckpointRecord& state) {
+  std::vector<uint64_t> hashes;
+  if (read_fields(answer, hashes) && hashes.size() == count) return hashes;
+  return Status(Code::kCorrupt, "a member sent malformed page hashes of " + state.name);
+}
+
+}  // namespace
+
+std::string megabytes_text(uint64_t bytes) {
+  constexpr uint64_t kMegabyte = 1000000;
+  return std::to_string((bytes + kMegabyte - 1) / kMegabyte) + " MB";
+}
+
+// A full disk stays full until somebody acts, and each attempt compares all hashes again.
+Clock::duration pause_after(const Status& failure, Clock::duration duration) {
+  if (failure.code() != Code::kFull) return {};
+  return std::clamp<Clock::duration>(20 * duration, std::chrono::seconds(1), std::chrono::seconds(30));
+}
+
+Status PageTransfer::run(const std::vector<Source>& sources) {
+  std::vector<std::vector<uint32_t>> differing(sources.size());
+  for (size_t i = 0; i < sources.size(); i++) DQLITE_TRY(compare_ranges(sources[i], differing[i]));
+  DQLITE_TRY(finish_all());
+
+  for (size_t i = 0; i < sources.size(); i++) DQLITE_TRY(compare_pages(sources[i], differing[i]));
+  DQLITE_TRY(finish_all());
+  for (const Source& source : sources) {
+    if (source.copy->has_target_hashes()) continue;
+    return {Code::kCorrupt, "checksum mismatch in the state of " + source.copy->target().name +
+                                " that a member exported at index " +
+                                std::to_string(source.copy->target().index)};
+  }
+  DQLITE_TRY(check_space(sources));
+
+  for (const Source& source : sources) DQLITE_TRY(fetch_pages(source));
+  return finish_all();
+}
+
+Status PageTransfer::compare_ranges(const Source& source, std::vector<uint32_t>& differing) {
+  if (source.is_compared) return Status::ok();
+
+  const StagedCopy& copy = *source.copy;
+  const uint32_t page_count = copy.target().page_count;
+  const uint32_t ranges = range_count(page_count);
+  // The checksum of a database with one range is the hash of that range.
+  if (ranges == 1) {
+    if (!copy.has_range(1, page_count, copy.target().checksum)) differing.push_back(0);
+    return Status::ok();
+  }
+
+  for (uint32_t first = 0; first < ranges; first += kRangesPerRangeRequest) {
+    const uint32_t count = std::min(kRangesPerRangeRequest, ranges - first);
+    DQLITE_TRY(request(
+        RangeHashes{source.export_id, first, count}, [&copy, &differing, first, count](ByteView answer) {
+          DQLITE_TRY_VALUE(const std::vector<uint64_t> hashes, decode_hashes(answer, count, copy.target()));
+          for (uint32_t i = 0; i < count; i++) {
+            const PageRange range = range_at(first + i, copy.target().page_count);
+            if (!copy.has_range(range.first_page, range.page_count, hashes[i]))
+              differing.push_back(first + i);
+          }
+          return Status::ok();
+        }));
+  }
+  return Status::ok();
+}
+
+Status PageTransfer::compare_pages(const Source& source, const std::vector<uint32_t>& ranges) {
+  StagedCopy& copy = *source.copy;
+  for (size_t begin = 0; begin < ranges.size(); begin += kRangesPerPageRequest) {
+    const auto part =
+        std::span(ranges).subspan(begin, std::min<size_t>(kRangesPerPageRequest, ranges.size() - begin));
+    DQLITE_TRY(
+        request(PageHashes{source.export_id, {part.begin(), part.end()}}, [&copy, part](ByteView answer) {
+          size_t count = 0;
+          for (const uint32_t number : part) count += range_at(number, copy.target().page_count).page_count;
+          DQLITE_TRY_VALUE(const std::vector<uint64_t> hashes, decode_hashes(answer, count, copy.target()));
+
+          auto hash = hashes.begin();
+          for (const uint32_t number : part) {
+            const PageRange range = range_at(number, copy.target().page_count);
+            for (uint32_t i = 0; i < range.page_count; i++) copy.expect(range.first_page + i, *hash++);
+          }
+          return Status::ok();
+        }));
+  }
+  return Status::ok();
+}
+
+// The databases are installed one at a time, and each frees its journal and its staged file.
+Status PageTransfer::check_space(const std::vector<Source>& sources) {
+  uint64_t missing_bytes = 0;
+  uint64_t install_bytes = 0;
+  for (const Source& source : sources) {
+    missing_bytes += uint64_t{source.copy->missing_pages()} * source.copy->target().page_size;
+    install_bytes = std::max(install_bytes, source.copy->install_bytes());
+  }
+  missing_bytes_ = missing_bytes;
+
+  const std::string& directory = databases_.paths().node_directory;
+  const Result<uint64_t> free_bytes = databases_.files().free_bytes(directory);
+  if (!free_bytes.is_ok() || missing_bytes + install_bytes <= *free_bytes) return Status::ok();
+  return {Code::kFull, "not enough disk space in " + directory + ": the changed pages need " +
+                           megabytes_text(missing_bytes + install_bytes) + "; free at least " +
+                           megabytes_text(missing_bytes + install_bytes - *free_bytes) + " more"};
+}
+
+Status PageTransfer::fetch_pages(const Source& source) {
+  StagedCopy& copy = *source.copy;
+  const size_t page_size = copy.target().page_size;
+  std::vector<uint32_t> numbers;
+  for (uint32_t i = 0; i < copy.target().page_count; i++) {
+    if (!copy.is_missing(i + 1)) continue;
+
+    if (copy.is_zeros(i + 1)) {
+      if (observer_(missing_bytes_)) return interrupted();
+      DQLITE_TRY(copy.store_zeros(i + 1));
+      *missing_bytes_ -= page_size;
+      continue;
+    }
+    numbers.push_back(i + 1);
+    if (numbers.size() * page_size >= kTransferAnswerBytes)
+      DQLITE_TRY(request_pages(source, std::exchange(numbers, {})));
+  }
+
+  if (!numbers.empty()) return request_pages(source, std::move(numbers));
+  return copy.missing_pages() == 0 ? copy.sync() : Status::ok();
+}
+
+Status PageTransfer::request_pages(const Source& source, std::vector<uint32_t> page_numbers) {
+  const Question question = ExportedPages{source.export_id, page_numbers};
+  return request(question, [this, copy = source.copy, numbers = std::move(page_numbers)](ByteView pages) {
+    return store_pages(*copy, numbers, pages);
+  });
+}
+
+Status PageTransfer::store_pages(StagedCopy& copy, const std::vector<uint32_t>& page_numbers,
+                                 ByteView pages) {
+  const size_t size = copy.target().page_size;
+  if (pages.size() != page_numbers.size() * size) {
+    return {Code::kCorrupt, "a member sent " + std::to_string(pages.size()) + " bytes for " +
+                                std::to_string(page_numbers.size()) + " pages of " + copy.target().name};
+  }
+
+  for (size_t begin = 0, end = 0; begin < page_numbers.size(); begin = end) {
+    while (end < page_numbers.size() && page_numbers[end] - page_numbers[begin] == end - begin) end++;
+    DQLITE_TRY(copy.store(page_numbers[begin], pages.subspan(begin * size, (end - begin) * size)));
+  }
+
+  *missing_bytes_ -= pages.size();
+  return copy.missing_pages() == 0 ? copy.sync() : Status::ok();
+}
+
+// --- the window ---
+
+Status PageTransfer::request(const Question& question, Handler handle) {
+  if (window_.size() == kWindowRequests) DQLITE_TRY(finish_oldest());
+
+  window_.push_back(
+      {databases_.replicator().send_question(member_, encode_question(question)), std::move(handle)});
+  return Status::ok();
+}
+
+Status PageTransfer::finish_oldest() {
+  const Request oldest = std::move(window_.front());
+  window_.pop_front();
+  DQLITE_TRY_VALUE(const Bytes answer,
+                   await_answer(oldest.answer, [this] { return observer_(missing_bytes_); }));
+  return oldest.handle(answer);
+}
+
+Status PageTransfer::finish_all() {
+  while (!window_.empty()) DQLITE_TRY(finish_oldest());
+  return Status::ok();
+}
+
+Result<Bytes> await_answer(const PendingAnswer& answer, const Cancel& is_cancelled) {
+  const Deadline deadline = Clock::now() + kTransferAnswerTimeout;
+  while (!is_cancelled()) {
+    if (std::optional<Result<Bytes>> given = answer(Clock::now() + kTransferCancelInterval))
+      return std::move(*given);
+    if (Clock::now() >= deadline)
+      return Status(Code::kTimeout, "timed out waiting for the pages of another member");
+  }
+  return interrupted();
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,240 @@
+#include "vfs/replica/staged_copy.h"
+
+#include <algorithm>
+#include <string_view>
+
+#include "codec/checksum.h"
+#include "codec/page.h"
+#include "vfs/file/file_lock.h"
+#include "vfs/replica/database_set.h"
+#include "vfs/replica/snapshot_header.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr uint32_t kStagedScanBytes = 1 << 20;  // at least the largest page size
+// The rest of a marker's page is zeros. A real page with that content is only fetched again after a restart.
+constexpr std::string_view kZerosMarker = "dqlite: this page becomes zeros";
+
+Bytes zeros_marker(uint32_t page_size) {
+  Bytes page(kZerosMarker.begin(), kZerosMarker.end());
+  page.resize(page_size);
+  return page;
+}
+
+}  // namespace
+
+Result<StagedCopy> StagedCopy::open(DatabaseSet& databases, const CheckpointRecord& target,
+                                    const Cancel& is_cancelled) {
+  StagedCopy copy(databases.files(), databases.staging().path_of(target.database));
+  DQLITE_TRY(copy.retarget(target));
+
+  if (const SharedDatabase database = databases.find_id(target.database)) {
+    DatabaseFile& local = database->versions().file();
+    const bool is_lost = local.state() == FileState::kAwaitingCopy;
+    copy.local_page_count_ = is_lost ? 0 : database->committed().file_page_count;
+    local.expected_hashes(1, copy.hashes_);
+    if (database->is_quarantined() || local.state() == FileState::kOverwritten)
+      DQLITE_TRY(copy.find_corrupt_pages(local, is_cancelled));
+  }
+
+  DQLITE_TRY(copy.find_staged_pages(is_cancelled));
+  return copy;
+}
+
+Status StagedCopy::retarget(const CheckpointRecord& target) {
+  if (has_file_ && target.page_count < target_.page_count) {
+    DQLITE_TRY(open_file());
+    DQLITE_TRY(file_->truncate(pages_bytes(target)));
+  }
+
+  const uint32_t known_pages = target_.page_count;
+  for (uint32_t number = known_pages; number > target.page_count; number--) set_place(number, Place::kLocal);
+  target_ = target;
+  hashes_.reserve(target.page_count);  // `resize` would double the memory
+  hashes_.resize(target.page_count, 0);
+  places_.resize(target.page_count, Place::kLocal);
+
+  // The hashes of local pages beyond an earlier target are not known.
+  for (uint32_t number = std::min(local_page_count_, target.page_count); number > known_pages; number--)
+    set_place(number, Place::kMissing);
+  return Status::ok();
+}
+
+void StagedCopy::set_place(uint32_t page_number, Place place) {
+  if (page_number == lock_byte_page(target_.page_size)) return;  // SQLite never uses that page
+
+  if (is_missing(page_number)) missing_pages_--;
+  if (place == Place::kMissing) missing_pages_++;
+  places_[page_number - 1] = place;
+}
+
+// Another program may have written over the file, and then its page sums say nothing about it.
+Status StagedCopy::find_corrupt_pages(DatabaseFile& local, const Cancel& is_cancelled) {
+  const uint64_t last_page = std::min(local_page_count_, target_.page_count);
+  const size_t size = target_.page_size;
+  Bytes run(std::min<uint64_t>(kStagedScanBytes, last_page * size));
+
+  for (uint64_t first = 1; first <= last_page; first += run.size() / size) {
+    if (is_cancelled()) return interrupted();
+
+    const uint64_t count = std::min<uint64_t>(run.size() / size, last_page - first + 1);
+    if (local.read_run(static_cast<uint32_t>(first), std::span(run).first(count * size))) continue;
+    for (uint64_t i = 0; i < count; i++) {
+      const auto number = static_cast<uint32_t>(first + i);
+      if (!local.read_run(number, std::span(run).first(size))) set_place(number, Place::kMissing);
+    }
+  }
+
+  // An older copy of the same database may differ in page 1 only by its stamp, which no hash covers.
+  if (last_page != 0 && local.state() == FileState::kOverwritten) set_place(1, Place::kMissing);
+  return Status::ok();
+}
+
+Status StagedCopy::find_staged_pages(const Cancel& is_cancelled) {
+  DQLITE_TRY_VALUE(has_file_, files_->exists(path_));
+  if (!has_file_) return Status::ok();
+
+  DQLITE_TRY(discard_after(open_file()));
+  DQLITE_TRY(discard_after(file_->truncate(pages_bytes(target_))));
+  const size_t size = target_.page_size;
+  const Bytes marker = zeros_marker(target_.page_size);
+  Bytes run(std::min<uint64_t>(kStagedScanBytes, pages_bytes(target_)));
+
+  for (uint64_t offset = 0; offset < pages_bytes(target_); offset += run.size()) {
+    if (is_cancelled()) return interrupted();
+
+    const Result<size_t> got = file_->read(offset, run);
+    DQLITE_TRY(discard_after(got.status()));
+    for (size_t begin = 0; begin + size <= *got; begin += size) {
+      const auto number = static_cast<uint32_t>((offset + begin) / size + 1);
+      const std::span<uint8_t> page = std::span(run).subspan(begin, size);
+      if (codec::page_hash(number, page) == 0) continue;
+
+      // Page 1 has a stamp if the file was about to become the database's own.
+      if (number == 1) codec::make_canonical_page1(page);
+      const bool is_marker = local_page_count_ != 0 && std::ranges::equal(page, marker);
+      hashes_[number - 1] = is_marker ? 0 : codec::page_hash(number, page);
+      set_place(number, Place::kStaged);
+    }
+  }
+
+  file_.reset();
+  return Status::ok();
+}
+
+// --- comparing ---
+
+bool StagedCopy::has_range(uint32_t first_page, uint32_t page_count, uint64_t hash) const {
+  for (const uint64_t each : std::span(hashes_).subspan(first_page - 1, page_count)) hash ^= each;
+  if (hash != 0) return false;
+  return missing_pages_ == 0 ||
+         std::ranges::count(std::span(places_).subspan(first_page - 1, page_count), Place::kMissing) == 0;
+}
+
+void StagedCopy::expect(uint32_t page_number, uint64_t hash) {
+  if (std::exchange(hashes_[page_number - 1], hash) != hash) set_place(page_number, Place::kMissing);
+}
+
+bool StagedCopy::has_target_hashes() const {
+  uint64_t total = 0;
+  for (const uint64_t hash : hashes_) total ^= hash;
+  return total == target_.checksum;
+}
+
+// --- fetching ---
+
+Status StagedCopy::store(uint32_t first_page, ByteView pages) {
+  const size_t size = target_.page_size;
+  for (size_t i = 0; i < pages.size() / size; i++) {
+    const auto number = static_cast<uint32_t>(first_page + i);
+    if (codec::page_hash(number, pages.subspan(i * size, size)) == hashes_[number - 1]) continue;
+    return {Code::kCorrupt, "page " + std::to_string(number) + " of " + target_.name +
+                                " was received with a checksum mismatch"};
+  }
+  return write(first_page, pages);
+}
+
+Status StagedCopy::store_zeros(uint32_t page_number) {
+  return write(page_number,
+               local_page_count_ == 0 ? Bytes(target_.page_size) : zeros_marker(target_.page_size));
+}
+
+Status StagedCopy::open_file() {
+  if (file_ != nullptr) return Status::ok();
+
+  DQLITE_TRY_VALUE(file_, files_->open(path_, !has_file_));
+  has_file_ = true;
+  return Status::ok();
+}
+
+Status StagedCopy::write(uint32_t first_page, ByteView pages) {
+  DQLITE_TRY(open_file());
+  DQLITE_TRY(discard_after(file_->write(uint64_t{first_page - 1} * target_.page_size, pages)));
+  for (size_t i = 0; i < pages.size() / target_.page_size; i++)
+    set_place(static_cast<uint32_t>(first_page + i), Place::kStaged);
+
+  unflushed_bytes_ += pages.size();
+  if (unflushed_bytes_ >= DataFile::kWriteBackBytes) {
+    file_->begin_write_back();
+    unflushed_bytes_ = 0;
+  }
+  return Status::ok();
+}
+
+Status StagedCopy::sync() {
+  if (!has_file_) return Status::ok();
+
+  DQLITE_TRY(open_file());
+  const Status synced = discard_after(file_->sync());
+  file_.reset();
+  return synced;
+}
+
+// After a failed write or sync, the kernel's cache may show pages that the disk lacks [A12]. And on a full disk, the
+// Raft log needs the space.
+Status StagedCopy::discard_after(Status failure) {
+  if (!failure.is_ok()) (void)files_->remove(path_);
+  return failure;
+}
+
+// --- installing ---
+
+uint64_t StagedCopy::install_bytes() const {
+  if (local_page_count_ == 0) return 0;
+
+  constexpr uint64_t kJournalBytesPerPage = 8;
+  const uint64_t changed = places_.size() - static_cast<uint64_t>(std::ranges::count(places_, Place::kLocal));
+  const uint64_t truncated = local_page_count_ - std::min(local_page_count_, target_.page_count);
+  return (changed + truncated) * (target_.page_size + kJournalBytesPerPage);
+}
+
+Status StagedCopy::install(Database& database, Deadline deadline) {
+  // The descriptor of a database file may never be closed [V-C6], so it is closed before the file becomes one.
+  file_.reset();
+  if (local_page_count_ == 0 && has_file_ && target_.page_count != 0) {
+    Status taken = database.take(target_, path_, hashes_, deadline);
+    if (taken.code() != Code::kUnsupported) return taken;
+  }
+
+  PageChanges changes{
+      .source = [this](uint32_t number, std::span<uint8_t> out) { return read_staged(number, out); }};
+  for (size_t i = 0; i < places_.size(); i++) {
+    if (places_[i] == Place::kStaged) changes.add(static_cast<uint32_t>(i + 1), hashes_[i]);
+  }
+  Status replaced = database.replace_state(target_, changes, deadline);
+  file_.reset();
+  return replaced;
+}
+
+Status StagedCopy::read_staged(uint32_t page_number, std::span<uint8_t> out) {
+  std::ranges::fill(out, uint8_t{0});
+  if (is_zeros(page_number)) return Status::ok();
+
+  DQLITE_TRY(open_file());
+  DQLITE_TRY(file_->read(uint64_t{page_number - 1} * target_.page_size, out).status());
+  if (page_number == 1) codec::make_canonical_page1(out);
+  return Status::ok();
+}
+
+}  // namespace dqlite::vfs

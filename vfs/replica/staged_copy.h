@@ -1,0 +1,90 @@
+// A state of one database that is being fetched: the local file, overlaid with the pages that differ.
+//
+// The fetched pages are in a sparse file of the staging area, each at its offset in the database. A page of zeros there
+// means that the local page applies. So a page that must become zeros is stored as a marker, unless the local file has
+// no pages. In that case the staged file is a complete database, and takes the place of the local file.
+//
+// The staged file has no index and no checksums, and is synced only when it is complete. `open` hashes whatever it
+// finds there, and a transfer compares these hashes with the sender's. A torn or outdated page is thus fetched again.
+//
+// One thread at a time, which holds the lock of the staging area.
+#pragma once
+
+#include <memory>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "codec/base/worker.h"
+#include "vfs/database/database.h"
+
+namespace dqlite::vfs {
+
+class DatabaseSet;
+
+class StagedCopy {
+ public:
+  // Begins with the local file, if there is one, and with the pages that an earlier transfer has left.
+  static Result<StagedCopy> open(DatabaseSet& databases, const CheckpointRecord& target,
+                                 const Cancel& is_cancelled);
+
+  [[nodiscard]] const CheckpointRecord& target() const { return target_; }
+  // Aims at another state with the same page size, and keeps the pages.
+  Status retarget(const CheckpointRecord& target);
+
+  // --- comparing; page numbers are within the target ---
+  // True if these pages are all here, and the XOR of their hashes is `hash`.
+  [[nodiscard]] bool has_range(uint32_t first_page, uint32_t page_count, uint64_t hash) const;
+  // Notes the hash of a page in the target. The page is missing if it has another hash here.
+  void expect(uint32_t page_number, uint64_t hash);
+  // True if the hashes add up to the checksum of the target.
+  [[nodiscard]] bool has_target_hashes() const;
+
+  // --- fetching ---
+  [[nodiscard]] uint32_t missing_pages() const { return missing_pages_; }
+  [[nodiscard]] bool is_missing(uint32_t page_number) const {
+    return places_[page_number - 1] == Place::kMissing;
+  }
+  [[nodiscard]] bool is_zeros(uint32_t page_number) const { return hashes_[page_number - 1] == 0; }
+  // Stores consecutive missing pages. kCorrupt: one of them does not have its expected hash.
+  Status store(uint32_t first_page, ByteView pages);
+  Status store_zeros(uint32_t page_number);
+  // Makes the staged pages durable, except for the name of their file, and closes that file.
+  Status sync();
+
+  // --- installing ---
+  [[nodiscard]] bool is_complete() const { return missing_pages_ == 0 && has_target_hashes(); }
+  // Returns the disk space that the journal and the growth of the local file will take.
+  [[nodiscard]] uint64_t install_bytes() const;
+  // Moves `database` to the target. kCorrupt, and nothing has changed: its file has changed since `open`, or a staged
+  // page is corrupt.
+  Status install(Database& database, Deadline deadline);
+
+ private:
+  enum class Place : uint8_t { kLocal, kStaged, kMissing };
+
+  StagedCopy(Files& files, std::string path) : files_(&files), path_(std::move(path)) {}
+
+  void set_place(uint32_t page_number, Place place);
+  Status find_corrupt_pages(DatabaseFile& local, const Cancel& is_cancelled);
+  Status find_staged_pages(const Cancel& is_cancelled);
+  Status open_file();
+  Status write(uint32_t first_page, ByteView pages);
+  Status discard_after(Status failure);
+  Status read_staged(uint32_t page_number, std::span<uint8_t> out);
+
+  Files* files_;
+  std::string path_;
+  std::shared_ptr<DataFile> file_;  // open only while it is used, because a node may have many databases
+  bool has_file_ = false;
+  uint64_t unflushed_bytes_ = 0;
+
+  CheckpointRecord target_;
+  uint32_t local_page_count_ = 0;  // 0 if the local file is empty or lost
+  // These two have an element for each page of the target.
+  std::vector<uint64_t> hashes_;
+  std::vector<Place> places_;
+  uint32_t missing_pages_ = 0;
+};
+
+}  // namespace dqlite::vfs

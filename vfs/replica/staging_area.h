@@ -1,0 +1,44 @@
+// The files in which fetched pages wait for their installation (vfs/replica/staged_copy.h):
+//
+//   dqlite-node/incoming-<id>    one for each database whose pages differ
+//
+// These files outlive a failed transfer and a restart, so that the next transfer sends no page twice. One transfer at
+// a time may use them, whether it belongs to a snapshot or to a repair. Any thread.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "vfs/os/files.h"
+
+namespace dqlite::vfs {
+
+class StagingArea {
+ public:
+  struct Release {
+    void operator()(StagingArea* area) const { area->is_locked_ = false; }
+  };
+  // Unlike a mutex, this lock may pass from one thread to another.
+  using Lock = std::unique_ptr<StagingArea, Release>;
+
+  StagingArea(Files& files, std::string node_directory)
+      : files_(files), node_directory_(std::move(node_directory)) {}
+
+  // Returns null if another transfer is running.
+  Lock try_lock() { return Lock(is_locked_.exchange(true) ? nullptr : this); }
+
+  [[nodiscard]] std::string path_of(uint64_t database) const;
+  // Best effort, because a file that stays only takes space.
+  void remove(uint64_t database);
+  // Removes the files of all databases for which `is_needed` returns false. Best effort.
+  void remove_unneeded(const std::function<bool(uint64_t database)>& is_needed);
+
+ private:
+  Files& files_;
+  const std::string node_directory_;
+  std::atomic<bool> is_locked_{false};
+};
+
+}  // namespace dqlite::vfs
