@@ -82,6 +82,7 @@ void ReaderSet::release_frames() {
     }
   });
   wal_.release(needed);
+  if (observer_ != nullptr) observer_->frames_released(needed);
 }
 
 void ReaderSet::prune() {

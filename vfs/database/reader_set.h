@@ -52,6 +52,8 @@ class DatabaseObserver {
   virtual bool changed(const MemoryWal& wal, const PinnedVersion& file, bool is_served) noexcept = 0;
   // Called when a checkpoint at `target` has written `pages`, before that is the state of the database.
   virtual void file_changed(const std::vector<PageImage>& pages, const CommitMark& target) noexcept = 0;
+  // Called when no reader needs the frames up to `sequence` any more, often with the same value again.
+  virtual void frames_released(uint64_t sequence) noexcept = 0;
   // The last call: the whole copy or its file was replaced, or nobody reads any more.
   virtual void retire() noexcept = 0;
   virtual void visit_readers(const std::function<void(ReadSnapshot&)>& visit) = 0;

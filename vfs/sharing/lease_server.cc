@@ -367,8 +367,10 @@ Result<std::shared_ptr<Publisher>> LeaseServer::add_guest(Database& database, co
   return publisher;
 }
 
-// A host that exits retires nothing, because its guests read on in that memory until the next host has caught up.
+// A host that exits frees and retires nothing, because its guests read on in that memory until the next host has
+// caught up.
 void LeaseServer::remove_guest(Publisher& publisher, const void* key) {
+  if (is_leaving()) publisher.stop_freeing();
   publisher.remove_guest(key);
   MutexLock lock(publishing_);
   if (!is_leaving()) publisher.retire_if_unused();

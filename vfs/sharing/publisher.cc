@@ -24,12 +24,20 @@ constexpr size_t kMostCheapRingBytes = 512 << 20;
 std::atomic<size_t> publishers_of_process{0};
 std::atomic<size_t> guests_of_process{0};
 
-// Each publisher takes a descriptor and address space. Memory that is not sealed is a file, and takes disk space, too.
-size_t most_cheap_publishers(const HeldDescriptor& memory) {
+// The rings of busy databases keep their memory up to this total, because each new page of memory costs a page fault.
+constexpr size_t kBusyRingBytes = 2 * Published::kFrameBytes;
+std::atomic<size_t> ring_bytes_of_process{0};
+
+// True if the memory is a file on a disk (SharedMemory::create), which cannot be sealed.
+bool is_file(const HeldDescriptor& memory) {
   const int seals = ::fcntl(memory.number(), F_GET_SEALS);
+  return seals < 0 || (seals & F_SEAL_SHRINK) == 0;
+}
+
+// Each publisher takes a descriptor and address space. A file takes disk space, too.
+size_t most_cheap_publishers(const HeldDescriptor& memory) {
   rlimit descriptors{};
-  if (seals < 0 || (seals & F_SEAL_SHRINK) == 0 || base::address_space_limit() ||
-      ::getrlimit(RLIMIT_NOFILE, &descriptors) != 0)
+  if (is_file(memory) || base::address_space_limit() || ::getrlimit(RLIMIT_NOFILE, &descriptors) != 0)
     return 0;
   return std::min<size_t>(descriptors.rlim_cur / 8, kMostCheapPublishers);
 }
@@ -83,13 +91,20 @@ Publisher::Publisher(Database& database, HeldDescriptor descriptor, SharedMemory
       descriptor_(std::move(descriptor)),
       memory_(std::move(memory)),
       published_(memory_.as<Published>()),
-      most_cheap_(most_cheap_publishers(descriptor_)) {
+      most_cheap_(most_cheap_publishers(descriptor_)),
+      may_free_(!is_file(descriptor_)) {
   publishers_of_process++;
 }
 
 Publisher::~Publisher() {
   publishers_of_process--;
   guests_of_process -= guests_.size();
+  ring_bytes_of_process -= ring_bytes_;
+}
+
+void Publisher::set_ring_bytes(size_t bytes) {
+  ring_bytes_of_process += bytes - ring_bytes_.exchange(bytes);
+  publish_cost();
 }
 
 void Publisher::publish_cost() {
@@ -154,6 +169,7 @@ void Publisher::add_frames(const MemoryWal& wal) {
   std::atomic_thread_fence(std::memory_order_release);
   const uint64_t known =
       std::max({state_.tip.sequence, wal.checkpointed(), tip - std::min<uint64_t>(tip, Published::kFrames)});
+  size_t ring_bytes = ring_bytes_;
   for (uint64_t sequence = known + 1; sequence <= tip; sequence++) {
     const PageImage frame = wal.holds(sequence) ? wal.frame(sequence) : PageImage();
     const SharedPage page = frame.bytes();
@@ -163,9 +179,38 @@ void Publisher::add_frames(const MemoryWal& wal) {
     published_.page_numbers[sequence % Published::kFrames].store(frame.number, std::memory_order_relaxed);
     published_.has_content[sequence % Published::kFrames].store(fits, std::memory_order_relaxed);
     if (fits) std::memcpy(published_.ring_page(sequence, state_.page_size), page->data(), page->size());
-    if (fits && ring_bytes_ < Published::kFrameBytes) ring_bytes_ += page->size();
+    if (fits) ring_bytes += page->size();
   }
-  publish_cost();
+  set_ring_bytes(std::min(ring_bytes, Published::kFrameBytes));
+}
+
+void Publisher::frames_released(uint64_t sequence) noexcept {
+  const bool is_idle = sequence == state_.tip.sequence;
+  // The frame at `sequence` stays, because Mapping::newest_frame checks that it is still in the rings.
+  if (is_idle || ring_bytes_of_process > kBusyRingBytes) free_ring_before(sequence);
+}
+
+// To a guest, a freed frame looks like one that a later frame has overwritten (rule 2). So this is safe for guests of
+// every version, wherever they are suspended, and also for those whose slots the host no longer sees.
+void Publisher::free_ring_before(uint64_t first_kept) {
+  if (!may_free_ || ring_bytes_ == 0 || first_kept <= first_kept_) return;
+  const uint64_t tip = state_.tip.sequence;
+  const size_t kept_bytes = (tip + 1 - first_kept) * state_.page_size;
+  if (kept_bytes >= Published::kFrameBytes) return;
+
+  first_kept_ = first_kept;
+  const uint64_t last_freed = first_kept - 1;
+  published_.high_water =
+      std::max(published_.high_water.load(), last_freed + Published::ring_pages(state_.page_size));
+
+  // The unused part begins behind the tip, and may wrap around.
+  const std::span<uint8_t> ring(published_.content);
+  const auto start = static_cast<size_t>(published_.ring_page(tip + 1, state_.page_size) - ring.data());
+  const size_t unused_bytes = ring.size() - kept_bytes;
+  const size_t bytes_at_end = std::min(unused_bytes, ring.size() - start);
+  SharedMemory::free_pages(ring.subspan(start, bytes_at_end));
+  SharedMemory::free_pages(ring.first(unused_bytes - bytes_at_end));
+  set_ring_bytes(std::min(ring_bytes_.load(), kept_bytes));
 }
 
 bool Publisher::changed(const MemoryWal& wal, const PinnedVersion& file, bool is_served) noexcept {

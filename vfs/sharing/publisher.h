@@ -34,10 +34,13 @@ class Publisher final : public DatabaseObserver {
   void remove_guest(const void* key);
   // Must not run at the same time as `add_guest`.
   void retire_if_unused();
+  // Called before an exiting host removes a guest, whose snapshots continue to read the ring.
+  void stop_freeing() { may_free_ = false; }
   Result<sharing::Done> read(const sharing::Read& request);
 
   bool changed(const MemoryWal& wal, const PinnedVersion& file, bool is_served) noexcept override;
   void file_changed(const std::vector<PageImage>& pages, const CommitMark& target) noexcept override;
+  void frames_released(uint64_t sequence) noexcept override;
   void retire() noexcept override;
   void visit_readers(const std::function<void(ReadSnapshot&)>& visit) override;
   std::string longest_reader(Deadline& since) override;
@@ -56,7 +59,9 @@ class Publisher final : public DatabaseObserver {
 
   void add_version(const PinnedVersion& file);
   void publish_cost();
+  void set_ring_bytes(size_t bytes);
   void add_frames(const MemoryWal& wal);
+  void free_ring_before(uint64_t first_kept);
   void note_file_page(uint32_t page_number, uint64_t written_at) DQLITE_REQUIRES(file_mutex_);
   template <typename Visit>
   void visit_slots(Visit visit) DQLITE_REQUIRES(mutex_);
@@ -66,10 +71,12 @@ class Publisher final : public DatabaseObserver {
   const HeldDescriptor descriptor_;
   const SharedMemory memory_;
   Published& published_;
-  // The next two are guarded by the database's mutex.
+  // The next three are guarded by the database's mutex.
   PublishedState state_;
   const FileVersion* file_ = nullptr;
+  uint64_t first_kept_ = 0;            // the content of earlier frames was freed
   const size_t most_cheap_;            // with more publishers in the process, this one is not cheap
+  std::atomic<bool> may_free_;         // never for a file, in which a hole would be SIGBUS on a full disk
   std::atomic<size_t> ring_bytes_{0};  // of the memory that the ring has taken
   Mutex file_mutex_;                   // also guards changes of the PublishedFilePages
   uint32_t file_page_count_ DQLITE_GUARDED_BY(file_mutex_) = 0;

@@ -5,8 +5,8 @@
 //
 // 1. A guest writes its slot, and then checks that the state is still the newest. The host publishes a state,
 //    and then reads the slots. So one of the two sees the other [G3].
-// 2. The host says what it is about to overwrite (`high_water`, `discards`), and then does. A guest copies
-//    first, and then checks [G4, G5].
+// 2. The host says what it is about to overwrite or free (`high_water`, `discards`), and then does. A guest
+//    copies first, and then checks [G4, G5].
 // 3. A page of the file counts if it has the hash that is noted here, and no checkpoint after the guest's
 //    version has written it [G6, G7, G56].
 //
@@ -65,7 +65,9 @@ struct Published {
 
   std::atomic<uint64_t> number;  // of the newest state
   std::atomic<uint64_t> discards;
-  std::atomic<uint64_t> high_water;  // the highest sequence ever
+  // The rings count as overwritten up to this sequence. It is the highest sequence ever, or higher if the host has
+  // freed content. It never decreases.
+  std::atomic<uint64_t> high_water;
   std::atomic<uint64_t> is_retired;  // nothing more is published here
   std::atomic<uint64_t> own_until;   // the last frame that a thread of the host has proposed
   std::atomic<bool> takes_release;   // the host frees a mapping at sharing::Release

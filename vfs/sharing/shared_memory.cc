@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <climits>
 #include <cstring>
+#include <memory>
 #include <optional>
 #include <utility>
 
@@ -68,6 +69,15 @@ SharedMemory::SharedMemory(SharedMemory&& other) noexcept : bytes_(std::exchange
 
 SharedMemory::~SharedMemory() {
   if (!bytes_.empty()) ::munmap(bytes_.data(), bytes_.size());
+}
+
+void SharedMemory::free_pages(std::span<uint8_t> part) {
+  const auto page_bytes = static_cast<size_t>(::sysconf(_SC_PAGESIZE));
+  void* start = part.data();
+  size_t size = part.size();
+  if (std::align(page_bytes, page_bytes, start, size) == nullptr) return;
+
+  ::madvise(start, size - size % page_bytes, MADV_REMOVE);
 }
 
 void SharedMemory::discard(size_t kept) {

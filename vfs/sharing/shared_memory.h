@@ -36,6 +36,8 @@ class SharedMemory {
     if (bytes_.size() < sizeof(Head)) return {};
     return {reinterpret_cast<T*>(bytes_.data() + sizeof(Head)), (bytes_.size() - sizeof(Head)) / sizeof(T)};
   }
+  // Returns the whole pages of memory within `part` to the system. All processes then read zeros there.
+  static void free_pages(std::span<uint8_t> part);
   // Lets go of the memory, and leaves `kept` zeros at its address for threads that still read it.
   void discard(size_t kept);
 

@@ -14,6 +14,7 @@ class OneRemoteReader final : public DatabaseObserver {
  public:
   bool changed(const MemoryWal&, const PinnedVersion&, bool) noexcept override { return true; }
   void file_changed(const std::vector<PageImage>&, const CommitMark&) noexcept override {}
+  void frames_released(uint64_t) noexcept override {}
   void retire() noexcept override { is_retired = true; }
   void visit_readers(const std::function<void(ReadSnapshot&)>& visit) override {
     ReadSnapshot remote;
