@@ -84,8 +84,7 @@ void HostWatcher::attach_former_host(LocalNode& node, HostWatcher* earlier) {
     first_generation_ = earlier->first_generation_;
     serving_ = earlier->serving_.load();
   }
-  for (const vfs::SharedDatabase& database : node.databases().databases())
-    accepted_.emplace(database->name(), vfs::OpenParameters{});
+  accepted_.emplace_back();
   base::start_thread("dqlite-watch", [this] { run(); }).detach();
 }
 
@@ -128,7 +127,8 @@ Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadl
   const std::string path = directory() + "/" + request.path.name;
   const bool is_new = !was_accepted(request);
   // A first open with join= may see the file arrive from the cluster.
-  const bool is_deleted = (!is_new || !request.parameters.join) && base::inode_at(path) == 0;
+  const bool may_arrive = request.parameters.join && (is_new || !guest_.knows(request.path.name));
+  const bool is_deleted = !may_arrive && base::inode_at(path) == 0;
   const uint64_t bytes = vfs::bytes_to_adopt(vfs::posix_files(), path);
   const Deadline limit = deadline + static_cast<int64_t>(bytes) * guest_.timings().reply_per_byte;
   const Result<HostSettings> host = open_at_host(guest_, request, create, limit, [&] {
@@ -147,7 +147,7 @@ Status HostWatcher::ask_host(const vfs::OpenRequest& request, bool create, Deadl
   const vfs::OpenParameters& parameters = request.parameters;
   const MutexLock lock(mutex_);
   take_settings(*host, parameters);
-  if (is_new) accepted_.emplace(request.path.name, parameters);
+  if (is_new) accepted_.push_back(parameters);
   return Status::ok();
 }
 
@@ -167,9 +167,7 @@ void HostWatcher::take_settings(const HostSettings& host, const vfs::OpenParamet
 bool HostWatcher::was_accepted(const vfs::OpenRequest& request) {
   const vfs::OpenParameters& asked = request.parameters;
   const MutexLock lock(mutex_);
-  const auto [first, end] = accepted_.equal_range(request.path.name);
-  return std::any_of(first, end, [&](const auto& entry) {
-    const vfs::OpenParameters& known = entry.second;
+  return std::ranges::any_of(accepted_, [&](const vfs::OpenParameters& known) {
     return (!asked.listen || asked.listen == known.listen) && (!asked.join || asked.join == known.join) &&
            (!asked.tls || asked.tls == known.tls) &&
            (asked.parameter_error.empty() || asked.parameter_error == known.parameter_error);

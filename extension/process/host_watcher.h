@@ -11,9 +11,9 @@
 
 #include <atomic>
 #include <functional>
-#include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "codec/base/mutex.h"
 #include "codec/base/worker.h"
@@ -115,8 +115,8 @@ class HostWatcher {
   std::string listen_ DQLITE_GUARDED_BY(mutex_);
   vfs::OpenParameters own_parameters_
       DQLITE_GUARDED_BY(mutex_);  // those that the directory does not remember
-  std::multimap<std::string, vfs::OpenParameters> accepted_
-      DQLITE_GUARDED_BY(mutex_);  // by name of the database
+  // The distinct parameters that a host has accepted. They concern the node, so they hold for all databases.
+  std::vector<vfs::OpenParameters> accepted_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::extension

@@ -1,5 +1,6 @@
 """What guests keep of databases that they have closed, and what guests and followers see of a drop."""
 
+import ctypes
 import os
 import pathlib
 import random
@@ -45,6 +46,21 @@ def use(name, *statements):
     rows = [own.execute(each).fetchall() for each in statements][-1]
     own.close()
     return rows
+
+
+def allocated_bytes():
+    """Returns `uordblks`, the eighth field of glibc's mallinfo2."""
+    class Info(ctypes.Structure):
+        _fields_ = [("values", ctypes.c_size_t * 10)]
+
+    mallinfo = ctypes.CDLL(None).mallinfo2
+    mallinfo.restype = Info
+    return mallinfo().values[7]
+
+
+def open_and_close(numbers):
+    for number in numbers:
+        connect(uri_of(f"{number}.db"), timeout=60).close()
 
 
 def error_of(connection, statement):
@@ -122,6 +138,16 @@ class GuestLifetime(SharingTest):
         wait_until(lambda: max(shared_mappings(guest), shared_mappings(host)) < 50, "the recent databases to expire")
         guest.kill()
         wait_until(lambda: shared_mappings(host) + descriptors_of(host, "memfd") == 0, "the host to free the memory")
+
+    def test_a_guest_keeps_little_more_than_the_name_of_a_closed_database(self):
+        host, guest = self.found(), self.enter()
+        # Under this limit, the guest keeps only the last eight databases mapped.
+        guest.run(resource.setrlimit, resource.RLIMIT_AS, (4 << 30, 4 << 30))
+        guest.run(open_and_close, range(20))
+        before = guest.run(allocated_bytes)
+        guest.run(open_and_close, range(20, 320))
+        wait_until(lambda: guest.run(allocated_bytes) - before < 300 * 300, "less than 300 bytes for each name")
+        host.insert(1)
 
     def test_an_old_connection_is_refused_in_a_forked_child_and_after_a_take_over(self):
         host, guest = self.found(), self.enter()
