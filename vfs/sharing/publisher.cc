@@ -16,6 +16,9 @@ namespace {
 constexpr size_t kFileGrowth = 1 << 20;
 constexpr size_t kFileGrowthUnderLimit = 1 << 16;
 
+// From this size on, filling the table of PublishedFilePages costs the host more than all else that a short guest needs.
+constexpr uint32_t kLargeFilePages = 1 << 15;
+
 // Limits of what this process spends on databases that guests keep mapped for later (RecentDatabases). Each guest of each
 // database takes one of the 65,530 mappings that Linux allows by default.
 constexpr size_t kMostCheapPublishers = 1024;
@@ -236,6 +239,7 @@ bool Publisher::changed(const MemoryWal& wal, const PinnedVersion& file, bool is
   published_.states[state_.number % Published::kStates] = state_;
   published_.number = state_.number;
   if (is_decision || is_dropped) SharedMemory::wake(published_.writable.is_awaited);
+  if (retire_at_) return is_served && state_.tip.sequence < *retire_at_;
   // The snapshots of a dropped database are read to their end. One that was never created has no pages.
   return !is_dropped || state_.database != 0;
 }
@@ -248,8 +252,11 @@ void Publisher::retire() noexcept {
 }
 
 void Publisher::add_guest(const void* key, std::string who, SharedMemory slots) {
+  // Under this mutex, either the publisher has retired already and the guest maps again, or it stays for the guest.
+  MutexLock database_lock(database_.mutex());
   MutexLock lock(mutex_);
   guests_.push_back({key, std::move(who), std::move(slots)});
+  retire_at_.reset();
   guests_of_process++;
   publish_cost();
 }
@@ -268,7 +275,13 @@ void Publisher::retire_if_unused() {
   MutexLock lock(database_.mutex());
   if (database_.readers().observer().get() != this) return;
   predictor.learn_from(published_.writable.write_predictor);
-  database_.readers().retire_observer();
+
+  const bool waits_for_guest =
+      state_.file_page_count >= kLargeFilePages && state_.is_served && published_.is_cheap;
+  if (!waits_for_guest) return database_.readers().retire_observer();
+
+  // After so many frames, a new table costs little beside the commits that wrote them.
+  retire_at_ = state_.tip.sequence + state_.file_page_count;
 }
 
 // A slot that changes meanwhile may show a mixture. Its new snapshot is of the newest state, for which

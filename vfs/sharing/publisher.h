@@ -2,13 +2,16 @@
 // there, and answers for what is not.
 //
 // A publisher is made for the first guest. It retires when the copy is replaced, or when its last guest has gone,
-// so that a process alone pays nothing. The database owns it, and its other owners keep the database alive.
+// so that a process alone pays nothing. The publisher of a large database first waits for the next guest, until as
+// many frames have been written as the file has pages. The database owns it, and its other owners keep the database
+// alive.
 // Any thread; `mutex_` is taken after the database's.
 #pragma once
 
 #include <list>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "codec/base/mutex.h"
@@ -71,10 +74,11 @@ class Publisher final : public DatabaseObserver {
   const HeldDescriptor descriptor_;
   const SharedMemory memory_;
   Published& published_;
-  // The next three are guarded by the database's mutex.
+  // The next four are guarded by the database's mutex.
   PublishedState state_;
   const FileVersion* file_ = nullptr;
   uint64_t first_kept_ = 0;            // the content of earlier frames was freed
+  std::optional<uint64_t> retire_at_;  // a sequence; set only while there is no guest
   const size_t most_cheap_;            // with more publishers in the process, this one is not cheap
   std::atomic<bool> may_free_;         // never for a file, in which a hole would be SIGBUS on a full disk
   std::atomic<size_t> ring_bytes_{0};  // of the memory that the ring has taken

@@ -116,3 +116,36 @@ TEST(Publisher, busy_databases_keep_their_rings_only_up_to_a_total) {
   LONGS_EQUAL(0, readers.back().number("SELECT v FROM wide WHERE id = 1"));
   LONGS_EQUAL(0, questions());
 }
+
+TEST(Publisher, the_table_of_a_large_database_is_kept_for_the_next_guest_but_not_for_ever) {
+  constexpr int kPages = 40000;
+  const auto read_as_short_guest = [this] {
+    Guest visitor(host);
+    const long sum = Session(visitor, "", "large.db").number(kSumOfAll);
+    LONGS_EQUAL(0, visitor.route.count(Kind::kRead));
+    return sum;
+  };
+  const auto wait_until_it_has_left = [this] {
+    eventually([&] { return host.lease_server().guest_count() == 1; });
+  };
+  Session writer(host, "&page_size=512", "large.db");
+  writer.fill("t", 20);
+  writer.fill("wide", 1, kPages * 512);
+  host.checkpoint();
+
+  LONGS_EQUAL(20, read_as_short_guest());
+  wait_until_it_has_left();
+  const std::shared_ptr<Publisher> first = publisher("large.db");
+  CHECK(first != nullptr);
+
+  writer.run(kRaiseAll);
+  host.checkpoint();
+  writer.run("UPDATE t SET v = 0 WHERE id = 1");
+  LONGS_EQUAL(38, read_as_short_guest());
+  wait_until_it_has_left();
+  CHECK(first == publisher("large.db"));
+
+  writer.fill("wider", 1, kPages * 600);
+  CHECK(publisher("large.db") == nullptr);
+  LONGS_EQUAL(38, read_as_short_guest());
+}
