@@ -7,6 +7,8 @@
 #include <bit>
 #include <cstdint>
 
+#include "codec/base/memory_budget.h"
+
 namespace dqlite::base {
 
 namespace {
@@ -62,7 +64,7 @@ BlockWord take_kept(unsigned size_bits) {
 }
 
 bool keep(BlockWord block) {
-  if (kept_bytes.fetch_add(size_of(block)) + size_of(block) <= kMostKeptBytes) {
+  if (kept_bytes.fetch_add(size_of(block)) + size_of(block) <= memory_share(kMostKeptBytes)) {
     for (std::atomic<BlockWord>& slot : kept_blocks) {
       BlockWord none = 0;
       if (slot == 0 && slot.compare_exchange_strong(none, block)) return true;

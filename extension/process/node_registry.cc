@@ -18,6 +18,7 @@
 #include "codec/base/descriptors.h"
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
+#include "codec/base/memory_budget.h"
 #include "codec/base/memory_retry.h"
 #include "codec/base/node_files.h"
 #include "codec/base/quoting.h"
@@ -283,6 +284,8 @@ Status NodeRegistry::enter(NodeEntry& entry, const vfs::OpenRequest& request, bo
   const std::string& directory = entry.directory();
   prepare_process();
   if (!base::can_open(kDescriptors)) return too_few_descriptors();
+  base::memory_limit = base::read_memory_limit();
+
   const std::string node_directory = directory + "/dqlite-node";
   const int remembered_ms = raft::remembered_timeout_ms(raft::posix_disk(), node_directory);
   const Deadline begin = Clock::now();

@@ -4,6 +4,7 @@
 #include <utility>
 #include <variant>
 
+#include "codec/base/memory_budget.h"
 #include "raft/log/checked_file.h"
 #include "raft/recovery/damaged_log.h"
 #include "raft/recovery/marker_files.h"
@@ -36,6 +37,8 @@ CoreOptions core_options(const NodeOptions& options, const Identity& identity, c
   result.election_ticks = options.election_ticks;
   result.disk_timeout_ticks = options.disk_timeout_ticks;
   result.max_voters = options.roles.voters;
+  result.max_inflight_bytes = base::memory_share(result.max_inflight_bytes);
+  result.cache_bytes = base::memory_share(result.cache_bytes);
   result.avoids_two_voters = true;
   result.hears_others_first = true;
   result.resumes_leadership = files.failed.is_ok();

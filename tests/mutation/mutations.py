@@ -412,7 +412,7 @@ mutation("a checkpoint does not wait for a reader that would need too many old p
 mutation("a checkpoint that waits for readers goes further each time", "vfs/database/checkpoint_planner.cc",
          "postponed_index_ = plan.target.index;", "")
 mutation("old pages for a snapshot take any memory", "vfs/file/file_versions.cc",
-         "file_->page_list(kMemoryLimit - std::min(kMemoryLimit, kept_bytes()))", "file_->page_list(SIZE_MAX)")
+         "file_->page_list(memory_limit() - std::min(memory_limit(), kept_bytes()))", "file_->page_list(SIZE_MAX)")
 
 # --- commits under way ---
 TIP = "vfs/database/database.cc"

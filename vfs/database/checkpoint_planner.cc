@@ -31,7 +31,7 @@ bool CheckpointPlanner::postpone(const CheckpointPlan& plan, const CheckpointRec
   const auto new_pages = std::ranges::upper_bound(pages, file.page_count, {}, &PageImage::number);
   uint64_t replaced = static_cast<uint64_t>(new_pages - pages.begin());
   if (file.page_count > plan.target.page_count) replaced += file.page_count - plan.target.page_count;
-  if (!plan.older_connection || replaced * file.page_size <= FileVersions::kMemoryLimit) return false;
+  if (!plan.older_connection || replaced * file.page_size <= FileVersions::memory_limit()) return false;
   if (postponed_since_ == Deadline{}) postponed_since_ = now;
   if (now >= postponed_since_ + timeout) return false;
   postponed_index_ = plan.target.index;

@@ -4,6 +4,7 @@
 #include <new>
 #include <utility>
 
+#include "codec/base/memory_budget.h"
 #include "codec/checksum.h"
 #include "vfs/database/dropped_error.h"
 
@@ -604,9 +605,29 @@ void Database::spill_frames() {
   std::vector<MemoryWal::Numbered> pages;
   {
     MutexLock lock(mutex_);
-    if (wal_.memory_bytes() <= kFramesInMemory) return;
-    pages = wal_.oldest_in_memory(wal_.memory_bytes() - kFramesInMemory / 2);
+    const uint64_t limit = base::memory_share(kFramesInMemory);
+    if (wal_.memory_bytes() <= limit) return;
+    pages = wal_.oldest_in_memory(wal_.memory_bytes() - limit / 2);
   }
+  spill(std::move(pages));
+}
+
+// A running checkpoint holds its frames in memory, so spilling those would free nothing.
+void Database::spill_backlog() {
+  const uint64_t limit = base::memory_share(kFramesInMemory);
+  std::vector<MemoryWal::Numbered> pages;
+  {
+    MutexLock lock(mutex_);
+    if (wal_.memory_bytes() <= limit + limit / 2) return;
+    pages = wal_.oldest_in_memory(UINT64_MAX, std::max(spilled_until_, readers_.checkpoint_target()));
+    // Each spill file takes a descriptor, so it must not be small.
+    if (pages.empty() || pages.size() * pages.front().image.size() < limit / 2) return;
+    spilled_until_ = pages.back().sequence;
+  }
+  spill(std::move(pages));
+}
+
+void Database::spill(std::vector<MemoryWal::Numbered> pages) {
   FrameList list = versions_.file().page_list(0);
   for (const MemoryWal::Numbered& page : pages) {
     if (!list.append(page.image.number, Bytes(*page.image.bytes()))) return;
@@ -651,7 +672,7 @@ uint64_t Database::checkpoint_space() {
   MutexLock lock(mutex_);
   const uint64_t pending = wal_.pending_bytes();
   const uint64_t in_memory =
-      FileVersions::kMemoryLimit - std::min(FileVersions::kMemoryLimit, versions_.kept_bytes());
+      FileVersions::memory_limit() - std::min(FileVersions::memory_limit(), versions_.kept_bytes());
   return 2 * pending + (readers_.may_be_read() && pending > in_memory ? pending - in_memory : 0);
 }
 

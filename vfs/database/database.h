@@ -194,6 +194,8 @@ class Database : public std::enable_shared_from_this<Database> {
   // Publishes an entry that was decoded from the log: another node's, or this node's from before a restart.
   // Proposals are discarded, because they depend on the state before it.
   void publish(const std::vector<PageImage>& frames, const CommitMark& mark);
+  // Moves frames to a spill file if they take much more memory than a checkpoint is due at.
+  void spill_backlog();
   // Replaces the whole database by another copy, from a snapshot (vfs/replica/snapshot.h).
   Status replace(const CheckpointRecord& record, const PageSource& source, Deadline deadline);
   // Replaces a database whose file has no page by the file at `path`: see DatabaseFile::take.
@@ -255,6 +257,7 @@ class Database : public std::enable_shared_from_this<Database> {
   Result<CheckpointCost> carry_out(const CheckpointPlan& plan, CheckpointRecord record,
                                    MemoryWal::Excerpt& excerpt, Deadline deadline);
   void spill_frames();
+  void spill(std::vector<MemoryWal::Numbered> pages);
 
   const std::string name_;
   const TransactionLimits& limits_;
@@ -272,6 +275,7 @@ class Database : public std::enable_shared_from_this<Database> {
   std::atomic<bool> expects_first_commit_{false};
   std::string quarantine_reason_ DQLITE_GUARDED_BY(mutex_);
   uint64_t skipped_entry_ DQLITE_GUARDED_BY(mutex_) = 0;
+  uint64_t spilled_until_ DQLITE_GUARDED_BY(mutex_) = 0;  // the last frame that `spill_backlog` took
   std::unique_ptr<WritePredictor> write_predictor_ DQLITE_GUARDED_BY(mutex_);
   std::optional<PendingDatabases::Entry> pending_ DQLITE_GUARDED_BY(mutex_);
   std::function<void()> wait_watcher_ = [] {};

@@ -107,7 +107,7 @@ void ReaderSet::prune() {
     return;
   }
   wal_.prune(sights, all_after);
-  prune_at_ = std::max(kPruneFrom, 2 * wal_.memory_bytes());
+  prune_at_ = next_prune_limit();
 }
 
 }  // namespace dqlite::vfs

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/memory_budget.h"
 #include "vfs/file/file_versions.h"
 #include "vfs/pages/memory_wal.h"
 
@@ -104,17 +105,21 @@ class ReaderSet {
   // Frees frames that later ones replace and that no reader sees. Called with each commit, so it searches only
   // when the frames in memory have doubled since the last search or `reset_prune_limit`.
   void prune();
-  void reset_prune_limit() { prune_at_ = std::min(prune_at_, std::max(kPruneFrom, 2 * wal_.memory_bytes())); }
+  void reset_prune_limit() { prune_at_ = std::min(prune_at_, next_prune_limit()); }
 
  private:
   static constexpr uint64_t kPruneFrom = 16 << 20;  // smaller WALs are not worth a search
+
+  [[nodiscard]] uint64_t next_prune_limit() const {
+    return std::max(base::memory_share(kPruneFrom), 2 * wal_.memory_bytes());
+  }
 
   ReadState read_state_;
   MemoryWal& wal_;
   std::vector<ReadSnapshot*> readers_;
   std::shared_ptr<DatabaseObserver> observer_;
   uint64_t checkpoint_target_ = 0;
-  uint64_t prune_at_ = kPruneFrom;  // bytes of frames in memory
+  uint64_t prune_at_ = base::memory_share(kPruneFrom);  // bytes of frames in memory
 };
 
 }  // namespace dqlite::vfs

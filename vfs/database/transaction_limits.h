@@ -5,10 +5,13 @@
 #include <chrono>
 #include <cstddef>
 
+#include "codec/base/memory_budget.h"
+
 namespace dqlite::vfs {
 
 struct TransactionLimits {
-  size_t memory_bytes = 16 << 20;  // for the frames of one transaction; more go to a spill file
+  size_t memory_bytes =
+      base::memory_share(16 << 20);  // for the frames of one transaction; more go to a spill file
   // Size of a fragment. A transaction that takes more in the log goes there in several. They are small
   // because entries of other databases go between them, and a heartbeat waits behind them.
   size_t fragment_bytes = 1 << 20;

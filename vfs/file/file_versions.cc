@@ -116,7 +116,7 @@ Status FileVersions::keep_old_pages(const CheckpointRecord& next, const std::vec
     merge_unpinned();
     if (!is_present_pinned && !older_.empty()) before = older_.back().lock();
   }
-  FrameList list = file_->page_list(kMemoryLimit - std::min(kMemoryLimit, kept_bytes()));
+  FrameList list = file_->page_list(memory_limit() - std::min(memory_limit(), kept_bytes()));
   const CheckpointRecord& present = file_->record();
   std::unordered_map<uint32_t, FileVersion::KeptPage> old_pages;
   uint64_t in_memory = 0;

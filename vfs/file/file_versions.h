@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/memory_budget.h"
 #include "codec/base/mutex.h"
 #include "vfs/file/database_file.h"
 
@@ -63,7 +64,7 @@ class FileVersion {
   std::shared_ptr<FileVersion> next_;
   std::unordered_map<uint32_t, KeptPage> kept_;  // old content of pages that `next_` overwrote
   uint64_t kept_in_memory_ = 0;                  // the part that is in memory
-  bool spills_ = false;                          // the last attempt to keep them exceeded kMemoryLimit
+  bool spills_ = false;                          // the last attempt to keep them exceeded memory_limit
   bool lost_ = false;  // the file was replaced as a whole, and its pages were not kept
 };
 
@@ -73,6 +74,7 @@ class FileVersions {
  public:
   // Memory for the old pages that pinned versions need.
   static constexpr uint64_t kMemoryLimit = 64 << 20;
+  static uint64_t memory_limit() { return base::memory_share(kMemoryLimit); }
 
   // A reader of all pages bypasses the page cache, so that it checks the disk and displaces nothing.
   enum class Cache : uint8_t { kUse, kBypass };

@@ -4,6 +4,7 @@
 #include <new>
 
 #include "codec/base/fork.h"
+#include "codec/base/memory_budget.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -58,7 +59,7 @@ void PageCache::missed(uint64_t file, uint32_t page_number, uint64_t hash, ByteV
     return;
   }
   const size_t before = slot.size_bytes();
-  if (size_bytes_.fetch_add(page.size()) + page.size() > kMaxBytes + before) {
+  if (size_bytes_.fetch_add(page.size()) + page.size() > base::memory_share(kMaxBytes) + before) {
     size_bytes_ -= page.size();
     return;
   }

@@ -264,11 +264,13 @@ void MemoryWal::prune(const std::vector<Sight>& sights, uint64_t all_after) {
   whole_since_ = last;
 }
 
-std::vector<MemoryWal::Numbered> MemoryWal::oldest_in_memory(uint64_t bytes) const {
+// A proposed frame could be discarded before `replace`, and its sequence used again.
+std::vector<MemoryWal::Numbered> MemoryWal::oldest_in_memory(uint64_t bytes, uint64_t after) const {
   std::vector<Numbered> found;
   uint64_t size = 0;
-  for (const Frame& frame : frames_) {
-    if (size >= bytes) break;
+  for (size_t i = position(after + 1); i < frames_.size(); i++) {
+    const Frame& frame = frames_[i];
+    if (size >= bytes || frame.sequence > newest().sequence) break;
     if (frame.image.is_spilled() || frame.image.is_zeros()) continue;
     found.push_back({frame.sequence, frame.image});
     size += frame.image.size();
@@ -280,6 +282,7 @@ void MemoryWal::replace(const std::vector<Numbered>& spilled) {
   for (const Numbered& page : spilled) {
     const size_t at = position(page.sequence);
     if (at == frames_.size() || frames_[at].sequence != page.sequence) continue;
+    if (frames_[at].image.is_spilled()) continue;
     memory_bytes_ -= frames_[at].image.size();
     frames_[at].image = page.image;
   }

@@ -206,13 +206,13 @@ class MemoryWal {
   // Commits below this sequence may lack frames: no reader may begin there, and no checkpoint may end there.
   [[nodiscard]] uint64_t whole_since() const { return whole_since_; }
 
-  // Moving frames to a spill file: `oldest_in_memory` returns the oldest ones, about `bytes` in total, and
-  // `replace` puts their spilled copies in their place, as far as they are still held.
+  // Moving frames to a spill file: `oldest_in_memory` returns the oldest committed ones above `after`, up to about
+  // `bytes` in total, and `replace` puts their spilled copies in their place, as far as they are still in memory.
   struct Numbered {
     uint64_t sequence = 0;
     PageImage image;
   };
-  [[nodiscard]] std::vector<Numbered> oldest_in_memory(uint64_t bytes) const;
+  [[nodiscard]] std::vector<Numbered> oldest_in_memory(uint64_t bytes, uint64_t after = 0) const;
   void replace(const std::vector<Numbered>& spilled);
 
  private:

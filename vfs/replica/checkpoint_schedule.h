@@ -1,7 +1,7 @@
 // Decides when a leader proposes a checkpoint [B3]. Pure: the caller brings the time. Used by the
 // checkpointer, under its mutex.
 //
-// - 64 MB of frames are due at once.
+// - 64 MB of frames are due at once, or fewer under a memory limit.
 // - 1000 frames are due, but not more than once a second. A checkpoint costs as much as distinct pages were
 //   changed, so one for each few hundred transactions would write the same pages again and again.
 // - Fewer frames are due after 30 s, or when nothing was committed for a second, but then at most every five
@@ -13,6 +13,8 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+
+#include "codec/base/memory_budget.h"
 
 namespace dqlite::vfs {
 
@@ -37,7 +39,7 @@ class CheckpointSchedule {
 
   // True if there are so many frames that it is worth reading the clock.
   static bool are_many(const PendingFrames& pending) {
-    return pending.frames >= kDueFrames || pending.bytes >= kDueBytes;
+    return pending.frames >= kDueFrames || pending.bytes >= base::memory_share(kDueBytes);
   }
 
   // Replaces kQuiet, for tests that look at what is not in the files yet.
@@ -55,7 +57,7 @@ class CheckpointSchedule {
   }
 
   [[nodiscard]] bool is_due(const PendingFrames& pending, Time now) const {
-    if (pending.bytes >= kDueBytes) return true;
+    if (pending.bytes >= base::memory_share(kDueBytes)) return true;
     if (pending.frames >= kDueFrames && now >= proposed_at_ + interval_) return true;
     return pending.frames > 0 && now >= latest();
   }

@@ -1,6 +1,9 @@
 #include "vfs/replica/log_applier.h"
 
+#include <new>
+
 #include "codec/base/log_queue.h"
+#include "codec/base/memory_budget.h"
 #include "vfs/replica/database_set.h"
 
 namespace dqlite::vfs {
@@ -49,7 +52,7 @@ Status LogApplier::apply_command(uint64_t index, uint64_t term, ByteView payload
         DQLITE_TRY_VALUE(codec::Command own, codec::decode(payload));
         if (const auto* transaction = std::get_if<codec::Transaction>(&own)) end_sets(*transaction);
       }
-      databases_.checkpointer().frames_published(databases_.pending_frames());
+      frames_published();
       return Status::ok();
     }
   }
@@ -177,8 +180,21 @@ Status LogApplier::apply_transaction(uint64_t index, uint64_t term, const codec:
   for (Decoded& part : decoded) part.database->publish(part.change.frames, part.change.mark);
   others_transactions_.fetch_add(1, std::memory_order_relaxed);
   end_sets(command);
-  databases_.checkpointer().frames_published(databases_.pending_frames());
+  frames_published();
   return Status::ok();
+}
+
+// Under a memory limit, commits that outrun the checkpoints must not fill the memory.
+void LogApplier::frames_published() {
+  const PendingFrames pending = databases_.pending_frames();
+  databases_.checkpointer().frames_published(pending);
+  if (!base::is_memory_limited() || !CheckpointSchedule::are_many(pending)) return;
+
+  try {
+    for (const SharedDatabase& database : databases_.active_databases()) database->spill_backlog();
+  } catch (const std::bad_alloc&) {
+    // The entry is applied, and its frames stay in memory.
+  }
 }
 
 // Fails for a quarantined copy: its entries are skipped.

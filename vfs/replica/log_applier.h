@@ -63,6 +63,7 @@ class LogApplier {
   Result<DecodedChange> decode(Database& database, const codec::Transaction& command,
                                const codec::DatabaseChange& change, LogPoint entry);
   void enter_term(uint64_t term);
+  void frames_published();
   void end_sets(const codec::Transaction& command);
 
   DatabaseSet& databases_;

@@ -8,6 +8,7 @@
 #include <new>
 
 #include "codec/base/address_space.h"
+#include "codec/base/memory_budget.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -113,7 +114,7 @@ void Publisher::set_ring_bytes(size_t bytes) {
 void Publisher::publish_cost() {
   const size_t count = publishers_of_process;
   published_.is_cheap = count <= most_cheap_ && guests_of_process <= kMostCheapGuests &&
-                        count * ring_bytes_ <= kMostCheapRingBytes;
+                        count * ring_bytes_ <= base::memory_share(kMostCheapRingBytes);
 }
 
 // A checkpoint that runs meanwhile does no harm. Every snapshot of a guest is at or above its target, and so
@@ -190,7 +191,17 @@ void Publisher::add_frames(const MemoryWal& wal) {
 void Publisher::frames_released(uint64_t sequence) noexcept {
   const bool is_idle = sequence == state_.tip.sequence;
   // The frame at `sequence` stays, because Mapping::newest_frame checks that it is still in the rings.
-  if (is_idle || ring_bytes_of_process > kBusyRingBytes) free_ring_before(sequence);
+  if (is_idle || ring_bytes_of_process > base::memory_share(kBusyRingBytes)) free_ring_before(sequence);
+}
+
+// Under a memory limit, the ring may outgrow its share before a checkpoint, or while a snapshot is open. Guests then
+// ask for the older frames by message.
+void Publisher::fit_ring_to_budget() {
+  const uint64_t share = base::memory_share(kBusyRingBytes);
+  if (ring_bytes_ <= share) return;
+
+  const uint64_t kept_frames = share / 2 / state_.page_size;
+  if (state_.tip.sequence > kept_frames) free_ring_before(state_.tip.sequence - kept_frames);
 }
 
 // To a guest, a freed frame looks like one that a later frame has overwritten (rule 2). So this is safe for guests of
@@ -239,6 +250,7 @@ bool Publisher::changed(const MemoryWal& wal, const PinnedVersion& file, bool is
   published_.states[state_.number % Published::kStates] = state_;
   published_.number = state_.number;
   if (is_decision || is_dropped) SharedMemory::wake(published_.writable.is_awaited);
+  fit_ring_to_budget();
   if (retire_at_) return is_served && state_.tip.sequence < *retire_at_;
   // The snapshots of a dropped database are read to their end. One that was never created has no pages.
   return !is_dropped || state_.database != 0;

@@ -64,6 +64,7 @@ class Publisher final : public DatabaseObserver {
   void publish_cost();
   void set_ring_bytes(size_t bytes);
   void add_frames(const MemoryWal& wal);
+  void fit_ring_to_budget();
   void free_ring_before(uint64_t first_kept);
   void note_file_page(uint32_t page_number, uint64_t written_at) DQLITE_REQUIRES(file_mutex_);
   template <typename Visit>

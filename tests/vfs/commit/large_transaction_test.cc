@@ -2,6 +2,7 @@
 
 #include <filesystem>
 
+#include "tests/lib/memory_limit.h"
 #include "tests/vfs/fixture.h"
 #include "tests/vfs/spill_faults.h"
 #include "vfs/replica/snapshot.h"
@@ -58,6 +59,23 @@ TEST(LargeTransaction, pages_that_do_not_fit_in_memory_are_read_back_and_committ
   node->checkpoint();
   STRCMP_EQUAL("200|760100\n", other.rows("SELECT count(*), sum(length(x)) FROM t").c_str());
   STRCMP_EQUAL("ok", other.value("PRAGMA integrity_check").c_str());
+}
+
+TEST(LargeTransaction, under_a_memory_limit_frames_that_outrun_the_checkpoints_are_spilled) {
+  const MemoryLimit limit(64 << 20);
+  node->databases().limits() = {};
+  node->cluster().hold_durable(1);
+  Sql sql(*node);
+  for (int row = 0; row < 40; row++) sql.run("INSERT INTO t(x) VALUES(zeroblob(500000))");
+  node->cluster().wait_idle();
+
+  Database& database = node->database();
+  CHECK(database.wal_size().pending_bytes > 19 << 20);
+  {
+    MutexLock lock(database.mutex());
+    CHECK(database.wal().memory_bytes() < 7 << 20);
+  }
+  STRCMP_EQUAL("ok", Sql(*node).value("PRAGMA integrity_check").c_str());
 }
 
 TEST(LargeTransaction, a_reader_of_before_a_checkpoint_continues_with_the_frames) {

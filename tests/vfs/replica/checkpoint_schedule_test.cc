@@ -1,6 +1,9 @@
 // A leader proposes a checkpoint depending on the time, and on the frames that wait.
 #include "vfs/replica/checkpoint_schedule.h"
 
+#include "tests/lib/memory_limit.h"
+
+// CppUTest comes last, since it redefines `new`.
 #include <CppUTest/TestHarness.h>
 
 using namespace dqlite::vfs;
@@ -29,6 +32,13 @@ TEST(CheckpointSchedule, B3_many_bytes_are_due_at_once) {
   schedule.proposed(start);
   CHECK(schedule.is_due({1, 64 << 20}, start));
   CHECK_FALSE(schedule.is_due({1, (64 << 20) - 1}, start));
+}
+
+TEST(CheckpointSchedule, fewer_bytes_are_due_under_a_memory_limit) {
+  const MemoryLimit limit(128 << 20);
+  schedule.proposed(start);
+  CHECK(schedule.is_due({1, 8 << 20}, start));
+  CHECK_FALSE(schedule.is_due({1, (8 << 20) - 1}, start));
 }
 
 TEST(CheckpointSchedule, B3_on_a_disk_that_is_nearly_full_a_thousand_frames_are_due_at_once) {

@@ -4,6 +4,7 @@
 
 #include <sys/stat.h>
 
+#include "tests/lib/memory_limit.h"
 #include "tests/vfs/sharing/machines.h"
 #include "vfs/sharing/mapping.h"
 
@@ -148,4 +149,16 @@ TEST(Publisher, the_table_of_a_large_database_is_kept_for_the_next_guest_but_not
   writer.fill("wider", 1, kPages * 600);
   CHECK(publisher("large.db") == nullptr);
   LONGS_EQUAL(38, read_as_short_guest());
+}
+
+TEST(Publisher, under_a_memory_limit_an_open_snapshot_does_not_let_the_ring_grow) {
+  const MemoryLimit limit(64 * kMiB);
+  own.fill("wide", 200);
+  sql.run("BEGIN; SELECT v FROM counter");
+  for (int round = 0; round < 15; round++) own.run(kRaiseWide);
+
+  CHECK(resident_bytes() < 5 * kMiB);
+  LONGS_EQUAL(200, sql.number(kSumOfWide));
+  sql.run("COMMIT");
+  LONGS_EQUAL(3200, sql.number(kSumOfWide));
 }
