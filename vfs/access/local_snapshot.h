@@ -35,6 +35,9 @@ class LocalSnapshot final : public StateAccess {
   PageImage frame(uint64_t sequence) override;
   std::optional<PageImage> newest_frame(uint32_t page_number, uint64_t until) override;
   Status read_file(const DatabaseView& shown, uint32_t page_number, std::span<uint8_t> out) override {
+    if (ahead_.note_read(page_number) &&
+        database_.versions().read_ahead(ahead_, *shown.file, page_number, out))
+      return Status::ok();
     return database_.versions().read(*shown.file, page_number, out);
   }
   SharedPage cached_page(const DatabaseView& shown, uint32_t page_number) override {
@@ -66,6 +69,7 @@ class LocalSnapshot final : public StateAccess {
   const std::chrono::milliseconds timeout_;
   const ReadState* read_state_ = nullptr;
   ReadSnapshot reader_;
+  ReadAhead ahead_;
   bool has_state_ = false;
 };
 

@@ -95,6 +95,18 @@ Status DatabaseFile::read_cached(uint32_t page_number, std::span<uint8_t> out) {
   return state_->read(page_number, out, &state_->page_cache);
 }
 
+bool DatabaseFile::read_ahead(ReadAhead& ahead, uint32_t page_number, std::span<uint8_t> out) {
+  uint64_t hash = 0;
+  DataFile* from = nullptr;
+  {
+    const SharedLock guard(state_->reads);
+    if (!state_->has_sums || !state_->copy_failure.is_ok() || page_number > state_->page_count) return false;
+    hash = state_->sums.of(page_number);
+    from = state_->file.get();  // as in State::read
+  }
+  return from != nullptr && ahead.read(*from, state_->cache_number, page_number, hash, out);
+}
+
 // A page that a checkpoint is writing is found with its old content, by its old hash.
 SharedPage DatabaseFile::cached_page(uint32_t page_number) {
   uint64_t hash = 0;

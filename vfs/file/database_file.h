@@ -37,6 +37,7 @@
 #include "codec/base/status.h"
 #include "vfs/file/file_state.h"
 #include "vfs/file/page_changes.h"
+#include "vfs/file/read_ahead.h"
 #include "vfs/os/files.h"
 #include "vfs/pages/frame_list.h"
 #include "vfs/pages/page.h"
@@ -145,6 +146,8 @@ class DatabaseFile {
   Status read_cached(uint32_t page_number, std::span<uint8_t> out);
   // Returns the page if that memory has it, else null.
   SharedPage cached_page(uint32_t page_number);
+  // Reads a page of a scan. Returns false if `read_cached` is needed.
+  bool read_ahead(ReadAhead& ahead, uint32_t page_number, std::span<uint8_t> out);
   // Reads consecutive pages with one system call. False if any of them needs a closer check, since a
   // checkpoint is writing it, for instance, or it is corrupt: `read` them one by one then.
   bool read_run(uint32_t first_page, std::span<uint8_t> out);

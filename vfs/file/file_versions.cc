@@ -85,6 +85,13 @@ SharedPage FileVersions::cached_page(const FileVersion& version, uint32_t page_n
   return version.is_replaced_.load(std::memory_order_relaxed) ? nullptr : page;
 }
 
+bool FileVersions::read_ahead(ReadAhead& ahead, const FileVersion& version, uint32_t page_number,
+                              std::span<uint8_t> out) {
+  if (!file_->read_ahead(ahead, page_number, out)) return false;
+  std::atomic_thread_fence(std::memory_order_acquire);  // as in `read`
+  return !version.is_replaced_.load(std::memory_order_relaxed) || were_untouched(version, page_number, 1);
+}
+
 Status FileVersions::read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out) {
   const size_t page_size = version.record().page_size;
   const bool is_there = file_->read_run(first_page, out);

@@ -94,6 +94,8 @@ class FileVersions {
               Cache cache = Cache::kUse);
   // Returns the page as of `version` if it is at hand in memory, else null.
   SharedPage cached_page(const FileVersion& version, uint32_t page_number);
+  // Reads a page of a scan as of `version`. Returns false if `read` is needed.
+  bool read_ahead(ReadAhead& ahead, const FileVersion& version, uint32_t page_number, std::span<uint8_t> out);
   // Reads consecutive pages, as many as `out` has room for; faster than one by one.
   Status read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out);
   // Fills `out` with the hashes of consecutive pages as of `version`, which must have these pages. Fails like `read`.

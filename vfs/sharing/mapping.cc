@@ -265,6 +265,12 @@ bool Mapping::read_checked(uint32_t page_number, uint64_t hash, std::span<uint8_
   return true;
 }
 
+bool Mapping::read_ahead(ReadAhead& ahead, const ReaderSlot& slot, uint32_t page_number,
+                         std::span<uint8_t> out) {
+  const std::optional<uint64_t> hash = hash_in_file(slot, page_number);
+  return hash && ahead.read(*file_, kGuestFiles, page_number, *hash, out);
+}
+
 Status Mapping::ask_file(uint64_t file_version, uint32_t page_number, std::span<uint8_t> out,
                          int timeout_ms) {
   DQLITE_TRY_VALUE(const sharing::Done done,

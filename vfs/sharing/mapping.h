@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "codec/base/mutex.h"
+#include "vfs/file/read_ahead.h"
 #include "vfs/link/link.h"
 #include "vfs/link/link_pool.h"
 #include "vfs/os/files.h"
@@ -102,6 +103,8 @@ class Mapping {
   Result<PageImage> newest_frame(const ReaderSlot& slot, uint32_t page_number, uint64_t until,
                                  uint32_t page_size, int timeout_ms);
   Status read_file(const ReaderSlot& slot, uint32_t page_number, std::span<uint8_t> out, int timeout_ms);
+  // Returns false if `read_file` is needed.
+  bool read_ahead(ReadAhead& ahead, const ReaderSlot& slot, uint32_t page_number, std::span<uint8_t> out);
   SharedPage cached_page(const ReaderSlot& slot, uint32_t page_number);
   // Like `page_numbers`, without a message.
   bool ring_page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>& out) const;

@@ -194,6 +194,8 @@ std::optional<PageImage> SharedState::newest_frame(uint32_t page_number, uint64_
 }
 
 Status SharedState::read_file(const DatabaseView&, uint32_t page_number, std::span<uint8_t> out) {
+  if (ahead_.note_read(page_number) && mapping().read_ahead(ahead_, *slot_, page_number, out))
+    return Status::ok();
   return mapping().read_file(*slot_, page_number, out, timeout_ms_);
 }
 

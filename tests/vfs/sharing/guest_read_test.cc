@@ -157,6 +157,19 @@ TEST(GuestRead, G6_a_page_of_the_file_with_a_wrong_hash_is_not_shown) {
   STRCMP_CONTAINS("page 2", sql.message().c_str());
 }
 
+TEST(GuestRead, G6_a_scan_that_reads_ahead_sees_its_own_snapshot) {
+  own.fill("wide", 100);
+  host.checkpoint();
+  begin();
+  own.run("UPDATE wide SET v = 0 WHERE id = 70");
+  host.checkpoint();
+  LONGS_EQUAL(100, sql.number("SELECT sum(v) FROM wide"));
+  LONGS_EQUAL(1, questions());
+
+  sql.run("COMMIT");
+  LONGS_EQUAL(99, sql.number("SELECT sum(v) FROM wide"));
+}
+
 TEST(GuestRead, G56_only_the_pages_that_a_checkpoint_wrote_cost_a_message) {
   host.checkpoint();
   begin();
