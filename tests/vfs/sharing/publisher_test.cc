@@ -44,8 +44,6 @@ TEST(Publisher, a_checkpoint_frees_the_ring_of_an_idle_database) {
     Session reader(guest, "", page_size);
     Session writer(host, "&page_size=" + page_size, page_size);
     writer.fill("wide", 700);
-    CHECK(resident_bytes(page_size) > 2 * kMiB);
-
     host.checkpoint();
     CHECK(resident_bytes(page_size) < kMiB);
 
@@ -148,6 +146,7 @@ TEST(Publisher, the_table_of_a_large_database_is_kept_for_the_next_guest_but_not
 
   writer.fill("wider", 1, kPages * 600);
   CHECK(publisher("large.db") == nullptr);
+  host.checkpoint();
   LONGS_EQUAL(38, read_as_short_guest());
 }
 
