@@ -235,6 +235,7 @@ Status restore(const Invocation& invocation) {
     return {Code::kInvalid, "wrong number of arguments; give either FILE, or --at MOMENT and --to FILE"};
   Target& target = invocation.target;
   const std::string path = vfs::with_home(invocation.arguments[0]);
+  target.lift_transaction_limit();  // the copy cannot be split, and the operator confirms its size
   const Status opened = target.open_database(Target::Database::kOnly);
   if (target.is_database_lost()) return restore_lost(invocation, path);
   DQLITE_TRY(opened);

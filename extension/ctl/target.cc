@@ -15,6 +15,7 @@
 #include "extension/ctl/wording.h"
 #include "extension/node/json_text.h"
 #include "extension/sql/ctl_functions.h"
+#include "vfs/options/parameter_names.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -28,13 +29,18 @@ constexpr int kMostChoices = 10;
 // A client must open a database. One that it does not write to is never created.
 constexpr const char* kUnusedDatabase = "dqlite-ctl.unused";
 
+// True if dqlite-ctl keeps the variable of this setting, because it has no option for it.
+bool is_kept_setting(const std::string& name) {
+  return name == "max_transaction" || extension::archive::is_setting_variable(name);
+}
+
 // A process that may run the node gets no timeout, because a node remembers the parameters of the process that starts it.
 void prepare_environment(bool may_host, int contact_ms) {
   std::vector<std::string> names;
   for (char** variable = environ; *variable != nullptr; variable++) {
     const std::string text = *variable;
     const vfs::Settings setting = vfs::settings_in(std::array<const char*, 2>{*variable, nullptr}.data());
-    if (!setting.empty() && !extension::archive::is_setting_variable(setting.begin()->first))
+    if (!setting.empty() && !is_kept_setting(setting.begin()->first))
       names.push_back(text.substr(0, text.find('=')));
   }
   for (const std::string& name : names) ::unsetenv(name.c_str());
@@ -239,8 +245,11 @@ bool Target::is_database_lost() {
 Status Target::open_chosen(bool is_new) {
   if (!location_.is_local()) return check_not_stopped();
   if (Status attached = attach_to_node(); !attached && attached.code() != Code::kUnsupported) return attached;
-  const std::string uri = file_uri(location_.directory / location_.database) + "?vfs=dqlite" +
-                          (may_host_ ? "" : "&timeout=" + std::to_string(wait_ms()));
+
+  std::string uri = file_uri(location_.directory / location_.database) + "?vfs=dqlite";
+  if (!may_host_) uri += "&timeout=" + std::to_string(wait_ms());
+  if (!limits_transactions_) uri += "&max_transaction=" + std::to_string(vfs::kHighestTransactionMb);
+
   DQLITE_TRY_VALUE(SqlConnection opened, SqlConnection::open(uri, is_new));
   database_.emplace(std::move(opened));
   return check_not_stopped();

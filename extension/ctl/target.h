@@ -25,7 +25,7 @@ class Target {
     kOnlyOrNew  // as kOnly, but the first database of a cluster may be created
   };
 
-  // Loads SQLite and the extension, without the process's DQLITE_* variables, which describe the application's node.
+  // Loads SQLite and the extension, without the DQLITE_* variables that describe the application's node.
   // `timeout_ms` is the value of `--timeout`. With `may_host`, this process runs a local node that no other process runs.
   // Contacts no node yet.
   static Result<Target> open(Location location, std::optional<int> timeout_ms, bool may_host);
@@ -49,6 +49,8 @@ class Target {
   Result<Table> call(const std::string& function, const std::string& column,
                      const std::vector<std::string>& arguments = {}, Duration duration = Duration::kUsual);
 
+  // Gives a local database that is opened later the highest max_transaction.
+  void lift_transaction_limit() { limits_transactions_ = false; }
   // Must succeed before the functions below are called. kNotFound: there is no such database, or no node.
   Status open_database(Database which);
   // True if no reachable member has a usable copy of the database that `open_database` has chosen, even if that call has
@@ -100,6 +102,7 @@ class Target {
   std::optional<int> timeout_ms_;
   bool may_host_;
   bool is_attached_ = false;
+  bool limits_transactions_ = true;
   SqlConnection memory_;
   std::optional<SqlConnection> database_;
 };

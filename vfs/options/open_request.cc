@@ -15,7 +15,6 @@ namespace dqlite::vfs {
 namespace {
 
 constexpr int kDayMs = 86400000;
-constexpr int kHighestTransactionMb = 1 << 20;  // 1 TB
 
 // Puts a value that was read into `out`, or returns its error.
 template <typename Value>

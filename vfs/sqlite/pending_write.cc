@@ -142,11 +142,10 @@ int PendingWrite::write_page(FramePage page, bool& is_complete) {
 int PendingWrite::append_frame(const FrameHeader& header, Bytes image, bool& is_complete) {
   if (const int rc = prepare_page(header.page_number, image); rc != SQLITE_OK) return rc;
   if ((uint64_t{header.slot} + 1) * image.size() > max_mb_ << 20) {
-    return handle_.fail(
-        SQLITE_FULL,
-        "transaction too large: it changes more than " + std::to_string(max_mb_) +
-            " MB of pages, the limit set by max_transaction; split it into smaller transactions, or open "
-            "the database with a higher limit");
+    return handle_.fail(SQLITE_FULL,
+                        "transaction too large: it changes more than " + std::to_string(max_mb_) +
+                            " MB of pages, the limit set by max_transaction; raise it in the URI, or with "
+                            "DQLITE_MAX_TRANSACTION (for a client, in the leader's environment)");
   }
 
   frames_.cut(header.slot);

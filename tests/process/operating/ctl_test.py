@@ -228,6 +228,16 @@ class HealthyTest(ControllingTest):
         self.assertEqual([backup], list(self.directory.glob("my*")))
         self.assertEqual(3, self.ctl("verify", *self.here("n3")).count(" ok\n"))
 
+    def test_a_restore_is_exempt_from_the_transaction_limit(self):
+        self.stock("large.db", "CREATE TABLE t AS SELECT zeroblob(1500000) AS x")
+        self.ctl("restore", "large.db", "--yes", *self.here("n2"), DQLITE_MAX_TRANSACTION="1")
+        self.assertEqual([1500000], self.nodes["n2"].sql("SELECT length(x) FROM t"))
+
+        refusal = self.ctl("sql", "VACUUM", *self.here("n2"), code=1, DQLITE_MAX_TRANSACTION="1")
+        self.assertRegex(refusal, "transaction too large.*DQLITE_MAX_TRANSACTION")
+        self.assertNotIn("split", refusal)
+        self.ctl("sql", "VACUUM", *self.here("n2"), DQLITE_MAX_TRANSACTION="2")
+
     def test_a_backup_behind_a_link_is_restored_with_its_wal(self):
         with contextlib.closing(sqlite3.connect(self.directory / "open.db")) as source:
             source.executescript("PRAGMA journal_mode = wal; CREATE TABLE t(x); PRAGMA wal_checkpoint; INSERT INTO t VALUES(7)")
