@@ -14,7 +14,7 @@
 #include "vfs/lock/app_threads.h"
 #include "vfs/lock/lock_timings.h"
 #include "vfs/pages/frame_list.h"
-#include "vfs/replica/file_updates.h"
+#include "vfs/replica/checkpoint_schedule.h"
 
 namespace dqlite::vfs {
 

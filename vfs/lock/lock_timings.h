@@ -120,11 +120,9 @@ struct LockTimings {
   // How long a guest waits for a proposal of the host's own threads before it depends on that proposal.
   std::atomic<Duration> grace_for_host_commit{Millis(10)};
 
-  // --- updates of one database file (vfs/replica/file_updates.h) ---
+  // --- updates of one database file (vfs/replica/checkpoint_schedule.h) ---
   // False only in tests that look at what is not in the files yet.
   std::atomic<bool> updates_files{true};
-  // Shortest time between two updates after a close. If shorter, a program with a connection for each request syncs more.
-  std::atomic<Duration> close_interval{Millis(1000)};
 
   // --- automatic leadership transfers (extension/node/leader_policy.h) ---
   // A voter must have been ready to lead for this long. If shorter, a member that comes and goes is chosen.

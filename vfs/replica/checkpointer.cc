@@ -83,7 +83,7 @@ void Checkpointer::first_page_committed(const std::string& name) noexcept {
   if (!databases_.timings().updates_files) return;
   MutexLock lock(mutex_);
   try {
-    updates_.request(name, FileUpdate::kFirstContent, Clock::now(), {});
+    schedule_.request(name, FileUpdate::kFirstContent, Clock::now());
   } catch (const std::bad_alloc&) {
     // The first connection that sees the page asks again.
   }
@@ -203,9 +203,9 @@ Checkpointer::Time Checkpointer::step() {
     propose_if_due(now);
     if (now >= last_attempt_ + kMemoryIsKept) base::give_back_kept_blocks();
   }
-  Time wake = std::min(next_wake(now), std::max(updates_.next_due(), guests_ready()));
+  Time wake = std::min(next_wake(now), std::max(schedule_.next_requested(), guests_ready()));
   if (is_sampling_ && databases_.timings().updates_files)
-    wake = std::min(wake, std::max(quiet_files_.next_due(), guests_ready()));
+    wake = std::min(wake, std::max(schedule_.next_paused(), guests_ready()));
   return base::kept_block_bytes() > 0 ? std::min(wake, now + kMemoryIsKept) : wake;
 }
 
@@ -260,30 +260,29 @@ void Checkpointer::update_file(const std::string& name, FileUpdate cause, Clock:
     return;
   MutexLock lock(mutex_);
   const Time now = Clock::now();
-  const Time due = updates_.request(name, cause, now, databases_.timings().close_interval);
+  const Time due = schedule_.request(name, cause, now);
   worker_.wake();
   if (std::max(due, guests_ready()) > now) return;
-  while (updates_.is_pending(name, due) && !worker_.is_stopping() &&
+  while (schedule_.is_pending(name, due) && !worker_.is_stopping() &&
          done_.wait_until(mutex_, due + timeout)) {
   }
 }
 
 bool Checkpointer::serve_update() {
   const Time now = Clock::now();
-  const std::optional<std::string> name = now < guests_ready() ? std::nullopt : updates_.begin(now);
-  if (!name) return false;
-  update(*name);
-  updates_.end();
-  done_.notify_all();
-  return true;
+  if (now < guests_ready()) return false;
+
+  const std::optional<std::string> name = schedule_.begin_requested(now);
+  if (name) update(*name);
+  return name.has_value();
 }
 
 bool Checkpointer::serve_quiet_file() {
   const Time now = Clock::now();
   if (!is_sampling_ || !databases_.timings().updates_files || now < guests_ready()) return false;
-  if (now >= quiet_files_.next_sample()) {
+  if (now >= schedule_.next_sample()) {
     is_sampling_ = false;  // first, so that a commit which the sample misses sets it again
-    QuietFiles::Sample sample;
+    CheckpointSchedule::Sample sample;
     try {
       const MutexUnlock unlock(mutex_);
       sample = sample_files();
@@ -292,15 +291,15 @@ bool Checkpointer::serve_quiet_file() {
       throw;
     }
     if (!sample.empty()) is_sampling_ = true;
-    quiet_files_.note(sample, now, schedule_.quiet());
+    schedule_.note_sample(sample, now);
   }
-  const std::optional<std::string> name = quiet_files_.take();
+  const std::optional<std::string> name = schedule_.begin_paused(Clock::now());
   if (name) update(*name);
   return name.has_value();
 }
 
-QuietFiles::Sample Checkpointer::sample_files() {
-  QuietFiles::Sample sample;
+CheckpointSchedule::Sample Checkpointer::sample_files() {
+  CheckpointSchedule::Sample sample;
   for (const SharedDatabase& database : databases_.active_databases()) {
     if (!database->is_quarantined() && database->file_lags())
       sample.emplace(database->name(), database->committed().mark.index);
@@ -320,6 +319,9 @@ void Checkpointer::update(const std::string& name) {
   updated_.bytes += written.bytes;
   if (written.frames > 0) arm(Clock::now());
   if (CheckpointSchedule::are_many(updated_)) due_known_ = true;
+
+  schedule_.end_update();
+  done_.notify_all();
 }
 
 // Returns the frames that it has written. The next checkpoint of the cluster meets a failure again, and reports it.

@@ -4,8 +4,8 @@
 // out those that committed entries ask for, while commits, reads and the applier continue. A checkpoint that has
 // to wait for a reader or for stock SQLite is tried again every second, and `last_failure` says why.
 //
-// It also updates single files, of this node alone: when a program is about to look at one (file_updates.h), and when
-// the writes to its database pause (quiet_files.h). Only a checkpoint of the cluster reports a failure.
+// It also updates single files, of this node alone: when a program is about to look at one, and when the writes to its
+// database pause. Only a checkpoint of the cluster reports a failure.
 #pragma once
 
 #include <atomic>
@@ -19,8 +19,6 @@
 #include "codec/base/worker.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/replica/checkpoint_schedule.h"
-#include "vfs/replica/file_updates.h"
-#include "vfs/replica/quiet_files.h"
 
 namespace dqlite::vfs {
 
@@ -80,11 +78,11 @@ class Checkpointer {
   void serve_request() DQLITE_REQUIRES(mutex_);
   // Tries a checkpoint of every database once. Returns the index that all have reached.
   Result<CheckpointReport> attempt(uint64_t requested, bool follows_updates);
-  // Makes one update, if one is due, and returns whether it did. Releases the mutex meanwhile.
+  // Makes one requested update, if one is due, and returns whether it did. Releases the mutex meanwhile.
   bool serve_update() DQLITE_REQUIRES(mutex_);
   // Does the same for a database whose writes have paused.
   bool serve_quiet_file() DQLITE_REQUIRES(mutex_);
-  QuietFiles::Sample sample_files();
+  CheckpointSchedule::Sample sample_files();
   void update(const std::string& name) DQLITE_REQUIRES(mutex_);
   PendingFrames checkpoint_one(const std::string& name);
   void arm(Time now) DQLITE_REQUIRES(mutex_);
@@ -112,8 +110,6 @@ class Checkpointer {
   Time retry_at_ DQLITE_GUARDED_BY(mutex_){};
   Time listening_at_ DQLITE_GUARDED_BY(mutex_){};
   CheckpointSchedule schedule_ DQLITE_GUARDED_BY(mutex_);
-  FileUpdates updates_ DQLITE_GUARDED_BY(mutex_);
-  QuietFiles quiet_files_ DQLITE_GUARDED_BY(mutex_);
   // What updates have written since the last checkpoint of the cluster. Other members still have these frames in memory.
   PendingFrames updated_ DQLITE_GUARDED_BY(mutex_);
   Time proposed_at_ DQLITE_GUARDED_BY(mutex_){};

@@ -1,4 +1,4 @@
-// A leader proposes a checkpoint depending on the time, and on the frames that wait.
+// When a leader proposes a checkpoint, and when a node updates a single file.
 #include "vfs/replica/checkpoint_schedule.h"
 
 #include "tests/lib/memory_limit.h"
@@ -62,19 +62,25 @@ TEST(CheckpointSchedule, B3_with_a_commit_now_and_then_a_few_frames_are_due_afte
   CHECK(schedule.is_due({1, 4096}, start + seconds(30)));
 }
 
-TEST(CheckpointSchedule,
-     B3_after_a_second_without_a_commit_a_single_frame_is_due_at_most_every_five_seconds) {
+TEST(CheckpointSchedule, B3_a_single_frame_is_due_after_a_pause_that_doubles_while_commits_recur) {
   schedule.note_applied(100, start);
   schedule.note_applied(100, start + milliseconds(999));
   CHECK_FALSE(schedule.is_due({1, 4096}, start + milliseconds(999)));
-  CHECK(schedule.next_check(false, start) == start + seconds(1));
-  CHECK(schedule.is_due({1, 4096}, start + seconds(1)));
-  CHECK_FALSE(schedule.is_due({0, 0}, start + seconds(60)));
-  schedule.proposed(start + seconds(1));
-  schedule.frames_wait_since(start + seconds(2));
-  CHECK_FALSE(schedule.is_due({1, 4096}, start + milliseconds(5999)));
-  CHECK(schedule.next_check(false, start + seconds(3)) == start + seconds(6));
-  CHECK(schedule.is_due({1, 4096}, start + seconds(6)));
+
+  auto now = start;
+  for (const int pause : {1, 2, 4, 8, 16, 30}) {
+    CHECK(schedule.next_check(false, now) == now + seconds(pause));
+    now += seconds(pause);
+    CHECK(schedule.is_due({1, 4096}, now));
+    schedule.proposed(now);
+    schedule.frames_wait_since(now);
+  }
+  CHECK(schedule.next_check(false, now) == now + seconds(1));
+}
+
+// Otherwise the checkpointer would check again and again, without a pause.
+TEST(CheckpointSchedule, a_checkpoint_is_due_at_the_next_check_even_if_the_frames_are_gone) {
+  CHECK(schedule.is_due({0, 0}, schedule.next_check(false, start)));
 }
 
 TEST(CheckpointSchedule, nothing_but_many_frames_is_due_within_a_quiet_time_that_a_test_sets) {
@@ -84,4 +90,118 @@ TEST(CheckpointSchedule, nothing_but_many_frames_is_due_within_a_quiet_time_that
   CHECK_FALSE(schedule.is_due({1, 4096}, start + seconds(119)));
   CHECK(schedule.next_check(false, start) == start + seconds(120));
   CHECK(schedule.is_due({1, 4096}, start + seconds(120)));
+}
+
+TEST_GROUP(FileSchedule) {
+  CheckpointSchedule schedule;
+  CheckpointSchedule::Time now = CheckpointSchedule::Time() + std::chrono::hours(1);
+  CheckpointSchedule::Sample lagging;
+  uint64_t index = 0;
+  std::string updates;  // the names, which are single letters
+
+  void commit(const std::string& name) {
+    lagging[name] = ++index;
+  }
+  // Does what the checkpointer does, and returns the names of the files that it has updated.
+  std::string run(milliseconds time, bool succeeds = true) {
+    updates.clear();
+    for (const auto end = now + time; now < end; now += milliseconds(250)) {
+      while (const auto name = schedule.begin_requested(now)) update(*name, succeeds);
+      schedule.note_sample(lagging, now);
+      while (const auto name = schedule.begin_paused(now)) update(*name, succeeds);
+    }
+    return updates;
+  }
+  void update(const std::string& name, bool succeeds) {
+    if (succeeds) lagging.erase(name);
+    updates += name;
+    schedule.end_update();
+  }
+  // Commits to "a" every two seconds, and returns the number of updates.
+  size_t recur(int commits, bool closes) {
+    size_t count = 0;
+    for (int i = 0; i < commits; i++) {
+      commit("a");
+      if (closes) schedule.request("a", FileUpdate::kLastClose, now);
+      count += run(seconds(2)).size();
+    }
+    return count;
+  }
+};
+
+TEST(FileSchedule, a_file_is_due_a_second_after_its_own_last_commit) {
+  commit("a");
+  for (int i = 0; i < 4; i++) {
+    commit("b");
+    CHECK_EQUAL("", run(milliseconds(250)));
+  }
+  commit("b");
+  CHECK_EQUAL("a", run(milliseconds(250)));
+}
+
+TEST(FileSchedule, the_oldest_file_is_first_and_a_failed_one_waits_again) {
+  commit("b");
+  run(milliseconds(250));
+  commit("a");
+  run(milliseconds(250));
+  now += seconds(2);
+  CHECK_EQUAL("ba", run(seconds(1), false));
+  CHECK_EQUAL("ab", run(milliseconds(250)));
+}
+
+TEST(FileSchedule, recurring_commits_back_off_until_the_database_is_idle) {
+  CHECK_EQUAL(1U, recur(100, false));
+  commit("b");
+  CHECK_EQUAL("ab", run(seconds(30)));
+
+  commit("a");
+  CHECK_EQUAL("a", run(milliseconds(1250)));
+}
+
+TEST(FileSchedule, a_checkpoint_of_the_cluster_after_the_pause_counts_for_the_backoff) {
+  commit("a");
+  run(seconds(1));
+  lagging.clear();
+  run(seconds(1));
+  CHECK_EQUAL(0U, recur(10, false));
+}
+
+TEST(FileSchedule, a_close_is_due_at_once_even_after_recurring_commits) {
+  recur(100, false);
+  CHECK(schedule.request("a", FileUpdate::kLastClose, now) == now);
+}
+
+TEST(FileSchedule, a_few_closes_are_due_within_a_second) {
+  for (int i = 0; i < 5; i++) {
+    commit("a");
+    const auto due = schedule.request("a", FileUpdate::kLastClose, now);
+    CHECK(due == now + milliseconds(i == 0 ? 0 : 750));
+    CHECK(schedule.request("a", FileUpdate::kLastClose, now) == due);
+    CHECK(schedule.is_pending("a", due));
+    CHECK_EQUAL("a", run(milliseconds(i == 0 ? 250 : 1000)));
+    CHECK_FALSE(schedule.is_pending("a", due));
+  }
+}
+
+TEST(FileSchedule, a_connection_for_each_commit_backs_off_too) {
+  recur(30, true);
+  CHECK_EQUAL(10U, recur(150, true));
+
+  run(seconds(30));
+  CHECK(schedule.request("a", FileUpdate::kLastClose, now) == now);
+}
+
+TEST(FileSchedule, requests_for_the_first_content_share_an_update_but_a_close_needs_its_own) {
+  const auto due = schedule.request("a", FileUpdate::kFirstContent, now);
+  CHECK(due == now);
+  CHECK(schedule.begin_requested(now) == "a");
+
+  now += milliseconds(1);
+  const auto shared = schedule.request("a", FileUpdate::kFirstContent, now);
+  const auto closed = schedule.request("a", FileUpdate::kLastClose, now);
+  CHECK(schedule.is_pending("a", due) && schedule.is_pending("a", shared));
+
+  schedule.end_update();
+  CHECK_FALSE(schedule.is_pending("a", due) || schedule.is_pending("a", shared));
+  CHECK(schedule.is_pending("a", closed));
 }
