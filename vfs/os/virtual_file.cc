@@ -219,6 +219,9 @@ bool VirtualFile::close_descriptor() {
   if (needs_pin && pin == nullptr) return false;
   Result<std::unique_ptr<PosixFile>> second =
       needs_pin ? cache_.reopen(path_, key_) : std::unique_ptr<PosixFile>();
+  // Otherwise deleted and moved files would use up the descriptors that their drop or restoration needs.
+  if (second.status().code() == Code::kNotFound)
+    second = cache_.reopen("/proc/self/fd/" + std::to_string(file_->descriptor()), key_);
   if (!second) return false;
   PosixFile& guard = needs_pin ? **second : *file_;
   const base::NoFork no_fork;  // a child with the guard's descriptor would keep all readers out

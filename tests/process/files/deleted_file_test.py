@@ -188,6 +188,20 @@ class DeletedFileTest(ClusterTest):
         host.end()
         self.assertEqual(["app.db"], self.open("n1").sql(DATABASES))
 
+    def test_a_follower_drops_more_databases_than_it_has_descriptors(self):
+        leader = self.open("n1", "voters=1")
+        leader.sql("CREATE TABLE t(x)")
+        follower = self.enter(self.uri("n2", f"voters=1&on_delete=drop&join={self.addresses['n1']}"), prefix=["prlimit", "--nofile=100"])
+
+        def create_and_delete(path):
+            run_in(path, "CREATE TABLE old(x)")
+            os.remove(path)
+
+        for number in range(100):
+            follower.run(create_and_delete, f"n2/{number}.db")
+        for node in (leader, follower):
+            self.expect_rows(node, DATABASES, ["app.db"])
+
     def test_a_database_that_was_open_is_restored(self):
         host = self.alone("on_delete=drop")
         guest = self.enter("file:n1/tenant.db?vfs=dqlite")

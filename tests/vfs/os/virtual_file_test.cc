@@ -177,3 +177,20 @@ TEST(VirtualFile, reads_succeed_while_the_descriptor_comes_and_goes) {
   reader.join();
   CHECK_EQUAL(0, failures.load());
 }
+
+TEST(VirtualFile, a_file_that_is_moved_or_deleted_while_it_is_open_gives_up_its_descriptor) {
+  for (const bool is_deleted : {false, true}) {
+    std::filesystem::rename(path, path + "-moved");
+    if (is_deleted) std::filesystem::remove(path + "-moved");
+
+    pass_idle_time();
+    CHECK_EQUAL(0, descriptors());
+    CHECK_EQUAL(is_deleted, file->info()->is_deleted);
+    CHECK_TRUE(reads_content());
+    if (is_deleted) break;
+
+    std::filesystem::rename(path + "-moved", path);
+    CHECK_TRUE(is_locked(kReservedByte));
+    CHECK_TRUE(file->lock(kGuestByte, 1, LockKind::kRead).is_ok());  // opens the file again
+  }
+}
