@@ -1,8 +1,27 @@
 #include "extension/archive/base_writer.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace dqlite::extension::archive {
+
+void LaterPieces::add(const Object& piece) {
+  constexpr uint64_t kLeastWeight = 16 << 10;
+  count++;
+  weight_bytes += std::max(piece.size_bytes, kLeastWeight);
+}
+
+std::chrono::milliseconds interval_after_change(uint64_t base_bytes, const LaterPieces& later,
+                                                std::optional<std::chrono::milliseconds> keep) {
+  // A daily base is worth its upload and its drill if it shortens a restore by this part or more.
+  constexpr uint64_t kLeastPartSaved = 8;
+  if (later.weight_bytes >= base_bytes / kLeastPartSaved) return kBusyBaseInterval;
+
+  // A deleted row leaves the archive at most two idle intervals after the next base, which is promised to be two
+  // weeks after `keep`.
+  return std::clamp<std::chrono::milliseconds>(keep.value_or(kIdleBaseInterval), kBusyBaseInterval,
+                                               kIdleBaseInterval);
+}
 
 const Line::Item& newest_base(const Line& line, UtcTime now) {
   const size_t branch = line.heads().back().last.branch;

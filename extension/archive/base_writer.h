@@ -2,8 +2,8 @@
 // until the last part is written, while checkpoints continue. One thread.
 #pragma once
 
-#include <algorithm>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "codec/base/worker.h"
@@ -13,15 +13,22 @@
 
 namespace dqlite::extension::archive {
 
-// A base is due after the first of these times if anything was written, and otherwise after the second.
+// The next base is due between these two ages of the last one. The longer one is also the longest time between two
+// drills, and the manual's times of expiry depend on it.
 constexpr std::chrono::days kBusyBaseInterval{1};
 constexpr std::chrono::days kIdleBaseInterval{7};
 
-// Returns what a piece adds to the time of a restore, in bytes. Its request counts, too.
-inline uint64_t weight_of(const Object& piece) {
-  constexpr uint64_t kLeastWeight = 16 << 10;
-  return std::max(piece.size_bytes, kLeastWeight);
-}
+// The pieces after a base, which the next base would save every restore from reading.
+struct LaterPieces {
+  void add(const Object& piece);
+
+  size_t count = 0;
+  uint64_t weight_bytes = 0;  // what they add to the time of a restore; each request counts, too
+};
+
+// Returns the age at which a base is replaced if a database has changed since. `keep` is Settings::keep.
+std::chrono::milliseconds interval_after_change(uint64_t base_bytes, const LaterPieces& later,
+                                                std::optional<std::chrono::milliseconds> keep);
 
 // Returns the newest head of a line that has one. Among those of one cluster it is the one nearest to the present,
 // because a wrong clock may have dated one years ahead.

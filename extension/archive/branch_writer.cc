@@ -21,6 +21,10 @@ using namespace std::chrono_literals;
 constexpr size_t kPieceBytes = 8 << 20;
 constexpr int kMostComparisons = 4;                     // a replaced key makes every piece unreadable
 constexpr uint64_t kLeastBytesBetweenBases = 64 << 20;  // bounds the time of a restore
+// Each piece costs a restore a request. With fewer, the listings that accompany a base cost more than it saves.
+constexpr size_t kLeastPiecesBetweenBases = 500;
+// The listings grow with the archive, so this part of all pieces must follow a base, too.
+constexpr size_t kLeastPartOfListing = 100;
 
 // True if `line` can restore every state that could be restored from `base`. The order by time and the order by
 // index must agree, because the clock of another member may be wrong, and an idle cluster repeats an index.
@@ -232,8 +236,12 @@ Status BranchWriter::inspect() {
   const auto orphan_parts = std::ranges::count_if(listing.parts, [&](const Object& part) {
     return std::ranges::none_of(listing.heads, std::bind_front(is_same_base, part));
   });
-  inspection_ = {false, source_.now(), facts_.applied, is_leader() ? facts_.term : 0,
-                 static_cast<size_t>(orphan_parts)};
+  inspection_ = {false,
+                 source_.now(),
+                 facts_.applied,
+                 is_leader() ? facts_.term : 0,
+                 static_cast<size_t>(orphan_parts),
+                 line ? line->pieces().size() : 0};
   Status status = read_drill_report(listing);
   publish();
   return status;
@@ -248,16 +256,19 @@ void BranchWriter::adopt(const Lineage& lineage, const Line& line) {
   const auto [cluster, head] = line.listed(newest);
   base_ = Base{cluster, head, cluster == facts_.cluster ? head.last.index : branch.start().index,
                lineage.find(cluster)->listing.base_bytes(head)};
-  std::optional<UtcTime> written_at;
+
+  std::optional<UtcTime> shortened_at;  // when a piece last shortened the interval
   for (const Line::Item& piece : line.pieces()) {
     if (piece.object.time <= head.time || piece.last <= newest.last) continue;
+    const std::chrono::milliseconds interval = base_interval();
     add_piece(piece.object);
     if (piece.last.branch != line.end().branch) base_->idle_up_to = 0;
-    if (!written_at) written_at = piece.object.time;
+    if (!shortened_at || base_interval() < interval) shortened_at = piece.object.time;
   }
+
   // A restart must not restart the wait for a base that is overdue.
   if (!restorable_ && head.time + base_interval() <= now)
-    status_.base_due_since = std::max(head.time + base_interval(), written_at.value_or(head.time));
+    status_.base_due_since = std::max(head.time + base_interval(), shortened_at.value_or(head.time));
 }
 
 // A branch is not continued if its base needs a key that has been removed from the settings.
@@ -330,7 +341,7 @@ Status BranchWriter::write_pieces(raft::Index end) {
 }
 
 void BranchWriter::add_piece(const Object& piece) {
-  if (base_) base_->later_bytes += weight_of(piece);
+  if (base_) base_->later.add(piece);
 }
 
 // --- choices ---
@@ -362,7 +373,18 @@ bool BranchWriter::lacks_base() const {
 }
 
 std::chrono::milliseconds BranchWriter::base_interval() const {
-  return base_ && source_.newest_change() <= base_->idle_up_to ? kIdleBaseInterval : kBusyBaseInterval;
+  if (source_.newest_change() <= base_->idle_up_to) return kIdleBaseInterval;
+  return interval_after_change(base_->size_bytes, base_->later, objects_->settings().keep);
+}
+
+// Only the leader counts requests, because a follower would list the store whenever it finds a base due.
+bool BranchWriter::is_base_outweighed() const {
+  const LaterPieces& later = base_->later;
+  if (later.weight_bytes <= base_->size_bytes) return false;
+  if (later.weight_bytes > kLeastBytesBetweenBases) return true;
+
+  const size_t least_pieces = std::max(kLeastPiecesBetweenBases, inspection_.pieces / kLeastPartOfListing);
+  return is_leader() && later.count > least_pieces;
 }
 
 bool BranchWriter::is_base_due() const {
@@ -370,8 +392,7 @@ bool BranchWriter::is_base_due() const {
     return !source_.lacks_database(record.database);
   };
   if (links_.postpones_base(base_.has_value())) return false;
-  return lacks_base() || std::ranges::any_of(base_->missing, is_back) ||
-         base_->later_bytes > std::max(base_->size_bytes, kLeastBytesBetweenBases) ||
+  return lacks_base() || std::ranges::any_of(base_->missing, is_back) || is_base_outweighed() ||
          age_of(base_->head.time) >= base_interval();
 }
 
@@ -403,7 +424,7 @@ Result<bool> BranchWriter::continue_base() {
   if (!is_last) return false;
   DQLITE_TRY(base_writer_->write_head(*objects_));
 
-  base_ = Base{facts_.cluster,         head, head.last.index, base_writer_->head().size_bytes, 0,
+  base_ = Base{facts_.cluster,         head, head.last.index, base_writer_->head().size_bytes, {},
                base_writer_->missing()};
   had_base_ = true;
   base_writer_.reset();

@@ -29,7 +29,7 @@ class BranchWriter {
     Object head;
     raft::Index idle_up_to = 0;  // a change after this entry of the node's log is not in the base
     uint64_t size_bytes = 0;
-    uint64_t later_bytes = 0;  // the weight of the pieces since
+    LaterPieces later{};
     std::vector<vfs::CheckpointRecord> missing{};
   };
   struct Inspection {
@@ -38,6 +38,7 @@ class BranchWriter {
     raft::Index applied = 0;
     raft::Term led_term = 0;  // 0: this member was a follower
     size_t orphan_parts = 0;  // of no listed head
+    size_t pieces = 0;        // of the line
   };
 
   // The references must outlive the writer. `is_cancelled` is called on the thread of a drill, too.
@@ -114,6 +115,7 @@ class BranchWriter {
   Status read_drill_report(const Listing& listing);
   void add_piece(const Object& piece);
   [[nodiscard]] std::chrono::milliseconds base_interval() const;
+  [[nodiscard]] bool is_base_outweighed() const;
 
   LogSource& source_;
   ArchiveMonitor& monitor_;

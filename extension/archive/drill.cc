@@ -75,7 +75,7 @@ Drill::Outcome Drill::delete_expired(const Lineage& lineage, size_t most_bases) 
   const std::optional<std::chrono::milliseconds> keep = objects->settings().keep;
   if (!keep) return {};
   const std::vector<ListedObject> expired =
-      expired_objects(lineage, {{own.cluster, tip}, now - *keep, most_bases});
+      expired_objects(lineage, {{own.cluster, tip}, now - *keep, most_bases, now});
   return {false, remove_objects(objects->store(), expired, is_cancelled).message()};
 }
 

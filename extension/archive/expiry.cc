@@ -6,6 +6,8 @@
 #include <set>
 #include <tuple>
 
+#include "extension/archive/base_writer.h"
+
 namespace dqlite::extension::archive {
 namespace {
 
@@ -35,6 +37,21 @@ FolderSet reachable_from(const Lineage& lineage, const Folder* first) {
     }
   }
   return reached;
+}
+
+// Returns the shorter of the last two intervals between bases, because a jump of the clock lengthens only one. `heads` are
+// in the order of age, and the present counts as the time of the next base.
+std::chrono::milliseconds recent_base_interval(const std::vector<ListedObject>& heads, UtcTime now) {
+  std::vector<UtcTime> times;
+  for (const ListedObject& head : heads) {
+    if (head.object.time < now) times.push_back(head.object.time);
+  }
+  if (times.size() < 2) return {};
+
+  const UtcTime newest = times.back();
+  const UtcTime previous = times[times.size() - 2];
+  return std::min<std::chrono::milliseconds>(
+      {time_between(now, newest), time_between(newest, previous), kIdleBaseInterval});
 }
 
 // One decision, for the clusters of `scope`.
@@ -116,12 +133,18 @@ void Expiry::expire_bases() {
     for (const Object& head : folder->listing.heads) heads.push_back({folder->listing.cluster, head});
   }
   std::ranges::sort(heads, {}, key_of);
+
+  const std::chrono::milliseconds interval = recent_base_interval(heads, retention_.now);
   for (size_t i = 0; i < heads.size(); i++) {
     const bool is_newest = !is_ordered_ && i + kNewestBasesKept >= heads.size();
-    const bool stays = !is_old(heads[i].object) || is_newest || expired_.size() >= retention_.most_bases;
+    const bool is_close =
+        !expired_.empty() && time_between(heads[i].object.time, expired_.front().object.time) < interval;
+    const bool exceeds_limit = expired_.size() >= retention_.most_bases && !is_close;
+    const bool stays = !is_old(heads[i].object) || is_newest || exceeds_limit;
     if (stays) bases_.insert(key_of(heads[i]));
     if (!bases_.contains(key_of(heads[i]))) expire(heads[i]);
   }
+
   for (const Folder* folder : scope_) {
     for (const Object& part : folder->listing.parts) {
       const ListedObject listed{folder->listing.cluster, part};

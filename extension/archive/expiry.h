@@ -12,13 +12,15 @@
 
 namespace dqlite::extension::archive {
 
-// Because a clock may jump, no more bases are deleted for each one that is written.
+// Because a clock may jump, no more bases are deleted for each one that is written. Bases that lie closer together than
+// the newest ones are exempt, or those of a busy period would outlast `keep` by months.
 constexpr size_t kMostBasesDeleted = 2;
 
 struct Retention {
   Position own;         // a state that has just been restored
   UtcTime oldest_kept;  // objects up to this time are old
   size_t most_bases = kMostBasesDeleted;
+  UtcTime now{};
 };
 
 // Returns nothing during a fork. A pure function of the lineage.

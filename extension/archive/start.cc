@@ -13,7 +13,7 @@ namespace dqlite::extension::archive {
 namespace {
 
 // Each piece costs the next start a request.
-constexpr size_t kLeastPiecesBetweenBases = 100;
+constexpr size_t kLeastPiecesAtStart = 100;
 // A start adds three objects or more. The node deletes the rest, if it lives long enough.
 constexpr size_t kMostDeletedBeforeStart = 32;
 
@@ -87,18 +87,19 @@ Status check_not_repeated(ObjectStore& objects, const Lineage& lineage, const Po
   return Status::ok();
 }
 
-bool is_base_due_at_start(const Lineage& lineage, const Line& line, UtcTime now) {
+bool is_base_due_at_start(const Lineage& lineage, const Line& line, const Settings& settings, UtcTime now) {
   const Line::Item& head = newest_base(line, now);
-  size_t pieces = 0;
-  uint64_t weight = 0;
+  LaterPieces later;
   for (const Line::Item& piece : line.pieces()) {
-    if (piece.last <= head.last) continue;
-    pieces++;
-    weight += weight_of(piece.object);
+    if (piece.last > head.last) later.add(piece.object);
   }
+
   const uint64_t size_bytes = lineage.find(line.listed(head).cluster)->listing.base_bytes(head.object);
-  return (pieces > kLeastPiecesBetweenBases && weight > size_bytes) ||
-         time_between(now, head.object.time) >= (pieces != 0 ? kBusyBaseInterval : kIdleBaseInterval);
+  if (later.count > kLeastPiecesAtStart && later.weight_bytes > size_bytes) return true;
+
+  const std::chrono::milliseconds age = time_between(now, head.object.time);
+  if (later.count == 0) return age >= kIdleBaseInterval;
+  return age >= interval_after_change(size_bytes, later, settings.keep);
 }
 
 // Returns true if expired objects are left. Bases are deleted only when one is written, which limits the harm of a wrong clock.
@@ -108,7 +109,7 @@ Result<bool> maintain(ObjectStore& objects, const Lineage& planned, const Replay
   if (!header) return false;
   const Position tip = replay.line().tip();
   std::optional<Lineage> renewed;
-  if (replay.has_used_older_base() || is_base_due_at_start(planned, replay.line(), now)) {
+  if (replay.has_used_older_base() || is_base_due_at_start(planned, replay.line(), objects.settings(), now)) {
     BaseWriter writer(tip.cluster, is_cancelled);
     DQLITE_TRY(writer.begin(std::make_unique<ReplayedBase>(replay, *header), now));
     DQLITE_TRY(writer.write_all(objects));
@@ -117,7 +118,7 @@ Result<bool> maintain(ObjectStore& objects, const Lineage& planned, const Replay
   const std::optional<std::chrono::milliseconds> keep = objects.settings().keep;
   if (!keep || replay.has_used_older_base()) return false;
   const std::vector<ListedObject> expired =
-      expired_objects(renewed ? *renewed : planned, {tip, now - *keep, renewed ? kMostBasesDeleted : 0});
+      expired_objects(renewed ? *renewed : planned, {tip, now - *keep, renewed ? kMostBasesDeleted : 0, now});
   const size_t count = std::min(expired.size(), kMostDeletedBeforeStart);
   DQLITE_TRY(remove_objects(objects.store(), std::span(expired).first(count), is_cancelled));
   return count < expired.size();

@@ -25,6 +25,22 @@ TEST_GROUP(ArchiveWriter) {
       cluster.run(2s);
     }
   }
+  // Writes a piece every ten seconds.
+  void write_pieces(int pieces) {
+    for (int i = 0; i < pieces; i++) {
+      cluster.checkpoint();
+      cluster.run(10s, 10s);
+    }
+  }
+  // Gives the newest base 4 MB that cannot be compressed.
+  void write_large_base() {
+    cluster.write("large.db");
+    Bytes& pages = cluster.log.slots.back().after.at("large.db").pages;
+    while (pages.size() < 4 << 20) pages.push_back(static_cast<uint8_t>(world.random()));
+    cluster.checkpoint();
+    CHECK_SUCCEEDS(cluster.leader().archive_now(ArchiveMonitor::Order::kBase));
+    cluster.run(1min);
+  }
   void check_all_warn(const std::string& part) {
     for (Member& member : cluster.members) CHECK_HAS(part, member.warnings());
   }
@@ -80,12 +96,46 @@ TEST(ArchiveWriter, a_base_is_due_after_a_day_with_writes_and_after_a_week_witho
   check_none_warns();
 }
 
-TEST(ArchiveWriter, a_base_is_due_when_the_pieces_outweigh_it) {
-  for (int i = 0; i < 4200; i++) {
-    cluster.checkpoint();
-    cluster.run(10s, 10s);
-  }
+TEST(ArchiveWriter, a_large_base_with_few_changes_is_replaced_only_after_keep) {
+  write_large_base();
+  const auto base_time = cluster.leader().state().base_time;
+  cluster.write();
+  cluster.checkpoint();
+  cluster.run(47h, 1h);
+  CHECK(cluster.leader().state().base_time == base_time);
+
+  cluster.run(2h, 10min);
+  CHECK(cluster.leader().state().base_time > base_time);
+  CHECK_IS("right", cluster.restores("latest", cluster.last()));
+  check_none_warns();
+}
+
+TEST(ArchiveWriter, the_interval_after_a_change_is_between_a_day_and_a_week) {
+  constexpr uint64_t kBaseBytes = 800 << 20;
+  const LaterPieces few{7, 99 << 20};
+  CHECK(interval_after_change(kBaseBytes, few, 12h) == 24h);
+  CHECK(interval_after_change(kBaseBytes, few, 30 * 24h) == 7 * 24h);
+  CHECK(interval_after_change(kBaseBytes, few, std::nullopt) == 7 * 24h);
+  CHECK(interval_after_change(kBaseBytes, {7, 100 << 20}, std::nullopt) == 24h);
+}
+
+TEST(ArchiveWriter, a_small_base_is_due_after_five_hundred_pieces) {
+  write_pieces(490);
+  CHECK_EQUAL(1, count("base"));
+  write_pieces(30);
   CHECK_EQUAL(2, count("base"));
+}
+
+TEST(ArchiveWriter, the_bases_of_a_busy_period_expire_within_two_weeks_after_keep) {
+  for (int i = 0; i < 12; i++) {
+    cluster.work_for(1h);
+    CHECK_SUCCEEDS(cluster.leader().archive_now(ArchiveMonitor::Order::kBase));
+  }
+  cluster.write();
+  cluster.checkpoint();
+  cluster.run(48h + 14 * 24h, 1h);
+  CHECK_EQUAL(3, count("base"));
+  CHECK_IS("right", cluster.restores("latest", cluster.last()));
 }
 
 TEST(ArchiveWriter, a_follower_stands_in_for_a_leader_without_an_archive) {
