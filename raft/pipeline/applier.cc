@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "codec/base/memory_budget.h"
+
 namespace dqlite::raft {
 
 namespace {
@@ -209,7 +211,8 @@ void ApplyScheduler::skip_to(Index index) {
 void ApplyScheduler::apply_to(Index to) {
   if (to <= sent_) return;
   std::vector<Entry> entries;
-  if (applier_.backlog_bytes() < kMaxApplierBacklog) entries = core_.cached(sent_ + 1, to);
+  if (applier_.backlog_bytes() < base::memory_share(kMaxApplierBacklog))
+    entries = core_.cached(sent_ + 1, to);
   if (!entries.empty() && entries.front().index == sent_ + 1) {
     sent_ = entries.back().index;
     applier_.apply(std::move(entries));
