@@ -21,13 +21,14 @@ Status Resync::run() {
   const StagingArea::Lock staging = databases_.staging().try_lock();
   if (staging == nullptr) return {Code::kBusy, "this node is receiving a snapshot"};
 
+  // Opening the copy may read the whole file, which takes longer than an unused export lasts. So each attempt has its own.
+  DQLITE_TRY_VALUE(const Offer first, find_offer());
+  DQLITE_TRY_VALUE(copy_, StagedCopy::open(databases_, first.exported.state, is_cancelled_));
+
   for (int attempt = 0;; attempt++) {
     std::unique_lock applying(databases_.applier().applying(), std::defer_lock);
     if (attempt == kAttemptsBesideApplier) applying.lock();
     DQLITE_TRY_VALUE(const Offer offer, find_offer());
-    // A leader may have commits of its own under way. Its copy is corrupt, so another member will take the lead.
-    if (options_.was_served && databases_.leadership().write_term() != 0)
-      return {Code::kBusy, "this node is the leader"};
     DQLITE_TRY(fetch(offer));
 
     if (!applying.owns_lock()) applying.lock();
@@ -50,6 +51,10 @@ Result<Resync::Offer> Resync::find_offer() {
     Result<Offer> offer = ask_for_export(member);
     failure = offer.is_ok() ? check_page_size(offer->exported.state) : offer.status();
     if (!failure.is_ok()) continue;
+
+    // A leader may have commits of its own under way. Its copy is corrupt, so another member will take the lead.
+    if (options_.was_served && databases_.leadership().write_term() != 0)
+      return Status(Code::kBusy, "this node is the leader");
 
     offer->exported.state.database = database_.id();
     offer->exported.state.name = database_.name();
@@ -90,12 +95,7 @@ Status Resync::check_page_size(const CheckpointRecord& state) {
 
 Status Resync::fetch(const Offer& offer) {
   const CheckpointRecord& state = offer.exported.state;
-  if (copy_) {
-    DQLITE_TRY(copy_->retarget(state));
-  } else {
-    DQLITE_TRY_VALUE(copy_, StagedCopy::open(databases_, state, is_cancelled_));
-  }
-
+  DQLITE_TRY(copy_->retarget(state));
   for (uint32_t i = 0; offer.hashes && i < state.page_count; i++) copy_->expect(i + 1, (*offer.hashes)[i]);
   return PageTransfer(databases_, offer.member, observer_)
       .run({{&*copy_, offer.exported.export_id, offer.hashes.has_value()}});

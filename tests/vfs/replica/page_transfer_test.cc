@@ -302,6 +302,22 @@ TEST(PageTransfer, a_lost_file_is_fetched_and_written_once) {
   }
 }
 
+TEST(PageTransfer, a_repair_survives_a_scan_that_outlasts_its_export) {
+  transfer();
+  receiver->databases().repairer().stop();
+  receiver->database().quarantine("it differs");
+  bool has_expired = false;
+  receiver->cluster().at_answer([&](const Question&, Result<Bytes>&) {
+    if (!std::exchange(has_expired, true))
+      sender.databases().responder().exports().expire(Clock::now() + StateExports::kIdleTime);
+  });
+
+  const auto never_cancels = [](std::optional<uint64_t>) { return false; };
+  check_succeeded(
+      Resync(receiver->databases(), receiver->database(), {.was_served = false}, never_cancels).run());
+  check_same_databases(sender, *receiver);
+}
+
 // The receiver has two databases in an old state, and lacks the third.
 TEST_GROUP(PageTransferFaults) {
   TemporaryDirectory sender_directory;

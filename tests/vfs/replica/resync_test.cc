@@ -522,7 +522,8 @@ TEST(Resync, an_older_member_provides_a_copy) {
 }
 
 TEST(Resync, a_copy_follows_a_database_that_shrinks_and_grows_between_attempts) {
-  const std::array changes{"DELETE FROM t WHERE id > 10; VACUUM", "UPDATE t SET x = randomblob(7000)",
+  const std::array changes{"UPDATE t SET x = 1 WHERE id = 1", "DELETE FROM t WHERE id > 10; VACUUM",
+                           "UPDATE t SET x = randomblob(7000)",
                            "INSERT INTO t(x) SELECT zeroblob(9000) FROM t"};
   std::atomic<size_t> exports{0};
   node->cluster().at_answer([&](const Question& question, Result<Bytes>&) {
