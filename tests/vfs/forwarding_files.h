@@ -20,6 +20,7 @@ class ForwardingFile : public DataFile {
   Status sync() override { return below_->sync(); }
   Result<FileInfo> info() override { return below_->info(); }
   void begin_write_back() override { below_->begin_write_back(); }
+  Extent next_data(uint64_t offset) override { return below_->next_data(offset); }
   void forget_cached() override { below_->forget_cached(); }
   bool is_open_elsewhere() override { return below_->is_open_elsewhere(); }
   Status lock(uint64_t offset, uint64_t length, LockKind kind) override {

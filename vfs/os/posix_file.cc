@@ -180,6 +180,14 @@ void PosixFile::begin_write_back() {
   if (errno != EINVAL && errno != ENOSYS && errno != EPERM && errno != EBADF) sync_error_ = errno;
 }
 
+DataFile::Extent PosixFile::next_data(uint64_t offset) {
+  const off_t begin = ::lseek(descriptor(), static_cast<off_t>(offset), SEEK_DATA);
+  if (begin < 0) return errno == ENXIO ? Extent{} : Extent{offset};
+
+  const off_t end = ::lseek(descriptor(), begin, SEEK_HOLE);
+  return {static_cast<uint64_t>(begin), end > begin ? static_cast<uint64_t>(end) : UINT64_MAX};
+}
+
 void PosixFile::forget_cached() {
   (void)::posix_fadvise(descriptor(), 0, 0, POSIX_FADV_DONTNEED);
 }

@@ -45,6 +45,7 @@ class PosixFile final : public DataFile {
   Status sync() override;
   void begin_write_back() override;
   Result<FileInfo> info() override;
+  Extent next_data(uint64_t offset) override;
   void forget_cached() override;
   bool is_open_elsewhere() override;
   Status lock(uint64_t offset, uint64_t length, LockKind kind) override;

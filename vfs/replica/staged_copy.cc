@@ -97,30 +97,36 @@ Status StagedCopy::find_staged_pages(const Cancel& is_cancelled) {
 
   DQLITE_TRY(discard_after(open_file()));
   DQLITE_TRY(discard_after(file_->truncate(pages_bytes(target_))));
-  const size_t size = target_.page_size;
-  const Bytes marker = zeros_marker(target_.page_size);
-  Bytes run(std::min<uint64_t>(kStagedScanBytes, pages_bytes(target_)));
+  const uint64_t size = target_.page_size;
+  const uint64_t file_end = pages_bytes(target_);
+  Bytes run;
 
-  for (uint64_t offset = 0; offset < pages_bytes(target_); offset += run.size()) {
+  for (uint64_t offset = 0; offset < file_end; offset += run.size()) {
     if (is_cancelled()) return interrupted();
 
-    const Result<size_t> got = file_->read(offset, run);
-    DQLITE_TRY(discard_after(got.status()));
-    for (size_t begin = 0; begin + size <= *got; begin += size) {
-      const auto number = static_cast<uint32_t>((offset + begin) / size + 1);
-      const std::span<uint8_t> page = std::span(run).subspan(begin, size);
-      if (codec::page_hash(number, page) == 0) continue;
+    const DataFile::Extent data = file_->next_data(offset);
+    if (data.begin >= file_end) break;
+    offset = data.begin / size * size;
+    const uint64_t data_end = (std::min(data.end, file_end) + size - 1) / size * size;
+    run.assign(std::min<uint64_t>(kStagedScanBytes, data_end - offset), 0);
 
-      // Page 1 has a stamp if the file was about to become the database's own.
-      if (number == 1) codec::make_canonical_page1(page);
-      const bool is_marker = local_page_count_ != 0 && std::ranges::equal(page, marker);
-      hashes_[number - 1] = is_marker ? 0 : codec::page_hash(number, page);
-      set_place(number, Place::kStaged);
-    }
+    DQLITE_TRY(discard_after(file_->read(offset, run).status()));
+    for (size_t begin = 0; begin < run.size(); begin += size)
+      note_staged(static_cast<uint32_t>((offset + begin) / size + 1), std::span(run).subspan(begin, size));
   }
 
   file_.reset();
   return Status::ok();
+}
+
+void StagedCopy::note_staged(uint32_t page_number, std::span<uint8_t> page) {
+  if (codec::page_hash(page_number, page) == 0) return;
+
+  // Page 1 has a stamp if the file was about to become the database's own.
+  if (page_number == 1) codec::make_canonical_page1(page);
+  const bool is_marker = local_page_count_ != 0 && std::ranges::equal(page, zeros_marker(target_.page_size));
+  hashes_[page_number - 1] = is_marker ? 0 : codec::page_hash(page_number, page);
+  set_place(page_number, Place::kStaged);
 }
 
 // --- comparing ---

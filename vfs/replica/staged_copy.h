@@ -68,6 +68,7 @@ class StagedCopy {
   void set_place(uint32_t page_number, Place place);
   Status find_corrupt_pages(DatabaseFile& local, const Cancel& is_cancelled);
   Status find_staged_pages(const Cancel& is_cancelled);
+  void note_staged(uint32_t page_number, std::span<uint8_t> page);
   Status open_file();
   Status write(uint32_t first_page, ByteView pages);
   Status discard_after(Status failure);
