@@ -131,6 +131,15 @@ void DatabaseFile::release() {
   state_->lock.reset();
 }
 
+bool DatabaseFile::is_open_elsewhere() {
+  std::shared_ptr<DataFile> file;
+  {
+    const SharedLock guard(state_->reads);
+    file = state_->file;
+  }
+  return file != nullptr && file->is_open_elsewhere();
+}
+
 void DatabaseFile::forget_cached() {
   std::shared_ptr<DataFile> file;
   {

@@ -186,6 +186,9 @@ class DatabaseFile {
       const CheckpointRecord& next, const std::string& path, std::vector<uint64_t> hashes, Deadline deadline,
       const std::function<void()>& before_copy = [] {});
 
+  // True if `take` would fail because of another program. Any thread.
+  bool is_open_elsewhere();
+
   // False if the file was deleted, truncated or overwritten, or if another file has its name. Any thread.
   bool has_path();
   // Checks only whether the file has its name, and not the content. kNotFound: it was deleted or moved.

@@ -576,7 +576,8 @@ Result<bool> DatabaseSet::install(const CheckpointRecord& record, StagedCopy* co
     if (copy == nullptr || !copy->is_complete()) return false;
 
     const Status installed = copy->install(database, Clock::now() + kInstallTimeout);
-    if (installed.code() == Code::kCorrupt && database.versions().file().failure().is_ok()) return false;
+    const bool needs_repair = installed.code() == Code::kCorrupt || installed.code() == Code::kFull;
+    if (needs_repair && database.versions().file().failure().is_ok()) return false;
     DQLITE_TRY(installed);
     return true;
   });

@@ -191,7 +191,7 @@ class DatabaseSet {
   // Moves one database to the state of a copy that arrived (vfs/replica/snapshot.h). Called on the applier
   // thread. False if its file has that state already.
   Result<bool> install(const CheckpointRecord& record, const PageSource& source);
-  // Does the same with fetched pages. If they are missing or do not fit the file, the database is left to the repairer.
+  // Does the same with fetched pages. If they are missing, or do not fit the file or the disk, the database is left to the repairer.
   Result<bool> install(const CheckpointRecord& record, StagedCopy* copy);
   // Gives the file at `path` to a database that has no page here: see DatabaseFile::take.
   Status install_file(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes);

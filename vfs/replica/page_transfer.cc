@@ -50,7 +50,7 @@ Status PageTransfer::run(const std::vector<Source>& sources) {
                                 " that a member exported at index " +
                                 std::to_string(source.copy->target().index)};
   }
-  DQLITE_TRY(check_space(sources));
+  DQLITE_TRY(plan_space(sources));
 
   for (const Source& source : sources) DQLITE_TRY(fetch_pages(source));
   return finish_all();
@@ -107,21 +107,24 @@ Status PageTransfer::compare_pages(const Source& source, const std::vector<uint3
 }
 
 // The databases are installed one at a time, and each frees its journal and its staged file.
-Status PageTransfer::check_space(const std::vector<Source>& sources) {
-  uint64_t missing_bytes = 0;
-  uint64_t install_bytes = 0;
+Status PageTransfer::plan_space(const std::vector<Source>& sources) {
+  uint64_t staged_bytes = 0;
+  missing_bytes_ = 0;
   for (const Source& source : sources) {
-    missing_bytes += uint64_t{source.copy->missing_pages()} * source.copy->target().page_size;
-    install_bytes = std::max(install_bytes, source.copy->install_bytes());
+    *missing_bytes_ += uint64_t{source.copy->missing_pages()} * source.copy->target().page_size;
+    staged_bytes += source.copy->missing_disk_bytes();
+    install_bytes_ = std::max(install_bytes_, source.copy->install_bytes());
   }
-  missing_bytes_ = missing_bytes;
+  return check_space(staged_bytes + install_bytes_);
+}
 
+Status PageTransfer::check_space(uint64_t needed_bytes) {
   const std::string& directory = databases_.paths().node_directory;
   const Result<uint64_t> free_bytes = databases_.files().free_bytes(directory);
-  if (!free_bytes.is_ok() || missing_bytes + install_bytes <= *free_bytes) return Status::ok();
+  if (!free_bytes.is_ok() || needed_bytes <= *free_bytes) return Status::ok();
   return {Code::kFull, "not enough disk space in " + directory + ": the changed pages need " +
-                           megabytes_text(missing_bytes + install_bytes) + "; free at least " +
-                           megabytes_text(missing_bytes + install_bytes - *free_bytes) + " more"};
+                           megabytes_text(needed_bytes) + "; free at least " +
+                           megabytes_text(needed_bytes - *free_bytes) + " more"};
 }
 
 Status PageTransfer::fetch_pages(const Source& source) {
@@ -161,6 +164,8 @@ Status PageTransfer::store_pages(StagedCopy& copy, const std::vector<uint32_t>& 
                                 std::to_string(page_numbers.size()) + " pages of " + copy.target().name};
   }
 
+  // The Raft log may have grown. A write that fails would cost all staged pages of the database.
+  DQLITE_TRY(check_space(*missing_bytes_ + install_bytes_));
   for (size_t begin = 0, end = 0; begin < page_numbers.size(); begin = end) {
     while (end < page_numbers.size() && page_numbers[end] - page_numbers[begin] == end - begin) end++;
     DQLITE_TRY(copy.store(page_numbers[begin], pages.subspan(begin * size, (end - begin) * size)));

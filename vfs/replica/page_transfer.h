@@ -52,7 +52,8 @@ class PageTransfer {
 
   Status compare_ranges(const Source& source, std::vector<uint32_t>& differing);
   Status compare_pages(const Source& source, const std::vector<uint32_t>& ranges);
-  Status check_space(const std::vector<Source>& sources);
+  Status plan_space(const std::vector<Source>& sources);
+  Status check_space(uint64_t needed_bytes);
   Status fetch_pages(const Source& source);
   Status request_pages(const Source& source, std::vector<uint32_t> page_numbers);
   Status store_pages(StagedCopy& copy, const std::vector<uint32_t>& page_numbers, ByteView pages);
@@ -67,6 +68,7 @@ class PageTransfer {
   const Observer observer_;
   std::deque<Request> window_;
   std::optional<uint64_t> missing_bytes_;
+  uint64_t install_bytes_ = 0;
 };
 
 // Waits for an answer, as long as `is_cancelled` allows.

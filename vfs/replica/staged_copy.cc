@@ -29,14 +29,20 @@ Result<StagedCopy> StagedCopy::open(DatabaseSet& databases, const CheckpointReco
   StagedCopy copy(databases.files(), databases.staging().path_of(target.database));
   DQLITE_TRY(copy.retarget(target));
 
-  if (const SharedDatabase database = databases.find_id(target.database)) {
+  const SharedDatabase database = databases.find_id(target.database);
+  if (database != nullptr) {
     DatabaseFile& local = database->versions().file();
-    const bool is_lost = local.state() == FileState::kAwaitingCopy;
-    copy.local_page_count_ = is_lost ? 0 : database->committed().file_page_count;
+    copy.is_lost_ = local.state() == FileState::kAwaitingCopy;
+    copy.local_page_count_ = copy.is_lost_ ? 0 : database->committed().file_page_count;
     local.expected_hashes(1, copy.hashes_);
-    if (database->is_quarantined() || local.state() == FileState::kOverwritten)
-      DQLITE_TRY(copy.find_corrupt_pages(local, is_cancelled));
+    copy.has_read_local_ = database->is_quarantined() || local.state() == FileState::kOverwritten;
+    if (copy.has_read_local_) DQLITE_TRY(copy.find_corrupt_pages(local, is_cancelled));
   }
+
+  // A program may have opened the empty file before the database has arrived.
+  const SharedDatabase named = database != nullptr ? database : databases.find_name(target.name);
+  copy.replaces_file_ =
+      copy.local_page_count_ == 0 && (named == nullptr || !named->versions().file().is_open_elsewhere());
 
   DQLITE_TRY(copy.find_staged_pages(is_cancelled));
   return copy;
@@ -150,6 +156,18 @@ bool StagedCopy::has_target_hashes() const {
 
 // --- fetching ---
 
+// A single small page takes a whole block of the sparse file.
+uint64_t StagedCopy::missing_disk_bytes() const {
+  constexpr uint32_t kBlockBytes = 4096;
+  const size_t block_pages = std::max<uint32_t>(1, kBlockBytes / target_.page_size);
+  uint64_t blocks = 0;
+  for (size_t begin = 0; missing_pages_ != 0 && begin < places_.size(); begin += block_pages) {
+    const auto block = std::span(places_).subspan(begin, std::min(block_pages, places_.size() - begin));
+    if (std::ranges::count(block, Place::kMissing) != 0) blocks++;
+  }
+  return blocks * block_pages * target_.page_size;
+}
+
 Status StagedCopy::store(uint32_t first_page, ByteView pages) {
   const size_t size = target_.page_size;
   for (size_t i = 0; i < pages.size() / size; i++) {
@@ -207,15 +225,24 @@ Status StagedCopy::discard_after(Status failure) {
 // --- installing ---
 
 uint64_t StagedCopy::install_bytes() const {
-  if (local_page_count_ == 0) return 0;
+  const uint64_t new_pages = target_.page_count - std::min(local_page_count_, target_.page_count);
+  const uint64_t sums_bytes = new_pages * sizeof(uint64_t);
+  if (replaces_file_) return sums_bytes;
 
+  // A page takes space in the journal or in the growing file. That of a lost file may take both.
   constexpr uint64_t kJournalBytesPerPage = 8;
   const uint64_t changed = places_.size() - static_cast<uint64_t>(std::ranges::count(places_, Place::kLocal));
   const uint64_t truncated = local_page_count_ - std::min(local_page_count_, target_.page_count);
-  return (changed + truncated) * (target_.page_size + kJournalBytesPerPage);
+  return sums_bytes + ((is_lost_ ? 2 : 1) * changed + truncated) * (target_.page_size + kJournalBytesPerPage);
 }
 
 Status StagedCopy::install(Database& database, Deadline deadline) {
+  if (local_page_count_ != 0 && !has_read_local_) {
+    // The local pages were not read, and another program may have overwritten them meanwhile.
+    DQLITE_TRY(database.availability());
+    if (Status checked = database.check_page(1); checked.code() == Code::kCorrupt) return checked;
+  }
+
   // The descriptor of a database file may never be closed [V-C6], so it is closed before the file becomes one.
   file_.reset();
   if (local_page_count_ == 0 && has_file_ && target_.page_count != 0) {

@@ -42,6 +42,8 @@ class StagedCopy {
 
   // --- fetching ---
   [[nodiscard]] uint32_t missing_pages() const { return missing_pages_; }
+  // Returns the disk space that the missing pages will take in the staged file.
+  [[nodiscard]] uint64_t missing_disk_bytes() const;
   [[nodiscard]] bool is_missing(uint32_t page_number) const {
     return places_[page_number - 1] == Place::kMissing;
   }
@@ -54,7 +56,7 @@ class StagedCopy {
 
   // --- installing ---
   [[nodiscard]] bool is_complete() const { return missing_pages_ == 0 && has_target_hashes(); }
-  // Returns the disk space that the journal and the growth of the local file will take.
+  // Returns the disk space that the journal, the page sums and the growth of the local file will take.
   [[nodiscard]] uint64_t install_bytes() const;
   // Moves `database` to the target. kCorrupt, and nothing has changed: its file has changed since `open`, or a staged
   // page is corrupt.
@@ -82,6 +84,9 @@ class StagedCopy {
 
   CheckpointRecord target_;
   uint32_t local_page_count_ = 0;  // 0 if the local file is empty or lost
+  bool is_lost_ = false;
+  bool has_read_local_ = false;  // true if the local pages were compared with their hashes
+  bool replaces_file_ = false;   // true if the staged file is expected to become the database's own
   // These two have an element for each page of the target.
   std::vector<uint64_t> hashes_;
   std::vector<Place> places_;

@@ -2,8 +2,8 @@
 //
 //   dqlite-node/incoming-<id>    one for each database whose pages differ
 //
-// These files outlive a failed transfer and a restart, so that the next transfer sends no page twice. One transfer at
-// a time may use them, whether it belongs to a snapshot or to a repair. Any thread.
+// Unless writing it fails, such a file outlives an interrupted transfer and a restart, so that the next transfer
+// sends no page twice. One transfer at a time may use the files, whether it belongs to a snapshot or to a repair. Any thread.
 #pragma once
 
 #include <atomic>

@@ -161,7 +161,7 @@ TEST(PageTransfer, a_new_member_gets_and_writes_each_database_once) {
 TEST(PageTransfer, one_percent_of_changes_costs_little_more) {
   transfer();
   Sql(sender).run("UPDATE t SET x = randomblob(900) WHERE id % 100 = 0");
-  files.free = kBytes / 20;
+  files.free = kBytes * 6 / 100;  // each of these small pages takes a block of the staged file
   transfer();
   CHECK(sent() < kBytes / 50);
   CHECK(files.written < kBytes / 20);
@@ -316,6 +316,37 @@ TEST(PageTransfer, a_repair_survives_a_scan_that_outlasts_its_export) {
   check_succeeded(
       Resync(receiver->databases(), receiver->database(), {.was_served = false}, never_cancels).run());
   check_same_databases(sender, *receiver);
+}
+
+TEST(PageTransfer, a_disk_that_fills_meanwhile_keeps_the_fetched_pages) {
+  receiver->cluster().at_answer([this](const Question&, Result<Bytes>&) {
+    if (sent() > kBytes / 2) files.free = 0;
+  });
+  CHECK(fetch_snapshot(*receiver, sender).code() == Code::kFull);
+
+  files.free = UINT64_MAX;
+  restart();
+  transfer();
+  CHECK(sent() < kBytes * 11 / 20);
+}
+
+TEST(PageTransfer, the_space_includes_the_copy_into_a_file_that_another_program_has_open) {
+  Sql replicated(*receiver);
+  Sql stock(stock_uri(*receiver));
+  STRCMP_EQUAL("0", stock.value("SELECT count(*) FROM sqlite_schema").c_str());
+  files.free = kBytes * 3 / 2;
+  CHECK(fetch_snapshot(*receiver, sender).code() == Code::kFull);
+}
+
+TEST(PageTransfer, a_file_that_is_overwritten_during_the_fetch_is_replaced_whole) {
+  transfer();
+  add_page_rows(sender, "app.db", 1);
+  const std::string path = receiver->directory() + "/app.db";
+  check_succeeded(fetch_snapshot(*receiver, sender, [&] { std::filesystem::resize_file(path, kBytes / 2); }));
+
+  wait_until_available(*receiver);
+  sender.checkpoint();
+  CHECK(file_content(sender.directory() + "/app.db") == file_content(path));
 }
 
 // The receiver has two databases in an old state, and lacks the third.
