@@ -10,12 +10,15 @@ namespace {
 
 // The window has 2 MiB. Answers are small, because the leader's loop thread sends them between its commits.
 constexpr size_t kWindowRequests = 16;
+// A member before version 0.16.0 sends each answer again ten times a second, as long as it travels.
+constexpr size_t kOlderMemberWindowRequests = 2;
 constexpr size_t kTransferAnswerBytes = 128 << 10;
 constexpr uint32_t kRangesPerPageRequest = kTransferAnswerBytes / sizeof(uint64_t) / kRangePages;
 // The sender reads 2 MB of page sums for such a request.
 constexpr uint32_t kRangesPerRangeRequest = 1024;
-// For a member that responds, but does not finish the answer, as with a disk that hangs.
-constexpr std::chrono::seconds kTransferAnswerTimeout{60};
+// For a member that responds, but does not finish the answer, as with a disk that hangs. The applier may wait
+// meanwhile (vfs/replica/resync.h).
+constexpr std::chrono::seconds kTransferAnswerTimeout{10};
 constexpr std::chrono::milliseconds kTransferCancelInterval{50};
 
 Result<std::vector<uint64_t>> decode_hashes(ByteView answer, size_t count, const CheckpointRecord& state) {
@@ -31,13 +34,17 @@ std::string megabytes_text(uint64_t bytes) {
   return std::to_string((bytes + kMegabyte - 1) / kMegabyte) + " MB";
 }
 
-// A full disk stays full until somebody acts, and each attempt compares all hashes again.
+// A fault of a disk tends to last, and each attempt compares all hashes again.
 Clock::duration pause_after(const Status& failure, Clock::duration duration) {
-  if (failure.code() != Code::kFull) return {};
+  const Code code = failure.code();
+  if (code != Code::kFull && code != Code::kIo && code != Code::kCorrupt) return {};
   return std::clamp<Clock::duration>(20 * duration, std::chrono::seconds(1), std::chrono::seconds(30));
 }
 
 Status PageTransfer::run(const std::vector<Source>& sources) {
+  const bool is_older = std::ranges::any_of(sources, &Source::is_of_older_member);
+  window_requests_ = is_older ? kOlderMemberWindowRequests : kWindowRequests;
+
   std::vector<std::vector<uint32_t>> differing(sources.size());
   for (size_t i = 0; i < sources.size(); i++) DQLITE_TRY(compare_ranges(sources[i], differing[i]));
   DQLITE_TRY(finish_all());
@@ -57,7 +64,7 @@ Status PageTransfer::run(const std::vector<Source>& sources) {
 }
 
 Status PageTransfer::compare_ranges(const Source& source, std::vector<uint32_t>& differing) {
-  if (source.is_compared) return Status::ok();
+  if (source.is_of_older_member) return Status::ok();
 
   const StagedCopy& copy = *source.copy;
   const uint32_t page_count = copy.target().page_count;
@@ -178,7 +185,7 @@ Status PageTransfer::store_pages(StagedCopy& copy, const std::vector<uint32_t>& 
 // --- the window ---
 
 Status PageTransfer::request(const Question& question, Handler handle) {
-  if (window_.size() == kWindowRequests) DQLITE_TRY(finish_oldest());
+  if (window_.size() == window_requests_) DQLITE_TRY(finish_oldest());
 
   window_.push_back(
       {databases_.replicator().send_question(member_, encode_question(question)), std::move(handle)});

@@ -30,9 +30,10 @@ class PageTransfer {
   struct Source {
     StagedCopy* copy = nullptr;
     uint64_t export_id = 0;
-    bool is_compared = false;  // true if the copy knows the hash of each page already
+    bool is_of_older_member =
+        false;  // true if the hashes of all pages came with the export, and the copy has them
   };
-  // Is called at least ten times a second, and returns true to cancel the transfer. `missing_bytes` is unset until
+  // Is called for each answer and while the transfer waits for one, and returns true to cancel the transfer. `missing_bytes` is unset until
   // the hashes have been compared.
   using Observer = std::function<bool(std::optional<uint64_t> missing_bytes)>;
 
@@ -67,6 +68,7 @@ class PageTransfer {
   const uint64_t member_;
   const Observer observer_;
   std::deque<Request> window_;
+  size_t window_requests_ = 0;
   std::optional<uint64_t> missing_bytes_;
   uint64_t install_bytes_ = 0;
 };

@@ -25,7 +25,7 @@ constexpr std::chrono::milliseconds kComparisonPausePerDatabase{1};
 std::string fetch_progress(uint64_t missing_bytes, const Status& failure) {
   if (missing_bytes != 0) return "; " + megabytes_text(missing_bytes) + " remain to be fetched";
   if (failure.is_ok()) return "";
-  if (failure.code() == Code::kFull) return "; " + failure.message();
+  if (failure.code() == Code::kFull || failure.code() == Code::kBusy) return "; " + failure.message();
   return "; the last attempt failed (" + failure.message() +
          "); if no member can provide it, restart the node, or load a copy with dqlite-ctl restore";
 }
