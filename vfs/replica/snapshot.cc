@@ -140,14 +140,6 @@ Status install_fetched(DatabaseSet& databases, const SnapshotHeader& header, Sta
   return Status::ok();
 }
 
-// A repair continues with the pages that were fetched for a quarantined database.
-void remove_staged_pages(DatabaseSet& databases) {
-  databases.staging().remove_unneeded([&databases](uint64_t id) {
-    const SharedDatabase database = databases.find_id(id);
-    return database != nullptr && database->is_quarantined();
-  });
-}
-
 // Moves every database to a stream that is complete and durable, and removes the stream. `moved`: how many
 // have moved.
 Status install_complete(DatabaseSet& databases, std::unique_ptr<IncomingStream> stream, StagedCopies copies,
@@ -353,7 +345,7 @@ Status SnapshotWriter::install() {
 }
 
 Status discard_kept_stream(DatabaseSet& databases) {
-  if (const StagingArea::Lock staging = databases.staging().try_lock()) remove_staged_pages(databases);
+  if (!databases.staging().list().empty()) databases.snapshot_fetcher().discard_pages();
   return IncomingStream::discard(databases.files(), directory_of(databases));
 }
 

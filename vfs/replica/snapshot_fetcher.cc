@@ -36,17 +36,36 @@ Result<std::optional<StagedCopy>> open_staged_copy(DatabaseSet& databases, const
   return std::optional(std::move(copy));
 }
 
+void remove_staged_pages(DatabaseSet& databases) {
+  for (const uint64_t id : databases.staging().list()) {
+    const SharedDatabase database = databases.find_id(id);
+    if (database == nullptr || !database->is_quarantined()) databases.staging().remove(id);
+  }
+}
+
+void SnapshotFetcher::discard_pages() {
+  must_discard_ = true;
+  (void)worker_.try_start();  // if that fails, the next start removes them
+  worker_.wake();
+}
+
 Result<std::shared_ptr<SnapshotFetch>> SnapshotFetcher::begin(SnapshotHeader header, uint64_t member) {
   DQLITE_TRY(worker_.try_start());
 
   auto work = std::make_shared<SnapshotFetch>(std::move(header), member);
   const MutexLock lock(mutex_);
   waiting_ = work;
+  must_discard_ = false;
   worker_.wake();
   return work;
 }
 
 Deadline SnapshotFetcher::step() {
+  if (must_discard_) {
+    const StagingArea::Lock staging = databases_.staging().try_lock();
+    if (staging == nullptr) return Clock::now() + kStagingRetryInterval;
+    if (must_discard_.exchange(false)) remove_staged_pages(databases_);
+  }
   if (Clock::now() < paused_until_) return paused_until_;
 
   std::shared_ptr<SnapshotFetch> work;

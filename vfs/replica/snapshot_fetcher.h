@@ -39,6 +39,8 @@ class SnapshotFetcher {
 
   // Never waits. An earlier fetch must have been cancelled.
   Result<std::shared_ptr<SnapshotFetch>> begin(SnapshotHeader header, uint64_t member);
+  // Has `remove_staged_pages` called as soon as no transfer runs, unless another fetch begins first. Never waits.
+  void discard_pages();
   // Cancels the fetch, and waits for the end of the thread.
   void stop() { worker_.join(); }
 
@@ -49,6 +51,7 @@ class SnapshotFetcher {
   DatabaseSet& databases_;
   Mutex mutex_;
   std::weak_ptr<SnapshotFetch> waiting_ DQLITE_GUARDED_BY(mutex_);
+  std::atomic<bool> must_discard_{false};
   Deadline paused_until_;  // belongs to the thread
   base::Worker worker_{"dqlite-snapshot", [this] { return step(); }};
 };
@@ -56,5 +59,7 @@ class SnapshotFetcher {
 // Opens the copy into which the pages of `record` are fetched. Returns nothing if this node needs no page of it.
 Result<std::optional<StagedCopy>> open_staged_copy(DatabaseSet& databases, const CheckpointRecord& record,
                                                    const Cancel& is_cancelled);
+// Removes the staged files, except those of quarantined databases, with which a repair continues.
+void remove_staged_pages(DatabaseSet& databases);
 
 }  // namespace dqlite::vfs

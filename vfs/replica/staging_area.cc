@@ -18,17 +18,19 @@ void StagingArea::remove(uint64_t database) {
   (void)files_.remove(path_of(database));
 }
 
-void StagingArea::remove_unneeded(const std::function<bool(uint64_t database)>& is_needed) {
+std::vector<uint64_t> StagingArea::list() {
   const Result<std::vector<std::string>> names = files_.list(node_directory_);
-  if (!names.is_ok()) return;
+  if (!names.is_ok()) return {};
 
+  std::vector<uint64_t> databases;
   for (const std::string& name : *names) {
     if (!name.starts_with(kStagedPrefix)) continue;
 
     uint64_t database = 0;
     std::from_chars(name.data() + kStagedPrefix.size(), name.data() + name.size(), database);
-    if (database != 0 && !is_needed(database)) remove(database);
+    if (database != 0) databases.push_back(database);
   }
+  return databases;
 }
 
 }  // namespace dqlite::vfs

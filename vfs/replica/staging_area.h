@@ -7,9 +7,9 @@
 #pragma once
 
 #include <atomic>
-#include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "vfs/os/files.h"
 
@@ -32,8 +32,8 @@ class StagingArea {
   [[nodiscard]] std::string path_of(uint64_t database) const;
   // Best effort, because a file that stays only takes space.
   void remove(uint64_t database);
-  // Removes the files of all databases for which `is_needed` returns false. Best effort.
-  void remove_unneeded(const std::function<bool(uint64_t database)>& is_needed);
+  // Returns the databases that have a file, or none if the directory cannot be read.
+  std::vector<uint64_t> list();
 
  private:
   Files& files_;

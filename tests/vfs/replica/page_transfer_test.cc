@@ -80,12 +80,16 @@ void check_succeeded(const Status& status) {
   if (!status.is_ok()) FAIL(status.message().c_str());
 }
 
-void wait_until_available(TestNode& node) {
+void wait_for_transfer(const std::function<bool()>& condition) {
   const Deadline deadline = Clock::now() + std::chrono::minutes(2);
-  while (node.database().is_quarantined()) {
+  while (!condition()) {
     CHECK(Clock::now() < deadline);
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
   }
+}
+
+void wait_until_available(TestNode& node) {
+  wait_for_transfer([&node] { return !node.database().is_quarantined(); });
 }
 
 void check_same_databases(TestNode& sender, TestNode& receiver) {
@@ -236,11 +240,14 @@ TEST(PageTransfer, an_interrupted_transfer_resumes_after_a_restart) {
 TEST(PageTransfer, unneeded_staged_pages_are_discarded) {
   fail_after_half();
   CHECK_FALSE(fetch_snapshot(*receiver, sender).is_ok());
-  receiver->databases().snapshot_fetcher().stop();
   LONGS_EQUAL(1, staged_file_count(files, *receiver));
 
+  // The request outlasts a repair that is running.
+  StagingArea::Lock repair;
+  while (repair == nullptr) repair = receiver->databases().staging().try_lock();
   check_succeeded(discard_kept_stream(receiver->databases()));
-  LONGS_EQUAL(0, staged_file_count(files, *receiver));
+  repair.reset();
+  wait_for_transfer([this] { return staged_file_count(files, *receiver) == 0; });
 }
 
 TEST(PageTransfer, a_shortage_of_space_is_reported_before_any_page_is_sent) {
