@@ -8,7 +8,8 @@ namespace dqlite::vfs {
 namespace {
 
 constexpr size_t kSumSize = 8;
-constexpr size_t kSumsInBlock = 512;  // 4096 bytes: a block of the disk is written whole
+constexpr size_t kSumsInBlock = 512;       // 4096 bytes: a block of the disk is written whole
+constexpr size_t kSumsAtOnce = 128 << 10;  // so that a large table is not in memory twice
 
 }  // namespace
 
@@ -54,15 +55,20 @@ Bytes PageSums::encode(size_t first, size_t count) const {
 
 Result<PageSums> PageSums::load(Files& files, const std::string& path, uint32_t page_count) {
   DQLITE_TRY_VALUE(auto file, files.open(path, false));
-  Bytes bytes(size_t{page_count} * kSumSize);
-  DQLITE_TRY_VALUE(auto got, file->read(0, bytes));
-  if (got != bytes.size()) {
-    return Status(Code::kCorrupt,
-                  path + " has " + std::to_string(got) + " bytes, expected " + std::to_string(bytes.size()));
+  std::vector<uint64_t> sums;
+  sums.reserve(page_count);
+  Bytes bytes;
+  while (sums.size() < page_count) {
+    const size_t offset = sums.size() * kSumSize;
+    bytes.resize(std::min(kSumsAtOnce, page_count - sums.size()) * kSumSize);
+    DQLITE_TRY_VALUE(const size_t got, file->read(offset, bytes));
+    if (got != bytes.size()) {
+      return Status(Code::kCorrupt, path + " has " + std::to_string(offset + got) + " bytes, expected " +
+                                        std::to_string(size_t{page_count} * kSumSize));
+    }
+
+    for (codec::Reader in(bytes); in.remaining() != 0;) sums.push_back(in.u64());
   }
-  std::vector<uint64_t> sums(page_count);
-  codec::Reader in(bytes);
-  for (uint64_t& sum : sums) sum = in.u64();
   return PageSums(std::move(sums));
 }
 
@@ -70,7 +76,10 @@ Status PageSums::save(Files& files, const std::string& path) const {
   Result<std::shared_ptr<DataFile>> file = files.open(path, true);
   if (file.status().code() == Code::kRefused && free_name(files, path)) file = files.open(path, true);
   DQLITE_TRY(file);
-  return (*file)->write(0, encode(0, sums_.size()));
+
+  for (size_t first = 0; first < sums_.size(); first += kSumsAtOnce)
+    DQLITE_TRY((*file)->write(first * kSumSize, encode(first, std::min(kSumsAtOnce, sums_.size() - first))));
+  return Status::ok();
 }
 
 Status PageSums::save_changed(Files& files, const std::string& path,
