@@ -376,12 +376,16 @@ TEST_GROUP(PageTransferFaults) {
     add_page_rows(sender, "third.db", 5);
   }
 
-  // Without another member, a restart finds either the whole old state or the whole new one.
-  void check_restart(FaultDisk & disk) {
+  // Without another member, a restart finds either the whole old state or the whole new one. Only a lack of
+  // space leaves a database to the repairer.
+  void check_restart(FaultDisk & disk, bool was_full = false) {
     FaultFiles files(disk);
     const std::unique_ptr<TestNode> receiver = start_receiver(receiver_directory.path(), files);
-    for (const SharedDatabase& database : receiver->databases().databases())
+    if (was_full) receiver->cluster().set_other(&sender.databases());
+    for (const SharedDatabase& database : receiver->databases().databases()) {
+      if (was_full) wait_for_transfer([&database] { return !database->is_quarantined(); });
       check_succeeded(verify_copy(*database, {}).status);
+    }
 
     const bool is_new =
         receiver->database().committed().mark.index == sender.database().committed().mark.index;
@@ -426,7 +430,7 @@ TEST(PageTransferFaults, a_failure_of_any_call_loses_nothing) {
         has_failed = disk->recent_calls() >= call;
       }
       disk->power_loss(FaultDisk::Survival::kRandom, call);
-      check_restart(*disk);
+      check_restart(*disk, code == Code::kFull);
     }
   }
   CHECK(call > 100);
