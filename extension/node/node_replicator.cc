@@ -246,12 +246,12 @@ Result<std::vector<uint64_t>> NodeReplicator::members_to_ask(bool only_leader) {
   return members;
 }
 
-vfs::PendingAnswer NodeReplicator::send_question(uint64_t member, Bytes question) {
+vfs::PendingAnswer NodeReplicator::send_question(uint64_t member, const Bytes& question) {
   raft::Node* opened = node();
   if (opened == nullptr) return [](Deadline) { return not_open_yet(); };
 
   const std::shared_ptr<raft::PendingAnswer> pending =
-      opened->inquire(member, std::make_shared<const Bytes>(std::move(question)), kTransferSilence);
+      opened->inquire(member, std::make_shared<const Bytes>(question), kTransferSilence);
   return [this, member, pending](Deadline deadline) {
     std::optional<Result<Bytes>> answer = pending->wait(deadline);
     if (answer && answer->status().code() == Code::kTimeout) note_silence(member);

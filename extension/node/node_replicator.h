@@ -49,7 +49,7 @@ class NodeReplicator : public vfs::Replicator {
   Result<Bytes> ask_others(const Bytes& question, Deadline deadline) override;
   std::vector<Result<Bytes>> ask_each(const Bytes& question, Deadline deadline) override;
   Result<std::vector<uint64_t>> members_to_ask(bool only_leader) override;
-  vfs::PendingAnswer send_question(uint64_t member, Bytes question) override;
+  vfs::PendingAnswer send_question(uint64_t member, const Bytes& question) override;
   Result<Bytes> ask_leader(const Bytes& question, Deadline deadline) override;
   std::string fault() override;
   std::string leader_address() override;

@@ -464,7 +464,7 @@ Result<std::vector<uint64_t>> FakeReplicator::members_to_ask(bool only_leader) {
   return std::vector<uint64_t>(other_ == nullptr ? 0 : 1, 2);
 }
 
-PendingAnswer FakeReplicator::send_question(uint64_t /*member*/, Bytes question) {
+PendingAnswer FakeReplicator::send_question(uint64_t /*member*/, const Bytes& question) {
   DatabaseSet* other = nullptr;
   AnswerHook hook;
   {

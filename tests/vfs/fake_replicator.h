@@ -60,7 +60,7 @@ class FakeReplicator : public Replicator {
   Result<Bytes> ask_others(const Bytes& question, Deadline deadline) override;
   std::vector<Result<Bytes>> ask_each(const Bytes& question, Deadline deadline) override;
   Result<std::vector<uint64_t>> members_to_ask(bool only_leader) override;
-  PendingAnswer send_question(uint64_t member, Bytes question) override;
+  PendingAnswer send_question(uint64_t member, const Bytes& question) override;
   std::string fault() override { return "a test"; }
   std::string leader_address() override { return "127.0.0.1:9999"; }
 

@@ -127,7 +127,7 @@ class Replicator {
     return std::vector<uint64_t>();
   }
   // Sends a question to one member, and does not wait.
-  virtual PendingAnswer send_question(uint64_t /*member*/, Bytes /*question*/) {
+  virtual PendingAnswer send_question(uint64_t /*member*/, const Bytes& /*question*/) {
     return [](Deadline) { return Status(Code::kNoQuorum, kNoLeader); };
   }
   // Texts for messages: the reason for kFailed, kRemoved or kJoining, if there is more to say than that, and

@@ -55,7 +55,7 @@ PageChanges changes_of(const std::vector<PageImage>& pages, uint32_t page_size) 
     if (page.number != lock_byte_page(page_size)) changes.add(page.number, page.hash());
   }
 
-  changes.source = [&pages, position = pages.begin()](uint32_t number, std::span<uint8_t> out) mutable {
+  changes.source = [position = pages.begin()](uint32_t number, std::span<uint8_t> out) mutable {
     while (position->number != number) ++position;
     return position->read(out);
   };

@@ -210,7 +210,7 @@ Status StagedCopy::sync() {
   if (!has_file_) return Status::ok();
 
   DQLITE_TRY(open_file());
-  const Status synced = discard_after(file_->sync());
+  Status synced = discard_after(file_->sync());
   file_.reset();
   return synced;
 }

@@ -385,7 +385,6 @@ TEST(Drop, a_snapshot_arrives_although_its_header_is_longer_than_the_receivers) 
   for (int i = 0; i < 20; i++) create_with(leader.node, std::string(200, 'x') + std::to_string(i), "more");
   leader.node.checkpoint();
   const Bytes stream = stream_of(leader.node);
-  CHECK_TRUE(receive(follower.node, stream).code() == Code::kBusy);
   CHECK_TRUE(receive(follower.node, stream).is_ok());
   STRCMP_EQUAL(inventory(leader.node).c_str(), inventory(follower.node).c_str());
 }
