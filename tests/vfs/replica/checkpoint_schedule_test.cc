@@ -103,7 +103,7 @@ TEST_GROUP(FileSchedule) {
     lagging[name] = ++index;
   }
   // Does what the checkpointer does, and returns the names of the files that it has updated.
-  std::string run(milliseconds time, bool succeeds = true) {
+  std::string pass(milliseconds time, bool succeeds = true) {
     updates.clear();
     for (const auto end = now + time; now < end; now += milliseconds(250)) {
       while (const auto name = schedule.begin_requested(now)) update(*name, succeeds);
@@ -123,7 +123,7 @@ TEST_GROUP(FileSchedule) {
     for (int i = 0; i < commits; i++) {
       commit("a");
       if (closes) schedule.request("a", FileUpdate::kLastClose, now);
-      count += run(seconds(2)).size();
+      count += pass(seconds(2)).size();
     }
     return count;
   }
@@ -133,36 +133,36 @@ TEST(FileSchedule, a_file_is_due_a_second_after_its_own_last_commit) {
   commit("a");
   for (int i = 0; i < 4; i++) {
     commit("b");
-    CHECK_EQUAL("", run(milliseconds(250)));
+    CHECK(pass(milliseconds(250)) == "");
   }
   commit("b");
-  CHECK_EQUAL("a", run(milliseconds(250)));
+  CHECK(pass(milliseconds(250)) == "a");
 }
 
 TEST(FileSchedule, the_oldest_file_is_first_and_a_failed_one_waits_again) {
   commit("b");
-  run(milliseconds(250));
+  pass(milliseconds(250));
   commit("a");
-  run(milliseconds(250));
+  pass(milliseconds(250));
   now += seconds(2);
-  CHECK_EQUAL("ba", run(seconds(1), false));
-  CHECK_EQUAL("ab", run(milliseconds(250)));
+  CHECK(pass(seconds(1), false) == "ba");
+  CHECK(pass(milliseconds(250)) == "ab");
 }
 
 TEST(FileSchedule, recurring_commits_back_off_until_the_database_is_idle) {
   CHECK_EQUAL(1U, recur(100, false));
   commit("b");
-  CHECK_EQUAL("ab", run(seconds(30)));
+  CHECK(pass(seconds(30)) == "ab");
 
   commit("a");
-  CHECK_EQUAL("a", run(milliseconds(1250)));
+  CHECK(pass(milliseconds(1250)) == "a");
 }
 
 TEST(FileSchedule, a_checkpoint_of_the_cluster_after_the_pause_counts_for_the_backoff) {
   commit("a");
-  run(seconds(1));
+  pass(seconds(1));
   lagging.clear();
-  run(seconds(1));
+  pass(seconds(1));
   CHECK_EQUAL(0U, recur(10, false));
 }
 
@@ -178,7 +178,7 @@ TEST(FileSchedule, a_few_closes_are_due_within_a_second) {
     CHECK(due == now + milliseconds(i == 0 ? 0 : 750));
     CHECK(schedule.request("a", FileUpdate::kLastClose, now) == due);
     CHECK(schedule.is_pending("a", due));
-    CHECK_EQUAL("a", run(milliseconds(i == 0 ? 250 : 1000)));
+    CHECK(pass(milliseconds(i == 0 ? 250 : 1000)) == "a");
     CHECK_FALSE(schedule.is_pending("a", due));
   }
 }
@@ -187,7 +187,7 @@ TEST(FileSchedule, a_connection_for_each_commit_backs_off_too) {
   recur(30, true);
   CHECK_EQUAL(10U, recur(150, true));
 
-  run(seconds(30));
+  pass(seconds(30));
   CHECK(schedule.request("a", FileUpdate::kLastClose, now) == now);
 }
 
