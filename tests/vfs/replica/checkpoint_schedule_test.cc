@@ -133,7 +133,7 @@ TEST(FileSchedule, a_file_is_due_a_second_after_its_own_last_commit) {
   commit("a");
   for (int i = 0; i < 4; i++) {
     commit("b");
-    CHECK(pass(milliseconds(250)) == "");
+    CHECK(pass(milliseconds(250)).empty());
   }
   commit("b");
   CHECK(pass(milliseconds(250)) == "a");
