@@ -92,7 +92,7 @@ class DeletedDirectoryTest(SharingTest):
         os.rename(self.directory / "n1", self.directory / "moved")
         (self.directory / "n2").mkdir()
         host.run(lambda: connect("file:n2/app.db?vfs=dqlite").close())  # a start ends the nodes that are gone
-        self.assertEqual(2, threads_of(host).count("dqlite-ckpt\n"))
+        wait_until(lambda: threads_of(host).count("dqlite-ckpt\n") == 2, "the threads of both nodes")  # a thread names itself
         os.rename(self.directory / "moved", self.directory / "n1")
         host.enter(URI)
         self.assertEqual([1], host.rows())
