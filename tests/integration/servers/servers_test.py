@@ -30,6 +30,8 @@ CANTOPEN, SNAPSHOT_LOST = 14, 10 | 44 << 8
 ERRORS = {None: "no answer", BUSY: "BUSY", BUSY_SNAPSHOT: "BUSY_SNAPSHOT", NO_QUORUM: "NO_QUORUM", CANTOPEN: "CANTOPEN",
           NOT_COMMITTED: "NOT_COMMITTED", LEADERSHIP_LOST: "LEADERSHIP_LOST", SNAPSHOT_LOST: "SNAPSHOT_LOST"}
 CRASH = re.compile(r"SIG(SEGV|ABRT|BUS)|signal (6|7|11)\b|\[BUG\]|terminate called")
+# At a reload, gunicorn repeats its SIGTERM. That kills a worker whose interpreter has ended while its node is still stopping.
+KILLED_WORKER = re.compile(r"terminated due to signal 15|was sent SIGTERM")
 
 GUNICORN = [PYTHON, "-m", "gunicorn", "-w", "4", "--timeout", "0", "--bind", "unix:socket", "app"]
 PUMA = ["/usr/bin/puma", "-w", "3", "-t", "2:2", "-e", "production", "-b", "unix://socket"]
@@ -37,7 +39,7 @@ NODE = REPOSITORY / "build" / "javascript" / "node"
 
 Status = collections.namedtuple("Status", "machine worker state host voters term")
 Calm = collections.namedtuple("Calm", "end was_disturbed")
-Fault = collections.namedtuple("Fault", "action target machine begin end")
+Fault = collections.namedtuple("Fault", "action target machine begin end has_killed")
 
 
 def status_of(machine):
@@ -58,7 +60,7 @@ def is_explained(request, faults):
     if request.name == "deferred" and request.code in (BUSY, BUSY_SNAPSHOT):  # as on a plain file
         return True
     # A transaction loses its lease if its process, or the host of its node, stalls or comes back too late.
-    is_late = request.end - request.begin >= ELECTION_S and any(fault.action == "kill" for fault in faults)
+    is_late = request.end - request.begin >= ELECTION_S and any(fault.has_killed for fault in faults)
     return request.code == NOT_COMMITTED and (is_late or any(fault.action == "stop" for fault in faults))
 
 
@@ -72,7 +74,7 @@ def is_excused(request, calm, faults, slow_requests):
         return any(fault.action == "recycle" and fault.machine == request.machine and fault.begin <= request.end for fault in faults)
 
     # An interrupted COMMIT has priority only during the grace period of vfs/lock/failover_grace.h, which a busy process can miss.
-    failovers = [fault for fault in faults if (fault.action, fault.target) == ("kill", "leader")]
+    failovers = [fault for fault in faults if fault.has_killed and fault.target in ("leader", "master")]
     if request.code == NOT_COMMITTED and any(fault.begin <= request.end and request.begin <= fault.end for fault in failovers):
         return True
 
@@ -126,7 +128,7 @@ class ServersTest(ScratchTest):
         """Causes a fault, and returns it when every machine has taken a write again."""
         machine, pid = self.choose(target)
         is_master = pid == machine.master.pid
-        begin = time.monotonic()
+        begin, log_start = time.monotonic(), len(machine.log())
         if action == "stop":
             machine.signal(pid, signal.SIGSTOP)
             time.sleep(random.choice(STOPS_S))
@@ -141,7 +143,8 @@ class ServersTest(ScratchTest):
         since = time.monotonic() + LOAD_AFTER_FAULT_S
         wait_until(lambda: all(traffic.written[each.directory.name] > since for each in self.machines),
                    f"a write on every machine after: {action} {target}", TIMEOUT_S)
-        return Fault(action, target, machine.directory.name, begin, time.monotonic())
+        has_killed = action == "kill" or KILLED_WORKER.search(machine.log(), log_start) is not None
+        return Fault(action, target, machine.directory.name, begin, time.monotonic(), has_killed)
 
     def have_equal_copies(self):
         self.statuses()
