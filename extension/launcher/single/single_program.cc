@@ -68,7 +68,7 @@ void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
   if (!ends_the_wait(signal) || must_exit_) return;
 
   // An exit status of 0 would tell a script that the program has run.
-  exit_status_ = W_EXITCODE(0, number);
+  exit_status_ = number;  // the wait status of a process that this signal has killed
   stop_waiting();
 }
 
