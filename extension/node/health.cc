@@ -4,6 +4,7 @@
 
 #include "extension/node/advisor.h"
 #include "extension/node/node_condition.h"
+#include "vfs/replica/page_transfer.h"
 
 namespace dqlite::extension {
 namespace {
@@ -36,10 +37,8 @@ std::string normal_obstacle(const HealthFacts& facts) {
     return facts.is_caught_up && !lacks_leader(status) ? "" : condition_of(status);
   if (status.snapshot_size == 0) return facts.is_caught_up ? "" : "this node is catching up";
 
-  constexpr uint64_t kMegabyte = 1000000;
-  return "this node is catching up: it has " + std::to_string(status.snapshot_received / kMegabyte) +
-         " of the " + std::to_string((status.snapshot_size + kMegabyte - 1) / kMegabyte) +
-         " MB of a snapshot";
+  return "this node is catching up: it has " + std::to_string(status.snapshot_received / vfs::kMegabyte) +
+         " of the " + vfs::megabytes_text(status.snapshot_size) + " of a snapshot";
 }
 
 // Returns a condition that is worth telling although it needs no attention, or an empty text.

@@ -131,22 +131,18 @@ void DatabaseFile::release() {
   state_->lock.reset();
 }
 
+std::shared_ptr<DataFile> DatabaseFile::State::current_file() {
+  const SharedLock guard(reads);
+  return file;
+}
+
 bool DatabaseFile::is_open_elsewhere() {
-  std::shared_ptr<DataFile> file;
-  {
-    const SharedLock guard(state_->reads);
-    file = state_->file;
-  }
+  const std::shared_ptr<DataFile> file = state_->current_file();
   return file != nullptr && file->is_open_elsewhere();
 }
 
 void DatabaseFile::forget_cached() {
-  std::shared_ptr<DataFile> file;
-  {
-    const SharedLock guard(state_->reads);
-    file = state_->file;
-  }
-  if (file != nullptr) file->forget_cached();
+  if (const std::shared_ptr<DataFile> file = state_->current_file()) file->forget_cached();
 }
 
 void DatabaseFile::State::begin_copy(std::vector<uint32_t> page_numbers) {

@@ -118,6 +118,7 @@ struct DatabaseFile::State {
   Status mark_dropped(bool has_name);
 
   // Reads (database_file.cc).
+  std::shared_ptr<DataFile> current_file();  // returns `file` on any thread
   void begin_copy(std::vector<uint32_t> page_numbers);
   void end_copy(uint32_t page_size, uint32_t page_count, PageSums new_sums);
   void end_copy(const PageChanges& changes);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/fields.h"
+#include "vfs/pages/page_runs.h"
 #include "vfs/replica/database_set.h"
 
 namespace dqlite::vfs {
@@ -30,7 +31,6 @@ Result<std::vector<uint64_t>> decode_hashes(ByteView answer, size_t count, const
 }  // namespace
 
 std::string megabytes_text(uint64_t bytes) {
-  constexpr uint64_t kMegabyte = 1000000;
   return std::to_string((bytes + kMegabyte - 1) / kMegabyte) + " MB";
 }
 
@@ -173,10 +173,9 @@ Status PageTransfer::store_pages(StagedCopy& copy, const std::vector<uint32_t>& 
 
   // The Raft log may have grown. A write that fails would cost all staged pages of the database.
   DQLITE_TRY(check_space(*missing_bytes_ + install_bytes_));
-  for (size_t begin = 0, end = 0; begin < page_numbers.size(); begin = end) {
-    while (end < page_numbers.size() && page_numbers[end] - page_numbers[begin] == end - begin) end++;
-    DQLITE_TRY(copy.store(page_numbers[begin], pages.subspan(begin * size, (end - begin) * size)));
-  }
+  DQLITE_TRY(for_each_run(page_numbers, pages, size, [&copy](uint32_t first_page, ByteView run) {
+    return copy.store(first_page, run);
+  }));
 
   *missing_bytes_ -= pages.size();
   return copy.missing_pages() == 0 ? copy.sync() : Status::ok();

@@ -4,6 +4,7 @@
 
 #include "codec/base/random.h"
 #include "codec/fields.h"
+#include "vfs/pages/page_runs.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -111,11 +112,10 @@ Result<Bytes> StateExports::answer(const ExportedPages& question) {
     return invalid_export_request(state);
 
   Bytes pages(numbers.size() * size);
-  for (size_t begin = 0, end = 0; begin < numbers.size(); begin = end) {
-    while (end < numbers.size() && numbers[end] - numbers[begin] == end - begin) end++;
-    DQLITE_TRY(
-        found->reader.read_run(numbers[begin], std::span(pages).subspan(begin * size, (end - begin) * size)));
-  }
+  DQLITE_TRY(
+      for_each_run(numbers, std::span(pages), size, [&found](uint32_t first_page, std::span<uint8_t> run) {
+        return found->reader.read_run(first_page, run);
+      }));
   return pages;
 }
 
