@@ -10,6 +10,7 @@
 #include "codec/page.h"
 #include "extension/node/start_inspection.h"
 #include "raft/log/checked_file.h"
+#include "vfs/replica/copy_installer.h"
 #include "vfs/replica/database_set.h"
 
 namespace dqlite::extension {
@@ -194,13 +195,14 @@ Status RestoredFiles::install(const vfs::CheckpointRecord& record) {
     DQLITE_TRY_VALUE(std::shared_ptr<vfs::DataFile> file, databases_.files().open(path, false));
     DQLITE_TRY_VALUE(std::vector<uint64_t> hashes, hash_restored_pages(*file, record));
     file.reset();
-    Status renamed = databases_.install_file(record, path, std::move(hashes));
+    Status renamed = vfs::CopyInstaller(databases_).install_file(record, path, std::move(hashes));
     if (renamed.code() != Code::kUnsupported) return renamed;
   }
   DQLITE_TRY_VALUE(const std::shared_ptr<vfs::DataFile> file, databases_.files().open(path, false));
-  const Result<bool> copied = databases_.install(record, [&](uint32_t number, std::span<uint8_t> out) {
-    return read_restored_page(*file, number, out);
-  });
+  const Result<bool> copied =
+      vfs::CopyInstaller(databases_).install(record, [&](uint32_t number, std::span<uint8_t> out) {
+        return read_restored_page(*file, number, out);
+      });
   return copied ? databases_.files().remove(path) : copied.status();
 }
 

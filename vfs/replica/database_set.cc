@@ -17,8 +17,8 @@ namespace {
 
 // How often a wait for a checkpoint checks whether that has failed.
 constexpr std::chrono::milliseconds kWatch{100};
-// How long the replacement of a file waits until stock SQLite does not read it any more.
-constexpr std::chrono::seconds kInstallTimeout{5};
+// How long `flush` waits until stock SQLite does not read the file any more.
+constexpr std::chrono::seconds kFlushTimeout{5};
 
 constexpr const char* kOutdatedCopy =
     "the copy on this node may lack transactions that are not in its Raft log";
@@ -309,7 +309,7 @@ Status DatabaseSet::add_unusable(const CheckpointRecord& listed, const Status& c
 }
 
 void DatabaseSet::flush(Database& database) {
-  (void)database.checkpoint(database.committed().mark.index, Clock::now() + kInstallTimeout);
+  (void)database.checkpoint(database.committed().mark.index, Clock::now() + kFlushTimeout);
 }
 
 Status DatabaseSet::require_entries(Database& database, uint64_t index) {
@@ -551,72 +551,6 @@ LogPoint DatabaseSet::newest_checkpoint() {
     if (record.index > newest.index) newest = {record.index, record.term};
   }
   return newest;
-}
-
-Result<SharedDatabase> DatabaseSet::find_or_create(const CheckpointRecord& record) {
-  // Readers do not expect a database that was here before to be empty.
-  if (catalog_.skipped_of_unnamed(record.database))
-    DQLITE_TRY(add_missing(record, "its checkpoint record was lost"));
-  if (SharedDatabase known = find_id(record.database)) return known;
-  const CheckpointRecord stub = stub_record(record.database, record.name, record.page_size);
-  const Status created = create(stub.database, {stub.name, stub.page_size}, {stub.index, 0});
-  DQLITE_TRY(created.code() == Code::kRefused ? add_unusable(stub, created) : created);
-  return find_id(record.database);
-}
-
-Result<bool> DatabaseSet::install(const CheckpointRecord& record, const PageSource& source) {
-  return install_with(record, [&](Database& database) -> Result<bool> {
-    DQLITE_TRY(database.replace(record, source, Clock::now() + kInstallTimeout));
-    return true;
-  });
-}
-
-Result<bool> DatabaseSet::install(const CheckpointRecord& record, StagedCopy* copy) {
-  return install_with(record, [&](Database& database) -> Result<bool> {
-    if (copy == nullptr || !copy->is_complete()) return false;
-
-    const Status installed = copy->install(database, Clock::now() + kInstallTimeout);
-    const bool needs_repair = installed.code() == Code::kCorrupt || installed.code() == Code::kFull;
-    if (needs_repair && database.versions().file().failure().is_ok()) return false;
-    DQLITE_TRY(installed);
-    return true;
-  });
-}
-
-// `move` returns false if it lacks pages, and has changed nothing.
-Result<bool> DatabaseSet::install_with(const CheckpointRecord& record,
-                                       const std::function<Result<bool>(Database&)>& move) {
-  MutexLock applying(applier_.applying());
-  if (find_id(record.database) == nullptr && !lacks(record)) return false;
-  DQLITE_TRY_VALUE(SharedDatabase database, find_or_create(record));
-  if (is_unusable(database->versions().file().state())) {
-    DQLITE_TRY(require_entries(*database, record.index));
-    return false;
-  }
-  // Compares with the file, and not with what is published: the log that could rebuild the rest goes with the
-  // old state.
-  if (record.index <= database->committed().file->record().index) return false;
-  database->file_watcher().keep("a snapshot arrived for it");
-  const uint64_t corrupt_pages = repairer_.pages_found();
-  Result<bool> has_moved = move(*database);
-  repairer_.maybe_read_again(corrupt_pages);
-  DQLITE_TRY(has_moved);
-  if (!*has_moved) {
-    DQLITE_TRY(require_entries(*database, record.index));
-    return false;
-  }
-  copy_arrived(*database);
-  return true;
-}
-
-Status DatabaseSet::install_file(const CheckpointRecord& record, const std::string& path,
-                                 std::vector<uint64_t> hashes) {
-  MutexLock applying(applier_.applying());
-  DQLITE_TRY_VALUE(SharedDatabase database, find_or_create(record));
-  if (is_unusable(database->versions().file().state())) return Status::unexplained(Code::kUnsupported);
-  DQLITE_TRY(database->take(record, path, std::move(hashes), Clock::now() + kInstallTimeout));
-  copy_arrived(*database);
-  return Status::ok();
 }
 
 Result<CheckpointReport> DatabaseSet::checkpoint_cluster(Deadline deadline,

@@ -188,13 +188,6 @@ class DatabaseSet {
 
   // Moves the applied commits of a database to its file. Best effort.
   static void flush(Database& database);
-  // Moves one database to the state of a copy that arrived (vfs/replica/snapshot.h). Called on the applier
-  // thread. False if its file has that state already.
-  Result<bool> install(const CheckpointRecord& record, const PageSource& source);
-  // Does the same with fetched pages. If they are missing, or do not fit the file or the disk, the database is left to the repairer.
-  Result<bool> install(const CheckpointRecord& record, StagedCopy* copy);
-  // Gives the file at `path` to a database that has no page here: see DatabaseFile::take.
-  Status install_file(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes);
   // Fails if the paths do not lead to this node any more. They may lead to the files of another one.
   [[nodiscard]] Status check_directory() const;
   // True if the database is not here and was not dropped, and no other database has its name.
@@ -220,9 +213,6 @@ class DatabaseSet {
 
   Result<SharedDatabase> claim_for_commit(const std::string& name);
   Result<SharedDatabase> move_file_away(const std::string& name);
-  Result<SharedDatabase> find_or_create(const CheckpointRecord& record);
-  Result<bool> install_with(const CheckpointRecord& record,
-                            const std::function<Result<bool>(Database&)>& move);
   Result<std::unique_ptr<DatabaseFile>> inspect(const CheckpointRecord& listed);
   Status load(const CheckpointRecord& listed);
   SharedDatabase add_inspected(std::unique_ptr<DatabaseFile> file, std::string quarantine_reason = "");

@@ -8,6 +8,7 @@
 
 #include "codec/base/random.h"
 #include "codec/checksum.h"
+#include "vfs/replica/copy_installer.h"
 #include "vfs/replica/incoming_stream.h"
 
 namespace dqlite::vfs {
@@ -93,7 +94,7 @@ CheckpointRecord missing_record(Catalog& catalog, Database& database) {
 Status install_from_stream(DatabaseSet& databases, const SnapshotHeader& header,
                            std::unique_ptr<IncomingStream> stream, size_t& moved) {
   const auto copy = [&](size_t i) {
-    Result<bool> installed = databases.install(header.databases[i], stream->pages_of(i));
+    Result<bool> installed = CopyInstaller(databases).install(header.databases[i], stream->pages_of(i));
     if (installed && *installed) moved++;
     return installed.status();
   };
@@ -108,8 +109,8 @@ Status install_from_stream(DatabaseSet& databases, const SnapshotHeader& header,
     // The descriptor of a database file may never be closed [V-C6]. Here it still can be, before the file
     // becomes one.
     stream.reset();
-    Status taken = databases.install_file(header.databases[*reusable], IncomingStream::pages_path(directory),
-                                          std::move(hashes));
+    Status taken = CopyInstaller(databases).install_file(
+        header.databases[*reusable], IncomingStream::pages_path(directory), std::move(hashes));
     if (taken) moved++;
     if (taken.code() == Code::kUnsupported) {
       DQLITE_TRY_VALUE(std::unique_ptr<IncomingStream> again,
@@ -134,7 +135,7 @@ Status install_fetched(DatabaseSet& databases, const SnapshotHeader& header, Sta
       DQLITE_TRY_VALUE(copy, open_staged_copy(databases, record, {}));
     }
 
-    DQLITE_TRY_VALUE(const bool has_moved, databases.install(record, copy ? &*copy : nullptr));
+    DQLITE_TRY_VALUE(const bool has_moved, CopyInstaller(databases).install(record, copy ? &*copy : nullptr));
     if (has_moved) moved++;
   }
   return Status::ok();

@@ -1,0 +1,35 @@
+// Moves a database to the state of a copy that has arrived in a snapshot (snapshot.h) or from the archive, and creates
+// the database if this node lacks it. Each call holds LogApplier::applying.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "vfs/replica/staged_copy.h"
+
+namespace dqlite::vfs {
+
+class CopyInstaller {
+ public:
+  explicit CopyInstaller(DatabaseSet& databases) : databases_(databases) {}
+
+  // Returns false if the file has that state already.
+  Result<bool> install(const CheckpointRecord& record, const PageSource& source);
+  // Does the same with fetched pages. If they are missing, or do not fit the file or the disk, the database is left to
+  // the repairer.
+  Result<bool> install(const CheckpointRecord& record, StagedCopy* copy);
+  // Gives the file at `path` to a database that has no page here: see DatabaseFile::take.
+  Status install_file(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes);
+
+ private:
+  // Returns false if it lacks pages, and has changed nothing.
+  using Move = std::function<Result<bool>(Database&)>;
+
+  Result<SharedDatabase> find_or_create(const CheckpointRecord& record);
+  Result<bool> install_with(const CheckpointRecord& record, const Move& move);
+
+  DatabaseSet& databases_;
+};
+
+}  // namespace dqlite::vfs
