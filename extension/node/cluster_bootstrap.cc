@@ -66,9 +66,12 @@ Result<bool> ClusterBootstrap::adopt(vfs::Database& database, Deadline deadline)
   const std::string& name = database.name();
   DQLITE_TRY(check_unclaimed(true, deadline));
   if (Status stored = gate_.expect_founding(); !stored) return stored.in("cannot adopt " + name);
+
+  // Reading a large file takes longer than any timeout.
+  const Deadline began = Clock::now();
   if (Status status = databases_.adopt(name); !status) return status.in("cannot adopt " + name);
   databases_.applier().applied(1, 1);
-  DQLITE_TRY(node_.bootstrap(true, deadline));
+  DQLITE_TRY(node_.bootstrap(true, deadline + (Clock::now() - began)));
   return true;
 }
 

@@ -5,6 +5,7 @@ import shutil
 import sqlite3
 
 import child
+from archiving import C_SOURCES, compiled
 from child import connect, last_error
 from nodes import Node
 from processes import ScratchTest, free_port, wait_until
@@ -21,8 +22,8 @@ def first_value(uri, sql):
 
 
 class Program(Node):
-    def __init__(self, test, name):
-        super().__init__(test.start(child.serve))
+    def __init__(self, test, name, prefix=()):
+        super().__init__(test.start(child.serve, prefix=prefix))
         self.directory = test.directory / name
         self.directory.mkdir(exist_ok=True)
 
@@ -91,6 +92,11 @@ class AdoptionTest(ScratchTest):
         make(path, "attached").close()
         programs[1].sql(f"ATTACH 'file:{path}?vfs=dqlite' AS other")
         self.check_everywhere(programs, "attached.db", "attached")
+
+    def test_the_time_to_read_the_first_file_does_not_count_against_the_timeout(self):
+        program = Program(self, "n1", ["env", f"LD_PRELOAD={compiled(C_SOURCES / 'slow_read.c')}"])
+        make(program.directory / "app.db", "first", 400).close()
+        self.assertEqual("first", program.value("app.db", more="&timeout=4s"))
 
     def test_a_template_is_adopted_over_an_empty_database_and_after_a_drop(self):
         programs = self.form()
