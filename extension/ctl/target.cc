@@ -15,6 +15,7 @@
 #include "extension/ctl/wording.h"
 #include "extension/node/json_text.h"
 #include "extension/sql/ctl_functions.h"
+#include "vfs/options/amounts.h"
 #include "vfs/options/parameter_names.h"
 
 namespace dqlite::ctl {
@@ -29,9 +30,12 @@ constexpr int kMostChoices = 10;
 // A client must open a database. One that it does not write to is never created.
 constexpr const char* kUnusedDatabase = "dqlite-ctl.unused";
 
-// True if dqlite-ctl keeps the variable of this setting, because it has no option for it.
-bool is_kept_setting(const std::string& name) {
-  return name == "max_transaction" || extension::archive::is_setting_variable(name);
+// True if dqlite-ctl keeps the variable of this setting, because it has no option for it. A lower max_transaction is
+// meant for the application, and must not refuse an operator's script.
+bool is_kept_setting(const std::string& name, const std::string& value) {
+  if (name != "max_transaction") return extension::archive::is_setting_variable(name);
+  return vfs::amount_of(value, vfs::kDefaultTransactionMb, vfs::kHighestTransactionMb, vfs::kMegabytes)
+      .has_value();
 }
 
 // A process that may run the node gets no timeout, because a node remembers the parameters of the process that starts it.
@@ -40,7 +44,7 @@ void prepare_environment(bool may_host, int contact_ms) {
   for (char** variable = environ; *variable != nullptr; variable++) {
     const std::string text = *variable;
     const vfs::Settings setting = vfs::settings_in(std::array<const char*, 2>{*variable, nullptr}.data());
-    if (!setting.empty() && !is_kept_setting(setting.begin()->first))
+    if (!setting.empty() && !is_kept_setting(setting.begin()->first, setting.begin()->second))
       names.push_back(text.substr(0, text.find('=')));
   }
   for (const std::string& name : names) ::unsetenv(name.c_str());

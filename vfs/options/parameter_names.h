@@ -9,6 +9,7 @@
 
 namespace dqlite::vfs {
 
+constexpr int kDefaultTransactionMb = 4096;     // of max_transaction
 constexpr int kHighestTransactionMb = 1 << 20;  // of max_transaction: 1 TB
 
 constexpr std::array<std::string_view, 28> kParameterNames = {"listen",

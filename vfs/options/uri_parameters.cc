@@ -22,8 +22,6 @@ constexpr std::string_view kWordsNearEssential[] = {"coin",   "loin",   "john", 
 
 constexpr Unit kCount[] = {{"", 1}};
 constexpr Unit kBytes[] = {{"", 1}, {"b", 1}, {"k", 1024}, {"kb", 1024}, {"kib", 1024}};
-constexpr Unit kMegabytes[] = {{"", 1},      {"m", 1},      {"mb", 1},      {"mib", 1},     {"g", 1024},
-                               {"gb", 1024}, {"gib", 1024}, {"t", 1 << 20}, {"tb", 1 << 20}};
 
 bool is_known(std::string_view name) {
   return std::ranges::count(kParameterNames, name) != 0;

@@ -21,6 +21,7 @@
 #include <thread>
 
 #include "vfs/options/open_request.h"
+#include "vfs/options/parameter_names.h"
 #include "vfs/sqlite/commit_group.h"
 #include "vfs/sqlite/joining_schema.h"
 #include "vfs/sqlite/open_mark.h"
@@ -33,10 +34,11 @@ namespace dqlite::vfs {
 constexpr uint64_t kRenumberAfter = 32768;
 
 struct ConnectionOptions {
-  int timeout_ms = 5000;               // timeout of COMMIT, of founding a cluster, and of catching up
-  uint32_t page_size = 0;              // wanted for a database without pages; 0: SQLite chooses
-  bool linearizable = false;           // a transaction sees all that was committed anywhere before it began
-  uint64_t max_transaction_mb = 4096;  // limit for the pages that a transaction changes in this database
+  int timeout_ms = 5000;      // timeout of COMMIT, of founding a cluster, and of catching up
+  uint32_t page_size = 0;     // wanted for a database without pages; 0: SQLite chooses
+  bool linearizable = false;  // a transaction sees all that was committed anywhere before it began
+  uint64_t max_transaction_mb =
+      kDefaultTransactionMb;  // limit for the pages that a transaction changes in this database
   uint64_t renumber_after = kRenumberAfter;
   uint32_t idle_ms = 0;  // idle timeout of a write transaction on a follower; 0: that of the host
   int write_timeout_ms =
