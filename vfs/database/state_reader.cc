@@ -46,8 +46,9 @@ Status StateReader::read_run(uint32_t first_page, std::span<uint8_t> out) {
   const uint64_t last_page = uint64_t{first_page} + out.size() / size - 1;
   const auto change = std::ranges::lower_bound(changes_, first_page, {}, &PageImage::number);
   if (last_page <= file_page_count_ && (change == changes_.end() || change->number > last_page)) {
-    return read_file(
-        [&](const FileVersion& file) { return database_.versions().read_run(file, first_page, out); });
+    return read_file([&](const FileVersion& file) {
+      return database_.versions().read_run(file, first_page, out, FileVersions::Cache::kBypass);
+    });
   }
 
   for (; !out.empty(); out = out.subspan(size)) DQLITE_TRY(read(first_page++, out.first(size)));

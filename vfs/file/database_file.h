@@ -58,6 +58,10 @@ struct CheckpointRecord {
   }
 };
 
+constexpr uint64_t pages_bytes(const CheckpointRecord& record) {
+  return uint64_t{record.page_count} * record.page_size;
+}
+
 // The content of a file without a checkpoint record.
 struct FoundFile {
   bool empty = true;  // missing or of size 0

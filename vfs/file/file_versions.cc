@@ -92,7 +92,8 @@ bool FileVersions::read_ahead(ReadAhead& ahead, const FileVersion& version, uint
   return !version.is_replaced_.load(std::memory_order_relaxed) || were_untouched(version, page_number, 1);
 }
 
-Status FileVersions::read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out) {
+Status FileVersions::read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out,
+                              Cache cache) {
   const size_t page_size = version.record().page_size;
   const bool is_there = file_->read_run(first_page, out);
   std::atomic_thread_fence(std::memory_order_acquire);  // as in `read`
@@ -101,7 +102,7 @@ Status FileVersions::read_run(const FileVersion& version, uint32_t first_page, s
     return Status::ok();
   }
   for (; !out.empty(); out = out.subspan(page_size)) {
-    DQLITE_TRY(read(version, first_page++, out.first(page_size)));
+    DQLITE_TRY(read(version, first_page++, out.first(page_size), cache));
   }
   return Status::ok();
 }
@@ -115,6 +116,20 @@ bool FileVersions::were_untouched(const FileVersion& version, uint32_t first_pag
   return !is_kept && !is_lost(version);
 }
 
+// A long reader sees thousands of checkpoints, and each spill file takes a descriptor. A file is continued only up to a
+// share of the database's size, because its space is freed with its last page.
+FrameList FileVersions::old_page_list() {
+  constexpr uint64_t kSpillFilesPerDatabase = 16;
+  FrameList list = file_->page_list(memory_limit() - std::min(memory_limit(), kept_bytes()));
+
+  const CheckpointRecord& present = file_->record();
+  const std::shared_ptr<const SpillFile> last = last_spill_.lock();
+  if (last != nullptr && last->page_size() == present.page_size &&
+      last->end() < pages_bytes(present) / kSpillFilesPerDatabase)
+    list.spill_into(last->continuation());
+  return list;
+}
+
 Status FileVersions::keep_old_pages(const CheckpointRecord& next, const std::vector<PageImage>& pages,
                                     bool is_present_pinned) {
   std::shared_ptr<const FileVersion> before;
@@ -123,7 +138,7 @@ Status FileVersions::keep_old_pages(const CheckpointRecord& next, const std::vec
     merge_unpinned();
     if (!is_present_pinned && !older_.empty()) before = older_.back().lock();
   }
-  FrameList list = file_->page_list(memory_limit() - std::min(memory_limit(), kept_bytes()));
+  FrameList list = old_page_list();
   const CheckpointRecord& present = file_->record();
   std::unordered_map<uint32_t, FileVersion::KeptPage> old_pages;
   uint64_t in_memory = 0;
@@ -142,9 +157,11 @@ Status FileVersions::keep_old_pages(const CheckpointRecord& next, const std::vec
   Status kept;
   for (auto page = pages.begin(); kept && page != pages.end(); ++page) kept = keep(page->number);
   for (uint32_t last = present.page_count; kept && last > next.page_count; last--) kept = keep(last);
+  const bool has_spilled = !list.empty() && list.frames().back().is_spilled();
   MutexLock lock(mutex_);
-  current_->spills_ = !kept || (!list.empty() && list.frames().back().is_spilled());
+  current_->spills_ = !kept || has_spilled;
   if (!kept) return kept;
+  if (has_spilled) last_spill_ = list.spill_file();
   current_->forget_kept();
   kept_total_->fetch_add(in_memory);
   current_->kept_in_memory_ = in_memory;

@@ -97,7 +97,8 @@ class FileVersions {
   // Reads a page of a scan as of `version`. Returns false if `read` is needed.
   bool read_ahead(ReadAhead& ahead, const FileVersion& version, uint32_t page_number, std::span<uint8_t> out);
   // Reads consecutive pages, as many as `out` has room for; faster than one by one.
-  Status read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out);
+  Status read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out,
+                  Cache cache = Cache::kUse);
   // Fills `out` with the hashes of consecutive pages as of `version`, which must have these pages. Fails like `read`.
   Status read_hashes(const FileVersion& version, uint32_t first_page, std::span<uint64_t> out);
 
@@ -140,6 +141,9 @@ class FileVersions {
   Status keep_old_pages(const CheckpointRecord& next, const std::vector<PageImage>& pages,
                         bool is_present_pinned);
 
+  // Returns an empty list for these pages.
+  FrameList old_page_list();
+
   // True if a failed call left the file as it was.
   [[nodiscard]] bool is_untouched() const { return file_->failure().is_ok(); }
 
@@ -148,7 +152,8 @@ class FileVersions {
 
   std::unique_ptr<DatabaseFile> file_;
   FileVersion::Total kept_total_ = std::make_shared<std::atomic<uint64_t>>(0);
-  mutable Mutex mutex_;  // also guards next_, kept_, spills_ and lost_ of each version
+  std::weak_ptr<const SpillFile> last_spill_;  // of old pages; belongs to the thread that calls `advance`
+  mutable Mutex mutex_;                        // also guards next_, kept_, spills_ and lost_ of each version
   std::shared_ptr<FileVersion> current_ DQLITE_GUARDED_BY(mutex_);
   std::shared_ptr<FileVersion> prepared_
       DQLITE_GUARDED_BY(mutex_);  // allocated for the next `record_changed`

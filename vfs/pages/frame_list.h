@@ -22,6 +22,11 @@ class FrameList {
   [[nodiscard]] const PageImage& operator[](size_t position) const { return frames_[position]; }
   [[nodiscard]] const std::vector<PageImage>& frames() const { return frames_; }
 
+  // Returns null if the list has not needed one.
+  [[nodiscard]] const std::shared_ptr<SpillFile>& spill_file() const { return file_; }
+  // Lets an empty list spill into `file`, which must be empty, instead of creating one.
+  void spill_into(std::shared_ptr<SpillFile> file) { file_ = std::move(file); }
+
   // kFull: there is no disk space for a page beyond the budget; the list and `page` are unchanged.
   Status append(uint32_t page_number, Bytes&& page);
   // Replaces the content of a frame; its page number stays.

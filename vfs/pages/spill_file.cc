@@ -31,8 +31,12 @@ Result<std::shared_ptr<SpillFile>> SpillFile::create(Files& files, const std::st
       return Status(Code::kFull, file.status().message());
     }
     DQLITE_TRY(files.remove(path));
-    return std::shared_ptr<SpillFile>(new SpillFile(std::move(*file), page_size));
+    return std::shared_ptr<SpillFile>(new SpillFile(std::move(*file), page_size, 0));
   }
+}
+
+std::shared_ptr<SpillFile> SpillFile::continuation() const {
+  return std::shared_ptr<SpillFile>(new SpillFile(file_, page_size_, end()));
 }
 
 Status SpillFile::sweep(Files& files, const std::string& directory) {
@@ -47,13 +51,13 @@ Status SpillFile::sweep(Files& files, const std::string& directory) {
 
 Status SpillFile::write(uint32_t slot, uint32_t page_number, ByteView page) {
   if (slot >= hashes_.size()) hashes_.resize(size_t{slot} + 1, 0);
-  Status status = file_->write(uint64_t{slot} * page_size_, page);
+  Status status = file_->write(offset_of(slot), page);
   if (status) hashes_[slot] = codec::page_hash(page_number, page);
   return status.in("cannot write a page of a large transaction to the spill file");
 }
 
 Status SpillFile::read(uint32_t slot, uint32_t page_number, std::span<uint8_t> out) const {
-  DQLITE_TRY_VALUE(size_t got, file_->read(uint64_t{slot} * page_size_, out));
+  DQLITE_TRY_VALUE(size_t got, file_->read(offset_of(slot), out));
   if (got == out.size() && codec::page_hash(page_number, out) == hashes_[slot]) return Status::ok();
   return {Code::kCorrupt,
           "page " + std::to_string(page_number) +

@@ -52,8 +52,4 @@ Result<SnapshotHeader> decode_snapshot_header(ByteView bytes);
 // The error for an arrived stream that is of no use.
 Status unusable_snapshot(const std::string& what);
 
-constexpr uint64_t pages_bytes(const CheckpointRecord& record) {
-  return uint64_t{record.page_count} * record.page_size;
-}
-
 }  // namespace dqlite::vfs

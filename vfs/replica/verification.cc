@@ -10,6 +10,7 @@
 namespace dqlite::vfs {
 namespace {
 
+constexpr uint64_t kVerifiedRunBytes = 256 << 10;  // a multiple of every page size
 constexpr uint16_t kVersion1 = 1;
 // The copy may be replaced while it is read: then the new one is read.
 constexpr int kAttempts = 3;
@@ -17,6 +18,23 @@ constexpr int kAttempts = 3;
 Status unknown_answer() {
   return {Code::kUnsupported,
           "the member's response has a format that this build does not support; upgrade this node"};
+}
+
+// Adds consecutive pages to `finding`, as many as `pages` has room for. A failure ends the verification.
+Status verify_run(StateReader& reader, uint32_t first_page, std::span<uint8_t> pages, CopyFinding& finding,
+                  Status& first_fault) {
+  const size_t size = reader.state().page_size;
+  const bool is_intact = reader.read_run(first_page, pages).is_ok();
+  for (uint32_t number = first_page; !pages.empty(); number++, pages = pages.subspan(size)) {
+    const Status read = is_intact ? Status::ok() : reader.read(number, pages.first(size));
+    finding.found ^= codec::page_hash(number, pages.first(size));
+    if (read.is_ok()) continue;
+
+    // Another member can repair a page of the file, but not a frame.
+    if (failure_class(read.code()) == FailureClass::kTemporary || !reader.is_in_file(number)) return read;
+    if (finding.wrong_pages++ == 0) first_fault = read;
+  }
+  return Status::ok();
 }
 
 CopyFinding verify_once(Database& database, const Cancel& is_cancelled) {
@@ -33,18 +51,14 @@ CopyFinding verify_once(Database& database, const Cancel& is_cancelled) {
   finding.pages = state.page_count;
   finding.expected = state.checksum;
   Status first_fault;
-  Bytes page(state.page_size);
-  for (uint32_t done = 0; done < state.page_count; done++) {
-    const uint32_t number = done + 1;
-    const bool ends = done % StateReader::kPagesBetweenChecks == 0 && is_cancelled();
-    const Status read = ends ? interrupted() : reader.read(number, page);
-    // A frame that cannot be read ends the reading: another member could not give it back, as it could a page.
-    if (!read && (failure_class(read.code()) == FailureClass::kTemporary || !reader.is_in_file(number))) {
-      finding.status = read;
-      return finding;
-    }
-    if (!read && finding.wrong_pages++ == 0) first_fault = read;
-    finding.found ^= codec::page_hash(number, page);
+  const size_t size = state.page_size;
+  Bytes buffer(std::min(kVerifiedRunBytes, pages_bytes(state)));
+  for (uint64_t first = 1; first <= state.page_count; first += buffer.size() / size) {
+    const uint64_t count = std::min<uint64_t>(buffer.size() / size, state.page_count - first + 1);
+    finding.status = is_cancelled() ? interrupted()
+                                    : verify_run(reader, static_cast<uint32_t>(first),
+                                                 std::span(buffer).first(count * size), finding, first_fault);
+    if (!finding.status.is_ok()) return finding;
   }
   if (finding.wrong_pages > 0) {
     const std::string others =

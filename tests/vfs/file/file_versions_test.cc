@@ -9,6 +9,7 @@
 #include <random>
 #include <thread>
 
+#include "tests/lib/memory_limit.h"
 #include "tests/vfs/database_image.h"
 #include "tests/vfs/fixture.h"
 
@@ -95,6 +96,31 @@ TEST(FileVersions, V_A2_every_pinned_version_reads_as_at_its_own_checkpoint) {
   pinned.clear();
   LONGS_EQUAL(0, versions->kept_bytes());
   check(*versions->current(), image);
+}
+
+TEST(FileVersions, the_old_pages_of_a_long_reader_share_few_spill_files) {
+  const MemoryLimit limit(base::kScarceMemory);
+  const auto in_memory = static_cast<uint32_t>(FileVersions::memory_limit() / 512);
+  const auto descriptors = [] {
+    return std::distance(std::filesystem::directory_iterator("/proc/self/fd"), {});
+  };
+  std::mt19937_64 random(3);
+  const auto overwrite = [&](uint32_t first, uint32_t count) {
+    Image next = image;
+    for (uint32_t number = first; number < first + count; number++)
+      next.pages[number - 1] = random_page(number, 512, random);
+    move_to(next, true);
+  };
+
+  open(in_memory + 100);
+  const std::pair<PinnedVersion, Image> pinned(versions->current(), image);
+  overwrite(1, in_memory);
+  const auto before = descriptors();
+  for (uint32_t step = 0; step < 30; step++) overwrite(in_memory + 1 + 3 * step, 3);
+
+  CHECK_TRUE(versions->spills(*pinned.first));
+  CHECK_COMPARE(descriptors(), <=, before + 1);
+  check(*pinned.first, pinned.second);
 }
 
 TEST(FileVersions, without_older_readers_nothing_is_kept) {

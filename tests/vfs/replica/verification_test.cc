@@ -76,6 +76,16 @@ TEST(Verification, A6_corrupt_pages_in_the_file_are_named_and_counted) {
   CHECK_EQUAL(2U, finding.wrong_pages);
 }
 
+TEST(Verification, a_corrupt_page_is_found_although_the_cache_has_a_good_copy) {
+  TestNode node(directory.path());
+  Sql sql(node);
+  fill(sql, 100);
+  node.checkpoint();
+  for (int i = 0; i < 2; i++) Sql(node).run("SELECT x FROM t WHERE id = 80");
+  for (long page = 79; page < 83; page++) corrupt_byte(directory.path() + "/app.db", 4096 * page + 5);
+  CHECK_EQUAL(4U, verify_copy(node.database(), {}).wrong_pages);
+}
+
 TEST(Verification, corruption_below_a_newer_version_does_not_count) {
   TestNode node(directory.path());
   Sql sql(node);
