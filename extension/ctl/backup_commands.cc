@@ -34,9 +34,16 @@ bool was_moved_aside(const std::string& path) {
   return !vfs::name_before_move(path).empty();
 }
 
+// A file that is to be restored.
+struct Backup {
+  std::string path;
+  bool is_complete = false;  // true if it has no WAL and no journal
+  SqlConnection connection;
+};
+
 // Opens the file that is to be restored, in a read transaction that lasts, so that the pages that are checked here are
 // those that are copied. SQLite regards a file of 0 or 1 bytes as an empty database, whose restore deletes all data.
-Result<SqlConnection> open_backup(const std::string& typed) {
+Result<Backup> open_backup(const std::string& typed) {
   constexpr uint64_t kSmallestDatabase = 512;
   if (typed == "-")
     return Status(Code::kRefused, "standard input cannot be restored; save it to a file first");
@@ -52,20 +59,21 @@ Result<SqlConnection> open_backup(const std::string& typed) {
     return Status(Code::kRefused, "the file is empty or too short for a database");
   // Without a WAL or journal the file is complete. `immutable` then keeps SQLite from creating files beside it.
   const bool is_complete = size_of_file(path + "-wal") == 0 && size_of_file(path + "-journal") == 0;
-  Result<SqlConnection> backup =
-      SqlConnection::open(file_uri(path) + (is_complete ? "?mode=ro&immutable=1" : "?mode=ro"));
-  if (!backup) return backup;
-  const Progress progress("checking " + one_line(typed), [&backup] { backup->interrupt(); });
-  Result<Table> check = backup->query("BEGIN");
-  if (check) check = backup->query("PRAGMA quick_check(1)");
+  DQLITE_TRY_VALUE(SqlConnection backup,
+                   SqlConnection::open(file_uri(path) + (is_complete ? "?mode=ro&immutable=1" : "?mode=ro")));
+  Result<Table> check = backup.query("BEGIN");
+  if (check) {
+    const Progress progress("checking " + one_line(typed), [&backup] { backup.interrupt(); });
+    check = backup.query("PRAGMA quick_check(1)");
+  }
   DQLITE_TRY(check);
   const std::string finding = check->at(0, "quick_check").text;
   if (finding != "ok") return Status(Code::kCorrupt, "the file is corrupt: " + one_line(finding));
-  return backup;
+  return Backup{path, is_complete, std::move(backup)};
 }
 
-Status check_page_sizes(SqlConnection& backup, SqlConnection& database) {
-  const Result<Table> found = backup.query("PRAGMA page_size");
+Status check_page_sizes(Backup& backup, SqlConnection& database) {
+  const Result<Table> found = backup.connection.query("PRAGMA page_size");
   const Result<Table> needed = database.query("SELECT * FROM pragma_page_size, pragma_page_count");
   if (!found || !needed) return found ? needed.status() : found.status();
   const std::string size = needed->at(0, "page_size").text;
@@ -76,7 +84,7 @@ Status check_page_sizes(SqlConnection& backup, SqlConnection& database) {
 }
 
 // Returns a copy of the file in `spool`, with the page size of `database`. An immutable connection would ignore the new size.
-Result<SqlConnection> convert_page_size(const std::string& path, SqlConnection& database, SpoolFile& spool) {
+Result<Backup> convert_page_size(const std::string& path, SqlConnection& database, SpoolFile& spool) {
   DQLITE_TRY_VALUE(const Table needed, database.query("PRAGMA page_size"));
   DQLITE_TRY(spool.prepare());
   DQLITE_TRY_VALUE(SqlConnection backup,
@@ -89,11 +97,18 @@ Result<SqlConnection> convert_page_size(const std::string& path, SqlConnection& 
   return open_backup(spool.path());
 }
 
-Status copy_with_progress(SqlConnection& backup, SqlConnection& database) {
+Status copy_with_progress(Backup& backup, SqlConnection& database) {
   std::atomic<int> copied{0};
   const Progress progress("restoring", {},
                           [&copied] { return copied == 100 ? "committing" : std::to_string(copied) + " %"; });
-  return database.copy_from(backup, [&copied](int percent) { copied = percent; });
+  // Only SQLite can read a file together with its WAL, and it then writes all pages.
+  if (!backup.is_complete)
+    return database.copy_from(backup.connection, [&copied](int percent) { copied = percent; });
+
+  Status restored =
+      database.query_with_progress("SELECT dqlite_ctl_restore(?)", {backup.path}, copied).status();
+  if (copied < 100) DQLITE_TRY(check_not_stopped());  // the commit has not begun
+  return restored;
 }
 
 // Gives the next database at `path` the access rights of the former one, unless an application has created it already.
@@ -115,7 +130,7 @@ Status restore_lost(const Invocation& invocation, const std::string& path) {
   Target& target = invocation.target;
   const std::string name = target.location().database;
   const std::string file = target.location().directory / name;
-  Result<SqlConnection> backup = open_backup(path);
+  Result<Backup> backup = open_backup(path);
   if (!backup) return backup.status().in("cannot restore " + path);
 
   DQLITE_TRY(invocation.confirm(
@@ -241,7 +256,7 @@ Status restore(const Invocation& invocation) {
   DQLITE_TRY(opened);
 
   SpoolFile converted;
-  Result<SqlConnection> backup = open_backup(path);
+  Result<Backup> backup = open_backup(path);
   // The node's warning promises that this command works for such a file.
   if (backup.is_ok() && was_moved_aside(path) && !check_page_sizes(*backup, target.connection()).is_ok())
     backup = convert_page_size(path, target.connection(), converted);

@@ -149,6 +149,7 @@ Result<Table> SqlConnection::query(const std::string& sql, const Parameters& par
 Result<Table> SqlConnection::query_with_progress(const std::string& sql, const Parameters& parameters,
                                                  std::atomic<int>& percent) {
   const auto note = [](sqlite3_context* context, int, sqlite3_value** values) {
+    if (stop_signal() != 0) return DQLITE_SQLITE(result_error)(context, "interrupted", -1);
     const int64_t total = std::max<int64_t>(DQLITE_SQLITE(value_int64)(values[1]), 1);
     *static_cast<std::atomic<int>*>(DQLITE_SQLITE(user_data)(context)) =
         static_cast<int>(100 * DQLITE_SQLITE(value_int64)(values[0]) / total);

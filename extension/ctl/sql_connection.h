@@ -34,7 +34,7 @@ class SqlConnection {
   // As `query`, but passes each row to `take` as soon as it is read.
   Status for_each_row(const std::string& sql, const Parameters& parameters,
                       const std::function<void(std::vector<Cell>)>& take);
-  // As `query`. While the statement reads the archive, `percent` tells how much of it has been fetched.
+  // As `query`. `percent` follows the calls of dqlite_progress(), which fail after a stop signal.
   Result<Table> query_with_progress(const std::string& sql, const Parameters& parameters,
                                     std::atomic<int>& percent);
   // Runs the statements of `sql` until one fails or a stop signal arrives, and passes the result of each to `take`.

@@ -25,6 +25,7 @@
 #include "extension/sql/backup_function.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/interrupt_probe.h"
+#include "extension/sql/progress_function.h"
 #include "extension/sql/read_only_table.h"
 #include "extension/sql/tables.h"
 #include "vfs/file/backup_file.h"
@@ -162,14 +163,9 @@ Status no_such_database(const std::string& name, const std::string& position,
                                "; the databases at that position are: " + databases_text(names)};
 }
 
-// Returns a value for ReplayOptions::progress. It calls the SQL function dqlite_progress(done, total), which does
-// nothing unless the application has replaced it.
+// Returns a value for ReplayOptions::progress.
 std::function<void(uint64_t, uint64_t)> progress_reporter(sqlite3* handle) {
-  return [handle](uint64_t done, uint64_t total) {
-    const std::string sql =
-        "SELECT dqlite_progress(" + std::to_string(done) + ", " + std::to_string(total) + ")";
-    sqlite3_exec(handle, sql.c_str(), nullptr, nullptr, nullptr);
-  };
+  return [handle](uint64_t done, uint64_t total) { report_progress(handle, done, total); };
 }
 
 // --- dqlite_restore() and dqlite_archive ---

@@ -15,6 +15,7 @@
 #include "extension/sql/import_functions.h"
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/key_functions.h"
+#include "extension/sql/restore_file.h"
 #include "extension/sql/script_table.h"
 #include "extension/sql/tables.h"
 #include "raft/log/directory_lock.h"
@@ -99,6 +100,11 @@ Result<SqlRows> client_key_in_directory(sqlite3*, const SqlRow& arguments) {
   return one_value(keyring->current()->fingerprint());
 }
 
+Result<SqlRows> restore_for_ctl(sqlite3* handle, const SqlRow& arguments) {
+  DQLITE_TRY(restore_file(handle, text_at(arguments, 0)));
+  return SqlRows();
+}
+
 // dqlite-ctl serves clients while it runs a node for `recover`.
 template <Result<SqlRows> (*body)(sqlite3*, const SqlRow&)>
 void ctl_function(sqlite3_context* context, int count, sqlite3_value** values) {
@@ -137,6 +143,7 @@ int register_ctl_functions(sqlite3* handle) {
   add("dqlite_ctl_call", ctl_function<call_in_directory>);
   add("dqlite_ctl_locks", ctl_function<locks_of_node>);
   add("dqlite_ctl_import", ctl_function<import_for_ctl>);
+  add("dqlite_ctl_restore", ctl_function<restore_for_ctl>);
   add("dqlite_ctl_client_key", ctl_function<client_key_in_directory>);
   return rc;
 }

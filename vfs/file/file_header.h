@@ -25,8 +25,11 @@ struct FileHeader {
 
 constexpr size_t kFileHeaderSize = 100;
 constexpr size_t kPageCountOffset = 28;
+constexpr size_t kSchemaCookieOffset = 40;
 
 Result<FileHeader> read_file_header(DataFile& file);
+// `bytes` must have kFileHeaderSize elements.
+FileHeader parse_file_header(ByteView bytes, uint64_t file_size);
 // True if the file itself, without its -wal, has a table or a view. Fails unless it is a readable SQLite database.
 Result<bool> has_schema_rows(Files& files, const std::string& path);
 

@@ -228,15 +228,23 @@ class HealthyTest(ControllingTest):
         self.assertEqual([backup], list(self.directory.glob("my*")))
         self.assertEqual(3, self.ctl("verify", *self.here("n3")).count(" ok\n"))
 
-    def test_a_restore_is_exempt_from_the_transaction_limit(self):
+    def test_the_transaction_limit_of_the_application_refuses_neither_a_restore_nor_a_script(self):
         self.stock("large.db", "CREATE TABLE t AS SELECT zeroblob(1500000) AS x")
         self.ctl("restore", "large.db", "--yes", *self.here("n2"), DQLITE_MAX_TRANSACTION="1")
         self.assertEqual([1500000], self.nodes["n2"].sql("SELECT length(x) FROM t"))
+        for limit in ("1", "none", "8GB"):
+            self.ctl("sql", "VACUUM", *self.here("n2"), DQLITE_MAX_TRANSACTION=limit)
 
-        refusal = self.ctl("sql", "VACUUM", *self.here("n2"), code=1, DQLITE_MAX_TRANSACTION="1")
-        self.assertRegex(refusal, "transaction too large.*DQLITE_MAX_TRANSACTION")
-        self.assertNotIn("split", refusal)
-        self.ctl("sql", "VACUUM", *self.here("n2"), DQLITE_MAX_TRANSACTION="2")
+    def test_a_restore_writes_only_the_pages_that_differ(self):
+        self.nodes["n1"].sql("CREATE TABLE large AS SELECT randomblob(1500000) AS x")
+        self.ctl("backup", "before.db", *self.here("n1"))
+        self.nodes["n1"].insert(1)
+        self.ctl("checkpoint", *self.here("n1"))
+        with contextlib.closing(sqlite3.connect(self.directory / "n1/app.db", isolation_level=None)) as reader:
+            reader.executescript("BEGIN; SELECT count(*) FROM t")  # keeps the frames from the file
+            self.ctl("restore", "before.db", "--yes", *self.here("n1"))
+            self.assertEqual(2, self.nodes["n1"].status("wal_frames"))
+        self.assertEqual([0], self.nodes["n1"].sql("SELECT count(*) FROM t"))
 
     def test_a_backup_behind_a_link_is_restored_with_its_wal(self):
         with contextlib.closing(sqlite3.connect(self.directory / "open.db")) as source:

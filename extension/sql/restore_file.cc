@@ -1,0 +1,98 @@
+#include "extension/sql/restore_file.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <system_error>
+
+#include "codec/base/posix_io.h"
+#include "extension/sql/connection_node.h"
+#include "extension/sql/progress_function.h"
+#include "vfs/access/page_restore.h"
+#include "vfs/file/file_header.h"
+#include "vfs/link/held_descriptor.h"
+
+namespace dqlite::extension {
+namespace {
+
+constexpr size_t kRestoreReadBytes = 1 << 20;  // a multiple of every page size
+
+Status unreadable_backup(const std::string& path, int error) {
+  return {base::code_of(error), "cannot read " + path + ": " + std::generic_category().message(error)};
+}
+
+// Reads a file from its beginning to its end, a large part at a time.
+class SequentialFile {
+ public:
+  SequentialFile(int descriptor, std::string path) : descriptor_(descriptor), path_(std::move(path)) {}
+
+  // `out` must not cross a multiple of kRestoreReadBytes. As in SQLite, bytes beyond the end are zeros.
+  Status read(uint64_t offset, std::span<uint8_t> out) {
+    const uint64_t begin = offset / kRestoreReadBytes * kRestoreReadBytes;
+    if (part_.empty() || begin != begin_) {
+      part_.assign(kRestoreReadBytes, 0);
+      begin_ = begin;
+      if (const int error = base::read_at(descriptor_.number(), begin, part_).error)
+        return unreadable_backup(path_, error);
+    }
+
+    std::ranges::copy(std::span(part_).subspan(offset - begin, out.size()), out.begin());
+    return Status::ok();
+  }
+
+  Result<struct stat> status() const {
+    struct stat found {};
+    if (::fstat(descriptor_.number(), &found) != 0) return unreadable_backup(path_, errno);
+    return found;
+  }
+
+  // Fails if the file was written since `status` returned `before`, because its pages may not fit together then.
+  Status check_unchanged(const struct stat& before) const {
+    DQLITE_TRY_VALUE(const struct stat now, status());
+    if (now.st_size == before.st_size && now.st_mtim.tv_sec == before.st_mtim.tv_sec &&
+        now.st_mtim.tv_nsec == before.st_mtim.tv_nsec)
+      return Status::ok();
+    return {Code::kBusy, "another program is writing " + path_ + "; try again when it has finished"};
+  }
+
+ private:
+  const vfs::HeldDescriptor descriptor_;
+  const std::string path_;
+  uint64_t begin_ = 0;
+  Bytes part_;
+};
+
+}  // namespace
+
+Status restore_file(sqlite3* handle, const std::string& path) {
+  const int descriptor = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
+  if (descriptor < 0) return unreadable_backup(path, errno);
+  SequentialFile file(descriptor, path);
+  DQLITE_TRY_VALUE(const struct stat before, file.status());
+
+  Bytes first_bytes(vfs::kFileHeaderSize);
+  DQLITE_TRY(file.read(0, first_bytes));
+  const vfs::FileHeader header = vfs::parse_file_header(first_bytes, static_cast<uint64_t>(before.st_size));
+  if (!header.is_sqlite || !header.is_plain) return {Code::kCorrupt, path + " is not an SQLite database"};
+
+  const uint32_t size = header.page_size;
+  const auto pages_in_file = static_cast<uint32_t>((header.file_size + size - 1) / size);
+  const uint32_t page_count = header.page_count != 0 ? header.page_count : pages_in_file;
+  const auto read = [&](uint32_t number, std::span<uint8_t> out) -> Status {
+    DQLITE_TRY(file.read(uint64_t{number - 1} * size, out));
+    return number == page_count ? file.check_unchanged(before) : Status::ok();
+  };
+
+  DQLITE_TRY_VALUE(const ConnectionNode node, node_of_connection(handle));
+  vfs::Connection& connection = *node.connection;
+  const int timeout_ms = connection.options().write_timeout_ms;
+  DQLITE_TRY_VALUE(const vfs::DatabaseAccess database,
+                   connection.node().access_id(connection.name(), connection.database_id(), timeout_ms));
+  return vfs::restore_pages(database, {size, page_count, read},
+                            {.timeout_ms = timeout_ms, .fence = connection.fence()},
+                            [&](uint32_t done) { return report_progress(handle, done, page_count); });
+}
+
+}  // namespace dqlite::extension
