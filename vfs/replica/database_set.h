@@ -76,6 +76,7 @@ class DatabaseSet {
   void begin_reading(Members members = Members::kAlone);
   // Ends the threads that read and repair copies. Called before the consensus is destroyed, which they ask.
   void stop_reading() {
+    strays_.stop();
     snapshot_fetcher_.stop();
     repairer_.stop();
     responder_.stop();

@@ -175,22 +175,75 @@ void StrayFiles::dispose_of_candidates() {
   if (!has_candidates_) return;
   const MutexLock moving(moving_);
   MutexLock lock(mutex_);
-  for (const auto& [name, since] : std::map(candidates_)) {
+  for (auto [name, candidate] : std::map(candidates_)) {
+    if (candidate.first_state) continue;
     {
       const MutexUnlock unlock(mutex_);
       const SharedDatabase database = catalog_.find_name(name);
-      const DatabaseView state = database != nullptr ? database->committed() : DatabaseView();
-      if (state.mark.page_count == 0) continue;
-      dispose_of_candidate(name, state);
+      const CommitMark state = database != nullptr ? database->committed().mark : CommitMark();
+      if (state.page_count == 0) continue;
+
+      if (state.page_count > kMaxSmallCandidatePages && worker_.try_start().is_ok()) {
+        candidate.first_state = state;
+      } else {
+        dispose_of_candidate(name, open_if_same(name, state));
+      }
     }
-    candidates_.erase(name);
+
+    if (candidate.first_state) {
+      candidates_[name] = candidate;
+      worker_.wake();
+    } else {
+      candidates_.erase(name);
+    }
   }
-  has_candidates_ = !candidates_.empty();
+  has_candidates_ =
+      std::ranges::any_of(candidates_, [](const auto& each) { return !each.second.first_state; });
 }
 
-void StrayFiles::dispose_of_candidate(const std::string& name, const DatabaseView& state) {
-  if (!remove_if_same(name, state)) move_candidate_aside(name);
-  guard_open_files();  // the comparison has released its locks
+void StrayFiles::await_disposal(const std::string& name) {
+  dispose_of_candidates();
+  if (first_state_of(name)) dispose_of_large_candidate(name);
+}
+
+std::optional<CommitMark> StrayFiles::first_state_of(const std::string& name) {
+  const MutexLock lock(mutex_);
+  const auto found = candidates_.find(name);
+  return found == candidates_.end() ? std::nullopt : found->second.first_state;
+}
+
+Deadline StrayFiles::dispose_of_large_candidates() {
+  std::map<std::string, Candidate> candidates;
+  {
+    const MutexLock lock(mutex_);
+    candidates = candidates_;
+  }
+  for (const auto& [name, candidate] : candidates) dispose_of_large_candidate(name);
+  return base::Worker::kWhenWoken;
+}
+
+// A drop may move the candidate aside during the comparison, and another file may become the candidate. Both
+// erase `first_state`.
+void StrayFiles::dispose_of_large_candidate(const std::string& name) {
+  const MutexLock comparing(comparing_);
+  const std::optional<CommitMark> state = first_state_of(name);
+  if (!state) return;
+
+  Result<std::unique_ptr<DatabaseFile>> same = open_if_same(name, *state);
+  const MutexLock moving(moving_);
+  const std::optional<CommitMark> present = first_state_of(name);
+  if (worker_.is_stopping() || !present || present->index != state->index) return;
+
+  dispose_of_candidate(name, std::move(same));
+  const MutexLock lock(mutex_);
+  candidates_.erase(name);
+}
+
+void StrayFiles::dispose_of_candidate(const std::string& name, Result<std::unique_ptr<DatabaseFile>> same) {
+  const bool is_removed = same.is_ok() && remove_candidate(name, **same).is_ok();
+  if (same.is_ok()) same->reset();  // releases its locks
+  if (!is_removed) move_candidate_aside(name);
+  guard_open_files();
 }
 
 void StrayFiles::move_candidate_aside(const std::string& name) {
@@ -206,6 +259,10 @@ void StrayFiles::move_candidate_aside(const std::string& name) {
 void StrayFiles::give_up(const std::string& name) {
   const MutexLock moving(moving_);
   move_candidate_aside(name);
+  if (!first_state_of(name)) return;
+
+  const MutexLock lock(mutex_);
+  candidates_.erase(name);
 }
 
 Status StrayFiles::keep_unlisted(const std::string& name) {
@@ -232,29 +289,39 @@ void StrayFiles::keep_dropped(const std::string& name) {
           *aside + advice_to_import(files_, path, *aside));
 }
 
+// A large candidate that awaits its comparison belongs to a database that exists.
 void StrayFiles::give_up_all() {
   dispose_of_candidates();
-  mutex_.lock();
-  const std::map<std::string, Deadline> candidates = std::exchange(candidates_, {});
-  mutex_.unlock();
-  for (const auto& [name, since] : candidates) give_up(name);
+  std::vector<std::string> names;
+  {
+    const MutexLock lock(mutex_);
+    for (const auto& [name, candidate] : candidates_) {
+      if (!candidate.first_state) names.push_back(name);
+    }
+    for (const std::string& name : names) candidates_.erase(name);
+  }
+  for (const std::string& name : names) give_up(name);
+}
+
+Result<std::unique_ptr<DatabaseFile>> StrayFiles::open_if_same(const std::string& name,
+                                                               const CommitMark& state) {
+  DQLITE_TRY_VALUE(
+      std::unique_ptr<DatabaseFile> file,
+      DatabaseFile::open_unrecorded(files_, directory_, node_directory_, candidate_path(name), false));
+  DQLITE_TRY(file->lock_found());
+  if (file->found().page_count != state.page_count) return Status(Code::kRefused, "it has another size");
+
+  uint64_t checksum = 0;
+  DQLITE_TRY(file->read_found([&](uint32_t number, const Bytes& page) {
+    checksum ^= codec::page_hash(number, page);
+    return worker_.is_stopping() ? interrupted() : Status::ok();
+  }));
+  if (checksum != state.checksum) return Status(Code::kRefused, "it has other pages");
+  return file;
 }
 
 // The removal is durable, because a candidate that came back after a drop would be adopted again.
-Status StrayFiles::remove_if_same(const std::string& name, const DatabaseView& state) {
-  DQLITE_TRY_VALUE(
-      const std::unique_ptr<DatabaseFile> opened,
-      DatabaseFile::open_unrecorded(files_, directory_, node_directory_, candidate_path(name), false));
-  DatabaseFile& file = *opened;
-  DQLITE_TRY(file.lock_found());
-  if (file.found().page_count != state.mark.page_count) return {Code::kRefused, "it has another size"};
-  uint64_t checksum = 0;
-  Status read = file.read_found([&checksum](uint32_t number, const Bytes& page) {
-    checksum ^= codec::page_hash(number, page);
-    return Status::ok();
-  });
-  if (!read) return read;
-  if (checksum != state.mark.checksum) return {Code::kRefused, "it has other pages"};
+Status StrayFiles::remove_candidate(const std::string& name, const DatabaseFile& file) {
   // Best effort: the file may belong to another user.
   (void)files_.copy_owner(file.path(), directory_ + "/" + name);
   for (const char* suffix : kSideFiles) DQLITE_TRY(files_.remove(file.path() + suffix));
@@ -275,7 +342,7 @@ void StrayFiles::guard_open_files() {
 
 void StrayFiles::note_candidate(const std::string& name) {
   const MutexLock lock(mutex_);
-  candidates_[name] = Clock::now();
+  candidates_[name] = {Clock::now()};
   has_candidates_ = true;
 }
 
@@ -303,7 +370,7 @@ void StrayFiles::check() {
   forget_deleted_notices();
 
   MutexLock lock(mutex_);
-  std::map<std::string, Deadline> candidates = candidates_;
+  std::map<std::string, Candidate> candidates = candidates_;
   {
     const MutexUnlock unlock(mutex_);
     std::erase_if(candidates, [this](const auto& each) {
@@ -348,8 +415,9 @@ std::string StrayFiles::warning_about(const std::string& name) {
 std::vector<std::string> StrayFiles::warnings() {
   std::vector<std::string> messages;
   const MutexLock lock(mutex_);
-  for (const auto& [name, since] : candidates_) {
-    if (messages.size() == kMostStrayWarnings || Clock::now() < since + kQuietCandidateTime) continue;
+  for (const auto& [name, candidate] : candidates_) {
+    const bool is_quiet = candidate.first_state || Clock::now() < candidate.since + kQuietCandidateTime;
+    if (messages.size() == kMostStrayWarnings || is_quiet) continue;
     const std::string path = directory_ + "/" + name;
     messages.push_back(path + " has not been adopted yet, and its content is in " + candidate_path(path) +
                        "; open the database to adopt it");

@@ -9,6 +9,9 @@
 // same pages, and moved aside otherwise. So an adoption needs no record of its own: whatever crashes, and whoever
 // wins, the Raft log decides. The -wal, -shm and -journal of a file move with it.
 //
+// The comparison reads the whole candidate. For a large one it runs on a thread of its own, and without `moving_`, so
+// that the applier continues.
+//
 // Any thread; all but `warnings` may block on the disk.
 #pragma once
 
@@ -16,11 +19,13 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
+#include "codec/base/worker.h"
 #include "vfs/replica/catalog.h"
 
 namespace dqlite::vfs {
@@ -49,9 +54,13 @@ class StrayFiles {
   void find_in_subdirectory(const std::string& name);
   // Frees the name of a database that has no record and no open file. Durable on return.
   Status move_away(const std::string& name);
-  // Removes or moves aside the candidates of databases that have pages. Called after each log entry and snapshot, so
-  // it finds the first state of a database. Cheap if there is no candidate.
+  // Removes or moves aside the candidates of databases that have pages, and large ones later. Called after each log
+  // entry and snapshot, so it finds the first state of a database. Cheap if there is no candidate.
   void dispose_of_candidates();
+  // Does the same, but returns only when a large candidate of this database is gone, too.
+  void await_disposal(const std::string& name);
+  // Cancels a comparison, and waits for the end of the thread. The next start compares the candidate again.
+  void stop() { worker_.join(); }
   // Moves the candidate of a database aside, so that no open adopts it after a drop. Durable on return.
   // A failure is only a warning, because a foreign file must not keep a log entry from being applied.
   void give_up(const std::string& name);
@@ -70,9 +79,24 @@ class StrayFiles {
   [[nodiscard]] std::string warning_about(const std::string& name);
 
  private:
+  // A candidate with more pages is large. Reading that many delays the applier by a few milliseconds.
+  static constexpr uint32_t kMaxSmallCandidatePages = 4096;
+
+  struct Candidate {
+    Deadline since;
+    std::optional<CommitMark>
+        first_state{};  // of its database; set while a large candidate awaits its comparison
+  };
+
   Status load_directory(const std::string& prefix);
-  void dispose_of_candidate(const std::string& name, const DatabaseView& state) DQLITE_REQUIRES(moving_);
-  Status remove_if_same(const std::string& name, const DatabaseView& state) DQLITE_REQUIRES(moving_);
+  std::optional<CommitMark> first_state_of(const std::string& name);
+  Deadline dispose_of_large_candidates();
+  void dispose_of_large_candidate(const std::string& name);
+  // Returns the candidate, locked against other programs, if it has the pages of `state`.
+  Result<std::unique_ptr<DatabaseFile>> open_if_same(const std::string& name, const CommitMark& state);
+  void dispose_of_candidate(const std::string& name, Result<std::unique_ptr<DatabaseFile>> same)
+      DQLITE_REQUIRES(moving_);
+  Status remove_candidate(const std::string& name, const DatabaseFile& file) DQLITE_REQUIRES(moving_);
   Status move_aside(const std::string& from, const std::string& path) DQLITE_REQUIRES(moving_);
   void move_candidate_aside(const std::string& name) DQLITE_REQUIRES(moving_);
   void resume(const std::string& name);
@@ -87,15 +111,17 @@ class StrayFiles {
   const std::string node_directory_;
   Catalog& catalog_;
   std::atomic<bool> has_candidates_{false};
-  Mutex moving_;  // held over disk calls; taken after FileWatcher::file_mutex, and before Database::mutex
+  Mutex comparing_;  // held while a large candidate is compared; taken before `moving_`
+  Mutex moving_;     // held over disk calls; taken after FileWatcher::file_mutex, and before Database::mutex
   // Moved files that another program may have open.
   std::vector<std::shared_ptr<DataFile>> open_files_ DQLITE_GUARDED_BY(moving_);
   Mutex mutex_;
-  std::map<std::string, Deadline> candidates_ DQLITE_GUARDED_BY(mutex_);     // by name: since when it waits
+  std::map<std::string, Candidate> candidates_ DQLITE_GUARDED_BY(mutex_);    // by name
   std::map<std::string, std::string> notices_ DQLITE_GUARDED_BY(mutex_);     // by the path of the moved file
   std::map<std::string, std::string> last_aside_ DQLITE_GUARDED_BY(mutex_);  // that path, by the former one
   std::function<void(const std::string&)> report_ DQLITE_GUARDED_BY(mutex_);
   size_t report_count_ DQLITE_GUARDED_BY(mutex_) = 0;
+  base::Worker worker_{"dqlite-compare", [this] { return dispose_of_large_candidates(); }};
 };
 
 }  // namespace dqlite::vfs

@@ -5,11 +5,13 @@
 #include <thread>
 
 #include "codec/command.h"
+#include "vfs/access/held_write_lock.h"
 #include "vfs/sqlite/stock_recovery.h"
 
 namespace dqlite::vfs {
 namespace {
 
+constexpr const char* kAdoption = "an adoption";         // as the holder of the write lock
 constexpr std::chrono::milliseconds kAdoptionPause{50};  // between two attempts
 // An open that waits for the first COMMIT may wait this much longer if a second writer gets the lock before it.
 constexpr std::chrono::milliseconds kFirstCommitCheck{500};
@@ -17,30 +19,6 @@ constexpr std::chrono::milliseconds kFirstCommitCheck{500};
 bool has_pages(Database& database) {
   return database.committed().mark.page_count != 0;
 }
-
-// The write lock of an adoption.
-struct AdoptionLock : LockOwner {
-  explicit AdoptionLock(HostWriter& writer_in) : LockOwner{"an adoption", false}, writer(writer_in) {}
-  ~AdoptionLock() { writer.release(this); }
-  AdoptionLock(const AdoptionLock&) = delete;
-  AdoptionLock& operator=(const AdoptionLock&) = delete;
-
-  // Returns when the lock is held and the tip is committed.
-  Result<WriteGrant> acquire(Deadline deadline, int timeout_ms) {
-    BlockingWriteLock& lock = writer.write_lock();
-    Result<WriteGrant> grant = Status::unexplained(Code::kTimeout);
-    if (lock.acquire(this) ||
-        (lock.wait(this, deadline, BlockingWriteLock::kUnlimited) && lock.acquire(this)))
-      grant = writer.request_grant(deadline, timeout_ms);
-    if (grant.status().reason() == Reason::kUnexplained)
-      return Status(Code::kTimeout, "timed out waiting for the write lock of " + writer.name());
-    if (!grant) return grant;
-    writer.claim(*grant);
-    return writer.database().wait_drained(deadline) ? std::move(grant) : awaits_majority();
-  }
-
-  HostWriter& writer;
-};
 
 // Completes or undoes a write that another program left unfinished.
 Status recover_for(const OpenRequest& request, const std::string& path) {
@@ -133,7 +111,7 @@ Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
   for (;; std::this_thread::sleep_for(kAdoptionPause)) {
     const Status status = attempt(request, timeout_ms, deadline);
-    node_.databases().strays().dispose_of_candidates();
+    node_.databases().strays().await_disposal(name);
     node_.databases().strays().check();
     if (status || !is_needed(name)) return Status::ok();
     const bool may_pass = failure_class(status.code()) == FailureClass::kTemporary;
@@ -153,9 +131,10 @@ void Adopter::await_first_commit(Database& database, int timeout_ms) {
   while (database.expects_first_commit() && !has_pages(database) && !database.is_quarantined() &&
          node_.can_write(true) && Clock::now() < deadline) {
     const std::shared_ptr<HostWriter> writer = node_.writer(database);
-    const Status locked = AdoptionLock(*writer)
-                              .acquire(std::min(deadline, Clock::now() + kFirstCommitCheck), timeout_ms)
-                              .status();
+    const Status locked =
+        HeldWriteLock(*writer, kAdoption)
+            .acquire(database, std::min(deadline, Clock::now() + kFirstCommitCheck), timeout_ms)
+            .status();
     if (locked) database.set_expects_first_commit(false);
     if (locked || failure_class(locked.code()) != FailureClass::kTemporary) return;
     (void)database.wait_published(database.id() + 1, Clock::now() + kAdoptionPause);
@@ -178,11 +157,11 @@ Status Adopter::attempt(const OpenRequest& request, int timeout_ms, Deadline dea
   // The level is raised before the file is moved, so that a refusal leaves the file in its place.
   if (codec::is_in_subdirectory(name)) DQLITE_TRY(databases.replicator().allow_subdirectories(deadline));
   const std::shared_ptr<HostWriter> writer = node_.writer(*database);
-  AdoptionLock lock(*writer);
+  HeldWriteLock lock(*writer, kAdoption);
   // The holder of the lock may be adopting the same file on another machine.
   const auto bytes = static_cast<int64_t>(bytes_to_adopt(databases.files(), path_of(name)));
   DQLITE_TRY_VALUE(WriteGrant grant,
-                   lock.acquire(deadline + bytes * node_.timings().reply_per_byte, timeout_ms));
+                   lock.acquire(*database, deadline + bytes * node_.timings().reply_per_byte, timeout_ms));
   CommitPart part{writer.get(), std::move(grant), {database, &lock, database->committed(), {}}};
   if (part.change.base.mark.page_count != 0) return Status::ok();
   DQLITE_TRY(commit_file(request, part, timeout_ms));

@@ -1,0 +1,100 @@
+// A large file that has the name of an arriving database is compared with it while the node continues to apply entries.
+
+#include "vfs/replica/stray_files.h"
+
+#include <filesystem>
+#include <future>
+
+#include "tests/vfs/forwarding_files.h"
+#include "tests/vfs/sharing/machines.h"
+
+using namespace dqlite;
+using namespace dqlite::vfs;
+using namespace dqlite::vfs::test;
+
+namespace {
+
+// Reads beyond the first megabyte of a candidate wait for `resume`.
+class PausedCandidates : public ForwardingFiles {
+ public:
+  Result<std::shared_ptr<DataFile>> open_database(const std::string& path, bool create) override {
+    Result<std::shared_ptr<DataFile>> file = ForwardingFiles::open_database(path, create);
+    if (!file.is_ok() || !path.ends_with(candidate_path(""))) return file;
+    return std::shared_ptr<DataFile>(std::make_shared<Paused>(std::move(*file), *this));
+  }
+  void resume() { resumption_.set_value(); }
+
+  std::atomic<bool> has_paused{false};
+
+ private:
+  struct Paused : ForwardingFile {
+    Paused(std::shared_ptr<DataFile> below, PausedCandidates& owner)
+        : ForwardingFile(std::move(below)), files(owner) {}
+    Result<size_t> read(uint64_t offset, std::span<uint8_t> out) override {
+      if (offset == 1 << 20) {
+        files.has_paused = true;
+        files.resumed_.wait_for(kLongTime);
+      }
+      return ForwardingFile::read(offset, out);
+    }
+    PausedCandidates& files;
+  };
+
+  std::promise<void> resumption_;
+  const std::shared_future<void> resumed_ = resumption_.get_future();
+};
+
+}  // namespace
+
+TEST_GROUP(LargeCandidate) {
+  TemporaryDirectory leader_directory;
+  TemporaryDirectory directory;
+  const std::string path = directory.path() + "/app.db";
+  PausedCandidates files;
+  std::unique_ptr<TestNode> node;
+
+  // Starts a node that has the leader's first file, after `change`, and lets it apply the adoption and a later commit.
+  void follow_adoption(const std::string& change) {
+    const std::string original = leader_directory.path() + "/app.db";
+    Sql(original).run(
+        "PRAGMA page_size = 512; CREATE TABLE t(k, x); INSERT INTO t VALUES(5, zeroblob(2500000))");
+    std::filesystem::copy_file(original, path);
+    Sql(path).run(change);
+
+    TestNode leader(leader_directory.path());
+    Sql(leader, "first.db").run(kSchema);  // the first file of a cluster is in no entry
+    Sql(leader).run("UPDATE t SET k = 2");
+    CHECK_FALSE(std::filesystem::exists(candidate_path(original)));
+
+    node = std::make_unique<TestNode>(directory.path(), leader.cluster().log(), TransactionLimits(), files);
+    eventually([this] { return files.has_paused.load(); });
+    STRCMP_EQUAL("2", Sql(*node).value("SELECT k FROM t").c_str());
+    CHECK_TRUE(std::filesystem::exists(candidate_path(path)));
+  }
+  void finish_comparison() {
+    files.resume();
+    node->databases().strays().await_disposal("app.db");
+    CHECK_FALSE(std::filesystem::exists(candidate_path(path)));
+  }
+};
+
+TEST(LargeCandidate, an_identical_file_is_removed_although_the_database_has_changed_since) {
+  follow_adoption("SELECT 1");
+  finish_comparison();
+  CHECK_FALSE(std::filesystem::exists(path + ".aside-1"));
+}
+
+TEST(LargeCandidate, another_file_is_moved_aside) {
+  follow_adoption("UPDATE t SET k = 7");
+  finish_comparison();
+  STRCMP_EQUAL("7", Sql(path + ".aside-1").value("SELECT k FROM t").c_str());
+}
+
+TEST(LargeCandidate, a_drop_during_the_comparison_keeps_the_file) {
+  follow_adoption("SELECT 1");
+  node->cluster().drop(node->database().id());
+  node->cluster().wait_idle();
+  finish_comparison();
+  node->databases().strays().stop();
+  STRCMP_EQUAL("5", Sql(path + ".aside-1").value("SELECT k FROM t").c_str());
+}
