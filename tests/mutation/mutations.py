@@ -534,7 +534,8 @@ mutation("a new term leaves the proposals on a follower's tip", "vfs/replica/lea
 mutation("a quarantine leaves the proposals on a follower's tip", SET, "  if (leadership_.write_term() == 0) database.discard_all();\n", "")
 # LinkHandler.G45_a_proposal_that_is_damaged_or_made_on_another_copy_is_refused_W19
 mutation("the leader ignores the checksum before a proposal", CHANGE_CODEC, " || change.checksum_before != tip.mark.checksum", "")
-mutation("the leader ignores the checksum after a proposal", CHANGE_CODEC, "if (status && checksum == change.checksum_after)", "if (status)")
+mutation("the leader ignores the checksum after a proposal", CHANGE_CODEC,
+         "truncated.is_ok() && checksum == change.checksum_after", "truncated.is_ok()")
 mutation("the link stays open after the leader refuses a proposal", SESSION,
          "    return false;\n  }\n  server_.committed_for(", "    return true;\n  }\n  server_.committed_for(")
 # LinkHandler.a_proposal_needs_the_lease_of_a_member_in_the_present_term_W2
@@ -671,3 +672,16 @@ mutation("a holder counts its period from the confirmation", CLAIMANT,
 mutation("a program starts before its node has applied the grant", CLAIMANT,
          "  if (answer.applied_index < holder.epoch) return Action::kNone;\n", "", sim_group="SimLocks")
 mutation("any release frees a lock", ARBITER, "  if (!is_from_holder(request, lock.holder)) return;\n", "", sim_group="SimLocks")
+
+# --- the transfer of pages ---
+TRANSFER = "vfs/replica/page_transfer.cc"
+STAGED = "vfs/replica/staged_copy.cc"
+mutation("a member's page hashes need not add up", TRANSFER, "if (source.copy->has_target_hashes()) continue;", "continue;")
+mutation("a transfer begins without the space for it", TRANSFER, "return check_space(staged_bytes + install_bytes_);", "return Status::ok();")
+mutation("fetched pages are installed without a sync", STAGED, "discard_after(file_->sync());", "Status::ok();")
+mutation("a fetched page need not have its hash", STAGED, "== hashes_[number - 1]) continue;", "!= 0) continue;")
+mutation("an interrupted transfer begins again", STAGED, "  DQLITE_TRY(copy.find_staged_pages(is_cancelled));\n", "")
+mutation("a transfer trusts the page sums of an overwritten file", STAGED,
+         "    if (copy.has_read_local_) DQLITE_TRY(copy.find_corrupt_pages(local, is_cancelled));\n", "")
+mutation("a restore keeps the schema cookie of its file", "vfs/access/page_restore.cc",
+         "codec::get_big_endian(&present[kSchemaCookieOffset]) + 1", "codec::get_big_endian(&page[kSchemaCookieOffset])")

@@ -5,6 +5,7 @@
 #include <atomic>
 #include <memory>
 #include <string>
+#include <thread>
 #include <utility>
 
 #include "tests/vfs/forwarding_files.h"
@@ -17,6 +18,7 @@ struct SpillFaults {
   std::atomic<bool> journals_full{false};
   std::atomic<bool> corrupt{false};  // every read returns one wrong bit
   std::atomic<size_t> writes{0};
+  std::atomic<int> next_read_ms{0};  // the time that the next read takes
 };
 
 class FaultySpillFile : public ForwardingFile {
@@ -25,6 +27,8 @@ class FaultySpillFile : public ForwardingFile {
       : ForwardingFile(std::move(below)), faults_(faults) {}
 
   Result<size_t> read(uint64_t offset, std::span<uint8_t> out) override {
+    if (const int delay_ms = faults_.next_read_ms.exchange(0))
+      std::this_thread::sleep_for(std::chrono::milliseconds(delay_ms));
     Result<size_t> got = ForwardingFile::read(offset, out);
     if (got && faults_.corrupt && !out.empty()) out[out.size() / 2] ^= 1;
     return got;

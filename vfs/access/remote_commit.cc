@@ -69,13 +69,12 @@ Result<sharing::Pages::Encoded> encode_frame(const PageImage& frame, Database* b
   return encoded;
 }
 
-// Does what `send_frames` does, with the last frame of each page in its smallest form.
-Status send_encoded(Link& link, uint64_t lease, const CommitPart& part, bool may_use_base,
-                    Clock::duration timeout) {
+// Does what `send_frames` does, with the frames at the positions `order` in their smallest form.
+Status send_encoded(Link& link, uint64_t lease, const CommitPart& part, const std::vector<uint32_t>& order,
+                    bool may_use_base, Clock::duration timeout) {
   const DatabaseCommit& change = part.change;
   const bool has_base = may_use_base && change.database != nullptr &&
                         is_same_content(change.database->tip().mark, change.base.mark);
-  const std::vector<uint32_t> order = last_frames(change.frames, change.page_count);
   for (size_t next = 0; next < order.size();) {
     const auto size = static_cast<uint32_t>(change.frames.front().size());
     sharing::Pages pages{.lease = lease, .database = part.access->name(), .page_size = size};
@@ -154,6 +153,10 @@ CommitAttempt RemoteCommit::attempt(uint64_t name) {
         {granted.lease, change.base.mark.checksum, change.base.mark.page_count, change.page_count});
     if (!change.frames.empty()) bytes += change.frames.size() * change.frames.front().size();
   }
+  // Taking the link ends the heartbeats, and sorting millions of frames would outlast the lease.
+  std::vector<std::vector<uint32_t>> orders;
+  for (size_t i = 0; takes_encoded && i < parts_.size(); i++)
+    orders.push_back(last_frames(parts_[i].change.frames, parts_[i].change.page_count));
   std::shared_ptr<Link> link = parts_.front().grant.lease->take_link();
   if (link == nullptr) return {Delivery::kNoLink};
   const auto left = std::max(std::chrono::ceil<std::chrono::milliseconds>(deadline_ - Clock::now()),
@@ -163,7 +166,7 @@ CommitAttempt RemoteCommit::attempt(uint64_t name) {
   const bool may_use_base = std::exchange(is_first_delivery_, false);
   for (size_t i = 0; i < parts_.size() && !link->is_broken(); i++) {
     const uint64_t lease = request.parts[i].lease;
-    Status read = takes_encoded ? send_encoded(*link, lease, parts_[i], may_use_base, timeout)
+    Status read = takes_encoded ? send_encoded(*link, lease, parts_[i], orders[i], may_use_base, timeout)
                                 : send_frames(*link, lease, parts_[i].change.frames, timeout);
     if (!read) return {Delivery::kUnreadable, std::move(read)};
   }

@@ -4,6 +4,7 @@
 #include <cstring>
 
 #include "codec/checksum.h"
+#include "vfs/file/file_header.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -18,9 +19,9 @@ ByteView view_of(const SharedPage& page) {
 // Compares the schema cookies (fileformat2.html 1.3.10), by which SQLite knows whether a schema that it has
 // read is still valid.
 bool is_same_schema(ByteView page1, ByteView previous) {
-  constexpr size_t kOffset = 40;
   constexpr size_t kSize = 4;
-  return !previous.empty() && std::memcmp(page1.data() + kOffset, previous.data() + kOffset, kSize) == 0;
+  return !previous.empty() &&
+         std::memcmp(page1.data() + kSchemaCookieOffset, previous.data() + kSchemaCookieOffset, kSize) == 0;
 }
 
 uint64_t hash_of(uint32_t number, const SharedPage& page) {
@@ -29,16 +30,6 @@ uint64_t hash_of(uint32_t number, const SharedPage& page) {
 
 // Database::newest_page or Database::tip_page.
 using PageOf = Result<SharedPage> (Database::*)(uint32_t page_number);
-
-// Takes the pages above the new size out of the checksum.
-Status cut_checksum(Database& database, PageOf page_of, uint32_t from_count, uint32_t to_count,
-                    uint64_t& checksum) {
-  for (uint64_t number = static_cast<uint64_t>(to_count) + 1; number <= from_count; number++) {
-    DQLITE_TRY_VALUE(SharedPage page, (database.*page_of)(static_cast<uint32_t>(number)));
-    checksum ^= hash_of(static_cast<uint32_t>(number), page);
-  }
-  return Status::ok();
-}
 
 std::string difference_message(const Database& database, const std::string& what) {
   return "this node's copy of " + database.name() + " differs from the cluster's: " + what;
@@ -145,9 +136,10 @@ codec::DatabaseChange ChangeEncoder::head(uint64_t checksum_before) const {
 
 Result<codec::DatabaseChange> ChangeEncoder::close() {
   codec::DatabaseChange change = head(base_.mark.checksum);
-  Status status =
-      cut_checksum(database_, &Database::tip_page, base_.mark.page_count, page_count_, change.checksum_after);
-  if (!status) return status;
+  if (page_count_ >= base_.mark.page_count) return change;
+
+  DQLITE_TRY_VALUE(const uint64_t truncated, database_.tip_hash_above(page_count_));
+  change.checksum_after ^= truncated;
   return change;
 }
 
@@ -174,12 +166,9 @@ Status check_checksum_after(Database& database, const codec::DatabaseChange& cha
 
 Result<CommitMark> check_change(Database& database, const codec::DatabaseChange& change, uint64_t index,
                                 uint64_t term, uint64_t checksum) {
-  const CommitMark base = database.committed().mark;
-  Status status =
-      cut_checksum(database, &Database::newest_page, base.page_count, change.page_count, checksum);
-  if (!status) return status;
-  status = check_checksum_after(database, change, index, checksum);
-  if (!status) return status;
+  DQLITE_TRY_VALUE(const uint64_t truncated, database.newest_hash_above(change.page_count));
+  checksum ^= truncated;
+  DQLITE_TRY(check_checksum_after(database, change, index, checksum));
   return CommitMark{0, index, term, change.page_count, checksum};
 }
 
@@ -221,11 +210,12 @@ Result<DecodedChange> decode_on_tip(Database& database, const DatabaseView& tip,
     return Status::ok();
   };
   uint64_t& checksum = decoded.mark.checksum;
-  Status status =
-      decode_on(database, &Database::tip_page, tip.page_size, change, tip.mark.index, checksum, add);
-  if (status)
-    status = cut_checksum(database, &Database::tip_page, tip.mark.page_count, change.page_count, checksum);
-  if (status && checksum == change.checksum_after) return decoded;
+  if (decode_on(database, &Database::tip_page, tip.page_size, change, tip.mark.index, checksum, add)
+          .is_ok()) {
+    const Result<uint64_t> truncated = database.tip_hash_above(change.page_count);
+    if (truncated.is_ok()) checksum ^= *truncated;
+    if (truncated.is_ok() && checksum == change.checksum_after) return decoded;
+  }
   return Status(Code::kNotCommitted, "the proposal does not decode on the tip of " + database.name());
 }
 

@@ -10,6 +10,16 @@
 #include "vfs/commit/outcomes.h"
 
 namespace dqlite::vfs {
+namespace {
+
+// True if the transaction was too large for memory.
+bool is_spilled(const std::vector<DatabaseCommit>& parts) {
+  return std::ranges::any_of(parts, [](const DatabaseCommit& part) {
+    return !part.frames.empty() && part.frames.back().is_spilled();
+  });
+}
+
+}  // namespace
 
 // Proposes the fragments of one set, with a limited number of them in flight.
 class Committer::FragmentSender {
@@ -122,14 +132,16 @@ Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline
     DQLITE_TRY(sender.finish());
     transaction.set = proposal.id = pending->closed_set = sender.set();
     transaction.fragment_count = sender.count();
-    deadline = Clock::now() + timeout;
   }
+  const bool is_large = sender.has_begun() || is_spilled(pending->parts);
   const size_t pages = transaction.changes[0].pages.size();
   const bool fits_grant = transaction.changes.size() == 1 && !sender.has_begun() && pages != 0 &&
                           pages * pending->parts[0].base.page_size <= kMostProposalBytes;
   proposal.payload = std::make_shared<const Bytes>(codec::encode(codec::Command(std::move(transaction))));
   Status status = propose_on_tips(pending, std::move(proposal), fits_grant);
   if (status) sender.closed();
+  // The timeout is for the majority. The work on many pages does not count, even if few of them have changed.
+  if (is_large) deadline = Clock::now() + timeout;
   return status;
 }
 

@@ -1,5 +1,7 @@
 #include "vfs/database/database.h"
 
+#include <malloc.h>
+
 #include <algorithm>
 #include <new>
 #include <utility>
@@ -16,11 +18,28 @@ constexpr uint64_t kFramesInMemory = 64 << 20;
 // How long something may be in the way before `long_wait` mentions it.
 constexpr std::chrono::seconds kLongWait{10};
 
+// A transaction of this many pages leaves about 10 MB of small free blocks, which glibc would keep for good.
+constexpr uint32_t kPagesBeforeTrim = 100000;
+
+void trim_heap() {
+#ifdef __GLIBC__
+  ::malloc_trim(0);
+#endif
+}
+
 CommitMark mark_of(const CheckpointRecord& record, uint64_t sequence) {
   return {sequence, record.index, record.term, record.page_count, record.checksum};
 }
 
 }  // namespace
+
+// A page takes space either in the journal or in the growing file. The margin is limited, because a large import
+// would otherwise stop all writes on a disk that has room for it.
+uint64_t checkpoint_space_for(uint64_t page_bytes) {
+  constexpr uint64_t kMaxMargin = 64 << 20;
+  const uint64_t journal_overhead = page_bytes / 64;  // 8 bytes for each of the smallest pages
+  return page_bytes + std::min(page_bytes, kMaxMargin + journal_overhead);
+}
 
 Database::Database(std::string name, std::unique_ptr<DatabaseFile> file, const TransactionLimits& limits,
                    const LockTimings& timings, Checks& checks)
@@ -184,6 +203,40 @@ Result<SharedPage> Database::page_at(const CommitMark& (MemoryWal::*mark)() cons
   // header, and `find_page` compares the hash.
   DQLITE_TRY(versions_.read(*version, page_number, *page));
   return SharedPage(std::move(page));
+}
+
+Result<uint64_t> Database::newest_hash_above(uint32_t page_count) {
+  return hash_above(&MemoryWal::newest, page_count);
+}
+
+Result<uint64_t> Database::tip_hash_above(uint32_t page_count) {
+  if (Status served = availability(); !served.is_ok()) return Status(Code::kNotCommitted, served.message());
+  return hash_above(&MemoryWal::tip, page_count);
+}
+
+// As in `page_at`, no checkpoint changes a page that has no frame.
+Result<uint64_t> Database::hash_above(const CommitMark& (MemoryWal::*mark)() const, uint32_t page_count) {
+  constexpr uint64_t kPagesAtOnce = 1024;  // with the mutex held
+  uint64_t total = 0;
+  std::vector<MemoryWal::Found> found;
+  for (uint64_t done = page_count;; done += found.size()) {
+    PinnedVersion version;
+    {
+      MutexLock lock(mutex_);
+      const CommitMark& state = (wal_.*mark)();
+      if (done >= state.page_count) return total;
+
+      found.resize(std::min(kPagesAtOnce, state.page_count - done));
+      for (size_t i = 0; i < found.size(); i++)
+        found[i] = wal_.find(static_cast<uint32_t>(done + 1 + i), state);
+      version = versions_.current();
+    }
+
+    std::vector<uint64_t> in_file(found.size());
+    DQLITE_TRY(versions_.read_hashes(*version, static_cast<uint32_t>(done + 1), in_file));
+    for (size_t i = 0; i < found.size(); i++)
+      total ^= found[i].source == MemoryWal::Source::kFile ? in_file[i] : found[i].page.hash();
+  }
 }
 
 Result<Bytes> Database::find_page(uint32_t page_number, uint64_t hash) {
@@ -517,6 +570,7 @@ void Database::replaced_by(const CheckpointRecord& record) {
 
 Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Deadline deadline) {
   Result<DatabaseCheckpoint> done = try_checkpoint(durable_index, deadline);
+  if (done.is_ok() && done->cost.pages >= kPagesBeforeTrim) trim_heap();
   if (done.status().code() != Code::kFull) return done;
   if (MutexLock lock(mutex_); !readers_.give_up_spilling_scans(versions_)) return done;
   return try_checkpoint(durable_index, deadline);
@@ -673,7 +727,8 @@ uint64_t Database::checkpoint_space() {
   const uint64_t pending = wal_.pending_bytes();
   const uint64_t in_memory =
       FileVersions::memory_limit() - std::min(FileVersions::memory_limit(), versions_.kept_bytes());
-  return 2 * pending + (readers_.may_be_read() && pending > in_memory ? pending - in_memory : 0);
+  return checkpoint_space_for(pending) +
+         (readers_.may_be_read() && pending > in_memory ? pending - in_memory : 0);
 }
 
 uint64_t Database::durable_point(uint64_t applied, uint64_t* term) {

@@ -62,6 +62,9 @@ struct WalSize {
   uint64_t all_bytes = 0;      // in memory and in spill files, also what only a long reader needs
 };
 
+// Returns the disk space that a checkpoint may take for so many bytes of pages.
+uint64_t checkpoint_space_for(uint64_t page_bytes);
+
 class Database : public std::enable_shared_from_this<Database> {
  public:
   Database(std::string name, std::unique_ptr<DatabaseFile> file, const TransactionLimits& limits,
@@ -117,6 +120,9 @@ class Database : public std::enable_shared_from_this<Database> {
   Result<SharedPage> newest_page(uint32_t page_number);
   // Returns the content of a page at the tip, for the connection that has the write lock.
   Result<SharedPage> tip_page(uint32_t page_number);
+  // These two return the XOR of the hashes of the pages above `page_count`, in those states. They read no page.
+  Result<uint64_t> newest_hash_above(uint32_t page_count);
+  Result<uint64_t> tip_hash_above(uint32_t page_count);
 
   // Returns the content of a page that has this hash, if it is the newest one or the file's. Any thread.
   Result<Bytes> find_page(uint32_t page_number, uint64_t hash);
@@ -247,6 +253,7 @@ class Database : public std::enable_shared_from_this<Database> {
   void forget_discarded() DQLITE_REQUIRES(mutex_);
   // `mark`: MemoryWal::newest or MemoryWal::tip.
   Result<SharedPage> page_at(const CommitMark& (MemoryWal::*mark)() const, uint32_t page_number);
+  Result<uint64_t> hash_above(const CommitMark& (MemoryWal::*mark)() const, uint32_t page_count);
   // True if the file holds everything that is published.
   [[nodiscard]] bool is_all_in_file() const DQLITE_REQUIRES(mutex_);
   Status prepare_replacing() DQLITE_REQUIRES(file_watcher_.file_mutex());

@@ -514,7 +514,7 @@ std::vector<SharedDatabase> DatabaseSet::active_databases() {
 
 uint64_t DatabaseSet::checkpoint_space() {
   constexpr uint64_t kRecords = 1 << 20;  // records and page sums
-  uint64_t bytes = kRecords + 2 * (applier_.staged_bytes() + committer_->size_bytes());
+  uint64_t bytes = kRecords + checkpoint_space_for(applier_.staged_bytes() + committer_->size_bytes());
   for (const SharedDatabase& database : active_databases()) bytes += database->checkpoint_space();
   return bytes;
 }

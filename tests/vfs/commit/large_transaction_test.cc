@@ -1,6 +1,7 @@
 // Transactions that are larger than the memory in which a node keeps them.
 
 #include <filesystem>
+#include <future>
 
 #include "tests/lib/memory_limit.h"
 #include "tests/vfs/fixture.h"
@@ -286,4 +287,41 @@ TEST(LargeCheckpoint, B2_does_not_wait_for_a_snapshot_that_is_being_sent) {
   CHECK_TRUE(after.is_ok() && *before == *after);
   reader->reset();
   LONGS_EQUAL(0, node->database().versions().kept_bytes());
+}
+
+TEST(LargeTransaction, the_time_to_compare_its_pages_does_not_count_against_the_timeout) {
+  constexpr int kTimeoutMs = 2000;
+  Sql sql(*node, "app.db", "&timeout=" + std::to_string(kTimeoutMs));
+  sql.run("BEGIN; PRAGMA cache_size = 5");
+  sql.run("INSERT INTO t VALUES(1, zeroblob(100000))");  // takes one small entry
+  const size_t proposals = node->cluster().proposals();
+  node->cluster().pause();
+  faults.next_read_ms = kTimeoutMs;
+
+  std::future<int> code = std::async(std::launch::async, [&sql] { return sql.attempt("COMMIT"); });
+  node->cluster().wait_proposed(proposals + 1);
+  CHECK(code.wait_for(std::chrono::milliseconds(50)) == std::future_status::timeout);
+  node->cluster().resume();
+  CHECK_TRUE(code.get() == SQLITE_OK);
+}
+
+TEST(LargeTransaction, a_checkpoint_reserves_little_more_than_its_pages) {
+  constexpr uint64_t kLarge = uint64_t{100} << 30;
+  CHECK_COMPARE(checkpoint_space_for(kLarge), >, kLarge + kLarge / 64);
+  CHECK_COMPARE(checkpoint_space_for(kLarge), <, kLarge + kLarge / 50);
+  CHECK_EQUAL(8192U, checkpoint_space_for(4096));
+}
+
+TEST(LargeTransaction, a_truncation_reads_none_of_the_removed_pages) {
+  Sql sql(*node);
+  sql.run(kFill);
+  sql.run("DELETE FROM t");
+  node->checkpoint();
+  corrupt_byte(directory.path() + "/app.db", 150 * 4096 + 9);
+
+  sql.run("VACUUM");
+  CHECK_EQUAL(2U, node->database().committed().mark.page_count);
+  const TemporaryDirectory elsewhere;
+  TestNode follower(elsewhere.path(), node->cluster().log());
+  CHECK_EQUAL(node->database().committed().mark.checksum, follower.database().committed().mark.checksum);
 }
