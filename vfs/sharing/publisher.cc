@@ -132,8 +132,22 @@ Result<std::shared_ptr<Publisher>> Publisher::start(Database& database, const st
   database.observe(publisher);
   const DatabaseView view = database.committed();
   publisher->file_page_count_ = std::max(view.file_page_count, view.mark.page_count);
-  for (uint32_t page = publisher->file_page_count_; page != 0; page--) publisher->note_file_page(page, 0);
+  publisher->fill_file_pages();
   return publisher;
+}
+
+// The table is all zeros, which `written_at` keeps.
+void Publisher::fill_file_pages() {
+  constexpr size_t kHashesAtOnce = 4096;
+  const std::span<PublishedFilePage> pages = memory_.after<Published, PublishedFilePage>();
+  const size_t end = std::min<size_t>(pages.size(), size_t{file_page_count_} + 1);
+  std::vector<uint64_t> hashes;
+  for (size_t first = 1; first < end; first += hashes.size()) {
+    hashes.resize(std::min(kHashesAtOnce, end - first));
+    database_.versions().file().expected_hashes(static_cast<uint32_t>(first), hashes);
+    for (size_t i = 0; i < hashes.size(); i++)
+      pages[first + i].hash.store(hashes[i], std::memory_order_release);
+  }
 }
 
 void Publisher::note_file_page(uint32_t page_number, uint64_t written_at) {

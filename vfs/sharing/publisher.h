@@ -66,6 +66,7 @@ class Publisher final : public DatabaseObserver {
   void add_frames(const MemoryWal& wal);
   void fit_ring_to_budget();
   void free_ring_before(uint64_t first_kept);
+  void fill_file_pages() DQLITE_REQUIRES(file_mutex_);
   void note_file_page(uint32_t page_number, uint64_t written_at) DQLITE_REQUIRES(file_mutex_);
   template <typename Visit>
   void visit_slots(Visit visit) DQLITE_REQUIRES(mutex_);
