@@ -22,6 +22,18 @@ constexpr size_t kDumpPart = 256 << 10;
 constexpr uint64_t kMostBytes = (32ULL << 30) - (1 << 20);
 constexpr uint64_t kUnknownDatabase = 1002;  // as in Canonical's dqlite
 
+uint64_t size_of(vfs::Database& database) {
+  const vfs::DatabaseView view = database.committed();
+  return uint64_t{view.mark.page_count} * view.page_size;
+}
+
+codec::ClientFailure too_large_to_dump() {
+  return {
+      SQLITE_TOOBIG,
+      "database too large to dump: the protocol limits a file to 32 GB; run dqlite-ctl backup on a machine "
+      "of the cluster, with --database"};
+}
+
 bool send_file(ClientSocket& socket, int descriptor, uint64_t size) {
   Bytes part(kDumpPart);
   for (uint64_t offset = 0; offset < size;) {
@@ -54,6 +66,7 @@ Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name) 
     return codec::ClientFailure{kUnknownDatabase,
                                 refuse_unwritten(node.directory(), std::string(name)).message()};
   }
+  if (size_of(*database) > kMostBytes) return too_large_to_dump();
   const std::string path =
       node.databases().paths().node_directory + "/" + kDumpPrefix + std::to_string(count.fetch_add(1));
   const Result<uint64_t> written = vfs::write_backup(node.databases().files(), *database, path, [&] {
@@ -68,10 +81,7 @@ Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name) 
     return codec::ClientFailure{SQLITE_IOERR, "dump failed: cannot read the temporary copy of the database"};
   }
   const auto size = static_cast<uint64_t>(found.st_size);
-  if (size > kMostBytes) {
-    return codec::ClientFailure{SQLITE_TOOBIG,
-                                "database too large to dump: the protocol limits a file to 32 GB"};
-  }
+  if (size > kMostBytes) return too_large_to_dump();
   socket.send(codec::encode_dump_head(name, size));
   if (!send_file(socket, file->number(), size)) socket.give_up();
   socket.send(codec::encode_dump_tail(name));
