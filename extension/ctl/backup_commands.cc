@@ -11,6 +11,7 @@
 #include "extension/ctl/spool_file.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
+#include "extension/sql/restore_file.h"
 #include "vfs/file/move_aside.h"
 #include "vfs/os/database_path.h"
 
@@ -37,6 +38,7 @@ bool was_moved_aside(const std::string& path) {
 // A file that is to be restored.
 struct Backup {
   std::string path;
+  std::string version;       // see extension::file_version
   bool is_complete = false;  // true if it has no WAL and no journal
   SqlConnection connection;
 };
@@ -57,6 +59,9 @@ Result<Backup> open_backup(const std::string& typed) {
                   "it is in the directory of a node; if it is a backup, move it elsewhere first");
   if (size < kSmallestDatabase)
     return Status(Code::kRefused, "the file is empty or too short for a database");
+  struct stat checked {};
+  if (::stat(path.c_str(), &checked) != 0)
+    return Status(Code::kNotFound, std::generic_category().message(errno));
   // Without a WAL or journal the file is complete. `immutable` then keeps SQLite from creating files beside it.
   const bool is_complete = size_of_file(path + "-wal") == 0 && size_of_file(path + "-journal") == 0;
   DQLITE_TRY_VALUE(SqlConnection backup,
@@ -69,7 +74,7 @@ Result<Backup> open_backup(const std::string& typed) {
   DQLITE_TRY(check);
   const std::string finding = check->at(0, "quick_check").text;
   if (finding != "ok") return Status(Code::kCorrupt, "the file is corrupt: " + one_line(finding));
-  return Backup{path, is_complete, std::move(backup)};
+  return Backup{path, extension::file_version(checked), is_complete, std::move(backup)};
 }
 
 Status check_page_sizes(Backup& backup, SqlConnection& database) {
@@ -106,9 +111,12 @@ Status copy_with_progress(Backup& backup, SqlConnection& database) {
     return database.copy_from(backup.connection, [&copied](int percent) { copied = percent; });
 
   Status restored =
-      database.query_with_progress("SELECT dqlite_ctl_restore(?)", {backup.path}, copied).status();
-  if (copied < 100) DQLITE_TRY(check_not_stopped());  // the commit has not begun
-  return restored;
+      database.query_with_progress("SELECT dqlite_ctl_restore(?, ?)", {backup.path, backup.version}, copied)
+          .status();
+  if (copied == 100) return restored;  // the commit has begun, so its outcome may be unknown
+
+  DQLITE_TRY(check_not_stopped());
+  return restored.in("cannot restore " + backup.path);
 }
 
 // Gives the next database at `path` the access rights of the former one, unless an application has created it already.

@@ -101,7 +101,7 @@ Result<SqlRows> client_key_in_directory(sqlite3*, const SqlRow& arguments) {
 }
 
 Result<SqlRows> restore_for_ctl(sqlite3* handle, const SqlRow& arguments) {
-  DQLITE_TRY(restore_file(handle, text_at(arguments, 0)));
+  DQLITE_TRY(restore_file(handle, text_at(arguments, 0), text_at(arguments, 1)));
   return SqlRows();
 }
 

@@ -1,7 +1,6 @@
 #include "extension/sql/restore_file.h"
 
 #include <fcntl.h>
-#include <sys/stat.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -42,19 +41,13 @@ class SequentialFile {
     return Status::ok();
   }
 
-  Result<struct stat> status() const {
+  // Returns the size of the file, if it still has this version.
+  Result<uint64_t> size_at(const std::string& version) const {
     struct stat found {};
     if (::fstat(descriptor_.number(), &found) != 0) return unreadable_backup(path_, errno);
-    return found;
-  }
-
-  // Fails if the file was written since `status` returned `before`, because its pages may not fit together then.
-  Status check_unchanged(const struct stat& before) const {
-    DQLITE_TRY_VALUE(const struct stat now, status());
-    if (now.st_size == before.st_size && now.st_mtim.tv_sec == before.st_mtim.tv_sec &&
-        now.st_mtim.tv_nsec == before.st_mtim.tv_nsec)
-      return Status::ok();
-    return {Code::kBusy, "another program is writing " + path_ + "; try again when it has finished"};
+    if (file_version(found) == version) return static_cast<uint64_t>(found.st_size);
+    return Status(Code::kBusy,
+                  "the file has changed since it was checked; try again when nothing writes to it");
   }
 
  private:
@@ -66,23 +59,23 @@ class SequentialFile {
 
 }  // namespace
 
-Status restore_file(sqlite3* handle, const std::string& path) {
+Status restore_file(sqlite3* handle, const std::string& path, const std::string& checked_version) {
   const int descriptor = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (descriptor < 0) return unreadable_backup(path, errno);
   SequentialFile file(descriptor, path);
-  DQLITE_TRY_VALUE(const struct stat before, file.status());
+  DQLITE_TRY_VALUE(const uint64_t file_size, file.size_at(checked_version));
 
   Bytes first_bytes(vfs::kFileHeaderSize);
   DQLITE_TRY(file.read(0, first_bytes));
-  const vfs::FileHeader header = vfs::parse_file_header(first_bytes, static_cast<uint64_t>(before.st_size));
-  if (!header.is_sqlite || !header.is_plain) return {Code::kCorrupt, path + " is not an SQLite database"};
+  const vfs::FileHeader header = vfs::parse_file_header(first_bytes, file_size);
+  if (!header.is_sqlite || !header.is_plain) return {Code::kCorrupt, "the file is not an SQLite database"};
 
   const uint32_t size = header.page_size;
   const auto pages_in_file = static_cast<uint32_t>((header.file_size + size - 1) / size);
   const uint32_t page_count = header.page_count != 0 ? header.page_count : pages_in_file;
   const auto read = [&](uint32_t number, std::span<uint8_t> out) -> Status {
     DQLITE_TRY(file.read(uint64_t{number - 1} * size, out));
-    return number == page_count ? file.check_unchanged(before) : Status::ok();
+    return number == page_count ? file.size_at(checked_version).status() : Status::ok();
   };
 
   DQLITE_TRY_VALUE(const ConnectionNode node, node_of_connection(handle));
@@ -90,9 +83,16 @@ Status restore_file(sqlite3* handle, const std::string& path) {
   const int timeout_ms = connection.options().write_timeout_ms;
   DQLITE_TRY_VALUE(const vfs::DatabaseAccess database,
                    connection.node().access_id(connection.name(), connection.database_id(), timeout_ms));
-  return vfs::restore_pages(database, {size, page_count, read},
-                            {.timeout_ms = timeout_ms, .fence = connection.fence()},
-                            [&](uint32_t done) { return report_progress(handle, done, page_count); });
+  DQLITE_TRY(vfs::restore_pages(database, {size, page_count, read},
+                                {.timeout_ms = timeout_ms, .fence = connection.fence()},
+                                [&](uint32_t done) { return report_progress(handle, done, page_count); }));
+
+  // As after the commit and the close of a connection, because a script may use the plain file next.
+  const bool is_file_empty = database.state->committed().file_page_count == 0;
+  database.node->update_file(connection.name(),
+                             is_file_empty ? vfs::FileUpdate::kFirstContent : vfs::FileUpdate::kLastClose,
+                             timeout_ms);
+  return Status::ok();
 }
 
 }  // namespace dqlite::extension

@@ -16,8 +16,8 @@ class HeldWriteLock : public LockOwner {
   HeldWriteLock(const HeldWriteLock&) = delete;
   HeldWriteLock& operator=(const HeldWriteLock&) = delete;
 
-  // Returns when the lock is held and the tip is committed. `state` is the Database or a StateAccess to it.
-  Result<WriteGrant> acquire(auto& state, Deadline deadline, int timeout_ms) {
+  // The tip may still have proposals on return.
+  Result<WriteGrant> acquire(Deadline deadline, int timeout_ms) {
     BlockingWriteLock& lock = writer_.write_lock();
     Result<WriteGrant> grant = Status::unexplained(Code::kTimeout);
     if (lock.acquire(this) ||
@@ -25,10 +25,7 @@ class HeldWriteLock : public LockOwner {
       grant = writer_.request_grant(deadline, timeout_ms);
     if (grant.status().reason() == Reason::kUnexplained)
       return Status(Code::kTimeout, "timed out waiting for the write lock of " + writer_.name());
-    DQLITE_TRY(grant);
-
-    writer_.claim(*grant);
-    if (!state.wait_drained(deadline)) return awaits_majority();
+    if (grant.is_ok()) writer_.claim(*grant);
     return grant;
   }
 

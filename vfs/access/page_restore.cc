@@ -22,9 +22,14 @@ Result<WriteGrant> lock_for_restore(const DatabaseAccess& database, HeldWriteLoc
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
   for (;; std::this_thread::sleep_for(kRestoreLockPause)) {
     DQLITE_TRY(database.node->become_writable(true, timeout_ms, {}));
-    Result<WriteGrant> grant = lock.acquire(*database.state, deadline, timeout_ms);
-    const bool is_temporary =
-        !grant.is_ok() && failure_class(grant.status().code()) == FailureClass::kTemporary;
+    Result<WriteGrant> grant = lock.acquire(deadline, timeout_ms);
+    if (grant.is_ok()) {
+      (void)HeldSnapshot(*database.state);  // a guest moves to a new host only when it begins a snapshot
+      if (database.state->wait_drained(deadline)) return grant;
+      grant = awaits_majority();
+    }
+
+    const bool is_temporary = failure_class(grant.status().code()) == FailureClass::kTemporary;
     if (!is_temporary || Clock::now() + kRestoreLockPause >= deadline) return grant;
   }
 }

@@ -20,6 +20,14 @@ bool has_pages(Database& database) {
   return database.committed().mark.page_count != 0;
 }
 
+// Returns when the lock is held and the tip is committed.
+Result<WriteGrant> lock_for_adoption(HeldWriteLock& lock, Database& database, Deadline deadline,
+                                     int timeout_ms) {
+  Result<WriteGrant> grant = lock.acquire(deadline, timeout_ms);
+  if (grant.is_ok() && !database.wait_drained(deadline)) return awaits_majority();
+  return grant;
+}
+
 // Completes or undoes a write that another program left unfinished.
 Status recover_for(const OpenRequest& request, const std::string& path) {
   const Result<bool> is_needed = needs_recovery(path);
@@ -131,10 +139,13 @@ void Adopter::await_first_commit(Database& database, int timeout_ms) {
   while (database.expects_first_commit() && !has_pages(database) && !database.is_quarantined() &&
          node_.can_write(true) && Clock::now() < deadline) {
     const std::shared_ptr<HostWriter> writer = node_.writer(database);
-    const Status locked =
-        HeldWriteLock(*writer, kAdoption)
-            .acquire(database, std::min(deadline, Clock::now() + kFirstCommitCheck), timeout_ms)
-            .status();
+    Status locked;
+    {
+      HeldWriteLock lock(*writer, kAdoption);
+      locked =
+          lock_for_adoption(lock, database, std::min(deadline, Clock::now() + kFirstCommitCheck), timeout_ms)
+              .status();
+    }
     if (locked) database.set_expects_first_commit(false);
     if (locked || failure_class(locked.code()) != FailureClass::kTemporary) return;
     (void)database.wait_published(database.id() + 1, Clock::now() + kAdoptionPause);
@@ -160,8 +171,9 @@ Status Adopter::attempt(const OpenRequest& request, int timeout_ms, Deadline dea
   HeldWriteLock lock(*writer, kAdoption);
   // The holder of the lock may be adopting the same file on another machine.
   const auto bytes = static_cast<int64_t>(bytes_to_adopt(databases.files(), path_of(name)));
-  DQLITE_TRY_VALUE(WriteGrant grant,
-                   lock.acquire(*database, deadline + bytes * node_.timings().reply_per_byte, timeout_ms));
+  DQLITE_TRY_VALUE(
+      WriteGrant grant,
+      lock_for_adoption(lock, *database, deadline + bytes * node_.timings().reply_per_byte, timeout_ms));
   CommitPart part{writer.get(), std::move(grant), {database, &lock, database->committed(), {}}};
   if (part.change.base.mark.page_count != 0) return Status::ok();
   DQLITE_TRY(commit_file(request, part, timeout_ms));

@@ -231,7 +231,7 @@ class HealthyTest(ControllingTest):
     def test_the_transaction_limit_of_the_application_refuses_neither_a_restore_nor_a_script(self):
         self.stock("large.db", "CREATE TABLE t AS SELECT zeroblob(1500000) AS x")
         self.ctl("restore", "large.db", "--yes", *self.here("n2"), DQLITE_MAX_TRANSACTION="1")
-        self.assertEqual([1500000], self.nodes["n2"].sql("SELECT length(x) FROM t"))
+        self.assertEqual(["1500000"], self.stock("n2/app.db", "SELECT length(x) FROM t"))
         for limit in ("1", "none", "8GB"):
             self.ctl("sql", "VACUUM", *self.here("n2"), DQLITE_MAX_TRANSACTION=limit)
 
@@ -244,6 +244,17 @@ class HealthyTest(ControllingTest):
             reader.executescript("BEGIN; SELECT count(*) FROM t")  # keeps the frames from the file
             self.ctl("restore", "before.db", "--yes", *self.here("n1"))
             self.assertEqual(2, self.nodes["n1"].status("wal_frames"))
+        self.assertEqual([0], self.nodes["n1"].sql("SELECT count(*) FROM t"))
+
+    def test_a_file_that_is_replaced_after_its_check_is_not_restored(self):
+        self.stock("checked.db", "CREATE TABLE checked(x)")
+        self.stock("other.db", "CREATE TABLE other(x)")
+        with Terminal(self.directory, "restore", "checked.db", *self.here("n1")) as terminal:
+            terminal.expect("on every member?")
+            (self.directory / "other.db").rename(self.directory / "checked.db")
+            terminal.type("yes\n")
+            terminal.expect("has changed since it was checked")
+            self.assertEqual(1, terminal.exit_status())
         self.assertEqual([0], self.nodes["n1"].sql("SELECT count(*) FROM t"))
 
     def test_a_backup_behind_a_link_is_restored_with_its_wal(self):

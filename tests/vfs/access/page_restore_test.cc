@@ -14,7 +14,8 @@ using namespace dqlite::vfs::test;
 TEST_GROUP_BASE(PageRestore, HostAndGuest) {
   Machine follower{cluster};
   Guest far_guest{follower};
-  Session own{host};
+  Guest own_process{host};
+  Session own{own_process};
   TemporaryDirectory elsewhere;
   std::string file;
   std::string rows;
@@ -31,14 +32,15 @@ TEST_GROUP_BASE(PageRestore, HostAndGuest) {
     rows = dump(plain);
     file = file_content(elsewhere.path() + "/plain.db");
   }
+  Status read_file(uint32_t number, std::span<uint8_t> out) const {
+    std::memcpy(out.data(), file.data() + (number - 1) * out.size(), out.size());
+    return Status::ok();
+  }
   Status try_restore(NodeAccess & node, const RestoreProgress& progress, int timeout_ms = kLongMs,
                      const std::string& name = "app.db") {
     const Bytes first_bytes(file.begin(), file.begin() + kFileHeaderSize);
     const FileHeader header = parse_file_header(first_bytes, file.size());
-    const auto read = [this](uint32_t number, std::span<uint8_t> out) {
-      std::memcpy(out.data(), file.data() + (number - 1) * out.size(), out.size());
-      return Status::ok();
-    };
+    const auto read = [this](uint32_t number, std::span<uint8_t> out) { return read_file(number, out); };
     DQLITE_TRY_VALUE(const DatabaseAccess database, node.access(name, kLongMs));
     return restore_pages(database, {header.page_size, header.page_count, read}, {timeout_ms}, progress);
   }
@@ -147,4 +149,19 @@ TEST(PageRestore, a_commit_of_another_writer_after_the_comparison_is_not_mixed_w
   CHECK(restored.code() == Code::kNotCommitted);
   LONGS_EQUAL(2, own.number(kCounter));
   LONGS_EQUAL(40, own.number(kSumOfAll));
+}
+
+TEST(PageRestore, it_continues_with_the_next_host_if_the_last_one_left_a_proposal) {
+  back_up();
+  const DatabaseAccess database = std::move(*guest.node.access("app.db", kLongMs));
+  Guest other(host);
+  Session writer(other);
+  std::future<int> lost = writer.propose(host, kRaise);
+  other.route.close(Code::kPoisoned);
+  lost.get();
+  host.restart();
+
+  const auto read = [this](uint32_t number, std::span<uint8_t> out) { return read_file(number, out); };
+  const RestoreSource source{4096, static_cast<uint32_t>(file.size() / 4096), read};
+  CHECK_TRUE(restore_pages(database, source, {kLongMs}, [](uint32_t) { return true; }).is_ok());
 }
