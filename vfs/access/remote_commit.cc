@@ -154,9 +154,11 @@ CommitAttempt RemoteCommit::attempt(uint64_t name) {
     if (!change.frames.empty()) bytes += change.frames.size() * change.frames.front().size();
   }
   // Taking the link ends the heartbeats, and sorting millions of frames would outlast the lease.
+  const Deadline began = Clock::now();
   std::vector<std::vector<uint32_t>> orders;
   for (size_t i = 0; takes_encoded && i < parts_.size(); i++)
     orders.push_back(last_frames(parts_[i].change.frames, parts_[i].change.page_count));
+  deadline_ += Clock::now() - began;
   std::shared_ptr<Link> link = parts_.front().grant.lease->take_link();
   if (link == nullptr) return {Delivery::kNoLink};
   const auto left = std::max(std::chrono::ceil<std::chrono::milliseconds>(deadline_ - Clock::now()),

@@ -166,8 +166,7 @@ Status check_checksum_after(Database& database, const codec::DatabaseChange& cha
 
 Result<CommitMark> check_change(Database& database, const codec::DatabaseChange& change, uint64_t index,
                                 uint64_t term, uint64_t checksum) {
-  DQLITE_TRY_VALUE(const uint64_t truncated, database.newest_hash_above(change.page_count));
-  checksum ^= truncated;
+  checksum ^= database.newest_hash_above(change.page_count);
   DQLITE_TRY(check_checksum_after(database, change, index, checksum));
   return CommitMark{0, index, term, change.page_count, checksum};
 }

@@ -33,12 +33,13 @@ CommitMark mark_of(const CheckpointRecord& record, uint64_t sequence) {
 
 }  // namespace
 
-// A page takes space either in the journal or in the growing file. The margin is limited, because a large import
-// would otherwise stop all writes on a disk that has room for it.
-uint64_t checkpoint_space_for(uint64_t page_bytes) {
-  constexpr uint64_t kMaxMargin = 64 << 20;
-  const uint64_t journal_overhead = page_bytes / 64;  // 8 bytes for each of the smallest pages
-  return page_bytes + std::min(page_bytes, kMaxMargin + journal_overhead);
+// A page takes space either in the journal or in the growing file, and the journal also has the truncated pages. The
+// reserve is at most twice the pages, because it stops all writes on a disk that lacks it.
+uint64_t checkpoint_space_for(uint64_t page_bytes, uint64_t truncated_bytes) {
+  constexpr uint64_t kMargin = 64 << 20;
+  const uint64_t journal_overhead =
+      (page_bytes + truncated_bytes) / 64;  // 8 bytes for each of the smallest pages
+  return page_bytes + std::min(page_bytes, truncated_bytes + journal_overhead + kMargin);
 }
 
 Database::Database(std::string name, std::unique_ptr<DatabaseFile> file, const TransactionLimits& limits,
@@ -205,7 +206,7 @@ Result<SharedPage> Database::page_at(const CommitMark& (MemoryWal::*mark)() cons
   return SharedPage(std::move(page));
 }
 
-Result<uint64_t> Database::newest_hash_above(uint32_t page_count) {
+uint64_t Database::newest_hash_above(uint32_t page_count) {
   return hash_above(&MemoryWal::newest, page_count);
 }
 
@@ -215,12 +216,11 @@ Result<uint64_t> Database::tip_hash_above(uint32_t page_count) {
 }
 
 // As in `page_at`, no checkpoint changes a page that has no frame.
-Result<uint64_t> Database::hash_above(const CommitMark& (MemoryWal::*mark)() const, uint32_t page_count) {
+uint64_t Database::hash_above(const CommitMark& (MemoryWal::*mark)() const, uint32_t page_count) {
   constexpr uint64_t kPagesAtOnce = 1024;  // with the mutex held
   uint64_t total = 0;
   std::vector<MemoryWal::Found> found;
   for (uint64_t done = page_count;; done += found.size()) {
-    PinnedVersion version;
     {
       MutexLock lock(mutex_);
       const CommitMark& state = (wal_.*mark)();
@@ -229,11 +229,10 @@ Result<uint64_t> Database::hash_above(const CommitMark& (MemoryWal::*mark)() con
       found.resize(std::min(kPagesAtOnce, state.page_count - done));
       for (size_t i = 0; i < found.size(); i++)
         found[i] = wal_.find(static_cast<uint32_t>(done + 1 + i), state);
-      version = versions_.current();
     }
 
     std::vector<uint64_t> in_file(found.size());
-    DQLITE_TRY(versions_.read_hashes(*version, static_cast<uint32_t>(done + 1), in_file));
+    versions_.file().expected_hashes(static_cast<uint32_t>(done + 1), in_file);
     for (size_t i = 0; i < found.size(); i++)
       total ^= found[i].source == MemoryWal::Source::kFile ? in_file[i] : found[i].page.hash();
   }
@@ -576,6 +575,13 @@ Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Deadline
   return try_checkpoint(durable_index, deadline);
 }
 
+std::shared_ptr<const uint64_t> Database::limit_checkpoints(uint64_t index) {
+  auto limit = std::make_shared<const uint64_t>(index);
+  MutexLock lock(mutex_);
+  checkpoint_limit_ = limit;
+  return limit;
+}
+
 Result<DatabaseCheckpoint> Database::try_checkpoint(uint64_t durable_index, Deadline deadline) {
   MutexLock work(file_watcher_.file_mutex());
   // Nobody waits for a quarantined copy. The log keeps what it lacks: see `durable_point`.
@@ -592,6 +598,11 @@ Result<DatabaseCheckpoint> Database::try_checkpoint(uint64_t durable_index, Dead
     if (!plan.is_possible) return DatabaseCheckpoint{{}, record.index};
     // Compares log indexes, as in `is_all_in_file`: nodes that checkpoint one commit write the same stamp.
     if (plan.target.index == record.index) return DatabaseCheckpoint{{}, durable_index};
+    if (const auto limit = checkpoint_limit_.lock(); limit != nullptr && plan.target.index > *limit) {
+      return Status(Code::kBusy,
+                    "the checkpoint of " + name_ +
+                        " waits until the database has been compared with the former file of that name");
+    }
     excerpt.emplace(wal_, plan.target);
     readers_.set_checkpoint_target(plan.target.sequence);
   }
@@ -727,7 +738,9 @@ uint64_t Database::checkpoint_space() {
   const uint64_t pending = wal_.pending_bytes();
   const uint64_t in_memory =
       FileVersions::memory_limit() - std::min(FileVersions::memory_limit(), versions_.kept_bytes());
-  return checkpoint_space_for(pending) +
+  const CheckpointRecord& file = versions_.current()->record();
+  const uint64_t truncated_pages = file.page_count - std::min(file.page_count, wal_.newest().page_count);
+  return checkpoint_space_for(pending, truncated_pages * file.page_size) +
          (readers_.may_be_read() && pending > in_memory ? pending - in_memory : 0);
 }
 

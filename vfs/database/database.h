@@ -62,8 +62,8 @@ struct WalSize {
   uint64_t all_bytes = 0;      // in memory and in spill files, also what only a long reader needs
 };
 
-// Returns the disk space that a checkpoint may take for so many bytes of pages.
-uint64_t checkpoint_space_for(uint64_t page_bytes);
+// Returns the disk space that a checkpoint may take to write and to truncate so many bytes.
+uint64_t checkpoint_space_for(uint64_t page_bytes, uint64_t truncated_bytes = 0);
 
 class Database : public std::enable_shared_from_this<Database> {
  public:
@@ -121,7 +121,7 @@ class Database : public std::enable_shared_from_this<Database> {
   // Returns the content of a page at the tip, for the connection that has the write lock.
   Result<SharedPage> tip_page(uint32_t page_number);
   // These two return the XOR of the hashes of the pages above `page_count`, in those states. They read no page.
-  Result<uint64_t> newest_hash_above(uint32_t page_count);
+  uint64_t newest_hash_above(uint32_t page_count);
   Result<uint64_t> tip_hash_above(uint32_t page_count);
 
   // Returns the content of a page that has this hash, if it is the newest one or the file's. Any thread.
@@ -200,7 +200,7 @@ class Database : public std::enable_shared_from_this<Database> {
   // Publishes an entry that was decoded from the log: another node's, or this node's from before a restart.
   // Proposals are discarded, because they depend on the state before it.
   void publish(const std::vector<PageImage>& frames, const CommitMark& mark);
-  // Moves frames to a spill file if they take much more memory than a checkpoint is due at.
+  // Moves frames to a spill file if they exceed their memory limit by half.
   void spill_backlog();
   // Replaces the whole database by another copy, from a snapshot (vfs/replica/snapshot.h).
   Status replace(const CheckpointRecord& record, const PageSource& source, Deadline deadline);
@@ -227,6 +227,8 @@ class Database : public std::enable_shared_from_this<Database> {
   // Moves the commits up to `durable_index` to the file, or fewer (CheckpointPlanner). kBusy: not possible now,
   // and the message says why. If the disk is full, the StateReaders that take space on it are ended first.
   Result<DatabaseCheckpoint> checkpoint(uint64_t durable_index, Deadline deadline);
+  // Keeps commits after the log entry `index` out of the file, as long as a copy of the result exists. Any thread.
+  [[nodiscard]] std::shared_ptr<const uint64_t> limit_checkpoints(uint64_t index);
   // Says what has kept a checkpoint waiting, or old pages in memory, for long; empty: nothing.
   [[nodiscard]] std::string long_wait(Deadline now);
   [[nodiscard]] WalSize wal_size();
@@ -253,7 +255,7 @@ class Database : public std::enable_shared_from_this<Database> {
   void forget_discarded() DQLITE_REQUIRES(mutex_);
   // `mark`: MemoryWal::newest or MemoryWal::tip.
   Result<SharedPage> page_at(const CommitMark& (MemoryWal::*mark)() const, uint32_t page_number);
-  Result<uint64_t> hash_above(const CommitMark& (MemoryWal::*mark)() const, uint32_t page_count);
+  uint64_t hash_above(const CommitMark& (MemoryWal::*mark)() const, uint32_t page_count);
   // True if the file holds everything that is published.
   [[nodiscard]] bool is_all_in_file() const DQLITE_REQUIRES(mutex_);
   Status prepare_replacing() DQLITE_REQUIRES(file_watcher_.file_mutex());
@@ -283,6 +285,7 @@ class Database : public std::enable_shared_from_this<Database> {
   std::string quarantine_reason_ DQLITE_GUARDED_BY(mutex_);
   uint64_t skipped_entry_ DQLITE_GUARDED_BY(mutex_) = 0;
   uint64_t spilled_until_ DQLITE_GUARDED_BY(mutex_) = 0;  // the last frame that `spill_backlog` took
+  std::weak_ptr<const uint64_t> checkpoint_limit_ DQLITE_GUARDED_BY(mutex_);
   std::unique_ptr<WritePredictor> write_predictor_ DQLITE_GUARDED_BY(mutex_);
   std::optional<PendingDatabases::Entry> pending_ DQLITE_GUARDED_BY(mutex_);
   std::function<void()> wait_watcher_ = [] {};

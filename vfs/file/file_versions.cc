@@ -157,6 +157,7 @@ Status FileVersions::keep_old_pages(const CheckpointRecord& next, const std::vec
   Status kept;
   for (auto page = pages.begin(); kept && page != pages.end(); ++page) kept = keep(page->number);
   for (uint32_t last = present.page_count; kept && last > next.page_count; last--) kept = keep(last);
+  if (!kept.is_ok() && list.spill_file() != nullptr) list.spill_file()->abandon();
   const bool has_spilled = !list.empty() && list.frames().back().is_spilled();
   MutexLock lock(mutex_);
   current_->spills_ = !kept || has_spilled;

@@ -27,6 +27,8 @@ class SpillFile {
                                                    uint32_t page_size);
   // Returns an empty object whose slots follow these in the same file. This one must not be written any more.
   [[nodiscard]] std::shared_ptr<SpillFile> continuation() const;
+  // Frees the space of these slots, which nobody may read any more, in a file that earlier objects keep open. Best effort.
+  void abandon() { (void)file_->truncate(begin_); }
   // Returns a path for a temporary file, which `sweep` removes.
   static std::string new_path(const std::string& directory);
   // Removes files that a crash left behind. Called when a node starts.

@@ -185,6 +185,7 @@ void StrayFiles::dispose_of_candidates() {
 
       if (state.page_count > kMaxSmallCandidatePages && worker_.try_start().is_ok()) {
         candidate.first_state = state;
+        candidate.checkpoint_limit = database->limit_checkpoints(state.index);
       } else {
         dispose_of_candidate(name, open_if_same(name, state));
       }
@@ -213,26 +214,31 @@ std::optional<CommitMark> StrayFiles::first_state_of(const std::string& name) {
 }
 
 Deadline StrayFiles::dispose_of_large_candidates() {
-  std::map<std::string, Candidate> candidates;
+  std::vector<std::string> names;
   {
     const MutexLock lock(mutex_);
-    candidates = candidates_;
+    for (const auto& [name, candidate] : candidates_) names.push_back(name);
   }
-  for (const auto& [name, candidate] : candidates) dispose_of_large_candidate(name);
+  for (const std::string& name : names) dispose_of_large_candidate(name);
   return base::Worker::kWhenWoken;
 }
 
-// A drop may move the candidate aside during the comparison, and another file may become the candidate. Both
-// erase `first_state`.
 void StrayFiles::dispose_of_large_candidate(const std::string& name) {
   const MutexLock comparing(comparing_);
   const std::optional<CommitMark> state = first_state_of(name);
   if (!state) return;
 
-  Result<std::unique_ptr<DatabaseFile>> same = open_if_same(name, *state);
+  // A drop may move the candidate aside meanwhile, and another file may become the candidate.
+  const auto is_cancelled = [&] {
+    const std::optional<CommitMark> present = first_state_of(name);
+    return worker_.is_stopping() || !present || present->index != state->index;
+  };
+  Result<std::unique_ptr<DatabaseFile>> same = open_if_same(name, *state, is_cancelled);
   const MutexLock moving(moving_);
-  const std::optional<CommitMark> present = first_state_of(name);
-  if (worker_.is_stopping() || !present || present->index != state->index) return;
+  if (is_cancelled()) {
+    if (same.is_ok()) same->reset();
+    return guard_open_files();  // the comparison has released its locks
+  }
 
   dispose_of_candidate(name, std::move(same));
   const MutexLock lock(mutex_);
@@ -304,7 +310,8 @@ void StrayFiles::give_up_all() {
 }
 
 Result<std::unique_ptr<DatabaseFile>> StrayFiles::open_if_same(const std::string& name,
-                                                               const CommitMark& state) {
+                                                               const CommitMark& state,
+                                                               const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(
       std::unique_ptr<DatabaseFile> file,
       DatabaseFile::open_unrecorded(files_, directory_, node_directory_, candidate_path(name), false));
@@ -314,7 +321,7 @@ Result<std::unique_ptr<DatabaseFile>> StrayFiles::open_if_same(const std::string
   uint64_t checksum = 0;
   DQLITE_TRY(file->read_found([&](uint32_t number, const Bytes& page) {
     checksum ^= codec::page_hash(number, page);
-    return worker_.is_stopping() ? interrupted() : Status::ok();
+    return number % kMaxSmallCandidatePages == 0 && is_cancelled() ? interrupted() : Status::ok();
   }));
   if (checksum != state.checksum) return Status(Code::kRefused, "it has other pages");
   return file;

@@ -10,7 +10,7 @@
 // wins, the Raft log decides. The -wal, -shm and -journal of a file move with it.
 //
 // The comparison reads the whole candidate. For a large one it runs on a thread of its own, and without `moving_`, so
-// that the applier continues.
+// that the applier continues. Later commits stay out of the database file meanwhile, so a restart finds the first state again.
 //
 // Any thread; all but `warnings` may block on the disk.
 #pragma once
@@ -84,8 +84,9 @@ class StrayFiles {
 
   struct Candidate {
     Deadline since;
-    std::optional<CommitMark>
-        first_state{};  // of its database; set while a large candidate awaits its comparison
+    // These two are set while a large candidate awaits its comparison.
+    std::optional<CommitMark> first_state{};
+    std::shared_ptr<const uint64_t> checkpoint_limit{};
   };
 
   Status load_directory(const std::string& prefix);
@@ -93,7 +94,8 @@ class StrayFiles {
   Deadline dispose_of_large_candidates();
   void dispose_of_large_candidate(const std::string& name);
   // Returns the candidate, locked against other programs, if it has the pages of `state`.
-  Result<std::unique_ptr<DatabaseFile>> open_if_same(const std::string& name, const CommitMark& state);
+  Result<std::unique_ptr<DatabaseFile>> open_if_same(const std::string& name, const CommitMark& state,
+                                                     const Cancel& is_cancelled = {});
   void dispose_of_candidate(const std::string& name, Result<std::unique_ptr<DatabaseFile>> same)
       DQLITE_REQUIRES(moving_);
   Status remove_candidate(const std::string& name, const DatabaseFile& file) DQLITE_REQUIRES(moving_);

@@ -84,6 +84,20 @@ TEST(LargeCandidate, an_identical_file_is_removed_although_the_database_has_chan
   CHECK_FALSE(std::filesystem::exists(path + ".aside-1"));
 }
 
+TEST(LargeCandidate, a_restart_during_the_comparison_finds_the_first_state_again) {
+  follow_adoption("SELECT 1");
+  const std::vector<LogEntry> log = node->cluster().log();
+  CHECK(node->database().checkpoint(log.size(), far_deadline()).status().code() == Code::kBusy);
+  std::future<void> stopped = std::async(std::launch::async, [this] { node.reset(); });
+  files.resume();
+  stopped.get();
+
+  TestNode restarted(directory.path(), log);
+  restarted.databases().strays().await_disposal("app.db");
+  CHECK_FALSE(std::filesystem::exists(candidate_path(path)) || std::filesystem::exists(path + ".aside-1"));
+  restarted.checkpoint();
+}
+
 TEST(LargeCandidate, another_file_is_moved_aside) {
   follow_adoption("UPDATE t SET k = 7");
   finish_comparison();
