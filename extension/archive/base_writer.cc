@@ -13,9 +13,9 @@ void LaterPieces::add(const Object& piece) {
 
 std::chrono::milliseconds interval_after_change(uint64_t base_bytes, const LaterPieces& later,
                                                 std::optional<std::chrono::milliseconds> keep) {
-  // A daily base is worth its upload and its drill if it shortens a restore by this part or more.
-  constexpr uint64_t kLeastPartSaved = 8;
-  if (later.weight_bytes >= base_bytes / kLeastPartSaved) return kBusyBaseInterval;
+  // A daily base is worth its upload and its drill if the later pieces weigh at least 1/8 of the last base.
+  constexpr uint64_t kBaseSizeDivisor = 8;
+  if (later.weight_bytes >= base_bytes / kBaseSizeDivisor) return kBusyBaseInterval;
 
   // A deleted row leaves the archive at most two idle intervals after the next base, which is promised to be two
   // weeks after `keep`.

@@ -23,8 +23,8 @@ constexpr int kMostComparisons = 4;                     // a replaced key makes 
 constexpr uint64_t kLeastBytesBetweenBases = 64 << 20;  // bounds the time of a restore
 // Each piece costs a restore a request. With fewer, the listings that accompany a base cost more than it saves.
 constexpr size_t kLeastPiecesBetweenBases = 500;
-// The listings grow with the archive, so this part of all pieces must follow a base, too.
-constexpr size_t kLeastPartOfListing = 100;
+// Listings grow with the archive, so at least 1/100 of all pieces must also be newer than the last base.
+constexpr size_t kPieceCountDivisor = 100;
 
 // True if `line` can restore every state that could be restored from `base`. The order by time and the order by
 // index must agree, because the clock of another member may be wrong, and an idle cluster repeats an index.
@@ -383,7 +383,7 @@ bool BranchWriter::is_base_outweighed() const {
   if (later.weight_bytes <= base_->size_bytes) return false;
   if (later.weight_bytes > kLeastBytesBetweenBases) return true;
 
-  const size_t least_pieces = std::max(kLeastPiecesBetweenBases, inspection_.pieces / kLeastPartOfListing);
+  const size_t least_pieces = std::max(kLeastPiecesBetweenBases, inspection_.pieces / kPieceCountDivisor);
   return is_leader() && later.count > least_pieces;
 }
 

@@ -37,8 +37,9 @@ std::string normal_obstacle(const HealthFacts& facts) {
     return facts.is_caught_up && !lacks_leader(status) ? "" : condition_of(status);
   if (status.snapshot_size == 0) return facts.is_caught_up ? "" : "this node is catching up";
 
-  return "this node is catching up: it has " + std::to_string(status.snapshot_received / vfs::kMegabyte) +
-         " of the " + vfs::megabytes_text(status.snapshot_size) + " of a snapshot";
+  return "this node is catching up from a snapshot: " +
+         std::to_string(status.snapshot_received / vfs::kBytesPerMb) + " MB of " +
+         vfs::megabytes_text(status.snapshot_size) + " matched or fetched";
 }
 
 // Returns a condition that is worth telling although it needs no attention, or an empty text.

@@ -59,7 +59,7 @@ inline Status refusal_of_spare() {
       "this node is a spare and stores no data; use a voter or a standby, or call dqlite_exec() or dqlite_query()"};
 }
 
-// Waits for the answer of a member, and returns nothing if the deadline comes first. Destroying it gives the question up.
+// Waits for a member's answer, and returns nothing at the deadline. Destroying the function cancels the question.
 using PendingAnswer = std::function<std::optional<Result<Bytes>>(Deadline)>;
 
 class Replicator {

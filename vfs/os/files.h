@@ -51,11 +51,11 @@ class DataFile : public base::File {
     DQLITE_TRY_VALUE(const FileInfo found, info());
     return found.size_bytes;
   }
-  // Returns the next part of the file from `offset` on that may have other bytes than zeros.
   struct Extent {
-    uint64_t begin = UINT64_MAX;  // this value if there is none
+    uint64_t begin = UINT64_MAX;  // UINT64_MAX if no data follows
     uint64_t end = UINT64_MAX;
   };
+  // Returns the first extent at or after `offset` that is not a hole.
   virtual Extent next_data(uint64_t offset) { return {offset}; }
   // Drops the file from the page cache, so that the next reads come from the disk. Best effort.
   virtual void forget_cached() {}

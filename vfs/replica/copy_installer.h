@@ -14,10 +14,10 @@ class CopyInstaller {
  public:
   explicit CopyInstaller(DatabaseSet& databases) : databases_(databases) {}
 
-  // Returns false if the file has that state already.
+  // Returns true if the database was changed, and false if its file is at least as new, is unusable, or was dropped.
   Result<bool> install(const CheckpointRecord& record, const PageSource& source);
-  // Does the same with fetched pages. If they are missing, or do not fit the file or the disk, the database is left to
-  // the repairer.
+  // Installs fetched pages. Also returns false, and leaves the database to the repairer, if pages are missing, if the
+  // file has changed since the comparison, or if the disk is full.
   Result<bool> install(const CheckpointRecord& record, StagedCopy* copy);
   // Gives the file at `path` to a database that has no page here: see DatabaseFile::take.
   Status install_file(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes);

@@ -3,7 +3,7 @@
 //   incoming.part     the header of the stream; renamed to `incoming` when all is there, which begins an
 //                     installation
 //   incoming.pages    the pages after it. Those of the first database come first, so that the file can
-//                     become that database's own (DatabaseFile::take)
+//                     become that database's own (DatabaseFile::take). It is empty if the receiver fetches the pages.
 //
 // Every page is hashed when it arrives, while its bytes are in memory. A private part of
 // vfs/replica/snapshot.h; one thread at a time.

@@ -31,7 +31,7 @@ Result<std::vector<uint64_t>> decode_hashes(ByteView answer, size_t count, const
 }  // namespace
 
 std::string megabytes_text(uint64_t bytes) {
-  return std::to_string((bytes + kMegabyte - 1) / kMegabyte) + " MB";
+  return std::to_string((bytes + kBytesPerMb - 1) / kBytesPerMb) + " MB";
 }
 
 // A fault of a disk tends to last, and each attempt compares all hashes again.
@@ -53,9 +53,9 @@ Status PageTransfer::run(const std::vector<Source>& sources) {
   DQLITE_TRY(finish_all());
   for (const Source& source : sources) {
     if (source.copy->has_target_hashes()) continue;
-    return {Code::kCorrupt, "checksum mismatch in the state of " + source.copy->target().name +
-                                " that a member exported at index " +
-                                std::to_string(source.copy->target().index)};
+    return {Code::kCorrupt, "checksum mismatch: the page hashes of " + source.copy->target().name +
+                                " from member " + std::to_string(member_) + " do not match Raft log entry " +
+                                std::to_string(source.copy->target().index) + "; run dqlite-ctl verify"};
   }
   DQLITE_TRY(plan_space(sources));
 
@@ -129,9 +129,9 @@ Status PageTransfer::check_space(uint64_t needed_bytes) {
   const std::string& directory = databases_.paths().node_directory;
   const Result<uint64_t> free_bytes = databases_.files().free_bytes(directory);
   if (!free_bytes.is_ok() || needed_bytes <= *free_bytes) return Status::ok();
-  return {Code::kFull, "not enough disk space in " + directory + ": the changed pages need " +
-                           megabytes_text(needed_bytes) + "; free at least " +
-                           megabytes_text(needed_bytes - *free_bytes) + " more"};
+  return {Code::kFull,
+          "not enough disk space in " + directory + ": fetching and installing the missing pages needs " +
+              megabytes_text(needed_bytes) + "; free at least " + megabytes_text(needed_bytes - *free_bytes)};
 }
 
 Status PageTransfer::fetch_pages(const Source& source) {
@@ -210,7 +210,8 @@ Result<Bytes> await_answer(const PendingAnswer& answer, const Cancel& is_cancell
     if (std::optional<Result<Bytes>> given = answer(Clock::now() + kTransferCancelInterval))
       return std::move(*given);
     if (Clock::now() >= deadline)
-      return Status(Code::kTimeout, "timed out waiting for the pages of another member");
+      return Status(Code::kTimeout,
+                    "timed out waiting for the sending member; check its disk and the network");
   }
   return interrupted();
 }

@@ -7,9 +7,9 @@
 //   2. in the ranges that differ, the hash of each page is compared; then the free disk space is checked
 //   3. the pages that differ are fetched into the staged copies, and synced
 //
-// All requests go through one window, which bounds the bytes that are under way, and no message grows with the size
-// of a database. The hashes must add up to the checksum that the Raft log carries, and each page must have its hash. So
-// nothing wrong is accepted, whichever member sends it.
+// One window limits the requests in flight. No message grows with the size of a database, except the hashes from a
+// member before version 0.16.0. The hashes must XOR to the checksum in the Raft log, and each page must match its hash.
+// So nothing wrong is accepted, whichever member sends it.
 //
 // One thread.
 #pragma once
@@ -30,11 +30,11 @@ class PageTransfer {
   struct Source {
     StagedCopy* copy = nullptr;
     uint64_t export_id = 0;
-    bool is_of_older_member =
-        false;  // true if the hashes of all pages came with the export, and the copy has them
+    // True if the sender is older than version 0.16.0, and has sent all page hashes with the export.
+    bool is_of_older_member = false;
   };
-  // Is called for each answer and while the transfer waits for one, and returns true to cancel the transfer. `missing_bytes` is unset until
-  // the hashes have been compared.
+  // Called for each answer, and periodically during a wait. Returns true to cancel the transfer. `missing_bytes` is
+  // unset until the hashes have been compared.
   using Observer = std::function<bool(std::optional<uint64_t> missing_bytes)>;
 
   PageTransfer(DatabaseSet& databases, uint64_t member, Observer observer)
@@ -79,7 +79,7 @@ Result<Bytes> await_answer(const PendingAnswer& answer, const Cancel& is_cancell
 // Returns the time between a failed transfer, which took `duration`, and the next one.
 Clock::duration pause_after(const Status& failure, Clock::duration duration);
 
-constexpr uint64_t kMegabyte = 1000000;
+constexpr uint64_t kBytesPerMb = 1 << 20;
 // Returns a size for messages, such as "12 MB", rounded up.
 std::string megabytes_text(uint64_t bytes);
 

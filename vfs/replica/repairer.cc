@@ -23,11 +23,14 @@ constexpr uint64_t kMostFetchesBeforeSnapshot = 10;
 constexpr std::chrono::milliseconds kComparisonPausePerDatabase{1};
 
 std::string fetch_progress(uint64_t missing_bytes, const Status& failure) {
-  if (missing_bytes != 0) return "; " + megabytes_text(missing_bytes) + " remain to be fetched";
+  if (missing_bytes != 0) return "; " + megabytes_text(missing_bytes) + " left to fetch";
   if (failure.is_ok()) return "";
-  if (failure.code() == Code::kFull || failure.code() == Code::kBusy) return "; " + failure.message();
+
+  const Code code = failure.code();
+  if (code == Code::kFull || code == Code::kBusy || code == Code::kTimeout)
+    return "; the last attempt failed and will be retried: " + failure.message();
   return "; the last attempt failed (" + failure.message() +
-         "); if no member can provide it, restart the node, or load a copy with dqlite-ctl restore";
+         "); if no member can provide it, restart the node, or replace the database on all members with dqlite-ctl restore";
 }
 
 }  // namespace

@@ -68,7 +68,7 @@ Result<Bytes> Responder::find_answer(const Question& question) {
 
 Result<SharedDatabase> Responder::find_database(uint64_t id) {
   if (SharedDatabase database = databases_.find_id(id)) return database;
-  return Status(Code::kNotFound, "this member has no database with ID " + std::to_string(id));
+  return Status(Code::kNotFound, "the sending member has no database with ID " + std::to_string(id));
 }
 
 Result<ExportedState> Responder::begin_export(const StateName& name) {

@@ -203,7 +203,7 @@ Result<std::unique_ptr<SnapshotReader>> SnapshotReader::open(DatabaseSet& databa
 void SnapshotReader::add(const SharedDatabase& database, LogPoint& last) {
   CheckpointRecord& record = header_.databases.emplace_back();
   if (header_.first_export != 0) {
-    record = exports_.begin_held(header_.first_export + header_.databases.size() - 1, *database);
+    record = exports_.begin_snapshot(header_.first_export + header_.databases.size() - 1, *database);
     return;
   }
 

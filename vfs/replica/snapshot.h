@@ -10,15 +10,14 @@
 //
 // The receiver keeps the stream in the node's directory (vfs/replica/incoming_stream.h). `install` has these steps:
 //
-//   1. every database in the stream is compared with its rolling checksum
+//   1. every database in a plain stream is compared with its rolling checksum; fetched pages were checked on arrival
 //   2. the stream and the fetched pages are made durable, with a note that an installation has begun
 //   3. databases that the stream names as dropped are erased, and others that may have been dropped are moved aside
 //   4. each database here moves to its state in the stream
 //   5. the sender's drops and missing databases are stored, and the stream is removed
 //
-// A database that has no page here takes the arrived file as its own. All
-// others move through the checkpoint journal. After a crash `finish_installation` completes the steps at the
-// next start [B10].
+// A database without local pages normally takes the received file as its own. The other databases are updated through
+// the checkpoint journal. After a crash, `finish_installation` completes the steps at the next start [B10].
 #pragma once
 
 #include <memory>

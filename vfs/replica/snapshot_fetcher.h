@@ -39,7 +39,7 @@ class SnapshotFetcher {
 
   // Never waits. An earlier fetch must have been cancelled.
   Result<std::shared_ptr<SnapshotFetch>> begin(SnapshotHeader header, uint64_t member);
-  // Has `remove_staged_pages` called as soon as no transfer runs, unless another fetch begins first. Never waits.
+  // Schedules `remove_staged_pages` for when no transfer runs. A new fetch cancels the request. Never waits.
   void discard_pages();
   // Cancels the fetch, and waits for the end of the thread.
   void stop() { worker_.join(); }

@@ -229,7 +229,7 @@ uint64_t StagedCopy::install_bytes() const {
   const uint64_t sums_bytes = new_pages * sizeof(uint64_t);
   if (replaces_file_) return sums_bytes;
 
-  // A page takes space in the journal or in the growing file. That of a lost file may take both.
+  // A page takes space in the journal or in the growing file. A page of a lost file may take both.
   constexpr uint64_t kJournalBytesPerPage = 8;
   const uint64_t changed = places_.size() - static_cast<uint64_t>(std::ranges::count(places_, Place::kLocal));
   const uint64_t truncated = local_page_count_ - std::min(local_page_count_, target_.page_count);

@@ -29,13 +29,13 @@ class StagedCopy {
                                  const Cancel& is_cancelled);
 
   [[nodiscard]] const CheckpointRecord& target() const { return target_; }
-  // Aims at another state with the same page size, and keeps the pages.
+  // Changes the target to another state with the same page size, and keeps the staged pages.
   Status retarget(const CheckpointRecord& target);
 
   // --- comparing; page numbers are within the target ---
   // True if these pages are all here, and the XOR of their hashes is `hash`.
   [[nodiscard]] bool has_range(uint32_t first_page, uint32_t page_count, uint64_t hash) const;
-  // Notes the hash of a page in the target. The page is missing if it has another hash here.
+  // Records the target's hash of a page. The page becomes missing if its local or staged hash differs.
   void expect(uint32_t page_number, uint64_t hash);
   // True if the hashes add up to the checksum of the target.
   [[nodiscard]] bool has_target_hashes() const;

@@ -9,7 +9,7 @@
 namespace dqlite::vfs {
 namespace {
 
-// An export may keep old pages, in the end on the disk. So a further one replaces the one that was not used for longest.
+// An export keeps old pages in memory or on disk. Beyond this limit, the least recently used export is ended.
 constexpr size_t kMaxRepairExports = 4;
 // Older members ask for 1 MiB of pages at once.
 constexpr uint64_t kMaxExportAnswerBytes = 4 << 20;
@@ -26,7 +26,7 @@ Result<ExportedState> StateExports::begin_repair(Database& database, uint64_t at
     return Status(Code::kNotFound, served.message());
   if (database.committed().mark.index < at_least) {
     return Status(Code::kNotFound, "Raft log entry " + std::to_string(at_least) + " of " + database.name() +
-                                       " has not been applied on this member yet");
+                                       " has not been applied on the sending member yet");
   }
 
   // The ID is random, because an older member sends its questions to all others.
@@ -40,10 +40,10 @@ Result<ExportedState> StateExports::begin_repair(Database& database, uint64_t at
     repairs_used_at_[export_id] = Clock::now();
   }
   if (replaced) end(*replaced);
-  return ExportedState{export_id, begin_held(export_id, database)};
+  return ExportedState{export_id, begin_snapshot(export_id, database)};
 }
 
-CheckpointRecord StateExports::begin_held(uint64_t export_id, Database& database) {
+CheckpointRecord StateExports::begin_snapshot(uint64_t export_id, Database& database) {
   const auto begun = std::make_shared<Export>(database);
   const MutexLock lock(mutex_);
   exports_.emplace(export_id, begun);
@@ -61,7 +61,7 @@ Result<std::shared_ptr<StateExports::Export>> StateExports::find(uint64_t export
   const MutexLock lock(mutex_);
   const auto found = exports_.find(export_id);
   if (found == exports_.end())
-    return Status(Code::kNotFound, "the requested database export is unknown to this member or has expired");
+    return Status(Code::kNotFound, "the sending member no longer holds the requested state of the database");
 
   if (repairs_used_at_.contains(export_id)) repairs_used_at_[export_id] = Clock::now();
   return found->second;

@@ -26,7 +26,7 @@ class StateExports {
   // `at_least` yet.
   Result<ExportedState> begin_repair(Database& database, uint64_t at_least);
   // Exports the newest state for a snapshot, under an ID of the caller's choice.
-  CheckpointRecord begin_held(uint64_t export_id, Database& database);
+  CheckpointRecord begin_snapshot(uint64_t export_id, Database& database);
   void end(uint64_t export_id);
 
   // These return kNotFound for an unknown export, and kInvalid for pages that it does not have.

@@ -136,7 +136,7 @@ Result<std::shared_ptr<Publisher>> Publisher::start(Database& database, const st
   return publisher;
 }
 
-// The table is all zeros, which `written_at` keeps.
+// Sets only the hashes, because the new table is zeroed and `written_at` must be 0.
 void Publisher::fill_file_pages() {
   constexpr size_t kHashesAtOnce = 4096;
   const std::span<PublishedFilePage> pages = memory_.after<Published, PublishedFilePage>();

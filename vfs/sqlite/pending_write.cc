@@ -144,8 +144,8 @@ int PendingWrite::append_frame(const FrameHeader& header, Bytes image, bool& is_
   if ((uint64_t{header.slot} + 1) * image.size() > max_mb_ << 20) {
     return handle_.fail(SQLITE_FULL,
                         "transaction too large: it changes more than " + std::to_string(max_mb_) +
-                            " MB of pages, the limit set by max_transaction; raise it in the URI, or with "
-                            "DQLITE_MAX_TRANSACTION (for a client, in the leader's environment)");
+                            " MB of pages, the limit set by max_transaction; raise it in the URI, or set "
+                            "DQLITE_MAX_TRANSACTION; for remote clients, set that variable on every voter");
   }
 
   frames_.cut(header.slot);

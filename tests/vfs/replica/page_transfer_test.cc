@@ -254,7 +254,7 @@ TEST(PageTransfer, a_shortage_of_space_is_reported_before_any_page_is_sent) {
   files.free = kBytes / 2;
   const Status refused = fetch_snapshot(*receiver, sender);
   CHECK(refused.code() == Code::kFull);
-  STRCMP_CONTAINS("need 4 MB; free at least 2 MB more", refused.message().c_str());
+  STRCMP_CONTAINS("needs 3 MB; free at least 2 MB", refused.message().c_str());
   CHECK(sent() < kBytes / 50);
   LONGS_EQUAL(0, staged_file_count(files, *receiver));
 }
