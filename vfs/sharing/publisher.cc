@@ -30,6 +30,8 @@ std::atomic<size_t> guests_of_process{0};
 
 // The rings of busy databases keep their memory up to this total, because each new page of memory costs a page fault.
 constexpr size_t kBusyRingBytes = 2 * Published::kFrameBytes;
+// With so few databases, idle ones keep theirs too. Otherwise a burst of commits after each pause is 12 % slower.
+constexpr size_t kMostKeptIdleRings = 4;
 std::atomic<size_t> ring_bytes_of_process{0};
 
 // True if the memory is a file on a disk (SharedMemory::create), which cannot be sealed.
@@ -204,8 +206,9 @@ void Publisher::add_frames(const MemoryWal& wal) {
 
 void Publisher::frames_released(uint64_t sequence) noexcept {
   const bool is_idle = sequence == state_.tip.sequence;
+  const bool is_surplus = is_idle && publishers_of_process > kMostKeptIdleRings;
   // The frame at `sequence` stays, because Mapping::newest_frame checks that it is still in the rings.
-  if (is_idle || ring_bytes_of_process > base::memory_share(kBusyRingBytes)) free_ring_before(sequence);
+  if (is_surplus || ring_bytes_of_process > base::memory_share(kBusyRingBytes)) free_ring_before(sequence);
 }
 
 // Under a memory limit, the ring may outgrow its share before a checkpoint, or while a snapshot is open. Guests then

@@ -23,7 +23,12 @@ constexpr const char* kSumOfWide = "SELECT sum(v) FROM wide";
 TEST_GROUP_BASE(Publisher, HostAndGuest) {
   Session own{host};
   Session sql{guest};
+  std::list<Session> tenants;
 
+  // The rings of idle databases are freed only if there are many.
+  void open_tenants() {
+    for (const char* name : {"t1.db", "t2.db", "t3.db", "t4.db"}) tenants.emplace_back(guest, "", name);
+  }
   std::shared_ptr<Publisher> publisher(const std::string& name = "app.db") {
     Database& database = host.node().database(name);
     MutexLock lock(database.mutex());
@@ -40,6 +45,7 @@ TEST_GROUP_BASE(Publisher, HostAndGuest) {
 };
 
 TEST(Publisher, a_checkpoint_frees_the_ring_of_an_idle_database) {
+  open_tenants();
   for (const std::string page_size : {"512", "4096", "65536"}) {
     Session reader(guest, "", page_size);
     Session writer(host, "&page_size=" + page_size, page_size);
@@ -56,7 +62,14 @@ TEST(Publisher, a_checkpoint_frees_the_ring_of_an_idle_database) {
   LONGS_EQUAL(0, questions());
 }
 
+TEST(Publisher, the_only_database_keeps_its_ring_for_the_next_commits) {
+  own.fill("wide", 700);
+  host.checkpoint();
+  CHECK(resident_bytes() > 2 * kMiB);
+}
+
 TEST(Publisher, frames_stay_in_the_ring_until_their_last_snapshot_ends) {
+  open_tenants();
   own.fill("wide", 700);
   sql.run("BEGIN; SELECT v FROM counter");
   host.checkpoint();
@@ -70,6 +83,7 @@ TEST(Publisher, frames_stay_in_the_ring_until_their_last_snapshot_ends) {
 
 // The guest checks only `high_water` after its copy, as the guests of all versions do.
 TEST(Publisher, a_freed_frame_is_lost_and_not_wrong_for_a_snapshot_that_the_host_does_not_see) {
+  open_tenants();
   const std::shared_ptr<Mapping> mapping = *guest.node.map("app.db", 0, far_deadline());
   const Mapping::Slot slot = Mapping::take_slot(mapping);
   own.run(kRaiseAll);
@@ -85,6 +99,7 @@ TEST(Publisher, a_freed_frame_is_lost_and_not_wrong_for_a_snapshot_that_the_host
 }
 
 TEST(Publisher, the_last_checkpoint_of_an_exiting_host_frees_nothing) {
+  open_tenants();
   own.fill("wide", 700);
   sql.run("BEGIN; SELECT v FROM counter");
   CHECK_TRUE(host.lease_server().close(far_deadline()));
