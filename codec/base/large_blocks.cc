@@ -1,5 +1,6 @@
 #include "codec/base/large_blocks.h"
 
+#include <malloc.h>
 #include <sys/mman.h>
 
 #include <array>
@@ -126,6 +127,12 @@ bool give_back_kept_blocks() {
     were_some = true;
   }
   return were_some;
+}
+
+void trim_heap() {
+#ifdef __GLIBC__
+  ::malloc_trim(0);
+#endif
 }
 
 }  // namespace dqlite::base

@@ -30,4 +30,8 @@ size_t kept_block_bytes();
 // Returns the kept blocks to the system, when a busy time is over. False: there were none.
 bool give_back_kept_blocks();
 
+// Returns the free parts of the C library's heaps to the system, if that is glibc. Unlike the other functions, it
+// takes the locks of those heaps.
+void trim_heap();
+
 }  // namespace dqlite::base

@@ -1,11 +1,10 @@
 #include "vfs/database/database.h"
 
-#include <malloc.h>
-
 #include <algorithm>
 #include <new>
 #include <utility>
 
+#include "codec/base/large_blocks.h"
 #include "codec/base/memory_budget.h"
 #include "codec/checksum.h"
 #include "vfs/database/dropped_error.h"
@@ -20,12 +19,6 @@ constexpr std::chrono::seconds kLongWait{10};
 
 // A transaction of this many pages leaves about 10 MB of small free blocks, which glibc would keep for good.
 constexpr uint32_t kPagesBeforeTrim = 100000;
-
-void trim_heap() {
-#ifdef __GLIBC__
-  ::malloc_trim(0);
-#endif
-}
 
 CommitMark mark_of(const CheckpointRecord& record, uint64_t sequence) {
   return {sequence, record.index, record.term, record.page_count, record.checksum};
@@ -569,7 +562,7 @@ void Database::replaced_by(const CheckpointRecord& record) {
 
 Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Deadline deadline) {
   Result<DatabaseCheckpoint> done = try_checkpoint(durable_index, deadline);
-  if (done.is_ok() && done->cost.pages >= kPagesBeforeTrim) trim_heap();
+  if (done.is_ok() && done->cost.pages >= kPagesBeforeTrim) base::trim_heap();
   if (done.status().code() != Code::kFull) return done;
   if (MutexLock lock(mutex_); !readers_.give_up_spilling_scans(versions_)) return done;
   return try_checkpoint(durable_index, deadline);

@@ -333,7 +333,7 @@ TEST(Parts, B5_space_is_left_for_the_old_pages_that_somebody_still_reads) {
   sql.run("INSERT INTO t VALUES(1000, zeroblob(" + std::to_string(kBytes) + "))");
   node->cluster().wait_idle();  // the applier must have released its pages
   const uint64_t unread = node->databases().checkpoint_space();
-  CHECK(unread >= before + 2 * kBytes);
+  CHECK(unread >= before + checkpoint_space_for(kBytes));
   Sql reader(*node);
   reader.run("BEGIN");
   reader.run("SELECT count(*) FROM t");
