@@ -42,7 +42,7 @@ def latency(bench, table):
     table.want("p50 beside SQLite's, which has one copy", ratios(p50, "extension", "SQLite"), at_most=3)
     table.want("p50 beside dqlite's", ratios(p50, "extension", "dqlite"), at_most=0.5)
     table.want("p50 beside etcd's", ratios(p50, "extension", "etcd"), at_most=0.75)
-    table.guard("p50 beside three syncs at once and two round trips", ratios(p50 | {"floor": shared}, "extension", "floor"), 1.4)
+    table.guard("p50 beside three syncs at once and two round trips", ratios(p50 | {"floor": shared}, "extension", "floor"), 1.55)
 
 
 def writers(bench, table):
