@@ -26,7 +26,7 @@ Status verify_run(StateReader& reader, uint32_t first_page, std::span<uint8_t> p
   const size_t size = reader.state().page_size;
   const bool is_intact = reader.read_run(first_page, pages).is_ok();
   for (uint32_t number = first_page; !pages.empty(); number++, pages = pages.subspan(size)) {
-    const Status read = is_intact ? Status::ok() : reader.read(number, pages.first(size));
+    Status read = is_intact ? Status::ok() : reader.read(number, pages.first(size));
     finding.found ^= codec::page_hash(number, pages.first(size));
     if (read.is_ok()) continue;
 
