@@ -76,6 +76,19 @@ TEST(Verification, A6_corrupt_pages_in_the_file_are_named_and_counted) {
   CHECK_EQUAL(2U, finding.wrong_pages);
 }
 
+TEST(Verification, a_corrupt_page_is_reported_although_it_is_repaired_at_once) {
+  TestNode node(directory.path());
+  Sql sql(node);
+  fill(sql, 30);
+  node.checkpoint();
+  const auto flip = [path = directory.path() + "/app.db"] { corrupt_byte(path, 4096 * 10 + 5); };
+  flip();
+  node.database().versions().file().watch_corruption([flip](uint32_t, const Status&) { flip(); });
+
+  STRCMP_CONTAINS("page 11 of ", outcome(verify_copy(node.database(), {})).c_str());
+  STRCMP_EQUAL("ok", outcome(verify_copy(node.database(), {})).c_str());
+}
+
 TEST(Verification, a_corrupt_page_is_found_although_the_cache_has_a_good_copy) {
   TestNode node(directory.path());
   Sql sql(node);
