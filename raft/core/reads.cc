@@ -1,8 +1,5 @@
 #include "raft/core/reads.h"
 
-#include <algorithm>
-#include <utility>
-
 namespace dqlite::raft {
 
 void ReadRounds::begin_round(Index commit) {
@@ -30,39 +27,29 @@ std::vector<ReadOrigin> ReadRounds::take_all() {
 }
 
 std::optional<uint64_t> ForwardedReads::ask(NodeId leader, uint64_t now, uint64_t timeout) {
-  std::erase_if(open_, [&](const auto& each) {
-    const Question& question = each.second;
-    if (question.leader == leader && now < question.sent_at + timeout) return false;
-    waiting_.insert(waiting_.end(), question.reads.begin(), question.reads.end());
-    return true;
-  });
-  if (waiting_.empty()) return std::nullopt;
-  const uint64_t number = next_number_++;
-  open_[number] = {leader, now, std::exchange(waiting_, {})};
-  return number;
+  if (reads_.empty()) return std::nullopt;
+  const bool has_new_read = reads_.back().earlier_questions == sent_count_;
+  if (!has_new_read && leader == asked_leader_ && now < asked_at_ + timeout) return std::nullopt;
+
+  asked_leader_ = leader;
+  asked_at_ = now;
+  return first_number_ + sent_count_++;
 }
 
 std::vector<uint64_t> ForwardedReads::answered(uint64_t number) {
-  std::vector<uint64_t> ids;
-  const auto found = open_.find(number);
-  if (found == open_.end()) return ids;
-  for (const Read& read : found->second.reads) ids.push_back(read.id);
-  open_.erase(found);
-  return ids;
+  const uint64_t position = number - first_number_;
+  if (position >= sent_count_) return {};  // an earlier process has asked
+  return take_below(&Read::earlier_questions, position + 1);
 }
 
 std::vector<uint64_t> ForwardedReads::take_older_than(uint64_t since) {
+  return take_below(&Read::began_at, since);
+}
+
+std::vector<uint64_t> ForwardedReads::take_below(uint64_t Read::*field, uint64_t limit) {
   std::vector<uint64_t> ids;
-  const auto take_from = [&](std::vector<Read>& reads) {
-    std::erase_if(reads, [&](const Read& read) {
-      if (read.began_at >= since) return false;
-      ids.push_back(read.id);
-      return true;
-    });
-  };
-  take_from(waiting_);
-  for (auto& [number, question] : open_) take_from(question.reads);
-  std::erase_if(open_, [](const auto& each) { return each.second.reads.empty(); });
+  for (; !reads_.empty() && reads_.front().*field < limit; reads_.pop_front())
+    ids.push_back(reads_.front().id);
   return ids;
 }
 

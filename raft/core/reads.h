@@ -3,7 +3,6 @@
 
 #include <cstdint>
 #include <deque>
-#include <map>
 #include <optional>
 #include <vector>
 
@@ -57,17 +56,17 @@ class ReadRounds {
 
 // Reads on a member that does not lead: the leader must confirm for them that it still leads.
 //
-// Reads that come together share one question (ReadRequest). Questions may be lost, and so may the leader: a
-// question that is not answered in time, or went to another leader, is given up, and its reads go into a new
-// one with a new number. Only the answer to an open question counts.
+// Reads that come together share one question (ReadRequest). Questions may be lost, and so may the leader, so a new
+// one is sent after a timeout or a change of the leader. An answer confirms the reads that began before its question
+// was sent, however late it arrives.
 class ForwardedReads {
  public:
   // `first_number`: the number of the first question; see CoreOptions::first_question.
-  explicit ForwardedReads(uint64_t first_number) : next_number_(first_number) {}
+  explicit ForwardedReads(uint64_t first_number) : first_number_(first_number) {}
 
-  void add(uint64_t id, uint64_t now) { waiting_.push_back({id, now}); }
-  // Returns the number of a question to send to `leader`, if a read needs one. An open question is given up
-  // `timeout` ticks after it was sent.
+  void add(uint64_t id, uint64_t now) { reads_.push_back({id, now, sent_count_}); }
+  // Returns the number of a question to send to `leader`, if a read needs one. The newest question is repeated
+  // after `timeout` ticks.
   std::optional<uint64_t> ask(NodeId leader, uint64_t now, uint64_t timeout);
   // Returns the reads that this answer confirms.
   std::vector<uint64_t> answered(uint64_t number);
@@ -80,16 +79,17 @@ class ForwardedReads {
   struct Read {
     uint64_t id;
     uint64_t began_at;
-  };
-  struct Question {
-    NodeId leader;
-    uint64_t sent_at;
-    std::vector<Read> reads;
+    uint64_t earlier_questions;  // how many were sent before the read began
   };
 
-  uint64_t next_number_;
-  std::vector<Read> waiting_;
-  std::map<uint64_t, Question> open_;  // by number
+  // Removes and returns the reads whose `field` is below `limit`.
+  std::vector<uint64_t> take_below(uint64_t Read::*field, uint64_t limit);
+
+  uint64_t first_number_;
+  uint64_t sent_count_ = 0;
+  NodeId asked_leader_ = 0;  // these two describe the newest question
+  uint64_t asked_at_ = 0;
+  std::deque<Read> reads_;  // the oldest comes first
 };
 
 }  // namespace dqlite::raft

@@ -207,8 +207,8 @@ mutation("any answer confirms a read", "raft/core/replication.cc",
          "std::max(peer.acknowledged_round, response.read_round);", "reads.round();")
 mutation("a standby confirms a read", "raft/core/read_index.cc", "    if (member.role != MemberRole::kVoter) continue;\n", "")
 ASKED = "raft/core/reads"
-mutation("the answer to an old question serves a new read", ASKED + ".cc", "open_.find(number);", "open_.begin();")
-mutation("questions are numbered from 1 in every life", ASKED + ".h", "next_number_(first_number)", "next_number_(first_number ? 1 : 1)")
+mutation("the answer to an old question serves a new read", ASKED + ".cc", "position + 1);", "UINT64_MAX);")
+mutation("questions are numbered from 1 in every life", ASKED + ".h", "first_number_(first_number)", "first_number_(first_number ? 1 : 1)")
 mutation("a member that does not lead confirms reads", "raft/core/read_index.cc",
          "  if (role != Role::kLeader || configuration().find(message.from) == nullptr) return;\n"
          "  reads.add({message.from, request.number});",

@@ -199,10 +199,13 @@ TEST(ReadIndex, Q4_retry_uses_new_round_id) {
   cluster.lose = nullptr;
   cluster.drop_all();
   cluster.deliver(late.front());
-  CHECK_EQUAL(0, cluster.member(2).reads.size());
+  // Only the first read began before that question.
+  CHECK_EQUAL(1, cluster.member(2).reads.size());
+  CHECK_EQUAL(5, cluster.member(2).reads[0].id);
+  CHECK(cluster.member(2).reads[0].status.is_ok());
   cluster.tick_all(3);
   CHECK_EQUAL(2, cluster.member(2).reads.size());
-  for (const ReadOutcome& outcome : cluster.member(2).reads) CHECK_EQUAL(newer.index, outcome.index);
+  CHECK_EQUAL(newer.index, cluster.member(2).reads[1].index);
 }
 
 TEST(ReadIndex, Q5_an_answer_to_an_earlier_process_confirms_nothing) {
