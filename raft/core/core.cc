@@ -179,8 +179,18 @@ void Core::State::applied_to(Index index) {
 // Drops entries from memory that the driver was told to apply: it has taken them, or reads them from the log,
 // where they are durable. A state machine that lags must not keep them in memory a second time. `take` does
 // not call this, because the driver asks for the cached entries after it.
+//
+// Few entries stay unless a follower lacks them. Short-lived threads allocate them in ever different heaps of the C library,
+// and with a full cache each of those heaps would in time grow to its size.
 void Core::State::evict_handed_out() {
-  log.evict(std::min(apply_told, storage.durable_index()), options.cache_bytes);
+  constexpr size_t kUnneededCacheBytes = 1 << 20;  // for the followers of a new leader
+  Index unneeded = std::min(apply_told, storage.durable_index());
+  log.evict(unneeded, options.cache_bytes);
+
+  for (const auto& [id, peer] : peers) {
+    if (is_in_contact(peer)) unneeded = std::min(unneeded, peer.match);
+  }
+  log.evict(unneeded, kUnneededCacheBytes);
 }
 
 void Core::State::poison(const Status& reason) {

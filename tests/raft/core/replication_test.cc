@@ -508,6 +508,26 @@ TEST(Replication, a_follower_below_the_cache_gets_entries_read_from_the_log) {
   CHECK_EQUAL(6, cluster.core(3).applied_index());
 }
 
+TEST(Replication, large_entries_stay_in_memory_only_for_a_follower_that_lacks_them) {
+  Cluster cluster(3);
+  cluster.elect(1);
+  cluster.member(3).disk_held = true;
+  const std::string text(400 << 10, 'x');
+  const Index first = cluster.propose(1, text).index;
+  for (int i = 0; i < 5; i++) {
+    cluster.propose(1, text);
+    cluster.settle();
+  }
+  CHECK_EQUAL(1, cluster.core(1).cached(first, first).size());
+  CHECK_EQUAL(0, cluster.core(2).cached(first, first).size());
+
+  cluster.member(3).disk_held = false;
+  cluster.tick_all(3);
+  cluster.propose(1, "a");
+  cluster.settle();
+  CHECK_EQUAL(0, cluster.core(1).cached(first, first).size());
+}
+
 TEST(Replication, an_unreadable_log_is_asked_again_later_and_not_in_a_loop) {
   Cluster cluster(2);
   cluster.set_log(1, {1, 1, 1}, 1);
