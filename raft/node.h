@@ -158,6 +158,7 @@ struct NodeStatus {
   std::string leader_address;
   uint64_t leaderless_ms = 0;      // for how long no leader has been known
   uint64_t leader_changes = 0;     // since the start of the node
+  bool has_synced = false;         // true once it has applied all that the cluster had committed at its start
   bool is_handing_over = false;    // an election is under way, or was just now, at the leader's wish
   bool leads_by_transfer = false;  // this node leads, and was elected at the wish of the previous leader
   Index commit_index = 0;

@@ -17,7 +17,7 @@ namespace dqlite::extension {
 struct HealthFacts {
   raft::NodeStatus status;
   std::string directory;
-  bool is_caught_up = false;      // see raft::Node::is_caught_up and replays_history
+  bool is_caught_up = false;      // see NodeStatus::has_synced, and Node::is_caught_up and replays_history
   bool is_empty = false;          // no database was ever created
   bool is_meant_to_join = false;  // the URI has join=
   // Says that this node's certificate has expired. Open connections continue, but no new one can be made.

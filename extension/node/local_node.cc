@@ -287,7 +287,8 @@ HealthFacts LocalNode::health_facts() {
   HealthFacts facts;
   facts.status = consensus_->status();
   facts.directory = directory();
-  facts.is_caught_up = consensus_->is_caught_up() && !consensus_->replays_history();
+  facts.is_caught_up =
+      facts.status.has_synced && consensus_->is_caught_up() && !consensus_->replays_history();
   facts.is_meant_to_join = is_meant_to_join_;
   facts.missing_voters = founding_gate_->obstacle();
   facts.expired_certificate = security_.expiry();

@@ -210,10 +210,16 @@ void MemberRuntime::confirm_term(Term term, std::function<void(const Status&)> d
 
 void MemberRuntime::read_index(const IndexCompletion& completion) {
   if (is_removed()) return completion->complete(refusal_of_removed());
-  const uint64_t id = next_read_++;
-  reads_[id] = [this, completion](const Status& status, Index index) {
-    if (status) expect_entry(index);
+  begin_read([completion](const Status& status, Index index) {
     completion->complete(status ? Result<Index>(index) : Result<Index>(status));
+  });
+}
+
+void MemberRuntime::begin_read(std::function<void(const Status&, Index)> done) {
+  const uint64_t id = next_read_++;
+  reads_[id] = [this, done = std::move(done)](const Status& status, Index index) {
+    if (status) expect_entry(index);
+    done(status, index);
   };
   core_.read(id, 0);
 }
@@ -312,6 +318,8 @@ Result<Index> MemberRuntime::force_new_cluster(const Identity& identity, uint32_
 void MemberRuntime::iterate() {
   tell_core_persisted();
   applies_.tell_core();
+  if (!removed_ && first_sync_.begin_read())
+    begin_read([this](const Status& status, Index index) { first_sync_.end_read(status, index); });
   do {
     for (Output output = core_.take(); !output.empty(); output = core_.take()) {
       if (output.poisoned) return services_.poison(*output.poisoned);

@@ -154,6 +154,7 @@ class MemberRuntime {
 
   void handle_join(net::ConnectionId from, const net::JoinRequest& request);
   void confirm_term(Term term, std::function<void(const Status&)> done);
+  void begin_read(std::function<void(const Status&, Index)> done);
   void tell_core_persisted();
   void process(Output& output);
   void process_configuration();
@@ -209,6 +210,7 @@ class MemberRuntime {
   FitnessMonitor fitness_{services_.options.election_ticks};
   ApplyScheduler applies_{core_, services_.applier, services_.shared, services_.loop};
   CatchUp catch_up_{core_, services_.shared};
+  FirstSync first_sync_{core_, services_.shared};
   LagReports lags_{services_.options.election_ticks};
   LeaderChanges leader_changes_{services_.options.election_ticks};
 

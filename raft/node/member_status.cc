@@ -84,6 +84,32 @@ bool CatchUp::is_reached() const {
   return std::min(commit, applied) >= target_ || (is_spare() && applied >= commit);
 }
 
+// --- FirstSync ---
+
+bool FirstSync::begin_read() {
+  if (target_ || is_reading_) return false;
+
+  // Nothing is committed without the only voter.
+  const Configuration& members = core_.committed_configuration();
+  const bool is_settled = members == core_.configuration() && !core_.is_vote_suspended();
+  if (is_settled && members.voter_count() == 1 && members.is_voter(core_.self())) {
+    target_ = 0;
+    return false;
+  }
+
+  is_reading_ = core_.leader() != 0;
+  return is_reading_;
+}
+
+void FirstSync::end_read(const Status& outcome, Index index) {
+  is_reading_ = false;
+  if (outcome.is_ok()) target_ = index;
+}
+
+bool FirstSync::is_complete() const {
+  return target_ && shared_.applied.load() >= *target_;
+}
+
 // --- LagReports ---
 
 bool LagReports::tick() {
@@ -266,6 +292,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
           core_.log_start_at(std::min(core_.commit_index(), core_.durable_index())))
     status.feature_level = stored->configuration.feature_level;
   status.term = core_.term();
+  status.has_synced = first_sync_.is_complete();
   const std::optional<Member> leader = removed_ ? std::nullopt : known_leader(core_, services_.network);
   status.leader = leader ? leader->id : 0;
   status.leader_address = leader ? leader->address : "";

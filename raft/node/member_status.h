@@ -44,6 +44,24 @@ class CatchUp {
   Index spare_since_ = 0;  // the configuration entry by which this member is a spare, or 0
 };
 
+// Finds out when this member has applied all that the cluster had committed at the member's start. Its own Raft log
+// cannot show that, so it asks a leader once, as for a linearizable read.
+class FirstSync {
+ public:
+  FirstSync(const Core& core, const SharedNodeState& shared) : core_(core), shared_(shared) {}
+
+  // Returns true if the caller must begin a read now, and pass its outcome to `end_read`.
+  bool begin_read();
+  void end_read(const Status& outcome, Index index);
+  [[nodiscard]] bool is_complete() const;
+
+ private:
+  const Core& core_;
+  const SharedNodeState& shared_;
+  std::optional<Index> target_;
+  bool is_reading_ = false;
+};
+
 // Keeps the leader's newest LagReport and each follower's newest LagReply until they expire. A follower cannot
 // know its lag by itself, because the leader tells it of no commit beyond what it has. Pure.
 class LagReports {

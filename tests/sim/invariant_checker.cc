@@ -159,7 +159,9 @@ void InvariantChecker::sent(int host, const Message& message, const Log& log) {
                            (consent != nullptr && consent->pre_vote) ||
                            (response != nullptr && response->pre_vote && response->granted);
   if (is_pre_vote) return;  // carries the term that is asked for, in which no member is yet
-  if (std::holds_alternative<SnapshotAck>(message.body)) return;  // promises nothing for its term
+  // These two promise nothing for their terms.
+  if (std::holds_alternative<SnapshotAck>(message.body) || std::holds_alternative<ReadRequest>(message.body))
+    return;
   Term& promised = promised_terms_[message.from];
   promised = std::max(promised, message.term);
   if (log.hard_state().term < message.term) {

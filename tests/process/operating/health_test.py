@@ -198,6 +198,19 @@ class HealthTest(ClusterTest):
         self.assertIn("another file has replaced", self.refusal(self.uri(follower)))
         self.assertEqual([], self.nodes[leader].rows())
 
+    def test_a_restarted_member_is_not_ready_without_the_commits_that_it_missed(self):
+        leader, standby, _ = self.form_around_one_voter()
+        self.wait_for(standby, "/ready", 200)
+        self.nodes[standby].end()
+        self.nodes[leader].insert(1)
+        self.nodes[leader].stop()
+
+        self.open(standby)
+        self.assertEqual(503, self.get(standby, "/ready")[0])
+        self.nodes[leader].resume()
+        self.wait_for(standby, "/ready", 200)
+        self.assertEqual([1], self.nodes[standby].rows())
+
     def test_no_member_is_ready_while_the_only_voter_cannot_commit(self):
         leader, standby, _ = self.form_around_one_voter()
         replace_file(self, leader)

@@ -162,7 +162,8 @@ TEST(MemberRuntime, A2_a_spare_that_restarts_has_caught_up_with_what_it_knows_to
 TEST(MemberRuntime, an_acknowledgement_leaves_when_the_log_writer_is_done_and_not_before) {
   member->step(append(2, 1, 5, {0, 0}, {command_entry(1, 5), command_entry(2, 5)}, 2));
   iterate();
-  CHECK(network.sent.empty());
+  LONGS_EQUAL(1, network.sent.size());
+  CHECK(last_sent<ReadRequest>() != nullptr);  // see FirstSync
   LONGS_EQUAL(0, log->last_index());
   applier_executor->run();
   CHECK(state_machine.commands().empty());  // the leader has committed it, but it is not durable here
