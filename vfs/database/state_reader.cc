@@ -41,16 +41,20 @@ Status StateReader::read(uint32_t page_number, std::span<uint8_t> out) {
   });
 }
 
-Status StateReader::read_run(uint32_t first_page, std::span<uint8_t> out) {
-  const size_t size = state_.page_size;
-  const uint64_t last_page = uint64_t{first_page} + out.size() / size - 1;
+bool StateReader::try_read_run(uint32_t first_page, std::span<uint8_t> out) {
+  const uint64_t last_page = uint64_t{first_page} + out.size() / state_.page_size - 1;
   const auto change = std::ranges::lower_bound(changes_, first_page, {}, &PageImage::number);
-  if (last_page <= file_page_count_ && (change == changes_.end() || change->number > last_page)) {
-    return read_file([&](const FileVersion& file) {
-      return database_.versions().read_run(file, first_page, out, FileVersions::Cache::kBypass);
-    });
-  }
+  if (last_page > file_page_count_ || (change != changes_.end() && change->number <= last_page)) return false;
 
+  const PinnedVersion file = pinned_file();
+  return file != nullptr && database_.versions().try_read_run(*file, first_page, out) &&
+         pinned_file() != nullptr;
+}
+
+Status StateReader::read_run(uint32_t first_page, std::span<uint8_t> out) {
+  if (try_read_run(first_page, out)) return Status::ok();
+
+  const size_t size = state_.page_size;
   for (; !out.empty(); out = out.subspan(size)) DQLITE_TRY(read(first_page++, out.first(size)));
   return Status::ok();
 }
@@ -71,18 +75,18 @@ Status StateReader::read_hashes(uint32_t first_page, std::span<uint64_t> out) {
   return Status::ok();
 }
 
+PinnedVersion StateReader::pinned_file() const {
+  const MutexLock lock(database_.mutex());
+  return reader_.scanned_file;
+}
+
 Status StateReader::read_file(const std::function<Status(const FileVersion&)>& read) {
-  const auto pinned_file = [this] {
-    const MutexLock lock(database_.mutex());
-    return reader_.scanned_file;
-  };
   if (const PinnedVersion file = pinned_file()) {
     Status status = read(*file);
     if (status.code() == Code::kBusy) {
       status = {Code::kBusy, "the copy of " + database_.name() +
                                  " was replaced by a newer one while it was being read; try again"};
     }
-    // Checked again, because checkpoints keep no pages for this reader once its pin is gone.
     if (pinned_file() != nullptr) return status;
   }
   return {

@@ -37,10 +37,14 @@ class StateReader {
   Status read(uint32_t page_number, std::span<uint8_t> out);
   // Reads consecutive pages, as many as `out` has room for. Fails like `read`.
   Status read_run(uint32_t first_page, std::span<uint8_t> out);
+  // Like `read_run`, but returns false, and reports no corruption, if the pages must be read one by one.
+  bool try_read_run(uint32_t first_page, std::span<uint8_t> out);
   // Fills `out` with the hashes of consecutive pages of the state. Fails like `read`.
   Status read_hashes(uint32_t first_page, std::span<uint64_t> out);
 
  private:
+  // Returns null once the pin is gone. Checkpoints then keep no pages for this reader, so a read checks it afterwards, too.
+  [[nodiscard]] PinnedVersion pinned_file() const;
   Status read_file(const std::function<Status(const FileVersion&)>& read);
   // Returns null if the page has not changed since the last checkpoint.
   [[nodiscard]] const PageImage* find_change(uint32_t page_number) const;

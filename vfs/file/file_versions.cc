@@ -92,17 +92,19 @@ bool FileVersions::read_ahead(ReadAhead& ahead, const FileVersion& version, uint
   return !version.is_replaced_.load(std::memory_order_relaxed) || were_untouched(version, page_number, 1);
 }
 
-Status FileVersions::read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out,
-                              Cache cache) {
-  const size_t page_size = version.record().page_size;
-  const bool is_there = file_->read_run(first_page, out);
+bool FileVersions::try_read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out) {
+  if (!file_->read_run(first_page, out)) return false;
   std::atomic_thread_fence(std::memory_order_acquire);  // as in `read`
-  if (is_there && (!version.is_replaced_.load(std::memory_order_relaxed) ||
-                   were_untouched(version, first_page, out.size() / page_size))) {
-    return Status::ok();
-  }
+  return !version.is_replaced_.load(std::memory_order_relaxed) ||
+         were_untouched(version, first_page, out.size() / version.record().page_size);
+}
+
+Status FileVersions::read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out) {
+  if (try_read_run(version, first_page, out)) return Status::ok();
+
+  const size_t page_size = version.record().page_size;
   for (; !out.empty(); out = out.subspan(page_size)) {
-    DQLITE_TRY(read(version, first_page++, out.first(page_size), cache));
+    DQLITE_TRY(read(version, first_page++, out.first(page_size)));
   }
   return Status::ok();
 }

@@ -97,8 +97,9 @@ class FileVersions {
   // Reads a page of a scan as of `version`. Returns false if `read` is needed.
   bool read_ahead(ReadAhead& ahead, const FileVersion& version, uint32_t page_number, std::span<uint8_t> out);
   // Reads consecutive pages, as many as `out` has room for; faster than one by one.
-  Status read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out,
-                  Cache cache = Cache::kUse);
+  Status read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out);
+  // Like `read_run`, but returns false, and reports no corruption, if the pages must be read one by one.
+  bool try_read_run(const FileVersion& version, uint32_t first_page, std::span<uint8_t> out);
   // Fills `out` with the hashes of consecutive pages as of `version`, which must have these pages. Fails like `read`.
   Status read_hashes(const FileVersion& version, uint32_t first_page, std::span<uint64_t> out);
 

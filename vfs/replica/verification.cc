@@ -24,10 +24,9 @@ Status unknown_answer() {
 Status verify_run(StateReader& reader, uint32_t first_page, std::span<uint8_t> pages, CopyFinding& finding,
                   Status& first_fault) {
   const size_t size = reader.state().page_size;
-  const Status run = reader.read_run(first_page, pages);
-  const uint32_t wrong_before = finding.wrong_pages;
+  const bool has_all = reader.try_read_run(first_page, pages);
   for (uint32_t number = first_page; !pages.empty(); number++, pages = pages.subspan(size)) {
-    Status read = run.is_ok() ? Status::ok() : reader.read(number, pages.first(size));
+    Status read = has_all ? Status::ok() : reader.read(number, pages.first(size));
     finding.found ^= codec::page_hash(number, pages.first(size));
     if (read.is_ok()) continue;
 
@@ -35,11 +34,6 @@ Status verify_run(StateReader& reader, uint32_t first_page, std::span<uint8_t> p
     if (failure_class(read.code()) == FailureClass::kTemporary || !reader.is_in_file(number)) return read;
     if (finding.wrong_pages++ == 0) first_fault = read;
   }
-
-  // The first read has reported the page to the repairer, which may have been quicker than the second one.
-  const bool was_repaired =
-      failure_class(run.code()) == FailureClass::kFatal && finding.wrong_pages == wrong_before;
-  if (was_repaired && finding.wrong_pages++ == 0) first_fault = run;
   return Status::ok();
 }
 
