@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
+#include "codec/base/megabytes.h"
 #include "extension/node/advisor.h"
 #include "extension/node/node_condition.h"
-#include "vfs/replica/page_transfer.h"
 
 namespace dqlite::extension {
 namespace {
@@ -38,8 +38,8 @@ std::string normal_obstacle(const HealthFacts& facts) {
   if (status.snapshot_size == 0) return facts.is_caught_up ? "" : "this node is catching up";
 
   return "this node is catching up from a snapshot: " +
-         std::to_string(status.snapshot_received / vfs::kBytesPerMb) + " MB of " +
-         vfs::megabytes_text(status.snapshot_size) + " matched or fetched";
+         std::to_string(status.snapshot_received / base::kBytesPerMb) + " MB of " +
+         base::megabytes_text(status.snapshot_size) + " matched or fetched";
 }
 
 // Returns a condition that is worth telling although it needs no attention, or an empty text.

@@ -18,23 +18,22 @@ Result<FileHeader> read_file_header(DataFile& file) {
   DQLITE_TRY_VALUE(auto info, file.info());
   std::array<uint8_t, kFileHeaderSize> bytes{};
   DQLITE_TRY_VALUE(auto got, file.read(0, bytes));
-  FileHeader header = parse_file_header(bytes, info.size_bytes);
-  if (got == bytes.size()) return header;
-
-  header.is_sqlite = false;
-  header.page_size = 0;
-  return header;
+  return parse_file_header(ByteView(bytes).first(got), info.size_bytes);
 }
 
-FileHeader parse_file_header(ByteView bytes, uint64_t file_size) {
+FileHeader parse_file_header(ByteView first_bytes, uint64_t file_size) {
+  std::array<uint8_t, kFileHeaderSize> bytes{};
+  std::copy_n(first_bytes.begin(), std::min(first_bytes.size(), bytes.size()), bytes.begin());
+
   FileHeader header;
   header.file_size = file_size;
   header.is_blank = std::all_of(bytes.begin(), bytes.end(), [](uint8_t byte) { return byte == 0; });
   // Big-endian at offset 16; 1 stands for 65536.
   uint32_t page_size = static_cast<uint32_t>(bytes[16] << 8 | bytes[17]);
   if (page_size == 1) page_size = 65536;
-  header.is_sqlite =
-      std::memcmp(bytes.data(), kSqliteMagic, sizeof kSqliteMagic) == 0 && codec::is_page_size(page_size);
+  header.is_sqlite = first_bytes.size() >= kFileHeaderSize &&
+                     std::memcmp(bytes.data(), kSqliteMagic, sizeof kSqliteMagic) == 0 &&
+                     codec::is_page_size(page_size);
   if (header.is_sqlite) header.page_size = page_size;
   header.is_plain = codec::has_plain_header(bytes);
   header.write_version = bytes[18];

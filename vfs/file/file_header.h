@@ -28,8 +28,7 @@ constexpr size_t kPageCountOffset = 28;
 constexpr size_t kSchemaCookieOffset = 40;
 
 Result<FileHeader> read_file_header(DataFile& file);
-// `bytes` must have kFileHeaderSize elements.
-FileHeader parse_file_header(ByteView bytes, uint64_t file_size);
+FileHeader parse_file_header(ByteView first_bytes, uint64_t file_size);
 // True if the file itself, without its -wal, has a table or a view. Fails unless it is a readable SQLite database.
 Result<bool> has_schema_rows(Files& files, const std::string& path);
 

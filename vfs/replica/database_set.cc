@@ -18,7 +18,7 @@ namespace {
 // How often a wait for a checkpoint checks whether that has failed.
 constexpr std::chrono::milliseconds kWatch{100};
 // How long `flush` waits until stock SQLite does not read the file any more.
-constexpr std::chrono::seconds kOwnStateCheckpointTimeout{5};
+constexpr std::chrono::seconds kPlainReaderTimeout{5};
 
 constexpr const char* kOutdatedCopy =
     "the copy on this node may lack transactions that are not in its Raft log";
@@ -309,7 +309,7 @@ Status DatabaseSet::add_unusable(const CheckpointRecord& listed, const Status& c
 }
 
 void DatabaseSet::flush(Database& database) {
-  (void)database.checkpoint(database.committed().mark.index, Clock::now() + kOwnStateCheckpointTimeout);
+  (void)database.checkpoint(database.committed().mark.index, Clock::now() + kPlainReaderTimeout);
 }
 
 Status DatabaseSet::require_entries(Database& database, uint64_t index) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/megabytes.h"
 #include "codec/fields.h"
 #include "vfs/pages/page_runs.h"
 #include "vfs/replica/database_set.h"
@@ -29,10 +30,6 @@ Result<std::vector<uint64_t>> decode_hashes(ByteView answer, size_t count, const
 }
 
 }  // namespace
-
-std::string megabytes_text(uint64_t bytes) {
-  return std::to_string((bytes + kBytesPerMb - 1) / kBytesPerMb) + " MB";
-}
 
 // A fault of a disk tends to last, and each attempt compares all hashes again.
 Clock::duration pause_after(const Status& failure, Clock::duration duration) {
@@ -129,9 +126,10 @@ Status PageTransfer::check_space(uint64_t needed_bytes) {
   const std::string& directory = databases_.paths().node_directory;
   const Result<uint64_t> free_bytes = databases_.files().free_bytes(directory);
   if (!free_bytes.is_ok() || needed_bytes <= *free_bytes) return Status::ok();
-  return {Code::kFull,
-          "not enough disk space in " + directory + ": fetching and installing the missing pages needs " +
-              megabytes_text(needed_bytes) + "; free at least " + megabytes_text(needed_bytes - *free_bytes)};
+  return {Code::kFull, "not enough disk space in " + directory +
+                           ": fetching and installing the missing pages needs " +
+                           base::megabytes_text(needed_bytes) + "; free at least " +
+                           base::megabytes_text(needed_bytes - *free_bytes)};
 }
 
 Status PageTransfer::fetch_pages(const Source& source) {

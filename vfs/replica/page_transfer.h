@@ -79,8 +79,4 @@ Result<Bytes> await_answer(const PendingAnswer& answer, const Cancel& is_cancell
 // Returns the time between a failed transfer, which took `duration`, and the next one.
 Clock::duration pause_after(const Status& failure, Clock::duration duration);
 
-constexpr uint64_t kBytesPerMb = 1 << 20;
-// Returns a size for messages, such as "12 MB", rounded up.
-std::string megabytes_text(uint64_t bytes);
-
 }  // namespace dqlite::vfs
