@@ -45,14 +45,7 @@ void note_unshown(void* history, int /*code*/, const char* line) {
 template <typename Work>
 void start(Gate& gate, Work work) {
   gate.enter();
-  std::thread([work] {
-    try {
-      work();
-    } catch (const Refused& refusal) {
-      std::cerr << "a thread could not open its connection: " << refusal.code << std::endl;
-      std::_Exit(1);
-    }
-  }).detach();
+  std::thread(work).detach();
 }
 
 void start_threads(const std::string& uri, const std::string& history, const Load& load, Gate& gate) {

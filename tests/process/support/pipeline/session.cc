@@ -1,18 +1,30 @@
 #include "tests/process/support/pipeline/session.h"
 
+#include <cstdlib>
+#include <iostream>
+
 namespace dqlite::pipeline {
+namespace {
+
+[[noreturn]] void exit_with_cause(const std::string& uri, const std::string& error) {
+  std::cerr << "cannot open " << uri << ": " << error << ": "
+            << Session(":memory:", false).ask("SELECT dqlite_last_error()") << std::endl;
+  std::_Exit(1);
+}
+
+}  // namespace
 
 Session::Session(const std::string& uri, bool with_second) {
   const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI | SQLITE_OPEN_NOMUTEX;
   const int code = sqlite3_open_v2(uri.c_str(), &db_, flags, nullptr);
-  if (code != SQLITE_OK) throw Refused{sqlite3_extended_errcode(db_)};
+  if (code != SQLITE_OK) exit_with_cause(uri, sqlite3_errmsg(db_));
   sqlite3_extended_result_codes(db_, 1);
   if (!with_second) return;
   std::string second = uri;
   const std::string name = "app.db";
   second.replace(second.find(name), name.size(), "second.db");
   const std::string answer = ask("ATTACH '" + second + "' AS second");
-  if (!answer.empty()) throw Refused{sqlite3_extended_errcode(db_)};
+  if (!answer.empty()) exit_with_cause(second, answer);
 }
 
 Session::~Session() {

@@ -20,7 +20,7 @@ struct Refused {
 
 class Session {
  public:
-  // `with_second` also attaches `second.db` of the same node as `second`.
+  // `with_second` also attaches `second.db` of the same node as `second`. If an open fails, the process exits.
   Session(const std::string& uri, bool with_second);
   ~Session();
   Session(const Session&) = delete;
