@@ -281,8 +281,8 @@ Result<Index> Core::add_member(uint64_t instance, const std::string& address, bo
 Result<Index> Core::change_role(NodeId id, MemberRole role, bool pinned) {
   return state_->change_role(id, role, pinned);
 }
-Result<Index> Core::change_address(NodeId id, const std::string& address) {
-  return state_->change_address(id, address);
+Result<Index> Core::change_addresses(const std::map<NodeId, std::string>& addresses) {
+  return state_->change_addresses(addresses);
 }
 Result<Index> Core::demote_until_caught_up(NodeId id) {
   return state_->demote_until_caught_up(id);

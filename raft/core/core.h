@@ -264,7 +264,8 @@ class Core {
   // standby that is promoted when it has. Any other role stays until the next call. `pinned`: the role was
   // given by hand, so the role policy leaves it alone.
   Result<Index> change_role(NodeId id, MemberRole role, bool pinned = false);
-  Result<Index> change_address(NodeId id, const std::string& address);
+  // Makes one entry, so that members can exchange their addresses.
+  Result<Index> change_addresses(const std::map<NodeId, std::string>& addresses);
   // Makes a voter a standby that is promoted again when it has caught up.
   Result<Index> demote_until_caught_up(NodeId id);
   // If only one member is left beside `replicas`, its role is no longer pinned.

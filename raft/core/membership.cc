@@ -124,20 +124,24 @@ Result<Index> Core::State::demote_until_caught_up(NodeId id) {
   return change_configuration(std::move(next));
 }
 
-Result<Index> Core::State::change_address(NodeId id, const std::string& address) {
+Result<Index> Core::State::change_addresses(const std::map<NodeId, std::string>& addresses) {
   if (role != Role::kLeader || fault) return may_change_membership();
-  if (address.empty()) return Status(Code::kInvalid, "the new address of a member must not be empty");
   Configuration next = configuration();
-  Member* member = find(next, id);
-  if (member == nullptr) return no_member(id);
-  if (member->address == address) return configurations.newest_index();
-  for (const Member& other : configuration().members) {
-    if (other.address == address) {
+  for (const auto& [id, address] : addresses) {
+    if (address.empty()) return Status(Code::kInvalid, "the new address of a member must not be empty");
+    Member* member = find(next, id);
+    if (member == nullptr) return no_member(id);
+    member->address = address;
+  }
+  if (next == configuration()) return configurations.newest_index();
+
+  for (const auto& [id, address] : addresses) {
+    for (const Member& other : next.members) {
+      if (other.id == id || other.address != address) continue;
       return Status(Code::kRefused,
                     "member " + std::to_string(other.id) + " already has the address " + address);
     }
   }
-  member->address = address;
   return change_configuration(std::move(next));
 }
 

@@ -129,15 +129,18 @@ Status HandshakePolicy::judge_hello(const net::Hello& hello) {
   if (is_of_removed(hello)) return refusal_to_removed(name_of(hello));
   if (hello.expected_id != 0 && hello.expected_id != identity_.node_id &&
       hello.cluster_id == identity_.cluster_id) {
+    (void)judge_sighting(hello);  // members that have exchanged their addresses find each other in this way
     return {Code::kRefused, "member " + std::to_string(hello.expected_id) + " was expected at " + address_ +
                                 ", but this is member " + std::to_string(identity_.node_id)};
   }
   return welcome(hello);
 }
 
-std::optional<std::string> HandshakePolicy::heard_address(const Member& member) const {
+std::string HandshakePolicy::address_of(const Member& member) const {
+  if (member.id == identity_.node_id && !address_.empty()) return address_;
+
   const auto known = boots_.find(member.instance);
-  if (known == boots_.end() || known->second.address.empty()) return std::nullopt;
+  if (known == boots_.end() || known->second.address.empty()) return member.address;
   return known->second.address;
 }
 

@@ -118,9 +118,9 @@ class HandshakePolicy {
 
   // True if the newest start of the member is connected to this node.
   [[nodiscard]] bool is_heard(const Member& member) const;
-  // Address that the member's newest start reported, which is newer than the configuration. Unset: not heard
-  // since this process started.
-  [[nodiscard]] std::optional<std::string> heard_address(const Member& member) const;
+  // Returns the address that the member's newest start has reported, or else that of the configuration, which may be older.
+  // The links and the status take every address from here.
+  [[nodiscard]] std::string address_of(const Member& member) const;
 
  private:
   struct Boot {

@@ -1,5 +1,8 @@
 #include "raft/membership/join_handler.h"
 
+#include <algorithm>
+#include <map>
+
 #include "raft/membership/peer_links.h"
 
 namespace dqlite::raft {
@@ -41,7 +44,7 @@ void JoinHandler::handle(net::ConnectionId from, const net::JoinRequest& request
   const Member* existing = core_.configuration().find_instance(request.instance);
   Result<Index> changed =
       existing == nullptr ? core_.add_member(request.instance, request.address, request.replica.is_standby)
-                          : core_.change_address(existing->id, request.address);
+                          : core_.change_addresses({{existing->id, request.address}});
   if (!changed) {
     const bool is_final = failure_class(changed.status().code()) == FailureClass::kCaller &&
                           changed.status().code() != Code::kNotLeader;
@@ -90,15 +93,27 @@ void JoinHandler::answer_committed() {
   });
 }
 
-void JoinHandler::announce_moves(const HandshakePolicy& handshake, const std::string& own_address) {
+void JoinHandler::announce_moves(const HandshakePolicy& handshake) {
   if (core_.role() != Role::kLeader) return;
-  for (const Member& member : core_.configuration().members) {
-    const std::string now =
-        member.id == core_.self() ? own_address : handshake.heard_address(member).value_or(member.address);
-    if (now.empty() || now == member.address) continue;
-    // The core refuses while another change is under way: the next tick asks again.
-    if (core_.change_address(member.id, now)) return;
+  const std::vector<Member>& members = core_.configuration().members;
+  std::map<NodeId, std::string> moves;
+  for (const Member& member : members) {
+    if (std::string address = handshake.address_of(member); address != member.address)
+      moves[member.id] = std::move(address);
   }
+
+  // A move to the address of an absent member waits until that member returns elsewhere, or is removed.
+  const auto is_blocked = [&](const auto& move) {
+    return std::ranges::any_of(members, [&](const Member& other) {
+      const auto moved = moves.find(other.id);
+      return other.id != move.first && move.second == (moved != moves.end() ? moved->second : other.address);
+    });
+  };
+  while (std::erase_if(moves, is_blocked) != 0) {
+  }
+
+  // The core refuses while another change is under way, and the next tick retries.
+  if (!moves.empty()) (void)core_.change_addresses(moves);
 }
 
 }  // namespace dqlite::raft

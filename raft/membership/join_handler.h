@@ -25,7 +25,7 @@ class JoinHandler {
   void answer_committed();
   // Changes the addresses of members that report another one, this node included: one at a time. Called once
   // per tick.
-  void announce_moves(const HandshakePolicy& handshake, const std::string& own_address);
+  void announce_moves(const HandshakePolicy& handshake);
 
  private:
   struct Waiting {

@@ -45,8 +45,7 @@ void PeerLinks::configuration_changed() {
 void PeerLinks::link_members() {
   for (const Member& member : core_.configuration().members) {
     if (member.id == core_.self()) continue;
-    const std::string text = handshake_.heard_address(member).value_or(member.address);
-    Result<net::Address> address = net::parse_address(text);
+    Result<net::Address> address = net::parse_address(handshake_.address_of(member));
     if (address) network_.set_peer(member.id, *address);
   }
 }
@@ -83,6 +82,7 @@ void PeerLinks::spread_boots(const std::vector<ReplicaRecord>& replicas) {
   const bool has_news = handshake_.take_news();
   const bool is_due = ticks_ % election_ticks_ == 0;
   if (!has_news && !is_due) return;
+  if (has_news) link_members();
   if (is_due && ++boot_report_age_ > 2) handshake_.forget_alive();
   const net::BootReport report = handshake_.report();
   const net::BootReport with_replicas{report.starts, replicas};
@@ -109,12 +109,14 @@ Status PeerLinks::learn(NodeId from, const net::BootReport& report) {
 std::optional<Member> known_leader(const Core& core, const net::Network& network) {
   const NodeId id = core.leader();
   if (id == 0 || core.was_removed(id)) return std::nullopt;
-  if (const Member* member = core.configuration().find(id)) return *member;
-  if (const Member* member = core.committed_configuration().find(id)) return *member;
-  Member leader;
-  leader.id = id;
-  leader.address = network.address_of(id);
-  return leader.address.empty() ? std::nullopt : std::optional(leader);
+  const Member* member = core.configuration().find(id);
+  if (member == nullptr) member = core.committed_configuration().find(id);
+  const std::string linked_address = network.address_of(id);
+  if (member == nullptr && linked_address.empty()) return std::nullopt;
+
+  Member leader = member != nullptr ? *member : Member{id, 0, ""};
+  if (!linked_address.empty()) leader.address = linked_address;
+  return leader;
 }
 
 void PeerSilence::tick(const Configuration& configuration) {

@@ -186,7 +186,16 @@ void MemberRuntime::ask_locks(codec::LockRequest request, Deadline deadline, Loc
 void MemberRuntime::change_members(const MemberChange& change, Deadline deadline,
                                    MemberCompletion completion) {
   if (is_removed()) return completion->complete(refusal_of_removed());
-  member_client_.begin(change, deadline, std::move(completion));
+
+  // An address means the member that the status shows there. If it shows two, the configuration decides.
+  MemberChange resolved = change;
+  const std::vector<Member>& members = core_.configuration().members;
+  const auto is_there = [&](const Member& each) {
+    return services_.handshake.address_of(each) == change.address;
+  };
+  if (change.id == 0 && !change.address.empty() && std::ranges::count_if(members, is_there) == 1)
+    resolved.id = std::ranges::find_if(members, is_there)->id;
+  member_client_.begin(std::move(resolved), deadline, std::move(completion));
 }
 
 void MemberRuntime::raise_feature_level(uint32_t level, Deadline deadline, MemberCompletion completion) {
@@ -255,7 +264,7 @@ void MemberRuntime::tick() {
   leader_changes_.tick();
   links_.tick(replicas_.records());
   if (lags_.tick() && core_.role() == Role::kLeader) tell_lags();
-  handler_.announce_moves(services_.handshake, own_address_);
+  handler_.announce_moves(services_.handshake);
 }
 
 void MemberRuntime::soon() {

@@ -256,7 +256,7 @@ std::optional<uint64_t> MemberRuntime::lag_of(const PeerStatus& peer) const {
 
 std::optional<Status> MemberRuntime::link_to(const std::string& address) const {
   for (const Member& member : core_.configuration().members) {
-    if (member.address == address) return services_.network.link_refusal(member.id);
+    if (services_.handshake.address_of(member) == address) return services_.network.link_refusal(member.id);
   }
   return std::nullopt;
 }
@@ -295,7 +295,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.has_synced = first_sync_.is_complete();
   const std::optional<Member> leader = removed_ ? std::nullopt : known_leader(core_, services_.network);
   status.leader = leader ? leader->id : 0;
-  status.leader_address = leader ? leader->address : "";
+  status.leader_address = leader ? services_.handshake.address_of(*leader) : "";
   status.last_index = core_.last().index;
   status.last_term = core_.last().term;
   const EntryId log_start = log_->start().last;
@@ -321,6 +321,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   for (const PeerStatus& peer : core_.peers()) {
     MemberStatus member;
     member.member = peer.member;
+    member.member.address = services_.handshake.address_of(peer.member);
     member.is_leader = peer.is_leader && !removed_;
     member.is_self = peer.member.id == core_.self();
     member.match_index = peer.match;

@@ -161,7 +161,8 @@ bool SimNetwork::hears(const NetworkHost& host, uint64_t instance, uint64_t boot
 }
 
 bool SimNetwork::send_hello(NetworkHost& from, NetworkHost& to, NodeId expected) {
-  if (hello_received_.contains({from.generation(), to.generation()})) return true;
+  const bool is_misdirected = expected != 0 && expected != to.make_hello(0).node_id;
+  if (!is_misdirected && hello_received_.contains({from.generation(), to.generation()})) return true;
   const Status judged = exchange_hellos(from, to, expected);
   const bool is_member = from.make_hello(0).node_id != 0;
   if (is_member) from.link_judged(expected, judged);

@@ -255,7 +255,14 @@ void Simulation::operate(Fault fault, SimHost& host, Random& random) {
   SimProcess* process = host.is_running() ? host.process() : nullptr;
   if (fault == Fault::kMove) {
     if (host.is_damaged() || !everybody_knows_the_addresses() || !knows_the_cluster(host)) return;
-    host.move_to("m" + std::to_string(cluster_.world.timeline.now()) + ":1");
+    SimHost& other = any_host(random);
+    if (random.below(2) == 0 && &other != &host && !other.is_damaged() && knows_the_cluster(other)) {
+      host.move_to(other.address);
+      other.move_to(host.address);
+      other.end(SimHost::End::kKill, false);
+    } else {
+      host.move_to("m" + std::to_string(cluster_.world.timeline.now()) + ":1");
+    }
     host.end(SimHost::End::kKill, false);
     counters[Count::kMoves]++;
     return;

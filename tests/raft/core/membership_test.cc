@@ -272,11 +272,11 @@ TEST(Membership, a_repeated_join_gets_the_same_id_and_another_ones_address_is_re
 TEST(Membership, C3_an_address_changes_without_changing_who_votes) {
   Cluster cluster(3, kBase);
   cluster.elect(1);
-  CHECK(ask(cluster, 1, [](Core& core) { return core.change_address(3, "moved:1"); }).is_ok());
+  CHECK(ask(cluster, 1, [](Core& core) { return core.change_addresses({{3, "moved:1"}}); }).is_ok());
   cluster.settle();
   STRCMP_EQUAL("moved:1", cluster.core(2).configuration().find(3)->address.c_str());
   CHECK_EQUAL(3, cluster.core(2).configuration().voter_count());
-  CHECK(cluster.core(1).change_address(2, "moved:1").status().code() == Code::kRefused);
+  CHECK(cluster.core(1).change_addresses({{2, "moved:1"}}).status().code() == Code::kRefused);
 }
 
 TEST(Membership, a_voter_stays_if_another_one_just_died) {

@@ -308,7 +308,7 @@ void Simulation::operate() {
     done = m->core->change_role(any().id, role).is_ok();
   } else if (kind == 3) {
     const uint64_t port = next_id_++;
-    done = m->core->change_address(any().id, "moved:" + std::to_string(port)).is_ok();
+    done = m->core->change_addresses({{any().id, "moved:" + std::to_string(port)}}).is_ok();
   }
   if (done) counts_.membership_changes++;
   collect(*m);

@@ -65,7 +65,7 @@ TEST(HandshakePolicy, a_member_is_welcome_and_its_address_remembered) {
   net::Hello hello = of_member_2();
   hello.address = "moved:3";
   WORKS(handshake->judge_hello(hello));
-  STRCMP_EQUAL("moved:3", handshake->heard_address(member_2())->c_str());
+  STRCMP_EQUAL("moved:3", handshake->address_of(member_2()).c_str());
 }
 
 TEST(HandshakePolicy, the_version_of_a_member_is_that_of_its_newest_start) {
@@ -109,18 +109,18 @@ TEST(HandshakePolicy, C2_a_member_of_a_cluster_that_was_left_by_force_is_told_so
 }
 
 TEST(HandshakePolicy, C3_what_another_member_heard_of_where_a_member_is_now_is_believed) {
-  CHECK_FALSE(handshake->heard_address(member_2()).has_value());
+  CHECK(handshake->address_of(member_2()) == member_2().address);
   WORKS(handshake->learn({{{22, 7, 9, false, "moved:3"}}}, false));
-  STRCMP_EQUAL("moved:3", handshake->heard_address(member_2())->c_str());
+  STRCMP_EQUAL("moved:3", handshake->address_of(member_2()).c_str());
   CHECK(handshake->take_news());
   STRCMP_EQUAL("moved:3", handshake->report().starts[1].address.c_str());
   // News of an earlier start is old. For a later start, no address is known yet.
   WORKS(handshake->learn({{{22, 6, 8, false, "there:2"}}}, false));
-  STRCMP_EQUAL("moved:3", handshake->heard_address(member_2())->c_str());
+  STRCMP_EQUAL("moved:3", handshake->address_of(member_2()).c_str());
   WORKS(handshake->learn({{{22, 8, 10, false}}}, false));
-  CHECK_FALSE(handshake->heard_address(member_2()).has_value());
+  CHECK(handshake->address_of(member_2()) == member_2().address);
   WORKS(handshake->learn({{{22, 8, 10, false, "again:4"}}}, false));
-  STRCMP_EQUAL("again:4", handshake->heard_address(member_2())->c_str());
+  STRCMP_EQUAL("again:4", handshake->address_of(member_2()).c_str());
 }
 
 TEST(HandshakePolicy, one_who_is_not_in_the_configuration_yet_is_welcome) {

@@ -124,7 +124,6 @@ TEST(MemberRuntime, a_follower_names_a_leader_that_its_configuration_lacks) {
 
 TEST(MemberRuntime, a_leader_that_removes_itself_is_named_until_that_is_committed) {
   Configuration changed = Cluster(3).first_configuration;
-  const Member leaver = changed.members.back();
   changed.members.pop_back();
   const Entry removal{4, 5, EntryKind::kConfiguration, std::make_shared<const Bytes>(encode(changed))};
   network.set_peer(3, *net::parse_address("leaver:3"));
@@ -134,7 +133,7 @@ TEST(MemberRuntime, a_leader_that_removes_itself_is_named_until_that_is_committe
   NodeStatus status;
   member->fill(status);
   LONGS_EQUAL(3, status.leader);
-  STRCMP_EQUAL(leaver.address.c_str(), status.leader_address.c_str());
+  STRCMP_EQUAL("leaver:3", status.leader_address.c_str());
   member->step(append(3, 1, 5, {4, 5}, {}, 4));
   settle();
   member->fill(status);

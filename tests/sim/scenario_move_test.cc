@@ -1,0 +1,60 @@
+// Members that change their addresses, and machines that replace others.
+#include <algorithm>
+
+#include "tests/sim/scenario.h"
+
+TEST_GROUP_BASE(SimMove, SimScenario) {
+  static constexpr size_t kVoters = 3;
+
+  void setup() override {
+    cluster.options.roles.voters = kVoters;
+  }
+  // Host `i + 1` gets the address of host `order[i]`.
+  void restart_with_addresses_of(const std::vector<int>& order) {
+    for (const auto& [number, host] : cluster.hosts()) {
+      host->move_to(cluster.host(order.at(static_cast<size_t>(number) - 1)).address);
+      host->end(SimHost::End::kKill, false);
+    }
+    for (const auto& [number, host] : cluster.hosts()) CHECK(host->start());
+  }
+  bool is_recorded(SimHost & host) {
+    if (cluster.leader() == nullptr) return false;
+    return cluster.leader()
+               ->process()
+               ->core()
+               .committed_configuration()
+               .find(host.identity.node_id)
+               ->address == host.address;
+  }
+  static NodeStatus status_of(SimHost & host) {
+    NodeStatus status;
+    if (host.process()->member() != nullptr) host.process()->member()->fill(status);
+    return status;
+  }
+};
+
+TEST(SimMove, exchanged_addresses_are_recorded) {
+  cluster.form(3);
+  std::vector<int> order = {1, 2, 3};
+  while (std::ranges::next_permutation(order).found) {
+    CHECK(cluster.settle());
+    restart_with_addresses_of(order);
+    CHECK(cluster.write(3));
+    for (const int number : order)
+      CHECK(cluster.run_until([&] { return is_recorded(cluster.host(number)); }));
+  }
+  CHECK(cluster.settle());
+  check_acked_writes();
+}
+
+TEST(SimMove, a_member_takes_the_address_of_an_absent_one) {
+  cluster.form(3);
+  CHECK(cluster.settle());
+  cluster.host(2).move_to(cluster.host(3).address);
+  cluster.host(3).end(SimHost::End::kKill, false);
+  cluster.restart(cluster.host(2));
+  CHECK(cluster.write(3));
+
+  for (const MemberStatus& each : status_of(cluster.host(1)).members)
+    CHECK(each.member.address == cluster.find(each.member.id)->address);
+}
