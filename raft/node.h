@@ -132,6 +132,7 @@ struct MemberStatus {
   std::optional<Clock::duration> round_trip{};
   bool is_ready_to_lead = false;  // it votes, has applied the log, and has no trouble
   ReplicaSettings replica{};      // of its newest start, as far as they are known here
+  std::string lookup_failure{};   // why its name cannot be resolved, or empty
 };
 
 // What the only member of a cluster has found at the addresses of Node::set_discovery_addresses.
@@ -156,10 +157,11 @@ struct NodeStatus {
   Term term = 0;
   NodeId leader = 0;
   std::string leader_address;
-  uint64_t leaderless_ms = 0;      // for how long no leader has been known
-  uint64_t leader_changes = 0;     // since the start of the node
-  bool has_synced = false;         // true once it has applied all that the cluster had committed at its start
-  bool is_handing_over = false;    // an election is under way, or was just now, at the leader's wish
+  std::string leader_endpoint;   // where Raft reaches the leader; connections from this machine go there, too
+  uint64_t leaderless_ms = 0;    // for how long no leader has been known
+  uint64_t leader_changes = 0;   // since the start of the node
+  bool has_synced = false;       // true once it has applied all that the cluster had committed at its start
+  bool is_handing_over = false;  // an election is under way, or was just now, at the leader's wish
   bool leads_by_transfer = false;  // this node leads, and was elected at the wish of the previous leader
   Index commit_index = 0;
   Index applied_index = 0;

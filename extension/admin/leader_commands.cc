@@ -23,7 +23,7 @@ Result<SqlRows> find_route(LocalNode& node, const CommandCall&) {
     case raft::NodeState::kLeader:
       return SqlRows{SqlRow{kRouteHere}};
     case raft::NodeState::kFollower:
-      return SqlRows{SqlRow{kRouteLeader, status.leader_address}};
+      return SqlRows{SqlRow{kRouteLeader, status.leader_endpoint}};
     case raft::NodeState::kLeaderless:
       if (is_spare(status)) return SqlRows{route_through_members(status)};
       return Status(Code::kNoQuorum, vfs::kNoLeader);
@@ -54,7 +54,8 @@ Result<SqlRows> found_for_first_write(LocalNode& node, const CommandCall& call) 
 bool gets_log_of(const raft::NodeStatus& status, const std::string& address) {
   if (is_spare(status) || status.node_state == raft::NodeState::kRemoved) return false;
   const auto is_it = [&](const raft::MemberStatus& member) { return member.member.address == address; };
-  return address.empty() || std::any_of(status.members.begin(), status.members.end(), is_it);
+  return address.empty() || address == status.leader_endpoint ||
+         std::any_of(status.members.begin(), status.members.end(), is_it);
 }
 
 Result<SqlRows> catch_up_with_leader(LocalNode& node, const CommandCall& call) {

@@ -37,7 +37,8 @@ std::string role_command(const std::string& address, const char* role) {
 Advice silent_member_advice(const HealthFacts& facts, const MemberStatus& silent) {
   const bool is_replica = raft::is_replica(silent.member, silent.replica);
   const bool is_temporary = is_replica && silent.replica.remove_after_ms != 0;
-  Advice advice{.text = silent.member.address + (is_replica ? ", a replica," : "") + " is not responding; " +
+  Advice advice{.text = silent.member.address + (is_replica ? ", a replica," : "") + " is not responding" +
+                        lookup_remark(silent) + "; " +
                         (is_temporary ? "it will be removed automatically" : "start it"),
                 .is_warning = !is_temporary,
                 .is_about_other_member = true};

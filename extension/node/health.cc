@@ -85,6 +85,7 @@ std::string unreachable_leader(const raft::NodeStatus& status) {
   if (status.node_state != NodeState::kFollower || leader == status.members.end() || !is_silent(*leader))
     return "";
   return "the leader, " + status.leader_address + ", is not responding to this node" +
+         lookup_remark(*leader) +
          (leader->is_refused ? ": " + leader->problem : "; check that each node can connect to the other");
 }
 
@@ -96,7 +97,7 @@ std::string missing_leader(const raft::NodeStatus& status) {
     if (member.is_refused) {
       add_messages(messages, {member.problem});
     } else if (is_silent(member) && !raft::is_replica(member.member, member.replica)) {
-      messages.push_back(member.member.address + " is not responding");
+      messages.push_back(member.member.address + " is not responding" + lookup_remark(member));
     }
   }
   return joined(messages);

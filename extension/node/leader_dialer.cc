@@ -73,11 +73,12 @@ Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
   const Deadline until = std::min(deadline, Clock::now() + kLeaderCheckInterval);
   if (!mutex_.try_lock_until(until)) return Status(Code::kTimeout, silence());
   const MutexLock lock(mutex_, std::adopt_lock);
-  if (!attempt_.valid() || attempt_term_ != term) {
-    attempt_ = base::run_detached("dqlite-dial", [address = status.leader_address, security = security_] {
+  if (!attempt_.valid() || attempt_term_ != term || attempt_endpoint_ != status.leader_endpoint) {
+    attempt_ = base::run_detached("dqlite-dial", [address = status.leader_endpoint, security = security_] {
       return connect_for_leases(address, security);
     });
     attempt_term_ = term;
+    attempt_endpoint_ = status.leader_endpoint;
   }
   if (attempt_.wait_until(until) != std::future_status::ready) return Status(Code::kTimeout, silence());
   Result<LeaseSocket> socket = attempt_.get();

@@ -38,9 +38,10 @@ class LeaderDialer final : public vfs::Dialer {
   raft::Node& node_;
   const raft::tls::Security security_;
   Mutex mutex_;  // held while a caller waits for the attempt, which is 20 ms at most
-  // The attempt that is under way, or waits to be taken. One for the leader of an older term is abandoned.
+  // The attempt that is under way, or waits to be taken. It is abandoned if the term or the endpoint changes.
   std::future<Result<LeaseSocket>> attempt_ DQLITE_GUARDED_BY(mutex_);
   uint64_t attempt_term_ DQLITE_GUARDED_BY(mutex_) = 0;
+  std::string attempt_endpoint_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::extension

@@ -60,6 +60,10 @@ bool is_silent(const raft::MemberStatus& member) {
   return member.member.role != raft::MemberRole::kSpare && member.silent_ms >= kSilentAfterMs;
 }
 
+std::string lookup_remark(const raft::MemberStatus& member) {
+  return member.lookup_failure.empty() ? "" : " (" + member.lookup_failure + ")";
+}
+
 std::string whole_seconds(uint64_t ms) {
   return std::to_string(ms / 1000) + " s";
 }

@@ -1,6 +1,7 @@
 #include "raft/net/peer_link.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace dqlite::raft::net {
 
@@ -49,6 +50,29 @@ void PeerLink::wake() {
   begin();
 }
 
+bool PeerLink::has_name() const {
+  sockaddr_storage ignored;
+  return !numeric_socket_address(address_, ignored);
+}
+
+void PeerLink::hello_came_from(const std::string& host) {
+  if (!has_name()) return wake();
+
+  // Behind NAT the source leads nowhere. So it comes first only if the previous source was the right address.
+  const Address source{host, address_.port};
+  const bool was_found = !found_at_.host.empty();
+  const bool has_moved = was_found && hello_source_ == found_at_ && source != found_at_;
+  hello_source_ = source;
+
+  if (has_moved || (was_found && !is_ready())) {
+    const Address target = has_moved ? source : found_at_;
+    const bool dials_elsewhere = connection_ != nullptr && connection_->remote_address() != target;
+    if (dials_elsewhere && (has_moved || !dials_address_ || connection_->is_resolving())) lose(Status::ok());
+    if (connection_ == nullptr) next_at_ = target;
+  }
+  wake();
+}
+
 void PeerLink::set_address(const Address& address) {
   if (address == address_) return;
   address_ = address;
@@ -58,7 +82,8 @@ void PeerLink::set_address(const Address& address) {
   if (connection_ != nullptr)
     lose({Code::kIo, "member " + std::to_string(peer_) + " moved to " + address.text()});
   if (state_ == State::kWaiting) state_ = State::kIdle;
-  found_at_ = tried_at_ = {};
+  found_at_ = tried_at_ = hello_source_ = next_at_ = {};
+  lookup_failure_ = Status::ok();
 }
 
 bool PeerLink::has_shown_older_key() const {
@@ -77,11 +102,27 @@ void PeerLink::renew() {
 void PeerLink::begin() {
   if (context_.security.keyring) offered_generation_ = context_.security.keyring->generation();
   state_ = State::kAwaitingHello;
-  connection_ = Connection::connect(context_, *this, address_, attempts_++);
+  dials_address_ = next_at_.host.empty();
+  if (dials_address_) {
+    connection_ = Connection::connect(context_, *this, address_, attempts_++);
+  } else {
+    connection_ = Connection::connect(context_, *this, std::exchange(next_at_, {}), 0);
+  }
 }
 
-void PeerLink::note_address(const Connection& connection) {
-  if (!connection.remote_address().host.empty()) tried_at_ = connection.remote_address();
+void PeerLink::plan_next_attempt(const Connection& failed, const Status& why) {
+  const bool was_resolved = !failed.remote_address().host.empty();
+  if (was_resolved && dials_address_) tried_at_ = failed.remote_address();
+  if (!has_name()) return;
+
+  if (is_ready()) {
+    next_at_ = found_at_;
+  } else if (dials_address_) {
+    lookup_failure_ = was_resolved ? Status::ok() : why;
+    const bool is_turn_of_last_place = !was_resolved && !found_at_.host.empty() && attempts_ % 2 == 0;
+    const Address& other = is_turn_of_last_place ? found_at_ : hello_source_;
+    if (other != failed.remote_address()) next_at_ = other;
+  }
 }
 
 std::vector<Address> PeerLink::lost_at() const {
@@ -96,7 +137,7 @@ std::vector<Address> PeerLink::lost_at() const {
 void PeerLink::lose(const Status& why) {
   const bool was_ready = state_ == State::kReady;
   if (connection_ != nullptr) {
-    note_address(*connection_);
+    plan_next_attempt(*connection_, why);
     connection_->close();
   }
   connection_ = nullptr;
@@ -138,9 +179,9 @@ void PeerLink::handle_hello_answer(const Frame& frame) {
 
 void PeerLink::become_ready() {
   state_ = State::kReady;
-  attempts_--;  // the next attempt takes the same one of a name's addresses
+  if (dials_address_) attempts_--;  // the next attempt takes the same one of a name's addresses
   backoff_ms_ = 0;
-  last_failure_ = Status::ok();
+  last_failure_ = lookup_failure_ = Status::ok();
   found_at_ = connection_->remote_address();
   shown_generation_ = offered_generation_;
   delegate_.note_key(peer_, connection_->peer());
@@ -153,7 +194,7 @@ void PeerLink::become_ready() {
 }
 
 void PeerLink::on_closed(Connection& connection, const Status& why) {
-  note_address(connection);
+  plan_next_attempt(connection, why);
   connection_ = nullptr;
   lose(why);
 }

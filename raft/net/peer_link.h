@@ -6,6 +6,9 @@
 // A message for a member that cannot be reached now is dropped, and so is one that would make the queue too
 // long: Raft repeats what matters. `send` returns false then. The back-off doubles up to a second, and ends
 // at once when the member connects to this node. Loop thread only.
+//
+// A name may be stale, and its server may be down. So a member with a name is also dialled where it was last found, and at
+// the host from which its hello came. The handshake verifies who answers there.
 #pragma once
 
 #include <deque>
@@ -40,6 +43,8 @@ class PeerLink final : private ConnectionOwner {
   bool send(Bytes frame);
   // Connects at once, in spite of the back-off, unless there is a connection or an attempt.
   void wake();
+  // Like `wake`, for an accepted hello of the member that came from the numeric address `host`.
+  void hello_came_from(const std::string& host);
   // Closes the connection if the address is a new one.
   void set_address(const Address& address);
   // Replaces the connection by a new one, with the credentials that the keyring has now.
@@ -50,6 +55,10 @@ class PeerLink final : private ConnectionOwner {
   [[nodiscard]] const Address& address() const { return address_; }
   // Why the last attempt failed, or ok.
   [[nodiscard]] const Status& last_failure() const { return last_failure_; }
+  // Why the member's name could not be resolved, until it is resolved or the member is found.
+  [[nodiscard]] const Status& lookup_failure() const { return lookup_failure_; }
+  // Returns the numeric address of the connection, or `address()` if there is none.
+  [[nodiscard]] const Address& endpoint() const { return is_ready() ? found_at_ : address_; }
   [[nodiscard]] bool is_ready() const { return state_ == State::kReady; }
   // True if the member has not had a hello with the keyring's newest credentials, and no attempt is under
   // way.
@@ -69,7 +78,8 @@ class PeerLink final : private ConnectionOwner {
 
   void begin();
   void lose(const Status& why);
-  void note_address(const Connection& connection);
+  void plan_next_attempt(const Connection& failed, const Status& why);
+  [[nodiscard]] bool has_name() const;
   void on_connected(Connection& connection) override;
   void on_frame(Connection& connection, const Frame& frame) override;
   void on_closed(Connection& connection, const Status& why) override;
@@ -85,6 +95,10 @@ class PeerLink final : private ConnectionOwner {
   // over.
   Address found_at_;
   Address tried_at_;
+  Address hello_source_;       // the host of the member's newest hello, with the port of `address_`
+  Address next_at_;            // if it is set, the next attempt takes it instead of `address_`
+  bool dials_address_ = true;  // true if the newest attempt took `address_`
+  Status lookup_failure_;
   State state_ = State::kIdle;
   Connection* connection_ = nullptr;
   std::deque<Bytes> queue_;  // messages that wait for the answer to the hello

@@ -197,7 +197,7 @@ Transport::Inbound* Transport::find(ConnectionId id) {
 
 // A member has one connection to this node, so a new one replaces the older ones. It also shows that the
 // member is there, so this node's link to it need not wait.
-void Transport::hello_received(Inbound& inbound) {
+void Transport::hello_received(Inbound& inbound, const std::string& host) {
   reachability_.note_hello();
   const NodeId node = inbound.node_id();
   if (node == 0) return;
@@ -206,7 +206,7 @@ void Transport::hello_received(Inbound& inbound) {
     if (other->node_id() == node && id != inbound.id()) older.push_back(id);
   }
   for (ConnectionId id : older) forget(id);
-  wake(node);
+  if (const auto link = links_.find(node); link != links_.end()) link->second->hello_came_from(host);
 }
 
 // A part of a long message has arrived from a member. This node cannot answer it yet, so it tells the sender
@@ -248,6 +248,16 @@ std::vector<NodeId> Transport::peers() const {
 std::string Transport::address_of(NodeId peer) const {
   const auto link = links_.find(peer);
   return link == links_.end() ? "" : link->second->address().text();
+}
+
+std::string Transport::endpoint_of(NodeId peer) const {
+  const auto link = links_.find(peer);
+  return link == links_.end() ? "" : link->second->endpoint().text();
+}
+
+Status Transport::lookup_failure(NodeId peer) const {
+  const auto link = links_.find(peer);
+  return link == links_.end() ? Status::ok() : link->second->lookup_failure();
 }
 
 bool Transport::send(const Message& message) {
@@ -521,8 +531,9 @@ void Transport::Inbound::handle_hello(const Frame& frame) {
     connection_->set_max_body(kMaxFrameBody);
     transport_.note_key(hello_.node_id, connection_->peer());
   }
+  const std::string host = connection_->peer_text();  // `send` may drop the connection
   send(encode(HelloAck{transport_.delegate_.make_hello(hello_.node_id)}));
-  transport_.hello_received(*this);
+  transport_.hello_received(*this, host);
 }
 
 void Transport::Inbound::handle_ping(const Frame& frame) {

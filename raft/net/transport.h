@@ -97,6 +97,10 @@ class Transport final : public Network, private PeerLinkDelegate {
   // Members whose links are down, and where to search for them; see PeerLink::lost_at.
   [[nodiscard]] std::vector<std::pair<NodeId, Address>> lost_peers() const;
 
+  // See PeerLink for these two. They return an empty text and ok if there is no link.
+  [[nodiscard]] std::string endpoint_of(NodeId peer) const;
+  [[nodiscard]] Status lookup_failure(NodeId peer) const;
+
   // Returns the fingerprint of the key that a member showed last; empty for plain text, or if it showed none.
   [[nodiscard]] std::string key_of(NodeId peer) const;
 
@@ -119,7 +123,7 @@ class Transport final : public Network, private PeerLinkDelegate {
   void accept_one(int descriptor);
   void forget(ConnectionId id);
   Inbound* find(ConnectionId id);
-  void hello_received(Inbound& inbound);
+  void hello_received(Inbound& inbound, const std::string& host);
   void note_partial(NodeId from);
   [[nodiscard]] bool is_encrypted() const { return context_.security.keyring != nullptr; }
   [[nodiscard]] UnauthenticatedLimits::Pool pool_of(const std::string& host) const;

@@ -195,7 +195,12 @@ PeerDiscovery::Membership Driver::membership() const {
   return joiner_.is_new() ? kNew : kNone;
 }
 
-void Driver::add_keys(NodeStatus& status) const {
+void Driver::describe_links(NodeStatus& status) const {
+  status.leader_endpoint = transport_.endpoint_of(status.leader);
+  if (status.leader_endpoint.empty()) status.leader_endpoint = status.leader_address;
+  for (MemberStatus& each : status.members)
+    each.lookup_failure = transport_.lookup_failure(each.member.id).message();
+
   if (!parts_.options.security.keyring) return;
   const std::string own = parts_.options.security.keyring->current()->fingerprint();
   for (MemberStatus& each : status.members) each.key = each.is_self ? own : transport_.key_of(each.member.id);
@@ -237,7 +242,7 @@ void Driver::refresh_details() {
   status.lacks_founders = joiner_.lacks_founders();
   status.listed_nodes = discovery_.listed_nodes();
   if (member_) member_->fill(status);
-  add_keys(status);
+  describe_links(status);
   const std::string claimed = discovery_.warning();
   if (!claimed.empty()) status.warning += (status.warning.empty() ? "" : "; ") + claimed;
   parts_.shared.messages_sent.store(transport_.messages_sent());

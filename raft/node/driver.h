@@ -140,7 +140,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   Status admit(const net::JoinRequest& request);
   void handle_join_as_member(net::ConnectionId from, const net::JoinRequest& request);
   [[nodiscard]] PeerDiscovery::Membership membership() const;
-  void add_keys(NodeStatus& status) const;
+  void describe_links(NodeStatus& status) const;
   void become_member(const MemberFiles& files, const net::Addresses& list);
   void store_removal();
   void maybe_accept_location();
