@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <cstring>
 #include <future>
 #include <memory>
 #include <system_error>
@@ -23,7 +24,15 @@ namespace {
 struct InterfaceAddress {
   std::string name;
   std::string host;
+  in_addr_t number = 0;
+  in_addr_t mask = 0;
 };
+
+in_addr_t ipv4_number(const sockaddr& address) {
+  sockaddr_in copy{};
+  std::memcpy(&copy, &address, sizeof(copy));
+  return copy.sin_addr.s_addr;
+}
 
 std::string host_of(const sockaddr_storage& address) {
   return numeric_address(reinterpret_cast<const sockaddr&>(address)).host;
@@ -62,11 +71,24 @@ std::vector<InterfaceAddress> network_addresses() {
     return ::ioctl(descriptor, SIOCGIFFLAGS, &copy) != 0 ||
            (copy.ifr_flags & (IFF_UP | IFF_LOOPBACK)) != IFF_UP;
   });
-  ::close(descriptor);
   std::vector<InterfaceAddress> found;
   found.reserve(all.size());
-  for (const ifreq& each : all) found.push_back({each.ifr_name, numeric_address(each.ifr_addr).host});
+  for (const ifreq& each : all) {
+    ifreq copy = each;
+    const in_addr_t mask =
+        ::ioctl(descriptor, SIOCGIFNETMASK, &copy) == 0 ? ipv4_number(copy.ifr_netmask) : INADDR_NONE;
+    found.push_back({each.ifr_name, numeric_address(each.ifr_addr).host, ipv4_number(each.ifr_addr), mask});
+  }
+  ::close(descriptor);
   return found;
+}
+
+bool has_address_in_subnet_of(const std::string& host) {
+  in_addr parsed{};
+  if (::inet_pton(AF_INET, host.c_str(), &parsed) != 1) return false;
+  return std::ranges::any_of(network_addresses(), [&](const InterfaceAddress& each) {
+    return ((each.number ^ parsed.s_addr) & each.mask) == 0;
+  });
 }
 
 // A line of the file has the interface, the destination, five more fields and the mask (route(8)).
@@ -129,6 +151,8 @@ Result<std::string> guess_own_host(uint16_t port, const std::vector<Address>& me
     if (std::string own = member.port == port ? own_host_in(member) : ""; !own.empty()) return own;
   }
   if (!earlier.empty() && own_host_in({earlier, port}) == earlier) return earlier;
+  if (std::ranges::count(members, Address{earlier, port}) != 0 && !has_address_in_subnet_of(earlier))
+    return earlier;
   for (const Address& member : members) {
     for (const sockaddr_storage& address : addresses_of(member)) {
       if (std::string source = source_towards(address); !source.empty()) return source;

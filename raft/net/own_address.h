@@ -23,7 +23,8 @@ bool is_wildcard(const std::string& address);
 
 // Guesses the host of a node that listens at `port` on all addresses. In this order it takes
 //   1. the entry of `members` that is this machine with this port,
-//   2. `earlier`, the last guess, if that is still this machine,
+//   2. `earlier`, the last guess, if that is still this machine; or if `members` has it, because its network or its name
+//      may come up later, unless this machine has another address in that subnet,
 //   3. the address from which packets to the first of `members` would leave,
 //   4. this machine's only IPv4 address beside the loopback, or that of its default route.
 // kInvalid: the message asks for `advertise=`.

@@ -35,6 +35,27 @@ class ExchangedAddressesTest(MovingTest):
             self.expect_member(self.nodes["n1"], name, "id", self.nodes[name].status("node_id"))
 
 
+class LateNetworkTest(MovingTest):
+    def advertised(self, private):
+        """Starts n1 on a machine with a public address, and perhaps with a private one."""
+        setup = "ip link set lo up; ip link add public up type veth peer name private; ip link set private up; "
+        setup += "ip address add 192.0.2.7/24 dev public; ip route add default dev public; "
+        setup += f"ip address add {private}/24 dev private; " if private else ""
+        prefix = ["unshare", "-U", "-r", "-n", "sh", "-ec", setup + 'exec "$@"', "sh"]
+        if subprocess.run([*prefix, "true"], capture_output=True).returncode != 0:
+            self.skipTest("no network namespace can be made here")
+
+        node = self.enter("file:n1/app.db?vfs=dqlite&timeout=100ms&listen=:9001&join=10.0.0.1,10.0.0.2", prefix=prefix)
+        address = node.status("advertise")
+        node.exit()
+        return address
+
+    def test_a_listed_address_is_kept_until_its_subnet_has_another(self):
+        self.assertEqual("10.0.0.1:9001", self.advertised("10.0.0.1"))
+        self.assertEqual("10.0.0.1:9001", self.advertised(None))
+        self.assertEqual("10.0.0.9:9001", self.advertised("10.0.0.9"))
+
+
 class NameServerTest(MovingTest):
     """The members advertise names. All their connections come from 127.0.0.1."""
 
