@@ -264,7 +264,7 @@ class Node {
   // be started again first. Without `force` nothing is changed. The text says what was done, or would be:
   // what is kept, and what may be lost.
   virtual Result<std::string> recover(bool force, Deadline deadline) = 0;
-  // Hands leadership over if this node leads, and ends the threads as far as the deadline allows. Safe at
+  // Hands leadership and the vote over, and ends the threads as far as the deadline allows. Safe at
   // process exit and from inside a statement: never joins a thread past the deadline.
   virtual void stop(Deadline deadline) = 0;
   // Ends the node like `stop`, for another process that continues with its directory: leadership is not handed

@@ -58,6 +58,11 @@ bool HandshakePolicy::fetches_snapshots(NodeId id) const {
   return found != libraries_.end() && found->second.fetches_snapshots;
 }
 
+bool HandshakePolicy::takes_yielded_votes(NodeId id) const {
+  const auto found = libraries_.find(id);
+  return found != libraries_.end() && found->second.takes_yielded_votes;
+}
+
 bool HandshakePolicy::knows_replicas(NodeId id) const {
   const auto found = libraries_.find(id);
   return found != libraries_.end() && found->second.knows_replicas;
@@ -96,6 +101,7 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
     hello.takes_partial_snapshots = true;
     hello.knows_replicas = true;
     hello.fetches_snapshots = true;
+    hello.takes_yielded_votes = true;
     hello.release = DQLITE_VERSION;
   }
   return hello;
@@ -236,9 +242,10 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
   }
   placements_[hello.node_id] = {hello.failure_domain, hello.weight, hello.url};
   libraries_[hello.node_id] = {
-      hello.boot_counter,   hello.release.empty() ? kUnannouncedVersion : hello.release,
-      hello.grants_leases,  hello.takes_partial_snapshots,
-      hello.knows_replicas, hello.fetches_snapshots};
+      hello.boot_counter,       hello.release.empty() ? kUnannouncedVersion : hello.release,
+      hello.grants_leases,      hello.takes_partial_snapshots,
+      hello.knows_replicas,     hello.fetches_snapshots,
+      hello.takes_yielded_votes};
   remember(hello.instance, {hello.boot_counter, hello.boot_nonce, hello.address});
   return judge_level(hello);
 }

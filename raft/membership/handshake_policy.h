@@ -67,6 +67,7 @@ class HandshakePolicy {
   [[nodiscard]] std::optional<bool> grants_leases(NodeId id) const;
   [[nodiscard]] bool takes_partial_snapshots(NodeId id) const;
   [[nodiscard]] bool fetches_snapshots(NodeId id) const;
+  [[nodiscard]] bool takes_yielded_votes(NodeId id) const;
   [[nodiscard]] bool knows_replicas(NodeId id) const;
   // Version of the library that a member runs. Empty if its newest known start has sent no hello to this
   // process.
@@ -139,6 +140,7 @@ class HandshakePolicy {
     bool takes_partial_snapshots = false;
     bool knows_replicas = false;
     bool fetches_snapshots = false;
+    bool takes_yielded_votes = false;
   };
 
   [[nodiscard]] Status judge_cluster(const net::Hello& hello) const;

@@ -3,11 +3,6 @@
 #include "raft/membership/peer_links.h"
 
 namespace dqlite::raft {
-namespace {
-
-constexpr uint64_t kIntervalMs = 1000;
-
-}  // namespace
 
 void MembershipHandler::handle(net::ConnectionId from, const net::MemberRequest& request) {
   const Asker asker{from, request.request_id};
@@ -17,6 +12,7 @@ void MembershipHandler::handle(net::ConnectionId from, const net::MemberRequest&
   const Result<NodeId> id = resolve(request.change);
   if (!id) return refuse(asker, id.status());
   if (request.change.action == MemberAction::kTransfer) return transfer(asker, *id);
+  if (request.change.action == MemberAction::kYieldVote) return yield_vote(asker, *id);
   change(asker, *id, request.change);
 }
 
@@ -209,6 +205,12 @@ void MembershipHandler::change(const Asker& asker, NodeId id, const MemberChange
   waiting_.push_back({asker, {*changed, core_.term()}, core_.term()});
 }
 
+void MembershipHandler::yield_vote(const Asker& asker, NodeId id) {
+  const Status yielded = roles_.yield_vote(id);
+  if (!yielded.is_ok()) return refuse(asker, yielded);
+  succeed(asker, core_.committed_configuration_index());
+}
+
 // Refuses a change to which the living members could no longer agree.
 Status MembershipHandler::check_majority_without(NodeId id) const {
   size_t voters = 0;
@@ -252,71 +254,6 @@ Status MembershipHandler::hand_over_first() {
   hands_over_first_ = true;
   hand_over();
   return {Code::kBusy, "leadership must be transferred first"};
-}
-
-void RoleManager::tick(bool expects_joiner) {
-  now_ms_ += static_cast<uint64_t>(options_.tick_ms);
-  if (core_.role() != Role::kLeader) return;
-  if (term_ != core_.term()) {
-    term_ = core_.term();
-    elected_ms_ = now_ms_;
-    answers_since_.clear();
-  }
-  std::vector<MemberHealth> members;
-  for (const PeerStatus& peer : core_.peers()) members.push_back(describe(peer));
-  for (const MemberHealth& each : members) core_.set_weight(each.member.id, each.weight);
-  if (now_ms_ < next_ms_) return;
-  if (expects_joiner && has_unwanted_second_voter(replicas_.other_members(), options_.roles)) return;
-  const std::optional<RoleChange> change = next_role_change(members, options_.roles);
-  if (!change) {
-    next_ms_ = now_ms_ + std::min(kIntervalMs, options_.roles.grace_ms);
-    return;
-  }
-  const bool takes_vote = core_.configuration().is_voter(change->id) && change->role != MemberRole::kVoter;
-  if (takes_vote && !core_.majority_answers_without(change->id)) return;
-  const Member& member = *core_.configuration().find(change->id);
-  const bool is_standby = replicas_.settings_of(member).is_standby;
-  // A replica that an operator has promoted must not become a replica again, and then be removed, because it was down.
-  const bool keeps_claim = is_standby && member.pinned;
-  // The core refuses while another change is under way: the next tick decides anew.
-  (void)(keeps_claim ? core_.demote_until_caught_up(change->id)
-                     : core_.change_role(change->id, change->role, is_standby));
-}
-
-// Time since a member's last answer. A member that has not answered this leader yet is silent since the
-// election.
-uint64_t RoleManager::silent_ms(const PeerStatus& peer) const {
-  return peer.ticks_since_contact < 0
-             ? now_ms_ - elected_ms_
-             : static_cast<uint64_t>(peer.ticks_since_contact) * static_cast<uint64_t>(options_.tick_ms);
-}
-
-uint64_t RoleManager::silent_ms(NodeId id) const {
-  if (core_.role() != Role::kLeader || term_ != core_.term()) return 0;
-  for (const PeerStatus& peer : core_.peers()) {
-    if (peer.member.id == id) return silent_ms(peer);
-  }
-  return 0;
-}
-
-MemberHealth RoleManager::describe(const PeerStatus& peer) {
-  MemberHealth member;
-  member.member = peer.member;
-  member.is_leader = peer.is_leader;
-  member.is_caught_up = peer.is_caught_up;
-  member.answers = core_.is_in_contact(peer.member.id);
-  member.silent_ms = silent_ms(peer);
-  if (member.answers) {
-    member.steady_ms = now_ms_ - answers_since_.try_emplace(peer.member.id, now_ms_).first->second;
-  } else {
-    answers_since_.erase(peer.member.id);
-  }
-  const Placement placement = handshake_.placement_of(peer.member.id).value_or(Placement{});
-  member.failure_domain = placement.failure_domain;
-  member.weight = placement.weight;
-  member.replica = replicas_.settings_of(peer.member);
-  member.has_trouble = has_trouble_(peer.member.id);
-  return member;
 }
 
 }  // namespace dqlite::raft

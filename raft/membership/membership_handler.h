@@ -7,14 +7,13 @@
 #pragma once
 
 #include <functional>
-#include <map>
 #include <vector>
 
 #include "raft/core/core.h"
 #include "raft/core/role_policy.h"
 #include "raft/membership/feature_levels.h"
-#include "raft/membership/handshake_policy.h"
 #include "raft/membership/replicas.h"
+#include "raft/membership/role_manager.h"
 #include "raft/net/network.h"
 #include "raft/node.h"
 
@@ -26,12 +25,13 @@ class MembershipHandler {
 
   // `answer_here` takes the answers to this node's own requests.
   MembershipHandler(Core& core, net::Network& network, const RoleTargets& targets, FeatureLevels& levels,
-                    const Replicas& replicas, Answer answer_here)
+                    const Replicas& replicas, RoleManager& roles, Answer answer_here)
       : core_(core),
         network_(network),
         targets_(targets),
         levels_(levels),
         replicas_(replicas),
+        roles_(roles),
         answer_here_(std::move(answer_here)) {}
 
   // `from`: 0 for this node itself. The answer may come before this returns.
@@ -66,6 +66,7 @@ class MembershipHandler {
   [[nodiscard]] Status check_target(NodeId target) const;
   void change(const Asker& asker, NodeId id, const MemberChange& wanted);
   void raise_feature_level(const Asker& asker, uint32_t level);
+  void yield_vote(const Asker& asker, NodeId id);
   void demote_second_voter();
   Status promote_successor();
   Status hand_over_first();
@@ -75,6 +76,7 @@ class MembershipHandler {
   const RoleTargets& targets_;
   FeatureLevels& levels_;
   const Replicas& replicas_;
+  RoleManager& roles_;
   const Answer answer_here_;
   std::vector<Waiting> waiting_;
   std::vector<Asker> transfer_askers_;
@@ -82,43 +84,6 @@ class MembershipHandler {
   NodeId transfer_target_ = 0;
   bool hands_over_first_ = false;  // a change waits for the end of the running transfer
   Term failed_handover_term_ = 0;  // term in which no voter took over before a change
-};
-
-// Keeps the wanted number of voters and standbys while this node leads: asks the policy
-// (raft/core/role_policy.h) about once a second, or at the next tick after a change, and makes the change that
-// it names. One change at a time: the core refuses another one. It also tells the core the weights of the members.
-// Loop thread.
-class RoleManager {
- public:
-  // `has_trouble`: see MemberHealth.
-  RoleManager(Core& core, const HandshakePolicy& handshake, const NodeOptions& options,
-              const Replicas& replicas, std::function<bool(NodeId)> has_trouble)
-      : core_(core),
-        handshake_(handshake),
-        options_(options),
-        replicas_(replicas),
-        has_trouble_(std::move(has_trouble)) {}
-
-  // `expects_joiner`: a member was just removed to make room for a new node. A second voter keeps its
-  // vote then, so that COMMITs stay on two disks while that node catches up.
-  void tick(bool expects_joiner);
-  // Time for which a member has not answered this leader; 0 if this node does not lead.
-  [[nodiscard]] uint64_t silent_ms(NodeId id) const;
-
- private:
-  [[nodiscard]] MemberHealth describe(const PeerStatus& peer);
-  [[nodiscard]] uint64_t silent_ms(const PeerStatus& peer) const;
-
-  Core& core_;
-  const HandshakePolicy& handshake_;
-  const NodeOptions& options_;
-  const Replicas& replicas_;
-  const std::function<bool(NodeId)> has_trouble_;
-  uint64_t now_ms_ = 0;
-  uint64_t next_ms_ = 0;
-  Term term_ = 0;
-  uint64_t elected_ms_ = 0;
-  std::map<NodeId, uint64_t> answers_since_;  // members that answer, and since when
 };
 
 }  // namespace dqlite::raft

@@ -11,6 +11,7 @@ constexpr uint64_t kFeatureTakesEntriesBack = 2;
 constexpr uint64_t kFeaturePartialSnapshots = 4;
 constexpr uint64_t kFeatureReplicas = 8;
 constexpr uint64_t kFeatureFetchesSnapshots = 16;
+constexpr uint64_t kFeatureYieldedVotes = 32;
 
 void peer_record_fields(auto& m, auto& each) {
   each(m.term, m.last, m.committed.entry, m.committed.in, m.promised.term, m.promised.index);
@@ -28,6 +29,7 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
                (hello.takes_partial_snapshots ? kFeaturePartialSnapshots : 0) |
                (hello.knows_replicas ? kFeatureReplicas : 0) |
                (hello.fetches_snapshots ? kFeatureFetchesSnapshots : 0) |
+               (hello.takes_yielded_votes ? kFeatureYieldedVotes : 0) |
                (hello.peer_record->takes_entries_back ? kFeatureTakesEntriesBack : 0));
     const bool has_release = !hello.release.empty() || has_level;
     if (!hello.url.empty() || has_release) writer(hello.url);
@@ -54,6 +56,7 @@ Result<Hello> read_hello(ByteView body, const char* name) {
     hello.takes_partial_snapshots = (features & kFeaturePartialSnapshots) != 0;
     hello.knows_replicas = (features & kFeatureReplicas) != 0;
     hello.fetches_snapshots = (features & kFeatureFetchesSnapshots) != 0;
+    hello.takes_yielded_votes = (features & kFeatureYieldedVotes) != 0;
     hello.peer_record->takes_entries_back = (features & kFeatureTakesEntriesBack) != 0;
     reader(hello.url, hello.release);  // a text that is missing or incomplete stays empty
   }

@@ -34,7 +34,7 @@ struct MemberStart {
 // The first message of the side that connects. A node without a cluster has `node_id` 0 and no cluster id, and may
 // only ask to join. After `fields` a member adds its peer record (raft/core/peer_record.h); `ended_start`, zeros
 // if there is none; u64 features (1: `grants_leases`, 2: `takes_entries_back` of the peer record,
-// 4: `takes_partial_snapshots`, 8: `knows_replicas`, 16: `fetches_snapshots`); and `url`
+// 4: `takes_partial_snapshots`, 8: `knows_replicas`, 16: `fetches_snapshots`, 32: `takes_yielded_votes`); and `url`
 // and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
 // is 1 and nothing follows, and a node with role=standby adds `replica`. Older versions end before the peer record, the
 // features, the release or the level, and ignore the rest. Without a peer record, at most 15 bytes may follow `fields`.
@@ -60,7 +60,8 @@ struct Hello {
   bool takes_partial_snapshots = false;         // see SnapshotSource::is_partial
   bool knows_replicas = false;                  // it honors `replica`, and reads BootReport::replicas
   ReplicaSettings replica{};
-  bool fetches_snapshots = false;  // see SnapshotSink::begin_fetch
+  bool fetches_snapshots = false;    // see SnapshotSink::begin_fetch
+  bool takes_yielded_votes = false;  // it knows MemberAction::kYieldVote
   static void fields(auto& m, auto& each) {
     each(m.min_version, m.max_version, m.cluster_id, m.node_id, m.expected_id, m.instance, m.boot_counter,
          m.boot_nonce, m.address, m.failure_domain, m.weight);
@@ -201,8 +202,7 @@ struct MemberRequest {
   static void fields(auto& m, auto& each) {
     each(m.request_id, m.change.action, m.change.id, m.change.address, m.change.role);
     each.appended(m.change.feature_level, 0);
-    each.require(m.change.action >= MemberAction::kTransfer &&
-                 m.change.action <= MemberAction::kRaiseFeatureLevel);
+    each.require(m.change.action >= MemberAction::kTransfer && m.change.action <= MemberAction::kYieldVote);
     each.require(m.change.role >= MemberRole::kVoter && m.change.role <= MemberRole::kSpare);
   }
 };

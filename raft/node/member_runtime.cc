@@ -74,18 +74,18 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                     [this](NodeId id) { return membership_handler_.check_majority_without(id); },
                     services.options.roles.grace_ms, static_cast<uint64_t>(services.options.tick_ms)}),
       handler_(core_, services.network, identity.cluster_id, &replacement_),
-      membership_handler_(
-          core_, services.network, services.options.roles, levels_, replicas_,
-          [this](const net::MemberReply& reply) { member_client_.handle_reply(core_.self(), reply); }),
-      member_client_(
-          core_, services.network, services.loop,
-          [this](const net::MemberRequest& request) { membership_handler_.handle(0, request); },
-          [this](const Member& member, uint32_t level) { return levels_.check(member, level); }),
       role_manager_(core_, services.handshake, services.options, replicas_,
                     [this](NodeId id) {
                       const std::optional<LagReports::Reply> reply = lags_.reply_of(id);
                       return reply && !reply->is_ready_to_lead;
                     }),
+      membership_handler_(
+          core_, services.network, services.options.roles, levels_, replicas_, role_manager_,
+          [this](const net::MemberReply& reply) { member_client_.handle_reply(core_.self(), reply); }),
+      member_client_(
+          core_, services.network, services.loop,
+          [this](const net::MemberRequest& request) { membership_handler_.handle(0, request); },
+          [this](const Member& member, uint32_t level) { return levels_.check(member, level); }),
       quorum_probe_(core_, services.network, services.handshake, services.options.election_ticks),
       state_queries_(identity.node_id, services.network, services.loop, services.state_machine,
                      identity.boot_nonce),
@@ -239,6 +239,20 @@ void MemberRuntime::transfer_leadership(StatusCompletion completion) {
   }
   transfers_.push_back(std::move(completion));
   core_.transfer(0);
+}
+
+void MemberRuntime::yield_vote(Deadline deadline, MemberCompletion completion) {
+  const Configuration& members = core_.configuration();
+  const bool may_yield = members.is_voter(core_.self()) && !members.find(core_.self())->pinned;
+  const auto may_be_promoted = [](const Member& each) {
+    return each.role == MemberRole::kStandby && !each.pinned;
+  };
+  const bool has_successor = members.voter_count() > services_.options.roles.voters ||
+                             std::ranges::any_of(members.members, may_be_promoted);
+  if (!may_yield || !has_successor || !services_.handshake.takes_yielded_votes(core_.leader()))
+    return completion->complete(MemberAnswer());
+
+  change_members({MemberAction::kYieldVote, core_.self(), ""}, deadline, std::move(completion));
 }
 
 void MemberRuntime::tick() {

@@ -90,6 +90,9 @@ class MemberRuntime {
   void read_index(const IndexCompletion& completion);
   // Completed with ok if there is nothing to hand over.
   void transfer_leadership(StatusCompletion completion);
+  // Asks the leader to give this follower's vote to a standby, because this node is about to exit, perhaps for good. A vote
+  // that an operator has assigned stays. Completed with ok if there is nothing to hand over.
+  void yield_vote(Deadline deadline, MemberCompletion completion);
   // Completed when this node leads and the no-op of its term is applied.
   void when_leading(StatusCompletion completion) { leading_waiters_.push_back(std::move(completion)); }
   void durable_point_moved() { compactor_.ask(); }
@@ -193,9 +196,9 @@ class MemberRuntime {
   Compactor compactor_;
   MemberReplacement replacement_;
   JoinHandler handler_;
+  RoleManager role_manager_;
   MembershipHandler membership_handler_;
   MemberClient member_client_;
-  RoleManager role_manager_;
   QuorumProbe quorum_probe_;
   StateQueries state_queries_;
   LockServer lock_server_;

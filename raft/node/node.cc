@@ -190,7 +190,7 @@ class RealNode final : public Node {
   Status start_threads();
   Status show_as_failed();
   Result<std::string> recover_failed(bool force);
-  void hand_leadership_over(Deadline deadline);
+  void hand_over(Deadline deadline);
   bool wait_for_threads(Deadline deadline);
 
   // Calls `method` of the driver or of the member on the loop thread, with `arguments` and a new completion,
@@ -450,7 +450,7 @@ Result<std::string> RealNode::recover_failed(bool force) {
 
 void RealNode::stop(Deadline deadline) {
   if (!stopping_.exchange(true)) {
-    hand_leadership_over(deadline);
+    hand_over(deadline);
     driver_.loop().post([this] { driver_.shut_down(); });
   }
   wait_for_threads(deadline);
@@ -482,12 +482,16 @@ bool RealNode::wait_for_threads(Deadline deadline) {
   return true;
 }
 
-void RealNode::hand_leadership_over(Deadline deadline) {
-  if (node_state() != NodeState::kLeader || Clock::now() >= deadline) return;
-  const auto completion = call_on_loop<Status>(&MemberRuntime::transfer_leadership);
-  // The rest of the time is for the disk. Without a successor the others elect a leader by themselves.
+// If this fails, the other members elect a leader, and replace the voter after the grace period.
+void RealNode::hand_over(Deadline deadline) {
   const Deadline now = Clock::now();
-  (void)completion->wait(deadline > now ? now + (deadline - now) * 3 / 4 : deadline);
+  if (now >= deadline) return;
+
+  const Deadline until = now + (deadline - now) / 4 * 3;  // the rest is for the disk
+  if (node_state() == NodeState::kLeader)
+    (void)call_on_loop<Status>(&MemberRuntime::transfer_leadership)->wait(until);
+  if (node_state() == NodeState::kFollower)
+    (void)call_on_loop<Result<MemberAnswer>>(&MemberRuntime::yield_vote, until)->wait(until);
 }
 
 // --- proposals ---

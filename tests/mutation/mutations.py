@@ -172,7 +172,7 @@ mutation("a promoted replica is removed for its silence", REPLICAS, " && is_repl
 mutation("the silences of a replica add up", REPLICAS, "std::exchange(next.silent_ms, 0) != 0", "next.silent_ms != 0")
 mutation("the records of replicas are not stored", REPLICAS, "  if (!std::exchange(needs_store_, false)) return;", "  if (!records_.empty()) return;")
 mutation("the records of replicas are not exchanged", "raft/membership/peer_links.cc", "? with_replicas : report", "? report : with_replicas")
-mutation("a promoted replica loses its vote by a restart", "raft/membership/membership_handler.cc", "is_standby && member.pinned;", "false;")
+mutation("a promoted replica loses its vote by a restart", "raft/membership/role_manager.cc", "is_standby && member.pinned;", "false;")
 mutation("a vote moves to an equal member", ROLE_POLICY, "then.cost(standby) < then.cost(*worst)", "then.cost(standby) <= then.cost(*worst)")
 mutation("a vote moves to a member that cannot lead", ROLE_POLICY, " && !each.has_trouble", "")
 

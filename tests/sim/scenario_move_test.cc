@@ -58,3 +58,22 @@ TEST(SimMove, a_member_takes_the_address_of_an_absent_one) {
   for (const MemberStatus& each : status_of(cluster.host(1)).members)
     CHECK(each.member.address == cluster.find(each.member.id)->address);
 }
+
+TEST(SimMove, twenty_machines_are_replaced_without_a_pause) {
+  cluster.form(3);
+  cluster.begin_load(20 * kMillisecond);
+  for (int oldest = 1; oldest <= 20; oldest++) {
+    SimHost& added = cluster.add_host(oldest + 1);
+    CHECK(cluster.run_until([&] { return status_of(added).has_synced; }));
+
+    SimHost& leaving = cluster.host(oldest);
+    leaving.stop_in_order();
+    CHECK(cluster.run_until([&] { return !leaving.is_up(); }));
+    const Configuration& members = cluster.await_leader()->process()->core().committed_configuration();
+    CHECK(members.is_voter(added.identity.node_id));
+    CHECK_FALSE(members.is_voter(leaving.identity.node_id));
+  }
+  cluster.stop_load();
+  CHECK(cluster.write(1));
+  check_acked_writes();
+}

@@ -27,7 +27,7 @@ bool SimCluster::run_until(const std::function<bool()>& condition, Micros limit)
 
 // --- hosts ---
 
-SimHost& SimCluster::add_host() {
+SimHost& SimCluster::add_host(int target) {
   const int number = static_cast<int>(hosts_.size()) + 1;
   auto made = std::make_unique<SimHost>(world, number,
                                         Random(seed_ * 1000 + static_cast<uint64_t>(number)).next(), options);
@@ -38,7 +38,7 @@ SimHost& SimCluster::add_host() {
     const bool is_adopted = random.below(4) == 0;
     added.found({random.next() | 1, random.next()}, is_adopted);
   } else {
-    added.join(host(1).address);
+    added.join(host(target).address);
   }
   added.start();
   return added;

@@ -16,8 +16,8 @@ class SimCluster {
   bool run_until(const std::function<bool()>& condition, Micros limit = 60 * kSecond);
 
   // --- hosts ---
-  // Adds a host. Host 1 founds the cluster; the others ask host 1 to take them in.
-  SimHost& add_host();
+  // Adds a host. Host 1 founds the cluster; the others ask the host `target` to take them in.
+  SimHost& add_host(int target = 1);
   // Adds hosts until there are that many voters, and waits for a leader that may write.
   void form(int voters);
   void await_voters(size_t count);

@@ -206,6 +206,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   std::vector<Read> reads_;
   std::vector<StatusCompletion> transfers_;
   std::vector<MemberCompletion> changes_;
+  MemberCompletion yielded_vote_;
 
   // --- what was observed ---
   std::map<Index, Term> logged_;

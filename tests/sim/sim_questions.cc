@@ -316,7 +316,13 @@ void SimProcess::settle_questions() {
     return answer.has_value();
   });
   if (is_shutting_down_ || !host_.is_stopping()) return;
-  if (transfers_.empty() && !leads()) shut_down();
+  if (!transfers_.empty() || leads()) return;
+
+  if (yielded_vote_ == nullptr) {
+    yielded_vote_ = std::make_shared<MemberCompletion::element_type>();
+    member_->yield_vote(now() + std::chrono::seconds(1), yielded_vote_);
+  }
+  if (answer_of(yielded_vote_)) shut_down();
 }
 
 // --- observation ---
