@@ -195,6 +195,7 @@ struct NodeStatus {
   uint64_t log_stall_ms = 0;   // time for which the log writer has had work and has finished none
   uint64_t age_ms = 0;         // time since the loop last refreshed this status
   bool is_leader_unfit = false;  // the leader says that it has been unable to commit for seconds
+  bool has_slow_disk = false;    // true if this node's disk keeps trailing those of a majority
   net::Reachability reachability = net::Reachability::kStarting;
   // Members of the newest configuration in this node's log, committed or not.
   std::vector<MemberStatus> members;

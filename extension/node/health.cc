@@ -66,6 +66,12 @@ std::string delay_of(const raft::NodeStatus& status) {
          " to be applied here; if this persists, check the members' disks and the network between them";
 }
 
+std::string slow_leader_warning(const raft::NodeStatus& status) {
+  if (!status.has_slow_disk || status.node_state != NodeState::kLeader) return "";
+  return "commits are slow: this node is the leader, and its disk is slower than those of the other voters; check the disk, or "
+         "move leadership with dqlite_transfer()";
+}
+
 // Returns why a follower's write would not be committed by its leader, or an empty text.
 std::string leader_obstacle(const HealthFacts& facts) {
   const raft::NodeStatus& status = facts.status;
@@ -146,7 +152,7 @@ Health assess_health(const HealthFacts& facts) {
   add_messages(troubles, {removal.empty() ? status.warning : removal, cause, status.departure});
   for (const Messages& messages : {faults, facts.database_faults, write_faults, facts.warnings})
     add_messages(troubles, messages);
-  add_messages(troubles, {facts.expired_certificate});
+  add_messages(troubles, {facts.expired_certificate, slow_leader_warning(status)});
   Messages notices = troubles;  // so that none repeats a trouble
   add_messages(notices, {cause.empty() ? normal_condition(facts) : ""});
   add_messages(notices, facts.notices);

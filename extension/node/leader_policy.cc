@@ -34,6 +34,8 @@ std::optional<LeaderChoice> LeaderPolicy::next(const raft::NodeStatus& status,
   if (best != nullptr && !(is_new_leader && status.leads_by_transfer)) {
     if (raft::is_becoming_replica(self->member, self->replica)) {
       choice = {best->member, "because this node has role=standby"};
+    } else if (status.has_slow_disk) {
+      choice = {best->member, "because this node's disk is slow"};
     } else if (best->weight < self->weight) {
       choice = {best->member, "which has a lower weight"};
     } else if (best->weight == self->weight && !is_new_leader && window_ends &&

@@ -4,12 +4,14 @@
 // never say so. The rules, in their order:
 //   1. leadership was transferred to this node within `leader_cooldown`: it stays, because an operator may want it
 //      here, and the former leader may be about to stop [G51]
-//   2. a candidate has a lower weight than this node, or this node is to become a replica: the one with the lowest weight leads
+//   2. a candidate has a lower weight than this node, or this node is to become a replica or has a slow disk: the one
+//      with the lowest weight leads
 //   3. this node has led for `leader_cooldown`, and the candidate of its weight with the most transactions in the last
 //      `locality_window` has waited for this node during a tenth of that time: it leads, if it has three times as many
 //      transactions as the members that would then be farther from the leader
 //
-// Each transfer lowers the leader's weight, or keeps it and triples the leader's own transactions. So under a steady load
+// A member with a slow disk is no candidate.
+// Each other transfer lowers the leader's weight, or keeps it and triples the leader's own transactions. So under a steady load
 // leadership never returns. Each attempt also doubles the candidate's wait, so that a member that does not take over, or
 // that fails whenever it leads, is tried less and less often.
 #pragma once

@@ -459,6 +459,7 @@ void MemberRuntime::watch_progress() {
                   .applied = shared.applied.load(),
                   .is_writing = !outstanding_.empty(),
                   .written_token = services_.writer.durable_token()});
+  if (first_sync_.is_complete()) slow_disk_.tick(core_.commit_index(), core_.durable_index());
   if (core_.log_start().index >= unreadable_from_) log_read_failure_.clear();
   fitness_.tick({.fitness = shared.fitness.load(),
                  .apply_stall_ticks = progress_.apply_stall_ticks(),

@@ -210,6 +210,7 @@ class MemberRuntime {
   Departures departures_;
   PeerSilence silence_{core_.self(), services_.network, services_.options.election_ticks};
   ProgressMonitor progress_;
+  SlowDiskMonitor slow_disk_{services_.options.election_ticks};
   FitnessMonitor fitness_{services_.options.election_ticks};
   ApplyScheduler applies_{core_, services_.applier, services_.shared, services_.loop};
   CatchUp catch_up_{core_, services_.shared};

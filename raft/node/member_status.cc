@@ -225,7 +225,8 @@ std::optional<net::LagReply> MemberRuntime::handle_lag_report(NodeId from, const
 bool MemberRuntime::is_ready_to_lead() const {
   const Member* self = core_.configuration().find(core_.self());
   if (self != nullptr && is_becoming_replica(*self, services_.options.replica)) return false;
-  return !removed_ && services_.shared.caught_up.load() && !fitness_.is_blocked() && own_trouble().empty() &&
+  return !removed_ && services_.shared.caught_up.load() && !fitness_.is_blocked() && !slow_disk_.is_slow() &&
+         own_trouble().empty() &&
          std::cmp_less(progress_.behind_ticks(), kLongestLagToLead * services_.options.election_ticks);
 }
 
@@ -309,6 +310,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.behind_ms = progress_.behind_ticks() * tick_ms;
   status.log_stall_ms = progress_.log_stall_ticks() * tick_ms;
   status.is_leader_unfit = lag_report().value_or(net::LagReport{}).is_leader_unfit;
+  status.has_slow_disk = slow_disk_.is_slow();
   leader_changes_.fill(status);
   status.warning = own_trouble();
   status.departure = removed_ ? "" : departures_.warning();

@@ -26,6 +26,13 @@ constexpr int kLongestUnfit = 2;
 // then if it can; a shorter time would take all nodes out of a balancer meanwhile.
 constexpr int kUnfitReportedAfter = 6;
 
+// A disk is slow after this many late commits, over this many shortest election timeouts. With less, one stall or one
+// large transaction would move leadership.
+constexpr int kLateCommitsOfSlowDisk = 20;
+constexpr uint64_t kSlowDiskAfter = 20;
+// Shortest election timeouts without a commit after which that finding expires.
+constexpr uint64_t kSlowDiskExpiry = 600;
+
 }  // namespace
 
 void ProgressMonitor::tick(const Sample& sample) {
@@ -50,6 +57,21 @@ void ProgressMonitor::update_backlog(const Sample& sample) {
   } else {
     backlog_.back().last = sample.known;
   }
+}
+
+void SlowDiskMonitor::tick(Index commit, Index durable) {
+  if (commit_rose_at_ == now_)
+    late_count_ = std::clamp(late_count_ + (durable < commit_ ? 1 : -1), 0, 2 * kLateCommitsOfSlowDisk);
+
+  now_++;
+  if (std::exchange(commit_, commit) != commit) commit_rose_at_ = now_;
+  if (now_ > commit_rose_at_ + kSlowDiskExpiry * election_ticks_) late_count_ = 0;
+  if (late_count_ == 0) late_since_ = now_;
+}
+
+bool SlowDiskMonitor::is_slow() const {
+  return late_count_ >= kLateCommitsOfSlowDisk &&
+         commit_rose_at_ >= late_since_ + kSlowDiskAfter * election_ticks_;
 }
 
 void FitnessMonitor::tick(const Sample& sample) {

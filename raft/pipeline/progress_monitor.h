@@ -45,6 +45,24 @@ class ProgressMonitor {
   uint64_t apply_stall_ticks_ = 0;
 };
 
+// Notices a disk that keeps storing entries more than a tick after the other members have committed them. A member applies
+// only what its own disk has, so such a leader delays every commit.
+class SlowDiskMonitor {
+ public:
+  explicit SlowDiskMonitor(int election_ticks) : election_ticks_(static_cast<uint64_t>(election_ticks)) {}
+
+  void tick(Index commit, Index durable);
+  [[nodiscard]] bool is_slow() const;
+
+ private:
+  const uint64_t election_ticks_;
+  uint64_t now_ = 0;
+  Index commit_ = 0;  // at the previous tick
+  uint64_t commit_rose_at_ = 0;
+  int late_count_ = 0;       // rises with each commit that is stored late, and falls with each other one
+  uint64_t late_since_ = 0;  // when `late_count_` was last 0
+};
+
 // Leaves it to others to lead while this member has corrupt data, is unfit, or has long been short of disk
 // space. Its entries are sound, as it replicates only what it can read, so this is only about which member
 // serves best. A cluster whose voters all have corrupt data continues after a while [B9].

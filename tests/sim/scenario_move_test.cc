@@ -77,3 +77,19 @@ TEST(SimMove, twenty_machines_are_replaced_without_a_pause) {
   CHECK(cluster.write(1));
   check_acked_writes();
 }
+
+TEST(SimMove, only_a_disk_that_stays_slow_is_reported) {
+  cluster.form(3);
+  SimHost& leader = *cluster.leader();
+  const auto is_slow = [&] { return status_of(leader).has_slow_disk; };
+  cluster.begin_load(100 * kMillisecond);
+  leader.hang_disk(2 * kSecond);
+  CHECK_FALSE(cluster.run_until(is_slow, 15 * kSecond));
+
+  leader.plan.disk = 150 * kMillisecond;
+  CHECK(cluster.run_until(is_slow));
+  CHECK_FALSE(status_of(cluster.follower()).has_slow_disk);
+
+  leader.plan.disk = HostPlan().disk;
+  CHECK(cluster.run_until([&] { return !is_slow(); }));
+}

@@ -69,6 +69,13 @@ TEST(LeaderPolicy, G51_the_lowest_weight_leads_a_minute_after_a_transfer) {
   LONGS_EQUAL(60, seconds_until_chosen());
 }
 
+TEST(LeaderPolicy, a_slow_disk_outweighs_the_weight) {
+  weigh(0, 6, 5);
+  status.has_slow_disk = true;
+  LONGS_EQUAL(3, seconds_until_chosen());
+  LONGS_EQUAL(3, chosen);
+}
+
 TEST(LeaderPolicy, equal_and_higher_weights_move_nothing) {
   weigh(5, 5, 6);
   LONGS_EQUAL(kNever, seconds_until_chosen());
