@@ -29,6 +29,7 @@ Core::State::State(const CoreOptions& core_options, const Recovered& recovered)
       kept{recovered.hard_state.term, recovered.last_index},
       heard(recovered.heard),
       may_consent(recovered.was_restored),
+      former_end(recovered.former_end),
       asked(core_options.first_question) {
   if (recovered.last_index < commit) {
     poison({Code::kPoisoned, "committed entries were lost: the Raft log ends at index " +

@@ -101,6 +101,9 @@ struct Recovered {
   // disk lost entries.
   bool was_restored = false;
   HeardCommit heard{};  // may be beyond the end of the log
+  // The last entry of the log before it became corrupt; index 0: unknown. A candidate that has it lacks nothing that
+  // this member has acknowledged.
+  EntryId former_end{};
 };
 
 using ProposalId = uint64_t;  // from 1

@@ -97,6 +97,7 @@ struct Core::State {
   [[nodiscard]] bool has_waited_for_others() const;
   [[nodiscard]] std::vector<NodeId> unheard() const;
   void answer_held_requests();
+  [[nodiscard]] bool lacks_committed(EntryId candidate) const;
   [[nodiscard]] bool vouches_for(EntryId candidate) const;
   [[nodiscard]] bool consents_to(EntryId candidate) const;
 
@@ -232,8 +233,10 @@ struct Core::State {
   std::set<NodeId> attended;                // members whose hello has arrived since this process started
   std::map<NodeId, Message> held_requests;  // vote requests, held back until `has_waited_for_others`
   HeardCommit heard;
-  bool is_restored = false;  // found out, but not recorded on the disk yet
-  bool may_consent = false;  // the vote is suspended because of a restore
+  bool is_restored = false;             // found out, but not recorded on the disk yet
+  bool may_consent = false;             // the vote is suspended because of a restore
+  EntryId former_end;                   // see Recovered; cleared when the suspension ends
+  std::set<NodeId> knowing_former_end;  // see PeerRecord::knows_former_end
 
   // A snapshot is being installed, and no entry is accepted. Its last chunk is held back until no entry is
   // being written.

@@ -66,6 +66,7 @@ void Core::State::become_follower(Term new_term, NodeId new_leader) {
 void Core::State::maybe_resume_voting() {
   if (!is_vote_suspended() || log.term_at(storage.durable_index()).value_or(0) < vote_suspended_below) return;
   vote_suspended_below = 0;
+  former_end = {};
   out.repaired = true;
 }
 
@@ -156,12 +157,13 @@ void Core::State::count_votes() {
     if (storage.durable_hard_state() != HardState{term, options.self}) return;
     vote_for_itself();
   }
-  const bool has_majority = has_quorum([this](NodeId id) {
+  const auto has_granted = [this](NodeId id) {
     const auto found = votes.find(id);
     return found != votes.end() && found->second;
-  });
-  if (!has_majority && !is_unanimous()) return;
-  is_elected_by_consent = !has_majority;
+  };
+  if (!has_quorum(has_granted) && !is_unanimous()) return;
+  is_elected_by_consent =
+      !has_quorum([&](NodeId id) { return has_granted(id) || knowing_former_end.contains(id); });
   if (role == Role::kPreCandidate) {
     campaign(false);
   } else if (role == Role::kCandidate) {

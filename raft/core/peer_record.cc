@@ -64,7 +64,8 @@ PeerRecord Core::State::peer_record_for(NodeId peer) const {
           .last = {durable, log.term_at(durable).value_or(0)},
           .committed = newest_committed(),
           .promised = known == promises.end() ? Promise() : known->second,
-          .takes_entries_back = true};
+          .takes_entries_back = true,
+          .knows_former_end = former_end.index != 0};
 }
 
 // The leader tells its followers what it remembers, so that those who outlive it can recognise a member that
@@ -104,7 +105,9 @@ void Core::State::hello_received(NodeId peer, const std::optional<PeerRecord>& p
   } else {
     takes_nothing_back.insert(peer);
   }
+  knowing_former_end.erase(peer);
   if (peer_record) {
+    if (peer_record->knows_former_end) knowing_former_end.insert(peer);
     told_ends[peer] = peer_record->last;
     hear_committed(peer_record->committed);
     check_promise(peer_record->promised, peer);
@@ -159,6 +162,7 @@ void Core::State::restore_recorded(Term below) {
   if (fault || !std::exchange(is_restored, false)) return;
   vote_suspended_below = below;
   may_consent = true;
+  former_end = {};
   kept = {below, 0};
   if (term < below) become_follower(below, 0);
 }
@@ -189,16 +193,24 @@ void Core::State::answer_held_requests() {
 // that the candidate lacks. A leader of a later term holds everything that is committed, so as long as no
 // disk loses entries this never refuses a member that could be elected.
 bool Core::State::vouches_for(EntryId candidate) const {
-  const bool lacks_committed = candidate.term <= heard.in &&
-                               (candidate.index < heard.entry.index || candidate.term < heard.entry.term);
-  return !is_restored && !is_vote_suspended() && !lacks_committed;
+  return !is_restored && !is_vote_suspended() && !lacks_committed(candidate);
+}
+
+bool Core::State::lacks_committed(EntryId candidate) const {
+  return candidate.term <= heard.in &&
+         (candidate.index < heard.entry.index || candidate.term < heard.entry.term);
 }
 
 // True if this member consents to a candidate although entries were lost, here or there. If every voter says
 // so of itself or has nothing newer, nobody is left that could bring the entries back, and the newest log is
 // the best there is.
+//
+// A member with a corrupt log consents only if nothing is lost. It gives no ordinary vote even then, because a copy of a
+// running node's directory looks the same, and ends before what the node has acknowledged.
 bool Core::State::consents_to(EntryId candidate) const {
-  if (is_restored || (is_vote_suspended() && !may_consent)) return false;
+  const bool loses_nothing =
+      former_end.index != 0 && !is_newer(former_end, candidate) && !lacks_committed(candidate);
+  if (is_restored || (is_vote_suspended() && !may_consent && !loses_nothing)) return false;
   return std::none_of(told_ends.begin(), told_ends.end(),
                       [&](const auto& told) { return is_newer(told.second, candidate); });
 }

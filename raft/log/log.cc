@@ -211,6 +211,7 @@ void Log::State::adopt(RecoveredLog log) {
   MutexLock lock(mutex);
   note = std::move(log.note);
   damage = std::move(log.damage);
+  former_end = log.former_end;
   highest_term = std::max(
       {log.highest_term, state_file.current().hard_state.term, log.index.term_at(log.index.last_index())});
   start = state_file.current().start;
@@ -253,6 +254,9 @@ const std::string& Log::recovery_note() const {
 }
 const std::string& Log::damage() const {
   return state_->damage;
+}
+EntryId Log::former_end() const {
+  return state_->former_end;
 }
 Term Log::highest_term() const {
   return state_->highest_term;

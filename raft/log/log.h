@@ -83,6 +83,8 @@ class Log {
   // The highest of the stored term and the terms of all valid records that recovery saw, in front of the
   // damage or after it.
   [[nodiscard]] Term highest_term() const;
+  // The last entry that a damaged log had, if the records after the damage prove it. Otherwise the index is 0.
+  [[nodiscard]] EntryId former_end() const;
 
   // Writes all Persists as one batch, with one sync; if they need several segments, one batch and one sync for
   // each. If the hard state changed, it goes first, with syncs of its own. Durable on return. After a crash

@@ -85,6 +85,7 @@ struct Log::State {
   std::string note;       // immutable once open
   std::string damage;     // immutable once open
   Term highest_term = 0;  // immutable once open
+  EntryId former_end;     // immutable once open
 
   Mutex writer;  // also orders the batches
   // The newest commit index of a Persist; it is recorded with the next batch.

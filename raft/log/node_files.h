@@ -70,6 +70,9 @@ inline constexpr NodeFile kState{"state", magic("DLQS"), Copies::kSlots, OnDamag
     "cannot read the term and vote, so this node must not vote again under the same identity", kJoinAnew};
 inline constexpr NodeFile kRepairing{"repairing", magic("DQRp"), Copies::kMirrored, OnDamage::kRefuse,
     "cannot read the Raft log repair marker, so this node may lack entries", kJoinAnew};
+// Older versions would refuse `repairing` if it had this field.
+inline constexpr NodeFile kFormerEnd{"former-end", magic("DQFe"), Copies::kOne, OnDamage::kWarnAlways,
+    "cannot read where the corrupt Raft log ended", "no action is needed if the other members can elect a leader"};
 inline constexpr NodeFile kPromised{"promised", magic("DQPm"), Copies::kMirrored, OnDamage::kRefuse,
     "cannot read the bootstrap promise",
     "this node is not a member yet, so move only dqlite-node away, keep the database files, and restart it"};
@@ -109,9 +112,9 @@ inline constexpr NodeFile kReserved{"reserved", magic("DQRv"), Copies::kMirrored
     "reserved* out of dqlite-node, and restart this node"};
 // clang-format on
 
-inline constexpr std::array kAll{&kIdentity, &kState,       &kRepairing, &kPromised,   &kSettings,
-                                 &kPeers,    &kInstalling,  &kHeard,     &kDeparted,   &kLevels,
-                                 &kReplicas, &kProvisional, &kDescent,   &kFirstFiles, &kReserved};
+inline constexpr std::array kAll{
+    &kIdentity, &kState,  &kRepairing, &kPromised,    &kSettings, &kPeers,      &kInstalling, &kHeard,
+    &kDeparted, &kLevels, &kReplicas,  &kProvisional, &kDescent,  &kFirstFiles, &kReserved,   &kFormerEnd};
 
 }  // namespace node_files
 

@@ -106,6 +106,31 @@ struct Evidence {
   Term term = 0;         // highest term there
 };
 
+// Finds the entry with which a damaged log ended. It is known only if an unbroken chain of record headers leads from
+// that entry to the end of a batch, and nothing follows.
+class FormerEnd {
+ public:
+  // Both are called in the order of the log. `add_bytes` takes each offset that is not zero.
+  void add_header(const DecodedHeader& found, const Segment& segment, uint64_t offset) {
+    const RecordHeader& header = found.header;
+    if (header.previous != checksum_) entry_ = {};
+    if (header.type == RecordType::kEntry) entry_ = {header.index, header.term};
+    checksum_ = found.checksum;
+    record_end_ = {segment.sequence, offset + record_bytes(header.payload_length)};
+    is_at_end_ = header.ends_batch && header.type != RecordType::kFooter;
+  }
+  void add_bytes(const Segment& segment, uint64_t offset) {
+    if (std::pair(segment.sequence, offset) >= record_end_) is_at_end_ = false;
+  }
+  [[nodiscard]] EntryId entry() const { return is_at_end_ ? entry_ : EntryId(); }
+
+ private:
+  EntryId entry_;
+  uint32_t checksum_ = 0;  // these three describe the newest record
+  std::pair<uint64_t, uint64_t> record_end_;
+  bool is_at_end_ = false;
+};
+
 class Recovery {
  public:
   Recovery(Disk& disk, const std::string& directory, const DurableState& state, const LogOptions& options)
@@ -122,7 +147,7 @@ class Recovery {
   Status open_segments();
   Result<size_t> replay_segments();
   Status judge(size_t stopped);
-  Result<uint64_t> survey(const Segment& segment, uint64_t from, Evidence& evidence);
+  Result<uint64_t> survey(const Segment& segment, uint64_t from, Evidence& evidence, FormerEnd& former_end);
   Status damage(const std::string& where, const std::string& what, Index last);
   [[nodiscard]] std::string describe(const Status& damage) const;
   Status make_durable(size_t active);
@@ -138,6 +163,7 @@ class Recovery {
   std::deque<std::shared_ptr<Segment>> segments_;
   std::map<uint64_t, uint64_t> dirty_ends_;  // by sequence number: the end of the last byte that is not zero
   Evidence evidence_;
+  EntryId former_end_;
   Index damaged_to_ = 0;  // the last entry that damage is known to concern; 0: unknown
   std::string note_;
 };
@@ -209,10 +235,11 @@ std::string Recovery::describe(const Status& damage) const {
 // Decides rows a to d of the table in recovery.h.
 Status Recovery::judge(size_t stopped) {
   Evidence& evidence = evidence_;
+  FormerEnd former_end;
   for (size_t i = stopped; i < segments_.size(); i++) {
     const Segment& segment = *segments_[i];
     uint64_t from = i == stopped ? replay_.stopped_at() : kSegmentHeaderBytes;
-    DQLITE_TRY_VALUE(uint64_t dirty_end, survey(segment, from, evidence));
+    DQLITE_TRY_VALUE(uint64_t dirty_end, survey(segment, from, evidence, former_end));
     // An incomplete batch may have valid records in front of `from`.
     dirty_ends_[segment.sequence] = std::max(dirty_end, from);
   }
@@ -220,6 +247,7 @@ Status Recovery::judge(size_t stopped) {
   std::string where = segment.path + ", offset " + std::to_string(replay_.stopped_at());
   std::string expected = "no valid record of batch " + std::to_string(replay_.expected_batch());
   if (evidence.batch > replay_.expected_batch()) {
+    former_end_ = former_end.entry();
     return damage(
         where, expected + ", although batch " + std::to_string(evidence.batch) + " is at " + evidence.where,
         evidence.last_index);
@@ -246,7 +274,8 @@ Status Recovery::judge(size_t stopped) {
 // Searches for a valid record header at every aligned offset, whatever lies between. A header alone is proof:
 // it cannot have been written before the batches below its own were synced. Returns the end of the last byte
 // that is not zero.
-Result<uint64_t> Recovery::survey(const Segment& segment, uint64_t from, Evidence& evidence) {
+Result<uint64_t> Recovery::survey(const Segment& segment, uint64_t from, Evidence& evidence,
+                                  FormerEnd& former_end) {
   // A header may begin in one view and end in the next.
   constexpr size_t kOverlap = kRecordHeaderBytes - kRecordAlignment;
   SegmentReader reader(*segment.file, segment.header.size_bytes);
@@ -261,8 +290,10 @@ Result<uint64_t> Recovery::survey(const Segment& segment, uint64_t from, Evidenc
       std::memcpy(&word, bytes->data() + i, sizeof(word));
       if (word == 0) continue;
       dirty_end = std::max(dirty_end, block + i + kRecordAlignment);
+      former_end.add_bytes(segment, block + i);
       std::optional<DecodedHeader> found = decode_record_header(bytes->subspan(i), segment.header.salt);
       if (!found) continue;
+      former_end.add_header(*found, segment, block + i);
       evidence.commit = std::max(evidence.commit, found->header.commit);
       evidence.term = std::max(evidence.term, found->header.term);
       if (found->header.type == RecordType::kEntry) {
@@ -417,6 +448,7 @@ Result<RecoveredLog> Recovery::run() {
               kJoinAnew);
     }
     log.highest_term = evidence_.term;
+    log.former_end = former_end_;
     DQLITE_TRY(keep_readable(on_damage == OnDamage::kMoveAside, log));
     log.commit = std::min(log.commit, log.index.last_index());
     return log;

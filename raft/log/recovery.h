@@ -74,6 +74,7 @@ struct RecoveredLog {
   std::string note;       // what was cut off, or empty
   std::string damage;     // where, what and which entries; empty: none
   Term highest_term = 0;  // highest term in any valid record that was seen, accepted or not
+  EntryId former_end;     // see Log::former_end
 };
 
 // `state` must be durable already, and `directory` must hold a log that was once begun.

@@ -56,6 +56,7 @@ void PeerRecords::renumber() {
 void PeerRecords::check_for_lost_majority(NodeId member, const PeerRecord& peer_record) {
   const Configuration& members = services_.core.committed_configuration();
   if (peer_record.last.index >= committed_at_start_ || !members.is_voter(member)) return;
+  if (peer_record.knows_former_end) return;
   shorter_.insert(member);
   if (shorter_.size() <= members.voter_count() - members.quorum()) return;
   lost_ = "possible data loss: entry " + std::to_string(committed_at_start_) +

@@ -12,6 +12,7 @@ constexpr uint64_t kFeaturePartialSnapshots = 4;
 constexpr uint64_t kFeatureReplicas = 8;
 constexpr uint64_t kFeatureFetchesSnapshots = 16;
 constexpr uint64_t kFeatureYieldedVotes = 32;
+constexpr uint64_t kFeatureFormerEnd = 128;
 
 void peer_record_fields(auto& m, auto& each) {
   each(m.term, m.last, m.committed.entry, m.committed.in, m.promised.term, m.promised.index);
@@ -30,6 +31,7 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
                (hello.knows_replicas ? kFeatureReplicas : 0) |
                (hello.fetches_snapshots ? kFeatureFetchesSnapshots : 0) |
                (hello.takes_yielded_votes ? kFeatureYieldedVotes : 0) |
+               (hello.peer_record->knows_former_end ? kFeatureFormerEnd : 0) |
                (hello.peer_record->takes_entries_back ? kFeatureTakesEntriesBack : 0));
     const bool has_release = !hello.release.empty() || has_level;
     if (!hello.url.empty() || has_release) writer(hello.url);
@@ -58,6 +60,7 @@ Result<Hello> read_hello(ByteView body, const char* name) {
     hello.fetches_snapshots = (features & kFeatureFetchesSnapshots) != 0;
     hello.takes_yielded_votes = (features & kFeatureYieldedVotes) != 0;
     hello.peer_record->takes_entries_back = (features & kFeatureTakesEntriesBack) != 0;
+    hello.peer_record->knows_former_end = (features & kFeatureFormerEnd) != 0;
     reader(hello.url, hello.release);  // a text that is missing or incomplete stays empty
   }
   if (!reader.failed()) reader.appended(hello.feature_level, kFirstFeatureLevel);

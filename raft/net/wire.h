@@ -34,7 +34,8 @@ struct MemberStart {
 // The first message of the side that connects. A node without a cluster has `node_id` 0 and no cluster id, and may
 // only ask to join. After `fields` a member adds its peer record (raft/core/peer_record.h); `ended_start`, zeros
 // if there is none; u64 features (1: `grants_leases`, 2: `takes_entries_back` of the peer record,
-// 4: `takes_partial_snapshots`, 8: `knows_replicas`, 16: `fetches_snapshots`, 32: `takes_yielded_votes`); and `url`
+// 4: `takes_partial_snapshots`, 8: `knows_replicas`, 16: `fetches_snapshots`, 32: `takes_yielded_votes`,
+// 128: `knows_former_end` of the peer record); and `url`
 // and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
 // is 1 and nothing follows, and a node with role=standby adds `replica`. Older versions end before the peer record, the
 // features, the release or the level, and ignore the rest. Without a peer record, at most 15 bytes may follow `fields`.

@@ -54,6 +54,8 @@ Result<OpenedLog> move_aside(Disk& disk, const NodeOptions& options, const Ident
   // terms.
   if (before)
     marker.vote_suspended_below = std::max(marker.vote_suspended_below, before->vote_suspended_below);
+  // The log may have been shortened since the first damage.
+  if (!before || before->former_end == readable->former_end()) marker.former_end = readable->former_end();
   readable.reset();
   DQLITE_TRY(write_repair_marker(disk, options.directory, marker));
   DQLITE_TRY_VALUE(std::unique_ptr<Log> log,
@@ -63,6 +65,7 @@ Result<OpenedLog> move_aside(Disk& disk, const NodeOptions& options, const Ident
   opened.vote_suspended_below = marker.vote_suspended_below;
   opened.damage = being_repaired(marker);
   opened.lost = marker.damage;
+  opened.former_end = marker.former_end;
   return opened;
 }
 
@@ -153,6 +156,7 @@ Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, con
     opened.damage = being_repaired(*marker);
     opened.was_restored = marker->is_restored;
     opened.lost = marker->damage;
+    opened.former_end = marker->former_end;
   } else if (marker) {
     // The process ended between steps 1 and 2, and all of the log is readable again: nothing was lost.
     DQLITE_TRY(remove_repair_marker(disk, options.directory));

@@ -36,6 +36,7 @@ struct OpenedLog {
   bool is_alone = false;
   Term vote_suspended_below = 0;  // see `Recovered::vote_suspended_below`
   bool was_restored = false;
+  EntryId former_end{};  // see `Recovered::former_end`
   // Message about what is damaged and what is being done about it; empty if nothing is.
   std::string damage;
   // Message about the damage alone: file, offset, entries that may be lost.

@@ -31,6 +31,12 @@ struct DepartedBody {
   static void fields(auto& m, auto& each) { each(m.cluster, m.members); }
 };
 
+struct FormerEndBody {
+  Term vote_suspended_below = 0;
+  EntryId entry;
+  static void fields(auto& m, auto& each) { each(m.vote_suspended_below, m.entry); }
+};
+
 template <typename Element>
 Result<std::vector<Element>> read_list_file(Disk& disk, const std::string& directory, const NodeFile& file) {
   DQLITE_TRY_VALUE(const auto list, read_node_file<std::vector<Element>>(disk, directory, file));
@@ -68,6 +74,11 @@ Status finish_install(Disk& disk, const std::string& directory, Log& log, const 
 }
 
 Status write_repair_marker(Disk& disk, const std::string& directory, const RepairMarker& marker) {
+  if (!marker.is_restored) {
+    const FormerEndBody body{marker.vote_suspended_below, marker.former_end};
+    DQLITE_TRY(write_node_file(disk, directory, node_files::kFormerEnd, write_fields(body)));
+  }
+
   const uint64_t sequence = marker.is_restored ? kRestored : kDamaged;
   return write_node_file(disk, directory, node_files::kRepairing, write_fields(marker), sequence);
 }
@@ -84,10 +95,15 @@ Result<std::optional<RepairMarker>> read_repair_marker(Disk& disk, const std::st
     marker.is_restored = copy.sequence == kRestored;
     if (!newest || marker.vote_suspended_below > newest->vote_suspended_below) newest = std::move(marker);
   }
+  if (!newest || newest->is_restored) return newest;
+
+  DQLITE_TRY_VALUE(const auto end, read_node_file<FormerEndBody>(disk, directory, node_files::kFormerEnd));
+  if (end && end->vote_suspended_below == newest->vote_suspended_below) newest->former_end = end->entry;
   return newest;
 }
 
 Status remove_repair_marker(Disk& disk, const std::string& directory) {
+  DQLITE_TRY(remove_node_file(disk, directory, node_files::kFormerEnd));
   return remove_node_file(disk, directory, node_files::kRepairing);
 }
 

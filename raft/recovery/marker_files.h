@@ -45,10 +45,14 @@ Status finish_install(Disk& disk, const std::string& directory, Log& log, const 
 //   text  what was damaged                         10 00 00 00 "log-1 is damaged"
 // The file's sequence number says what happened: 1 for damage, 2 for a member that was restored. Older
 // versions ignore it.
+//
+// `former_end` is in the file `former-end`: the same term, then u64 index and u64 term of the entry. That file counts only
+// if the two terms agree.
 struct RepairMarker {
   Term vote_suspended_below = 0;
   std::string damage;
   bool is_restored = false;
+  EntryId former_end{};  // see Log::former_end
 };
 
 Status write_repair_marker(Disk& disk, const std::string& directory, const RepairMarker& marker);

@@ -229,6 +229,8 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
   files.recovered = files.log->recovered();
   files.recovered.vote_suspended_below = opened->vote_suspended_below;
   files.recovered.was_restored = opened->was_restored;
+  // Newer databases show that the log is an older copy, too.
+  if (files.held <= opened->former_end.index) files.recovered.former_end = opened->former_end;
   DQLITE_TRY_VALUE(files.recovered.heard, read_peer_records(disk, options.directory, identity.cluster_id));
   DQLITE_TRY_VALUE(files.departed, read_departures(disk, options.directory, identity.cluster_id));
   DQLITE_TRY_VALUE(files.announced_levels, read_announced_levels(disk, options.directory));

@@ -62,7 +62,8 @@ mutation("a second candidate of the term gets a vote, too", ELECTION,
          ";\n  if (granted && vote == 0)")
 mutation("a member whose disk forgot entries votes", TESTIMONY,
          "!is_restored && !is_vote_suspended() && !lacks_committed", "!is_restored && !lacks_committed")
-mutation("a member with a damaged log consents", TESTIMONY, " || (is_vote_suspended() && !may_consent)", "")
+mutation("a member with a damaged log consents", TESTIMONY, " || (is_vote_suspended() && !may_consent && !loses_nothing)", "")
+mutation("a member with a damaged log consents to a shorter one", TESTIMONY, " && !is_newer(former_end, candidate)", "")
 mutation("a damaged member counts as repaired by an entry that it had before", ELECTION,
          "value_or(0) < vote_suspended_below) return;", "value_or(0) + 1 < vote_suspended_below) return;")
 mutation("a damaged member stays in the term it took part in", "raft/recovery/damaged_log.cc",

@@ -21,9 +21,44 @@ struct DamagedAcknowledgement : Cluster {
   EntryId committed;
 };
 
+// Members 2 and 3 have lost entries 2 to 4, but know that they had them.
+struct TwoCorruptLogs : Cluster {
+  explicit TwoCorruptLogs(const std::vector<Term>& intact_log) : Cluster(3) {
+    set_log(1, intact_log, 1);
+    for (const NodeId id : {2, 3}) {
+      set_log(id, {1, 1, 1, 1}, 1);
+      crash(id);
+      member(id).disk.corrupt(2);
+      member(id).disk.former_end = {4, 1};
+      restart(id);
+      core(1).hello_received(id, core(id).peer_record_for(1), true);
+      core(id).hello_received(1, core(1).peer_record_for(id), true);
+    }
+  }
+};
+
 }  // namespace
 
 TEST_GROUP(DamagedMember){};
+
+TEST(DamagedMember, all_voters_together_elect_the_one_that_has_everything) {
+  TwoCorruptLogs cluster({1, 1, 1, 1});
+  cluster.isolate(3);
+  cluster.tick_all(100);
+  CHECK_EQUAL(0, cluster.leader());
+
+  cluster.heal();
+  cluster.tick_all(100);
+  CHECK_EQUAL(1, cluster.leader());
+  CHECK_FALSE(cluster.core(1).leads_by_consent());
+  CHECK_FALSE(cluster.core(3).is_vote_suspended());
+}
+
+TEST(DamagedMember, no_consent_to_a_log_that_is_shorter_than_the_corrupt_one) {
+  TwoCorruptLogs cluster({1, 1, 1});
+  cluster.tick_all(200);
+  CHECK_EQUAL(0, cluster.leader());
+}
 
 TEST(DamagedMember, D3_faulty_node_does_not_vote_until_repaired) {
   DamagedAcknowledgement cluster;

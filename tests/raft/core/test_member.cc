@@ -29,6 +29,7 @@ void TestDisk::corrupt(Index from) {
 Recovered TestDisk::recovered() const {
   Recovered recovered;
   recovered.vote_suspended_below = vote_suspended_below;
+  if (vote_suspended_below != 0) recovered.former_end = former_end;
   recovered.hard_state = hard_state;
   recovered.start = start;
   recovered.last_index = last_index();

@@ -19,6 +19,7 @@ struct TestDisk {
   std::vector<Entry> entries;
   Index commit = 0;
   Term vote_suspended_below = 0;
+  EntryId former_end{};
 
   [[nodiscard]] Index last_index() const { return start.last.index + entries.size(); }
   [[nodiscard]] Term term_at(Index index) const;

@@ -101,7 +101,7 @@ TEST(NodeFileTable, names_and_magics_never_change) {
       "identity DLQI, state-0 state-1 DLQS, repairing repairing.copy DQRp, promised promised.copy DQPm, "
       "settings settings.copy DQSt, peers DLQP, installing DQIn, heard DLQH, departed departed.copy DQDp, "
       "levels DLQF, replicas DQRl, provisional DQPv, descent DQDs, first-files DQFf, "
-      "reserved reserved.copy DQRv, ",
+      "reserved reserved.copy DQRv, former-end DQFe, ",
       found.c_str());
 }
 

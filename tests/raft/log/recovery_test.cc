@@ -225,6 +225,28 @@ TEST(Recovery, D3_every_bit_of_a_record_is_guarded) {
   OPENS(node.open());
 }
 
+TEST(Recovery, the_former_end_is_right_or_unknown_after_any_two_flips) {
+  OK(node.write(2));
+  OK(node.write(1));
+  node.term = 2;
+  OK(node.write(2));
+  OK(node.log->append_commit(3));
+  node.close();
+  node.options.on_damage = OnDamage::kKeepReadable;
+  const std::vector<FoundRecord> records = node.records();
+  node.corrupt(node.record_of(1), kRecordHeaderBytes + 7);
+
+  constexpr uint64_t kIndexOffset = 32;
+  for (const FoundRecord& record : records) {
+    node.corrupt(record, kIndexOffset);
+    OPENS(node.open());
+    const bool hides_end = record.header.index == 5 || record.header.type == RecordType::kCommit;
+    CHECK((node.log->former_end() == (hides_end ? EntryId{} : EntryId{5, 2})));
+    node.close();
+    node.corrupt(record, kIndexOffset);
+  }
+}
+
 TEST(Recovery, D4_bit_flip_in_last_committed_record) {
   OK(node.write(2));
   OK(node.log->append_commit(2));
