@@ -99,8 +99,9 @@ SqlRow row_from_status(const raft::NodeStatus& status, const raft::MemberStatus&
     row[kMemberState] = member.is_refused ? "refused" : "silent";
     row[kIsReady] = flag(false);
     row[kSilentMs] = member.silent_ms;
-    if (is_replica && member.replica.remove_after_ms != 0)
-      add_problem(row, "a replica that is removed automatically after " +
+    if (raft::may_expire(member.member, member.replica))
+      add_problem(row, std::string(is_replica ? "a replica" : "a member") +
+                           " that is removed automatically after " +
                            std::to_string(member.replica.remove_after_ms / 1000) + " s of silence");
   }
   return row;

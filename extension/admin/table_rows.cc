@@ -236,7 +236,7 @@ SqlRow cluster_row(const raft::MemberStatus& status) {
           text_or_null(status.url),
           text_or_null(status.version),
           static_cast<int64_t>(is_replica),
-          number_if(is_replica && status.replica.remove_after_ms != 0, status.replica.remove_after_ms)};
+          number_if(raft::may_expire(status.member, status.replica), status.replica.remove_after_ms)};
 }
 
 SqlRows database_rows(LocalNode& node) {

@@ -36,18 +36,20 @@ std::string role_command(const std::string& address, const char* role) {
 
 Advice silent_member_advice(const HealthFacts& facts, const MemberStatus& silent) {
   const bool is_replica = raft::is_replica(silent.member, silent.replica);
-  const bool is_temporary = is_replica && silent.replica.remove_after_ms != 0;
-  Advice advice{.text = silent.member.address + (is_replica ? ", a replica," : "") + " is not responding" +
-                        lookup_remark(silent) + "; " +
-                        (is_temporary ? "it will be removed automatically" : "start it"),
-                .is_warning = !is_temporary,
-                .is_about_other_member = true};
-  if (!can_change_members(facts)) return advice;
+  const bool is_temporary = raft::may_expire(silent.member, silent.replica);
   const auto others = std::ranges::count_if(facts.status.members, [&silent](const MemberStatus& each) {
     return &each != &silent && !is_silent(each) && each.member.role != MemberRole::kSpare &&
            !raft::is_replica(each.member, each.replica);
   });
   const bool needs_replacement = !is_replica && silent.member.role != MemberRole::kSpare && others < 3;
+
+  Advice advice{.text = silent.member.address + (is_replica ? ", a replica," : "") + " is not responding" +
+                        lookup_remark(silent) + "; " +
+                        (is_temporary ? "it will be removed automatically" : "start it"),
+                .is_warning = !is_temporary || needs_replacement,
+                .is_about_other_member = true};
+  if (!can_change_members(facts)) return advice;
+
   advice.text += is_temporary ? "; to remove it now, " : " or, if it is permanently lost, ";
   advice.text += needs_replacement ? "add a new machine first and then run" : "run";
   advice.command = "remove " + shell_word(silent.member.address);

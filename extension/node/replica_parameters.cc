@@ -8,9 +8,11 @@ namespace dqlite::extension {
 raft::ReplicaSettings choose_replica_settings(const vfs::OpenParameters& parameters,
                                               RememberedParameters& remembered) {
   if (parameters.is_standby) remembered.set("role", "standby");
-  if (remembered.value("role") != "standby") return {};
   if (parameters.remove_after_ms) remembered.set("remove_after", std::to_string(*parameters.remove_after_ms));
-  return {true, static_cast<uint32_t>(std::strtoul(remembered.value("remove_after").c_str(), nullptr, 10))};
+
+  const bool is_standby = remembered.value("role") == "standby";
+  return {is_standby,
+          static_cast<uint32_t>(std::strtoul(remembered.value("remove_after").c_str(), nullptr, 10))};
 }
 
 std::string replica_mismatch(const vfs::OpenParameters& parameters, const raft::ReplicaSettings& settings) {
@@ -20,9 +22,7 @@ std::string replica_mismatch(const vfs::OpenParameters& parameters, const raft::
     return "cannot apply role=standby: the node is already running without it" + restart;
   if (!parameters.remove_after_ms || std::cmp_equal(*parameters.remove_after_ms, settings.remove_after_ms))
     return "";
-  if (settings.is_standby)
-    return "remove_after= is ignored: the node is already running with another value" + restart;
-  return "remove_after= is ignored: only a member with role=standby is removed automatically; add role=standby, or omit remove_after=";
+  return "remove_after= is ignored: the node is already running with another value" + restart;
 }
 
 }  // namespace dqlite::extension

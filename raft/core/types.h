@@ -110,14 +110,20 @@ inline bool is_becoming_replica(const Member& member, const ReplicaSettings& set
   return settings.is_standby && !member.pinned;
 }
 
-// What members know of one start of a replica (raft/membership/replicas.h).
+// True if remove_after= is in effect. A member that an operator has promoted keeps its claim to a vote.
+inline bool may_expire(const Member& member, const ReplicaSettings& settings) {
+  const bool claims_vote = member.role == MemberRole::kVoter || (member.pinned && member.promote);
+  return settings.remove_after_ms != 0 && !claims_vote;
+}
+
+// What members know of one start of a member with ReplicaSettings (raft/membership/replicas.h).
 struct ReplicaRecord {
   NodeId id = 0;
   uint64_t instance = 0;
   uint64_t boot_counter = 0;
   uint32_t feature_level = kFirstFeatureLevel;  // the highest that it supports
   ReplicaSettings settings{};
-  uint64_t returns = 0;  // how often `silent_ms` was reset
+  uint64_t returns = 0;  // orders the records of one start; rises when `silent_ms` is reset
   uint64_t silent_ms = 0;
   bool operator==(const ReplicaRecord&) const = default;
   static void fields(auto& m, auto& each) {

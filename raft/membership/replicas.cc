@@ -11,6 +11,8 @@ namespace {
 constexpr uint64_t kStoredSilenceStepMs = 10000;
 // Time for a new leader to hear the replicas, and the records of the other members. With less, it could act on a stale count.
 constexpr uint64_t kFirstRemovalAfterMs = 2000;
+// Shorter than the shortest remove_after, or a spare that runs could be removed.
+constexpr uint64_t kSpareDialIntervalMs = 500;
 
 bool is_later_record(const ReplicaRecord& one, const ReplicaRecord& other) {
   return std::tie(one.boot_counter, one.returns, one.silent_ms) >
@@ -24,7 +26,9 @@ void Replicas::learn(const ReplicaRecord& heard) {
   const auto known = std::ranges::find_if(records_, [&](const ReplicaRecord& each) {
     return each.id == heard.id && each.instance == heard.instance;
   });
-  if (known == records_.end() ? !heard.settings.is_standby : !is_later_record(heard, *known)) return;
+  if (known == records_.end() && heard.settings == ReplicaSettings()) return;
+  if (known != records_.end() && !is_later_record(heard, *known)) return;
+
   update(known == records_.end() ? records_.emplace_back() : *known, heard);
   if (!is_current(heard)) return;
   // A dead replica of an unknown version would prevent a higher feature level.
@@ -72,14 +76,19 @@ void Replicas::count_silence(ReplicaRecord& record) {
   Core& core = services_.core;
   const Member* member = core.configuration().find(record.id);
   if (member == nullptr || member->instance != record.instance) return;
-  const bool may_expire =
-      record.settings.remove_after_ms != 0 && is_current(record) && is_replica(*member, record.settings);
+  const bool counts = is_current(record) && may_expire(*member, record.settings);
   ReplicaRecord next = record;
-  if (!may_expire || core.is_in_contact(record.id) || services_.handshake.is_heard(*member)) {
+  if (!counts || core.is_in_contact(record.id) || services_.handshake.is_heard(*member)) {
     if (std::exchange(next.silent_ms, 0) != 0) next.returns++;
     return update(record, next);
   }
-  next.silent_ms += static_cast<uint64_t>(services_.options.tick_ms);
+
+  // A spare gets no heartbeats, and may not know this leader.
+  const auto tick_ms = static_cast<uint64_t>(services_.options.tick_ms);
+  if (member->role == MemberRole::kSpare && record.silent_ms % kSpareDialIntervalMs < tick_ms)
+    services_.network.wake(record.id);
+
+  next.silent_ms += tick_ms;
   update(record, next);
   // The core refuses while another change is under way, and the next tick retries.
   if (record.silent_ms >= record.settings.remove_after_ms && leading_ms_ >= kFirstRemovalAfterMs)

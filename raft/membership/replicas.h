@@ -1,4 +1,5 @@
-// Knows which members were started with role=standby, and removes those that have been silent for their remove_after.
+// Knows which members were started with role=standby, and removes members without a vote that have been silent for
+// their remove_after.
 //
 // In the configuration a replica is only a pinned standby, which older versions respect, too. The rest is in a
 // ReplicaRecord, which comes from the replica's hello. Members store the records and exchange them in their boot reports,
@@ -21,6 +22,7 @@ class Replicas {
   struct Services {
     Core& core;
     const HandshakePolicy& handshake;
+    net::Network& network;
     FeatureLevels& levels;
     JobQueue& reader;
     Disk& disk;

@@ -22,7 +22,8 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
   Bytes frame = begin_frame(kSmallBodyBytes);
   FieldWriter writer(frame);
   writer(hello);
-  const bool has_level = hello.feature_level != kFirstFeatureLevel || hello.replica.is_standby;
+  const bool has_replica = hello.replica != ReplicaSettings();
+  const bool has_level = hello.feature_level != kFirstFeatureLevel || has_replica;
   if (hello.peer_record) {
     peer_record_fields(*hello.peer_record, writer);
     writer(hello.ended_start.value_or(MemberStart()));
@@ -38,7 +39,7 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
     if (has_release) writer(hello.release);
   }
   if (has_level) writer(hello.feature_level);
-  if (hello.replica.is_standby) writer(hello.replica);
+  if (has_replica) writer(hello.replica);
   return seal_frame(type, std::move(frame));
 }
 
@@ -66,7 +67,7 @@ Result<Hello> read_hello(ByteView body, const char* name) {
   if (!reader.failed()) reader.appended(hello.feature_level, kFirstFeatureLevel);
   ReplicaSettings replica;
   reader(replica);
-  if (!reader.failed() && replica.is_standby) hello.replica = replica;
+  if (!reader.failed()) hello.replica = replica;
   return hello;
 }
 

@@ -37,8 +37,9 @@ struct MemberStart {
 // 4: `takes_partial_snapshots`, 8: `knows_replicas`, 16: `fetches_snapshots`, 32: `takes_yielded_votes`,
 // 128: `knows_former_end` of the peer record); and `url`
 // and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
-// is 1 and nothing follows, and a node with role=standby adds `replica`. Older versions end before the peer record, the
-// features, the release or the level, and ignore the rest. Without a peer record, at most 15 bytes may follow `fields`.
+// is 1 and nothing follows, and a node with role=standby or remove_after= adds `replica`. Older versions end before the
+// peer record, the features, the release or the level, and ignore the rest.
+// Without a peer record, at most 15 bytes may follow `fields`.
 struct Hello {
   uint16_t min_version = kMinProtocolVersion;
   uint16_t max_version = kMaxProtocolVersion;

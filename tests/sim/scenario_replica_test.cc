@@ -148,6 +148,26 @@ TEST(SimReplica, a_voter_becomes_one_only_when_it_can_be_replaced) {
   CHECK_EQUAL(3, members().voter_count());
 }
 
+TEST(SimReplica, an_ordinary_member_expires_only_without_a_vote) {
+  cluster.form(1);
+  add();
+  SimHost& voter = add({false, 1000});
+  cluster.await_voters(3);
+  halt(voter);
+  STRCMP_EQUAL("voter", role_after(20, voter).c_str());
+  add();
+  STRCMP_EQUAL("removed", role_after(10, voter).c_str());
+}
+
+TEST(SimReplica, a_spare_expires_only_if_it_is_down) {
+  cluster.options.roles.standbys = 0;
+  cluster.form(3);
+  SimHost& spare = add({false, 3000});
+  STRCMP_EQUAL("spare", role_after(20, spare).c_str());
+  halt(spare);
+  STRCMP_EQUAL("removed", role_after(10, spare).c_str());
+}
+
 TEST(SimReplica, a_dead_one_keeps_no_more_than_the_tail_of_the_log) {
   cluster.options.log_tail_bytes = 64 << 10;
   cluster.form(1);

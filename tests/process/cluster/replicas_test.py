@@ -113,6 +113,14 @@ class ReplicaTest(ControllingTest):
         # If the reply to its request was lost, the replica has joined anew.
         wait_until(lambda: returned.status("state") in ("removed", "follower"), "the replica to know its state", TIMEOUT_S)
 
+    def test_a_silent_voter_is_removed_after_it_has_lost_its_vote(self):
+        first, _, third = self.form("tls={}.key&grace=1s&remove_after=2s")
+        third.kill()
+        self.expect_member(first, "n3", "role || ifnull(remove_after_ms, '')", "voter")
+        self.add("n4", "grace=1s")
+        self.expect_member(first, "n3", "role")
+        self.expect_voters(first, 3)
+
     def test_a_new_replica_replaces_a_dead_one_at_its_address(self):
         self.open("n1", "tls=n1.key&grace=1s").sql("CREATE TABLE t(x)")
         self.add("n2", "role=standby").kill()
@@ -142,7 +150,6 @@ class ReplicaTest(ControllingTest):
 
     def test_parameters_without_effect_are_reported(self):
         node = self.open("n1", "remove_after=1h")
-        self.expect_warning(node, "only a member with role=standby")
         self.assertIn("already running without it", self.refusal(self.uri("n1", "role=standby")))
         node.sql("CREATE TABLE t(x)")
         self.enter(self.uri("n1", "role=standby")).end()
