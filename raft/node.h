@@ -133,6 +133,7 @@ struct MemberStatus {
   bool is_ready_to_lead = false;  // it votes, has applied the log, and has no trouble
   ReplicaSettings replica{};      // of its newest start, as far as they are known here
   std::string lookup_failure{};   // why its name cannot be resolved, or empty
+  std::string endpoint{};         // like NodeStatus::leader_endpoint; empty if this node has no link to it
 };
 
 // What the only member of a cluster has found at the addresses of Node::set_discovery_addresses.

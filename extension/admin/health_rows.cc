@@ -138,9 +138,11 @@ SqlRows own_view(LocalNode& node, const HealthFacts& facts) {
 // Returns no rows if the member runs but does not serve the request: it is older, or it serves no clients.
 Result<SqlRows> view_of_member(LocalNode& node, const SqlRow& member, const Cancel& is_cancelled) {
   const bool is_known_silent = member[kSilentMs] != SqlValue();
+  const std::string endpoint =
+      endpoint_for(node.consensus().recent_status(), text_at(member, kMemberAddress));
   DQLITE_TRY_VALUE(
       RemoteNode remote,
-      RemoteNode::connect(text_at(member, kMemberAddress), node.security().settings(),
+      RemoteNode::connect(endpoint, node.security().settings(),
                           is_known_silent ? kSilentMemberTimeout : kMemberTimeout, is_cancelled));
   Result<SqlRows> view = request_health(remote, HealthScope::kOwnView);
   const bool has_declined = remote.failure_code() != 0 || view.status().code() == Code::kUnknown;

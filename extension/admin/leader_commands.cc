@@ -12,7 +12,7 @@ namespace {
 SqlRow route_through_members(const raft::NodeStatus& status) {
   SqlRow route{kRouteMembers};
   for (const raft::MemberStatus& member : status.members) {
-    if (!member.is_self) route.emplace_back(member.member.address);
+    if (!member.is_self) route.emplace_back(endpoint_for(status, member.member.address));
   }
   return route;
 }

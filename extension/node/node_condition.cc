@@ -60,6 +60,13 @@ bool is_silent(const raft::MemberStatus& member) {
   return member.member.role != raft::MemberRole::kSpare && member.silent_ms >= kSilentAfterMs;
 }
 
+std::string endpoint_for(const raft::NodeStatus& status, const std::string& address) {
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.member.address == address && !each.endpoint.empty()) return each.endpoint;
+  }
+  return address;
+}
+
 std::string lookup_remark(const raft::MemberStatus& member) {
   return member.lookup_failure.empty() ? "" : " (" + member.lookup_failure + ")";
 }

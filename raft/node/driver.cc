@@ -198,8 +198,10 @@ PeerDiscovery::Membership Driver::membership() const {
 void Driver::describe_links(NodeStatus& status) const {
   status.leader_endpoint = transport_.endpoint_of(status.leader);
   if (status.leader_endpoint.empty()) status.leader_endpoint = status.leader_address;
-  for (MemberStatus& each : status.members)
+  for (MemberStatus& each : status.members) {
+    each.endpoint = transport_.endpoint_of(each.member.id);
     each.lookup_failure = transport_.lookup_failure(each.member.id).message();
+  }
 
   if (!parts_.options.security.keyring) return;
   const std::string own = parts_.options.security.keyring->current()->fingerprint();

@@ -90,6 +90,7 @@ class NameServerTest(MovingTest):
         self.addresses["n3"] = self.addresses["n3"].replace("127.0.0.3", "127.0.0.1")
         moved = self.open("n3")
         self.check_ready_and_writing("n3")
+        self.expect_rows(self.nodes["n1"], "SELECT sum(is_ready) FROM dqlite_health", [3])
 
         moved.insist(f"SELECT dqlite_transfer({moved.status('node_id')})")
         self.check_ready_and_writing(*NAMES)
