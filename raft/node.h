@@ -164,6 +164,7 @@ struct NodeStatus {
   bool has_synced = false;       // true once it has applied all that the cluster had committed at its start
   bool is_handing_over = false;  // an election is under way, or was just now, at the leader's wish
   bool leads_by_transfer = false;  // this node leads, and was elected at the wish of the previous leader
+  bool may_yield_vote = false;     // true if a standby should get this member's vote when it exits
   Index commit_index = 0;
   Index applied_index = 0;
   Index durable_index = 0;

@@ -31,7 +31,12 @@ class RolePolicy {
     if (!stays_majority(0, 0)) return std::nullopt;
     if (auto change = make_replica()) return change;
     if (auto change = demote_second()) return change;
-    if (living_voters() < targets_.voters) return more_voters();
+    if (living_voters() < targets_.voters) {
+      if (auto change = more_voters()) return change;
+      const size_t voters =
+          count([](const MemberHealth& each) { return has_role(each, MemberRole::kVoter); });
+      return voters > targets_.voters ? demote_silent() : std::nullopt;
+    }
     if (auto change = demote_silent()) return change;
     if (living_voters() > targets_.voters) {
       if (const MemberHealth* worst = worst_of(may_lose_vote);

@@ -11,7 +11,7 @@
 //   3. fewer voters than wanted, silent ones not counted: the best ready standby becomes a voter. If no
 //      standby answers, the best spare becomes a standby first. If three are wanted, a second voter comes
 //      only when a third is ready, too
-//   4. enough voters without the silent ones: a silent one becomes a standby
+//   4. more voters than wanted, silent ones counted: a silent one becomes a standby
 //   5. more voters than wanted: the worst one becomes a standby, but never the leader
 //   6. all voters are steady, and rule 5 would demote a strictly worse one if a steady, ready standby voted: that
 //      standby becomes a voter

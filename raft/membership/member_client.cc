@@ -45,12 +45,11 @@ void MemberClient::ask(uint64_t id, Ask& ask) {
   ask_here_(request);  // `ask` may be gone
 }
 
-// An older version would take a request to raise the feature level for a malformed message.
+// An older version would take a newer kind of request for a malformed message.
 Status MemberClient::check_understood(NodeId id, const MemberChange& change) const {
-  if (change.action != MemberAction::kRaiseFeatureLevel) return Status::ok();
+  if (change.action < MemberAction::kRaiseFeatureLevel) return Status::ok();
   const Member* member = core_.configuration().find(id);
-  return check_level_(member != nullptr ? *member : Member{id, 0, network_.address_of(id)},
-                      change.feature_level);
+  return check_support_(member != nullptr ? *member : Member{id, 0, network_.address_of(id)}, change);
 }
 
 NodeId MemberClient::next_to_ask(const Ask& ask) {

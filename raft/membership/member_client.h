@@ -23,16 +23,16 @@ class MemberClient {
  public:
   // Hands a request to this node's own MembershipHandler, which may answer at once.
   using AskHere = std::function<void(const net::MemberRequest&)>;
-  // See FeatureLevels::check.
-  using CheckLevel = std::function<Status(const Member&, uint32_t level)>;
+  // Returns kRefused if the member's version does not know the change, and another failure if that is not known yet.
+  using CheckSupport = std::function<Status(const Member&, const MemberChange&)>;
 
   MemberClient(Core& core, net::Network& network, const EventLoop& loop, AskHere ask_here,
-               CheckLevel check_level = {})
+               CheckSupport check_support = {})
       : core_(core),
         network_(network),
         loop_(loop),
         ask_here_(std::move(ask_here)),
-        check_level_(std::move(check_level)) {}
+        check_support_(std::move(check_support)) {}
 
   void begin(MemberChange change, Deadline deadline, MemberCompletion completion);
   // `from`: a member, or this node.
@@ -67,7 +67,7 @@ class MemberClient {
   net::Network& network_;
   const EventLoop& loop_;
   const AskHere ask_here_;
-  const CheckLevel check_level_;
+  const CheckSupport check_support_;
   uint64_t next_id_ = 1;
   size_t next_member_ = 0;  // member to ask next while no leader is known
   std::map<uint64_t, Ask> asks_;

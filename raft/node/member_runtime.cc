@@ -86,7 +86,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
       member_client_(
           core_, services.network, services.loop,
           [this](const net::MemberRequest& request) { membership_handler_.handle(0, request); },
-          [this](const Member& member, uint32_t level) { return levels_.check(member, level); }),
+          [this](const Member& member, const MemberChange& change) { return check_support(member, change); }),
       quorum_probe_(core_, services.network, services.handshake, services.options.election_ticks),
       state_queries_(identity.node_id, services.network, services.loop, services.state_machine,
                      identity.boot_nonce),
@@ -242,17 +242,29 @@ void MemberRuntime::transfer_leadership(StatusCompletion completion) {
   core_.transfer(0);
 }
 
-void MemberRuntime::yield_vote(Deadline deadline, MemberCompletion completion) {
+Status MemberRuntime::check_support(const Member& member, const MemberChange& change) {
+  if (change.action != MemberAction::kYieldVote) return levels_.check(member, change.feature_level);
+  if (services_.handshake.takes_yielded_votes(member.id)) return Status::ok();
+
+  const Code code = member.id == core_.leader() ? Code::kRefused : Code::kBusy;
+  return {code, text(member) + " may run a version that does not replace an exiting voter"};
+}
+
+// The only voter keeps its vote, because it must be able to start alone again.
+bool MemberRuntime::may_yield_vote() const {
   const Configuration& members = core_.configuration();
-  const bool may_yield = members.is_voter(core_.self()) && !members.find(core_.self())->pinned;
+  if (!members.is_voter(core_.self()) || members.find(core_.self())->pinned || members.voter_count() == 1)
+    return false;
+
   const auto may_be_promoted = [](const Member& each) {
     return each.role == MemberRole::kStandby && !each.pinned;
   };
-  const bool has_successor = members.voter_count() > services_.options.roles.voters ||
-                             std::ranges::any_of(members.members, may_be_promoted);
-  if (!may_yield || !has_successor || !services_.handshake.takes_yielded_votes(core_.leader()))
-    return completion->complete(MemberAnswer());
+  return members.voter_count() > services_.options.roles.voters ||
+         std::ranges::any_of(members.members, may_be_promoted);
+}
 
+void MemberRuntime::yield_vote(Deadline deadline, MemberCompletion completion) {
+  if (!may_yield_vote()) return completion->complete(MemberAnswer());
   change_members({MemberAction::kYieldVote, core_.self(), ""}, deadline, std::move(completion));
 }
 

@@ -158,6 +158,8 @@ class MemberRuntime {
   void handle_join(net::ConnectionId from, const net::JoinRequest& request);
   void confirm_term(Term term, std::function<void(const Status&)> done);
   void begin_read(std::function<void(const Status&, Index)> done);
+  Status check_support(const Member& member, const MemberChange& change);
+  [[nodiscard]] bool may_yield_vote() const;
   void tell_core_persisted();
   void process(Output& output);
   void process_configuration();

@@ -488,6 +488,10 @@ void RealNode::hand_over(Deadline deadline) {
   if (now >= deadline) return;
 
   const Deadline until = now + (deadline - now) / 4 * 3;  // the rest is for the disk
+  // The last guest of a machine starts the node only to stop it, and so has not heard the other members yet.
+  const NodeStatus last = recent_status();
+  if (last.may_yield_vote && (!last.has_synced || last.leader == 0)) (void)read_index(until);
+
   if (node_state() == NodeState::kLeader)
     (void)call_on_loop<Status>(&MemberRuntime::transfer_leadership)->wait(until);
   if (node_state() == NodeState::kFollower)

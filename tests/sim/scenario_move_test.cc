@@ -93,3 +93,13 @@ TEST(SimMove, only_a_disk_that_stays_slow_is_reported) {
   leader.plan.disk = HostPlan().disk;
   CHECK(cluster.run_until([&] { return !is_slow(); }));
 }
+
+TEST(SimMove, two_voters_exit_together_beside_one_standby) {
+  cluster.form(3);
+  SimHost& added = cluster.add_host();
+  CHECK(cluster.run_until([&] { return status_of(added).has_synced; }));
+
+  for (const int number : {2, 3}) cluster.host(number).stop_in_order();
+  CHECK(cluster.run_until([&] { return !cluster.host(2).is_up() && !cluster.host(3).is_up(); }));
+  CHECK(cluster.write(3));
+}
