@@ -24,11 +24,19 @@ void MemberReplacement::note_alive(const net::BootReport& report) {
 const Member* MemberReplacement::predecessor(const net::JoinRequest& request) const {
   const bool has_list = request.target.find(',') != std::string::npos;
   if (!services_.identify || core_.configuration().find_instance(request.instance) != nullptr) return nullptr;
-  for (const Member& member : core_.configuration().members) {
-    if (member.address == request.address && member.id != core_.self()) {
-      const bool may_replace = request.replica.is_standby ? is_replica(member, request.replica) : has_list;
-      return may_replace ? &member : nullptr;
-    }
+
+  // The member at this address may have moved to that of a lost member, which then is the one to replace.
+  const std::vector<Member>& members = core_.configuration().members;
+  std::string address = request.address;
+  for (size_t moves = 0; moves < members.size(); moves++) {
+    const auto member = std::ranges::find(members, address, &Member::address);
+    if (member == members.end()) return nullptr;
+
+    address = handshake_.address_of(*member);
+    if (address != member->address) continue;
+
+    const bool may_replace = request.replica.is_standby ? is_replica(*member, request.replica) : has_list;
+    return may_replace && member->id != core_.self() ? &*member : nullptr;
   }
   return nullptr;
 }

@@ -34,6 +34,20 @@ class ExchangedAddressesTest(MovingTest):
         for name in NAMES:
             self.expect_member(self.nodes["n1"], name, "id", self.nodes[name].status("node_id"))
 
+    def test_a_member_has_the_address_of_a_lost_one_and_a_new_machine_has_its_own(self):
+        for node in self.form("grace=1s"):
+            self.expect_voters(node, 3)
+        self.nodes["n3"].kill()
+        self.nodes["n2"].end()
+        self.addresses["n4"], self.addresses["n2"] = self.addresses["n2"], self.addresses.pop("n3")
+        self.open("n2", "grace=1s")
+        self.check_ready_and_writing("n1", "n2")
+
+        self.prepare("n4")
+        self.open("n4", "join=" + ",".join(self.addresses.values()))
+        self.check_ready_and_writing("n4")
+        self.expect_rows(self.nodes["n4"], "SELECT role FROM dqlite_cluster", ["voter"] * 3)
+
 
 class LateNetworkTest(MovingTest):
     def advertised(self, private):
