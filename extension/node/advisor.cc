@@ -206,11 +206,7 @@ std::vector<Advice> advise_on_unreachable(const HealthFacts& facts, const std::s
 
 std::string removed_replica_warning(const raft::NodeStatus& status) {
   if (!status.replica.is_standby || status.node_state != raft::NodeState::kRemoved) return "";
-  const uint32_t after_ms = status.replica.remove_after_ms;
-  return "this replica was removed from its cluster" +
-         (after_ms == 0
-              ? ""
-              : ", which happens after " + whole_seconds(after_ms) + " of silence (remove_after=)") +
+  return "this replica was removed from its cluster"
          "; to join again, stop its processes, move its directory away, and start it with its full URI, including join= and role=standby";
 }
 

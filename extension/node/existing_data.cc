@@ -280,7 +280,8 @@ Deadline ExistingData::work() {
 
   raft::Node& node = *parts.node;
   const raft::NodeState state = node.node_state();
-  if (state >= raft::NodeState::kRemoved || !databases_.check_directory().is_ok())
+  if (state == raft::NodeState::kRemoved) return Clock::now() + kReservationUpdatePause;  // it may rejoin
+  if (state > raft::NodeState::kRemoved || !databases_.check_directory().is_ok())
     return base::Worker::kWhenWoken;
   if (state <= raft::NodeState::kJoining)
     return is_summary_wanted_ ? survey(parts) : Clock::now() + kReservationUpdatePause;

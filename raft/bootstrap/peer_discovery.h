@@ -67,6 +67,7 @@ class PeerDiscovery {
   PeerDiscovery(net::Context& context, net::Transport& transport, HandshakePolicy& handshake,
                 SharedNodeState& shared, int tick_ms, std::function<Membership()> membership);
 
+  [[nodiscard]] const net::Addresses& addresses() const { return addresses_; }
   void tick();
   // Cancels all probes, and answers all waiters with `reason`.
   void stop(const Status& reason);

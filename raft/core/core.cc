@@ -373,6 +373,16 @@ Role Core::role() const {
 Term Core::term() const {
   return state_->term;
 }
+void Core::rejoin_as(NodeId id) {
+  State& s = *state_;
+  if (s.fault) return;
+
+  s.become_follower(s.term, 0);
+  s.is_resuming = false;
+  s.options.self = id;
+  s.set_configuration_changed();
+}
+
 NodeId Core::self() const {
   return state_->options.self;
 }

@@ -301,6 +301,9 @@ class Core {
   // ahead of its log.
   Result<Index> force_new_cluster(uint64_t instance, const std::string& address,
                                   uint32_t feature_level = kFirstFeatureLevel);
+  // Continues as a follower under the id with which the cluster has added this node again, after the committed removal of
+  // its present id. The Raft log, the term and the vote stay.
+  void rejoin_as(NodeId id);
   // False: the node votes and stores entries but does not campaign, as with a corrupt database, or before it
   // has a cluster id of its own.
   void set_may_campaign(bool may_campaign);

@@ -98,6 +98,7 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
     hello.peer_record = peer_records_.speak(to);
     hello.ended_start = ended_start(to);
     hello.grants_leases = true;
+    hello.readmits = true;
     hello.takes_partial_snapshots = true;
     hello.knows_replicas = true;
     hello.fetches_snapshots = true;

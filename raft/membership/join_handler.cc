@@ -45,16 +45,17 @@ void JoinHandler::handle(net::ConnectionId from, const net::JoinRequest& request
   Result<Index> changed =
       existing == nullptr ? core_.add_member(request.instance, request.address, request.replica.is_standby)
                           : core_.change_addresses({{existing->id, request.address}});
-  if (!changed) {
-    const bool is_final = failure_class(changed.status().code()) == FailureClass::kCaller &&
-                          changed.status().code() != Code::kNotLeader;
-    const JoinCode code = is_final ? JoinCode::kRefused : JoinCode::kLater;
-    return network_.reply(from, without_success(code, changed.status().message()));
-  }
+  if (!changed) return refuse(from, changed.status());
   const Member* member = core_.configuration().find_instance(request.instance);
   if (member == nullptr)
     return network_.reply(from, without_success(JoinCode::kLater, "the join is not complete yet; retry"));
   waiting_.push_back({from, member->id, *changed});
+}
+
+void JoinHandler::refuse(net::ConnectionId from, const Status& reason) {
+  const bool is_final =
+      failure_class(reason.code()) == FailureClass::kCaller && reason.code() != Code::kNotLeader;
+  network_.reply(from, without_success(is_final ? JoinCode::kRefused : JoinCode::kLater, reason.message()));
 }
 
 void JoinHandler::refer_to_leader(net::ConnectionId to) {

@@ -21,6 +21,8 @@ class JoinHandler {
 
   void set_cluster(const ClusterId& cluster) { cluster_ = cluster; }
   void handle(net::ConnectionId from, const net::JoinRequest& request);
+  // The node asks again soon, unless `reason` is a mistake of the caller.
+  void refuse(net::ConnectionId from, const Status& reason);
   // Answers the requests whose configuration is committed. Called once per iteration.
   void answer_committed();
   // Changes the addresses of members that report another one, this node included: one at a time. Called once

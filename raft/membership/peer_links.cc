@@ -30,10 +30,8 @@ bool PeerLinks::check_for_removal() {
     if (sends_hellos) network_.wake(id);
     return false;
   };
-  // A member that is removed before its first entry has only the peers that it has found through join=.
-  const std::vector<Member>& members = core_.configuration().members;
-  return members.empty() ? std::ranges::any_of(network_.peers(), has_refused)
-                         : std::ranges::any_of(members, has_refused, &Member::id);
+  // The peers include those found through join=, because all members of this node's configuration may have been replaced.
+  return std::ranges::any_of(network_.peers(), has_refused);
 }
 
 void PeerLinks::configuration_changed() {
@@ -44,7 +42,8 @@ void PeerLinks::configuration_changed() {
 
 void PeerLinks::link_members() {
   for (const Member& member : core_.configuration().members) {
-    if (member.id == core_.self()) continue;
+    // A node that has rejoined is still listed under its former id until it has caught up.
+    if (member.id == core_.self() || member.instance == handshake_.identity().instance) continue;
     Result<net::Address> address = net::parse_address(handshake_.address_of(member));
     if (address) network_.set_peer(member.id, *address);
   }

@@ -21,6 +21,13 @@ JoinReply reply_for_replica(const Hello& other, const std::string& address) {
   return reply;
 }
 
+JoinReply reply_for_former_member(const std::string& address) {
+  JoinReply reply;
+  reply.code = JoinCode::kRefused;
+  reply.message = "cannot rejoin: the member at " + address + " runs an older version; upgrade that member";
+  return reply;
+}
+
 }  // namespace
 
 void JoinExchange::tick(uint64_t now_ms) {
@@ -35,6 +42,7 @@ void JoinExchange::on_frame(Connection& connection, const Frame& frame) {
   if (frame.type != FrameType::kHelloAck) return Exchange::on_frame(connection, frame);
   const Result<HelloAck> ack = decode_hello_ack(frame.body);
   if (!ack) return finish(ack.status());
+  if (request_.former_id != 0 && !ack->hello.readmits) return finish(reply_for_former_member(target()));
   if (own_hello().replica.is_standby && !ack->hello.knows_replicas &&
       ack->hello.instance != request_.instance)
     return finish(reply_for_replica(ack->hello, target()));

@@ -12,6 +12,7 @@ constexpr uint64_t kFeaturePartialSnapshots = 4;
 constexpr uint64_t kFeatureReplicas = 8;
 constexpr uint64_t kFeatureFetchesSnapshots = 16;
 constexpr uint64_t kFeatureYieldedVotes = 32;
+constexpr uint64_t kFeatureReadmits = 64;
 constexpr uint64_t kFeatureFormerEnd = 128;
 
 void peer_record_fields(auto& m, auto& each) {
@@ -27,7 +28,7 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
   if (hello.peer_record) {
     peer_record_fields(*hello.peer_record, writer);
     writer(hello.ended_start.value_or(MemberStart()));
-    writer.u64((hello.grants_leases ? kFeatureLeases : 0) |
+    writer.u64((hello.grants_leases ? kFeatureLeases : 0) | (hello.readmits ? kFeatureReadmits : 0) |
                (hello.takes_partial_snapshots ? kFeaturePartialSnapshots : 0) |
                (hello.knows_replicas ? kFeatureReplicas : 0) |
                (hello.fetches_snapshots ? kFeatureFetchesSnapshots : 0) |
@@ -56,6 +57,7 @@ Result<Hello> read_hello(ByteView body, const char* name) {
   if (hello.peer_record && reader.remaining() >= sizeof(uint64_t)) {
     const uint64_t features = reader.u64();
     hello.grants_leases = (features & kFeatureLeases) != 0;
+    hello.readmits = (features & kFeatureReadmits) != 0;
     hello.takes_partial_snapshots = (features & kFeaturePartialSnapshots) != 0;
     hello.knows_replicas = (features & kFeatureReplicas) != 0;
     hello.fetches_snapshots = (features & kFeatureFetchesSnapshots) != 0;

@@ -35,7 +35,7 @@ struct MemberStart {
 // only ask to join. After `fields` a member adds its peer record (raft/core/peer_record.h); `ended_start`, zeros
 // if there is none; u64 features (1: `grants_leases`, 2: `takes_entries_back` of the peer record,
 // 4: `takes_partial_snapshots`, 8: `knows_replicas`, 16: `fetches_snapshots`, 32: `takes_yielded_votes`,
-// 128: `knows_former_end` of the peer record); and `url`
+// 64: `readmits`, 128: `knows_former_end` of the peer record); and `url`
 // and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
 // is 1 and nothing follows, and a node with role=standby or remove_after= adds `replica`. Older versions end before the
 // peer record, the features, the release or the level, and ignore the rest.
@@ -64,6 +64,7 @@ struct Hello {
   ReplicaSettings replica{};
   bool fetches_snapshots = false;    // see SnapshotSink::begin_fetch
   bool takes_yielded_votes = false;  // it knows MemberAction::kYieldVote
+  bool readmits = false;             // it reads JoinRequest::former_id
   static void fields(auto& m, auto& each) {
     each(m.min_version, m.max_version, m.cluster_id, m.node_id, m.expected_id, m.instance, m.boot_counter,
          m.boot_nonce, m.address, m.failure_domain, m.weight);
@@ -122,6 +123,8 @@ struct JoinRequest {
   ReplicaSettings replica{};
   // See LocalData::introduction. Only for a receiver with kExistingDataVersion.
   Bytes introduction{};
+  // The id of a removed member that asks to rejoin, without an introduction. Only for a receiver with Hello::readmits.
+  NodeId former_id = 0;
   void complete_from(const Hello& hello) {
     feature_level = hello.feature_level;
     boot_counter = hello.boot_counter;
@@ -129,9 +132,13 @@ struct JoinRequest {
   }
   static void fields(auto& m, auto& each) {
     each(m.instance, m.address, m.target);
-    uint16_t has_introduction = m.introduction.empty() ? 0 : 1;
-    each.appended(has_introduction, 0);
-    if (has_introduction != 0) each(m.introduction);
+    constexpr uint16_t kIntroduction = 1;
+    constexpr uint16_t kFormerId = 2;
+    uint16_t parts = m.introduction.empty() ? 0 : kIntroduction;
+    if (m.former_id != 0) parts = kFormerId;
+    each.appended(parts, 0);
+    if (parts == kFormerId) return each(m.former_id);
+    if (parts != 0) each(m.introduction);
   }
 };
 

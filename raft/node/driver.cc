@@ -144,6 +144,9 @@ Driver::Driver(const Parts& parts)
                [this] { details_are_stale_ = true; }, [this](const Status& reason) { poison(reason); }}),
       discovery_(loop_.context(), transport_, handshake_, parts.shared, parts.options.tick_ms,
                  [this] { return membership(); }),
+      rejoiner_({parts.file, loop_, parts.reader, loop_.context(), handshake_,
+                 [this] { return rejoin_targets(); }, [this] { member_->rejoin_refused(); },
+                 [this](NodeId id) { rejoin_as(id); }}),
       reporter_(parts.options.directory.substr(0, parts.options.directory.rfind('/')), kLostAfterMs) {
   loop_.context().security = parts.options.security;
   handshake_.set_identity(parts.file.identity(), "");
@@ -170,6 +173,7 @@ void Driver::on_tick() {
   }
   post_periodic_jobs();
   if (member_) member_->tick();
+  if (member() && member_->wants_to_rejoin()) rejoiner_.tick();
   maybe_accept_location();
 }
 
@@ -432,7 +436,8 @@ void Driver::become_member(const MemberFiles& files, const net::Addresses& list)
                                 [this](const net::Address& address, net::Probes::Done done) {
                                   discovery_.identify(address, std::move(done));
                                 },
-                                [this](uint32_t level) { return parts_.file.raise_feature_level(level); }};
+                                [this](uint32_t level) { return parts_.file.raise_feature_level(level); },
+                                parts_.options.replica.remove_after_ms != 0};
   member_ = std::make_unique<MemberRuntime>(services, files.identity, handshake_.address(), files);
   const auto finished = [this] { update_identity([](Identity& own) { own.forces_new_cluster = false; }); };
   recovery_ =
@@ -454,11 +459,31 @@ void Driver::update_identity(const std::function<void(Identity&)>& change) {
 void Driver::store_removal() {
   if (identity().removed) return;
   update_identity([](Identity& own) { own.removed = true; });
-  parts_.reader.post([this] {
+  parts_.reader.post([this, id = identity().node_id] {
     Identity stored = parts_.file.identity();
+    if (stored.node_id != id) return;  // the node has rejoined meanwhile
     stored.removed = true;
     (void)parts_.file.save(stored);
   });
+}
+
+net::Addresses Driver::rejoin_targets() const {
+  net::Addresses targets = discovery_.addresses();
+  for (const NodeId peer : transport_.peers()) {
+    const Result<net::Address> address = net::parse_address(transport_.address_of(peer));
+    if (address.is_ok()) targets.push_back(*address);
+  }
+  return targets;
+}
+
+void Driver::rejoin_as(NodeId id) {
+  if (!member()) return;
+
+  update_identity([id](Identity& own) {
+    own.node_id = id;
+    own.removed = false;
+  });
+  member_->rejoin_as(id);
 }
 
 // A copied directory becomes the original when the cluster has accepted this start, because the members then refuse the
@@ -527,6 +552,7 @@ void Driver::end(NodeState node_state, const Status& reason) {
   parts_.shared.end(node_state, reason);
   if (member_) member_->fail_all(reason);
   joiner_.stop(reason);
+  rejoiner_.stop();
   discovery_.stop(reason);
 }
 

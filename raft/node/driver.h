@@ -12,6 +12,7 @@
 #include "codec/base/clock.h"
 #include "raft/bootstrap/joiner.h"
 #include "raft/bootstrap/peer_discovery.h"
+#include "raft/bootstrap/rejoiner.h"
 #include "raft/loop/uv_loop.h"
 #include "raft/node.h"
 #include "raft/node/forced_recovery.h"
@@ -143,6 +144,8 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void describe_links(NodeStatus& status) const;
   void become_member(const MemberFiles& files, const net::Addresses& list);
   void store_removal();
+  [[nodiscard]] net::Addresses rejoin_targets() const;
+  void rejoin_as(NodeId id);
   void maybe_accept_location();
   void renumber(uint64_t start);
   void update_identity(const std::function<void(Identity&)>& change);
@@ -158,6 +161,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   HandshakePolicy handshake_;
   Joiner joiner_;
   PeerDiscovery discovery_;
+  Rejoiner rejoiner_;
   std::unique_ptr<MemberRuntime> member_;
   std::unique_ptr<ForcedRecovery> recovery_;  // set together with `member_`
   EventReporter reporter_;

@@ -11,7 +11,7 @@ void ForcedRecovery::begin(bool force, const NewClusterCompletion& completion) {
     return completion->complete(Status(Code::kBusy, refusal().message() + "; wait for it to finish"));
   // A removed member is older than what the cluster agreed on without it, and its users are told to let it
   // join again.
-  if (member_.is_removed()) {
+  if (member_.is_removed() || member_.wants_to_rejoin()) {
     return completion->complete(
         Status(Code::kRefused,
                refusal_of_removed().message() +

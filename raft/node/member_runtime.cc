@@ -152,6 +152,11 @@ void MemberRuntime::handle_request(net::ConnectionId from, net::Request request)
 
 // A replica may vanish before its first hello as a member.
 void MemberRuntime::handle_join(net::ConnectionId from, const net::JoinRequest& request) {
+  if (request.former_id != 0 && core_.role() == Role::kLeader) {
+    const Status allowed = replicas_.check_rejoin(request.former_id, request.instance);
+    if (!allowed.is_ok()) return handler_.refuse(from, allowed);
+  }
+
   handler_.handle(from, request);
   if (const Member* member = core_.configuration().find_instance(request.instance))
     replicas_.learn(
@@ -284,7 +289,7 @@ void MemberRuntime::tick() {
   quorum_probe_.tick();
   peer_records_.tick();
   departures_.tick();
-  if (!removed_ && links_.check_for_removal()) become_removed();
+  if (!removed_ && links_.check_for_removal()) become_excluded();
   if (space_.tick()) compactor_.ask();
   watch_progress();
   give_way();
@@ -491,9 +496,27 @@ void MemberRuntime::set_corruption(const std::string& reason) {
 }
 
 void MemberRuntime::give_way() {
-  core_.set_may_campaign(!removed_ && departures_.may_campaign() && fitness_.may_campaign());
+  core_.set_may_campaign(!removed_ && !is_excluded_ && departures_.may_campaign() && fitness_.may_campaign());
   if (departures_.is_fenced()) core_.resign();
   if (core_.role() == Role::kLeader && fitness_.begin_hand_over()) membership_handler_.hand_over();
+}
+
+// A member that may rejoin counts as leaderless until the leader has decided, so that its writes wait instead of failing.
+void MemberRuntime::become_excluded() {
+  if (!services_.may_rejoin) return become_removed();
+  is_excluded_ = true;
+}
+
+void MemberRuntime::rejoin_as(NodeId id) {
+  // The links carry the former id, and remember its refusals.
+  for (const NodeId peer : services_.network.peers()) link_lost(peer);
+  services_.network.keep_peers({});
+
+  removed_ = is_excluded_ = false;
+  core_.rejoin_as(id);
+  state_queries_.set_self(id);
+  first_sync_.restart();
+  catch_up_.rejoined();
 }
 
 void MemberRuntime::become_removed() {

@@ -56,6 +56,7 @@ struct MemberServices {
   std::function<void(uint64_t)> renumber{};  // gives this start of the node that number
   std::function<void(const net::Address&, net::Probes::Done)> identify{};  // see MemberReplacement
   RaiseDirectoryLevel raise_level{};
+  bool may_rejoin = false;  // true if the owner acts on `wants_to_rejoin`
 };
 
 class MemberRuntime {
@@ -117,6 +118,12 @@ class MemberRuntime {
   // index of the entry that does it. `feature_level`: that of the directory.
   Result<Index> force_new_cluster(const Identity& identity, uint32_t feature_level);
 
+  // --- returning after a removal (raft/bootstrap/rejoiner.h) ---
+  [[nodiscard]] bool wants_to_rejoin() const { return services_.may_rejoin && (removed_ || is_excluded_); }
+  void rejoin_refused() { become_removed(); }
+  // Continues under the id that the identity already has.
+  void rejoin_as(NodeId id);
+
   // --- from the other threads, by way of the loop ---
   void ticket_decided(uint64_t ticket, const Result<Index>& outcome) { forwarder_.decided(ticket, outcome); }
 
@@ -167,6 +174,7 @@ class MemberRuntime {
   void give_way();
   [[nodiscard]] bool hears_leader() const;
   [[nodiscard]] bool leads_others() const;
+  void become_excluded();
   void become_removed();
   void process_leadership(const LeadershipEvent& event);
   void process_persist(Persist& persist);
@@ -228,6 +236,7 @@ class MemberRuntime {
   Index unreadable_from_ = 0;            // first entry of that read
   std::string corruption_;               // reason why the state machine's state is corrupt
   bool removed_ = false;                 // told by another member, or found in the log
+  bool is_excluded_ = false;             // told of its removal, and not yet whether it may rejoin
   Index noop_ = 0;                       // first entry of the term that this node leads
   uint64_t next_read_ = 1;
   std::unordered_map<uint64_t, std::function<void(const Status&, Index)>> reads_;

@@ -58,6 +58,10 @@ void CatchUp::track_admission() {
   }
 }
 
+void CatchUp::rejoined() {
+  if (std::exchange(spare_since_, 0) != 0) shared_.admitted_at.store(core_.self());
+}
+
 // A batch records the commit of earlier batches only, and an idle cluster sends no further one. After a crash this member
 // would then serve no read until it hears a leader.
 void CatchUp::store_admission(LogWriter& writer) {

@@ -24,6 +24,8 @@ class CatchUp {
   void begin(const MemberFiles& files);
   // Must be called before the applier gets entries.
   void track_admission();
+  // Called when this member has rejoined under a new id. Only a former spare has missed more than an absent member.
+  void rejoined();
   void store_admission(LogWriter& writer);
   // Called when the entries after `last` are overwritten, or are replaced by a snapshot.
   void log_ends_at(Index last);
@@ -53,6 +55,7 @@ class FirstSync {
   // Returns true if the caller must begin a read now, and pass its outcome to `end_read`.
   bool begin_read();
   void end_read(const Status& outcome, Index index);
+  void restart() { target_.reset(); }
   [[nodiscard]] bool is_complete() const;
 
  private:

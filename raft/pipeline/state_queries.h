@@ -28,6 +28,8 @@ class StateQueries {
                uint64_t first_id)
       : self_(self), network_(network), loop_(loop), state_machine_(state_machine), next_id_(first_id) {}
 
+  void set_self(NodeId self) { self_ = self; }
+
   // Completed with kTimeout when the member has been silent for `silence`. A question is dropped when nobody
   // else holds its completion any more.
   void ask(NodeId member, SharedBytes question, Clock::duration silence, AnswerCompletion completion);
@@ -63,7 +65,7 @@ class StateQueries {
   void reply_busy(net::ConnectionId to, uint64_t id);
   void send_reply(net::ConnectionId to, net::InquiryReply reply);
 
-  const NodeId self_;
+  NodeId self_;
   net::Network& network_;
   EventLoop& loop_;
   StateMachine& state_machine_;

@@ -169,7 +169,7 @@ mutation("the membership changes during a transfer", MEMBERSHIP, "  if (transfer
 REPLICAS = "raft/membership/replicas.cc"
 ROLE_POLICY = "raft/core/role_policy.cc"
 mutation("a replica is promoted when it joins", MEMBERSHIP, "!pinned && wants_voter()", "wants_voter()")
-mutation("a promoted replica is removed for its silence", REPLICAS, " && is_replica(*member, record.settings)", "")
+mutation("a promoted replica is removed for its silence", REPLICAS, "may_expire(*member, record.settings)", "record.settings.remove_after_ms != 0")
 mutation("the silences of a replica add up", REPLICAS, "std::exchange(next.silent_ms, 0) != 0", "next.silent_ms != 0")
 mutation("the records of replicas are not stored", REPLICAS, "  if (!std::exchange(needs_store_, false)) return;", "  if (!records_.empty()) return;")
 mutation("the records of replicas are not exchanged", "raft/membership/peer_links.cc", "? with_replicas : report", "? report : with_replicas")
@@ -284,7 +284,7 @@ mutation("a promise leaves before its write is durable", "raft/node/member_runti
          "  for (const Message& message : persist.after) services_.network.send(message);\n"
          "  outstanding_.push_back({persist.token, {}});")
 mutation("a member that doubts its copy campaigns", "raft/node/member_runtime.cc",
-         "core_.set_may_campaign(!removed_ && departures_.may_campaign() && fitness_.may_campaign());", "core_.set_may_campaign(!removed_);")
+         " && departures_.may_campaign() && fitness_.may_campaign());", ");")
 mutation("a leader that doubts its copy goes on", "raft/node/member_runtime.cc",
          "\n  if (core_.role() == Role::kLeader && fitness_.begin_hand_over()) membership_handler_.hand_over();", "")
 mutation("where all doubt their copies nobody ever leads", "raft/pipeline/progress_monitor.cc",
@@ -334,7 +334,7 @@ mutation("the end of a decision comes before the log says so", LONE,
 mutation("the old cluster's id is forgotten with its segments in the log", LONE,
          "  identity.former_clusters.push_back(identity.cluster_id);\n", "")
 mutation("a moved directory that is alone leads", "raft/recovery/member_files.cc", "!file.was_copied()) return files;", "true) return files;")
-mutation("links to the old cluster stay", "raft/node/member_runtime.cc", "  services_.network.keep_peers({});\n", "")
+mutation("links to the old cluster stay", "raft/node/member_runtime.cc", "  services_.network.keep_peers({});\n  // Members", "  // Members")
 GREETER = "raft/membership/handshake_policy.cc"
 mutation("a member of another cluster is welcome", GREETER,
          "if (hello.cluster_id == identity_.cluster_id) return Status::ok();", "return Status::ok();")

@@ -21,6 +21,13 @@ class MixedReplicasTest(ControllingTest):
         self.expect_member(leader, "r1", "is_replica", 1)
         self.expect_member(leader, "r1", "remove_after_ms", 3600000)
 
+    def test_an_older_leader_accepts_remove_after_and_is_not_asked_for_a_rejoin(self):
+        leader = self.older_leader(commit=NEWEST)
+        self.add("n2", "remove_after=1h").kill()
+        leader.insist(f"SELECT dqlite_remove('{self.addresses['n2']}')")
+        self.expect_warning(self.open("n2"), "was removed")
+        self.assertEqual([1], leader.sql("SELECT count(*) FROM dqlite_cluster"))
+
     def test_an_older_leader_is_not_asked_to_add_a_replica(self):
         leader = self.older_leader()
         self.add("n2")

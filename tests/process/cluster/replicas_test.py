@@ -25,6 +25,9 @@ class ReplicaTest(ControllingTest):
         self.assertTrue(code == 0 or "removed" in message, message)
         return replica, "removed" if code else replica.status("role")
 
+    def remove(self, leader, name):
+        wait_until(lambda: leader.attempt(f"SELECT dqlite_remove('{self.addresses[name]}')")[0] == 0, "the removal", TIMEOUT_S)
+
     def run_from_manual(self, name, command):
         self.prepare(name)
         command = re.sub(r"10\.0\.0\.(\d):9001", lambda found: self.addresses[f"n{found[1]}"], command)
@@ -75,10 +78,10 @@ class ReplicaTest(ControllingTest):
     def test_a_removed_replica_says_how_to_join_again_and_can_return_with_an_automatic_role(self):
         leader = self.founder()
         self.add("n2", "role=standby").kill()
-        replica = self.open("n2", "tls=n2.key&remove_after=3s")
+        replica = self.open("n2", "tls=n2.key&remove_after=1h")
         self.expect_rows(leader, "SELECT id FROM dqlite_cluster WHERE is_replica AND remove_after_ms IS NULL", [])
         replica.kill()
-        self.expect_member(leader, "n2", "role")
+        self.remove(leader, "n2")
         with subprocess.Popen([CTL.with_name("dqlite-run"), "--database", "n2/"], cwd=self.directory, stderr=subprocess.PIPE, text=True) as service:
             try:
                 self.assertTrue(any("this replica was removed" in line for line in service.stderr))
@@ -120,6 +123,73 @@ class ReplicaTest(ControllingTest):
         self.add("n4", "grace=1s")
         self.expect_member(first, "n3", "role")
         self.expect_voters(first, 3)
+
+        returned = self.open("n3", "tls=n3.key")
+        self.expect_member(first, "n3", "count(*)", 1)
+        first.kill()
+        self.expect_member(returned, "n3", "role", "voter")
+        self.expect_rows(returned, "DELETE FROM t", [])
+
+    def test_an_expired_replica_rejoins_after_a_restart_or_a_pause_until_an_operator_removes_it(self):
+        leader = self.founder()
+        replica = self.add("n2", "role=standby&remove_after=3s")
+        first_id = replica.status("node_id")
+        replica.kill()
+        self.expect_member(leader, "n2", "role")
+        leader.insert(1)
+        leader.kill()
+        leader = self.open("n1")
+        replica = self.open("n2")
+        replica.insert(2)
+        self.assertEqual([1, 2], replica.rows())
+        self.assertGreater(replica.status("node_id"), first_id)
+
+        replica.stop()
+        self.expect_member(leader, "n2", "role")
+        replica.resume()
+        self.expect_rows(replica, "INSERT OR REPLACE INTO t(rowid, x) VALUES(3, 3)", [])
+        self.expect_member(leader, "n2", "is_replica", 1)
+        self.expect_rows(replica, "SELECT is_ready FROM dqlite_health WHERE is_self", [1])
+
+        replica.kill()
+        self.remove(leader, "n2")
+        self.expect_warning(self.open("n2"), "was removed")
+        self.expect_member(leader, "n2", "role")
+
+    def test_an_expired_replica_that_has_not_stored_its_new_id_gets_it_again_unless_it_is_removed(self):
+        def lose_new_id(replica):
+            replica.kill()
+            self.directory.joinpath("n2/dqlite-node/identity").write_bytes(identity)
+
+        leader = self.founder()
+        self.add("n2", "role=standby&remove_after=3s").kill()
+        self.expect_member(leader, "n2", "role")
+        identity = self.directory.joinpath("n2/dqlite-node/identity").read_bytes()
+        replica = self.open("n2", "remove_after=1h")
+        replica.insert(1)
+        new_id = replica.status("node_id")
+
+        lose_new_id(replica)
+        replica = self.open("n2")
+        self.expect_rows(replica, "DELETE FROM t", [])
+        self.assertEqual(new_id, replica.status("node_id"))
+
+        lose_new_id(replica)
+        self.remove(leader, "n2")
+        self.open("n2", f"log={self.directory}/events")
+        wait_until(lambda: re.search("cannot participate.*was removed", (self.directory / "events").read_text()), "the refusal", TIMEOUT_S)
+        self.expect_member(leader, "n2", "role")
+
+    def test_an_expired_replica_rejoins_after_all_members_were_replaced(self):
+        first = self.founder()
+        self.add("r1", "role=standby&remove_after=3s").kill()
+        self.expect_member(first, "r1", "role")
+        successor = self.add("n2")
+        wait_until((self.directory / "n2/dqlite-node/replicas").exists, "the record of the replica", TIMEOUT_S)
+        self.remove(successor, "n1")
+        first.kill()
+        successor.insist("INSERT INTO t VALUES(1)")
+        self.expect_rows(self.open("r1", f"tls=r1.key&join={self.addresses['n2']}"), "SELECT DISTINCT x FROM t", [1])
 
     def test_a_new_replica_replaces_a_dead_one_at_its_address(self):
         self.open("n1", "tls=n1.key&grace=1s").sql("CREATE TABLE t(x)")

@@ -439,6 +439,13 @@ TEST(Wire, a_hello_carries_the_settings_of_a_replica_before_and_after_its_join) 
   CHECK(decode_hello(body_of(encode(hello)))->replica == hello.replica);
 }
 
+TEST(Wire, a_join_request_carries_a_former_id) {
+  JoinRequest request{7, "a:1", "b:1"};
+  CHECK_EQUAL(0, decode<JoinRequest>(body_of(encode(request)))->former_id);
+  request.former_id = 5;
+  CHECK_EQUAL(5, decode<JoinRequest>(body_of(encode(request)))->former_id);
+}
+
 TEST_GROUP(FoundingMessage){};
 
 TEST(FoundingMessage, both_survive_the_way_and_nothing_shorter_or_unknown_is_read) {
