@@ -23,10 +23,12 @@ DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::stri
       adoption_refusal_(std::move(adoption_refusal)),
       has_created_node_(plan.creates_node),
       restore_(plan.may_be_provisional ? Restore::kUnmarked : Restore::kFinal),
-      adopter_(node.access(),
-               [this](const vfs::OpenRequest& request) {
-                 return node_.first_files().found_for(request, bootstrap_, node_.timeout_ms());
-               }),
+      adopter_(
+          node.access(),
+          [this](const vfs::OpenRequest& request) {
+            return node_.first_files().found_for(request, bootstrap_, node_.timeout_ms());
+          },
+          [this](const std::string& name) { node_.existing_data().reserve_for_adoption(name); }),
       waiting_opens_(consensus_, bootstrap_.gate(), node.existing_data(), adopter_) {
   if (databases_.on_delete() != vfs::OnDelete::kDrop) return;
 

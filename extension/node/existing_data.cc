@@ -83,6 +83,20 @@ void ExistingData::contest_name(const std::string& name) {
   wake();
 }
 
+void ExistingData::reserve_for_adoption(const std::string& name) {
+  raft::Node* node = known_parts().node;
+  if (node == nullptr) return;
+
+  const raft::NodeStatus status = node->recent_status();
+  const uint64_t self = status.identity.instance;
+  const bool is_announced =
+      std::ranges::count(reservations_.holders_of(name), self, &Reservations::Machine::instance) != 0;
+  if (is_announced || reservations_.is_partial(self)) return;
+
+  // This node needs no reservation, because its own opens adopt the file.
+  HolderNotices::send_once(*node, {self, status.address, raft::DataSummary::of({{name}})});
+}
+
 bool ExistingData::release_missing_machines() {
   const raft::NodeStatus status = known_parts().node->status();
   if (own_member(status) == nullptr) return false;

@@ -35,6 +35,8 @@ class ExistingData : public raft::LocalData {
   // With `awaits_open`, the node neither founds nor joins before `note_open`, because the open selects a file.
   void begin(const Parts& parts, bool awaits_open);
   void note_open(const vfs::OpenRequest& request);
+  // Keeps the members from using the database as an empty one if this node fails during its adoption. Blocks on the cluster.
+  void reserve_for_adoption(const std::string& name);
   // A node that is asked to restore comes before machines without selected files, because only the founder restores.
   void set_restores(bool restores) { survey_.set_restores(restores); }
   // Waits for the thread. Called after the consensus has stopped.

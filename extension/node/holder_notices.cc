@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/fields.h"
+#include "extension/node/node_condition.h"
 
 namespace dqlite::extension {
 namespace {
@@ -14,6 +15,11 @@ constexpr std::chrono::seconds kHolderNoticeTimeout{20};
 constexpr std::chrono::seconds kMaxHolderNoticeRetry{16};
 // The pause grows by this multiple of an attempt's time, during which the thread adopts no file.
 constexpr int kHolderNoticePauseFactor = 5;
+
+SharedBytes encode_notice(const raft::MachineData& holder) {
+  return std::make_shared<const Bytes>(
+      write_fields(kHolderNoticeTag, holder.instance, holder.address, holder.summary->bytes()));
+}
 
 }  // namespace
 
@@ -51,8 +57,7 @@ void HolderNotices::send(raft::Node& node) {
 // Returns true if every member has the notice.
 bool HolderNotices::deliver(raft::Node& node, Notice& notice) {
   const raft::MachineData& holder = notice.holder;
-  const auto question = std::make_shared<const Bytes>(
-      write_fields(kHolderNoticeTag, holder.instance, holder.address, holder.summary->bytes()));
+  const SharedBytes question = encode_notice(holder);
   const raft::NodeStatus status = node.status();
 
   bool is_complete = !status.members.empty();
@@ -70,6 +75,22 @@ bool HolderNotices::deliver(raft::Node& node, Notice& notice) {
 
   if (is_complete && holder.instance == status.identity.instance) reservations_.add(holder);
   return is_complete;
+}
+
+void HolderNotices::send_once(raft::Node& node, const raft::MachineData& holder) {
+  const SharedBytes question = encode_notice(holder);
+  const raft::NodeStatus status = node.recent_status();
+  std::vector<std::unique_ptr<raft::PendingAnswer>> of_voters;
+  std::vector<std::unique_ptr<raft::PendingAnswer>>
+      of_others;  // a distant replica would delay each file of an import
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.is_self || is_silent(each) || each.member.role == raft::MemberRole::kSpare) continue;
+    auto& answers = each.member.role == raft::MemberRole::kVoter ? of_voters : of_others;
+    answers.push_back(node.inquire(each.member.id, question, kHolderNoticeSilence));
+  }
+
+  const Deadline deadline = Clock::now() + kHolderNoticeSilence;
+  for (const auto& answer : of_voters) (void)answer->wait(deadline);
 }
 
 bool HolderNotices::is_notice(ByteView question) {

@@ -21,6 +21,8 @@ class HolderNotices {
   bool add(const raft::MachineData& holder);
   // One thread; blocks on the cluster. A notice about this machine is added here when all other members have it.
   void send(raft::Node& node);
+  // Gives a notice to the members that respond and get the Raft log, and waits for the answers of the voters.
+  static void send_once(raft::Node& node, const raft::MachineData& holder);
 
   static bool is_notice(ByteView question);
   // The caller has the reservations saved.

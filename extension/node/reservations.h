@@ -1,5 +1,5 @@
 // The names under which machines had plain files with data at the founding (raft/bootstrap/local_data.h), or at a later
-// start (holder_notices.h).
+// start or adoption (holder_notices.h).
 //
 // A reservation ends when the cluster has the database, when the file is gone, or when its machine has left the cluster. Each
 // member finds that out by itself, and keeps the rest in the node file `reserved`. The Raft log cannot hold them, because older

@@ -214,6 +214,7 @@ Status Adopter::commit_file(const OpenRequest& request, CommitPart& part, int ti
   change.page_count = found.page_count;
   // Another program must not write to the candidate until the outcome is known, so `file` stays open.
   set_committing(name, true);
+  if (reserve_) reserve_(name);
   Status committed = node_.commit({&part, 1}, {.timeout_ms = timeout_ms, .fence = request.fence});
   set_committing(name, false);
   return committed;

@@ -6,9 +6,10 @@
 //   1. a read barrier and the write lock show that the database has no page
 //   2. SQLite completes an interrupted write; the file is locked, checked and read
 //   3. the file is renamed to the candidate (vfs/replica/stray_files.h), and an empty file gets its name and mode
-//   4. the pages are committed, and applying them removes the candidate
+//   4. the name is reserved, the pages are committed, and applying them removes the candidate
 //
 // A failure before step 3 leaves the file under its name. After step 3, the next open starts again with the candidate.
+// The database is created by an earlier log entry than its pages, and the reservation keeps others from using it in between.
 // The first files of a new node are not copied: they become the initial state of the cluster [B8].
 //
 // Runs in the host, on the thread of the open. Other opens of the same name wait.
@@ -43,7 +44,11 @@ class Adopter {
   // Founds a cluster whose initial state is the requested file. False: the file must pass through the Raft log.
   using Found = std::function<Result<bool>(const OpenRequest&)>;
 
-  Adopter(HostAccess& node, Found found) : node_(node), found_(std::move(found)) {}
+  // Tells the other members that this machine has the content of the database. May be empty.
+  using Reserve = std::function<void(const std::string& name)>;
+
+  Adopter(HostAccess& node, Found found, Reserve reserve = {})
+      : node_(node), found_(std::move(found)), reserve_(std::move(reserve)) {}
 
   // True if an open must call `adopt` first, because it would show an empty database in place of a file.
   [[nodiscard]] bool is_needed(const std::string& name);
@@ -63,6 +68,7 @@ class Adopter {
 
   HostAccess& node_;
   const Found found_;
+  const Reserve reserve_;
   Mutex mutex_;
   Condition ended_;
   std::map<std::string, bool> running_ DQLITE_GUARDED_BY(mutex_);  // by name; true if it is committing

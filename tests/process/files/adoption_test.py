@@ -167,13 +167,29 @@ class AdoptionTest(ScratchTest):
         wait_until(lambda: (other.directory / "large.db").exists(), "the CREATE")
         follower.kill()
         whole = "SELECT count(*) FROM t"
-        self.assertRegex(str(other.value("large.db", whole)), f"^{LARGE_ROWS}$|no such table")
+        self.assertRegex(str(other.value("large.db", whole, "&timeout=300")), f"^{LARGE_ROWS}$|database is locked")
         follower = Program(self, follower.directory.name)
         self.open_node(follower)
         follower.answer()
         for program in (follower, leader, other):
             self.assertEqual(LARGE_ROWS, program.value("large.db", whole))
         self.assertEqual(["large.db"], follower.files("large.db"))
+
+    def test_the_database_of_a_leader_that_dies_during_its_adoption_is_not_used_as_an_empty_one(self):
+        leader, *others = self.form()
+        make(leader.directory / "large.db", "large", LARGE_ROWS).close()
+        leader.send(child.enter, leader.uri("large.db"))
+        wait_until(lambda: (others[0].directory / "large.db").exists(), "the CREATE")
+        leader.kill()
+        for program in others:
+            program.insist("DELETE FROM t")
+            program.run(child.enter, program.uri("large.db", "&timeout=300"), 1)
+            self.assertRegex(program.fails("CREATE TABLE t(x)")[1], "not replicated yet|already exists")
+
+        leader = Program(self, leader.directory.name)
+        self.open_node(leader)
+        leader.answer()
+        wait_until(lambda: others[0].value("large.db", "SELECT count(*) FROM t") == LARGE_ROWS, "the adoption")
 
     def test_stray_files_are_moved_aside_and_stop_nothing(self):
         programs = leader, writer, other = self.form()
