@@ -44,6 +44,8 @@ class SqlWords {
     return accept(".") ? next() : first;
   }
 
+  [[nodiscard]] std::string_view rest() const { return rest_; }
+
  private:
   bool skip(std::string_view prefix) {
     if (!rest_.starts_with(prefix)) return false;
@@ -95,5 +97,15 @@ class SqlWords {
 
   std::string_view rest_;
 };
+
+// Returns the end of an error message about the first statement at or after `offset`. It is empty if `script` has one line.
+inline std::string statement_location(std::string_view script, size_t offset) {
+  if (script.find('\n') == std::string_view::npos) return "";
+
+  SqlWords words(script.substr(offset));
+  words.skip_empty_statements();
+  script.remove_suffix(words.rest().size());
+  return " (in the statement at line " + std::to_string(std::ranges::count(script, '\n') + 1) + ")";
+}
 
 }  // namespace dqlite::base

@@ -19,7 +19,7 @@ Result<std::string> statements_of(const Invocation& invocation) {
   if (text.find('\0') != std::string::npos)
     return Status(Code::kInvalid, "the SQL text contains a NUL byte; save it as UTF-8");
   if (vfs::trimmed(text).empty()) return Status(Code::kInvalid, "no SQL statement was given");
-  std::string sql(vfs::trimmed(text));
+  const std::string sql(vfs::trimmed(text));
   if (is_argument && sql.ends_with(".sql") && sql.find(' ') == std::string::npos)
     return Status(Code::kInvalid, "'" + sql + "' is a file name, not SQL; did you mean: dqlite-ctl sql < " +
                                       base::shell_word(sql) + "?");
@@ -28,7 +28,7 @@ Result<std::string> statements_of(const Invocation& invocation) {
         Code::kInvalid,
         "'" + one_line(sql.substr(0, sql.find_first_of(" \r\n"))) +
             "' is a command of the sqlite3 shell, not SQL; for the tables, run: SELECT name, sql FROM sqlite_schema");
-  return sql;
+  return text.substr(0, text.find(sql) + sql.size());  // leading blank lines count in line numbers
 }
 
 }  // namespace

@@ -168,11 +168,15 @@ Status SqlConnection::run_script(const std::string& sql, const std::function<voi
   });
 
   for (const char* rest = sql.c_str(); *rest != '\0';) {
-    DQLITE_TRY(foreign_keys.before_statement({rest, sql.c_str() + sql.size()}));
+    const auto offset = static_cast<size_t>(rest - sql.c_str());
+    Status ready = foreign_keys.before_statement(std::string_view(sql).substr(offset));
     // SQLite forgets an interrupt between two statements.
-    DQLITE_TRY(check_not_stopped());
-    DQLITE_TRY_VALUE(const Table table, run_first(rest, {}));
-    take(table);
+    if (ready.is_ok()) ready = check_not_stopped();
+
+    const Result<Table> table = ready.is_ok() ? run_first(rest, {}) : ready;
+    if (!table.is_ok())
+      return {table.status().code(), table.status().message() + base::statement_location(sql, offset)};
+    take(*table);
   }
   return Status::ok();
 }

@@ -81,7 +81,12 @@ class ScriptCursor : public sqlite3_vtab_cursor {
   ScriptTable& table() { return *static_cast<ScriptTable*>(pVtab); }
   [[nodiscard]] bool is_after_statement() const { return row_ >= rows_.rows.size(); }
 
+  int fail_statement(int code, const std::string& message) {
+    return table().fail(code, message + base::statement_location(script_, offset_));
+  }
+
   int run_statement() {
+    offset_ = script_.size() - rest_.size();
     std::string statement;
     while (is_blank(statement) && !rest_.empty()) {
       statement = first_statement(rest_);
@@ -94,7 +99,7 @@ class ScriptCursor : public sqlite3_vtab_cursor {
     }
 
     if (const Status ready = foreign_keys_->before_statement(statement); !ready.is_ok())
-      return table().fail(failure_code_, ready.message());
+      return fail_statement(failure_code_, ready.message());
 
     ByteView answer;
     const std::optional<RemoteFailure> failure = send(statement, answer);
@@ -126,7 +131,7 @@ class ScriptCursor : public sqlite3_vtab_cursor {
   }
 
   int take_rows(const std::optional<RemoteFailure>& failure, ByteView message) {
-    if (failure) return table().fail(failure->code, failure->message);
+    if (failure) return fail_statement(failure->code, failure->message);
     Result<codec::ClientRows> decoded = codec::decode_rows(message);
     if (!decoded) return table().fail(SQLITE_ERROR, decoded.status().message());
     rows_ = std::move(*decoded);
@@ -137,6 +142,7 @@ class ScriptCursor : public sqlite3_vtab_cursor {
   std::string location_;
   std::string script_;
   std::string_view rest_;  // the statements that have not been sent
+  size_t offset_ = 0;      // of the running statement in `script_`
   std::unique_ptr<LeaderDatabase> leader_;
   bool is_connected_ = false;
   int failure_code_ = SQLITE_ERROR;  // of the last failure of query_flag()
