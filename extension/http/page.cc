@@ -223,10 +223,15 @@ std::string databases_html(LocalNode& node, const CommandContext& context) {
 std::string archive_html(LocalNode& node) {
   if (node.archiver() == nullptr) return "";
   const archive::ArchiveState state = node.archiver()->state();
+  std::string problem;
+  if (!state.problem.empty())
+    problem = "<tr><td colspan=\"4\"><strong>" + escaped(state.problem) + "</strong>\n";
+
   return "<h2>Archive</h2><table><tr><th>Location<th>Archived index<th>Lag<th>Newest base\n<tr><td>" +
          escaped(node.archiver()->location()) + "<td>" + std::to_string(state.index) + "<td>" +
          short_text(std::chrono::duration<double>(state.lag).count()) + "&nbsp;s<td>" +
-         (state.base_time ? archive::time_text(*state.base_time) + "&nbsp;UTC" : "none") + "\n</table>\n";
+         (state.base_time ? archive::time_text(*state.base_time) + "&nbsp;UTC" : "none") + "\n" + problem +
+         "</table>\n";
 }
 
 }  // namespace

@@ -184,6 +184,10 @@ void warn_of_renaming_link(Options& options) {
 void warn_of_values(const CommandLine& line, const vfs::Settings& inherited, Options& options) {
   for (const auto& [name, value] : line.values) {
     if (name != "listen" && name != "join" && name != "advertise" && name != "http") continue;
+    if (name != "http" && vfs::is_switch_word(vfs::lower_case(value)))
+      options.warnings.push_back(option_text(name) + " takes HOST:PORT, not '" + value +
+                                 "'; give an address, or omit the option");
+
     const std::string tidy = tidy_addresses(value);
     const bool lacks_commas =
         name == "join" && std::ranges::count(tidy, ',') > std::ranges::count(value, ',');

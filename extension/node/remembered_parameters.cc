@@ -11,6 +11,7 @@
 #include "raft/log/node_files.h"
 #include "raft/net/address.h"
 #include "raft/net/own_address.h"
+#include "vfs/options/parameter_names.h"
 
 namespace dqlite::extension {
 namespace {
@@ -148,6 +149,14 @@ Status RememberedParameters::store() const {
 }
 
 Status check_addresses(const vfs::OpenParameters& parameters) {
+  if (const std::string listen = parameters.listen.value_or("");
+      vfs::is_switch_word(vfs::lower_case(listen))) {
+    return {Code::kInvalid,
+            "invalid listen=" + listen +
+                " (--listen): expected an address, such as 127.0.0.1:9001; "
+                "if it is omitted, a new node uses no network, and an existing node keeps its address"};
+  }
+
   const auto check = [](const char* name, const std::optional<std::string>& typed, auto complete) {
     return typed ? complete(*typed).status().in(std::string(name) + "= in the URI") : Status::ok();
   };

@@ -2,6 +2,8 @@
 
 #include <sys/stat.h>
 
+#include <climits>
+
 #include "codec/base/event_log.h"
 #include "codec/command.h"
 #include "codec/page.h"
@@ -157,6 +159,14 @@ Status check_modes(const char* file_name) {
 }
 
 Status check_name(const std::string& name) {
+  constexpr size_t kMaxFileNameBytes = NAME_MAX - std::string_view("-journal").size();
+  if (const size_t size = split_path(name).name.size(); size > kMaxFileNameBytes) {
+    return {Code::kInvalid, "database name too long: the file name of '" + name + "' has " +
+                                std::to_string(size) +
+                                " bytes, which leaves no room for the ending -journal; use at most " +
+                                std::to_string(kMaxFileNameBytes) + " bytes"};
+  }
+
   const bool is_side_file = name.ends_with("-journal") || name.ends_with("-wal");
   if (name == kNodeOnly || (codec::is_database_name(name) && !is_side_file)) return Status::ok();
   return {Code::kInvalid,

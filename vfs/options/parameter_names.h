@@ -56,6 +56,11 @@ inline bool means_off(std::string_view word) {
   return word == "0" || word == "off" || word == "false" || word == "no";
 }
 
+// True if an address is meant to turn its parameter on or off, although it is a valid host name.
+inline bool is_switch_word(std::string_view word) {
+  return word == "none" || (word.size() > 1 && (means_on(word) || means_off(word)));
+}
+
 // Returns the name in the environment: DQLITE_LISTEN for `listen`.
 inline std::string variable_of(std::string_view name) {
   std::string variable = "DQLITE_";
