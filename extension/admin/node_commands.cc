@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <list>
 
+#include "codec/base/name_list.h"
 #include "codec/command.h"
 #include "extension/archive/archiver.h"
 #include "extension/archive/restore_plan.h"
@@ -13,6 +14,9 @@
 #include "extension/node/local_node.h"
 #include "raft/core/configuration.h"
 #include "raft/net/address.h"
+#include "raft/recovery/force_new_cluster.h"
+#include "vfs/file/move_aside.h"
+#include "vfs/replica/verification.h"
 
 namespace dqlite::extension {
 namespace {
@@ -95,10 +99,19 @@ Result<SqlRows> drop_named_database(LocalNode& node, const CommandCall& call) {
   return one_value(static_cast<int64_t>(index));
 }
 
+// True if the database is lost, or has corrupt pages that no other member can repair. A transaction cannot replace
+// such pages, because it needs their content.
+bool is_beyond_repair(LocalNode& node, vfs::Database& database, const CommandCall& call) {
+  if (is_lost(node.databases(), database, node.consensus().status())) return true;
+  if (database.id() == 0 || node.members() != vfs::Members::kAlone) return false;
+
+  const vfs::CopyFinding finding = vfs::verify_copy(database, call.is_cancelled);
+  return finding.wrong_pages != 0 || database.versions().file().state() == vfs::FileState::kOverwritten;
+}
+
 Result<SqlRows> tell_if_lost(LocalNode& node, const CommandCall& call) {
   const vfs::SharedDatabase database = node.databases().find_name(text_at(call.arguments, 0));
-  const bool has_no_copy =
-      database != nullptr && is_lost(node.databases(), *database, node.consensus().status());
+  const bool has_no_copy = database != nullptr && is_beyond_repair(node, *database, call);
   return one_value(static_cast<int64_t>(has_no_copy));
 }
 
@@ -106,19 +119,57 @@ Result<SqlRows> tell_if_lost(LocalNode& node, const CommandCall& call) {
 Result<SqlRows> drop_lost_database(LocalNode& node, const CommandCall& call) {
   const std::string name = text_at(call.arguments, 0);
   const vfs::SharedDatabase database = node.databases().find_name(name);
-  if (database == nullptr || !is_lost(node.databases(), *database, node.consensus().status()))
+  if (database == nullptr || !is_beyond_repair(node, *database, call))
     return Status(Code::kRefused,
                   "nothing was changed: a member may have a copy of " + name + " now; see dqlite_status");
+
+  // The drop leaves a file that the node has not recognized, and the next open would try to adopt it.
+  const vfs::DatabaseFile& file = database->versions().file();
+  vfs::Files& files = node.databases().files();
+  if (is_unusable(file.state()) && vfs::is_occupied(files, file.path())) {
+    DQLITE_TRY(node.access().read_barrier(call.deadline()));  // without a majority, nothing may change
+    DQLITE_TRY(vfs::move_aside(files, file.path(), file.path() + ".changed-"));
+  }
 
   DQLITE_TRY_VALUE(const uint64_t index,
                    drop_database(node, *database, DropCause::kInferred, call.deadline()));
   return one_value(static_cast<int64_t>(index));
 }
 
+// Reads all databases of this node. Returns sentences about the damaged ones, or an empty text.
+Result<std::string> describe_damage(LocalNode& node, const CommandCall& call) {
+  constexpr size_t kMaxDamagedNames = 20;
+  std::vector<std::string> names;
+  for (const vfs::SharedDatabase& database : node.databases().databases()) {
+    if (database->id() == 0) continue;
+
+    const vfs::CopyFinding finding = vfs::verify_copy(*database, call.is_cancelled);
+    if (call.is_cancelled()) return interrupted();
+    if (!finding.status.is_ok() && !database->is_dropped()) names.push_back(database->name());
+  }
+  if (!node.databases().catalog().check_complete().is_ok())
+    names.emplace_back("a database whose name is lost");
+  if (names.empty()) return std::string();
+
+  return "Missing or corrupt on this node: " + base::name_list(names, kMaxDamagedNames) +
+         ". Another member may have the last intact copy, so keep its directory until 'dqlite-ctl verify' succeeds here. "
+         "Save each such database there with 'dqlite-ctl backup FILE', and load it here after the recovery with "
+         "'dqlite-ctl restore FILE'.";
+}
+
+// A damaged database does not prevent the recovery, because the other databases need it.
 Result<SqlRows> recover_node(LocalNode& node, const CommandCall& call) {
-  const bool force = text_at(call.arguments, 0) == "force";
-  DQLITE_TRY_VALUE(std::string text, node.recover(force, call.deadline()));
-  return one_value(text);
+  if (text_at(call.arguments, 0) == "force") {
+    DQLITE_TRY_VALUE(const std::string damage, describe_damage(node, call));
+    DQLITE_TRY_VALUE(const std::string report, node.recover(true, call.deadline()));
+    return one_value(raft::with_damage(report, damage));
+  }
+
+  DQLITE_TRY_VALUE(const std::string plan, node.recover(false, call.deadline()));
+  if (!raft::describes_plan(plan)) return one_value(plan);
+
+  DQLITE_TRY_VALUE(const std::string damage, describe_damage(node, call));
+  return one_value(raft::with_damage(plan, damage));
 }
 
 Result<SqlRows> transfer_leadership(LocalNode& node, const CommandCall& call) {

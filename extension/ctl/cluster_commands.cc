@@ -244,6 +244,8 @@ Status found_cluster(const Invocation& invocation) {
 Status recover_cluster(const Invocation& invocation) {
   DQLITE_TRY(invocation.target.reach_node());
   if (!invocation.line.flags.contains("yes")) {
+    const Progress quietly("",
+                           [&invocation] { invocation.target.interrupt(); });  // the plan reads all databases
     DQLITE_TRY_VALUE(const Table plan, change_cluster(invocation.target, "dqlite_recover", "plan"));
     if (announces_refusal(plan.at(0, "plan").text)) return {Code::kRefused, plan.at(0, "plan").text};
     std::cerr << base::printable_utf8(in_command_words(plan.at(0, "plan").text, "")) << "\n";

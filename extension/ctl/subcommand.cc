@@ -84,7 +84,7 @@ constexpr Subcommand kSubcommands[] = {
      .details =
          "Shows what would be kept and what may be lost, and asks for confirmation. Stop the application here first.\n"
          "Keep other surviving machines running: the command refuses if one of them has newer data.\n"
-         "The other machines can rejoin only with empty directories. This is the only subcommand that starts the node\n"
+         "The other machines can rejoin only with empty directories. The command starts the node\n"
          "if it is not running. It waits as long as the node's own timeout says.",
      .example = "--database /var/lib/app/app.db",
      .run = recover_cluster},
@@ -136,7 +136,9 @@ constexpr Subcommand kSubcommands[] = {
      .options = {"archive", "at", "to"},
      .summary = "replace a database with a file, or write a past state from the archive to a file",
      .details =
-         "Checks FILE, asks for confirmation, and copies it in one transaction while the cluster runs.\n"
+         "Checks FILE, asks for confirmation, and copies it in one transaction. A dropped database is created again.\n"
+         "FILE is a backup, or a file that the node has kept: dqlite-node/dropped/*, *.aside-N or *.changed-N.\n"
+         "A stopped node is started for the restore, which needs a majority of the voters.\n"
          "After Ctrl-C the database is unchanged, unless the commit had begun.\n\n"
          "With --at it changes no database, but writes the state at MOMENT to the new file of --to. MOMENT is latest,\n"
          "a position, an age such as 10m, or a time such as '2026-12-26 14:02', which is UTC unless it has an offset.\n"

@@ -95,6 +95,25 @@ Status Target::attach_to_node() {
   return attached;
 }
 
+Status Target::start_stopped_node() {
+  DQLITE_TRY(check_directory(location_));
+  if (check_running(memory_, location_).is_ok()) return Status::ok();
+
+  may_host_ = true;
+  prepare_environment(may_host_, 0);
+  DQLITE_TRY(load_sqlite());  // the extension reads the variables whenever it is loaded
+  DQLITE_TRY(attach_to_node().in("cannot start the stopped node"));
+
+  const Progress progress("waiting for a leader", exit_interrupted);
+  const std::string sql = "SELECT dqlite_ctl_call(?, " + std::to_string(wait_ms()) + ", 'catch_up')";
+  const Status current = memory_.query(sql, {location_.directory}).status();
+  if (current.is_ok()) return Status::ok();
+
+  return {current.code(),
+          "the stopped node was started, but cannot write: " + current.message() +
+              "; start the application on a majority of the voters, or wait longer with --timeout"};
+}
+
 Result<Table> Target::query_health(const std::string& sql) {
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(wait_ms());
   const auto ask = [&](int64_t timeout_ms) {
@@ -150,6 +169,17 @@ Result<std::vector<std::string>> Target::database_names() {
 bool Target::may_go_without_names(const Status& failure) const {
   return !location_.database.empty() &&
          failure.code() == (location_.is_local() ? Code::kUnsupported : Code::kRefused);
+}
+
+bool Target::has_leader() {
+  const Result<Table> found = query_health(
+      "SELECT 1 FROM dqlite_ctl_health(?, ?) WHERE state = 'leader' OR (is_self AND state = 'follower')");
+  return found && !found->rows.empty();
+}
+
+Result<bool> Target::has_database(const std::string& name) {
+  DQLITE_TRY_VALUE(const std::vector<std::string> names, database_names());
+  return std::ranges::any_of(names, [&name](const std::string& each) { return is_listed_as(name, each); });
 }
 
 bool Target::has_no_database() {
@@ -218,20 +248,18 @@ Status Target::check_name(Database which, bool& is_new) {
   if (std::ranges::any_of(*names, [&name](const std::string& each) { return is_listed_as(name, each); }))
     return Status::ok();
   if (which == Database::kOnlyOrNew && names->empty()) {
-    // The first write on a local node without a cluster would found one.
-    const Result<Table> leader = query_health("SELECT 1 FROM dqlite_ctl_health(?, ?) WHERE state = 'leader'");
-    is_new = leader && !leader->rows.empty();
+    is_new = has_leader();
     if (is_new) return Status::ok();
   }
   const std::string nearest = nearest_name(name, *names);
   std::string advice =
       names->empty() ? "it has no databases yet." : "its databases are " + listed(*names, "and") + ".";
   if (!nearest.empty()) advice = "did you mean " + base::shell_word(nearest) + "?";
-  return {Code::kNotFound, "the cluster has no database " + name +
-                               ": it was dropped, or the name is mistyped; " + advice +
-                               " To create it from a backup, copy the backup to " +
-                               (location_.is_local() ? file : "the directory of a node") +
-                               " as the application's user, and open it"};
+  return {
+      Code::kNotFound,
+      "the cluster has no database " + name + ": it was dropped, or the name is mistyped; " + advice +
+          " To create it from a backup, run on a member of a cluster that has a leader: dqlite-ctl restore FILE --database " +
+          base::shell_word(location_.is_local() ? file : "DIRECTORY/" + name)};
 }
 
 Status Target::open_database(Database which) {
@@ -242,6 +270,7 @@ Status Target::open_database(Database which) {
 
 bool Target::is_database_lost() {
   if (!is_attached_ || location_.database.empty()) return false;
+  const Progress progress("checking " + one_line(location_.database), [this] { memory_.interrupt(); });
   const Result<Table> answer = call("is_lost", "is_lost", {base::sql_literal(location_.database)});
   return answer && answer->at(0, "is_lost").text == "1";
 }

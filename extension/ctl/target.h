@@ -49,6 +49,15 @@ class Target {
   Result<Table> call(const std::string& function, const std::string& column,
                      const std::vector<std::string>& arguments = {}, Duration duration = Duration::kUsual);
 
+  // Runs the local node in this process if no other process does, and then waits until it has the cluster's data. Must
+  // precede every other contact.
+  Status start_stopped_node();
+  void set_database(std::string name) { location_.database = std::move(name); }
+  // True if the node knows a leader. Otherwise, the first write on a node without a cluster would found one.
+  bool has_leader();
+  // True if `name` is among the `database_names`.
+  Result<bool> has_database(const std::string& name);
+
   // Gives a local database that is opened later the highest max_transaction.
   void lift_transaction_limit() { limits_transactions_ = false; }
   // Must succeed before the functions below are called. kNotFound: there is no such database, or no node.
@@ -56,7 +65,7 @@ class Target {
   // True if no reachable member has a usable copy of the database that `open_database` has chosen, even if that call has
   // failed. False if the node is remote, or too old to tell.
   bool is_database_lost();
-  // Opens the chosen database again after its drop. The first write creates it.
+  // Opens the chosen database although the cluster does not have it. The first write creates it.
   Status open_new_database() { return open_chosen(true); }
   // As `open_database` with kAny, followed by one statement, which is shown as `activity`. Tries another
   // database if the chosen one is dropped meanwhile.

@@ -6,6 +6,7 @@
 
 #include "extension/admin/health_rows.h"
 #include "extension/admin/import_commands.h"
+#include "extension/admin/leader_commands.h"
 #include "extension/admin/lock_commands.h"
 #include "extension/admin/node_commands.h"
 #include "extension/client/port_probe.h"
@@ -44,9 +45,10 @@ Result<SqlRows> owner_of_port(sqlite3* handle, const SqlRow& arguments) {
 
 Result<SqlRows> call_in_directory(sqlite3* handle, const SqlRow& arguments) {
   InterruptProbe probe(handle);
-  for (const AdminCommand* command : {&kFoundCommand, &kRecoverCommand, &kTransferCommand, &kRemoveCommand,
-                                      &kRoleCommand, &kCheckpointCommand, &kDropCommand, &kIsLostCommand,
-                                      &kDropLostCommand, &kUnreplicatedCommand, &kSwitchoverCommand}) {
+  for (const AdminCommand* command :
+       {&kFoundCommand, &kRecoverCommand, &kTransferCommand, &kRemoveCommand, &kRoleCommand,
+        &kCheckpointCommand, &kDropCommand, &kIsLostCommand, &kDropLostCommand, &kUnreplicatedCommand,
+        &kSwitchoverCommand, &kCatchUpCommand}) {
     if (text_at(arguments, 2) != command->name) continue;
     DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(text_at(arguments, 0)));
     const auto* timeout_ms = value_at<int64_t>(arguments, 1);

@@ -65,6 +65,10 @@ Status check_best_survivor(const NewClusterPlan& plan);
 // Texts about the plan: what would be done, and what was done, with the id of the new cluster.
 std::string text_of_proposal(const NewClusterPlan& plan);
 std::string text_of_report(const NewClusterPlan& plan, const ClusterId& cluster);
+// True if `answer` has one of these texts, and is no refusal.
+bool describes_plan(const std::string& answer);
+// Returns `answer` without the promise to keep everything, and with the sentences of `damage` before its advice.
+std::string with_damage(std::string answer, const std::string& damage);
 
 Result<ClusterId> random_cluster_id();
 // Returns the id of a cluster that replaces `former`. Its low half is the checksum of its random high half and `former`.

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "codec/base/log_queue.h"
+#include "codec/base/quoting.h"
 #include "codec/fields.h"
 #include "vfs/database/backup.h"
 
@@ -195,16 +196,16 @@ std::string DroppedCopies::warning() {
   if (copies_.empty()) return "";
   const Copy& newest = copies_.rbegin()->second;
   const std::string original = node_directory_.substr(0, node_directory_.rfind('/') + 1) + newest.database;
-  return newest.database +
-         " was dropped because its file was deleted on a member with on_delete=drop, or because "
-         "it was restored while this member was unreachable; to bring it back within a day, copy " +
-         path_of(newest.file_name) + " to " + original +
-         " (or to another name, if that is in use again) and open it" +
-         (newest.file_name.ends_with(kIncompleteSuffix) ? ", unless another member has a complete copy"
-                                                        : "") +
-         (copies_.size() == 1
-              ? ""
-              : "; " + directory() + " has " + std::to_string(copies_.size()) + " such copies");
+  std::string text = newest.database +
+                     " was dropped because its file was deleted on a member with on_delete=drop, or because "
+                     "it was restored while this member was unreachable or had a corrupt copy";
+  if (copies_.size() > 1)
+    text += "; " + directory() + " has " + std::to_string(copies_.size()) + " such copies";
+  if (newest.file_name.ends_with(kIncompleteSuffix))
+    text += "; the kept copy may be incomplete, so prefer that of another member";
+
+  return text + "; to bring it back within a day, in place of any newer data, run: dqlite-ctl restore " +
+         base::shell_word(path_of(newest.file_name)) + " --database " + base::shell_word(original);
 }
 
 }  // namespace dqlite::vfs

@@ -303,9 +303,12 @@ bool Repairer::resync_copy(Database& database, Difference& difference) {
     base::queue_log("cannot fetch " + path + " from another member yet: " + resynced.message());
   difference.obstacle = resynced;
   // After a failed write or sync, nothing else on that disk can be trusted either. A node that has neither another
-  // member nor another database loses nothing by stopping, and a restart rebuilds its copy from the log.
+  // member nor another database loses nothing by stopping, and a restart rebuilds its copy from the log. That
+  // needs an intact file. Without one, the node keeps running, so that it can commit a restore.
+  const std::optional<Page> corrupt = next_after(Page{database.shared_from_this(), 0});
+  const bool has_intact_file = difference.was_served && !(corrupt && corrupt->first.get() == &database);
   const bool has_nothing_else = resynced.code() == Code::kRefused && databases_.databases().size() == 1;
-  if (has_nothing_else || !database.versions().file().failure().is_ok()) {
+  if ((has_nothing_else && has_intact_file) || !database.versions().file().failure().is_ok()) {
     const Status reason(Code::kCorrupt,
                         difference.reason.message() +
                             "; the database cannot be fetched from another member: " + resynced.message());

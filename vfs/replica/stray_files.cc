@@ -50,14 +50,9 @@ std::string advice_to_replace(Files& files, const std::string& path, const std::
 }
 
 // Returns the end of a warning about a name that the cluster does not have.
-std::string advice_to_import(Files& files, const std::string& path, const std::string& aside) {
-  std::string command;
-  for (const char* suffix : {"-wal", "-journal", ""}) {
-    if (!files.path_info(aside + suffix).is_ok()) continue;
-    command += "mv -n " + base::shell_word(aside + suffix) + " " + base::shell_word(path + suffix) + " && ";
-  }
-  return std::string(kEndOfWarning) + "; to make it a database of the cluster, run: " + command +
-         "dqlite-ctl import " + base::shell_word(path) + " --database " + base::shell_word(path);
+std::string advice_to_create(const std::string& path, const std::string& aside) {
+  return std::string(kEndOfWarning) + "; to make it a database of the cluster, run: dqlite-ctl restore " +
+         base::shell_word(aside) + " --database " + base::shell_word(path);
 }
 
 }  // namespace
@@ -109,8 +104,9 @@ Status StrayFiles::load_directory(const std::string& prefix) {
 
     const std::string path = directory_ + "/" + former;
     const std::string aside = directory_ + "/" + name;
-    const auto advice = catalog_.find_name(former) != nullptr ? advice_to_replace : advice_to_import;
-    std::string message = aside + " was moved aside, and is not replicated" + advice(files_, path, aside);
+    std::string message = aside + " was moved aside, and is not replicated";
+    message += catalog_.find_name(former) != nullptr ? advice_to_replace(files_, path, aside)
+                                                     : advice_to_create(path, aside);
     const MutexLock lock(mutex_);
     notices_[aside] = std::move(message);
   }
@@ -279,7 +275,7 @@ Status StrayFiles::keep_unlisted(const std::string& name) {
   note(path, aside,
        path + " was moved to " + aside +
            ", because another member neither has that database nor a record of its drop" +
-           advice_to_import(files_, path, aside));
+           advice_to_create(path, aside));
   return Status::ok();
 }
 
@@ -292,7 +288,7 @@ void StrayFiles::keep_dropped(const std::string& name) {
       path, *aside,
       name +
           " was dropped because its file was deleted on a member with on_delete=drop; its last checkpoint is in " +
-          *aside + advice_to_import(files_, path, *aside));
+          *aside + advice_to_create(path, *aside));
 }
 
 // A large candidate that awaits its comparison belongs to a database that exists.

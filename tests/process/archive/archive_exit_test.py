@@ -464,16 +464,16 @@ class RepairTest(SlowStoreTest):
         self.assertIn("old.db.part already exists", done.stderr)
         self.assertEqual("mine", (self.directory / "old.db.part").read_text())
 
-    def test_a_restore_into_a_dropped_database_names_the_cause_and_a_remedy_that_works(self):
+    def test_a_command_on_a_dropped_database_names_the_cause_and_a_remedy_that_works(self):
         host, tenant = self.found(), self.found(URI.replace("app.db", "tenant.db"))
         tenant.insert(1)
         tenant.sql("SELECT dqlite_backup('backup.db')")
         tenant.end()
         host.sql("SELECT dqlite_drop('tenant.db')")
         where = "--database", "n1/tenant.db"
-        for command in (("restore", "backup.db", "--yes"), ("backup", "other.db"), ("sql", "SELECT 1")):
-            self.assertRegex(self.execute(CTL, *command, *where).stderr, "no database tenant.db: it was dropped.*copy the backup to .*/n1/tenant.db")
-        (self.directory / "n1/tenant.db").write_bytes((self.directory / "backup.db").read_bytes())
+        for command in (("backup", "other.db"), ("sql", "SELECT 1")):
+            self.assertRegex(self.execute(CTL, *command, *where).stderr, "no database tenant.db: it was dropped.*restore FILE --database .*/n1/tenant.db")
+        self.assertEqual("", self.execute(CTL, "restore", "backup.db", "--yes", *where).stderr)
         self.assertEqual(["x", "1"], self.execute(CTL, "sql", "SELECT x FROM t", *where).stdout.split())
 
     def test_a_write_only_key_fails_the_first_write_with_its_cause(self):

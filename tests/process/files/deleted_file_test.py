@@ -131,7 +131,8 @@ class DeletedFileTest(ClusterTest):
             wait_until(lambda: "to bring it back" in (node.status("warning") or "") and node.sql(DATABASES) == ["app.db"], "the drop")
             copy, = (self.directory / name / "dqlite-node" / "dropped").iterdir()
             self.assertEqual(["1"], self.stock(copy, "SELECT x FROM old"))
-        shutil.copyfile(*re.search(r"copy (\S+) to (\S+)", leader.status("warning")).groups())
+        command = re.search(r"dqlite-ctl (restore \S+ --database [^\s;]+)", leader.status("warning"))[1]
+        subprocess.run([CTL, *command.split(), "--yes"], check=True, capture_output=True)
         self.assertEqual([1], self.once(leader, "n1/tenant.db", "SELECT x FROM old"))
 
     def move_after_commit(self, host, target):

@@ -436,7 +436,7 @@ class MovedAsideTest(ExistingFilesTest):
     def test_command_brings_back_a_name_that_the_cluster_lacks(self):
         self.crashed("n1/old tenant.db.aside-1", "mine")
         self.serve("n1")
-        self.follow(self.errors())
+        self.follow(self.errors(), "--yes")
         self.assertEqual((["old tenant.db"], ["mine"]), (self.replicated(), self.values("n1/old tenant.db")))
 
     def test_file_without_tables_is_not_offered_as_the_database(self):

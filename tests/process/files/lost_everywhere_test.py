@@ -1,5 +1,6 @@
 """Members whose files were all changed or deleted while they were down, and members whose directories were moved by copying."""
 
+import os
 import re
 import shutil
 import subprocess
@@ -161,3 +162,33 @@ class MovedMemberTest(StoppedClusterTest):
 
         self.expect_rows(self.cluster.node("n3"), [7])
         self.assertEqual(["0"], self.stock("n3/app.db.changed-1", "SELECT x FROM t"))
+
+
+class DamagedSurvivorTest(StoppedClusterTest):
+    def check_recovery(self, damage):
+        self.form()
+        self.output(CTL, "backup", "backup.db", "--database", "n1")
+        self.cluster.node("n1").insist("PRAGMA wal_checkpoint(TRUNCATE)")
+        for node in self.cluster.running().values():
+            node.kill()
+        damage()
+
+        for options in ((), ("--yes",)):
+            done = self.execute(CTL, "recover", "--database", "n1", *options)
+            self.assertIn("Missing or corrupt on this node: app.db.", done.stdout + done.stderr)
+            self.assertNotIn("everything", done.stdout + done.stderr)
+        self.output(CTL, "restore", "backup.db", "--database", "n1/app.db", "--yes")
+        self.expect_rows(self.idle().enter("file:n1/app.db?vfs=dqlite"), [7])
+
+    def test_recovery_names_a_missing_database(self):
+        self.check_recovery(self.database.unlink)
+
+    def test_recovery_names_a_corrupt_database(self):
+        def corrupt():
+            before = self.database.stat()
+            with open(self.database, "r+b") as file:
+                file.seek(5000)
+                file.write(b"corrupt")
+            os.utime(self.database, ns=(before.st_atime_ns, before.st_mtime_ns))
+
+        self.check_recovery(corrupt)

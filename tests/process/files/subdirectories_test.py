@@ -145,7 +145,7 @@ class SubdirectoriesTest(SharingTest):
         self.remove("n1/eu/gone")
         wait_until(lambda: host.sql(NAMES) == ["app.db", "eu/old/a.db"], "the drops", TIMEOUT_S)
         wait_until(lambda: "such copies" in (host.status("warning") or ""), "the warning", TIMEOUT_S)
-        self.assertRegex(host.status("warning"), r"dropped/eu%2Fgone%2F[ab].db.\d+ to .*/n1/eu/gone/[ab].db")
+        self.assertRegex(host.status("warning"), r"dropped/eu%2Fgone%2F[ab].db.\d+'? --database .*/n1/eu/gone/[ab].db")
         for row in range(2, 10):
             use(host, "n1/eu/old/a.db", f"INSERT INTO t VALUES({row})")
         (self.directory / "n1/eu/old").rename(self.directory / "n1/new")

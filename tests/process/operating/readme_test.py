@@ -66,6 +66,7 @@ class ReadmeTest(NetworkMachinesTest):
         self.assertEqual("hello\n", machine.run(lose_the_disk))
         self.assertRegex(machine.run(restore), r" t +0 +0 +1 ")
         self.assertEqual("hello\n", machine.run("sqlite3 before.db 'SELECT x FROM t'"))
+        self.assertEqual("hello\n", machine.run("dqlite-run --database data/app.db -- sqlite3 data/app.db 'SELECT x FROM t'"))
 
     def deploy(self, before_start=lambda first: None):
         """Follows the steps up to the start of the services. Returns the machines, and the commands of the remaining steps."""
