@@ -188,6 +188,7 @@ struct NodeStatus {
   std::string log_full;
   // The warning about a member that has left by a forced recovery, or empty (raft/membership/departures.h).
   std::string departure;
+  bool was_rolled_back = false;  // true if other members have shown that the directory is an older copy
   bool lacks_founders =
       false;  // true if a new cluster waits for machines, and `found_without_missing` would end that
   bool may_recover =

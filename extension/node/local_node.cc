@@ -342,6 +342,7 @@ void LocalNode::check_health() {
     const Health health = assess_health(facts);
     consensus_->set_fitness(health.fitness);
     monitor_.report_removal(facts.status);
+    monitor_.report_rollback(directory(), facts.status);
     monitor_.report_losses(*databases_, facts);
     if (base::is_logging()) monitor_.log_warnings(*databases_, health);
     if (health.fitness == raft::Fitness::kFit) leader_balancer_->check(facts.status);
@@ -418,6 +419,7 @@ void LocalNode::stop_for_successor(Deadline deadline) {
 }
 
 void LocalNode::stop_as_last(Deadline deadline) {
+  monitor_.report_rollback(directory(), consensus_->status());  // a short program ends before a health check
   opener_->drop_deleted_at_exit(deadline);
   const Deadline applied = part_of_time(deadline, 1, inherits_guests_ ? 2 : 4);
   const Deadline stopped = part_of_time(deadline, 5, 8);

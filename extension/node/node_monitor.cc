@@ -54,6 +54,13 @@ std::string loss_everywhere(vfs::Database& database, const Status& fault) {
          base::shell_word(database.versions().file().path());
 }
 
+std::string rollback_warning(const std::string& directory) {
+  return directory +
+         " was replaced by an older copy, as from a backup; that restores no database, because the node "
+         "catches up with the other members; this warning ends at the next start; " +
+         vfs::advice_to_restore(directory + "/NAME");
+}
+
 }  // namespace
 
 std::vector<NodeMonitor::Sample> NodeMonitor::history() {
@@ -67,6 +74,7 @@ void NodeMonitor::add_facts(vfs::DatabaseSet& databases, HealthFacts& facts) con
         databases.paths().node_directory +
         " was deleted or moved while the node was running; move it back, or stop the process");
   }
+  if (facts.status.was_rolled_back) facts.warnings.push_back(rollback_warning(facts.directory));
   if (!has_data_) has_data_ = databases.has_data();
   facts.is_empty = !has_data_;
   bool has_own_fault = false;
@@ -170,6 +178,11 @@ void NodeMonitor::report_removal(const raft::NodeStatus& status) {
   const std::string warning = removed_replica_warning(status);
   if (!warning.empty() && !std::exchange(has_reported_removal_, true))
     vfs::report_warning_to_launcher(warning);
+}
+
+void NodeMonitor::report_rollback(const std::string& directory, const raft::NodeStatus& status) {
+  if (status.was_rolled_back && !has_reported_rollback_.exchange(true))
+    vfs::report_warning_to_launcher(rollback_warning(directory));
 }
 
 void NodeMonitor::report_losses(vfs::DatabaseSet& databases, const HealthFacts& facts) {

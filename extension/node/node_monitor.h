@@ -41,6 +41,9 @@ class NodeMonitor {
   // Has dqlite-run say once that no member can provide a database.
   void report_losses(vfs::DatabaseSet& databases, const HealthFacts& facts);
 
+  // Has dqlite-run say once that the cluster undoes the return to an older directory. Any thread.
+  void report_rollback(const std::string& directory, const raft::NodeStatus& status);
+
   // The oldest comes first.
   [[nodiscard]] std::vector<Sample> history();
   // Adds what is wrong with the node's directory and its databases.
@@ -65,6 +68,7 @@ class NodeMonitor {
   std::set<std::string> reported_losses_;
   std::string last_checked_;
   std::vector<vfs::SharedDatabase> troubled_;  // owned here, so that they stay among the recent databases
+  std::atomic<bool> has_reported_rollback_{false};
   std::atomic<bool> has_directory_{true};
   mutable std::atomic<bool> has_data_{
       false};  // it never becomes false again, and asking for it lists all databases

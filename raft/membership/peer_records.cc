@@ -80,6 +80,7 @@ void PeerRecords::tick() {
 }
 
 void PeerRecords::found_out(const Restored& restored) {
+  was_rolled_back_ = true;
   restored_ = RepairMarker{restored.vote_suspended_below, restored.reason, true};
   note_restored();
 }

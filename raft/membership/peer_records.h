@@ -57,6 +57,8 @@ class PeerRecords {
   // Message for the status on what keeps this member from leading, or was lost before it led; empty:
   // nothing.
   [[nodiscard]] std::string trouble() const;
+  // True if `found_out` has been called.
+  [[nodiscard]] bool was_rolled_back() const { return was_rolled_back_; }
 
  private:
   void listen(const net::Hello& hello);
@@ -74,6 +76,7 @@ class PeerRecords {
   std::set<NodeId> shorter_;              // voters that came back without what was committed at the start
   std::optional<RepairMarker> restored_;  // until its marker is written
   uint64_t start_to_be_ = 0;              // boot counter to be taken; 0: it keeps its own
+  bool was_rolled_back_ = false;
   bool is_noting_ = false;
   int ticks_unnoted_ = 0;
   int ticks_ = 0;

@@ -320,6 +320,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.warning = own_trouble();
   status.departure = removed_ ? "" : departures_.warning();
   status.lacks_entries = !damage_.empty() || (!removed_ && !peer_records_.trouble().empty());
+  status.was_rolled_back = peer_records_.was_rolled_back();
   status.corruption = corruption_;
   status.log_full = space_.is_full() ? space_.trouble() : "";
   std::tie(status.snapshot_received, status.snapshot_size) = receiver_.progress();

@@ -16,12 +16,24 @@ std::string stale_move_warning(const std::string& path, const Status& cause) {
          cause.message() + "; make a complete copy with dqlite_backup()";
 }
 
+std::string overwritten_warning(const std::string& path) {
+  return path +
+         " was overwritten while the node was running; that content is not replicated, and the copy of any "
+         "other member replaces it; " +
+         advice_to_restore(path);
+}
+
 }  // namespace
 
 std::string restored_warning(const std::string& path, const std::string& name, const std::string& why_kept) {
   return path + " was deleted while the node was running, and has been recreated with all its data" +
          (why_kept.empty() ? "" : " because " + why_kept) + "; to delete a database, call dqlite_drop(" +
          base::sql_literal(name) + ")" + (why_kept.empty() ? ", or start the node with on_delete=drop" : "");
+}
+
+std::string advice_to_restore(const std::string& path) {
+  return "to return to a backup on all members, copy its database file elsewhere, and run: dqlite-ctl restore FILE --database " +
+         base::shell_word(path);
 }
 
 Status FileWatcher::check(Deadline deadline) {
@@ -79,7 +91,8 @@ Status FileWatcher::check_now() {
           : Status(
                 Code::kRefused,
                 versions_.file().path() +
-                    " was deleted or moved with its directory while the node was running; move it back, or stop the process");
+                    " was deleted or moved with its directory while the node was running; move it back, or stop the process; " +
+                    advice_to_restore(versions_.file().path()));
   std::string warning;
   if (restored && *restored) {
     on_restored_();
@@ -89,6 +102,19 @@ Status FileWatcher::check_now() {
     base::queue_log(warning);
     report_warning_to_launcher(warning);
   }
+
+  // The repair would otherwise undo a program's own restore without a trace.
+  const bool is_overwritten = versions_.file().state() == FileState::kOverwritten;
+  if (!std::exchange(was_overwritten_, is_overwritten) && is_overwritten) {
+    const std::string message = overwritten_warning(versions_.file().path());
+    base::queue_log(message);
+    report_warning_to_launcher(message);
+  }
+
+  const bool is_replaced = !restored.is_ok() && versions_.file().locate() == FileState::kReplaced;
+  if (!std::exchange(was_replaced_, is_replaced) && is_replaced)
+    report_warning_to_launcher(restored.status().message());
+
   // Whoever has moved a foreign file away, as the error advised, expects the database to come back.
   const bool is_expected =
       std::exchange(was_refused_, restored.status().code() == Code::kRefused) && completion_;

@@ -16,6 +16,9 @@ namespace dqlite::vfs {
 std::string restored_warning(const std::string& path, const std::string& name,
                              const std::string& why_kept = "");
 
+// Returns the advice for a user who has put a backup in place of the database at `path`.
+std::string advice_to_restore(const std::string& path);
+
 class FileWatcher {
  public:
   // `on_restored` is called when a new file has replaced a deleted one.
@@ -85,6 +88,9 @@ class FileWatcher {
   Result<bool> completion_ DQLITE_GUARDED_BY(file_mutex_) =
       false;                                                 // of `complete_`, since the file had its name
   bool was_refused_ DQLITE_GUARDED_BY(file_mutex_) = false;  // the last attempt to restore it
+  // What the last check found, so that each incident is reported once.
+  bool was_overwritten_ DQLITE_GUARDED_BY(file_mutex_) = false;
+  bool was_replaced_ DQLITE_GUARDED_BY(file_mutex_) = false;
   Mutex mutex_;
   std::string notice_ DQLITE_GUARDED_BY(mutex_);
   Status error_ DQLITE_GUARDED_BY(mutex_);

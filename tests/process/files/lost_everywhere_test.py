@@ -192,3 +192,35 @@ class DamagedSurvivorTest(StoppedClusterTest):
             os.utime(self.database, ns=(before.st_atime_ns, before.st_mtime_ns))
 
         self.check_recovery(corrupt)
+
+
+class OwnRestoreTest(StoppedClusterTest):
+    """A program puts its own backup in place of the files of a member."""
+
+    def setUp(self):
+        super().setUp()
+        self.form()
+        self.stop("n1")
+        self.output("cp", "-a", "n1", "backup")
+        self.server = self.serve("n1")
+        self.output(CTL, "wait", "--database", "n1")
+        self.output(CTL, "sql", "INSERT INTO t VALUES(8); SELECT dqlite_checkpoint()", "--database", "n1", "--timeout", "60s")
+
+    def check_reported(self, text):
+        self.assertRegex(self.wait_for_message("n1", text), text + ".*dqlite-ctl restore")
+        wait_until(lambda: self.execute(CTL, "sql", "SELECT sum(x) FROM t", "--database", "n1").stdout.split()[-1:] == ["15"], "the rows")
+
+    def test_replaced_directory_is_reported(self):
+        (self.directory / "n1").rename(self.directory / "former")
+        (self.directory / "backup").rename(self.directory / "n1")
+        self.wait_for_message("n1", "dqlite-ctl restore")
+        self.server.terminate()
+        self.server.wait()
+
+        self.serve("n1")
+        self.check_reported("replaced by an older copy")
+        self.assertRegex(self.execute(CTL, "status", "--database", "n1").stdout, "older copy.*dqlite-ctl restore")
+
+    def test_overwritten_file_is_reported(self):
+        self.output("cp", "backup/app.db", "n1/app.db")
+        self.check_reported("was overwritten")
