@@ -266,8 +266,8 @@ class Node {
   // Makes this member a cluster of one that keeps what it holds (raft/recovery/force_new_cluster.h), if `force`
   // is set and no majority of its voters answers. It may write on return, unless the text says that it must
   // be started again first. Without `force` nothing is changed. The text says what was done, or would be:
-  // what is kept, and what may be lost.
-  virtual Result<std::string> recover(bool force, Deadline deadline) = 0;
+  // what is kept, and what may be lost. It includes `damage`, which has sentences about the unusable databases.
+  virtual Result<std::string> recover(bool force, Deadline deadline, const std::string& damage = "") = 0;
   // Hands leadership and the vote over, and ends the threads as far as the deadline allows. Safe at
   // process exit and from inside a statement: never joins a thread past the deadline.
   virtual void stop(Deadline deadline) = 0;

@@ -14,7 +14,6 @@
 #include "extension/node/local_node.h"
 #include "raft/core/configuration.h"
 #include "raft/net/address.h"
-#include "raft/recovery/force_new_cluster.h"
 #include "vfs/file/move_aside.h"
 #include "vfs/replica/verification.h"
 
@@ -159,17 +158,10 @@ Result<std::string> describe_damage(LocalNode& node, const CommandCall& call) {
 
 // A damaged database does not prevent the recovery, because the other databases need it.
 Result<SqlRows> recover_node(LocalNode& node, const CommandCall& call) {
-  if (text_at(call.arguments, 0) == "force") {
-    DQLITE_TRY_VALUE(const std::string damage, describe_damage(node, call));
-    DQLITE_TRY_VALUE(const std::string report, node.recover(true, call.deadline()));
-    return one_value(raft::with_damage(report, damage));
-  }
-
-  DQLITE_TRY_VALUE(const std::string plan, node.recover(false, call.deadline()));
-  if (!raft::describes_plan(plan)) return one_value(plan);
-
+  const bool force = text_at(call.arguments, 0) == "force";
   DQLITE_TRY_VALUE(const std::string damage, describe_damage(node, call));
-  return one_value(raft::with_damage(plan, damage));
+  DQLITE_TRY_VALUE(const std::string text, node.recover(force, call.deadline(), damage));
+  return one_value(text);
 }
 
 Result<SqlRows> transfer_leadership(LocalNode& node, const CommandCall& call) {

@@ -355,7 +355,7 @@ vfs::Members LocalNode::members() {
   return consensus_->status().members.size() == 1 ? vfs::Members::kAlone : vfs::Members::kSeveral;
 }
 
-Result<std::string> LocalNode::recover(bool force, Deadline deadline) {
+Result<std::string> LocalNode::recover(bool force, Deadline deadline, const std::string& damage) {
   // A failed node has what it could read of its damaged log in memory only, and the new log may have to begin
   // after the files.
   if (force && consensus_->node_state() == raft::NodeState::kPoisoned) {
@@ -364,7 +364,7 @@ Result<std::string> LocalNode::recover(bool force, Deadline deadline) {
       return saved.in("cannot checkpoint the readable part of the Raft log before the forced recovery");
   }
   const raft::ClusterId former = consensus_->status().identity.cluster_id;
-  Result<std::string> text = consensus_->recover(force, deadline);
+  Result<std::string> text = consensus_->recover(force, deadline, damage);
   Status opened = force && text ? founding_gate_->open() : Status::ok();
   if (force && text && opened && archive_) opened = expect_new_cluster(former);
   return opened ? text : opened;

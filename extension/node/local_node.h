@@ -118,7 +118,7 @@ class LocalNode {
   // Checks that the URI of a further open, in this process or in a guest, fits the running node.
   Status check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin);
   // Makes this node a cluster of one: see raft::Node::recover.
-  Result<std::string> recover(bool force, Deadline deadline);
+  Result<std::string> recover(bool force, Deadline deadline, const std::string& damage);
 
   // Logs an event of this start. The first one stays a warning of the node.
   void add_notice(const std::string& notice);

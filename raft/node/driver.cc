@@ -394,9 +394,9 @@ void Driver::propose(Proposal proposal) {
   parts_.applier.dropped({proposal.id, 0}, refusal());
 }
 
-void Driver::recover(bool force, const NewClusterCompletion& completion) {
+void Driver::recover(bool force, const std::string& damage, const NewClusterCompletion& completion) {
   if (is_ended()) return completion->complete(end_reason_);
-  if (recovery_) return recovery_->begin(force, completion);
+  if (recovery_) return recovery_->begin(force, damage, completion);
   if (joiner_.is_joining()) {
     return completion->complete(Status(
         Code::kRefused, refusal().message() +

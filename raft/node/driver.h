@@ -89,7 +89,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void join(const net::Addresses& targets, IndexCompletion completion);
   void found_without_missing(StatusCompletion completion);
   void propose(Proposal proposal);
-  void recover(bool force, const NewClusterCompletion& completion);
+  void recover(bool force, const std::string& damage, const NewClusterCompletion& completion);
   void set_corruption(const std::string& reason);
   void set_weight(uint64_t weight) {
     handshake_.set_placement({parts_.options.failure_domain, weight, parts_.options.url});

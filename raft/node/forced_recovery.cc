@@ -6,7 +6,7 @@ Status ForcedRecovery::refusal() {
   return {Code::kNoQuorum, "dqlite_recover('force') is making this node a new single-node cluster"};
 }
 
-void ForcedRecovery::begin(bool force, const NewClusterCompletion& completion) {
+void ForcedRecovery::begin(bool force, const std::string& damage, const NewClusterCompletion& completion) {
   if (is_leaving_)
     return completion->complete(Status(Code::kBusy, refusal().message() + "; wait for it to finish"));
   // A removed member is older than what the cluster agreed on without it, and its users are told to let it
@@ -20,25 +20,27 @@ void ForcedRecovery::begin(bool force, const NewClusterCompletion& completion) {
                    "dqlite-node directory away; the database file then becomes the initial state of a "
                    "new cluster"));
   }
-  member_.probe_quorum([this, force, completion](const Status& probed) {
+  member_.probe_quorum([this, force, damage, completion](const Status& probed) {
     const std::vector<Member> others = probed ? member_.reachable_members() : std::vector<Member>();
-    if (others.empty()) return members_probed(force, probed, {}, completion);
+    if (others.empty()) return members_probed(force, damage, probed, {}, completion);
     const auto survivors = std::make_shared<std::vector<Survivor>>();
     for (const Member& other : others) {
-      member_.ask_survivor(
-          other, [this, force, completion, survivors, count = others.size()](const Survivor& survivor) {
-            survivors->push_back(survivor);
-            if (survivors->size() == count) members_probed(force, Status::ok(), *survivors, completion);
-          });
+      member_.ask_survivor(other, [this, force, damage, completion, survivors,
+                                   count = others.size()](const Survivor& survivor) {
+        survivors->push_back(survivor);
+        if (survivors->size() == count) members_probed(force, damage, Status::ok(), *survivors, completion);
+      });
     }
   });
 }
 
-void ForcedRecovery::members_probed(bool force, const Status& probed, const std::vector<Survivor>& survivors,
+void ForcedRecovery::members_probed(bool force, const std::string& damage, const Status& probed,
+                                    const std::vector<Survivor>& survivors,
                                     const NewClusterCompletion& completion) {
   if (is_leaving_ || !shared_.ended().is_ok()) return completion->complete(probed ? refusal() : probed);
   NewClusterPlan plan = member_.new_cluster_plan();
   plan.survivors = survivors;
+  plan.damage = damage;
   Status allowed = probed ? check_best_survivor(plan) : probed;
   if (allowed && member_.core().role() == Role::kLeader)
     allowed = {Code::kRefused, "nothing to recover: this node has just been elected leader"};

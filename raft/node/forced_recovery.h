@@ -40,7 +40,7 @@ class ForcedRecovery {
         events_(std::move(events)) {}
 
   // See Node::recover.
-  void begin(bool force, const NewClusterCompletion& completion);
+  void begin(bool force, const std::string& damage, const NewClusterCompletion& completion);
   // Takes the last step if the new configuration is committed. Called after each iteration of the member.
   void maybe_finish();
 
@@ -50,8 +50,8 @@ class ForcedRecovery {
   static Status refusal();
 
  private:
-  void members_probed(bool force, const Status& probed, const std::vector<Survivor>& survivors,
-                      const NewClusterCompletion& completion);
+  void members_probed(bool force, const std::string& damage, const Status& probed,
+                      const std::vector<Survivor>& survivors, const NewClusterCompletion& completion);
   void decided(const NewClusterPlan& plan, const Result<Identity>& identity,
                const NewClusterCompletion& completion);
 

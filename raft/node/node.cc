@@ -104,7 +104,7 @@ class RealNode final : public Node {
   void set_discovery_addresses(const std::string& addresses) override;
   Result<MemberAnswer> change_members(const MemberChange& change, Deadline deadline) override;
   Status raise_feature_level(uint32_t level, Deadline deadline) override;
-  Result<std::string> recover(bool force, Deadline deadline) override;
+  Result<std::string> recover(bool force, Deadline deadline, const std::string& damage) override;
   void stop(Deadline deadline) override;
   bool leave(Deadline deadline) override;
   void release_directory() override;
@@ -189,7 +189,7 @@ class RealNode final : public Node {
   Status begin_as_what_it_is();
   Status start_threads();
   Status show_as_failed();
-  Result<std::string> recover_failed(bool force);
+  Result<std::string> recover_failed(bool force, const std::string& damage);
   void hand_over(Deadline deadline);
   bool wait_for_threads(Deadline deadline);
 
@@ -409,9 +409,9 @@ Status RealNode::raise_feature_level(uint32_t level, Deadline deadline) {
 }
 
 // Waits beyond the deadline if it must, since the caller has to know the decision.
-Result<std::string> RealNode::recover(bool force, Deadline deadline) {
-  if (!failed_.is_ok()) return recover_failed(force);
-  const auto completion = call_on_loop<Result<NewClusterAnswer>>(&Driver::recover, force);
+Result<std::string> RealNode::recover(bool force, Deadline deadline, const std::string& damage) {
+  if (!failed_.is_ok()) return recover_failed(force, damage);
+  const auto completion = call_on_loop<Result<NewClusterAnswer>>(&Driver::recover, force, damage);
   const Deadline timeout = std::max(deadline, Clock::now() + kDecision);
   DQLITE_TRY_VALUE(NewClusterAnswer answer,
                    completion->wait(timeout).value_or(Status(
@@ -427,13 +427,14 @@ Result<std::string> RealNode::recover(bool force, Deadline deadline) {
 
 // Makes a node that failed at its start a cluster of one. Such a node can ask no other member, so this is
 // done only if it knows of none.
-Result<std::string> RealNode::recover_failed(bool force) {
+Result<std::string> RealNode::recover_failed(bool force, const std::string& damage) {
   if (!failed_plan_) {
     return Status(
         Code::kRefused,
         "recovery refused: this node has failed, but its cluster has other members: " + failed_.message());
   }
-  const NewClusterPlan& plan = *failed_plan_;
+  NewClusterPlan plan = *failed_plan_;
+  plan.damage = damage;
   if (!force) return text_of_proposal(plan) + " The change would take effect when this process is restarted.";
   auto completion = std::make_shared<Completion<Result<Identity>>>();
   const bool posted = reader_.post([this, completion] {

@@ -14,9 +14,6 @@ namespace dqlite::raft {
 
 namespace {
 
-constexpr std::string_view kKeptEverything = "everything up to entry ";
-constexpr std::string_view kLossHeading = " Lost: ";
-
 // Opens the log with everything of it that can be read, ready to continue.
 Result<std::unique_ptr<Log>> open_what_is_left(Disk& disk, const NodeOptions& options,
                                                const Identity& identity) {
@@ -73,7 +70,8 @@ std::string names_of(const std::vector<Member>& members) {
 }
 
 std::string kept_of(const NewClusterPlan& plan) {
-  std::string kept = std::string(kKeptEverything) + std::to_string(plan.kept);
+  std::string kept = plan.damage.empty() ? "everything" : "only its intact databases,";
+  kept += " up to entry " + std::to_string(plan.kept);
   if (plan.kept <= plan.committed) return kept;
   return kept + ", including entries that are not known to be committed (after entry " +
          std::to_string(plan.committed) + ")";
@@ -92,8 +90,8 @@ std::string comparison_of(const NewClusterPlan& plan) {
 
 // Other members may have committed different entries in place of those that are not known to be committed.
 std::string loss_of(const NewClusterPlan& plan) {
-  const std::string loss = std::string(kLossHeading) +
-                           "any transactions that other members committed after entry " +
+  const std::string loss = (plan.damage.empty() ? "" : " " + plan.damage) +
+                           " Lost: any transactions that other members committed after entry " +
                            std::to_string(plan.committed) + " without this node";
   return plan.lost.empty() ? loss
                            : loss + ". Entries that this node had stored may be lost too: " + plan.lost;
@@ -160,19 +158,6 @@ std::string text_of_report(const NewClusterPlan& plan, const ClusterId& cluster)
               ? ""
               : " It removed " + names_of(plan.forgotten) +
                     "; if a removed member still exists, stop it, move its directory away, and let it join this node.");
-}
-
-bool describes_plan(const std::string& answer) {
-  return answer.find(kKeptEverything) != std::string::npos && answer.find(kLossHeading) != std::string::npos;
-}
-
-std::string with_damage(std::string answer, const std::string& damage) {
-  if (damage.empty() || !describes_plan(answer)) return answer;
-
-  answer.replace(answer.find(kKeptEverything), kKeptEverything.size(),
-                 "only its intact databases, up to entry ");
-  answer.insert(answer.find(kLossHeading), " " + damage);
-  return answer;
 }
 
 Result<ClusterId> random_cluster_id() {

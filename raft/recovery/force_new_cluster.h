@@ -54,7 +54,8 @@ struct NewClusterPlan {
   std::vector<Member> forgotten;
   EntryId last;  // the end of the log; zeros if it is not known
   std::vector<Survivor> survivors;
-  std::string lost;  // why entries of this node may be lost, as a message, or empty
+  std::string lost;    // why entries of this node may be lost, as a message, or empty
+  std::string damage;  // see Node::recover
 };
 
 // Plan for a member whose files were opened and that takes no part.
@@ -65,10 +66,6 @@ Status check_best_survivor(const NewClusterPlan& plan);
 // Texts about the plan: what would be done, and what was done, with the id of the new cluster.
 std::string text_of_proposal(const NewClusterPlan& plan);
 std::string text_of_report(const NewClusterPlan& plan, const ClusterId& cluster);
-// True if `answer` has one of these texts, and is no refusal.
-bool describes_plan(const std::string& answer);
-// Returns `answer` without the promise to keep everything, and with the sentences of `damage` before its advice.
-std::string with_damage(std::string answer, const std::string& damage);
 
 Result<ClusterId> random_cluster_id();
 // Returns the id of a cluster that replaces `former`. Its low half is the checksum of its random high half and `former`.

@@ -29,7 +29,7 @@ TEST_GROUP_BASE(ForcedRecovery, MemberFixture) {
   }
   NewClusterCompletion begin(bool force) {
     auto completion = std::make_shared<Completion<Result<NewClusterAnswer>>>();
-    recovery->begin(force, completion);
+    recovery->begin(force, "", completion);
     return completion;
   }
   // Begins a recovery, and lets time pass until the quorum probe is over.
