@@ -74,7 +74,10 @@ Status show_history(const Invocation& invocation);
 Status restore_moment(const Invocation& invocation);
 
 // backup_commands.cc
+uint64_t size_of_file(const std::string& path);  // 0 if there is no such file
+Table file_result(const std::string& path);
 Status back_up(const Invocation& invocation);
+// restore_command.cc
 Status restore(const Invocation& invocation);
 
 // data_commands.cc
