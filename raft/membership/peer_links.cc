@@ -41,10 +41,15 @@ void PeerLinks::configuration_changed() {
 }
 
 void PeerLinks::link_members() {
+  const Member* self = core_.configuration().find(core_.self());
   for (const Member& member : core_.configuration().members) {
     // A node that has rejoined is still listed under its former id until it has caught up.
     if (member.id == core_.self() || member.instance == handshake_.identity().instance) continue;
-    Result<net::Address> address = net::parse_address(handshake_.address_of(member));
+
+    // If this node has taken the member's address, the two may have changed places. Each would dial only itself.
+    std::string text = handshake_.address_of(member);
+    if (text == handshake_.address() && self != nullptr) text = self->address;
+    Result<net::Address> address = net::parse_address(text);
     if (address) network_.set_peer(member.id, *address);
   }
 }

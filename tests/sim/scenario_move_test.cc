@@ -47,6 +47,16 @@ TEST(SimMove, exchanged_addresses_are_recorded) {
   check_acked_writes();
 }
 
+TEST(SimMove, the_only_two_members_change_places) {
+  cluster.form(1);
+  SimHost& standby = cluster.add_host();
+  CHECK(cluster.run_until([&] { return status_of(standby).has_synced; }));
+
+  restart_with_addresses_of({2, 1});
+  CHECK(cluster.run_until([&] { return is_recorded(standby); }));
+  CHECK(cluster.settle());
+}
+
 TEST(SimMove, a_member_takes_the_address_of_an_absent_one) {
   cluster.form(3);
   CHECK(cluster.settle());
