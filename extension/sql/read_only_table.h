@@ -28,6 +28,9 @@ struct ReadOnlyTable : sqlite3_vtab {
 
   // Makes `message` the text of the SQL error and of dqlite_last_error(). Returns `code`.
   int fail(int code, const std::string& message) {
+    // The code concerns a remote connection. SQLite would run the whole statement again, perhaps without end.
+    if (code == SQLITE_SCHEMA) code = SQLITE_ERROR;
+
     vfs::report_error(handle, code, message);
     sqlite3_free(zErrMsg);
     zErrMsg = sqlite3_mprintf("%s", message.c_str());

@@ -26,6 +26,7 @@ SCRIPTS = (
     ("BEGIN; CREATE TABLE p(x); SELECT 1 AS a", 1,
      '[{"a": 1}]\ndqlite-ctl: the last transaction was rolled back: the statements end without COMMIT; add it'),
     ("SELECT 1 AS a; SELECT * FROM u; CREATE TABLE p(x)", 1, '[{"a": 1}]\ndqlite-ctl: no such table: u'),
+    ("SELECT 1 AS a; SELECT nope", 1, '[{"a": 1}]\ndqlite-ctl: no such column: nope'),
     ("SELECT abs(column1) FROM (VALUES(1), (-9223372036854775808))", 1, "dqlite-ctl: integer overflow"),
     ("\n\nCREATE TABLE p(x\nUNIQUE); -- a;\n/* b\n*/ ;\nINSERT INTO p\nVALUES(1), (1);\nSELECT 1", 1,
      "dqlite-ctl: UNIQUE constraint failed: p.x (in the statement at line 7)"),
