@@ -29,6 +29,11 @@ bool was_kept(const std::string& path) {
   return is_dropped_copy(path) || !vfs::name_before_move(path).empty();
 }
 
+std::string stem_of_copy(std::filesystem::path file) {
+  if (file.extension() == ".incomplete") file.replace_extension();
+  return file.stem();
+}
+
 // Returns the name of the database from which the node in `directory` has kept this file, or an empty text.
 std::string origin_of(const std::string& path, const std::string& directory) {
   if (!is_dropped_copy(path)) {
@@ -36,9 +41,7 @@ std::string origin_of(const std::string& path, const std::string& directory) {
     return found.directory == directory ? vfs::name_before_move(found.name) : "";
   }
 
-  std::filesystem::path file = path;
-  if (file.extension() == ".incomplete") file.replace_extension();
-  std::string name = file.stem();
+  std::string name = stem_of_copy(path);
   constexpr std::string_view kSlash = "%2F";
   for (size_t at = 0; (at = name.find(kSlash, at)) != std::string::npos;)
     name.replace(at, kSlash.size(), "/");
@@ -48,10 +51,20 @@ std::string origin_of(const std::string& path, const std::string& directory) {
 // A kept file replaces another database than its own only if --database names that database.
 Status choose_origin(const Invocation& invocation, const std::string& path) {
   const Location& location = invocation.target.location();
+  const auto typed = invocation.line.values.find("database");
+  const bool is_typed = typed != invocation.line.values.end();
+  if (is_typed && location.database.empty() && std::filesystem::path(typed->second).has_filename() &&
+      typed->second.find("dqlite-node/") != std::string::npos)
+    return {Code::kInvalid,
+            "--database names a file in dqlite-node; give the path of the database to replace"};
+
+  const bool is_shortened = is_dropped_copy(path) && stem_of_copy(path).size() >= vfs::kLongestCopyStem;
+  if (is_shortened && location.database.empty())
+    return {Code::kInvalid, "its name is shortened; give the path of the database in --database"};
+
   const std::string origin = origin_of(path, location.directory);
   if (location.database.empty()) invocation.target.set_database(origin);
-  if (origin.empty() || origin == location.database || invocation.line.values.contains("database"))
-    return Status::ok();
+  if (origin.empty() || origin == location.database || is_typed) return Status::ok();
 
   return {Code::kInvalid, "it is a copy of " + origin + ", but DQLITE_DATABASE names " + location.database +
                               "; add " + location.options(origin)};

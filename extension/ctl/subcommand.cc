@@ -248,7 +248,7 @@ Status Invocation::confirm(const std::string& question) const {
   if (!can_ask())
     return {Code::kInvalid, "confirmation required: standard input is not a terminal; add --yes to proceed"};
   if (ask(base::printable_utf8(question))) return Status::ok();
-  return {Code::kRefused, "not confirmed; nothing was changed"};
+  return {Code::kRefused, "not confirmed; the command was cancelled"};
 }
 
 }  // namespace dqlite::ctl

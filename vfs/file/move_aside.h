@@ -29,4 +29,8 @@ inline std::string name_before_move(const std::string& name) {
 // such as a directory, is moved aside.
 Status free_name(Files& files, const std::string& path);
 
+// The copy of a dropped database has at most this much of its name. With more, the name of the copy's journal could
+// exceed 255 bytes.
+constexpr size_t kLongestCopyStem = 215;
+
 }  // namespace dqlite::vfs

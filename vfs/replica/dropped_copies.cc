@@ -9,6 +9,7 @@
 #include "codec/base/quoting.h"
 #include "codec/fields.h"
 #include "vfs/database/backup.h"
+#include "vfs/file/move_aside.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -17,8 +18,6 @@ constexpr uint16_t kDroppedCopiesTag = 0x4344;
 constexpr std::chrono::seconds kDroppedCopiesTimeout{2};
 constexpr std::string_view kDropMarkPrefix = "inferred-drop-";
 constexpr std::string_view kIncompleteSuffix = ".incomplete";
-// With more of the database's name, the name of a copy's journal could exceed 255 bytes.
-constexpr size_t kLongestCopyStem = 215;
 
 std::string with_replaced(std::string text, std::string_view from, std::string_view to) {
   for (size_t at = 0; (at = text.find(from, at)) != text.npos; at += to.size())

@@ -56,6 +56,15 @@ class RestoreTest(LaunchingTest):
         self.assertEqual((["7"], ["7"]), (self.rows(), self.rows("n1/gone.db")))
         self.assertIn("directory of a node", self.execute(CTL, "restore", "n1/gone.db", "--database", "n1/app.db", "--yes").stderr)
 
+    def test_database_is_not_guessed_from_an_unclear_path(self):
+        self.run_node()
+        kept = self.directory / "n1/dqlite-node/dropped" / ("x" * 215 + ".9")
+        kept.parent.mkdir(exist_ok=True)
+        shutil.copy(self.directory / "backup.db", kept)
+        self.assertIn("name is shortened", self.execute(CTL, "restore", kept, "--database", "n1", "--yes").stderr)
+        self.assertIn("a file in dqlite-node", self.execute(CTL, "restore", "backup.db", "--database", kept, "--yes").stderr)
+        self.assertEqual(["1"], self.rows())
+
     def test_mistyped_name_creates_nothing(self):
         self.run_node()
         self.assertIn("did you mean app.db", self.execute(CTL, "restore", "backup.db", "--database", "n1/appp.db", "--yes").stderr)
