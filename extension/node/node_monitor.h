@@ -41,7 +41,7 @@ class NodeMonitor {
   // Has dqlite-run say once that no member can provide a database.
   void report_losses(vfs::DatabaseSet& databases, const HealthFacts& facts);
 
-  // Has dqlite-run say once that the cluster undoes the return to an older directory. Any thread.
+  // Warns once, through dqlite-run, that the cluster undoes the return to an older directory. Any thread.
   void report_rollback(const std::string& directory, const raft::NodeStatus& status);
 
   // The oldest comes first.

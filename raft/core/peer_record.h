@@ -49,7 +49,7 @@ struct PeerRecord {
   HeardCommit committed;            // the newest that it knows of; its log may lack it
   Promise promised;                 // what the receiver had promised; zeros: nothing was heard
   bool takes_entries_back = false;  // its version knows ReturnedEntries
-  // True if its log was corrupt, and it consents only to a candidate that has all that this log had.
+  // True if the sender's Raft log was corrupt, and the sender consents only to a candidate that has all its former entries.
   bool knows_former_end = false;
   bool operator==(const PeerRecord&) const = default;
 };

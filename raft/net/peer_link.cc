@@ -58,7 +58,7 @@ bool PeerLink::has_name() const {
 void PeerLink::hello_came_from(const std::string& host) {
   if (!has_name()) return wake();
 
-  // Behind NAT the source leads nowhere. So it comes first only if the previous source was the right address.
+  // Behind NAT the source accepts no connection. So it comes first only if the previous source was the right address.
   const Address source{host, address_.port};
   const bool was_found = !found_at_.host.empty();
   const bool has_moved = was_found && hello_source_ == found_at_ && source != found_at_;

@@ -63,8 +63,8 @@ struct Hello {
   bool knows_replicas = false;                  // it honors `replica`, and reads BootReport::replicas
   ReplicaSettings replica{};
   bool fetches_snapshots = false;    // see SnapshotSink::begin_fetch
-  bool takes_yielded_votes = false;  // it knows MemberAction::kYieldVote
-  bool readmits = false;             // it reads JoinRequest::former_id
+  bool takes_yielded_votes = false;  // true if the sender knows MemberAction::kYieldVote
+  bool readmits = false;             // true if the sender reads JoinRequest::former_id
   static void fields(auto& m, auto& each) {
     each(m.min_version, m.max_version, m.cluster_id, m.node_id, m.expected_id, m.instance, m.boot_counter,
          m.boot_nonce, m.address, m.failure_domain, m.weight);
