@@ -9,6 +9,7 @@
 #include <memory>
 #include <system_error>
 
+#include "codec/base/large_blocks.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
@@ -306,9 +307,21 @@ void LeaseServer::serve(Served& served, Origin origin) {
     if (origin == Origin::kGuest) refusals_.note_refusal(kGuestOutOfMemory, Clock::now());
   }
   served.link->shut_down();
+  maybe_trim_heap();
   MutexLock lock(mutex_);
   served.link.reset();
   thread_exits_.notify_all();
+}
+
+// Each link has a thread, and glibc gives new threads ever different arenas, each of which would keep its peak size.
+void LeaseServer::maybe_trim_heap() {
+  constexpr std::chrono::minutes kTrimInterval{1};  // a trim also visits the application's free blocks
+  {
+    const MutexLock lock(mutex_);
+    if (is_closed_ || Clock::now() < trimmed_at_ + kTrimInterval) return;
+    trimmed_at_ = Clock::now();
+  }
+  base::trim_heap();
 }
 
 void LeaseServer::join_exited() {

@@ -114,6 +114,7 @@ class LeaseServer {
     return link.send(message, Clock::now() + node_.timings().lease_timeout.load()).is_ok();
   }
   void serve(Served& served, Origin origin);
+  void maybe_trim_heap();
   void join_exited() DQLITE_REQUIRES(mutex_);
 
   HostAccess& node_;
@@ -127,6 +128,7 @@ class LeaseServer {
   Condition thread_exits_;
   std::list<Served> served_ DQLITE_GUARDED_BY(mutex_);
   std::map<uint64_t, uint64_t> commits_by_follower_ DQLITE_GUARDED_BY(mutex_);
+  Deadline trimmed_at_ DQLITE_GUARDED_BY(mutex_) = Clock::now();
   bool is_closed_ DQLITE_GUARDED_BY(mutex_) = false;
 };
 
