@@ -132,7 +132,7 @@ class RolesTest(Members):
         self.wait_member("n3", "voter")
         self.wait_member("n2", "standby")
         self.wait_for_progress()
-        self.begin("n2")
+        self.begin("n2", "&weight=7")  # with a lower weight than n3, it would get its vote back
         self.wait_for_progress()
         self.check()
         self.wait_member("n2", "standby")
