@@ -1,5 +1,7 @@
 #include "raft/membership/member_client.h"
 
+#include <algorithm>
+
 #include "raft/membership/peer_links.h"
 
 namespace dqlite::raft {
@@ -16,15 +18,22 @@ bool may_be_asked_again(Code code) {
 
 void MemberClient::begin(MemberChange change, Deadline deadline, MemberCompletion completion) {
   // The id still names the member if the first request removes it and the answer is lost.
-  for (const Member& member : core_.configuration().members) {
-    if (change.id == 0 && !change.address.empty() && member.address == change.address) change.id = member.id;
-  }
+  if (change.id == 0 && !change.address.empty()) change.id = member_at(change.address);
   const uint64_t id = next_id_++;
   Ask& begun = asks_[id];
   begun.change = std::move(change);
   begun.deadline = deadline;
   begun.completion = std::move(completion);
   ask(id, begun);
+}
+
+// An address means the member that the status shows there. If it shows none or two, the configuration decides.
+NodeId MemberClient::member_at(const std::string& address) const {
+  const std::vector<Member>& members = core_.configuration().members;
+  const auto found = std::ranges::count(members, address, address_of_) == 1
+                         ? std::ranges::find(members, address, address_of_)
+                         : std::ranges::find(members, address, &Member::address);
+  return found != members.end() ? found->id : 0;
 }
 
 void MemberClient::ask(uint64_t id, Ask& ask) {

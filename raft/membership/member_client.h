@@ -8,6 +8,7 @@
 
 #include <functional>
 #include <map>
+#include <string>
 
 #include "codec/base/clock.h"
 #include "raft/loop/completion.h"
@@ -25,14 +26,17 @@ class MemberClient {
   using AskHere = std::function<void(const net::MemberRequest&)>;
   // Returns kRefused if the member's version does not know the change, and another failure if that is not known yet.
   using CheckSupport = std::function<Status(const Member&, const MemberChange&)>;
+  // Returns the address that the status shows for a member.
+  using AddressOf = std::function<std::string(const Member&)>;
 
   MemberClient(Core& core, net::Network& network, const EventLoop& loop, AskHere ask_here,
-               CheckSupport check_support = {})
+               CheckSupport check_support = {}, AddressOf address_of = &Member::address)
       : core_(core),
         network_(network),
         loop_(loop),
         ask_here_(std::move(ask_here)),
-        check_support_(std::move(check_support)) {}
+        check_support_(std::move(check_support)),
+        address_of_(std::move(address_of)) {}
 
   void begin(MemberChange change, Deadline deadline, MemberCompletion completion);
   // `from`: a member, or this node.
@@ -55,6 +59,7 @@ class MemberClient {
     Status last_refusal{};
   };
 
+  [[nodiscard]] NodeId member_at(const std::string& address) const;
   void ask(uint64_t id, Ask& ask);
   [[nodiscard]] Status check_understood(NodeId id, const MemberChange& change) const;
   [[nodiscard]] NodeId next_to_ask(const Ask& ask);
@@ -68,6 +73,7 @@ class MemberClient {
   const EventLoop& loop_;
   const AskHere ask_here_;
   const CheckSupport check_support_;
+  const AddressOf address_of_;
   uint64_t next_id_ = 1;
   size_t next_member_ = 0;  // member to ask next while no leader is known
   std::map<uint64_t, Ask> asks_;

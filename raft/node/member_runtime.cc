@@ -86,7 +86,8 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
       member_client_(
           core_, services.network, services.loop,
           [this](const net::MemberRequest& request) { membership_handler_.handle(0, request); },
-          [this](const Member& member, const MemberChange& change) { return check_support(member, change); }),
+          [this](const Member& member, const MemberChange& change) { return check_support(member, change); },
+          [this](const Member& member) { return services_.handshake.address_of(member); }),
       quorum_probe_(core_, services.network, services.handshake, services.options.election_ticks),
       state_queries_(identity.node_id, services.network, services.loop, services.state_machine,
                      identity.boot_nonce),
@@ -192,16 +193,7 @@ void MemberRuntime::ask_locks(codec::LockRequest request, Deadline deadline, Loc
 void MemberRuntime::change_members(const MemberChange& change, Deadline deadline,
                                    MemberCompletion completion) {
   if (is_removed()) return completion->complete(refusal_of_removed());
-
-  // An address means the member that the status shows there. If it shows two, the configuration decides.
-  MemberChange resolved = change;
-  const std::vector<Member>& members = core_.configuration().members;
-  const auto is_there = [&](const Member& each) {
-    return services_.handshake.address_of(each) == change.address;
-  };
-  if (change.id == 0 && !change.address.empty() && std::ranges::count_if(members, is_there) == 1)
-    resolved.id = std::ranges::find_if(members, is_there)->id;
-  member_client_.begin(std::move(resolved), deadline, std::move(completion));
+  member_client_.begin(change, deadline, std::move(completion));
 }
 
 void MemberRuntime::raise_feature_level(uint32_t level, Deadline deadline, MemberCompletion completion) {
