@@ -33,9 +33,7 @@ class RolePolicy {
     if (auto change = demote_second()) return change;
     if (living_voters() < targets_.voters) {
       if (auto change = more_voters()) return change;
-      const size_t voters =
-          count([](const MemberHealth& each) { return has_role(each, MemberRole::kVoter); });
-      return voters > targets_.voters ? demote_silent() : std::nullopt;
+      return voters() > targets_.voters ? demote_silent() : std::nullopt;
     }
     if (auto change = demote_silent()) return change;
     if (living_voters() > targets_.voters) {
@@ -57,6 +55,9 @@ class RolePolicy {
   [[nodiscard]] size_t count(const Which& which) const {
     return static_cast<size_t>(std::count_if(members_.begin(), members_.end(), which));
   }
+  [[nodiscard]] size_t voters() const {
+    return count([](const MemberHealth& each) { return has_role(each, MemberRole::kVoter); });
+  }
   [[nodiscard]] size_t living_voters() const {
     return count(
         [this](const MemberHealth& each) { return has_role(each, MemberRole::kVoter) && !is_silent(each); });
@@ -64,12 +65,10 @@ class RolePolicy {
   // True if a majority of the voters answers after a change: `added` voters more (negative: fewer), of which
   // `answering` answer.
   [[nodiscard]] bool stays_majority(int added, int answering) const {
-    const auto voters =
-        static_cast<int>(count([](const MemberHealth& e) { return has_role(e, MemberRole::kVoter); }));
     const auto living = static_cast<int>(count(
         [](const MemberHealth& e) { return has_role(e, MemberRole::kVoter) && (e.answers || e.is_leader); }));
     const int sign = added < 0 ? -1 : 1;
-    return 2 * (living + sign * answering) > voters + added;
+    return 2 * (living + sign * answering) > static_cast<int>(voters()) + added;
   }
   [[nodiscard]] size_t other_voters_in_domain_of(const MemberHealth& one) const {
     if (one.failure_domain.empty()) return 0;
@@ -137,8 +136,7 @@ class RolePolicy {
     return RoleChange{members_[members_[0].is_leader ? 1 : 0].member.id, MemberRole::kStandby};
   }
   [[nodiscard]] std::optional<RoleChange> more_voters() const {
-    const size_t voters = count([](const MemberHealth& each) { return has_role(each, MemberRole::kVoter); });
-    const size_t together = voters == 1 && targets_.voters > 2 ? 2 : 1;
+    const size_t together = voters() == 1 && targets_.voters > 2 ? 2 : 1;
     if (count(may_gain_vote) >= together) {
       if (!stays_majority(1, 1)) return std::nullopt;
       return RoleChange{best_of(may_gain_vote)->member.id, MemberRole::kVoter};

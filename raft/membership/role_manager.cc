@@ -8,6 +8,10 @@ namespace {
 
 constexpr uint64_t kIntervalMs = 1000;
 
+bool may_be_promoted(const Member& member) {
+  return member.role == MemberRole::kStandby && !member.pinned;
+}
+
 }  // namespace
 
 void RoleManager::tick(bool expects_joiner) {
@@ -43,6 +47,16 @@ void RoleManager::tick(bool expects_joiner) {
                      : core_.change_role(change->id, change->role, is_standby));
 }
 
+// The only voter keeps its vote, because it must be able to start alone again.
+bool RoleManager::may_yield_own_vote() const {
+  const Configuration& members = core_.configuration();
+  if (!members.is_voter(core_.self()) || members.find(core_.self())->pinned || members.voter_count() == 1)
+    return false;
+
+  return members.voter_count() > options_.roles.voters ||
+         std::ranges::any_of(members.members, may_be_promoted);
+}
+
 Status RoleManager::yield_vote(NodeId id) {
   const Configuration& members = core_.configuration();
   if (!members.is_voter(id) && !core_.committed_configuration().is_voter(id)) return Status::ok();
@@ -50,7 +64,7 @@ Status RoleManager::yield_vote(NodeId id) {
 
   // A standby may not have connected to a leader that was just elected.
   const auto may_take_vote = [this](const Member& each) {
-    return each.role == MemberRole::kStandby && !each.pinned && !exiting_.contains(each.id) &&
+    return may_be_promoted(each) && !exiting_.contains(each.id) &&
            std::cmp_less(silent_ms(each.id), options_.election_ticks * options_.tick_ms);
   };
   const bool has_successor = !members.is_voter(id) || members.voter_count() > options_.roles.voters;

@@ -29,6 +29,8 @@ class RoleManager {
   // `expects_joiner`: a member was just removed to make room for a new node. A second voter keeps its
   // vote then, so that COMMITs stay on two disks while that node catches up.
   void tick(bool expects_joiner);
+  // True if this node should ask the leader for `yield_vote` before it exits.
+  [[nodiscard]] bool may_yield_own_vote() const;
   // Treats a voter that is about to exit as silent until its next start, so that the policy replaces it without a grace
   // period. Returns ok when that is committed, kBusy until then, and kRefused if no standby can take the vote.
   Status yield_vote(NodeId id);

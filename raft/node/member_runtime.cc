@@ -140,6 +140,11 @@ void MemberRuntime::link_lost(NodeId peer) {
   lock_client_.handle_link_lost(peer);
 }
 
+void MemberRuntime::drop_links() {
+  for (const NodeId peer : services_.network.peers()) link_lost(peer);
+  services_.network.keep_peers({});
+}
+
 void MemberRuntime::handle_request(net::ConnectionId from, net::Request request) {
   std::visit(Overloaded{
                  [&](net::JoinRequest& join) { handle_join(from, join); },
@@ -247,21 +252,8 @@ Status MemberRuntime::check_support(const Member& member, const MemberChange& ch
   return {code, text(member) + " may run a version that does not replace an exiting voter"};
 }
 
-// The only voter keeps its vote, because it must be able to start alone again.
-bool MemberRuntime::may_yield_vote() const {
-  const Configuration& members = core_.configuration();
-  if (!members.is_voter(core_.self()) || members.find(core_.self())->pinned || members.voter_count() == 1)
-    return false;
-
-  const auto may_be_promoted = [](const Member& each) {
-    return each.role == MemberRole::kStandby && !each.pinned;
-  };
-  return members.voter_count() > services_.options.roles.voters ||
-         std::ranges::any_of(members.members, may_be_promoted);
-}
-
 void MemberRuntime::yield_vote(Deadline deadline, MemberCompletion completion) {
-  if (!may_yield_vote()) return completion->complete(MemberAnswer());
+  if (!role_manager_.may_yield_own_vote()) return completion->complete(MemberAnswer());
   change_members({MemberAction::kYieldVote, core_.self(), ""}, deadline, std::move(completion));
 }
 
@@ -334,8 +326,7 @@ NewClusterPlan MemberRuntime::new_cluster_plan() const {
 }
 
 Result<Index> MemberRuntime::force_new_cluster(const Identity& identity, uint32_t feature_level) {
-  for (NodeId peer : services_.network.peers()) link_lost(peer);
-  services_.network.keep_peers({});
+  drop_links();
   // Members of the old cluster are refused on connections that exist already.
   services_.network.refuse_members(
       [this](const net::Hello& hello) { return services_.handshake.judge_hello(hello); });
@@ -501,8 +492,7 @@ void MemberRuntime::become_excluded() {
 
 void MemberRuntime::rejoin_as(NodeId id) {
   // The links carry the former id, and remember its refusals.
-  for (const NodeId peer : services_.network.peers()) link_lost(peer);
-  services_.network.keep_peers({});
+  drop_links();
 
   removed_ = is_excluded_ = false;
   core_.rejoin_as(id);

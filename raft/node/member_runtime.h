@@ -166,7 +166,7 @@ class MemberRuntime {
   void confirm_term(Term term, std::function<void(const Status&)> done);
   void begin_read(std::function<void(const Status&, Index)> done);
   Status check_support(const Member& member, const MemberChange& change);
-  [[nodiscard]] bool may_yield_vote() const;
+  void drop_links();
   void tell_core_persisted();
   void process(Output& output);
   void process_configuration();

@@ -316,7 +316,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.is_leader_unfit = lag_report().value_or(net::LagReport{}).is_leader_unfit;
   status.has_slow_disk = slow_disk_.is_slow();
   leader_changes_.fill(status);
-  status.may_yield_vote = may_yield_vote();
+  status.may_yield_vote = role_manager_.may_yield_own_vote();
   status.warning = own_trouble();
   status.departure = removed_ ? "" : departures_.warning();
   status.lacks_entries = !damage_.empty() || (!removed_ && !peer_records_.trouble().empty());
