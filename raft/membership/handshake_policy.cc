@@ -48,24 +48,9 @@ std::optional<bool> HandshakePolicy::grants_leases(NodeId id) const {
   return found == libraries_.end() ? std::nullopt : std::optional<bool>(found->second.grants_leases);
 }
 
-bool HandshakePolicy::takes_partial_snapshots(NodeId id) const {
+PeerFeatures HandshakePolicy::features_of(NodeId id) const {
   const auto found = libraries_.find(id);
-  return found != libraries_.end() && found->second.takes_partial_snapshots;
-}
-
-bool HandshakePolicy::fetches_snapshots(NodeId id) const {
-  const auto found = libraries_.find(id);
-  return found != libraries_.end() && found->second.fetches_snapshots;
-}
-
-bool HandshakePolicy::takes_yielded_votes(NodeId id) const {
-  const auto found = libraries_.find(id);
-  return found != libraries_.end() && found->second.takes_yielded_votes;
-}
-
-bool HandshakePolicy::knows_replicas(NodeId id) const {
-  const auto found = libraries_.find(id);
-  return found != libraries_.end() && found->second.knows_replicas;
+  return found != libraries_.end() ? found->second.features : PeerFeatures();
 }
 
 std::string HandshakePolicy::version_of(const Member& member) const {
@@ -242,11 +227,11 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
                 kJoinAnew};
   }
   placements_[hello.node_id] = {hello.failure_domain, hello.weight, hello.url};
-  libraries_[hello.node_id] = {
-      hello.boot_counter,       hello.release.empty() ? kUnannouncedVersion : hello.release,
-      hello.grants_leases,      hello.takes_partial_snapshots,
-      hello.knows_replicas,     hello.fetches_snapshots,
-      hello.takes_yielded_votes};
+  libraries_[hello.node_id] = {hello.boot_counter,
+                               hello.release.empty() ? kUnannouncedVersion : hello.release,
+                               hello.grants_leases,
+                               {hello.takes_partial_snapshots, hello.knows_replicas, hello.fetches_snapshots,
+                                hello.takes_yielded_votes}};
   remember(hello.instance, {hello.boot_counter, hello.boot_nonce, hello.address});
   return judge_level(hello);
 }

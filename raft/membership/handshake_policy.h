@@ -34,6 +34,14 @@ struct Placement {
   std::string url{};
 };
 
+// The optional parts of the protocol that a member's version has announced; see net::Hello.
+struct PeerFeatures {
+  bool takes_partial_snapshots = false;
+  bool knows_replicas = false;
+  bool fetches_snapshots = false;
+  bool takes_yielded_votes = false;
+};
+
 // Refusals for a removed node: what members tell it, and what it tells its own users.
 Status refusal_to_removed(const std::string& name);
 Status refusal_of_removed();
@@ -65,10 +73,8 @@ class HandshakePolicy {
   // True if the version that a member runs grants leases on the write lock. Unset: not heard since this
   // process started.
   [[nodiscard]] std::optional<bool> grants_leases(NodeId id) const;
-  [[nodiscard]] bool takes_partial_snapshots(NodeId id) const;
-  [[nodiscard]] bool fetches_snapshots(NodeId id) const;
-  [[nodiscard]] bool takes_yielded_votes(NodeId id) const;
-  [[nodiscard]] bool knows_replicas(NodeId id) const;
+  // All are false for a member that was not heard since this process started.
+  [[nodiscard]] PeerFeatures features_of(NodeId id) const;
   // Version of the library that a member runs. Empty if its newest known start has sent no hello to this
   // process.
   [[nodiscard]] std::string version_of(const Member& member) const;
@@ -137,10 +143,7 @@ class HandshakePolicy {
     uint64_t boot_counter = 0;
     std::string version;
     bool grants_leases = false;
-    bool takes_partial_snapshots = false;
-    bool knows_replicas = false;
-    bool fetches_snapshots = false;
-    bool takes_yielded_votes = false;
+    PeerFeatures features;
   };
 
   [[nodiscard]] Status judge_cluster(const net::Hello& hello) const;

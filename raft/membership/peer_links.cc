@@ -93,7 +93,7 @@ void PeerLinks::spread_boots(const std::vector<ReplicaRecord>& replicas) {
   const bool to_all = has_news || core_.role() == Role::kLeader;
   for (NodeId peer : network_.peers()) {
     if (to_all || peer == core_.leader())
-      network_.send_boot_report(peer, handshake_.knows_replicas(peer) ? with_replicas : report);
+      network_.send_boot_report(peer, handshake_.features_of(peer).knows_replicas ? with_replicas : report);
   }
 }
 

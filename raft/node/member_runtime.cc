@@ -62,7 +62,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                 files.replicas),
       sender_(core_, services.network, services.loop, services.reader, services.state_machine,
               services.options.election_ticks, identity.boot_nonce,
-              [this](NodeId peer) { return services_.handshake.fetches_snapshots(peer); }),
+              [this](NodeId peer) { return services_.handshake.features_of(peer).fetches_snapshots; }),
       receiver_(core_, services.network, services.loop, services.reader, services.applier,
                 services.state_machine, services.disk, files.log, services.options.directory,
                 {[this](const LogStart& start) { installed(start); }, services.poison, services.raise_level}),
@@ -246,7 +246,7 @@ void MemberRuntime::transfer_leadership(StatusCompletion completion) {
 
 Status MemberRuntime::check_support(const Member& member, const MemberChange& change) {
   if (change.action != MemberAction::kYieldVote) return levels_.check(member, change.feature_level);
-  if (services_.handshake.takes_yielded_votes(member.id)) return Status::ok();
+  if (services_.handshake.features_of(member.id).takes_yielded_votes) return Status::ok();
 
   const Code code = member.id == core_.leader() ? Code::kRefused : Code::kBusy;
   return {code, text(member) + " may run a version that does not replace an exiting voter"};
@@ -413,7 +413,7 @@ void MemberRuntime::process(Output& output) {
   }
   for (const LogReadRequest& request : output.log_reads) read_log(request);
   for (const SnapshotRequest& request : output.snapshots)
-    sender_.begin(request.peer, services_.handshake.takes_partial_snapshots(request.peer));
+    sender_.begin(request.peer, services_.handshake.features_of(request.peer).takes_partial_snapshots);
   for (const Message& chunk : output.snapshot_chunks) receiver_.handle_chunk(chunk);
   for (const Message& ack : output.snapshot_acks) sender_.handle_ack(ack);
 }
