@@ -26,10 +26,4 @@ class Backoff {
   std::chrono::milliseconds next_{1};
 };
 
-// Returns when so many parts of the time until `end` have passed.
-inline Deadline part_of_time(Deadline end, int parts, int of) {
-  const Deadline now = Clock::now();
-  return now < end ? now + (end - now) / of * parts : now;
-}
-
 }  // namespace dqlite::extension

@@ -1,6 +1,6 @@
 #include "extension/node/cluster_bootstrap.h"
 
-#include "extension/node/backoff.h"
+#include "codec/base/clock.h"
 #include "extension/node/node_condition.h"
 #include "raft/net/address.h"
 #include "raft/net/own_address.h"

@@ -6,11 +6,11 @@
 #include <iterator>
 #include <tuple>
 
+#include "codec/base/clock.h"
 #include "codec/base/event_log.h"
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
-#include "extension/node/backoff.h"
 #include "extension/node/changed_files.h"
 #include "extension/node/nested_nodes.h"
 #include "extension/node/network_file_system.h"

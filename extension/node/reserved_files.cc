@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
+#include "codec/base/clock.h"
 #include "codec/base/quoting.h"
 #include "codec/command.h"
 #include "codec/fields.h"
-#include "extension/node/backoff.h"
 #include "extension/node/holder_notices.h"
 
 namespace dqlite::extension {

@@ -485,10 +485,9 @@ bool RealNode::wait_for_threads(Deadline deadline) {
 
 // If this fails, the other members elect a leader, and replace the voter after the grace period.
 void RealNode::hand_over(Deadline deadline) {
-  const Deadline now = Clock::now();
-  if (now >= deadline) return;
+  if (Clock::now() >= deadline) return;
 
-  const Deadline until = now + (deadline - now) / 4 * 3;  // the rest is for the disk
+  const Deadline until = part_of_time(deadline, 3, 4);  // the rest is for the disk
   // The last guest of a machine starts the node only to stop it, and so has not heard the other members yet.
   const NodeStatus last = recent_status();
   if (last.may_yield_vote && (!last.has_synced || last.leader == 0)) (void)read_index(until);
