@@ -192,7 +192,7 @@ mutation("a leader that commits nothing goes on for ever", "raft/core/leader.cc"
 mutation("the second member votes alone", "raft/core/membership.cc", "(!would_be_second() || promise_another_vote(next, 0))",
          "true")
 mutation("the keeper gives the second member its vote alone", "raft/core/role_policy.cc",
-         "voters == 1 && targets_.voters > 2 ? 2 : 1", "1")
+         "voters() == 1 && targets_.voters > 2 ? 2 : 1", "1")
 mutation("a standby believes in a leader that is gone", "raft/core/election.cc",
          "if (leader != 0) become_follower(term, 0);", "")
 mutation("a transfer never ends", TRANSFER, "static_cast<uint64_t>(options.election_ticks)) return;",
@@ -334,7 +334,7 @@ mutation("the end of a decision comes before the log says so", LONE,
 mutation("the old cluster's id is forgotten with its segments in the log", LONE,
          "  identity.former_clusters.push_back(identity.cluster_id);\n", "")
 mutation("a moved directory that is alone leads", "raft/recovery/member_files.cc", "!file.was_copied()) return files;", "true) return files;")
-mutation("links to the old cluster stay", "raft/node/member_runtime.cc", "  services_.network.keep_peers({});\n  // Members", "  // Members")
+mutation("links to the old cluster stay", "raft/node/member_runtime.cc", "  drop_links();\n  // Members", "  // Members")
 GREETER = "raft/membership/handshake_policy.cc"
 mutation("a member of another cluster is welcome", GREETER,
          "if (hello.cluster_id == identity_.cluster_id) return Status::ok();", "return Status::ok();")
