@@ -44,7 +44,8 @@ constexpr int kNotFound = 127;
 constexpr const char* kHelp =
     "usage: dqlite-run --database FILE [--listen HOST:PORT] [--join HOST:PORT,...] [--tls KEY]\n"
     "                  [--PARAMETER VALUE ...] [--serve] [--import] [--allow-unreplicated] [-- PROGRAM [ARGUMENT...]]\n"
-    "       dqlite-run --single[=NAME] [--takeover TIME] [--forward [HOST:]PORT] OPTION... -- PROGRAM [ARGUMENT...]\n"
+    "       dqlite-run --single[=NAME] [--takeover TIME] [--forward [HOST:]PORT [--forward-to [HOST:]PORT]]\n"
+    "                  OPTION... -- PROGRAM [ARGUMENT...]\n"
     "       dqlite-run --check [OPTION...] [-- PROGRAM [ARGUMENT...]]\n"
     "\n"
     "Runs PROGRAM, and replicates the database FILE when the program opens it by its plain path. If FILE is a\n"
@@ -58,6 +59,7 @@ constexpr const char* kHelp =
     "With --single, every machine runs its node, but only one at a time runs the program. If that machine fails,\n"
     "another starts the program after --takeover, by default 10s. Each NAME is a separate lock. With --forward, a\n"
     "machine that waits passes the TCP connections to that port on to the machine that runs the program.\n"
+    "If the program has another port, given by --forward-to, all machines forward, also while the program starts.\n"
     "\n"
     "A program whose own SQLite cannot be reached is not started, unless --allow-unreplicated is given.\n"
     "If the program starts such a program, a warning is printed.\n"

@@ -63,6 +63,11 @@ std::optional<HostAndPort> parse_host_and_port(std::string_view text) {
   return address;
 }
 
+bool ForwardRouter::is_program_unreachable(const std::string& own_address) const {
+  return !shares_port() && is_loopback_host(program_.host) && !own_address.empty() &&
+         !is_loopback_host(host_of_member(own_address));
+}
+
 const ForwardRoute& ForwardRouter::follow(const codec::LockAnswer& answer, uint64_t claim) {
   const codec::Fence& holder = answer.lock.fence;
   const std::string own_host = host_of_member(answer.own_address);
@@ -72,24 +77,27 @@ const ForwardRoute& ForwardRouter::follow(const codec::LockAnswer& answer, uint6
 
   listen_address_ = address_;
   if (address_.host.empty() && is_loopback_host(own_host)) listen_address_.host = own_host;
-  const bool is_port_needed = holder.is_set() && !is_own && host_of_member(answer.lock.address) == own_host;
+  const bool is_port_needed =
+      shares_port() && holder.is_set() && !is_own && host_of_member(answer.lock.address) == own_host;
   route_.listen = is_port_needed ? HostAndPort{} : listen_address_;
 
   // The target of an epoch is kept, because a new leader does not know at once that the program runs.
   if (holder.epoch != route_.epoch) route_ = {.listen = route_.listen};
-  if (answer.lock.is_running && !is_own) {
-    route_.target = target_of(answer.lock);
+  if (answer.lock.is_running && !(is_own && shares_port())) {
+    route_.target = target_of(answer);
     route_.epoch = holder.epoch;
   }
   return route_;
 }
 
-HostAndPort ForwardRouter::target_of(const codec::LockView& lock) const {
-  const std::string member_host = host_of_member(lock.address);
+HostAndPort ForwardRouter::target_of(const codec::LockAnswer& answer) const {
+  // A node without an address is the only member.
+  const std::string member_host =
+      answer.own_address.empty() ? "localhost" : host_of_member(answer.lock.address);
   if (member_host.empty()) return {};  // the holder's member has been removed
 
   // Another machine's loopback address would lead to this machine.
-  HostAndPort target = parse_host_and_port(lock.forward).value_or(HostAndPort{.port = address_.port});
+  HostAndPort target = parse_host_and_port(answer.lock.forward).value_or(HostAndPort{.port = program_.port});
   const bool is_foreign_loopback = is_loopback_host(target.host) && !is_loopback_host(member_host);
   if (is_wildcard_host(target.host) || is_foreign_loopback) target.host = member_host;
   return target;

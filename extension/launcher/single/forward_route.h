@@ -3,6 +3,8 @@
 // A launcher forwards only to the running holder in its latest answer, and never to its own run. A majority has confirmed each
 // answer, so any other holder is newer than the launcher's own runs. Each step of a chain of launchers thus leads to a later run,
 // and there is no forwarding loop. Epochs are not compared, because a restore starts them again.
+//
+// With `--forward-to`, a launcher also forwards to its own run. It never listens on that address, so a chain ends there.
 #pragma once
 
 #include <cstdint>
@@ -37,8 +39,15 @@ struct ForwardRoute {
 
 class ForwardRouter {
  public:
-  // `address` is the value of `--forward`.
-  explicit ForwardRouter(HostAndPort address) : address_(std::move(address)) {}
+  // Takes the values of `--forward` and, if it is given, `--forward-to`.
+  explicit ForwardRouter(HostAndPort address, const HostAndPort& program = {})
+      : address_(std::move(address)), program_(program.is_set() ? program : address_) {}
+
+  [[nodiscard]] const HostAndPort& program_address() const { return program_; }
+  // True if the launcher and the program take turns on one port.
+  [[nodiscard]] bool shares_port() const { return program_ == address_; }
+  // True if `--forward-to` is a loopback address, which the other members cannot reach.
+  [[nodiscard]] bool is_program_unreachable(const std::string& own_address) const;
 
   // Returns the route after a confirmed answer. `claim` is this launcher's.
   const ForwardRoute& follow(const codec::LockAnswer& answer, uint64_t claim);
@@ -48,9 +57,10 @@ class ForwardRouter {
   [[nodiscard]] const HostAndPort& listen_address() const { return listen_address_; }
 
  private:
-  [[nodiscard]] HostAndPort target_of(const codec::LockView& lock) const;
+  [[nodiscard]] HostAndPort target_of(const codec::LockAnswer& answer) const;
 
   const HostAndPort address_;
+  const HostAndPort program_;
   HostAndPort listen_address_;
   ForwardRoute route_;
   uint64_t claim_ = 0;

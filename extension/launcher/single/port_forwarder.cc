@@ -35,25 +35,21 @@ bool is_port_taken(const HostAndPort& address) {
 
 }  // namespace
 
-Result<std::string> read_forward_address(const std::string& typed) {
-  if (const std::optional<HostAndPort> address = parse_host_and_port(typed)) return address->text();
-  return Status(Code::kInvalid,
-                "invalid --forward '" + typed + "': expected PORT or HOST:PORT, as in --forward 3000");
-}
-
-PortForwarder::PortForwarder(const std::string& address)
-    : is_enabled_(!address.empty()), router_(parse_host_and_port(address).value_or(HostAndPort{})) {}
-
-void PortForwarder::follow(const codec::LockAnswer& answer, uint64_t claim) {
-  if (!is_enabled_) return;
+void PortForwarder::follow(const codec::LockAnswer& answer, uint64_t claim, bool is_waiting) {
+  if (!is_enabled_ || (router_.shares_port() && !is_waiting)) return;
   if (pid_ == 0) start_relay();
+  if (router_.is_program_unreachable(answer.own_address) && !std::exchange(has_warned_of_loopback_, true)) {
+    print_problem(
+        LOG_WARNING,
+        "warning: the host of --forward-to is ignored: other members cannot reach a loopback address; let the program listen on the node's address");
+  }
 
   // If this command is lost, the next one replaces it.
   (void)send_command({RelayCommand::Action::kFollow, router_.follow(answer, claim)});
 }
 
 void PortForwarder::yield_port() {
-  if (!router_.listen_address().is_set()) return;
+  if (!router_.shares_port() || !router_.listen_address().is_set()) return;
 
   router_.note_program_started();
   const Deadline deadline = Clock::now() + kYieldPortTimeout;
@@ -81,7 +77,7 @@ bool PortForwarder::handle_exit(pid_t child, int status) {
   std::string end = "has failed";
   if (WIFSIGNALED(status)) end = "was killed by signal " + std::to_string(WTERMSIG(status));
   print_problem(LOG_WARNING, "warning: the relay process of --forward " + end +
-                                 ": its connections are lost; it is restarted while this launcher waits");
+                                 ": its connections are lost; it is restarted when it is needed");
   forget_relay();
   return true;
 }

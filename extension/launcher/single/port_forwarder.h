@@ -1,12 +1,12 @@
 // The supervisor's side of `--forward`: while the launcher waits, a child process listens on the program's port, and passes
 // connections on to the machine that runs the program. forward_route.h has the decisions, and relay_process.h that process.
+// With `--forward-to`, that process has its own port, and also serves while this launcher runs the program.
 #pragma once
 
 #include <sys/types.h>
 
 #include <string>
 
-#include "codec/base/status.h"
 #include "codec/cluster_lock.h"
 #include "extension/launcher/single/forward_route.h"
 
@@ -14,16 +14,21 @@ namespace dqlite::launcher {
 
 struct RelayCommand;
 
-// Returns the value of `--forward` as [HOST]:PORT, in which HOST may be empty.
-Result<std::string> read_forward_address(const std::string& typed);
-
 class PortForwarder {
  public:
-  // `address` is a result of `read_forward_address`. If it is empty, no call has an effect.
-  explicit PortForwarder(const std::string& address);
+  // Takes the values of `--forward` and `--forward-to`. If `address` is unset, no call has an effect.
+  PortForwarder(const HostAndPort& address, const HostAndPort& program)
+      : is_enabled_(address.is_set()), router_(address, program) {}
 
-  // Called with each confirmed answer while this launcher waits. Never blocks. `claim` is this launcher's.
-  void follow(const codec::LockAnswer& answer, uint64_t claim);
+  // Returns the address to which other launchers forward while this one runs the program, or an empty text.
+  [[nodiscard]] std::string program_address() const {
+    return is_enabled_ ? router_.program_address().text() : "";
+  }
+  // Returns the child process, or 0.
+  [[nodiscard]] pid_t relay() const { return pid_; }
+
+  // Called with each confirmed answer. Never blocks. `claim` is this launcher's.
+  void follow(const codec::LockAnswer& answer, uint64_t claim, bool is_waiting);
   // Called before the program starts. Returns when the port is free, or after a second if another process keeps it.
   // Connections that are held then go to that program.
   void yield_port();
@@ -43,6 +48,7 @@ class PortForwarder {
   pid_t pid_ = 0;
   int socket_ = -1;
   bool has_warned_of_fork_ = false;
+  bool has_warned_of_loopback_ = false;
 };
 
 }  // namespace dqlite::launcher

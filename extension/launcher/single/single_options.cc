@@ -4,7 +4,6 @@
 #include <cstdlib>
 
 #include "codec/cluster_lock.h"
-#include "extension/launcher/single/port_forwarder.h"
 #include "vfs/options/amounts.h"
 
 namespace dqlite::launcher {
@@ -22,10 +21,13 @@ Result<uint32_t> read_takeover(const std::string& typed) {
 }
 
 // The node and the relay of --forward would take the port from each other.
-Result<std::string> read_forward(const CommandLine& line) {
-  const std::string& typed = line.values.at("forward");
-  DQLITE_TRY_VALUE(std::string address, read_forward_address(typed));
-  const HostAndPort forward = parse_host_and_port(address).value_or(HostAndPort{});
+Result<HostAndPort> read_forward(const CommandLine& line, const char* option) {
+  const std::string& typed = line.values.at(option);
+  const std::string invalid = "invalid " + option_text(option) + " '" + typed + "': ";
+  const HostAndPort forward = parse_host_and_port(typed).value_or(HostAndPort{});
+  if (!forward.is_set())
+    return Status(Code::kInvalid,
+                  invalid + "expected PORT or HOST:PORT, as in " + option_text(option) + " 3000");
 
   for (const char* name : {"listen", "http"}) {
     if (!line.values.contains(name)) continue;
@@ -33,10 +35,24 @@ Result<std::string> read_forward(const CommandLine& line) {
     const HostAndPort node = parse_host_and_port(line.values.at(name)).value_or(HostAndPort{});
     const bool is_other_host = !forward.host.empty() && !node.host.empty() && forward.host != node.host;
     if (node.port != forward.port || is_other_host) continue;
-    return Status(Code::kInvalid, "invalid --forward '" + typed + "': the node uses that port for " +
-                                      option_text(name) + "; give the port on which the program listens");
+    return Status(Code::kInvalid,
+                  invalid + "the node uses that port for " + option_text(name) +
+                      (line.values.contains("forward_to") ? "; choose another"
+                                                          : "; give the port on which the program listens"));
   }
-  return address;
+  return forward;
+}
+
+Result<HostAndPort> read_forward_to(const CommandLine& line, const HostAndPort& forward) {
+  if (!forward.is_set())
+    return Status(Code::kInvalid,
+                  "--forward-to requires --forward; add that option with the port for clients");
+
+  DQLITE_TRY_VALUE(HostAndPort program, read_forward(line, "forward_to"));
+  if (program.port != forward.port) return program;
+  return Status(
+      Code::kInvalid,
+      "--forward and --forward-to have the same port; give --forward another one, or omit --forward-to");
 }
 
 Status check_single_program(const CommandLine& line) {
@@ -69,7 +85,7 @@ Status check_single_program(const CommandLine& line) {
 Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line) {
   const bool has_name = line.values.contains("single");
   if (!has_name && !line.flags.contains("single")) {
-    for (const char* name : {"takeover", "forward"}) {
+    for (const char* name : {"takeover", "forward", "forward_to"}) {
       if (line.values.contains(name))
         return Status(Code::kInvalid, option_text(name) + " requires --single; add that option");
     }
@@ -86,15 +102,21 @@ Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line
     DQLITE_TRY_VALUE(options.takeover_ms, read_takeover(line.values.at("takeover")));
   }
   if (line.values.contains("forward")) {
-    DQLITE_TRY_VALUE(options.forward, read_forward(line));
+    DQLITE_TRY_VALUE(options.forward, read_forward(line, "forward"));
+  }
+  if (line.values.contains("forward_to")) {
+    DQLITE_TRY_VALUE(options.forward_to, read_forward_to(line, options.forward));
   }
   return std::optional(options);
 }
 
 std::string describe(const SingleOptions& options) {
   std::string text = "The program would run only while this machine holds the lock '" + options.name + "'.";
-  if (!options.forward.empty())
-    text += " Otherwise, connections to " + options.forward + " would be forwarded.";
+  if (options.forward_to.is_set())
+    return text + " Connections to " + options.forward.text() +
+           " would be forwarded to it, wherever it runs.";
+  if (options.forward.is_set())
+    text += " Otherwise, connections to " + options.forward.text() + " would be forwarded.";
   return text;
 }
 

@@ -6,16 +6,18 @@
 
 #include "codec/base/status.h"
 #include "extension/launcher/command_line.h"
+#include "extension/launcher/single/forward_route.h"
 
 namespace dqlite::launcher {
 
 struct SingleOptions {
   std::string name;
   uint32_t takeover_ms = 10000;
-  std::string forward{};  // see read_forward_address; empty without --forward
+  HostAndPort forward{};     // unset without --forward
+  HostAndPort forward_to{};  // unset if the program listens on `forward`
 };
 
-inline constexpr std::string_view kSingleOptionNames[] = {"single", "takeover", "forward"};
+inline constexpr std::string_view kSingleOptionNames[] = {"single", "takeover", "forward", "forward_to"};
 
 // Returns nothing without --single.
 Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line);

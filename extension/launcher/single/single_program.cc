@@ -37,7 +37,7 @@ SingleProgram::SingleProgram(SingleOptions options, NodeKeeper& node, Execute ex
     : options_(std::move(options)),
       node_(node),
       execute_(std::move(execute)),
-      forwarder_(options_.forward),
+      forwarder_(options_.forward, options_.forward_to),
       report_(options_.name) {
   begin_claim();
 }
@@ -47,7 +47,7 @@ void SingleProgram::begin_claim() {
   claimant_.emplace(codec::LockRequest{.name = options_.name,
                                        .fence = {0, claim.is_ok() ? *claim : 0},
                                        .takeover_ms = options_.takeover_ms,
-                                       .forward = options_.forward},
+                                       .forward = forwarder_.program_address()},
                     boot_time());
   if (!claim.is_ok()) fail(claim.status().message());
 }
@@ -92,10 +92,10 @@ void SingleProgram::handle_answer(const codec::LockAnswer& answer) {
   const uint64_t claim = claimant_->fence().claim;
   report_.note_answer(answer);
   carry_out(claimant_->handle_answer(answer, boot_time()));
-  if (!is_waiting()) return;
 
-  report_.report_wait(answer, claim);
-  if (answer.status.is_ok()) forwarder_.follow(answer, claim);
+  if (is_waiting()) report_.report_wait(answer, claim);
+  if (answer.status.is_ok()) forwarder_.follow(answer, claim, is_waiting());
+  if (child_) child_->set_relay(forwarder_.relay());
 }
 
 void SingleProgram::end_as_failed() {

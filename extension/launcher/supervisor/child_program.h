@@ -31,6 +31,7 @@ class ChildProgram : public Program {
   [[nodiscard]] int terminal_descriptor() const { return terminal_.descriptor(); }
   [[nodiscard]] bool has_exited() const { return exited_at_.has_value(); }
 
+  void set_relay(pid_t relay) { leftovers_.set_relay(relay); }
   // Sends SIGTERM, unless the program has got it already.
   void terminate();
   // Kills the program and all its processes.

@@ -61,7 +61,8 @@ std::vector<ProcessInfo> Leftovers::find(pid_t node) const {
   }
 
   std::erase_if(*children, [&](const ProcessInfo& child) {
-    return child.pid == node || std::ranges::count(inherited_, child.pid, &ProcessInfo::pid) != 0;
+    return child.pid == node || child.pid == relay_ ||
+           std::ranges::count(inherited_, child.pid, &ProcessInfo::pid) != 0;
   });
   return *children;
 }

@@ -17,6 +17,8 @@ class Leftovers {
   // `inherited`: the children that dqlite-run had before the program, such as a logger or a proxy. They are left alone.
   Leftovers(pid_t program, std::vector<ProcessInfo> inherited);
 
+  // Names the relay process of --forward, which may be younger than the program, and is left alone too.
+  void set_relay(pid_t relay) { relay_ = relay; }
   // Sends the signals that are due. Returns true if nothing is left to wait for. `node` is the node process.
   bool advance(const ProgramEnd& end, Clock::duration since_exit, pid_t node);
   void kill_all(pid_t node) const;
@@ -26,6 +28,7 @@ class Leftovers {
 
   const pid_t program_;
   const std::vector<ProcessInfo> inherited_;
+  pid_t relay_ = 0;
   std::set<pid_t> signaled_;
   bool has_warned_ = false;
 };

@@ -55,5 +55,12 @@ TEST(ForwardRoutes, TheEpochsOfARestoredClusterMayBeLower) {
   CHECK(target_after(answer_with_holder({5, kOtherClaim}, "10.0.0.2"), kNextClaim) == "10.0.0.2:80");
 }
 
+TEST(ForwardRoutes, loopback_program_is_unreachable_for_other_machines) {
+  const ForwardRouter local({"", 8080}, {"127.0.0.1", 8000});
+  CHECK(local.is_program_unreachable("10.0.0.1:9001"));
+  CHECK_FALSE(local.is_program_unreachable("127.0.0.2:9001"));
+  CHECK_FALSE(local.is_program_unreachable(""));
+}
+
 }  // namespace
 }  // namespace dqlite::launcher

@@ -251,6 +251,43 @@ class HandoverTest(ForwardTest):
         self.assertEqual("other", self.answering(active))
 
 
+class SecondPortTest(ForwardTest):
+    def setUp(self):
+        super().setUp()
+        self.program_port = free_port()
+
+    def launch_server(self, name, forward=None, **settings):
+        program = [PYTHON, "-S", SUPPORT / "forwarded_server.py", name, self.hosts[name], self.program_port]
+        return self.launch(name, "--forward", str(self.port), "--forward-to", str(self.program_port), program=program, **settings)
+
+    def test_active_machine_holds_connections_until_its_program_listens(self):
+        self.gate.touch()
+        _, second, _ = self.launch_servers()
+        held = [self.request(name, "name") for name in NODES]
+
+        self.switch_over(second)
+        self.run_number(2)
+        held += [self.request(name, "name") for name in NODES]
+        self.gate.unlink()
+        self.assertEqual([second] * 6, [read_line(connection) for connection in held])
+
+    def test_relay_of_active_machine_is_restarted(self):
+        self.launch_server("n1", alone=True)
+        self.assertEqual("n1", self.answering("n1"))
+
+        os.kill(self.relay("n1"), signal.SIGKILL)
+        self.expect_error_output("n1", "was killed by signal 9")
+        self.assertEqual("n1", self.answering("n1"))
+
+    def test_invalid_options(self):
+        for options, words in (("--forward-to 80", "requires --single"), ("--single --forward-to 80", "requires --forward"),
+                               ("--single --forward 80 --forward-to a:80", "the same port"),
+                               ("--single --forward 80 --forward-to web", "invalid --forward-to 'web'")):
+            done = self.execute(RUN, *options.split(), "--database", "n1/app.db", "--", "true")
+            self.assertEqual(2, done.returncode)
+            self.assertIn(words, done.stderr)
+
+
 class AddressTest(ForwardTest):
     def test_each_machine_has_its_own_address(self):
         self.endpoints = {"n1": ("127.0.0.1", free_port()), "n2": ("127.0.0.1", free_port()), "n3": ("127.0.0.21", free_port())}
