@@ -7,6 +7,7 @@
 #include <filesystem>
 
 extern "C" {
+#include "extension/launcher/reachability.h"
 #include "extension/launcher/sqlite_library.h"
 }
 
@@ -20,6 +21,13 @@ std::filesystem::path own_file() {
   // NOLINTNEXTLINE(performance-no-int-to-ptr): getauxval returns the address of the text
   const auto* executed = reinterpret_cast<const char*>(::getauxval(AT_EXECFN));
   return failure && executed != nullptr ? std::filesystem::canonical(executed, failure) : file;
+}
+
+bool is_supported_sqlite(void* library) {
+  if (library == nullptr) return false;
+
+  auto* const version = reinterpret_cast<int (*)()>(::dlsym(library, "sqlite3_libversion_number"));
+  return version != nullptr && version() >= kOldestReachableSqlite;
 }
 
 }  // namespace
@@ -37,6 +45,15 @@ Result<std::string> find_library(const std::string& name) {
 
 Result<void*> open_system_sqlite() {
   void* library = ::dlopen("libsqlite3.so.0", RTLD_NOW);
+  if (is_supported_sqlite(library)) return library;
+
+  // The container image has this copy. Its name keeps the dynamic linker from giving it to applications.
+  if (const Result<std::string> copy = find_library("dqlite-sqlite.so"); copy.is_ok()) {
+    if (void* const loaded = ::dlopen(copy->c_str(), RTLD_NOW)) return loaded;
+    return Status(Code::kNotFound, "cannot load " + *copy + ": " + ::dlerror() +
+                                       "; install SQLite 3.35 or later, or use a newer base image");
+  }
+
   if (library == nullptr)
     return Status(Code::kNotFound, "cannot load libsqlite3.so.0; install SQLite (on Debian: libsqlite3-0)");
   return library;

@@ -11,9 +11,9 @@ namespace dqlite::launcher {
 // Returns the path of a library that is beside this program, as in a build or a wheel, or where `cmake --install`
 // puts it.
 Result<std::string> find_library(const std::string& name);
-// Returns the handle of libsqlite3.so.0.
+// Returns the handle of libsqlite3.so.0 or, if that is missing or too old, of a copy that was installed with this program.
 Result<void*> open_system_sqlite();
-// Opens libsqlite3.so.0, loads the library `extension` into it, and returns the handle of dlopen().
+// Opens that SQLite, loads the library `extension` into it, and returns the handle of dlopen().
 Result<void*> load_system_sqlite(const std::string& extension);
 
 }  // namespace dqlite::launcher

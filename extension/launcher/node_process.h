@@ -1,4 +1,4 @@
-// Runs the node of a database in this process, through libsqlite3.so.0. The node shuts down cleanly with exit().
+// Runs the node of a database in this process, through open_system_sqlite(). The node shuts down cleanly with exit().
 #pragma once
 
 #include <functional>

@@ -156,6 +156,18 @@ class ProgramsTest(LaunchingTest):
             self.output("cc", "-o", "host", "host.c", f"-DBINDING={binding}", "-Wl,--enable-new-dtags,-rpath,$ORIGIN/n1")
             self.launched("./host")
 
+    def test_installed_sqlite_replaces_an_old_one(self):
+        for name in "dqlite-run", "dqlite-ctl", "dqlite.so", "dqlite-preload.so":
+            shutil.copy(EXTENSION.with_name(name), self.directory)
+        (self.directory / "old.c").write_text("int sqlite3_libversion_number(void) { return 3034001; }")
+        self.output("cc", "-shared", "-o", "libsqlite3.so.0", "old.c")
+        command = "env LD_LIBRARY_PATH=. ./dqlite-run --serve --database n1/app.db -- ./dqlite-ctl sql VALUES(42)".split()
+
+        (self.directory / "dqlite-sqlite.so").touch()
+        self.assertIn("install SQLite 3.35 or later", self.execute(*command).stderr)
+        shutil.copy(self.output("cc", "-print-file-name=libsqlite3.so").strip(), self.directory / "dqlite-sqlite.so")
+        self.assertIn("42", self.execute(*command).stdout)
+
     def module_with_renamed_sqlite(self):
         """Returns Python code that loads `module`, whose SQLite has another file name, as in a wheel."""
         with open(self.output("cc", "-print-file-name=libsqlite3.so").strip(), "rb") as library:
