@@ -20,6 +20,8 @@ struct Advice {
   // False for a condition that is normal, or that has a row of its own in dqlite_status. It is not part of `warning`.
   bool is_warning = true;
   bool is_about_other_member = false;
+  // True if the condition also occurs for a few seconds while members start or restart.
+  bool may_be_transient = false;
 };
 
 // The way in which the reader of an advice reaches a node.

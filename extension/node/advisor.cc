@@ -47,7 +47,8 @@ Advice silent_member_advice(const HealthFacts& facts, const MemberStatus& silent
                         lookup_remark(silent) + "; " +
                         (is_temporary ? "it will be removed automatically" : "start it"),
                 .is_warning = !is_temporary || needs_replacement,
-                .is_about_other_member = true};
+                .is_about_other_member = true,
+                .may_be_transient = true};
   if (!can_change_members(facts)) return advice;
 
   advice.text += is_temporary ? "; to remove it now, " : " or, if it is permanently lost, ";
@@ -65,7 +66,8 @@ void advise_on_members(const HealthFacts& facts, AdviceList& all) {
     if (member.is_self || (member.is_leader && is_silent(member))) continue;
     if (member.is_refused) {
       all.push_back({.text = member.member.address + " cannot participate: " + member.problem,
-                     .is_about_other_member = true});
+                     .is_about_other_member = true,
+                     .may_be_transient = true});
     } else if (is_silent(member)) {
       all.push_back(silent_member_advice(facts, member));
     }
@@ -77,7 +79,7 @@ void advise_on_members(const HealthFacts& facts, AdviceList& all) {
 void advise_on_recovery(const HealthFacts& facts, AdviceList& all) {
   const raft::NodeStatus& status = facts.status;
   const auto recover = [&all](const char* text) {
-    all.push_back({.text = text, .command = "recover", .is_local = true});
+    all.push_back({.text = text, .command = "recover", .is_local = true, .may_be_transient = true});
   };
   if (!status.departure.empty())
     return recover(
@@ -111,7 +113,8 @@ void advise_on_founding(const HealthFacts& facts, AdviceList& all) {
   all.push_back(
       {.text = "if the missing machines have no data, the cluster can begin without them; for that, run",
        .command = "found",
-       .is_local = true});
+       .is_local = true,
+       .may_be_transient = true});
 }
 
 // A single node, and a cluster with voters=1, have one disk by their user's choice. A follower does not know whether its

@@ -186,8 +186,10 @@ Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters, bool 
   if (joined.code() == Code::kRefused && node_.existing_data().was_refused())
     return give_up_misplaced_node(node_.node_directory(), has_created_node_, joined);
   if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
-  base::queue_log(joined.message());  // the join continues in the background
-  if (warns) vfs::report_warning_to_launcher(joined.message());
+
+  // The join continues in the background, and the health check warns if it takes long.
+  base::queue_log(joined.message(), base::Level::kInfo);
+  if (warns) vfs::report_progress_to_launcher(joined.message());
   return Status::ok();
 }
 

@@ -109,6 +109,15 @@ std::string missing_leader(const raft::NodeStatus& status) {
   return joined(messages);
 }
 
+// Marks the faults that end by themselves once all members have started.
+void mark_transient(const HealthFacts& facts, std::vector<Advice>& advice) {
+  const raft::NodeStatus& status = facts.status;
+  const bool is_joining = status.node_state == NodeState::kNew || status.node_state == NodeState::kJoining;
+  const Messages transient = {is_joining ? status.warning : "", facts.missing_voters, missing_leader(status),
+                              unreachable_leader(status)};
+  for (Advice& each : advice) each.may_be_transient |= std::ranges::count(transient, each.text) != 0;
+}
+
 }  // namespace
 
 Health assess_health(const HealthFacts& facts) {
@@ -158,6 +167,7 @@ Health assess_health(const HealthFacts& facts) {
   add_messages(notices, facts.notices);
   notices.erase(notices.begin(), notices.begin() + std::ssize(troubles));
   health.advice = advise(facts, troubles, notices);
+  mark_transient(facts, health.advice);
   health.context = context_on_machine(status.address, facts.directory);
   for (const Advice& each : health.advice) {
     if (each.is_warning) health.warnings.push_back(advice_text(each, health.context));

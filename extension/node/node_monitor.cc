@@ -170,7 +170,8 @@ void NodeMonitor::log_warnings(vfs::DatabaseSet& databases, const Health& health
       base::log_event(base::Level::kWarning, words, {{key, message}, {"node", databases.paths().directory}});
   };
   report("write lock held for a long time", "by", long_writers(databases));
-  for (const std::string& warning : health.warnings) report("the node needs attention", "why", warning);
+  for (const std::string& warning : warning_delay_.due_warnings(health, Clock::now()))
+    report("the node needs attention", "why", warning);
   troubles_ = std::move(troubles);
 }
 

@@ -15,6 +15,7 @@
 #include "codec/base/mutex.h"
 #include "extension/node/deleted_files.h"
 #include "extension/node/health.h"
+#include "extension/node/warning_delay.h"
 #include "vfs/access/host_access.h"
 #include "vfs/replica/database_set.h"
 
@@ -34,7 +35,7 @@ class NodeMonitor {
   void take_sample(vfs::HostAccess& access, vfs::DatabaseSet& databases, bool is_caught_up);
   // Checks some of the files, in rotation, and the names of all if the directory has changed.
   void check_files(vfs::DatabaseSet& databases);
-  // Logs the warnings that were absent at the last call.
+  // Logs the warnings that have become due since the last call.
   void log_warnings(vfs::DatabaseSet& databases, const Health& health);
   // Has dqlite-run say once that this replica was removed, because no operator has ordered that.
   void report_removal(const raft::NodeStatus& status);
@@ -62,6 +63,7 @@ class NodeMonitor {
 
   std::optional<Counters> counters_;  // at the last sample
   std::set<std::string> troubles_;    // those of the last check, without their amounts
+  WarningDelay warning_delay_;
   DirectoryWatch directory_watch_;
   Deadline next_scan_{};
   bool has_reported_removal_ = false;

@@ -106,24 +106,21 @@ std::string EventReporter::why_elected(const NodeStatus& status) const {
          (votes ? " could not be reached by a majority" : " transferred leadership or was unreachable");
 }
 
-// Only a leader hears from all members.
+// Only a leader hears from all members. A restart causes silence too, so the warning is left to the node's health check.
 void EventReporter::report_member(const MemberStatus& member, const MemberStatus* before, bool leads) const {
-  const auto report = [&](Level level, const char* words, const base::Field& detail) {
-    log_event(level, words,
+  const auto report = [&](const char* words, const base::Field& detail) {
+    log_event(Level::kInfo, words,
               {{"member", member.member.address}, {"id", member.member.id}, detail, {"node", node_}});
   };
   const base::Field role("role", role_name(member.member.role));
-  if (before == nullptr) return report(Level::kInfo, "a member has joined", role);
-  if (member.member.role != before->member.role) report(Level::kInfo, "a member has a new role", role);
+  if (before == nullptr) return report("a member has joined", role);
+  if (member.member.role != before->member.role) report("a member has a new role", role);
   if (member.member.address != before->member.address)
-    report(Level::kInfo, "a member has a new address", {"from", before->member.address});
-  const bool is_refused = !member.is_self && member.is_refused && member.problem != before->problem;
-  if (is_refused) report(Level::kWarning, "a member cannot participate", {"why", member.problem});
+    report("a member has a new address", {"from", before->member.address});
   if (!leads || member.member.role == MemberRole::kSpare) return;
   const bool is_silent = member.silent_ms >= silence_ms_;
   if (is_silent == (before->silent_ms >= silence_ms_)) return;
-  report(is_silent ? Level::kWarning : Level::kInfo,
-         is_silent ? "a member is not responding" : "a member is reachable again",
+  report(is_silent ? "a member is not responding" : "a member is reachable again",
          {"silent_ms", static_cast<uint64_t>(is_silent ? member.silent_ms : before->silent_ms)});
 }
 

@@ -3,6 +3,8 @@
 #include <dlfcn.h>
 #include <unistd.h>
 
+#include <atomic>
+#include <functional>
 #include <string_view>
 
 #include "codec/base/fork.h"
@@ -83,6 +85,10 @@ void report_warning_to_launcher(const std::string& message) {
 
 void report_progress_to_launcher(const std::string& message) {
   if (launcher_function("dqlite_run_report") == nullptr) return;
+
+  static std::atomic<size_t> previous{0};
+  const size_t hash = std::hash<std::string>()(message);
+  if (previous.exchange(hash) == hash) return;
 
   const std::string line = "dqlite-run: " + message + "\n";
   [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, line.data(), line.size());

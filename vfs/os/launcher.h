@@ -25,6 +25,7 @@ void release_replication();
 bool is_replication_claimed_elsewhere();
 
 void report_warning_to_launcher(const std::string& message);
+// Omits a message that repeats the previous one.
 void report_progress_to_launcher(const std::string& message);
 void report_failed_open_to_launcher(const std::string& message);
 

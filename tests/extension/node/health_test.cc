@@ -6,11 +6,13 @@
 
 #include "extension/http/endpoints.h"
 #include "extension/node/node_condition.h"
+#include "extension/node/warning_delay.h"
 
 using dqlite::extension::assess_health;
 using dqlite::extension::Health;
 using dqlite::extension::HealthFacts;
 using dqlite::extension::joined;
+using dqlite::extension::WarningDelay;
 using dqlite::raft::Fitness;
 using dqlite::raft::MemberRole;
 using dqlite::raft::NodeState;
@@ -172,4 +174,33 @@ TEST(Health, readiness_has_a_limit_for_the_lag) {
   const Health health = assess_health(facts);
   CHECK_EQUAL(200, http::check_readiness(facts.status, health, "2kB").code);
   CHECK_EQUAL(503, http::check_readiness(facts.status, health, "2047").code);
+}
+
+TEST(Health, start_is_logged_only_if_it_lasts) {
+  HealthFacts facts = healthy_member(kJoining);
+  facts.status.warning = "waiting for b:1, c:1";
+  facts.status.lacks_founders = true;
+  facts.warnings = {"the key is readable"};
+  WarningDelay delay;
+  const dqlite::Deadline start{};
+  CHECK_EQUAL("the key is readable", joined(delay.due_warnings(assess_health(facts), start)));
+
+  facts.status.warning = "waiting for c:1";
+  const Health health = assess_health(facts);
+  CHECK_EQUAL(3, health.warnings.size());
+  CHECK(health.warnings == delay.due_warnings(health, start + WarningDelay::kDelay));
+}
+
+TEST(Health, each_restart_has_its_own_delay) {
+  HealthFacts facts = healthy_member(kLeader);
+  const Health healthy = assess_health(facts);
+  facts.status.members[1].silent_ms = 2000;
+  facts.status.members[2].is_refused = true;
+  const Health restarting = assess_health(facts);
+
+  WarningDelay delay;
+  dqlite::Deadline now{};
+  for (const Health& health : {restarting, healthy, restarting})
+    CHECK(delay.due_warnings(health, now += WarningDelay::kDelay).empty());
+  CHECK_EQUAL(2, delay.due_warnings(restarting, now + WarningDelay::kDelay).size());
 }

@@ -10,7 +10,7 @@ import subprocess
 from child import connect
 from clusters import ClusterTest
 from nodes import TIMEOUT_S
-from processes import wait_until
+from processes import IS_LONG, wait_until
 from sharing import thread_names
 
 LINE = re.compile(r'\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z (info|warning|error) "([^"\\]|\\.)*"( \w+=("([^"\\]|\\.)*"|[^ "]+))*')
@@ -141,6 +141,13 @@ class EventLogTest(ClusterTest):
         self.wait_for_line(f"{others[0]}.log", r'"a leader was elected" .*why=".*(could not be reached|lost its quorum)')
         wait_until(lambda: any(f'"a member is not responding" member={self.addresses[old]}' in line for name in others
                                for line in self.lines(f"{name}.log")), "the loss", TIMEOUT_S)
+
+    def test_wait_for_founders_is_first_logged_without_a_warning(self):
+        self.enter(f"file:n1/app.db?vfs=dqlite&timeout=2s&log=n1.log&listen={self.addresses['n1']}&join={','.join(self.addresses.values())}")
+        self.wait_for_line("n1.log", 'info "waiting for')
+        self.assertIn(" info ", next(line for line in self.lines("n1.log") if "waiting for" in line))
+        if IS_LONG:
+            self.wait_for_line("n1.log", "warning .*dqlite-ctl found")
 
     def test_who_keeps_writers_and_checkpoints_waiting_is_named(self):
         host = self.open("n1", "log=n1.log")
