@@ -2,7 +2,8 @@
 
     dqlite-run --serve --database /var/lib/app/app.db --listen ... --join ... -- gunicorn --workers 4 app
 
-GET / lists the notes, and POST / adds the request body as a note. examples/deploy has configuration files for deploying it.
+GET / lists the notes, and POST / adds the request body as a note. GET /up shows that the application has started.
+examples/deploy has configuration files for deploying it.
 """
 
 import contextlib
@@ -20,7 +21,11 @@ def run(sql: str, *values: str) -> list[tuple]:
         return database.execute(sql, values).fetchall()
 
 
-def answer(method: str, body: str) -> tuple[str, str]:
+def answer(method: str, path: str, body: str) -> tuple[str, str]:
+    if path == "/up":
+        return "200 OK", ""
+
+    run("CREATE TABLE IF NOT EXISTS note(id INTEGER PRIMARY KEY, text TEXT)")  # only reads if the table exists
     if method == "POST":
         run("INSERT INTO note(text) VALUES(?)", body)
         return "201 Created", ""
@@ -30,7 +35,7 @@ def answer(method: str, body: str) -> tuple[str, str]:
 def application(environ: dict, start_response: Callable) -> Iterable[bytes]:
     body = environ["wsgi.input"].read(int(environ.get("CONTENT_LENGTH") or 0)).decode()
     try:
-        status, text = answer(environ["REQUEST_METHOD"], body)
+        status, text = answer(environ["REQUEST_METHOD"], environ["PATH_INFO"], body)
     except sqlite3.OperationalError as error:
         status = "503 Service Unavailable" if error.sqlite_errorcode in WITHOUT_EFFECT else "500 Internal Server Error"
         text = str(error)
