@@ -36,9 +36,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [address, apps-single, bare-12, bare-13, corpus, languages, packages, servers, toolchain, versions, vm-power, vm-systemd, workflow]
+        step: [address, apps-single, bare-12, bare-13, corpus, docker, kubernetes, languages, packages, servers, toolchain, versions, vm-power, vm-systemd, workflow]
     runs-on: ubuntu-24.04
-    container: {image: 'debian:12', options: --init --privileged --shm-size 4g}
+    container: {image: 'debian:12', options: --init --privileged --shm-size 4g --cgroupns host}
     timeout-minutes: 90
     steps:
       - run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git

@@ -1,39 +1,53 @@
-# Runs examples/web in three containers, at http://localhost:8001 to 8003. The status pages are on ports 8011 to 8013.
-# Adjust the image (built by examples/web/Dockerfile) and the published ports. Then run in this directory:
-#
-#   openssl genpkey -algorithm ed25519 -out cluster.key
-#   docker compose -f compose.yml up
+# Runs examples/web in three containers with TLS, at http://localhost:8001 to 8003. The status pages are on ports 8011 to 8013.
+# The README has the commands. For your own application, replace `build` and the health check's second address. Its image needs sh
+# and curl, and its user must own /var/lib/app and /etc/app. Remove `read_only` and `cap_drop` if it cannot run with them.
+name: notes
+
+x-image: &image
+  build: {context: ../.., dockerfile: packaging/Dockerfile, target: notes}
+  read_only: true
+  cap_drop: [ALL]
+
 x-node: &node
-  image: notes
+  <<: *image
+  depends_on:
+    key: {condition: service_completed_successfully}
+  tmpfs: [/tmp]  # for SQLite's temporary files
   restart: unless-stopped
-  secrets: [cluster.key]
+  stop_grace_period: 45s  # gunicorn may take 30 seconds, and the node stops after it
+  healthcheck:  # the node and the application
+    test: [CMD, curl, --fail, --fail-early, --no-progress-meter, "http://127.0.0.1:8008/ready", "http://127.0.0.1:8000/up"]
+    interval: 3s
+    start_period: 5m
 
 x-environment: &environment
   DQLITE_DATABASE: /var/lib/app/app.db
   DQLITE_LISTEN: ":9001"
   DQLITE_JOIN: db1:9001,db2:9001,db3:9001
-  DQLITE_TLS: /run/secrets/cluster.key
+  DQLITE_TLS: /etc/app/cluster.key
   DQLITE_HTTP: ":8008"
   DQLITE_LOG: stderr
 
 services:
+  key:  # creates the cluster key at the first start, and exits
+    <<: *image
+    entrypoint: [sh, -c, "test -e /etc/app/cluster.key || dqlite-ctl key /etc/app/cluster.key"]
+    volumes: ["key:/etc/app"]
+    network_mode: none
   db1:
     <<: *node
     environment: {<<: *environment, DQLITE_ADVERTISE: "db1:9001"}
-    volumes: ["db1:/var/lib/app"]
+    volumes: ["db1:/var/lib/app", "key:/etc/app:ro"]
     ports: ["127.0.0.1:8001:8000", "127.0.0.1:8011:8008"]
   db2:
     <<: *node
     environment: {<<: *environment, DQLITE_ADVERTISE: "db2:9001"}
-    volumes: ["db2:/var/lib/app"]
+    volumes: ["db2:/var/lib/app", "key:/etc/app:ro"]
     ports: ["127.0.0.1:8002:8000", "127.0.0.1:8012:8008"]
   db3:
     <<: *node
     environment: {<<: *environment, DQLITE_ADVERTISE: "db3:9001"}
-    volumes: ["db3:/var/lib/app"]
+    volumes: ["db3:/var/lib/app", "key:/etc/app:ro"]
     ports: ["127.0.0.1:8003:8000", "127.0.0.1:8013:8008"]
 
-volumes: {db1: {}, db2: {}, db3: {}}
-
-secrets:
-  cluster.key: {file: cluster.key}
+volumes: {key: {}, db1: {}, db2: {}, db3: {}}

@@ -1,13 +1,5 @@
-# Runs examples/web in three pods, behind the service "notes". Adjust the image (built by examples/web/Dockerfile), the names
-# and the size of the volumes. Then run:
-#
-#   openssl genpkey -algorithm ed25519 -out cluster.key
-#   kubectl create secret generic notes-key --from-file=cluster.key
-#   kubectl apply -f statefulset.yml
-#
-# DQLITE_JOIN can also be the name of the headless service, nodes:9001, with DQLITE_LISTEN=$(POD_IP):9001 and no DQLITE_ADVERTISE.
-# The cluster is then created when the name resolves to as many addresses as the parameter `voters` says. After an import, writes
-# do not wait for the other pods in that case, so first wait until `dqlite-ctl status` shows three voters.
+# Runs examples/web in three pods, behind the service "notes". docs/containers.md has the commands.
+# Adjust the image, the names, the resources and the application's probe.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: notes}
@@ -21,7 +13,8 @@ spec:
     metadata:
       labels: {app: notes}
     spec:
-      securityContext: {runAsUser: 33, runAsGroup: 33, fsGroup: 33}
+      securityContext: {runAsUser: 33, runAsGroup: 33, fsGroup: 33, fsGroupChangePolicy: OnRootMismatch}
+      terminationGracePeriodSeconds: 60  # for preStop, the application and then the node
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -30,12 +23,15 @@ spec:
             matchLabels: {app: notes}
       containers:
         - name: notes
-          image: registry.example/notes
+          image: registry.example/notes:1
           securityContext:
             runAsNonRoot: true
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
             seccompProfile: {type: RuntimeDefault}
+          resources:
+            requests: {cpu: 100m, memory: 256Mi}
+            limits: {memory: 1Gi}
           env:
             - name: POD_NAME
               valueFrom:
@@ -44,6 +40,7 @@ spec:
             - {name: DQLITE_LISTEN, value: ":9001"}
             - {name: DQLITE_ADVERTISE, value: "$(POD_NAME).nodes:9001"}  # a pod keeps this name when its address changes
             - {name: DQLITE_JOIN, value: "notes-0.nodes:9001,notes-1.nodes:9001,notes-2.nodes:9001"}
+            - {name: DQLITE_REMOVE_AFTER, value: 1min}  # after scaling down; voters are never removed
             - {name: DQLITE_TLS, value: /etc/app/cluster.key}
             - {name: DQLITE_HTTP, value: ":8008"}
             - {name: DQLITE_LOG, value: stderr}
@@ -51,8 +48,8 @@ spec:
             - {name: web, containerPort: 8000}
             - {name: node, containerPort: 9001}
             - {name: status, containerPort: 8008}
-          startupProbe:
-            httpGet: {path: /health, port: status}
+          startupProbe:  # asks the application, so that a pod is not ready before that has started
+            httpGet: {path: /up, port: web}
             periodSeconds: 2
             failureThreshold: 150
           livenessProbe:  # a pod without a leader receives no requests, but is not restarted
@@ -61,6 +58,9 @@ spec:
           readinessProbe:
             httpGet: {path: /ready, port: status}
             periodSeconds: 2
+          lifecycle:
+            preStop:  # the service needs a moment to stop sending requests here
+              sleep: {seconds: 5}
           volumeMounts:
             - {name: data, mountPath: /var/lib/app}
             - {name: key, mountPath: /etc/app, readOnly: true}

@@ -20,6 +20,7 @@ BUDGETS = {
     "docs/archive.md": 1800,
     "docs/clients.md": 550,
     "docs/comparison.md": 750,
+    "docs/containers.md": 700,
     "docs/deploy.md": 1500,
     "docs/dqlite-ctl.md": 900,
     "docs/dqlite-run.md": 1450,

@@ -55,7 +55,7 @@ class MachinesTest(ScratchTest):
         """Replaces the addresses and paths in a setting of this machine."""
         text = re.sub(r"(?:0\.0\.0\.0|^):(\d+)", rf"10.0.0.{machine}:\1", text)
         text = text.replace("/mnt/backup/app", f"{self.directory}/archive").replace("/usr/bin/dqlite-run", "dqlite-run")
-        return re.sub(r"/(var/lib/app|etc/app|run/secrets)\b", rf"{self.directory}/{machine}/\1", self.on_loopback(text))
+        return re.sub(r"/(var/lib/app|etc/app)\b", rf"{self.directory}/{machine}/\1", self.on_loopback(text))
 
     def launch(self, name, command, **options):
         """Starts a process group, which is killed at the end of the test. Its output is shown if a wait fails."""
@@ -77,12 +77,11 @@ class MachinesTest(ScratchTest):
             logs = (f"\n{log.name}:\n{log.read_text(errors='replace')[-2000:]}" for log in sorted(self.directory.glob("*.log")))
             raise TimeoutError(f"{error}{''.join(logs)}") from None
 
-    def put_key(self, machine, path, mode=0o600):
+    def put_key(self, machine, path):
         file = self.directory / str(machine) / path.lstrip("/")
         file.parent.mkdir(parents=True, exist_ok=True)
         put(file, self.key)
-        file.chmod(mode)
-        return file
+        file.chmod(0o600)
 
     def start_server(self, machine, command, variables):
         (self.directory / str(machine) / "var/lib/app").mkdir(parents=True, exist_ok=True)
@@ -109,12 +108,9 @@ class MachinesTest(ScratchTest):
         return json.loads(text)["cluster"] if status == 200 else []
 
     def wait_for_cluster(self):
-        """Waits until any machine may be lost, and creates the application's table as docs/deploy.md does."""
+        """Waits until any machine may be lost."""
         for machine in MACHINES:
             self.wait_for(lambda: [member["role"] for member in self.members(machine)] == ["voter"] * 3, f"three voters on {machine}")
-        command = [EXTENSION.with_name("dqlite-ctl"), "sql", "--database", self.on_machine(1, "/var/lib/app/app.db"),
-                   "CREATE TABLE IF NOT EXISTS note(id INTEGER PRIMARY KEY, text TEXT)"]
-        self.wait_for(lambda: subprocess.run(command, capture_output=True).returncode == 0, "the table")
 
     def leader(self):
         return self.wait_for(lambda: [machine for machine in self.servers if self.ask_node(machine, "/leader")[0] == 200], "a leader")[0]

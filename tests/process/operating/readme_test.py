@@ -1,6 +1,7 @@
 """The commands of the README, and the steps from there to three machines, run as they are printed.
 
-sql-tests/scripts_test.py runs the tour, which is in the README's code blocks without a language.
+sql-tests/scripts_test.py runs the tour, which is in the README's code blocks without a language, and tests/integration/containers
+runs "With Docker".
 """
 
 import re
@@ -23,7 +24,7 @@ def without_scripts_of_ci(commands):
 class CoverageTest(unittest.TestCase):
     def test_the_readme_has_only_the_code_blocks_that_tests_run(self):
         text, fenced = (REPOSITORY / "README.md").read_text(), re.compile(r"^```(\w*)\n.*?^```", re.MULTILINE | re.DOTALL)
-        self.assertEqual(["text", "sh", "sh", "python", "sh", "sh"], [language for language in fenced.findall(text) if language])
+        self.assertEqual(["text", "sh", "sh", "python", "sh", "sh", "sh", "sh"], [language for language in fenced.findall(text) if language])
         self.assertIn("+------", *blocks(README, language="text"))  # a diagram
         self.assertNotRegex(fenced.sub("", text), r"```|~~~|\n\n {4}")
 
@@ -62,7 +63,7 @@ class ReadmeTest(NetworkMachinesTest):
 
     def test_one_server_starts_again_from_its_archive_and_undoes_an_accident(self):
         machine, = self.installed(1)
-        lose_the_disk, restore = blocks(README)[2:]
+        lose_the_disk, restore = blocks(README, "One server with an archive")
         self.assertEqual("hello\n", machine.run(lose_the_disk))
         self.assertRegex(machine.run(restore), r" t +0 +0 +1 ")
         self.assertEqual("hello\n", machine.run("sqlite3 before.db 'SELECT x FROM t'"))

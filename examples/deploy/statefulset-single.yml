@@ -1,0 +1,124 @@
+# Runs examples/web in one of three pods at a time, behind the service "notes". docs/containers.md has the commands.
+# Adjust the image, the names, the resources and the command after "--".
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: notes}
+spec:
+  replicas: 3
+  serviceName: nodes
+  podManagementPolicy: Parallel  # no pod is ready until it has found the other pods
+  selector:
+    matchLabels: {app: notes}
+  template:
+    metadata:
+      labels: {app: notes}
+    spec:
+      securityContext: {runAsUser: 33, runAsGroup: 33, fsGroup: 33, fsGroupChangePolicy: OnRootMismatch}
+      terminationGracePeriodSeconds: 60  # for preStop, the application and then the node
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: notes}
+      initContainers:
+        # As a sidecar, the node keeps its vote while the application crashes, and stops after it.
+        - name: node
+          image: &image registry.example/notes:1
+          restartPolicy: Always
+          # Given the directory, the node creates no database file, so the application recognizes its first start.
+          command: [dqlite-run, --database, /var/lib/app/]
+          securityContext: &security
+            runAsNonRoot: true
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+            seccompProfile: {type: RuntimeDefault}
+          resources: &resources
+            requests: {cpu: 100m, memory: 256Mi}
+            limits: {memory: 1Gi}
+          env: &environment
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            - name: POD_IP
+              valueFrom:
+                fieldRef: {fieldPath: status.podIP}
+            - {name: DQLITE_DATABASE, value: /var/lib/app/app.db}
+            - {name: DQLITE_LISTEN, value: ":9001"}
+            - {name: DQLITE_ADVERTISE, value: "$(POD_NAME).nodes:9001"}  # a pod keeps this name when its address changes
+            - {name: DQLITE_JOIN, value: "notes-0.nodes:9001,notes-1.nodes:9001,notes-2.nodes:9001"}
+            - {name: DQLITE_REMOVE_AFTER, value: 1min}  # after scaling down; voters are never removed
+            - {name: DQLITE_TLS, value: /etc/app/cluster.key}
+            - {name: DQLITE_HTTP, value: ":8008"}
+            - {name: DQLITE_LOG, value: stderr}
+          ports:
+            - {name: node, containerPort: 9001}
+            - {name: status, containerPort: 8008}
+          startupProbe:
+            httpGet: {path: /health, port: status}
+            periodSeconds: 2
+            failureThreshold: 150
+          livenessProbe:  # a pod without a leader receives no requests, but is not restarted
+            httpGet: {path: /health, port: status}
+            timeoutSeconds: 5
+          readinessProbe:  # not /active, with which rollouts and evictions would hang
+            httpGet: {path: /ready, port: status}
+            periodSeconds: 2
+          volumeMounts: &mounts
+            - {name: data, mountPath: /var/lib/app}
+            - {name: key, mountPath: /etc/app, readOnly: true}
+      containers:
+        - name: notes
+          image: *image
+          # Each pod forwards port 8080 to the active pod. It uses that pod's address, because its name may be cached.
+          command: [dqlite-run, --single, --may-host, "0", --forward, "8080", --forward-to, "$(POD_IP):8000", --]
+          args: [gunicorn, --workers, "4", --bind, "0.0.0.0:8000", app]
+          securityContext: *security
+          resources: *resources
+          env: *environment
+          ports:
+            - {name: web, containerPort: 8080}
+          readinessProbe:
+            tcpSocket: {port: web}
+            periodSeconds: 2
+          lifecycle:
+            preStop:  # the service needs a moment to stop sending requests here
+              sleep: {seconds: 5}
+          volumeMounts: *mounts
+      volumes:
+        - name: key
+          secret: {secretName: notes-key, defaultMode: 0440}  # with fsGroup, because the node refuses a key that everybody can read
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 10Gi}
+---
+# Gives each pod a DNS name, such as notes-0.nodes.
+apiVersion: v1
+kind: Service
+metadata: {name: nodes}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true  # the pods must find each other before they are ready
+  selector: {app: notes}
+  ports:
+    - {name: node, port: 9001}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: notes}
+spec:
+  selector: {app: notes}
+  ports:
+    - {name: web, port: 80, targetPort: web}
+---
+# Preserves the quorum while a Kubernetes node is drained.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: notes}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app: notes}
