@@ -50,9 +50,9 @@ Status back_up_all(const Invocation& invocation) {
   return Status::ok();
 }
 
-// `shown` is the name of the destination on the progress line.
-Status write_backup(Target& target, const std::string& path, const std::string& shown) {
-  const std::string activity = "writing " + one_line(shown);
+// With a `spool`, the backup is written to that file, and `path` only describes it in messages.
+Status write_backup(Target& target, const std::string& path, const SpoolFile* spool = nullptr) {
+  const std::string activity = "writing " + (spool != nullptr ? "the backup" : one_line(path));
   DQLITE_TRY(
       with_progress(activity, {}, [&target] { return target.open_database(Target::Database::kOnly); }));
   const Result<std::string> why_stale = target.why_not_ready();  // a node before 0.3.0 cannot tell
@@ -60,8 +60,10 @@ Status write_backup(Target& target, const std::string& path, const std::string& 
   {
     const Progress progress(
         activity, [&target] { target.interrupt(); },
-        [&path] { return size_text(size_of_file(path + ".part")); });
-    DQLITE_TRY(target.connection().query("SELECT dqlite_backup(?, ?)", {path, target.backup_source()}));
+        [&] { return size_text(spool != nullptr ? spool->size_bytes() : size_of_file(path + ".part")); });
+    std::string sql = "SELECT dqlite_backup(?, ?)";
+    if (spool != nullptr) sql = "SELECT dqlite_ctl_backup(?, ?, " + std::to_string(spool->descriptor()) + ")";
+    DQLITE_TRY(target.connection().query(sql, {path, target.backup_source()}));
   }
   warn_if_stale(why_stale);
   return Status::ok();
@@ -73,12 +75,14 @@ Status back_up_to_output(const Invocation& invocation) {
     return {Code::kInvalid,
             "cannot write the backup: standard output is a terminal; redirect it to a file or a program"};
   SpoolFile spool;
-  DQLITE_TRY(spool.prepare());
-  DQLITE_TRY(write_backup(invocation.target, spool.path(), "the backup"));
-  Table result = file_result(spool.path());
-  const uint64_t size = size_of_file(spool.path());
-  DQLITE_TRY(spool.move_to(STDOUT_FILENO).in("the backup on standard output is incomplete"));
-  result.rows[0][0].text = "-";
+  DQLITE_TRY(spool.open_unnamed());
+  DQLITE_TRY(
+      write_backup(invocation.target, "in " + spool.parent() + " (TMPDIR chooses the directory)", &spool));
+  DQLITE_TRY(spool.copy_to(STDOUT_FILENO).in("the backup on standard output is incomplete"));
+
+  const uint64_t size = spool.size_bytes();
+  Table result = file_result("-");
+  result.rows[0][1].text = std::to_string(size);
   std::cerr << (invocation.wants_json() ? json_object(result, 0)
                                         : "wrote the backup to standard output (" + size_text(size) + ")")
             << "\n";
@@ -105,7 +109,7 @@ Status back_up(const Invocation& invocation) {
   const std::string name = std::filesystem::path(invocation.target.location().database).filename();
   DQLITE_TRY_VALUE(const std::string path,
                    new_file_path(typed, "the backup", name.empty() ? "app.db" : name));
-  DQLITE_TRY(write_backup(invocation.target, path, path));
+  DQLITE_TRY(write_backup(invocation.target, path));
   invocation.report(file_result(path), "wrote " + path + " (" + size_text(size_of_file(path)) + ")");
   return Status::ok();
 }

@@ -1,20 +1,22 @@
 #include "extension/ctl/spool_file.h"
 
+#include <fcntl.h>
 #include <poll.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <climits>
 #include <csignal>
-#include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
-#include <memory>
 #include <vector>
 
+#include "codec/base/descriptors.h"
 #include "extension/ctl/terminal.h"
+#include "vfs/os/scratch_directory.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -36,36 +38,59 @@ Status write_all(int descriptor, std::string_view bytes) {
 
 }  // namespace
 
+SpoolFile::~SpoolFile() {
+  if (descriptor_ >= 0) ::close(descriptor_);
+  remove();
+}
+
 // /tmp is often in memory, and too small for a database.
 Status SpoolFile::prepare() {
   // Also a warning on a closed pipe must not end the process while the directory exists.
   (void)std::signal(SIGPIPE, SIG_IGN);
   const char* chosen = std::getenv("TMPDIR");
-  std::string parent = ::access("/var/tmp", W_OK | X_OK) == 0 ? "/var/tmp" : "/tmp";
-  if (chosen != nullptr && *chosen != '\0') parent = chosen;
-  std::string name = parent + "/dqlite-ctl.XXXXXX";
+  parent_ = ::access("/var/tmp", W_OK | X_OK) == 0 ? "/var/tmp" : vfs::scratch_directory("/tmp");
+  if (chosen != nullptr && *chosen != '\0') parent_ = chosen;
+  std::string name = parent_ + "/dqlite-ctl.XXXXXX";
   if (::mkdtemp(name.data()) == nullptr)
-    return {Code::kIo, "cannot create a temporary file in " + parent + ": " + std::strerror(errno) +
+    return {Code::kIo, "cannot create a temporary file in " + parent_ + ": " + std::strerror(errno) +
                            "; set TMPDIR to a directory with room for the database"};
   directory_ = name;
   return Status::ok();
 }
 
-Status SpoolFile::move_to(int descriptor) {
-  const std::unique_ptr<FILE, int (*)(FILE*)> file(std::fopen(path().c_str(), "rbe"), std::fclose);
-  if (file == nullptr) return {Code::kIo, "cannot open " + path() + ": " + std::strerror(errno)};
+// Not all file systems support O_TMPFILE.
+Status SpoolFile::open_unnamed() {
+  DQLITE_TRY(prepare());
+  descriptor_ = base::above_standard_streams(
+      ::open(path().c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR));
+  if (descriptor_ < 0) return {Code::kIo, "cannot create " + path() + ": " + std::strerror(errno)};
+
   remove();
-  std::vector<char> buffer(64 << 10);
-  while (const size_t size = std::fread(buffer.data(), 1, buffer.size(), file.get()))
-    DQLITE_TRY(write_all(descriptor, {buffer.data(), size}));
-  if (std::ferror(file.get()) != 0) return {Code::kIo, "cannot read the temporary file"};
   return Status::ok();
 }
 
+uint64_t SpoolFile::size_bytes() const {
+  struct stat file {};
+  return ::fstat(descriptor_, &file) == 0 ? static_cast<uint64_t>(file.st_size) : 0;
+}
+
+Status SpoolFile::copy_to(int output) const {
+  std::vector<char> buffer(64 << 10);
+  for (off_t offset = 0;;) {
+    const ssize_t size = ::pread(descriptor_, buffer.data(), buffer.size(), offset);
+    if (size == 0) return Status::ok();
+    if (size < 0) return {Code::kIo, "cannot read the temporary file"};
+
+    DQLITE_TRY(write_all(output, {buffer.data(), static_cast<size_t>(size)}));
+    offset += size;
+  }
+}
+
+// On NFS the directory can be removed only after the file is closed.
 void SpoolFile::remove() {
-  std::error_code ignored;
-  if (!directory_.empty()) std::filesystem::remove_all(directory_, ignored);
-  directory_.clear();
+  std::error_code failure;
+  if (!directory_.empty()) std::filesystem::remove_all(directory_, failure);
+  if (!failure) directory_.clear();
 }
 
 }  // namespace dqlite::ctl

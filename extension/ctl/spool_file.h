@@ -1,6 +1,7 @@
 // A temporary file for a backup that goes to standard output, or is converted. It is in a private directory, which ends with this object.
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 #include "codec/base/status.h"
@@ -10,20 +11,28 @@ namespace dqlite::ctl {
 class SpoolFile {
  public:
   SpoolFile() = default;
-  ~SpoolFile() { remove(); }
+  ~SpoolFile();
   SpoolFile(const SpoolFile&) = delete;
   SpoolFile& operator=(const SpoolFile&) = delete;
 
-  // Creates the directory, below TMPDIR or else /var/tmp. The caller then creates the file at `path`.
+  // Creates the directory, below TMPDIR, /var/tmp or else where SQLite has its temporary files. The caller then creates the file at `path`.
   Status prepare();
   [[nodiscard]] std::string path() const { return directory_ + "/backup.db"; }
-  // Removes the file, and then writes its content to `descriptor`. Fails after a stop signal, or if the reader is gone.
-  Status move_to(int descriptor);
+
+  // Instead of `prepare`: creates a file without a name, so that even a kill leaves nothing behind.
+  Status open_unnamed();
+  [[nodiscard]] int descriptor() const { return descriptor_; }
+  [[nodiscard]] const std::string& parent() const { return parent_; }
+  [[nodiscard]] uint64_t size_bytes() const;
+  // Writes the content of that file to `output`. Fails after a stop signal, or if the reader is gone.
+  Status copy_to(int output) const;
 
  private:
   void remove();
 
+  std::string parent_;
   std::string directory_;  // empty if there is none
+  int descriptor_ = -1;
 };
 
 }  // namespace dqlite::ctl

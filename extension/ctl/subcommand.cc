@@ -124,7 +124,7 @@ constexpr Subcommand kSubcommands[] = {
          "Reads and writes continue meanwhile. FILE must not exist. After a failure or Ctrl-C no file is left.\n"
          "Needs no leader, and warns if the node may lack recent transactions.\n\n"
          "If FILE is -, the database goes to standard output and the result to standard error. The copy is first made\n"
-         "in TMPDIR, or in /var/tmp, which must have room for it.\n\n"
+         "in TMPDIR or /var/tmp, which must have room for it, or in dqlite-node if no such directory is writable.\n\n"
          "With --all it copies every database to the new DIRECTORY, as of one position of the Raft log, and prints\n"
          "that position. It fails if any database is unavailable. --all does not work with --node.",
      .example = "/backup/app.db --database /var/lib/app/app.db",

@@ -17,6 +17,8 @@
 #include "extension/sql/ctl_functions.h"
 #include "vfs/options/amounts.h"
 #include "vfs/options/parameter_names.h"
+#include "vfs/os/database_path.h"
+#include "vfs/os/scratch_directory.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -54,6 +56,14 @@ void prepare_environment(bool may_host, int contact_ms) {
   ::setenv("DQLITE_TIMEOUT", std::to_string(contact_ms).c_str(), 1);
 }
 
+// Returns the directory for temporary files if none of the usual ones is writable. /dev/shm is small in a container.
+std::string scratch_fallback(const Location& location) {
+  const Result<Location> local =
+      location.is_local() ? location : read_location({}, vfs::settings_in(environ));
+  if (!local.is_ok() || !vfs::has_node(local->directory)) return "/dev/shm";
+  return local->directory / "dqlite-node";
+}
+
 // The node lists its databases as JSON, which cannot carry a name that is not UTF-8.
 bool is_listed_as(const std::string& name, const std::string& listed_name) {
   std::array<std::string, 2> json;
@@ -69,6 +79,8 @@ bool is_exact_name(const std::string& listed_name) {
 }  // namespace
 
 Result<Target> Target::open(Location location, std::optional<int> timeout_ms, bool may_host) {
+  // With --node, the local disk is examined only if it is needed, because it may hang.
+  if (vfs::scratch_directory("").empty()) vfs::provide_scratch_directory(scratch_fallback(location));
   prepare_environment(may_host, std::max(timeout_ms.value_or(kDefaultTimeoutMs), kShortestContactMs));
   DQLITE_TRY(load_sqlite());
   DQLITE_TRY_VALUE(SqlConnection memory, SqlConnection::open(":memory:"));

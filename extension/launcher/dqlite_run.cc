@@ -31,6 +31,7 @@
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
 #include "vfs/os/database_path.h"
+#include "vfs/os/scratch_directory.h"
 
 namespace {
 
@@ -195,6 +196,7 @@ void export_settings(const Options& options, const std::string& extension) {
   for (const auto& [name, value] : options.variables) ::setenv(name.c_str(), value.c_str(), 1);
   ::setenv("DQLITE_DATABASE", options.database.c_str(), 1);
   ::setenv("DQLITE_EXTENSION", extension.c_str(), 1);
+  vfs::provide_scratch_directory(node_directory_of(options) + "/dqlite-node");
   for (const std::string& warning : launcher::export_archive_variables()) warn(warning);
 }
 

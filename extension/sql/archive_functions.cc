@@ -1,16 +1,11 @@
 #include "extension/sql/archive_functions.h"
 
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <array>
 #include <cinttypes>
 #include <cstdio>
-#include <cstdlib>
 #include <filesystem>
 #include <functional>
-#include <initializer_list>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -30,6 +25,7 @@
 #include "extension/sql/tables.h"
 #include "vfs/file/backup_file.h"
 #include "vfs/options/path_values.h"
+#include "vfs/os/scratch_directory.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -265,16 +261,9 @@ constexpr const char* kHistoryUsage =
 // from, to, archive and database. NULL means the default.
 using HistoryArguments = std::array<std::optional<std::string>, 4>;
 
-// Chooses as SQLite does for its temporary files.
-std::string temporary_directory() {
-  for (const char* path : std::initializer_list<const char*>{
-           std::getenv("SQLITE_TMPDIR"), std::getenv("TMPDIR"), "/var/tmp", "/usr/tmp", "/tmp"}) {
-    struct stat info {};
-    if (path != nullptr && ::stat(path, &info) == 0 && S_ISDIR(info.st_mode) &&
-        ::access(path, W_OK | X_OK) == 0)
-      return path;
-  }
-  return ".";
+std::string history_scratch_directory(sqlite3* handle) {
+  const Result<ConnectionNode> node = node_of_connection(handle);
+  return vfs::scratch_directory(node.is_ok() ? node->connection->node().directory() + "/dqlite-node" : ".");
 }
 
 struct HistoryTable : ReadOnlyTable {
@@ -378,7 +367,7 @@ class HistoryCursor : public sqlite3_vtab_cursor {
     DQLITE_TRY_VALUE(database_, database_to_restore(handle, database, *objects_, plan, is_cancelled));
     reader_ = std::make_unique<archive::HistoryReader>(
         archive::ReplayOptions{.database = database_,
-                               .scratch_directory = temporary_directory(),
+                               .scratch_directory = history_scratch_directory(handle),
                                .is_cancelled = is_cancelled,
                                .progress = progress_reporter(handle)});
     return reader_->begin(*objects_, plan);

@@ -29,17 +29,12 @@ namespace {
 // The file and the failures are those of vfs/database/backup.h. The pages come from a snapshot such as a
 // connection has, so the backup counts as a reader. Called on application threads.
 
-// Returns the log index of the state that was written. Begins anew, a few times, if its snapshot is lost, as
-// it may be when the host changes; then kBusy. `original` is the path of the database's file.
-Result<uint64_t> write_guest_backup(vfs::StateAccess& state, const std::string& original,
-                                    const std::string& path, const Cancel& is_cancelled);
-
 constexpr int kBackupAttempts = 3;
 
 Result<uint64_t> write_held_snapshot(vfs::StateAccess& state, const std::string& original,
-                                     const std::string& path, const Cancel& is_cancelled) {
+                                     const BackupTarget& target, const Cancel& is_cancelled) {
   vfs::HeldSnapshot snapshot(state);
-  vfs::BackupFile file(vfs::posix_files(), path);
+  vfs::BackupFile file(vfs::posix_files(), target.path, target.unnamed);
   DQLITE_TRY(file.begin(original));
 
   const vfs::DatabaseView& view = snapshot.view();
@@ -47,15 +42,17 @@ Result<uint64_t> write_held_snapshot(vfs::StateAccess& state, const std::string&
       view.database,     "", view.page_size, view.mark.page_count, view.mark.index, view.mark.term,
       view.mark.checksum};
   const auto source = [&](uint32_t number, std::span<uint8_t> page) { return snapshot.read(number, page); };
-  DQLITE_TRY(vfs::copy_to_backup(file, record, source, "for " + path, is_cancelled));
+  DQLITE_TRY(vfs::copy_to_backup(file, record, source, "for " + target.path, is_cancelled));
   return record.index;
 }
 
+// Returns the log index of the state that was written. Begins anew, a few times, if its snapshot is lost, as
+// it may be when the host changes; then kBusy. `original` is the path of the database's file.
 Result<uint64_t> write_guest_backup(vfs::StateAccess& state, const std::string& original,
-                                    const std::string& path, const Cancel& is_cancelled) {
+                                    const BackupTarget& target, const Cancel& is_cancelled) {
   for (int attempt = 1;; attempt++) {
     DQLITE_TRY(state.availability());
-    Result<uint64_t> index = write_held_snapshot(state, original, path, is_cancelled);
+    Result<uint64_t> index = write_held_snapshot(state, original, target, is_cancelled);
     if (index.status().code() != Code::kBusy || attempt == kBackupAttempts || is_cancelled()) return index;
   }
 }
@@ -174,14 +171,14 @@ class FilesAnswer {
   Bytes bytes_;
 };
 
-// Writes the database `location` of a node in another process to the new file `path`, and returns its size in bytes.
+// Writes the database `location` of a node in another process to `target`, and returns its size in bytes.
 // `is_cancelled` is called now and then, and its failure ends the backup. After any failure no file is left.
 //
 // The node writes and checks the copy before it sends the first byte (extension/gateway/database_dump.h).
 // What arrives is written to the disk at once, so memory is bounded.
 Result<uint64_t> fetch_backup(const std::string& location, const raft::tls::Security& security,
-                              const std::string& path, const Cancel& is_cancelled) {
-  vfs::BackupFile file(vfs::posix_files(), path);
+                              const BackupTarget& target, const Cancel& is_cancelled) {
+  vfs::BackupFile file(vfs::posix_files(), target.path, target.unnamed);
   DQLITE_TRY(file.begin());
   const size_t slash = location.find('/');
   const std::string name = location.substr(slash + 1);
@@ -212,6 +209,12 @@ Result<uint64_t> fetch_backup(const std::string& location, const raft::tls::Secu
   return size;
 }
 
+Result<BackupTarget> resolve_target(const BackupTarget& given) {
+  if (given.unnamed != nullptr) return given;
+  DQLITE_TRY_VALUE(std::string path, check_backup_target(given.path));
+  return BackupTarget{std::move(path)};
+}
+
 }  // namespace
 
 Result<std::string> check_backup_target(const std::string& path) {
@@ -240,9 +243,9 @@ Result<std::string> check_backup_target(const std::string& path) {
   return target;
 }
 
-Result<uint64_t> back_up_remote(sqlite3* handle, const std::string& path, const std::string& location,
+Result<uint64_t> back_up_remote(sqlite3* handle, const BackupTarget& given, const std::string& location,
                                 const Cancel& is_cancelled) {
-  DQLITE_TRY_VALUE(const std::string target, check_backup_target(path));
+  DQLITE_TRY_VALUE(const BackupTarget target, resolve_target(given));
   std::string database = location;
   DQLITE_TRY_VALUE(const raft::tls::Security security, take_security(handle, database));
   if (!is_remote_database(database))
@@ -251,7 +254,7 @@ Result<uint64_t> back_up_remote(sqlite3* handle, const std::string& path, const 
   return fetch_backup(database, security, target, is_cancelled);
 }
 
-Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::string& schema,
+Result<uint64_t> back_up(sqlite3* handle, const BackupTarget& given, const std::string& schema,
                          const Cancel& is_cancelled) {
   vfs::Connection* connection = vfs::connection_of(handle, schema.c_str());
   if (connection == nullptr) {
@@ -259,7 +262,7 @@ Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::st
                                       "': it is not a replicated database on this connection; "
                                       "pass 'main' or the schema name given in ATTACH");
   }
-  DQLITE_TRY_VALUE(std::string target, check_backup_target(path));
+  DQLITE_TRY_VALUE(const BackupTarget target, resolve_target(given));
   const ConnectionNode node{connection};  // an attached database may belong to another node than the main one
   DQLITE_TRY_VALUE(const vfs::DatabaseAccess access,
                    connection->node().access_id(connection->name(), connection->database_id(),
@@ -273,9 +276,12 @@ Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::st
     const std::string original = connection->node().directory() + "/" + connection->name();
     return write_guest_backup(*access.state, original, target, is_cancelled);
   }
+  if (target.unnamed != nullptr)
+    return Status(Code::kRefused, "only a guest can write a backup to a temporary file");
+
   DQLITE_TRY_VALUE(const vfs::SharedDatabase database,
                    vfs::find_database(local->databases(), connection->name(), access.write->id()));
-  return vfs::write_backup(vfs::posix_files(), *database, target, is_cancelled);
+  return vfs::write_backup(vfs::posix_files(), *database, target.path, is_cancelled);
 }
 
 Result<SqlRows> back_up_all(const ConnectionNode& node, const CommandCall& call) {

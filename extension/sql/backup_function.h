@@ -3,6 +3,7 @@
 // inside a call of SQLite.
 #pragma once
 
+#include <memory>
 #include <string>
 
 #include "codec/base/status.h"
@@ -10,6 +11,7 @@
 #include "extension/client/host_connector.h"
 #include "extension/sql/connection_node.h"
 #include "raft/tls/keyring.h"
+#include "vfs/os/files.h"
 
 namespace dqlite::extension {
 
@@ -19,12 +21,18 @@ inline bool is_file_path(const std::string& path) {
 // Returns the absolute path of the file that is to be written. Its directory must exist, and belong to no node.
 Result<std::string> check_backup_target(const std::string& path);
 
+// The arguments of vfs::BackupFile.
+struct BackupTarget {
+  std::string path;
+  std::shared_ptr<vfs::DataFile> unnamed{};
+};
+
 // Returns the log index of the state that was written. A backup that is cancelled leaves no file.
-Result<uint64_t> back_up(sqlite3* handle, const std::string& path, const std::string& schema,
+Result<uint64_t> back_up(sqlite3* handle, const BackupTarget& given, const std::string& schema,
                          const Cancel& is_cancelled);
 // Returns the size of the file in bytes. `location` names a database as 'host:port/name', which `?tls=` may follow.
 // Its node may run in any process and belong to any cluster.
-Result<uint64_t> back_up_remote(sqlite3* handle, const std::string& path, const std::string& location,
+Result<uint64_t> back_up_remote(sqlite3* handle, const BackupTarget& given, const std::string& location,
                                 const Cancel& is_cancelled);
 
 // Writes all databases of the node, at one position, to the new directory that the call names. Returns a JSON object.

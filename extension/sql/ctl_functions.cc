@@ -1,7 +1,12 @@
 #include "extension/sql/ctl_functions.h"
 
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
 #include <cstdlib>
 #include <exception>
+#include <memory>
 #include <string>
 
 #include "extension/admin/health_rows.h"
@@ -12,6 +17,7 @@
 #include "extension/client/port_probe.h"
 #include "extension/gateway/client_rights.h"
 #include "extension/sharing/generation_file.h"
+#include "extension/sql/backup_function.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/import_functions.h"
 #include "extension/sql/interrupt_probe.h"
@@ -21,6 +27,7 @@
 #include "extension/sql/tables.h"
 #include "raft/log/directory_lock.h"
 #include "raft/tls/keyring.h"
+#include "vfs/os/posix_file.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
@@ -102,6 +109,22 @@ Result<SqlRows> client_key_in_directory(sqlite3*, const SqlRow& arguments) {
   return one_value(keyring->current()->fingerprint());
 }
 
+Result<SqlRows> back_up_for_ctl(sqlite3* handle, const SqlRow& arguments) {
+  const auto* descriptor = value_at<int64_t>(arguments, 2);
+  const int copy =
+      ::fcntl(descriptor == nullptr ? -1 : static_cast<int>(*descriptor), F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+  if (copy < 0) return vfs::failed_call("dup", "the temporary file", errno);
+  constexpr bool kMayBeUnlinked = true;
+  const BackupTarget target{text_at(arguments, 0),
+                            std::make_shared<vfs::PosixFile>("the temporary file", copy, kMayBeUnlinked)};
+
+  InterruptProbe probe(handle);
+  const std::string database = text_at(arguments, 1);
+  const auto write = is_remote_database(database) ? back_up_remote : back_up;
+  DQLITE_TRY(write(handle, target, database, [&probe] { return probe.is_interrupted(); }));
+  return SqlRows();
+}
+
 Result<SqlRows> restore_for_ctl(sqlite3* handle, const SqlRow& arguments) {
   DQLITE_TRY(restore_file(handle, text_at(arguments, 0), text_at(arguments, 1)));
   return SqlRows();
@@ -145,6 +168,7 @@ int register_ctl_functions(sqlite3* handle) {
   add("dqlite_ctl_call", ctl_function<call_in_directory>);
   add("dqlite_ctl_locks", ctl_function<locks_of_node>);
   add("dqlite_ctl_import", ctl_function<import_for_ctl>);
+  add("dqlite_ctl_backup", ctl_function<back_up_for_ctl>);
   add("dqlite_ctl_restore", ctl_function<restore_for_ctl>);
   add("dqlite_ctl_client_key", ctl_function<client_key_in_directory>);
   return rc;

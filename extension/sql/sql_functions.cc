@@ -231,7 +231,7 @@ Status run_backup(sqlite3_context* context, const SqlRow& row, decltype(back_up)
   sqlite3* handle = sqlite3_context_db_handle(context);
   InterruptProbe probe(handle);
   bool was_interrupted = false;
-  const Result<uint64_t> written = write(handle, text_at(row, 0), text_at(row, 1), [&] {
+  const Result<uint64_t> written = write(handle, {text_at(row, 0)}, text_at(row, 1), [&] {
     was_interrupted = was_interrupted || probe.is_interrupted();
     return was_interrupted;
   });

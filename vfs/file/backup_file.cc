@@ -20,8 +20,12 @@ Status backup_failure(const std::string& path, const Status& reason) {
   return {Code::kRefused, "cannot write the backup " + path + ": " + reason.message()};
 }
 
-BackupFile::BackupFile(Files& files, std::string path)
-    : files_(files), path_(std::move(path)), part_(path_ + ".part") {}
+BackupFile::BackupFile(Files& files, std::string path, std::shared_ptr<DataFile> unnamed)
+    : files_(files),
+      path_(std::move(path)),
+      part_(path_ + ".part"),
+      is_unnamed_(unnamed != nullptr),
+      file_(std::move(unnamed)) {}
 
 // The file is removed while it is locked, because afterwards the name may belong to another backup.
 BackupFile::~BackupFile() {
@@ -29,6 +33,8 @@ BackupFile::~BackupFile() {
 }
 
 Status BackupFile::begin(const std::string& original) {
+  if (is_unnamed_) return file_->truncate(0);
+
   DQLITE_TRY(check_names());
   Result<std::shared_ptr<DataFile>> created = files_.create_copy(part_, original);
   if (!created) return backup_failure(path_, created.status());
@@ -54,6 +60,8 @@ Status BackupFile::maybe_sync() {
 Status BackupFile::finish(uint64_t size) {
   Status status = file_->truncate(size);  // pages of zeros at the end were not written
   if (status) status = file_->sync();
+  if (is_unnamed_) return status.is_ok() ? status : backup_failure(path_, status);
+
   file_->mark_unfinished(false);
   // Closed before others can find it: closing a file drops the locks that this process has on it [V-C6].
   file_.reset();

@@ -24,7 +24,8 @@ Status sync_backup_name(Files& files, const std::string& path);
 
 class BackupFile {
  public:
-  BackupFile(Files& files, std::string path);
+  // If `unnamed` is given, the backup replaces the content of that temporary file, and `path` only describes it in messages.
+  BackupFile(Files& files, std::string path, std::shared_ptr<DataFile> unnamed = nullptr);
   ~BackupFile();
   BackupFile(const BackupFile&) = delete;
   BackupFile& operator=(const BackupFile&) = delete;
@@ -46,6 +47,7 @@ class BackupFile {
   Files& files_;
   const std::string path_;
   const std::string part_;
+  const bool is_unnamed_;
   std::string written_to_;  // to be removed by the destructor; empty: nothing
   std::shared_ptr<DataFile> file_;
   uint64_t unsynced_ = 0;
