@@ -2,9 +2,11 @@
 
 #include <endian.h>
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <linux/posix_acl.h>
 #include <linux/posix_acl_xattr.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -30,6 +32,22 @@ struct Acl {
 // An O_PATH descriptor fails with EBADF in most calls, but works through this name.
 std::string name_in_proc(int descriptor) {
   return "/proc/self/fd/" + std::to_string(descriptor);
+}
+
+// Runs `change`, which returns true on success, and which only the owner of a file may do. Root without CAP_FOWNER owns the
+// file for that time, unless `mode` would then make it a set-ID program of root's.
+template <typename Change>
+bool change_as_owner(int descriptor, mode_t mode, const Change& change) {
+  if (change()) return true;
+
+  struct stat file {};
+  if (errno != EPERM || ::fstat(descriptor, &file) != 0 || file.st_uid == 0 || !may_give_to(file.st_uid))
+    return false;
+  if (!S_ISDIR(file.st_mode) && (mode & (S_ISUID | S_ISGID)) != 0) return false;
+  if (::fchownat(descriptor, "", 0, file.st_gid, AT_EMPTY_PATH) != 0) return false;
+
+  const bool is_changed = change();
+  return ::fchownat(descriptor, "", file.st_uid, file.st_gid, AT_EMPTY_PATH) == 0 && is_changed;
 }
 
 // `read_acl` behaves like getxattr. With an ACL, the group's bits of the mode limit all of its entries.
@@ -69,8 +87,11 @@ bool write_acl(int descriptor, mode_t mode, const Writers& named) {
   if (!named.users.empty() || !named.groups.empty()) add(ACL_MASK, all);
   add(ACL_OTHER, mode);
   const size_t size = sizeof(acl.header) + count * sizeof(posix_acl_xattr_entry);
-  return ::fsetxattr(descriptor, kAclAttribute, &acl, size, 0) == 0 ||
-         (errno == EBADF && ::setxattr(name_in_proc(descriptor).c_str(), kAclAttribute, &acl, size, 0) == 0);
+  return change_as_owner(descriptor, mode, [&] {
+    return ::fsetxattr(descriptor, kAclAttribute, &acl, size, 0) == 0 ||
+           (errno == EBADF &&
+            ::setxattr(name_in_proc(descriptor).c_str(), kAclAttribute, &acl, size, 0) == 0);
+  });
 }
 
 // Returns the writers that the mode of `file` cannot express.
@@ -119,10 +140,20 @@ Writers common_writers(const Writers& one, const Writers& other) {
   return both;
 }
 
+bool may_give_to(uid_t owner) {
+  if (::geteuid() != 0) return false;
+  if (owner == 0) return true;
+
+  __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
+  std::array<__user_cap_data_struct, _LINUX_CAPABILITY_U32S_3> sets{};
+  return ::syscall(SYS_capget, &header, sets.data()) != 0 ||
+         (sets[0].effective & (1U << CAP_DAC_OVERRIDE)) != 0;
+}
+
 void grant(int descriptor, const Writers& writers, mode_t others_mode) {
   struct stat file {};
   if (::fstat(descriptor, &file) != 0) return;
-  if (::geteuid() == 0 && (file.st_uid != writers.owner || file.st_gid != writers.group) &&
+  if ((file.st_uid != writers.owner || file.st_gid != writers.group) && may_give_to(writers.owner) &&
       ::fchownat(descriptor, "", writers.owner, writers.group, AT_EMPTY_PATH) == 0) {
     file.st_uid = writers.owner;
     file.st_gid = writers.group;
@@ -142,8 +173,11 @@ void grant(int descriptor, const Writers& writers, mode_t others_mode) {
 }
 
 int change_mode(int descriptor, mode_t mode) {
-  if (::fchmod(descriptor, mode) == 0) return 0;
-  return errno == EBADF ? ::chmod(name_in_proc(descriptor).c_str(), mode) : -1;
+  const bool is_changed = change_as_owner(descriptor, mode, [&] {
+    return ::fchmod(descriptor, mode) == 0 ||
+           (errno == EBADF && ::chmod(name_in_proc(descriptor).c_str(), mode) == 0);
+  });
+  return is_changed ? 0 : -1;
 }
 
 bool is_group_directory(mode_t mode) {

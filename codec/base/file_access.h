@@ -48,10 +48,14 @@ std::optional<Writers> writers_of(int descriptor);
 // Returns those who are writers of both.
 Writers common_writers(const Writers& one, const Writers& other);
 
+// True if this process is root, and could still use a file after giving it to `owner`. In a container, root may have
+// CAP_CHOWN without CAP_DAC_OVERRIDE.
+bool may_give_to(uid_t owner);
+
 // Lets `writers` read and write the file, or use the directory. Everybody else gets only the permissions in
 // `others_mode`. Best effort: only the file's owner and root may do this.
 void grant(int descriptor, const Writers& writers, mode_t others_mode = 0);
-// Returns 0 or -1.
+// Returns 0 or -1. Also works for root without CAP_FOWNER, on a file that it has given away.
 int change_mode(int descriptor, mode_t mode);
 
 // True for the mode of a directory that a group shares: set-group-ID, writable by the group, and not sticky.

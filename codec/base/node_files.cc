@@ -59,11 +59,12 @@ std::string parent_of(const std::string& path, std::string& name) {
 void settle(int descriptor, const struct stat& directory, mode_t mode) {
   struct stat found {};
   if (::fstat(descriptor, &found) != 0) return;
-  if (::geteuid() == 0 && (directory.st_uid != found.st_uid || directory.st_gid != found.st_gid)) {
+  if ((directory.st_uid != found.st_uid || directory.st_gid != found.st_gid) &&
+      may_give_to(directory.st_uid)) {
     (void)!::fchown(descriptor, directory.st_uid, directory.st_gid);
   }
   const mode_t missing = mode & kOwnersBits & ~found.st_mode;
-  if (missing != 0) (void)::fchmod(descriptor, (found.st_mode & 07777) | missing);
+  if (missing != 0) (void)change_mode(descriptor, (found.st_mode & 07777) | missing);
 }
 
 bool is_empty_directory(int descriptor) {
@@ -164,7 +165,7 @@ int create_file(const std::string& path, int flags, mode_t mode) {
   struct stat found {};
   if (descriptor >= 0 && is_group_directory(parent.status().st_mode) && ::fstat(descriptor, &found) == 0 &&
       (found.st_mode & S_IRGRP) != 0) {
-    (void)::fchmod(descriptor, (found.st_mode & kModeBits) | S_IWGRP);
+    (void)change_mode(descriptor, (found.st_mode & kModeBits) | S_IWGRP);
   }
   return descriptor;
 }
@@ -180,7 +181,7 @@ int create_copy(const std::string& path, int flags, const std::string& original)
   struct stat source {};
   (void)::stat(original.c_str(), &source);
   const Parent parent(path);
-  const bool inherits_group = ::geteuid() == 0 || (parent.status().st_mode & S_ISGID) != 0;
+  const bool inherits_group = may_give_to(parent.status().st_uid) || (parent.status().st_mode & S_ISGID) != 0;
   const gid_t group = inherits_group ? parent.status().st_gid : ::getegid();
   mode_t readers = source.st_mode & (S_IRGRP | S_IROTH);
   // The bits for others also apply to the original's group if the copy has another, and the reverse.
@@ -202,7 +203,7 @@ int make_directory(const std::string& path, mode_t mode, bool is_exact) {
   // The owner of the parent may have replaced it with another directory, which must keep its owner.
   if (is_empty_directory(descriptor)) {
     settle(descriptor, parent.status(), mode);
-    if (is_exact) (void)::fchmod(descriptor, mode);
+    if (is_exact) (void)change_mode(descriptor, mode);
   }
   close_file(descriptor);
   return 0;

@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <iostream>
 
+#include "codec/base/file_access.h"
 #include "codec/base/quoting.h"
 #include "extension/ctl/spool_file.h"
 #include "extension/ctl/subcommand.h"
@@ -183,8 +184,9 @@ void create_empty_like(const std::string& path, const struct stat& former) {
   const int descriptor = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
   if (descriptor < 0) return;
 
-  const bool has_rights = ::fchown(descriptor, former.st_uid, former.st_gid) == 0 &&
-                          ::fchmod(descriptor, former.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)) == 0;
+  const bool keeps_access = former.st_uid == ::geteuid() || base::may_give_to(former.st_uid);
+  const bool has_rights = keeps_access && ::fchown(descriptor, former.st_uid, former.st_gid) == 0 &&
+                          base::change_mode(descriptor, former.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)) == 0;
   ::close(descriptor);
   if (has_rights) return;
   ::unlink(path.c_str());  // the node might be unable to write it
@@ -233,8 +235,8 @@ void create_directory_like_parent(const std::filesystem::path& directory) {
   const int descriptor = ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   if (descriptor < 0) return;
   [[maybe_unused]] const int owned =
-      ::fchown(descriptor, ::geteuid() == 0 ? found.st_uid : ::geteuid(), found.st_gid);
-  (void)::fchmod(descriptor, found.st_mode & (S_ISGID | S_IRWXU | S_IRWXG | S_IROTH | S_IXOTH));
+      ::fchown(descriptor, base::may_give_to(found.st_uid) ? found.st_uid : ::geteuid(), found.st_gid);
+  (void)base::change_mode(descriptor, found.st_mode & (S_ISGID | S_IRWXU | S_IRWXG | S_IROTH | S_IXOTH));
   ::close(descriptor);
 }
 

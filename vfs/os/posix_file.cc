@@ -70,7 +70,8 @@ Status give_owner(const Ownership& from, int descriptor, const std::string& path
   if (!S_ISREG(found.st_mode)) return {Code::kRefused, path + " is not a regular file"};
   const bool is_owners = found.st_uid == writers.owner && found.st_gid == writers.group;
   // Like SQLite, only root calls chown under a filter: systemd's ~@privileged kills the process for it.
-  const bool may_chown = ::geteuid() == 0 || (found.st_uid == writers.owner && !base::has_syscall_filter());
+  const bool may_chown =
+      base::may_give_to(writers.owner) || (found.st_uid == writers.owner && !base::has_syscall_filter());
   if (!is_owners && may_chown && ::fchownat(descriptor, "", writers.owner, writers.group, AT_EMPTY_PATH) == 0)
     found.st_gid = writers.group;
   const mode_t as_others = (from.mode & ~mode_t{S_IRWXG}) | (from.mode & S_IRWXO) << 3;
@@ -159,8 +160,8 @@ Status PosixFile::copy_owner_to(const std::string& path) {
 void PosixFile::mark_unfinished(bool is_unfinished) {
   struct stat info {};
   if (::fstat(descriptor(), &info) == 0)
-    (void)::fchmod(descriptor(),
-                   (info.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)) | (is_unfinished ? S_ISVTX : 0));
+    (void)base::change_mode(descriptor(),
+                            (info.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO)) | (is_unfinished ? S_ISVTX : 0));
 }
 
 // Asks for a write lease, which the kernel grants only if nobody else has the file open. If somebody opens
