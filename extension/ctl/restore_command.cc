@@ -291,10 +291,25 @@ Status restore_absent(const Invocation& invocation, Backup& backup, const std::s
 Result<Backup> prepare_restore(const Invocation& invocation, const std::string& typed) {
   DQLITE_TRY_VALUE(const std::string path, find_backup(typed));
   DQLITE_TRY(choose_origin(invocation, path));
+
+  DQLITE_TRY_VALUE(const bool is_stopped, invocation.target.is_node_stopped());
+  if (is_stopped) DQLITE_TRY(invocation.confirm("The node is not running. Start it for the restore?"));
   DQLITE_TRY(postpone_expiry(path));
-  DQLITE_TRY(invocation.target.start_stopped_node());
+  if (is_stopped) DQLITE_TRY(invocation.target.start_stopped_node());
+
   DQLITE_TRY(check_not_replicated(invocation.target, path));
   return open_backup(path);
+}
+
+// The open of a plain file copies it to all members.
+Status confirm_adoption(const Invocation& invocation) {
+  const Location& location = invocation.target.location();
+  if (size_of_file(location.directory / location.database) == 0) return Status::ok();
+
+  const Result<bool> is_replicated = invocation.target.has_database(location.database);
+  if (!is_replicated.is_ok() || *is_replicated) return Status::ok();
+  return invocation.confirm(
+      location.database + " is not replicated. Import it into the cluster, so that it can then be replaced?");
 }
 
 }  // namespace
@@ -310,6 +325,7 @@ Status restore(const Invocation& invocation) {
   Result<Backup> backup = prepare_restore(invocation, path);
   DQLITE_TRY(backup.status().in("cannot restore " + path));
 
+  DQLITE_TRY(confirm_adoption(invocation));
   const Status opened = target.open_database(Target::Database::kOnly);
   if (target.is_database_lost()) return restore_lost(invocation, *backup, path);
   if (opened.code() == Code::kNotFound && !target.location().database.empty() && target.has_leader())

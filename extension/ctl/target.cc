@@ -107,10 +107,12 @@ Status Target::attach_to_node() {
   return attached;
 }
 
-Status Target::start_stopped_node() {
+Result<bool> Target::is_node_stopped() {
   DQLITE_TRY(check_directory(location_));
-  if (check_running(memory_, location_).is_ok()) return Status::ok();
+  return !check_running(memory_, location_).is_ok();
+}
 
+Status Target::start_stopped_node() {
   may_host_ = true;
   prepare_environment(may_host_, 0);
   DQLITE_TRY(load_sqlite());  // the extension reads the variables whenever it is loaded

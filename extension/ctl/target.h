@@ -49,8 +49,9 @@ class Target {
   Result<Table> call(const std::string& function, const std::string& column,
                      const std::vector<std::string>& arguments = {}, Duration duration = Duration::kUsual);
 
-  // Runs the local node in this process if no other process does, and then waits until it has the cluster's data. Must
-  // precede every other contact.
+  // True if no process runs the local node.
+  Result<bool> is_node_stopped();
+  // Runs the stopped node in this process, and then waits until it has the cluster's data. Must precede every other contact.
   Status start_stopped_node();
   void set_database(std::string name) { location_.database = std::move(name); }
   // True if the node knows a leader. Otherwise, the first write on a node without a cluster would found one.

@@ -4,7 +4,7 @@ import os
 import shutil
 import unittest
 
-from controlling import CTL
+from controlling import CTL, Terminal
 from launching import RUN, LaunchingTest
 from processes import wait_until
 
@@ -64,6 +64,27 @@ class RestoreTest(LaunchingTest):
         self.assertIn("name is shortened", self.execute(CTL, "restore", kept, "--database", "n1", "--yes").stderr)
         self.assertIn("a file in dqlite-node", self.execute(CTL, "restore", "backup.db", "--database", kept, "--yes").stderr)
         self.assertEqual(["1"], self.rows())
+
+    def test_stopped_node_is_started_only_after_a_confirmation(self):
+        self.run_node().exit()
+        before = self.output("find", "n1", "-printf", "%p %T@\n")
+        self.assertIn("add --yes", self.execute(CTL, "restore", "backup.db", "--database", "n1").stderr)
+        self.assertEqual(before, self.output("find", "n1", "-printf", "%p %T@\n"))
+
+        with Terminal(self.directory, "restore", "backup.db", "--database", "n1", "--timeout", "60s") as terminal:
+            for question in ("Start it", "Replace all data"):
+                terminal.expect(question)
+                terminal.type("yes\n")
+            self.assertEqual(0, terminal.exit_status())
+        self.assertEqual(["7"], self.rows())
+
+    def test_plain_file_is_adopted_only_after_a_confirmation(self):
+        node = self.run_node()
+        self.stock("n1/plain.db", "CREATE TABLE t AS SELECT 2 AS x")
+        self.assertIn("add --yes", self.execute(CTL, "restore", "backup.db", "--database", "n1/plain.db").stderr)
+        self.assertEqual(["app.db"], node.sql("SELECT name FROM dqlite_databases"))
+        self.restore(database="n1/plain.db")
+        self.assertEqual(["7"], self.rows("n1/plain.db"))
 
     def test_mistyped_name_creates_nothing(self):
         self.run_node()
