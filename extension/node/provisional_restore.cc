@@ -7,6 +7,7 @@
 
 #include "raft/log/node_files.h"
 #include "vfs/file/changed_file.h"
+#include "vfs/file/directory_tree.h"
 #include "vfs/file/move_aside.h"
 
 namespace dqlite::extension {
@@ -126,8 +127,12 @@ std::vector<VerifiedFile> verify_restored_files(const vfs::NodePaths& paths) {
   const auto files = vfs::known_files(vfs::posix_files(), paths.directory, paths.node_directory);
   if (!files.is_ok()) return {};
 
+  vfs::DirectoryTree tree(vfs::posix_files(), paths.directory);
   std::vector<VerifiedFile> verified;
   for (const vfs::KnownFile& file : *files) {
+    // A file behind a symbolic link is outside the node's directory, and must not be removed.
+    if (!tree.check_name(file.record.name).is_ok()) continue;
+
     const Result<VerifiedFile> same = verify_restored_file(file);
     if (same.is_ok()) verified.push_back(*same);
   }

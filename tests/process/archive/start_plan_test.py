@@ -123,6 +123,15 @@ class UnusedRestoreTest(ContainerTest):
         self.assertEqual(["7"], self.stock("green/other.db", ROWS))
         self.assertIn("app.db has changed", done.stderr)
 
+    def test_an_undo_follows_no_link(self):
+        (self.directory / "blue/acme").mkdir()
+        self.container("blue", "sqlite3", "blue/acme/main.db", "CREATE TABLE t AS SELECT 7 AS x", name="", options=["--subdirectories=1"])
+        tenant = self.restore_only("green").with_name("acme")
+        tenant.symlink_to(tenant.rename(self.directory / "elsewhere"))
+        done = self.container("green", "sqlite3", "green/app.db", ROWS, options=["--listen", address()])
+        self.assertEqual(["7"], self.stock("elsewhere/main.db", ROWS))
+        self.assertIn("acme/main.db has changed", done.stderr)
+
     def test_an_outdated_restore_is_repeated(self):
         self.restore_only("green")
         self.sql("blue", "INSERT INTO t VALUES(2)")
