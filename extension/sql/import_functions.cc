@@ -144,8 +144,7 @@ Status await_first_readiness(const std::string& directory, bool was_member) {
 }  // namespace
 
 Status import_at_start(const std::string& directory) {
-  const vfs::Path node =
-      vfs::locate_with_environment(vfs::without_links(vfs::normal_path(directory)) / vfs::kNodeOnly);
+  const vfs::Path node = vfs::locate_with_environment(vfs::resolved_path(directory) / vfs::kNodeOnly);
   const auto stored = raft::IdentityFile::inspect(raft::posix_disk(), node.directory + "/dqlite-node");
   const bool was_member = stored.is_ok() && (*stored)->identity().node_id != 0;
 

@@ -87,6 +87,12 @@ inline std::filesystem::path without_links(std::filesystem::path path) {
   return std::filesystem::is_directory(found, failure) || !path.has_filename() ? found / "" : found;
 }
 
+// As without_links(), for a path that may be relative. A `..` after a link means the parent of the link's target.
+inline std::filesystem::path resolved_path(const std::string& path) {
+  std::error_code ignored;
+  return without_links(std::filesystem::absolute(path, ignored));
+}
+
 // Checks the directory of a result of without_links(). kNotFound if it does not exist.
 inline Status check_directory_of(const std::filesystem::path& database) {
   const std::string directory = database.parent_path().string();

@@ -489,7 +489,7 @@ Result<OpenedNode> open_node(const std::string& directory) {
   const std::unique_ptr<const char, decltype(free_name)> name(
       sqlite3_create_filename(path.c_str(), "", "", 0, nullptr));
   if (name == nullptr) throw std::bad_alloc();
-  const Path located{locate_with_environment(without_links(normal_path(directory)) / kNodeOnly).directory,
+  const Path located{locate_with_environment(resolved_path(directory) / kNodeOnly).directory,
                      std::string(kNodeOnly)};
   DQLITE_TRY_VALUE(const OpenRequest request,
                    read_open_request(name.get(), located, node_provider->runs(located.directory)));

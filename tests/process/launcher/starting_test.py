@@ -87,3 +87,12 @@ class StartingTest(LaunchingTest):
 
         program = python_command(start_each)
         self.assertEqual(self.output(*program), self.launched(*program))
+
+
+class StartPathTest(LaunchingTest):
+    def test_a_link_is_followed_before_its_parent_is_taken(self):
+        self.output("mkdir", "-p", "disk/data", "disk/n1")
+        (self.directory / "link").symlink_to("disk/data")
+        for action in ("found", "import"):
+            self.output("sqlite3", ":memory:", f".load {self.extension}", f"SELECT dqlite_start('link/../n1', '{action}')")
+            self.assertEqual((True, False), (self.has_node("disk/n1"), self.has_node("n1")))
