@@ -52,7 +52,7 @@ constexpr Phrase kSqlPhrases[] = {
 };
 
 // The subcommands that take the arguments of the SQL function of their name.
-constexpr std::string_view kCallable[] = {"found", "recover", "remove", "role", "drop"};
+constexpr std::string_view kCallable[] = {"recover", "remove", "role", "drop"};
 
 void replace_phrases(std::string& text, std::span<const Phrase> phrases) {
   for (const auto& [old_words, new_words] : phrases) {

@@ -47,9 +47,8 @@ std::string AddressClaims::refusal(const std::string& own_address, bool has_data
          (has_data ? "or only its dqlite-node directory, move the database file away and " : "") +
          "open the database with join=" + own_address + "," + listed(claimants_, ",") +
          "; the node then rejoins and receives all data as soon as the cluster has a leader. "
-         "To create a separate cluster here, " +
-         (has_data ? "run " + remove + " first"
-                   : "run " + remove + ", or SELECT dqlite_found() on this node");
+         "To create a separate cluster here, run " +
+         remove + " first";
 }
 
 std::string AddressClaims::warning(const std::string& own_address) const {

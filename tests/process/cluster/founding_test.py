@@ -246,6 +246,7 @@ class FoundingTest(ScratchTest):
         refused = first.ask("CREATE TABLE t(x)")
         self.assertEqual(NOT_LEADER, refused["code"])
         self.assertIn(f"has a member at {first.address}", refused["why"])
+        self.assertNotIn("dqlite_found", refused["why"])
         # The message says how to bring the machine back.
         addresses = re.search(r"open the database with join=(\S+);", refused["why"])[1]
         self.assertLessEqual(set(addresses.split(",")), {machine.address for machine in machines})
