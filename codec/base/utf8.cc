@@ -6,10 +6,19 @@
 namespace dqlite::base {
 namespace {
 
-// Returns the length of the printable character with which `text` begins; 0 if there is none (RFC 3629).
+// Returns the length of the printable character with which `text` begins; 0 if there is none.
 size_t printable_length(std::string_view text) {
+  const size_t length = utf8_length(text);
+  const std::string_view character = text.substr(0, length);
+  const bool is_control = character < " " || (character >= "\x7f" && character <= "\xc2\x9f");
+  return is_control && character != "\n" ? 0 : length;
+}
+
+}  // namespace
+
+size_t utf8_length(std::string_view text) {
   const auto first = static_cast<uint8_t>(text.front());
-  if (first < 0x80) return first == '\n' || (first >= ' ' && first != 0x7f) ? 1 : 0;
+  if (first < 0x80) return 1;
   const auto length = static_cast<size_t>(std::countl_one(first));
   if (length < 2 || length > 4 || length > text.size()) return 0;
   uint32_t code = first & (0x7fU >> length);
@@ -17,12 +26,10 @@ size_t printable_length(std::string_view text) {
     if ((static_cast<uint8_t>(next) & 0xc0) != 0x80) return 0;
     code = code << 6 | (static_cast<uint8_t>(next) & 0x3f);
   }
-  constexpr uint32_t kLowest[] = {0, 0, 0xa0, 0x800, 0x10000};  // 0x80 to 0x9f are control characters
+  constexpr uint32_t kLowest[] = {0, 0, 0x80, 0x800, 0x10000};
   const bool is_surrogate = code >= 0xd800 && code < 0xe000;
   return code >= kLowest[length] && code <= 0x10ffff && !is_surrogate ? length : 0;
 }
-
-}  // namespace
 
 std::string printable_utf8(std::string_view text) {
   std::string out;

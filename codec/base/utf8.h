@@ -1,10 +1,14 @@
 // Makes any bytes fit to be shown to people. Any thread.
 #pragma once
 
+#include <cstddef>
 #include <string>
 #include <string_view>
 
 namespace dqlite::base {
+
+// Returns the length of the character with which `text` begins, or 0 if it does not begin with UTF-8 (RFC 3629).
+size_t utf8_length(std::string_view text);
 
 // Returns `text` with U+FFFD in place of bytes that are no UTF-8, and of control characters other than the line
 // feed.

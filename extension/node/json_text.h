@@ -3,29 +3,14 @@
 
 #include <algorithm>
 #include <array>
-#include <bit>
 #include <charconv>
 #include <cmath>
 #include <string>
 #include <string_view>
 
-namespace dqlite::extension {
+#include "codec/base/utf8.h"
 
-// Returns the length of the character with which `text` begins, or 0 if it does not begin with UTF-8 (RFC 3629).
-inline size_t utf8_length(std::string_view text) {
-  const auto first = static_cast<unsigned char>(text.front());
-  if (first < 0x80) return 1;
-  const auto length = static_cast<size_t>(std::countl_one(first));
-  if (length < 2 || length > 4 || length > text.size()) return 0;
-  unsigned code = first & (0x7fU >> length);
-  for (const char next : text.substr(1, length - 1)) {
-    if ((next & 0xc0) != 0x80) return 0;
-    code = code << 6 | (static_cast<unsigned char>(next) & 0x3fU);
-  }
-  constexpr unsigned kLowest[] = {0, 0, 0x80, 0x800, 0x10000};
-  const bool is_surrogate = code >= 0xd800 && code < 0xe000;
-  return code >= kLowest[length] && code <= 0x10ffff && !is_surrogate ? length : 0;
-}
+namespace dqlite::extension {
 
 // JSON must be UTF-8, so each other byte becomes U+FFFD.
 inline void append_json_text(std::string& json, std::string_view text) {
@@ -34,7 +19,7 @@ inline void append_json_text(std::string& json, std::string_view text) {
   while (!text.empty()) {
     const char c = text.front();
     const auto byte = static_cast<unsigned char>(c);
-    const size_t length = utf8_length(text);
+    const size_t length = base::utf8_length(text);
     if (c == '"' || c == '\\') {
       json += {'\\', c};
     } else if (byte < 0x20) {
