@@ -117,9 +117,8 @@ void advise_on_founding(const HealthFacts& facts, AdviceList& all) {
        .may_be_transient = true});
 }
 
-// A single node, and a cluster with voters=1, have one disk by their user's choice. A follower does not know whether its
-// new cluster is still waiting for voters, but such a cluster has no data.
-void advise_on_single_disk(const HealthFacts& facts, AdviceList& all) {
+// A single node, and a cluster with voters=1, have one disk by their user's choice.
+void advise_on_only_member(const HealthFacts& facts, AdviceList& all) {
   const raft::NodeStatus& status = facts.status;
   if (status.node_state == raft::NodeState::kLeader && status.members.size() == 1 && facts.is_meant_to_join &&
       facts.missing_voters.empty() && status.identity.voters != 1 && other_cluster_warning(status).empty()) {
@@ -128,6 +127,11 @@ void advise_on_single_disk(const HealthFacts& facts, AdviceList& all) {
                  "join=",
          .is_warning = false});
   }
+}
+
+// A follower does not know whether its new cluster is still waiting for voters, but such a cluster has no data.
+void advise_on_only_voter(const HealthFacts& facts, AdviceList& all) {
+  const raft::NodeStatus& status = facts.status;
   if (!can_change_members(facts) || !facts.is_caught_up || facts.is_empty ||
       std::ranges::count_if(status.members, is_voter) != 1 || status.members.size() == 1 ||
       status.identity.voters == 1)
@@ -192,7 +196,8 @@ std::vector<Advice> advise(const HealthFacts& facts, const std::vector<std::stri
   advise_on_members(facts, all);
   advise_on_recovery(facts, all);
   advise_on_founding(facts, all);
-  advise_on_single_disk(facts, all);
+  advise_on_only_member(facts, all);
+  advise_on_only_voter(facts, all);
   advise_on_own_role(facts.status, all);
   advise_on_data(facts, all);
   std::stable_partition(all.begin(), all.end(), [](const Advice& each) { return each.command.empty(); });

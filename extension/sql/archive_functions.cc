@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "codec/base/name_list.h"
+#include "codec/command.h"
 #include "extension/admin/node_commands.h"
 #include "extension/archive/drill.h"
 #include "extension/archive/expiry.h"
@@ -122,9 +123,8 @@ Result<OpenedArchive> open_archive(sqlite3* handle, const std::optional<std::str
 // a mistyped tenant could select another database.
 std::string name_for_path(const std::string& path, const std::vector<std::string>& names) {
   const std::string file_name = std::filesystem::path(path).filename();
-  const auto has_folder = [](const std::string& name) { return name.find('/') != std::string::npos; };
-  return std::ranges::none_of(names, has_folder) && std::ranges::count(names, file_name) != 0 ? file_name
-                                                                                              : path;
+  if (std::ranges::any_of(names, codec::is_in_subdirectory)) return path;
+  return std::ranges::count(names, file_name) != 0 ? file_name : path;
 }
 
 // Returns `given`, or else the name of the connection's main database if that is replicated, or else that of the only

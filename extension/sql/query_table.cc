@@ -7,7 +7,6 @@
 
 #include "extension/gateway/client_rights.h"
 #include "extension/node/json_text.h"
-#include "extension/sql/ctl_functions.h"
 #include "extension/sql/leader_database.h"
 #include "extension/sql/read_only_table.h"
 
@@ -179,8 +178,7 @@ int QueryCursor::column(sqlite3_context* context, int number) const {
 
 int register_query_table(sqlite3* handle) {
   static const sqlite3_module module = ReadOnlyModule<QueryTable, QueryCursor>::make();
-  const int rc = sqlite3_create_module_v2(handle, "dqlite_query", &module, nullptr, nullptr);
-  return rc == SQLITE_OK ? register_ctl_functions(handle) : rc;
+  return sqlite3_create_module_v2(handle, "dqlite_query", &module, nullptr, nullptr);
 }
 
 }  // namespace dqlite::extension
