@@ -21,10 +21,6 @@ const char kRemedy[] =
     "again with an empty directory. If this is the only node, move only dqlite-node away; the file as it "
     "is now then becomes the initial state of a new cluster";
 
-uint64_t size_of(const CheckpointRecord& record) {
-  return uint64_t{record.page_count} * record.page_size;
-}
-
 bool belongs_to(const FileHeader& header, const CheckpointRecord& record) {
   if (record.page_count == 0) return header.file_size == 0;
   return header.is_sqlite && header.page_size == record.page_size && header.write_version == 1 &&
@@ -196,11 +192,11 @@ Status DatabaseFile::State::recover(const FoundRecords& records_found) {
 Status DatabaseFile::State::verify(const StoredRecord& kept, Recovery recovery) {
   DQLITE_TRY_VALUE(auto info, file->info());
   const CheckpointRecord& wanted = kept.record;
-  if (info.size_bytes != size_of(wanted)) {
+  if (info.size_bytes != pages_bytes(wanted)) {
     return {Code::kRefused, "another program changed " + path +
                                 " while the node was not running: the file has " +
                                 std::to_string(info.size_bytes) + " bytes, expected " +
-                                std::to_string(size_of(wanted)) + "; " + kRemedy};
+                                std::to_string(pages_bytes(wanted)) + "; " + kRemedy};
   }
   const bool rolled_back = recovery == Recovery::kRollBack;
   const bool keep = recovery == Recovery::kKeepOlder || recovery == Recovery::kKeepNewer;

@@ -219,9 +219,12 @@ size_t Catalog::size() {
 }
 
 std::vector<SharedDatabase> Catalog::colliding_with(const std::string& name) {
+  std::vector<std::string> suffixes{"", std::string(kCandidateSuffix)};
+  suffixes.insert(suffixes.end(), kSideFiles.begin(), kSideFiles.end());
+
   std::vector<SharedDatabase> found;
   MutexLock lock(mutex_);
-  for (const std::string suffix : {"", "-journal", "-wal", "-shm", ".dqlite-adopting"}) {
+  for (const std::string& suffix : suffixes) {
     const std::string end = suffix + "/";
     for (auto next = by_name_.lower_bound(name + end);
          next != by_name_.end() && next->first.starts_with(name + end); ++next)

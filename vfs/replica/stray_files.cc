@@ -21,7 +21,6 @@
 namespace dqlite::vfs {
 namespace {
 
-constexpr std::string_view kCandidateSuffix = ".dqlite-adopting";
 // `warning` names this many files of each kind at most. SQLite's error log names all that were moved aside.
 constexpr size_t kMostStrayWarnings = 8;
 // Most candidates wait only from a CREATE to the next entry, and need no warning.
