@@ -21,8 +21,6 @@
 namespace dqlite::vfs {
 namespace {
 
-// `warning` names this many files of each kind at most. SQLite's error log names all that were moved aside.
-constexpr size_t kMostStrayWarnings = 8;
 // Most candidates wait only from a CREATE to the next entry, and need no warning.
 constexpr std::chrono::seconds kQuietCandidateTime{10};
 
@@ -106,8 +104,7 @@ Status StrayFiles::load_directory(const std::string& prefix) {
     std::string message = aside + " was moved aside, and is not replicated";
     message += catalog_.find_name(former) != nullptr ? advice_to_replace(files_, path, aside)
                                                      : advice_to_create(path, aside);
-    const MutexLock lock(mutex_);
-    notices_[aside] = std::move(message);
+    notices_.remember(aside, std::move(message));
   }
   return Status::ok();
 }
@@ -160,7 +157,7 @@ Status StrayFiles::move_aside(const std::string& from, const std::string& path) 
     std::string message =
         path + suffix + " did not belong to the cluster's database of that name, and was moved to ";
     message += aside + suffix + advice_to_replace(files_, path, aside);
-    note(path, aside + suffix, message);
+    notices_.announce(path, aside + suffix, message);
     break;
   }
   return Status::ok();
@@ -252,9 +249,9 @@ void StrayFiles::move_candidate_aside(const std::string& name) {
   const std::string candidate = candidate_path(path);
   const Status moved = files_.path_info(candidate) ? move_aside(candidate, path) : Status::ok();
   if (moved) return;
-  note(path, candidate,
-       "cannot move " + candidate + " aside: " + moved.message() +
-           "; move that file away, because an open adopts it if the database does not exist");
+  notices_.announce(path, candidate,
+                    "cannot move " + candidate + " aside: " + moved.message() +
+                        "; move that file away, because an open adopts it if the database does not exist");
 }
 
 void StrayFiles::give_up(const std::string& name) {
@@ -271,10 +268,10 @@ Status StrayFiles::keep_unlisted(const std::string& name) {
   const MutexLock moving(moving_);
   if (!is_occupied(files_, path)) return Status::ok();
   DQLITE_TRY_VALUE(const std::string aside, vfs::move_aside(files_, path, path + ".aside-"));
-  note(path, aside,
-       path + " was moved to " + aside +
-           ", because another member neither has that database nor a record of its drop" +
-           advice_to_create(path, aside));
+  notices_.announce(path, aside,
+                    path + " was moved to " + aside +
+                        ", because another member neither has that database nor a record of its drop" +
+                        advice_to_create(path, aside));
   return Status::ok();
 }
 
@@ -283,7 +280,7 @@ void StrayFiles::keep_dropped(const std::string& name) {
   const MutexLock moving(moving_);
   const Result<std::string> aside = vfs::move_aside(files_, path, path + ".aside-");
   if (!aside) return base::queue_log(aside.status().message());
-  note(
+  notices_.announce(
       path, *aside,
       name +
           " was dropped because its file was deleted on a member with on_delete=drop; its last checkpoint is in " +
@@ -348,28 +345,11 @@ void StrayFiles::note_candidate(const std::string& name) {
   has_candidates_ = true;
 }
 
-void StrayFiles::note(const std::string& path, const std::string& aside, const std::string& message) {
-  base::queue_log(message);
-  std::function<void(const std::string&)> report;
-  {
-    const MutexLock lock(mutex_);
-    notices_[aside] = message;
-    last_aside_[path] = aside;
-    if (report_ && report_count_++ < kMostStrayWarnings) report = report_;
-  }
-  if (report) report(message);
-}
-
-void StrayFiles::report_to(std::function<void(const std::string&)> report) {
-  const MutexLock lock(mutex_);
-  report_ = std::move(report);
-}
-
 void StrayFiles::check() {
   if (!moving_.try_lock()) return;
   const MutexLock moving(moving_, std::adopt_lock);
   guard_open_files();
-  forget_deleted_notices();
+  notices_.forget_deleted();
 
   MutexLock lock(mutex_);
   std::map<std::string, Candidate> candidates = candidates_;
@@ -383,37 +363,6 @@ void StrayFiles::check() {
   candidates_ = std::move(candidates);
 }
 
-// Examines only the files that `warnings` depends on, so that the cost does not grow with their number.
-void StrayFiles::forget_deleted_notices() {
-  MutexLock lock(mutex_);
-  std::string aside;
-  for (size_t existing = 0; existing <= kMostStrayWarnings;) {
-    const auto next = notices_.upper_bound(aside);
-    if (next == notices_.end()) return;
-    aside = next->first;
-
-    bool is_gone = false;
-    {
-      const MutexUnlock unlock(mutex_);
-      is_gone = files_.path_info(aside).status().code() == Code::kNotFound;
-    }
-    if (is_gone) {
-      notices_.erase(aside);
-    } else {
-      existing++;
-    }
-  }
-}
-
-std::string StrayFiles::warning_about(const std::string& name) {
-  const MutexLock lock(mutex_);
-  const auto aside = last_aside_.find(directory_ + "/" + name);
-  if (aside == last_aside_.end()) return "";
-
-  const auto notice = notices_.find(aside->second);
-  return notice == notices_.end() ? "" : notice->second;
-}
-
 std::vector<std::string> StrayFiles::warnings() {
   std::vector<std::string> messages;
   const MutexLock lock(mutex_);
@@ -425,12 +374,7 @@ std::vector<std::string> StrayFiles::warnings() {
                        "; open the database to adopt it");
   }
 
-  auto notice = notices_.begin();
-  for (size_t count = 0; count < kMostStrayWarnings && notice != notices_.end(); count++, ++notice)
-    messages.push_back(notice->second);
-  if (notice != notices_.end())
-    messages.push_back("more files were moved aside in " + directory_ +
-                       "; their names end in .aside-N or .changed-N");
+  notices_.append_to(messages);
   return messages;
 }
 

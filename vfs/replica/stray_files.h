@@ -21,11 +21,13 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "codec/base/worker.h"
+#include "vfs/replica/aside_notices.h"
 #include "vfs/replica/catalog.h"
 
 namespace dqlite::vfs {
@@ -74,9 +76,9 @@ class StrayFiles {
   void check();
   [[nodiscard]] std::vector<std::string> warnings();
   // Passes the warnings about the next few files that are moved aside to `report`, on the thread that moves them.
-  void report_to(std::function<void(const std::string&)> report);
+  void report_to(std::function<void(const std::string&)> report) { notices_.report_to(std::move(report)); }
   // Returns the warning about the file that was last moved aside from `name` since the start, or an empty text.
-  [[nodiscard]] std::string warning_about(const std::string& name);
+  [[nodiscard]] std::string warning_about(const std::string& name) { return notices_.warning_about(name); }
 
  private:
   // A candidate with more pages is large. Reading that many delays the applier by a few milliseconds.
@@ -104,25 +106,20 @@ class StrayFiles {
   void resume(const std::string& name);
   Status complete_move(const std::string& name);
   void note_candidate(const std::string& name);
-  void note(const std::string& path, const std::string& aside, const std::string& message);
-  void forget_deleted_notices();
   void guard_open_files() DQLITE_REQUIRES(moving_);
 
   Files& files_;
   const std::string directory_;
   const std::string node_directory_;
   Catalog& catalog_;
+  AsideNotices notices_{files_, directory_};
   std::atomic<bool> has_candidates_{false};
   Mutex comparing_;  // held while a large candidate is compared; taken before `moving_`
   Mutex moving_;     // held over disk calls; taken after FileWatcher::file_mutex, and before Database::mutex
   // Moved files that another program may have open.
   std::vector<std::shared_ptr<DataFile>> open_files_ DQLITE_GUARDED_BY(moving_);
   Mutex mutex_;
-  std::map<std::string, Candidate> candidates_ DQLITE_GUARDED_BY(mutex_);    // by name
-  std::map<std::string, std::string> notices_ DQLITE_GUARDED_BY(mutex_);     // by the path of the moved file
-  std::map<std::string, std::string> last_aside_ DQLITE_GUARDED_BY(mutex_);  // that path, by the former one
-  std::function<void(const std::string&)> report_ DQLITE_GUARDED_BY(mutex_);
-  size_t report_count_ DQLITE_GUARDED_BY(mutex_) = 0;
+  std::map<std::string, Candidate> candidates_ DQLITE_GUARDED_BY(mutex_);  // by name
   base::Worker worker_{"dqlite-compare", [this] { return dispose_of_large_candidates(); }};
 };
 
