@@ -6,7 +6,7 @@ namespace {
 struct Row {
   JournalLeft journal;
   RecordsLeft records;
-  Recovery older, newer, blank, other;  // by header
+  Recovery older, newer, torn, other;  // by header
 };
 
 using J = JournalLeft;
@@ -16,7 +16,7 @@ using enum Recovery;
 // The column "newer" repeats "other" where there is only one record.
 // clang-format off
 constexpr Row kTable[] = {
-    // journal   records  header is older  newer          blank          other
+    // journal   records  header is older  newer          torn           other
     // No checkpoint was running, or the last one had ended.
     {J::kNone, R::kOne, kKeepOlder, kRefuseChange, kRefuseChange, kRefuseChange},
     // Stock SQLite rolled back, or all pages were copied and only the old record was left to remove.
@@ -50,8 +50,8 @@ Recovery decide_recovery(JournalLeft journal, RecordsLeft records, HeaderLeft he
         return row.older;
       case HeaderLeft::kNewer:
         return row.newer;
-      case HeaderLeft::kBlank:
-        return row.blank;
+      case HeaderLeft::kTorn:
+        return row.torn;
       case HeaderLeft::kOther:
         return row.other;
     }

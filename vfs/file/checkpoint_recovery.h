@@ -24,8 +24,8 @@ enum class RecordsLeft : uint8_t { kOne, kTwo };
 enum class HeaderLeft : uint8_t {
   kOlder,  // matches the older (or only) record
   kNewer,  // matches the newer of two
-  // Page 1 is missing: one record is of an empty file, and the crash came on the way from it or back to it.
-  kBlank,
+  // Page 1 was being written: it has parts of both stamps, or it is blank and one record is of an empty file.
+  kTorn,
   kOther,
 };
 

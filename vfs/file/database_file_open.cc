@@ -28,12 +28,31 @@ bool belongs_to(const FileHeader& header, const CheckpointRecord& record) {
          header.stamp_twin == header.stamp;
 }
 
+// True if each byte of `stamp` is that of one of the two checkpoints. An empty file reads as zeros.
+bool is_mixed_stamp(uint32_t stamp, const CheckpointRecord& older, const CheckpointRecord& newer) {
+  const auto differs = [stamp](const CheckpointRecord& record, uint32_t mask) {
+    const uint32_t written = record.page_count == 0 ? 0 : codec::stamp_of(record.index);
+    return (stamp & mask) != (written & mask);
+  };
+  for (uint32_t mask = 0xff; mask != 0; mask <<= 8) {
+    if (differs(older, mask) && differs(newer, mask)) return false;
+  }
+  return true;
+}
+
+// True if a write of the first sector was interrupted between the two stamps, or within one. SQLite keeps them equal.
+bool is_torn_header(const FileHeader& header, const CheckpointRecord& older, const CheckpointRecord& newer) {
+  return header.stamp != header.stamp_twin && is_mixed_stamp(header.stamp, older, newer) &&
+         is_mixed_stamp(header.stamp_twin, older, newer);
+}
+
 HeaderLeft classify(const FileHeader& header, const std::vector<StoredRecord>& whole) {
   // Two records of an empty file differ only in their index. The newer one is durable, so it is the true one.
   if (whole.size() == 2 && belongs_to(header, whole[1].record)) return HeaderLeft::kNewer;
   if (belongs_to(header, whole[0].record)) return HeaderLeft::kOlder;
   const bool passes_empty = whole.front().record.page_count == 0 || whole.back().record.page_count == 0;
-  if (passes_empty && header.is_blank) return HeaderLeft::kBlank;
+  if (passes_empty && header.is_blank) return HeaderLeft::kTorn;
+  if (is_torn_header(header, whole.front().record, whole.back().record)) return HeaderLeft::kTorn;
   return HeaderLeft::kOther;
 }
 

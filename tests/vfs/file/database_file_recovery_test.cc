@@ -1,4 +1,5 @@
 // Every combination of files that can lie beside a database file when it is opened, and what becomes of it.
+#include <algorithm>
 #include <set>
 
 #include "tests/lib/fault_file_system.h"
@@ -30,40 +31,40 @@ struct Row {
 };
 
 const Row kRows[] = {
-    {J::kNone, R::kOne, H::kOlder, "older"},      {J::kNone, R::kOne, H::kBlank, "refused"},
+    {J::kNone, R::kOne, H::kOlder, "older"},      {J::kNone, R::kOne, H::kTorn, "refused"},
     {J::kNone, R::kOne, H::kOther, "refused"},    {J::kNone, R::kTwo, H::kOlder, "older"},
-    {J::kNone, R::kTwo, H::kNewer, "newer"},      {J::kNone, R::kTwo, H::kBlank, "refused"},
+    {J::kNone, R::kTwo, H::kNewer, "newer"},      {J::kNone, R::kTwo, H::kTorn, "refused"},
     {J::kNone, R::kTwo, H::kOther, "refused"},
 
-    {J::kInert, R::kOne, H::kOlder, "older"},     {J::kInert, R::kOne, H::kBlank, "refused"},
+    {J::kInert, R::kOne, H::kOlder, "older"},     {J::kInert, R::kOne, H::kTorn, "refused"},
     {J::kInert, R::kOne, H::kOther, "refused"},   {J::kInert, R::kTwo, H::kOlder, "older"},
-    {J::kInert, R::kTwo, H::kNewer, "newer"},     {J::kInert, R::kTwo, H::kBlank, "refused"},
+    {J::kInert, R::kTwo, H::kNewer, "newer"},     {J::kInert, R::kTwo, H::kTorn, "refused"},
     {J::kInert, R::kTwo, H::kOther, "refused"},
 
-    {J::kWhole, R::kOne, H::kOlder, "older"},     {J::kWhole, R::kOne, H::kBlank, "refused"},
+    {J::kWhole, R::kOne, H::kOlder, "older"},     {J::kWhole, R::kOne, H::kTorn, "refused"},
     {J::kWhole, R::kOne, H::kOther, "refused"},   {J::kWhole, R::kTwo, H::kOlder, "older"},
-    {J::kWhole, R::kTwo, H::kNewer, "older"},     {J::kWhole, R::kTwo, H::kBlank, "older"},
+    {J::kWhole, R::kTwo, H::kNewer, "older"},     {J::kWhole, R::kTwo, H::kTorn, "older"},
     {J::kWhole, R::kTwo, H::kOther, "refused"},
 
-    {J::kDamaged, R::kOne, H::kOlder, "older"},   {J::kDamaged, R::kOne, H::kBlank, "refused"},
+    {J::kDamaged, R::kOne, H::kOlder, "older"},   {J::kDamaged, R::kOne, H::kTorn, "refused"},
     {J::kDamaged, R::kOne, H::kOther, "refused"}, {J::kDamaged, R::kTwo, H::kOlder, "older"},
-    {J::kDamaged, R::kTwo, H::kNewer, "newer"},   {J::kDamaged, R::kTwo, H::kBlank, "corrupt"},
+    {J::kDamaged, R::kTwo, H::kNewer, "newer"},   {J::kDamaged, R::kTwo, H::kTorn, "corrupt"},
     {J::kDamaged, R::kTwo, H::kOther, "corrupt"},
 
-    {J::kStale, R::kOne, H::kOlder, "older"},     {J::kStale, R::kOne, H::kBlank, "refused"},
+    {J::kStale, R::kOne, H::kOlder, "older"},     {J::kStale, R::kOne, H::kTorn, "refused"},
     {J::kStale, R::kOne, H::kOther, "refused"},   {J::kStale, R::kTwo, H::kOlder, "older"},
-    {J::kStale, R::kTwo, H::kNewer, "newer"},     {J::kStale, R::kTwo, H::kBlank, "refused"},
+    {J::kStale, R::kTwo, H::kNewer, "newer"},     {J::kStale, R::kTwo, H::kTorn, "refused"},
     {J::kStale, R::kTwo, H::kOther, "refused"},
 
-    {J::kForeign, R::kOne, H::kOlder, "refused"}, {J::kForeign, R::kOne, H::kBlank, "refused"},
+    {J::kForeign, R::kOne, H::kOlder, "refused"}, {J::kForeign, R::kOne, H::kTorn, "refused"},
     {J::kForeign, R::kOne, H::kOther, "refused"}, {J::kForeign, R::kTwo, H::kOlder, "refused"},
-    {J::kForeign, R::kTwo, H::kNewer, "refused"}, {J::kForeign, R::kTwo, H::kBlank, "refused"},
+    {J::kForeign, R::kTwo, H::kNewer, "refused"}, {J::kForeign, R::kTwo, H::kTorn, "refused"},
     {J::kForeign, R::kTwo, H::kOther, "refused"},
 };
 
 std::string name_of(const Row& row) {
   const char* journals[] = {"no journal", "inert", "whole", "damaged", "stale", "foreign"};
-  const char* headers[] = {"older", "newer", "blank", "other"};
+  const char* headers[] = {"older", "newer", "torn", "other"};
   return std::string(journals[static_cast<int>(row.journal)]) +
          (row.records == R::kTwo ? ", two, " : ", one, ") + headers[static_cast<int>(row.header)];
 }
@@ -108,13 +109,13 @@ TEST_GROUP(DatabaseFileRecovery) {
   void put_file(H header) {
     if (header == H::kOlder) disk.put(kPath, file_of(old_image, kOldIndex));
     if (header == H::kNewer) disk.put(kPath, file_of(new_image, kNewIndex));
-    if (header == H::kBlank) disk.put(kPath, Bytes(1024));
+    if (header == H::kTorn) disk.put(kPath, Bytes(1024));
     if (header == H::kOther) disk.put(kPath, file_of(old_image.pages.empty() ? new_image : old_image, 99));
   }
 
   void put(const Row& row) {
     disk.reset();
-    old_image = row.header == H::kBlank ? Image{} : random_image(6, 1);
+    old_image = row.header == H::kTorn ? Image{} : random_image(6, 1);
     new_image = random_image(7, 2);
     put_journal(row.journal);
     put_records(row.records);
@@ -191,6 +192,30 @@ TEST(DatabaseFileRecovery, A5_after_a_damaged_journal_only_the_checksum_of_the_w
     disk.put(kPath, mixed);
     vouch_for(image, newer ? kNewIndex : kOldIndex, newer ? RecordSlot::kB : RecordSlot::kA);
     STRCMP_EQUAL("corrupt", open().c_str());
+  }
+}
+
+TEST(DatabaseFileRecovery, a_header_that_is_torn_between_its_stamps_is_rolled_back) {
+  for (const H before : {H::kOlder, H::kTorn}) {
+    for (const bool begins_new : {false, true}) {
+      for (int tear = 25; tear < 96; tear++) {
+        put({J::kWhole, R::kTwo, before, ""});
+        Bytes older = disk.content(kPath);
+        Bytes newer = file_of(new_image, kNewIndex);
+        std::swap_ranges(older.begin(), older.begin() + tear, newer.begin());
+        disk.put(kPath, begins_new ? older : newer);
+        STRCMP_EQUAL("older", open().c_str());
+      }
+    }
+  }
+}
+
+TEST(DatabaseFileRecovery, unequal_stamps_are_refused_without_a_journal_or_if_one_is_foreign) {
+  for (const J journal : {J::kNone, J::kWhole}) {
+    put({journal, R::kTwo, H::kOlder, ""});
+    const Bytes beginning = file_of(new_image, journal == J::kNone ? kNewIndex : 99);
+    disk.put(kPath, 0, ByteView(beginning).first(60));
+    STRCMP_EQUAL("refused", open().c_str());
   }
 }
 
