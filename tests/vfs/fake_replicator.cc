@@ -452,9 +452,11 @@ std::vector<Result<Bytes>> FakeReplicator::ask_each(const Bytes& question, Deadl
 }
 
 Result<Bytes> FakeReplicator::ask_leader(const Bytes& question, Deadline deadline) {
+  if (!DroppedCopies::is_question(question)) return Replicator::ask_leader(question, deadline);
+  if (drop_marks_failure != Code::kOk) return Status::unexplained(drop_marks_failure);
+
   std::lock_guard lock(mutex_);
-  if (other_ != nullptr && DroppedCopies::is_question(question)) return other_->dropped_copies().answer();
-  return Replicator::ask_leader(question, deadline);
+  return other_ != nullptr ? other_->dropped_copies().answer() : Bytes();
 }
 
 Result<std::vector<uint64_t>> FakeReplicator::members_to_ask(bool only_leader) {

@@ -100,6 +100,7 @@ class FakeReplicator : public Replicator {
   void await_first_state(bool awaits) { awaits_first_state_ = awaits; }
   // Sets the node that is asked; null: there is none.
   void set_other(DatabaseSet* other);
+  std::atomic<Code> drop_marks_failure{Code::kOk};  // of the question for the leader's dropped copies
   // Calls `hook` with each answer to `send_question`, on the thread that takes it. The hook may change the answer.
   using AnswerHook = std::function<void(const Question&, Result<Bytes>& answer)>;
   void at_answer(AnswerHook hook);

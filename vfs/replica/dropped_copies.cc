@@ -82,10 +82,15 @@ void DroppedCopies::forget(uint64_t id) {
   (void)files_.remove(mark_path(id));  // if it stays, the first start after the drop removes it
 }
 
-void DroppedCopies::fetch_marks(Replicator& replicator) {
+void DroppedCopies::fetch_marks(Replicator& replicator, const std::vector<uint64_t>& dropped) {
   const Bytes question = write_fields(kDroppedCopiesTag);
   const Result<Bytes> kept = replicator.ask_leader(question, Clock::now() + kDroppedCopiesTimeout);
-  if (!kept) return;  // as from a leader of an older version
+  if (failure_class(kept.status().code()) == FailureClass::kTemporary) {
+    for (const uint64_t id : dropped) mark({id, true});
+    return;
+  }
+  if (!kept.is_ok()) return;  // as from a leader of an older version
+
   for (codec::Reader reader(*kept); reader.remaining() >= sizeof(uint64_t);) mark({reader.u64(), true});
 }
 
@@ -195,9 +200,11 @@ std::string DroppedCopies::warning() {
   if (copies_.empty()) return "";
   const Copy& newest = copies_.rbegin()->second;
   const std::string original = node_directory_.substr(0, node_directory_.rfind('/') + 1) + newest.database;
-  std::string text = newest.database +
-                     " was dropped because its file was deleted on a member with on_delete=drop, or because "
-                     "it was restored while this member was unreachable or had a corrupt copy";
+  std::string text =
+      newest.database +
+      " was dropped because its file was deleted on a member with on_delete=drop, or because "
+      "it was restored while this member was unreachable or had a corrupt copy, or for a reason "
+      "that this member could not learn from the leader";
   if (copies_.size() > 1)
     text += "; " + directory() + " has " + std::to_string(copies_.size()) + " such copies";
   if (newest.file_name.ends_with(kIncompleteSuffix))

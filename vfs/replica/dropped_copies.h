@@ -17,6 +17,7 @@
 #include <map>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
@@ -42,8 +43,9 @@ class DroppedCopies {
   // Does nothing if there is no such database. A mark that cannot be stored lasts until the node stops.
   void mark(const codec::DropMark& mark);
   [[nodiscard]] bool is_marked(uint64_t id);
-  // Marks the databases of which the leader keeps a copy. Called before a snapshot is installed.
-  void fetch_marks(Replicator& replicator);
+  // Marks the databases of which the leader keeps a copy, or all of `dropped` if it does not respond.
+  // Called before a snapshot is installed.
+  void fetch_marks(Replicator& replicator, const std::vector<uint64_t>& dropped);
   static bool is_question(ByteView question);
   [[nodiscard]] Bytes answer();
 

@@ -327,7 +327,7 @@ Status SnapshotWriter::install() {
   }
 
   if (header.last_drop.index > databases_.catalog().last_drop().index && databases_.has_data())
-    databases_.dropped_copies().fetch_marks(databases_.replicator());
+    databases_.dropped_copies().fetch_marks(databases_.replicator(), header.dropped);
   Status status = stream_->complete();
   stays_ = stream_->is_complete();
   if (!status) return status;

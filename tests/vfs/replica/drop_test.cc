@@ -258,6 +258,23 @@ TEST(Drop, a_snapshot_leaves_a_copy_only_if_the_drop_was_inferred) {
   CHECK_EQUAL(1U, posix_files().list(directory.path() + "/dqlite-node/dropped")->size());
 }
 
+TEST(Drop, a_snapshot_leaves_a_copy_if_the_leader_does_not_respond) {
+  TestNode leader(other_directory.path());
+  create_with(leader, "tenant.db", "row");
+  const std::vector<LogEntry> log = leader.cluster().log();
+  const std::string copy = infer_drop(leader, "tenant.db") + ".incomplete";
+
+  for (const Code failure : {Code::kTimeout, Code::kNoQuorum, Code::kUnsupported}) {
+    const TemporaryDirectory own;
+    TestNode node(own.path(), log);
+    node.cluster().drop_marks_failure = failure;
+    CHECK_TRUE(receive(node, stream_of(leader)).is_ok());
+    CHECK_FALSE(node.databases().knows("tenant.db"));
+    const bool is_older_leader = failure == Code::kUnsupported;
+    CHECK_EQUAL(!is_older_leader, std::filesystem::exists(own.path() + copy));
+  }
+}
+
 TEST(Drop, an_inferred_drop_that_is_stopped_at_any_call_leaves_its_copy) {
   TestNode leader(other_directory.path());
   create_with(leader, "tenant.db", "row");
