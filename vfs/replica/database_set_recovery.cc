@@ -21,15 +21,18 @@ std::string mention_earlier_file(Files& files, const DatabaseFile& file, const s
          ", so check which of the numbered files has your data";
 }
 
-Status loss_of(Files& files, const DatabaseFile& file, const std::string& aside) {
-  std::string cause = file.path() + " was changed or deleted while this node was down";
-  if (!aside.empty()) cause += ", and has been moved aside to " + aside;
+Status loss_of(Files& files, const DatabaseFile& file, FileState found, const std::string& aside) {
+  std::string cause =
+      file.path() + (found == FileState::kUnreadable ? " was unreadable"
+                                                     : " was changed or deleted while this node was down");
+  if (!aside.empty() && found != FileState::kMissing) cause += ", and has been moved aside to " + aside;
   return {Code::kCorrupt, cause + mention_earlier_file(files, file, aside)};
 }
 
 // No other member has been asked yet, so the file at `aside` may be the last copy.
-std::string replacement_warning(Files& files, const DatabaseFile& file, const std::string& aside) {
-  if (aside.empty()) {
+std::string replacement_warning(Files& files, const DatabaseFile& file, FileState found,
+                                const std::string& aside) {
+  if (aside.empty() || found == FileState::kMissing) {
     return file.path() +
            " was missing or empty when this node started; it is replaced with the cluster's copy, if "
            "another member has one. Only dqlite_drop(" +
@@ -37,6 +40,11 @@ std::string replacement_warning(Files& files, const DatabaseFile& file, const st
   }
 
   const std::string earlier = mention_earlier_file(files, file, aside);
+  if (found == FileState::kUnreadable) {
+    return file.path() + " was unreadable or not a regular file, and was moved to " + aside + earlier +
+           "; the node uses the cluster's copy, if a member still has one. Check the disk";
+  }
+
   const std::string source = earlier.empty() ? base::shell_word(aside) : "FILE";
   return file.path() +
          " was changed by another program while this node was down, as by a migration that runs before dqlite-run, "
@@ -117,11 +125,11 @@ Result<std::string> DatabaseSet::reopen(Database& unusable, Members members) {
   Status served = skipped != 0 ? Status(Code::kCorrupt, "its file was unusable for a while") : Status::ok();
   if (action == FileAction::kMoveAside) {
     DQLITE_TRY(check_name(name));
-    const bool is_changed = file->state() == FileState::kChanged;
+    const FileState found = file->state();
     DQLITE_TRY_VALUE(const std::string aside, file->move_aside());
-    if (aside.empty() || !is_changed) permissions_.restore(name);
-    if (file->state() == FileState::kAwaitingCopy) served = loss_of(files_, *file, aside);
-    if (!served || !aside.empty()) warning = replacement_warning(files_, *file, aside);
+    if (aside.empty() || found != FileState::kChanged) permissions_.restore(name);
+    if (file->state() == FileState::kAwaitingCopy) served = loss_of(files_, *file, found, aside);
+    if (!served || !aside.empty()) warning = replacement_warning(files_, *file, found, aside);
   } else if (action != FileAction::kNone) {
     return Status(Code::kRefused, absence_of(*file));
   } else if (skipped != 0 && members == Members::kAlone) {

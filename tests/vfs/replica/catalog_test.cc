@@ -106,6 +106,13 @@ TEST_GROUP(Catalog) {
                  Sql(node, "tenant.db").rows("SELECT x FROM t").c_str());
     STRCMP_EQUAL("", node.cluster().difference().c_str());
   }
+  std::string warning_of_replacement() {
+    restart(Members::kAlone);
+    const SharedDatabase unusable = member->databases().find_name("tenant.db");
+    const Result<std::string> warning = member->databases().reopen(*unusable, Members::kSeveral);
+    CHECK_TRUE(warning.is_ok());
+    return *warning;
+  }
   void write_tenant() {
     Sql(*leader, "tenant.db").run("INSERT INTO t VALUES('second')");
   }
@@ -124,6 +131,25 @@ TEST(Catalog, a_lost_record_is_noticed_and_the_database_is_fetched) {
   CHECK_FALSE(std::filesystem::exists(path("tenant.db.dqlite-adopting")));
   restart();
   CHECK_TRUE(serves_tenant(*member));
+}
+
+TEST(Catalog, a_changed_file_is_reported_with_the_command_that_restores_it) {
+  member.reset();
+  std::ofstream(path("tenant.db"), std::ios::app) << "more";
+  STRCMP_CONTAINS("dqlite-ctl restore", warning_of_replacement().c_str());
+}
+
+TEST(Catalog, an_unreadable_file_is_not_reported_as_changed) {
+  stop_and_delete({"tenant.db"});
+  std::filesystem::create_directory(path("tenant.db"));
+  STRCMP_CONTAINS("was unreadable", warning_of_replacement().c_str());
+  STRCMP_CONTAINS("was unreadable", member->database("tenant.db").quarantine_reason().c_str());
+}
+
+TEST(Catalog, a_missing_file_with_a_side_file_is_not_reported_as_changed) {
+  stop_and_delete({"tenant.db"});
+  std::ofstream(path("tenant.db-shm")) << "left over";
+  STRCMP_CONTAINS("was missing", warning_of_replacement().c_str());
 }
 
 TEST(Catalog, a_record_that_was_lost_with_the_catalog_holds_back_snapshots_until_it_is_named) {
