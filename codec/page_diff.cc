@@ -50,12 +50,15 @@ size_t next_difference(ByteView page, ByteView previous, size_t at) {
 // Returns the end of the range that begins at `at`. If the last byte of a possible gap differs, the others are not read.
 size_t end_of_range(ByteView page, ByteView previous, size_t at) {
   size_t end = at + 1;
-  while (end + kMinGap <= page.size() && page[end + kMinGap - 1] != previous[end + kMinGap - 1])
-    end += kMinGap;
-  for (size_t i = end; i < page.size() && i - end < kMinGap; i++) {
-    if (page[i] != previous[i]) end = i + 1;
+  for (;;) {
+    while (end + kMinGap <= page.size() && page[end + kMinGap - 1] != previous[end + kMinGap - 1])
+      end += kMinGap;
+
+    size_t next = std::min(end + kMinGap - 1, page.size());
+    while (next > end && page[next - 1] == previous[next - 1]) next--;
+    if (next == end) return end;
+    end = next;
   }
-  return end;
 }
 
 class Sink {

@@ -29,14 +29,8 @@ class Checks {
   void on_failure(std::function<void(const Status&)> handler) { handler_ = std::move(handler); }
 
   bool verify(bool condition, const char* text) noexcept {
-    const char* none = nullptr;
-    if (condition || !first_.compare_exchange_strong(none, text) || !handler_) return condition;
-    try {
-      handler_(failure());
-    } catch (const std::bad_alloc&) {
-      // Commits are refused all the same, because `has_failed` is true.
-    }
-    return false;
+    if (!condition) report(text);
+    return condition;
   }
 
   [[nodiscard]] bool has_failed() const { return first_.load() != nullptr; }
@@ -47,6 +41,17 @@ class Checks {
   }
 
  private:
+  // Not inlined, so that `verify` is.
+  [[gnu::noinline]] void report(const char* text) noexcept {
+    const char* none = nullptr;
+    if (!first_.compare_exchange_strong(none, text) || !handler_) return;
+    try {
+      handler_(failure());
+    } catch (const std::bad_alloc&) {
+      // Commits are refused all the same, because `has_failed` is true.
+    }
+  }
+
   std::atomic<const char*> first_{nullptr};
   std::function<void(const Status&)> handler_;
 };
