@@ -85,24 +85,22 @@ Result<EncodedChange> ChangeEncoder::next(size_t fragment_bytes) {
   EncodedChange encoded;
   codec::DatabaseChange& change = encoded.change;
   change = head(checksum_);
-  std::vector<size_t> ends;
-  while (!is_done() && encoded.bytes.size() + ends.size() * kPageOverhead < fragment_bytes) {
-    size_t end = 0;
-    DQLITE_TRY(add(frames_[order_[position_]], encoded, end));
+  while (!is_done() && encoded.bytes.size() + change.pages.size() * kPageOverhead < fragment_bytes) {
+    DQLITE_TRY(add(frames_[order_[position_]], encoded));
     position_++;
-    if (change.pages.size() > ends.size()) ends.push_back(end);
   }
   change.checksum_after = checksum_;
+
+  // The bytes may have moved while they grew, so only the sizes of the views are still valid.
   size_t begin = 0;
-  for (size_t i = 0; i < ends.size(); i++) {
-    change.pages[i].bytes = ByteView(encoded.bytes).subspan(begin, ends[i] - begin);
-    begin = ends[i];
+  for (codec::PageChange& page : change.pages) {
+    page.bytes = ByteView(encoded.bytes).subspan(begin, page.bytes.size());
+    begin += page.bytes.size();
   }
   return encoded;
 }
 
-// `end`: where the bytes of the page end, if it has changed at all.
-Status ChangeEncoder::add(const PageImage& frame, EncodedChange& encoded, size_t& end) {
+Status ChangeEncoder::add(const PageImage& frame, EncodedChange& encoded) {
   const uint32_t number = frame.number;
   DQLITE_TRY_VALUE(SharedPage page, frame.load());
   DQLITE_TRY_VALUE(SharedPage previous, database_.tip_page(number));
@@ -113,15 +111,14 @@ Status ChangeEncoder::add(const PageImage& frame, EncodedChange& encoded, size_t
   // A page of zeros is no base: another node may have no version of it.
   const ByteView base = previous_hash != 0 ? ByteView(*previous) : ByteView();
   const codec::PageForm form = codec::encode_page(*page, base, encoded.bytes);
-  Result<Bytes> decoded = codec::decode_page(form, ByteView(encoded.bytes).subspan(begin), base,
-                                             static_cast<uint32_t>(page->size()));
+  const ByteView bytes = ByteView(encoded.bytes).subspan(begin);
+  Result<Bytes> decoded = codec::decode_page(form, bytes, base, static_cast<uint32_t>(page->size()));
   if (!decoded || *decoded != *page) {
     return {Code::kCorrupt, "transaction not committed: page " + std::to_string(number) + " of " +
                                 database_.name() + " changed when it was encoded and decoded again"};
   }
   checksum_ ^= previous_hash ^ codec::page_hash(number, *page);
-  encoded.change.pages.push_back({number, form, codec::needs_previous(form) ? previous_hash : 0, {}});
-  end = encoded.bytes.size();
+  encoded.change.pages.push_back({number, form, codec::needs_previous(form) ? previous_hash : 0, bytes});
   return Status::ok();
 }
 

@@ -50,7 +50,7 @@ class ChangeEncoder {
   Result<codec::DatabaseChange> close();
 
  private:
-  Status add(const PageImage& frame, EncodedChange& encoded, size_t& end);
+  Status add(const PageImage& frame, EncodedChange& encoded);
   [[nodiscard]] codec::DatabaseChange head(uint64_t checksum_before) const;
 
   Database& database_;

@@ -68,16 +68,15 @@ Result<Committer::After> Committer::commit(std::vector<DatabaseCommit> parts, ui
       pending->bytes += part.frames.size() * part.frames.front().size();
     pending->total_bytes = &size_bytes_;
     size_bytes_ += pending->bytes;
-    Status status = check_fence(*pending);
-    if (status) status = check_paths(pending->parts, deadline);
-    if (status) status = create_missing(pending->parts, term, fence, deadline);
-    if (status) status = check_page_sizes(pending->parts);
+    DQLITE_TRY(check_fence(*pending));
+    DQLITE_TRY(check_paths(pending->parts, deadline));
+    DQLITE_TRY(create_missing(pending->parts, term, fence, deadline));
+    DQLITE_TRY(check_page_sizes(pending->parts));
     // A codec::Transaction has its changes in this order.
     std::sort(
         pending->parts.begin(), pending->parts.end(),
         [](const DatabaseCommit& a, const DatabaseCommit& b) { return a.base.database < b.base.database; });
-    if (status) status = propose_changes(pending, term, deadline);
-    if (!status) return status;
+    DQLITE_TRY(propose_changes(pending, term, deadline));
   }
   if (pending->begins_batch) {
     // The wake-up is kept for the wait below.

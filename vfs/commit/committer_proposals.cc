@@ -1,7 +1,7 @@
 // What a COMMIT puts into the log: one entry or, for a large transaction, fragments and an entry that closes
 // their set.
 #include <algorithm>
-#include <deque>
+#include <list>
 #include <new>
 
 #include "codec/base/clock.h"
@@ -91,7 +91,7 @@ class Committer::FragmentSender {
   const Clock::duration timeout_;
   uint64_t set_ = 0;
   uint32_t count_ = 0;
-  std::deque<Handle> in_flight_;
+  std::list<Handle> in_flight_;  // every commit has a sender, and even an empty deque allocates twice
 };
 
 Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline& deadline) {
@@ -138,11 +138,11 @@ Status Committer::propose_changes(const Handle& pending, uint64_t term, Deadline
   const bool fits_grant = transaction.changes.size() == 1 && !sender.has_begun() && pages != 0 &&
                           pages * pending->parts[0].base.page_size <= kMostProposalBytes;
   proposal.payload = std::make_shared<const Bytes>(codec::encode(codec::Command(std::move(transaction))));
-  Status status = propose_on_tips(pending, std::move(proposal), fits_grant);
-  if (status) sender.closed();
+  DQLITE_TRY(propose_on_tips(pending, std::move(proposal), fits_grant));
+  sender.closed();
   // The timeout is for the majority. The work on many pages does not count, even if few of them have changed.
   if (is_large) deadline = Clock::now() + timeout;
-  return status;
+  return Status::ok();
 }
 
 Status Committer::propose_remote(RemoteProposal remote) {
