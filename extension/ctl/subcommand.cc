@@ -33,7 +33,7 @@ constexpr Subcommand kSubcommands[] = {
      .most_arguments = 1,
      .summary = "transfer leadership to another voter",
      .details =
-         "MEMBER is an id or an address. Without it, the voter that is most up to date becomes the leader.",
+         "MEMBER is an id or an address. Without it, the up-to-date voter with the lowest weight becomes the leader.",
      .example = "10.0.0.2:9001 --database /var/lib/app/app.db",
      .run = transfer_leadership},
     {.name = "switchover",

@@ -54,7 +54,7 @@ constexpr std::pair<std::string_view, std::string_view> kOtherSubcommands[] = {
     {"list ls dbs", "did you mean 'databases', or 'status' for the members?"},
     {"query exec execute shell select", "did you mean 'sql'?"},
     {"dump export snapshot", "did you mean 'backup'?"},
-    {"import load", "did you mean 'restore'?"},
+    {"load", "did you mean 'restore'?"},
     {"delete rm", "did you mean 'drop' for a database, or 'remove' for a member?"},
     {"promote demote assign", "did you mean 'role'?"},
     {"leader stepdown", "did you mean 'transfer', or 'status' to see the leader?"},
