@@ -88,6 +88,7 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
     hello.knows_replicas = true;
     hello.fetches_snapshots = true;
     hello.takes_yielded_votes = true;
+    hello.takes_endpoints = true;
     hello.release = DQLITE_VERSION;
   }
   return hello;

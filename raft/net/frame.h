@@ -53,7 +53,8 @@ enum class FrameType : uint16_t {
   kMemberRequest = 11,
   kMemberReply = 12,
   kBootReport = 13,
-  kRaft = 16,  // a raft::Message
+  kEndpointReport = 14,  // only for a receiver with Hello::takes_endpoints
+  kRaft = 16,            // a raft::Message
   kInquiry = 17,
   kInquiryReply = 18,
   // These two are sent only in a cluster that has kFeatureLevelLocks.

@@ -82,7 +82,7 @@ void PeerLink::set_address(const Address& address) {
   if (connection_ != nullptr)
     lose({Code::kIo, "member " + std::to_string(peer_) + " moved to " + address.text()});
   if (state_ == State::kWaiting) state_ = State::kIdle;
-  found_at_ = tried_at_ = hello_source_ = next_at_ = {};
+  found_at_ = tried_at_ = hello_source_ = reported_at_ = next_at_ = {};
   lookup_failure_ = Status::ok();
 }
 
@@ -122,7 +122,11 @@ void PeerLink::plan_next_attempt(const Connection& failed, const Status& why) {
     const bool is_turn_of_last_place = !was_resolved && !found_at_.host.empty() && attempts_ % 2 == 0;
     const Address& other = is_turn_of_last_place ? found_at_ : hello_source_;
     if (other != failed.remote_address()) next_at_ = other;
+    may_dial_reported_ = true;
   }
+
+  const bool is_turn_of_report = next_at_.host.empty() && std::exchange(may_dial_reported_, false);
+  if (is_turn_of_report && reported_at_ != failed.remote_address()) next_at_ = reported_at_;
 }
 
 std::vector<Address> PeerLink::lost_at() const {
@@ -174,6 +178,7 @@ void PeerLink::handle_hello_answer(const Frame& frame) {
   Result<HelloAck> ack = decode_hello_ack(frame.body);
   Status checked = ack ? delegate_.check_ack(peer_, ack->hello) : ack.status();
   if (!checked) return lose(checked.in(address_.text()));
+  takes_endpoints_ = ack->hello.takes_endpoints;
   become_ready();
 }
 

@@ -7,8 +7,8 @@
 // long: Raft repeats what matters. `send` returns false then. The back-off doubles up to a second, and ends
 // at once when the member connects to this node. Loop thread only.
 //
-// A name may be stale, and its server may be down. So a member with a name is also dialled where it was last found, and at
-// the host from which its hello came. The handshake verifies who answers there.
+// A name may be stale, and its server may be down. So a member with a name is also dialled where it was last found, at
+// the host from which its hello came, and where another member reaches it. The handshake verifies who answers there.
 #pragma once
 
 #include <deque>
@@ -45,6 +45,8 @@ class PeerLink final : private ConnectionOwner {
   void wake();
   // Like `wake`, for an accepted hello of the member that came from the numeric address `host`.
   void hello_came_from(const std::string& host);
+  // Notes the numeric address at which another member reaches this one.
+  void set_reported_host(const std::string& host) { reported_at_ = {host, address_.port}; }
   // Closes the connection if the address is a new one.
   void set_address(const Address& address);
   // Replaces the connection by a new one, with the credentials that the keyring has now.
@@ -53,6 +55,9 @@ class PeerLink final : private ConnectionOwner {
   void tick(uint64_t now_ms);
 
   [[nodiscard]] const Address& address() const { return address_; }
+  [[nodiscard]] bool has_name() const;
+  // True if the connected member reads an EndpointReport.
+  [[nodiscard]] bool takes_endpoints() const { return takes_endpoints_; }
   // Why the last attempt failed, or ok.
   [[nodiscard]] const Status& last_failure() const { return last_failure_; }
   // Why the member's name could not be resolved, until it is resolved or the member is found.
@@ -79,7 +84,6 @@ class PeerLink final : private ConnectionOwner {
   void begin();
   void lose(const Status& why);
   void plan_next_attempt(const Connection& failed, const Status& why);
-  [[nodiscard]] bool has_name() const;
   void on_connected(Connection& connection) override;
   void on_frame(Connection& connection, const Frame& frame) override;
   void on_closed(Connection& connection, const Status& why) override;
@@ -98,6 +102,9 @@ class PeerLink final : private ConnectionOwner {
   Address hello_source_;       // the host of the member's newest hello, with the port of `address_`
   Address next_at_;            // if it is set, the next attempt takes it instead of `address_`
   bool dials_address_ = true;  // true if the newest attempt took `address_`
+  Address reported_at_;
+  bool may_dial_reported_ = false;  // true once after each failure at `address_`
+  bool takes_endpoints_ = false;
   Status lookup_failure_;
   State state_ = State::kIdle;
   Connection* connection_ = nullptr;

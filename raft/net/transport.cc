@@ -46,6 +46,11 @@ Bytes answer_to_plain_text(ByteView first_bytes) {
                          "key file as the other members"}});
 }
 
+bool is_over_loopback(const PeerLink& link) {
+  sockaddr_storage address{};
+  return numeric_socket_address(link.endpoint(), address) && is_loopback(address);
+}
+
 // Returns ok if there is a version that both sides know.
 Status check_versions(const Hello& hello) {
   if (hello.min_version <= kMaxProtocolVersion && hello.max_version >= kMinProtocolVersion)
@@ -302,7 +307,28 @@ void Transport::wake(NodeId peer) {
 
 bool Transport::send_boot_report(NodeId peer, const BootReport& report) {
   const auto link = links_.find(peer);
-  return !closed_ && link != links_.end() && link->second->is_ready() && link->second->send(encode(report));
+  if (closed_ || link == links_.end() || !link->second->is_ready() || !link->second->send(encode(report)))
+    return false;
+
+  if (link->second->takes_endpoints()) report_endpoints(*link->second);
+  return true;
+}
+
+void Transport::report_endpoints(PeerLink& receiver) {
+  EndpointReport report;
+  for (const auto& [peer, link] : links_) {
+    if (link.get() == &receiver || !link->has_name() || !answers(peer)) continue;
+    if (!is_over_loopback(*link) || is_over_loopback(receiver))
+      report.endpoints.push_back({peer, link->endpoint().host});
+  }
+  if (!report.endpoints.empty()) receiver.send(encode(report));
+}
+
+void Transport::learn_endpoints(const EndpointReport& report) {
+  for (const EndpointReport::Endpoint& each : report.endpoints) {
+    if (const auto link = links_.find(each.id); link != links_.end())
+      link->second->set_reported_host(each.host);
+  }
 }
 
 void Transport::send_lag_report(NodeId peer, const LagReport& report) {
@@ -569,6 +595,11 @@ void Transport::Inbound::handle_member_frame(const Frame& frame) {
       Result<BootReport> report = decode<BootReport>(frame.body);
       if (!report) return refuse(report.status());
       return transport_.delegate_.handle_boot_report(hello_.node_id, *report);
+    }
+    case FrameType::kEndpointReport: {
+      const Result<EndpointReport> report = decode<EndpointReport>(frame.body);
+      if (!report.is_ok()) return refuse(report.status());
+      return transport_.learn_endpoints(*report);
     }
     case FrameType::kReceiving:
       return transport_.delegate_.handle_heard(hello_.node_id);

@@ -125,6 +125,8 @@ class Transport final : public Network, private PeerLinkDelegate {
   Inbound* find(ConnectionId id);
   void hello_received(Inbound& inbound, const std::string& host);
   void note_partial(NodeId from);
+  void report_endpoints(PeerLink& receiver);
+  void learn_endpoints(const EndpointReport& report);
   [[nodiscard]] bool is_encrypted() const { return context_.security.keyring != nullptr; }
   [[nodiscard]] UnauthenticatedLimits::Pool pool_of(const std::string& host) const;
   void log_refusal(const Status& refusal);

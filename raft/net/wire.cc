@@ -14,6 +14,7 @@ constexpr uint64_t kFeatureFetchesSnapshots = 16;
 constexpr uint64_t kFeatureYieldedVotes = 32;
 constexpr uint64_t kFeatureReadmits = 64;
 constexpr uint64_t kFeatureFormerEnd = 128;
+constexpr uint64_t kFeatureEndpoints = 256;
 
 void peer_record_fields(auto& m, auto& each) {
   each(m.term, m.last, m.committed.entry, m.committed.in, m.promised.term, m.promised.index);
@@ -33,6 +34,7 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
                (hello.knows_replicas ? kFeatureReplicas : 0) |
                (hello.fetches_snapshots ? kFeatureFetchesSnapshots : 0) |
                (hello.takes_yielded_votes ? kFeatureYieldedVotes : 0) |
+               (hello.takes_endpoints ? kFeatureEndpoints : 0) |
                (hello.peer_record->knows_former_end ? kFeatureFormerEnd : 0) |
                (hello.peer_record->takes_entries_back ? kFeatureTakesEntriesBack : 0));
     const bool has_release = !hello.release.empty() || has_level;
@@ -62,6 +64,7 @@ Result<Hello> read_hello(ByteView body, const char* name) {
     hello.knows_replicas = (features & kFeatureReplicas) != 0;
     hello.fetches_snapshots = (features & kFeatureFetchesSnapshots) != 0;
     hello.takes_yielded_votes = (features & kFeatureYieldedVotes) != 0;
+    hello.takes_endpoints = (features & kFeatureEndpoints) != 0;
     hello.peer_record->takes_entries_back = (features & kFeatureTakesEntriesBack) != 0;
     hello.peer_record->knows_former_end = (features & kFeatureFormerEnd) != 0;
     reader(hello.url, hello.release);  // a text that is missing or incomplete stays empty

@@ -35,7 +35,7 @@ struct MemberStart {
 // only ask to join. After `fields` a member adds its peer record (raft/core/peer_record.h); `ended_start`, zeros
 // if there is none; u64 features (1: `grants_leases`, 2: `takes_entries_back` of the peer record,
 // 4: `takes_partial_snapshots`, 8: `knows_replicas`, 16: `fetches_snapshots`, 32: `takes_yielded_votes`,
-// 64: `readmits`, 128: `knows_former_end` of the peer record); and `url`
+// 64: `readmits`, 128: `knows_former_end` of the peer record, 256: `takes_endpoints`); and `url`
 // and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
 // is 1 and nothing follows, and a node with role=standby or remove_after= adds `replica`. Older versions end before the
 // peer record, the features, the release or the level, and ignore the rest.
@@ -65,6 +65,7 @@ struct Hello {
   bool fetches_snapshots = false;    // see SnapshotSink::begin_fetch
   bool takes_yielded_votes = false;  // true if the sender knows MemberAction::kYieldVote
   bool readmits = false;             // true if the sender reads JoinRequest::former_id
+  bool takes_endpoints = false;      // true if the sender reads EndpointReport
   static void fields(auto& m, auto& each) {
     each(m.min_version, m.max_version, m.cluster_id, m.node_id, m.expected_id, m.instance, m.boot_counter,
          m.boot_nonce, m.address, m.failure_domain, m.weight);
@@ -254,6 +255,20 @@ struct BootReport {
     each(m.starts);
     each.appended(m.replicas, {});
   }
+};
+
+// The numeric hosts at which the sender is connected to members that advertise a name. It follows a BootReport. Without it,
+// two members whose names are both stale could not find each other.
+struct EndpointReport {
+  static constexpr FrameType kType = FrameType::kEndpointReport;
+  static constexpr const char* kName = "endpoint report";
+  struct Endpoint {
+    NodeId id = 0;
+    std::string host;
+    static void fields(auto& m, auto& each) { each(m.id, m.host); }
+  };
+  std::vector<Endpoint> endpoints;
+  static void fields(auto& m, auto& each) { each(m.endpoints); }
 };
 
 // A question to the state machine of a member. It is repeated under the same id until it is answered.

@@ -108,3 +108,16 @@ class NameServerTest(MovingTest):
 
         moved.insist(f"SELECT dqlite_transfer({moved.status('node_id')})")
         self.check_ready_and_writing(*NAMES)
+
+    def test_two_members_with_stale_names_find_each_other(self):
+        self.publish("n1.test 127.0.0.1", "n2.test 127.0.0.2", "n3.test 127.0.0.3")
+        self.addresses["n3"] = self.addresses["n3"].replace("127.0.0.3", "127.0.0.1")
+        for name in "n2", "n3":
+            self.nodes[name].end()
+        for name in "n2", "n3":
+            self.open(name)
+        for name in "n2", "n3":
+            self.expect_rows(self.nodes[name], "SELECT sum(is_ready) FROM dqlite_health", [3])
+
+        self.nodes["n1"].kill()
+        self.check_ready_and_writing("n2", "n3")

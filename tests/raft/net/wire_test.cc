@@ -99,6 +99,8 @@ std::vector<Sample> all_samples() {
                      [](ByteView b) { return decode<MemberReply>(b).status(); }});
   samples.push_back({body_of(encode(BootReport{{{5, 6, 7, true, "a:1"}, {8, 9, 0, false}}})),
                      [](ByteView b) { return decode<BootReport>(b).status(); }});
+  samples.push_back({body_of(encode(EndpointReport{{{5, "10.0.0.1"}, {8, "::1"}}})),
+                     [](ByteView b) { return decode<EndpointReport>(b).status(); }});
   samples.push_back(
       {body_of(encode(Inquiry{5, {1, 2, 3}})), [](ByteView b) { return decode<Inquiry>(b).status(); }});
   samples.push_back({body_of(encode(InquiryReply{5, {Code::kBusy, "later"}, {1, 2}})),
