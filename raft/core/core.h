@@ -322,6 +322,8 @@ class Core {
   void found_restored(const std::string& reason);
   // Tells that the disk records this member's vote as suspended below this term.
   void restore_recorded(Term vote_suspended_below);
+  // True from Output::restored until `restore_recorded`. The member gives no vote meanwhile.
+  [[nodiscard]] bool is_recording_restore() const;
   // Members that should get a hello soon: until then this member gives no vote.
   [[nodiscard]] std::vector<NodeId> unheard() const;
   // The newest entry that other members said is committed, if it may be missing here.

@@ -230,6 +230,9 @@ void Core::found_restored(const std::string& reason) {
 void Core::restore_recorded(Term vote_suspended_below) {
   state_->restore_recorded(vote_suspended_below);
 }
+bool Core::is_recording_restore() const {
+  return state_->is_restored;
+}
 HeardCommit Core::heard_commit() const {
   return state_->is_void(state_->heard) ? HeardCommit() : state_->heard;
 }

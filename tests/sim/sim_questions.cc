@@ -380,7 +380,7 @@ void SimProcess::observe() {
   seen_role_ = core.role();
   if (core.is_vote_suspended()) {
     host_.note_vote_suspended();
-  } else {
+  } else if (!core.is_recording_restore()) {
     host_.note_sound(core.commit_index());
   }
   observe_commits();

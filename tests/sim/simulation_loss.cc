@@ -29,7 +29,8 @@ void Simulation::restore_many(Random& random) {
   note_loss(chosen);
 }
 
-// True if all hosts run, and each of them knows durably that all have a vote.
+// True if all hosts run, and each of them knows durably that all have a vote. None may be installing a snapshot, because
+// `note_loss` looks only at the Raft logs, and would take that state for lost.
 bool Simulation::is_whole() {
   const auto& hosts = cluster_.hosts();
   return std::all_of(hosts.begin(), hosts.end(), [&](const auto& item) {
@@ -37,7 +38,7 @@ bool Simulation::is_whole() {
     if (!host.is_running() || host.process()->member() == nullptr) return false;
     const Core& core = host.process()->core();
     const Result<LogStart> known = core.log_start_at(std::min(core.commit_index(), core.durable_index()));
-    return known && known->configuration.voter_count() == hosts.size();
+    return known && !core.is_installing() && known->configuration.voter_count() == hosts.size();
   });
 }
 

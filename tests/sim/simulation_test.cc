@@ -21,6 +21,12 @@ std::string missing_event(const Counters& counters) {
   return "";
 }
 
+std::string violation_of_seed(uint64_t seed) {
+  SimulationOptions options;
+  options.seed = seed;
+  return Simulation(options).run();
+}
+
 }  // namespace
 
 TEST_GROUP(SimSeeds){};
@@ -41,6 +47,14 @@ TEST(SimSeeds, every_seed_is_safe_and_then_live_and_everything_happens) {
     }
   }
   STRCMP_EQUAL_TEXT("", missing_event(counters).c_str(), "this never happened");
+}
+
+TEST(SimSeeds, full_disk_delays_the_record_of_a_restore) {
+  STRCMP_EQUAL("", violation_of_seed(5339).c_str());
+}
+
+TEST(SimSeeds, snapshot_arrives_when_a_majority_is_to_be_restored) {
+  STRCMP_EQUAL("", violation_of_seed(11520).c_str());
 }
 
 TEST(SimSeeds, the_same_seed_is_the_same_run) {
