@@ -194,9 +194,11 @@ struct NodeStatus {
   bool may_recover =
       false;  // true if this node has failed at its start, and a forced recovery would let it continue
   bool lacks_entries = false;  // true if this member does not lead because its log has lost committed entries
-  uint64_t behind_ms = 0;      // age of the oldest entry that this node knows of and has not applied
-  uint64_t log_stall_ms = 0;   // time for which the log writer has had work and has finished none
-  uint64_t age_ms = 0;         // time since the loop last refreshed this status
+  // True if its only trouble is that no leader has sent it the newest committed entries yet.
+  bool awaits_entries = false;
+  uint64_t behind_ms = 0;        // age of the oldest entry that this node knows of and has not applied
+  uint64_t log_stall_ms = 0;     // time for which the log writer has had work and has finished none
+  uint64_t age_ms = 0;           // time since the loop last refreshed this status
   bool is_leader_unfit = false;  // the leader says that it has been unable to commit for seconds
   bool has_slow_disk = false;    // true if this node's disk keeps trailing those of a majority
   net::Reachability reachability = net::Reachability::kStarting;

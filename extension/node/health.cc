@@ -113,8 +113,8 @@ std::string missing_leader(const raft::NodeStatus& status) {
 void mark_transient(const HealthFacts& facts, std::vector<Advice>& advice) {
   const raft::NodeStatus& status = facts.status;
   const bool is_joining = status.node_state == NodeState::kNew || status.node_state == NodeState::kJoining;
-  const Messages transient = {is_joining ? status.warning : "", facts.missing_voters, missing_leader(status),
-                              unreachable_leader(status)};
+  const Messages transient = {is_joining || status.awaits_entries ? status.warning : "", facts.missing_voters,
+                              missing_leader(status), unreachable_leader(status)};
   for (Advice& each : advice) each.may_be_transient |= std::ranges::count(transient, each.text) != 0;
 }
 

@@ -183,7 +183,7 @@ TEST(Health, start_is_logged_only_if_it_lasts) {
   facts.warnings = {"the key is readable"};
   WarningDelay delay;
   const dqlite::Deadline start{};
-  CHECK_EQUAL("the key is readable", joined(delay.due_warnings(assess_health(facts), start)));
+  CHECK_EQUAL(facts.warnings.front(), joined(delay.due_warnings(assess_health(facts), start)));
 
   facts.status.warning = "waiting for c:1";
   const Health health = assess_health(facts);
@@ -203,4 +203,13 @@ TEST(Health, each_restart_has_its_own_delay) {
   for (const Health& health : {restarting, healthy, restarting})
     CHECK(delay.due_warnings(health, now += WarningDelay::kDelay).empty());
   CHECK_EQUAL(2, delay.due_warnings(restarting, now + WarningDelay::kDelay).size());
+}
+
+TEST(Health, awaited_entries_are_transient_but_corruption_is_not) {
+  HealthFacts facts = healthy_member(kLeaderless);
+  facts.status.warning = "entries are missing";
+  CHECK_EQUAL(1, WarningDelay().due_warnings(assess_health(facts), {}).size());
+
+  facts.status.awaits_entries = true;
+  CHECK(WarningDelay().due_warnings(assess_health(facts), {}).empty());
 }
