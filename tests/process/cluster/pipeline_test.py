@@ -7,7 +7,7 @@ import signal
 import time
 
 from campaign import NAMES, CampaignTest, GuestCampaignTest
-from encrypted import changing_keys
+from encrypted import KeyRotation
 from processes import wait_until
 
 ROUNDS = int(os.environ.get("DQLITE_CRASH_ROUNDS", "20"))
@@ -15,6 +15,8 @@ ROUNDS = int(os.environ.get("DQLITE_CRASH_ROUNDS", "20"))
 
 class Troubles(CampaignTest):
     """Each trouble is a method that takes the name of the leader and those of the other machines."""
+
+    rotation = None
 
     def kill(self, leader, others):
         self.nodes[leader].end()
@@ -65,21 +67,27 @@ class Troubles(CampaignTest):
         print(f"(DQLITE_SEED={self.seed}", end="", flush=True)
         for trouble in troubles:
             self.settle()
+            self.advance_rotation()
             time.sleep(self.dice.uniform(0.0, 0.5))  # the fault comes at a random moment
             if self.dice.random() < 0.3:
                 self.nodes[self.dice.choice(NAMES)].ask("SELECT dqlite_checkpoint()")
             leader = self.leader()
             trouble(leader, [name for name in NAMES if name != leader])
         self.settle()
+        self.advance_rotation()
         judge = self.check()
         codes = collections.Counter(end.code for end in judge.histories.ends.values())
         print(f", {len(judge.journal)} transactions, ends {dict(codes)}) ", end="", flush=True)
         for process in reversed(self.processes()):
             self.assertEqual(0, process.end(with_force=False), process.name)
 
-    def with_changing_keys(self):
+    def use_changing_keys(self):
         self.parameters = f"&tls={self.directory}/{{name}}.key"
-        return changing_keys([self.directory / f"{name}.key" for name in NAMES], self.seed)
+        self.rotation = KeyRotation([self.directory / f"{name}.key" for name in NAMES])
+
+    def advance_rotation(self):
+        if self.rotation:
+            self.rotation.advance(lambda: {node.ask("SELECT key FROM dqlite_cluster WHERE is_self")[0] for node in self.nodes.values()})
 
 
 class PipelineTest(Troubles):
@@ -87,8 +95,8 @@ class PipelineTest(Troubles):
         self.campaign()
 
     def test_the_same_with_tls_while_the_keys_are_replaced(self):
-        with self.with_changing_keys():
-            self.campaign()
+        self.use_changing_keys()
+        self.campaign()
 
     def campaign(self):
         self.form()
@@ -110,9 +118,9 @@ class GuestsTest(Troubles, GuestCampaignTest):
         self.endure(self.troubles(self.kill_follower, self.kill_machine))
 
     def test_the_same_with_tls_while_the_keys_are_replaced(self):
-        with self.with_changing_keys():
-            self.form()
-            self.endure(self.troubles(self.kill, self.pause_guest))
+        self.use_changing_keys()
+        self.form()
+        self.endure(self.troubles(self.kill, self.pause_guest))
 
     def troubles(self, *first):
         """Returns one trouble for every ten rounds: the given ones, and then all kinds in random order."""

@@ -1,10 +1,9 @@
 """Helpers for tests of encrypted clusters: keys and certificates as `openssl` makes them."""
 
-import contextlib
 import hashlib
-import random
 import subprocess
-import threading
+
+from processes import wait_until
 
 
 def openssl(*arguments, **options):
@@ -44,25 +43,23 @@ def make_folder(folder, signer=None, days=365, kind="ed25519"):
     put(folder / "ca.crt", (signer / "tls.crt").read_bytes())
 
 
-@contextlib.contextmanager
-def changing_keys(paths, seed):
-    """Gives the files a new key beside the old one, takes that away, and so on: one file after the other, whether
-    its node runs or not."""
-    dice, done, keys = random.Random(seed), threading.Event(), [new_key()]
+class KeyRotation:
+    """Replaces the key in several files by the steps of the manual, again and again."""
 
-    def change():
-        while not done.is_set():
-            keys[:] = [new_key(), *keys] if len(keys) == 1 else keys[:1]
-            for path in dice.sample(paths, len(paths)):
-                put(path, b"".join(keys))
-                done.wait(dice.uniform(0, 0.5))
-            done.wait(2.5)
-    for path in paths:
-        put(path, keys[0])
-    changer = threading.Thread(target=change)
-    changer.start()
-    try:
-        yield
-    finally:
-        done.set()
-        changer.join()
+    def __init__(self, paths):
+        self.paths, self.keys = paths, [new_key()]
+        self._write()
+
+    def advance(self, fingerprints_in_use):
+        """Adds a new key, or removes the old one when all nodes use the new one. Nodes reload their files up to two seconds later."""
+        if len(self.keys) == 1:
+            self.keys.insert(0, new_key())
+        else:
+            newest = fingerprint(self.keys[0])
+            wait_until(lambda: fingerprints_in_use() == {newest}, "all nodes to use the new key")
+            self.keys.pop()
+        self._write()
+
+    def _write(self):
+        for path in self.paths:
+            put(path, b"".join(self.keys))
