@@ -19,6 +19,7 @@ bool may_be_asked_again(Code code) {
 void MemberClient::begin(MemberChange change, Deadline deadline, MemberCompletion completion) {
   // The id still names the member if the first request removes it and the answer is lost.
   if (change.id == 0 && !change.address.empty()) change.id = member_at(change.address);
+  if (change.action == MemberAction::kRemove && change.id == core_.self()) leaving_id_ = change.id;
   const uint64_t id = next_id_++;
   Ask& begun = asks_[id];
   begun.change = std::move(change);
@@ -166,6 +167,9 @@ Status MemberClient::late(const Ask& ask) const {
 void MemberClient::finish(uint64_t id, const Result<MemberAnswer>& outcome) {
   const auto found = asks_.find(id);
   if (found == asks_.end()) return;
+
+  const bool has_no_effect = !outcome.is_ok() && outcome.status().code() != Code::kUnknown;
+  if (has_no_effect && found->second.change.id == leaving_id_) leaving_id_ = 0;
   found->second.completion->complete(outcome);
   asks_.erase(found);
 }

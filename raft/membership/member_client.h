@@ -45,6 +45,8 @@ class MemberClient {
   // Repeats the requests that wait, and ends those that are past their deadline. Called once per tick.
   void tick();
   void fail_all(const Status& reason);
+  // True if a user of this process has asked to remove this node under its present id.
+  [[nodiscard]] bool has_asked_to_leave() const { return leaving_id_ == core_.self(); }
 
  private:
   struct Ask {
@@ -75,6 +77,7 @@ class MemberClient {
   const CheckSupport check_support_;
   const AddressOf address_of_;
   uint64_t next_id_ = 1;
+  NodeId leaving_id_ = 0;
   size_t next_member_ = 0;  // member to ask next while no leader is known
   std::map<uint64_t, Ask> asks_;
 };

@@ -355,7 +355,7 @@ void MemberRuntime::iterate() {
   space_.iteration_ended();
   handler_.answer_committed();
   membership_handler_.answer_committed();
-  if (!removed_ && is_removed()) become_removed();
+  if (!removed_ && core_.was_removed(core_.self())) become_excluded();
   compactor_.maybe_begin();
   update_shared_state();
   // Followers learn of the commit soon. Mostly the next transaction carries it before.
@@ -486,7 +486,7 @@ void MemberRuntime::give_way() {
 
 // A member that may rejoin counts as leaderless until the leader has decided, so that its writes wait instead of failing.
 void MemberRuntime::become_excluded() {
-  if (!services_.may_rejoin) return become_removed();
+  if (!may_have_expired()) return become_removed();
   is_excluded_ = true;
 }
 

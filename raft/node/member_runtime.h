@@ -144,8 +144,10 @@ class MemberRuntime {
 
   [[nodiscard]] Index commit_index() const { return core_.commit_index(); }
   [[nodiscard]] const Core& core() const { return core_; }
-  // True if the cluster agreed to remove this node.
-  [[nodiscard]] bool is_removed() const { return removed_ || core_.was_removed(core_.self()); }
+  // True if the cluster agreed to remove this node, unless the node may still be readmitted.
+  [[nodiscard]] bool is_removed() const {
+    return removed_ || (core_.was_removed(core_.self()) && !may_have_expired());
+  }
   // True if the cluster agreed to remove that member.
   [[nodiscard]] bool was_removed(NodeId id) const { return core_.was_removed(id); }
   // State of the link to the member with that address: ok, or why one of the two refuses to talk to the
@@ -174,6 +176,11 @@ class MemberRuntime {
   void give_way();
   [[nodiscard]] bool hears_leader() const;
   [[nodiscard]] bool leads_others() const;
+  [[nodiscard]] bool may_have_expired() const {
+    return services_.may_rejoin && !member_client_.has_asked_to_leave();
+  }
+  // Returns the leader that replicates to this node, or 0.
+  [[nodiscard]] NodeId own_leader() const { return removed_ || is_excluded_ ? 0 : core_.leader(); }
   void become_excluded();
   void become_removed();
   void process_leadership(const LeadershipEvent& event);

@@ -173,7 +173,7 @@ void LeaderChanges::fill(NodeStatus& status) const {
 NodeState MemberRuntime::node_state() const {
   if (is_removed() && core_.role() != Role::kLeader) return NodeState::kRemoved;
   if (core_.role() == Role::kLeader) return NodeState::kLeader;
-  return core_.leader() != 0 ? NodeState::kFollower : NodeState::kLeaderless;
+  return own_leader() != 0 ? NodeState::kFollower : NodeState::kLeaderless;
 }
 
 void MemberRuntime::update_shared_state() {
@@ -183,13 +183,13 @@ void MemberRuntime::update_shared_state() {
   shared.report_at.store(report_at());
   const bool caught_up = shared.caught_up.load() || removed_ || catch_up_.is_reached();
   if (core_.leader() != 0) leader_changes_.saw_leader(core_.term());
-  shared.leader_term.store(removed_ || core_.leader() == 0 ? 0 : core_.term());
+  shared.leader_term.store(own_leader() == 0 ? 0 : core_.term());
   const Member* self = core_.configuration().find(core_.self());
   shared.is_spare.store(self != nullptr && self->role == MemberRole::kSpare);
   shared.node_state.store(node_state());
   shared.commit.store(commit);
   shared.durable.store(durable);
-  shared.leader.store(removed_ ? 0 : core_.leader());
+  shared.leader.store(own_leader());
   shared.caught_up.store(caught_up);
   shared.fences.update(core_.committed_configuration_index(), core_.committed_configuration());
   shared.changed();
@@ -298,7 +298,8 @@ void MemberRuntime::fill(NodeStatus& status) const {
     status.feature_level = stored->configuration.feature_level;
   status.term = core_.term();
   status.has_synced = first_sync_.is_complete();
-  const std::optional<Member> leader = removed_ ? std::nullopt : known_leader(core_, services_.network);
+  const std::optional<Member> leader =
+      own_leader() == 0 ? std::nullopt : known_leader(core_, services_.network);
   status.leader = leader ? leader->id : 0;
   status.leader_address = leader ? services_.handshake.address_of(*leader) : "";
   status.last_index = core_.last().index;
@@ -332,7 +333,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
     MemberStatus member;
     member.member = peer.member;
     member.member.address = services_.handshake.address_of(peer.member);
-    member.is_leader = peer.is_leader && !removed_;
+    member.is_leader = peer.is_leader && own_leader() != 0;
     member.is_self = peer.member.id == core_.self();
     member.match_index = peer.match;
     member.boot_counter = services_.handshake.boot_counter_of(peer.member.instance);

@@ -156,6 +156,28 @@ class ReplicaTest(ControllingTest):
         self.expect_warning(self.open("n2"), "was removed")
         self.expect_member(leader, "n2", "role")
 
+    def test_a_replica_that_reads_of_its_expiry_in_the_raft_log_never_reports_a_removal(self):
+        leader = self.founder()
+        replica = self.add("n2", "role=standby&remove_after=1s")  # it expires before its connection does
+        replica.insert(1)
+        first_id = replica.status("node_id")
+        replica.stop()
+        self.expect_member(leader, "n2", "role")
+        replica.resume()  # the leader sends the entry of a removal for one election timeout
+
+        def has_rejoined():
+            self.assertNotIn("removed", {replica.status("state") for _ in range(200)})
+            return replica.status("node_id") > first_id
+        wait_until(has_rejoined, "the replica to rejoin", TIMEOUT_S)
+        replica.insert(2)
+
+    def test_a_replica_that_removes_itself_knows_it_without_asking_to_rejoin(self):
+        leader = self.founder()
+        replica = self.add("n2", "role=standby&remove_after=1h")
+        replica.sql("SELECT dqlite_remove(?)", self.addresses["n2"])
+        leader.kill()
+        wait_until(lambda: replica.status("state") == "removed", "the replica to report its removal", TIMEOUT_S)
+
     def test_an_expired_replica_that_has_not_stored_its_new_id_gets_it_again_unless_it_is_removed(self):
         def lose_new_id(replica):
             replica.kill()
