@@ -188,11 +188,8 @@ void advise_on_data(const HealthFacts& facts, AdviceList& all) {
 
 }  // namespace
 
-std::vector<Advice> advise(const HealthFacts& facts, const std::vector<std::string>& faults,
-                           const std::vector<std::string>& notices) {
-  AdviceList all;
-  for (const std::string& fault : faults) all.push_back({fault});
-  for (const std::string& notice : notices) all.push_back({.text = notice, .is_warning = false});
+std::vector<Advice> advise(const HealthFacts& facts, const std::vector<Advice>& findings) {
+  AdviceList all = findings;
   advise_on_members(facts, all);
   advise_on_recovery(facts, all);
   advise_on_founding(facts, all);

@@ -15,10 +15,8 @@
 
 namespace dqlite::extension {
 
-// `faults` are the messages that need attention, and `notices` those that are no warnings, such as catching up.
-// Advice with a command comes last.
-std::vector<Advice> advise(const HealthFacts& facts, const std::vector<std::string>& faults,
-                           const std::vector<std::string>& notices);
+// Returns the findings of `assess_health` together with the remedies. Advice with a command comes last.
+std::vector<Advice> advise(const HealthFacts& facts, const std::vector<Advice>& findings);
 // Returns the advice about a member that could not be asked for its own. There is one only for a spare: `advise` reports the
 // other members when they are silent, and a spare is always silent.
 std::vector<Advice> advise_on_unreachable(const HealthFacts& facts, const std::string& address);

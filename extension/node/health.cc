@@ -11,17 +11,38 @@ namespace {
 
 using raft::NodeState;
 using Messages = std::vector<std::string>;
+using Findings = std::vector<Advice>;
 
 // Disks of virtual machines pause for a second or two. A shorter time would take all nodes out of a balancer
 // then.
 constexpr uint64_t kLongestDelayMs = 3000;
 
-// Adds the messages that are not empty, and not in `list` yet.
-void add_messages(Messages& list, const Messages& messages) {
-  for (const std::string& message : messages) {
-    const auto holds_it = [&](const std::string& known) { return known.find(message) != std::string::npos; };
-    if (!message.empty() && std::ranges::none_of(list, holds_it)) list.push_back(message);
+// Adds the findings that are not empty, and not in `list` yet.
+void add_findings(Findings& list, const Findings& findings) {
+  for (const Advice& finding : findings) {
+    const std::string& message = finding.text;
+    const auto holds_it = [&](const Advice& known) { return known.text.find(message) != std::string::npos; };
+    if (!message.empty() && std::ranges::none_of(list, holds_it)) list.push_back(finding);
   }
+}
+
+void add_faults(Findings& list, const Messages& messages) {
+  for (const std::string& message : messages) add_findings(list, {Advice{message}});
+}
+
+void add_notices(Findings& list, const Messages& messages) {
+  for (const std::string& message : messages) add_findings(list, {{.text = message, .is_warning = false}});
+}
+
+// Returns a fault that ends by itself once all members have started.
+Advice transient_fault(const std::string& message) {
+  return {.text = message, .may_be_transient = true};
+}
+
+std::string joined_texts(const Findings& findings) {
+  Messages texts;
+  for (const Advice& each : findings) texts.push_back(each.text);
+  return joined(texts);
 }
 
 // Returns why the node does not serve in a state that needs no attention of its own, or an empty text.
@@ -97,77 +118,79 @@ std::string unreachable_leader(const raft::NodeStatus& status) {
 
 std::string missing_leader(const raft::NodeStatus& status) {
   if (!lacks_leader(status)) return "";
-  Messages messages = {
-      "no leader is known; check that a majority of the voters are running and can reach each other"};
+  Findings findings = {
+      {"no leader is known; check that a majority of the voters are running and can reach each other"}};
   for (const raft::MemberStatus& member : status.members) {
     if (member.is_refused) {
-      add_messages(messages, {member.problem});
+      add_faults(findings, {member.problem});
     } else if (is_silent(member) && !raft::is_replica(member.member, member.replica)) {
-      messages.push_back(member.member.address + " is not responding" + lookup_remark(member));
+      findings.push_back({member.member.address + " is not responding" + lookup_remark(member)});
     }
   }
-  return joined(messages);
+  return joined_texts(findings);
 }
 
-// Marks the faults that end by themselves once all members have started.
-void mark_transient(const HealthFacts& facts, std::vector<Advice>& advice) {
+// Explains a state that needs attention, in more detail than `normal_obstacle`. The text is empty in any other state.
+Advice cause_of_state(const HealthFacts& facts) {
   const raft::NodeStatus& status = facts.status;
+  if (status.node_state == NodeState::kPoisoned) return {condition_of(status)};
+  if (!takes_part(status)) return {};
+  if (!status.departure.empty()) return {status.departure};
+  // An expired certificate explains by itself why no member answers.
+  return facts.expired_certificate.empty() ? transient_fault(missing_leader(status)) : Advice();
+}
+
+Advice consensus_warning(const raft::NodeStatus& status) {
+  if (const std::string removal = removed_replica_warning(status); !removal.empty()) return {removal};
+
   const bool is_joining = status.node_state == NodeState::kNew || status.node_state == NodeState::kJoining;
-  const Messages transient = {is_joining || status.awaits_entries ? status.warning : "", facts.missing_voters,
-                              missing_leader(status), unreachable_leader(status)};
-  for (Advice& each : advice) each.may_be_transient |= std::ranges::count(transient, each.text) != 0;
+  return {.text = status.warning, .may_be_transient = is_joining || status.awaits_entries};
 }
 
 }  // namespace
 
 Health assess_health(const HealthFacts& facts) {
   const raft::NodeStatus& status = facts.status;
-  Messages faults;
-  add_messages(faults, facts.storage_faults);
+  Findings faults;
+  add_faults(faults, facts.storage_faults);
   const bool serves_the_rest = (status.members.size() == 1 || facts.do_others_share_faults) &&
                                facts.has_sound_database && !facts.database_faults.empty();
-  if (!serves_the_rest) add_messages(faults, facts.database_faults);
+  if (!serves_the_rest) add_faults(faults, facts.database_faults);
   const bool is_unfit = !faults.empty() || !facts.expired_certificate.empty();
-  add_messages(faults, {facts.missing_voters});
-  add_messages(faults, facts.problems);
-  Messages write_faults;
-  std::string cause;  // of a state that needs attention, in more detail than `normal_obstacle`
+  add_findings(faults, {transient_fault(facts.missing_voters)});
+  add_faults(faults, facts.problems);
   if (takes_part(status)) {
-    add_messages(faults, {serves_the_rest ? "" : status.corruption, status.log_full, delay_of(status),
-                          unreachable_leader(status)});
-    add_messages(write_faults, {leader_obstacle(facts)});
-    // An expired certificate explains by itself why no member answers.
-    if (facts.expired_certificate.empty()) cause = missing_leader(status);
-    if (!status.departure.empty()) cause = status.departure;
+    add_faults(faults, {serves_the_rest ? "" : status.corruption, status.log_full, delay_of(status)});
+    add_findings(faults, {transient_fault(unreachable_leader(status))});
   }
-  if (status.node_state == NodeState::kPoisoned) cause = condition_of(status);
+  const std::string write_fault = takes_part(status) ? leader_obstacle(facts) : "";
+  const Advice cause = cause_of_state(facts);
 
-  Messages obstacles;
-  add_messages(obstacles, cause.empty() ? Messages{normal_obstacle(facts)} : Messages{cause, status.warning});
-  add_messages(obstacles, faults);
+  Findings obstacles;
+  add_faults(obstacles,
+             cause.text.empty() ? Messages{normal_obstacle(facts)} : Messages{cause.text, status.warning});
+  add_findings(obstacles, faults);
   Health health;
   health.is_live = status.node_state != NodeState::kPoisoned && status.node_state != NodeState::kStopped;
   health.is_current = obstacles.empty();
-  add_messages(obstacles, write_faults);
+  add_faults(obstacles, {write_fault});
   health.is_ready = obstacles.empty();
   if (!facts.missing_voters.empty()) {
     health.fitness = raft::Fitness::kWaiting;
   } else if (is_unfit) {
     health.fitness = raft::Fitness::kUnfit;
   }
-  health.summary = health.is_ready ? condition_of(status) : joined(obstacles);
-  const std::string removal = removed_replica_warning(status);
-  Messages troubles;
-  add_messages(troubles, {removal.empty() ? status.warning : removal, cause, status.departure});
-  for (const Messages& messages : {faults, facts.database_faults, write_faults, facts.warnings})
-    add_messages(troubles, messages);
-  add_messages(troubles, {facts.expired_certificate, slow_leader_warning(status)});
-  Messages notices = troubles;  // so that none repeats a trouble
-  add_messages(notices, {cause.empty() ? normal_condition(facts) : ""});
-  add_messages(notices, facts.notices);
-  notices.erase(notices.begin(), notices.begin() + std::ssize(troubles));
-  health.advice = advise(facts, troubles, notices);
-  mark_transient(facts, health.advice);
+  health.summary = health.is_ready ? condition_of(status) : joined_texts(obstacles);
+
+  Findings all;
+  add_findings(all, {consensus_warning(status), cause, {status.departure}});
+  add_findings(all, faults);
+  for (const Messages& messages : {facts.database_faults, Messages{write_fault}, facts.warnings})
+    add_faults(all, messages);
+  add_faults(all, {facts.expired_certificate, slow_leader_warning(status)});
+  add_notices(all, {cause.text.empty() ? normal_condition(facts) : ""});
+  add_notices(all, facts.notices);
+  health.advice = advise(facts, all);
   health.context = context_on_machine(status.address, facts.directory);
   for (const Advice& each : health.advice) {
     if (each.is_warning) health.warnings.push_back(advice_text(each, health.context));

@@ -132,15 +132,21 @@ void PeerRecords::change_cluster(const ClusterId& cluster) {
   lost_.clear();
 }
 
-std::string PeerRecords::trouble() const {
+bool PeerRecords::awaits_entries() const {
   const Core& core = services_.core;
-  const Index missing = core.heard_commit().entry.index;
-  if (core.leader() != 0 || missing <= core.last().index) return lost_;
+  if (core.leader() != 0 || core.heard_commit().entry.index <= core.last().index) return false;
   // A spare receives no entries, and is told of no leader.
   const Member* self = core.configuration().find(core.self());
-  if (self != nullptr && self->role == MemberRole::kSpare) return lost_;
+  if (self != nullptr && self->role == MemberRole::kSpare) return false;
   // The members that have the entry may be healthy, and only unable to connect to this node.
-  if (services_.network.is_outbound_only()) return lost_;
+  return !services_.network.is_outbound_only();
+}
+
+std::string PeerRecords::trouble() const {
+  if (!awaits_entries()) return lost_;
+
+  const Core& core = services_.core;
+  const Index missing = core.heard_commit().entry.index;
   return "committed entries are missing: entry " + std::to_string(missing) +
          " is known to be committed, but this node's Raft log ends at " + std::to_string(core.last().index) +
          ", so this node neither becomes the leader nor votes for a node that lacks the "

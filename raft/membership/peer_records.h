@@ -54,6 +54,8 @@ class PeerRecords {
   void found_out(const Restored& restored);
   void elected();
   void change_cluster(const ClusterId& cluster);
+  // True if this member has no leader, and lacks an entry that is known to be committed.
+  [[nodiscard]] bool awaits_entries() const;
   // Message for the status on what keeps this member from leading, or was lost before it led; empty:
   // nothing.
   [[nodiscard]] std::string trouble() const;

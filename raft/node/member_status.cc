@@ -321,8 +321,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.warning = own_trouble();
   status.departure = removed_ ? "" : departures_.warning();
   status.lacks_entries = !damage_.empty() || (!removed_ && !peer_records_.trouble().empty());
-  status.awaits_entries = core_.leader() == 0 && core_.heard_commit().entry.index > core_.last().index &&
-                          status.warning == peer_records_.trouble();
+  status.awaits_entries = peer_records_.awaits_entries() && status.warning == peer_records_.trouble();
   status.was_rolled_back = peer_records_.was_rolled_back();
   status.corruption = corruption_;
   status.log_full = space_.is_full() ? space_.trouble() : "";
