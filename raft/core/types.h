@@ -138,7 +138,7 @@ enum class MemberAction : uint8_t {
   kRemove = 2,
   kSetRole = 3,
   kRaiseFeatureLevel = 4,  // concerns no single member
-  kYieldVote = 5,          // the member is about to exit; only for a leader with Hello::takes_yielded_votes
+  kYieldVote = 5,  // the member is about to exit; only for a leader with PeerFeatures::takes_yielded_votes
 };
 
 struct MemberChange {

@@ -48,9 +48,9 @@ std::optional<bool> HandshakePolicy::grants_leases(NodeId id) const {
   return found == libraries_.end() ? std::nullopt : std::optional<bool>(found->second.grants_leases);
 }
 
-PeerFeatures HandshakePolicy::features_of(NodeId id) const {
+net::PeerFeatures HandshakePolicy::features_of(NodeId id) const {
   const auto found = libraries_.find(id);
-  return found != libraries_.end() ? found->second.features : PeerFeatures();
+  return found != libraries_.end() ? found->second.features : net::PeerFeatures();
 }
 
 std::string HandshakePolicy::version_of(const Member& member) const {
@@ -83,12 +83,12 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
     hello.peer_record = peer_records_.speak(to);
     hello.ended_start = ended_start(to);
     hello.grants_leases = true;
-    hello.readmits = true;
-    hello.takes_partial_snapshots = true;
-    hello.knows_replicas = true;
-    hello.fetches_snapshots = true;
-    hello.takes_yielded_votes = true;
-    hello.takes_endpoints = true;
+    hello.features = {.takes_partial_snapshots = true,
+                      .knows_replicas = true,
+                      .fetches_snapshots = true,
+                      .takes_yielded_votes = true,
+                      .readmits = true,
+                      .takes_endpoints = true};
     hello.release = DQLITE_VERSION;
   }
   return hello;
@@ -230,9 +230,7 @@ Status HandshakePolicy::judge_boot(const net::Hello& hello) {
   placements_[hello.node_id] = {hello.failure_domain, hello.weight, hello.url};
   libraries_[hello.node_id] = {hello.boot_counter,
                                hello.release.empty() ? kUnannouncedVersion : hello.release,
-                               hello.grants_leases,
-                               {hello.takes_partial_snapshots, hello.knows_replicas, hello.fetches_snapshots,
-                                hello.takes_yielded_votes}};
+                               hello.grants_leases, hello.features};
   remember(hello.instance, {hello.boot_counter, hello.boot_nonce, hello.address});
   return judge_level(hello);
 }

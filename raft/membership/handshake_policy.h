@@ -34,14 +34,6 @@ struct Placement {
   std::string url{};
 };
 
-// The optional parts of the protocol that a member's version has announced; see net::Hello.
-struct PeerFeatures {
-  bool takes_partial_snapshots = false;
-  bool knows_replicas = false;
-  bool fetches_snapshots = false;
-  bool takes_yielded_votes = false;
-};
-
 // Refusals for a removed node: what members tell it, and what it tells its own users.
 Status refusal_to_removed(const std::string& name);
 Status refusal_of_removed();
@@ -74,7 +66,7 @@ class HandshakePolicy {
   // process started.
   [[nodiscard]] std::optional<bool> grants_leases(NodeId id) const;
   // All are false for a member that was not heard since this process started.
-  [[nodiscard]] PeerFeatures features_of(NodeId id) const;
+  [[nodiscard]] net::PeerFeatures features_of(NodeId id) const;
   // Version of the library that a member runs. Empty if its newest known start has sent no hello to this
   // process.
   [[nodiscard]] std::string version_of(const Member& member) const;
@@ -143,7 +135,7 @@ class HandshakePolicy {
     uint64_t boot_counter = 0;
     std::string version;
     bool grants_leases = false;
-    PeerFeatures features;
+    net::PeerFeatures features;
   };
 
   [[nodiscard]] Status judge_cluster(const net::Hello& hello) const;

@@ -42,8 +42,9 @@ void JoinExchange::on_frame(Connection& connection, const Frame& frame) {
   if (frame.type != FrameType::kHelloAck) return Exchange::on_frame(connection, frame);
   const Result<HelloAck> ack = decode_hello_ack(frame.body);
   if (!ack) return finish(ack.status());
-  if (request_.former_id != 0 && !ack->hello.readmits) return finish(reply_for_former_member(target()));
-  if (own_hello().replica.is_standby && !ack->hello.knows_replicas &&
+  if (request_.former_id != 0 && !ack->hello.features.readmits)
+    return finish(reply_for_former_member(target()));
+  if (own_hello().replica.is_standby && !ack->hello.features.knows_replicas &&
       ack->hello.instance != request_.instance)
     return finish(reply_for_replica(ack->hello, target()));
 

@@ -53,7 +53,7 @@ enum class FrameType : uint16_t {
   kMemberRequest = 11,
   kMemberReply = 12,
   kBootReport = 13,
-  kEndpointReport = 14,  // only for a receiver with Hello::takes_endpoints
+  kEndpointReport = 14,  // only for a receiver with PeerFeatures::takes_endpoints
   kRaft = 16,            // a raft::Message
   kInquiry = 17,
   kInquiryReply = 18,

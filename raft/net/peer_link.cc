@@ -178,7 +178,7 @@ void PeerLink::handle_hello_answer(const Frame& frame) {
   Result<HelloAck> ack = decode_hello_ack(frame.body);
   Status checked = ack ? delegate_.check_ack(peer_, ack->hello) : ack.status();
   if (!checked) return lose(checked.in(address_.text()));
-  takes_endpoints_ = ack->hello.takes_endpoints;
+  takes_endpoints_ = ack->hello.features.takes_endpoints;
   become_ready();
 }
 

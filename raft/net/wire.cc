@@ -29,12 +29,12 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
   if (hello.peer_record) {
     peer_record_fields(*hello.peer_record, writer);
     writer(hello.ended_start.value_or(MemberStart()));
-    writer.u64((hello.grants_leases ? kFeatureLeases : 0) | (hello.readmits ? kFeatureReadmits : 0) |
-               (hello.takes_partial_snapshots ? kFeaturePartialSnapshots : 0) |
-               (hello.knows_replicas ? kFeatureReplicas : 0) |
-               (hello.fetches_snapshots ? kFeatureFetchesSnapshots : 0) |
-               (hello.takes_yielded_votes ? kFeatureYieldedVotes : 0) |
-               (hello.takes_endpoints ? kFeatureEndpoints : 0) |
+    writer.u64((hello.grants_leases ? kFeatureLeases : 0) | (hello.features.readmits ? kFeatureReadmits : 0) |
+               (hello.features.takes_partial_snapshots ? kFeaturePartialSnapshots : 0) |
+               (hello.features.knows_replicas ? kFeatureReplicas : 0) |
+               (hello.features.fetches_snapshots ? kFeatureFetchesSnapshots : 0) |
+               (hello.features.takes_yielded_votes ? kFeatureYieldedVotes : 0) |
+               (hello.features.takes_endpoints ? kFeatureEndpoints : 0) |
                (hello.peer_record->knows_former_end ? kFeatureFormerEnd : 0) |
                (hello.peer_record->takes_entries_back ? kFeatureTakesEntriesBack : 0));
     const bool has_release = !hello.release.empty() || has_level;
@@ -59,12 +59,12 @@ Result<Hello> read_hello(ByteView body, const char* name) {
   if (hello.peer_record && reader.remaining() >= sizeof(uint64_t)) {
     const uint64_t features = reader.u64();
     hello.grants_leases = (features & kFeatureLeases) != 0;
-    hello.readmits = (features & kFeatureReadmits) != 0;
-    hello.takes_partial_snapshots = (features & kFeaturePartialSnapshots) != 0;
-    hello.knows_replicas = (features & kFeatureReplicas) != 0;
-    hello.fetches_snapshots = (features & kFeatureFetchesSnapshots) != 0;
-    hello.takes_yielded_votes = (features & kFeatureYieldedVotes) != 0;
-    hello.takes_endpoints = (features & kFeatureEndpoints) != 0;
+    hello.features.readmits = (features & kFeatureReadmits) != 0;
+    hello.features.takes_partial_snapshots = (features & kFeaturePartialSnapshots) != 0;
+    hello.features.knows_replicas = (features & kFeatureReplicas) != 0;
+    hello.features.fetches_snapshots = (features & kFeatureFetchesSnapshots) != 0;
+    hello.features.takes_yielded_votes = (features & kFeatureYieldedVotes) != 0;
+    hello.features.takes_endpoints = (features & kFeatureEndpoints) != 0;
     hello.peer_record->takes_entries_back = (features & kFeatureTakesEntriesBack) != 0;
     hello.peer_record->knows_former_end = (features & kFeatureFormerEnd) != 0;
     reader(hello.url, hello.release);  // a text that is missing or incomplete stays empty

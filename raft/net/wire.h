@@ -31,6 +31,16 @@ struct MemberStart {
   static void fields(auto& m, auto& each) { each(m.counter, m.nonce); }
 };
 
+// The optional parts of the protocol that a member's version supports.
+struct PeerFeatures {
+  bool takes_partial_snapshots = false;  // see SnapshotSource::is_partial
+  bool knows_replicas = false;           // it honors Hello::replica, and reads BootReport::replicas
+  bool fetches_snapshots = false;        // see SnapshotSink::begin_fetch
+  bool takes_yielded_votes = false;      // it knows MemberAction::kYieldVote
+  bool readmits = false;                 // it reads JoinRequest::former_id
+  bool takes_endpoints = false;          // it reads EndpointReport
+};
+
 // The first message of the side that connects. A node without a cluster has `node_id` 0 and no cluster id, and may
 // only ask to join. After `fields` a member adds its peer record (raft/core/peer_record.h); `ended_start`, zeros
 // if there is none; u64 features (1: `grants_leases`, 2: `takes_entries_back` of the peer record,
@@ -59,13 +69,8 @@ struct Hello {
   std::string url{};           // as the user gave it, see NodeOptions
   std::string release{};       // version of the sender's library, such as "0.2.0"; empty before that version
   uint32_t feature_level = kFirstFeatureLevel;  // the highest that the sender supports
-  bool takes_partial_snapshots = false;         // see SnapshotSource::is_partial
-  bool knows_replicas = false;                  // it honors `replica`, and reads BootReport::replicas
+  PeerFeatures features{};
   ReplicaSettings replica{};
-  bool fetches_snapshots = false;    // see SnapshotSink::begin_fetch
-  bool takes_yielded_votes = false;  // true if the sender knows MemberAction::kYieldVote
-  bool readmits = false;             // true if the sender reads JoinRequest::former_id
-  bool takes_endpoints = false;      // true if the sender reads EndpointReport
   static void fields(auto& m, auto& each) {
     each(m.min_version, m.max_version, m.cluster_id, m.node_id, m.expected_id, m.instance, m.boot_counter,
          m.boot_nonce, m.address, m.failure_domain, m.weight);
@@ -124,7 +129,7 @@ struct JoinRequest {
   ReplicaSettings replica{};
   // See LocalData::introduction. Only for a receiver with kExistingDataVersion.
   Bytes introduction{};
-  // The id of a removed member that asks to rejoin, without an introduction. Only for a receiver with Hello::readmits.
+  // The id of a removed member that asks to rejoin, without an introduction. Only for a receiver with PeerFeatures::readmits.
   NodeId former_id = 0;
   void complete_from(const Hello& hello) {
     feature_level = hello.feature_level;
@@ -250,7 +255,7 @@ struct BootReport {
     }
   };
   std::vector<Start> starts;
-  std::vector<ReplicaRecord> replicas{};  // only for a receiver with Hello::knows_replicas
+  std::vector<ReplicaRecord> replicas{};  // only for a receiver with PeerFeatures::knows_replicas
   static void fields(auto& m, auto& each) {
     each(m.starts);
     each.appended(m.replicas, {});
