@@ -68,7 +68,7 @@ void PeerLink::hello_came_from(const std::string& host) {
     const Address target = has_moved ? source : found_at_;
     const bool dials_elsewhere = connection_ != nullptr && connection_->remote_address() != target;
     if (dials_elsewhere && (has_moved || !dials_address_ || connection_->is_resolving())) lose(Status::ok());
-    if (connection_ == nullptr) next_at_ = target;
+    if (connection_ == nullptr) fallbacks_ = {target};
   }
   wake();
 }
@@ -82,7 +82,8 @@ void PeerLink::set_address(const Address& address) {
   if (connection_ != nullptr)
     lose({Code::kIo, "member " + std::to_string(peer_) + " moved to " + address.text()});
   if (state_ == State::kWaiting) state_ = State::kIdle;
-  found_at_ = tried_at_ = hello_source_ = reported_at_ = next_at_ = {};
+  found_at_ = tried_at_ = hello_source_ = reported_at_ = {};
+  fallbacks_.clear();
   lookup_failure_ = Status::ok();
 }
 
@@ -102,11 +103,12 @@ void PeerLink::renew() {
 void PeerLink::begin() {
   if (context_.security.keyring) offered_generation_ = context_.security.keyring->generation();
   state_ = State::kAwaitingHello;
-  dials_address_ = next_at_.host.empty();
+  dials_address_ = fallbacks_.empty();
   if (dials_address_) {
     connection_ = Connection::connect(context_, *this, address_, attempts_++);
   } else {
-    connection_ = Connection::connect(context_, *this, std::exchange(next_at_, {}), 0);
+    connection_ = Connection::connect(context_, *this, fallbacks_.front(), 0);
+    fallbacks_.pop_front();
   }
 }
 
@@ -116,17 +118,15 @@ void PeerLink::plan_next_attempt(const Connection& failed, const Status& why) {
   if (!has_name()) return;
 
   if (is_ready()) {
-    next_at_ = found_at_;
+    fallbacks_ = {found_at_};
   } else if (dials_address_) {
     lookup_failure_ = was_resolved ? Status::ok() : why;
-    const bool is_turn_of_last_place = !was_resolved && !found_at_.host.empty() && attempts_ % 2 == 0;
-    const Address& other = is_turn_of_last_place ? found_at_ : hello_source_;
-    if (other != failed.remote_address()) next_at_ = other;
-    may_dial_reported_ = true;
+    // A name that resolves is newer than the address at which the member was last found.
+    for (const Address& each : {was_resolved ? Address() : found_at_, hello_source_, reported_at_}) {
+      const bool is_untried = each != failed.remote_address() && std::ranges::count(fallbacks_, each) == 0;
+      if (!each.host.empty() && is_untried) fallbacks_.push_back(each);
+    }
   }
-
-  const bool is_turn_of_report = next_at_.host.empty() && std::exchange(may_dial_reported_, false);
-  if (is_turn_of_report && reported_at_ != failed.remote_address()) next_at_ = reported_at_;
 }
 
 std::vector<Address> PeerLink::lost_at() const {

@@ -99,11 +99,10 @@ class PeerLink final : private ConnectionOwner {
   // over.
   Address found_at_;
   Address tried_at_;
-  Address hello_source_;       // the host of the member's newest hello, with the port of `address_`
-  Address next_at_;            // if it is set, the next attempt takes it instead of `address_`
-  bool dials_address_ = true;  // true if the newest attempt took `address_`
-  Address reported_at_;
-  bool may_dial_reported_ = false;  // true once after each failure at `address_`
+  Address hello_source_;           // the host of the member's newest hello, with the port of `address_`
+  Address reported_at_;            // where another member reaches it
+  std::deque<Address> fallbacks_;  // each gets one attempt before `address_` is dialled again
+  bool dials_address_ = true;      // true if the newest attempt took `address_`
   bool takes_endpoints_ = false;
   Status lookup_failure_;
   State state_ = State::kIdle;
