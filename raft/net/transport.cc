@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "codec/base/log_queue.h"
-#include "codec/client_response.h"
 
 namespace dqlite::raft::net {
 namespace {
@@ -18,102 +17,12 @@ constexpr uint64_t kRenewalIntervalMs = 1000;
 constexpr uint64_t kNextRefusalMs = 1000;
 constexpr uint64_t kSameRefusalMs = 60000;
 
-constexpr uint64_t kHelloDeadlineMs = 10000;  // time to send a hello to a node without TLS
-// Silence of a node without a cluster after its hello; a join is answered sooner.
-constexpr uint64_t kUnauthenticatedIdleMs = 60000;
-// Limits for answers that the other side does not read.
-constexpr size_t kMaxUnreadUnauthenticated = 1 << 20;
-constexpr size_t kMaxUnreadByMember = 64 << 20;
-
-constexpr uint64_t kNotAuthorized = 23;  // SQLITE_AUTH, for clients
-
-// Returns what tells somebody without TLS, in his own protocol, that this node wants it.
-Bytes answer_to_plain_text(ByteView first_bytes) {
-  if (is_http(first_bytes)) {
-    constexpr std::string_view kAnswer =
-        "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\nthis "
-        "port is encrypted; to serve HTTP on a separate port, set http=host:port in the "
-        "node's URI\n";
-    return {kAnswer.begin(), kAnswer.end()};
-  }
-  if (classify_first_word(first_bytes) == FirstWord::kUnknown) {
-    return codec::encode_failure({kNotAuthorized,
-                                  "TLS required: this cluster is encrypted; create a client key with "
-                                  "dqlite_client_key() and connect with TLS"});
-  }
-  return encode(Refusal{{Code::kRefused,
-                         "TLS required: this cluster is encrypted; open the node with tls= set to the same "
-                         "key file as the other members"}});
-}
-
 bool is_over_loopback(const PeerLink& link) {
   sockaddr_storage address{};
   return numeric_socket_address(link.endpoint(), address) && is_loopback(address);
 }
 
-// Returns ok if there is a version that both sides know.
-Status check_versions(const Hello& hello) {
-  if (hello.min_version <= kMaxProtocolVersion && hello.max_version >= kMinProtocolVersion)
-    return Status::ok();
-  return {Code::kUnsupported, "unsupported protocol versions " + std::to_string(hello.min_version) + " to " +
-                                  std::to_string(hello.max_version) + ": this node supports versions " +
-                                  std::to_string(kMinProtocolVersion) + " to " +
-                                  std::to_string(kMaxProtocolVersion) + "; upgrade the older node"};
-}
-
 }  // namespace
-
-// A connection that somebody made to this node, from its first bytes on.
-class Transport::Inbound final : public ConnectionOwner {
- public:
-  Inbound(Transport& transport, ConnectionId id) : transport_(transport), id_(id) {}
-  ~Inbound() override;
-
-  void attach(Connection* connection, UnauthenticatedLimits::Pool pool) {
-    connection_ = connection;
-    pool_ = pool;
-  }
-  // May drop the connection, if the other side does not read.
-  void send(Bytes frame);
-  void close();
-  // Sends the reason, and closes the connection.
-  void refuse(const Status& reason);
-  void tick(uint64_t now_ms);
-  [[nodiscard]] ConnectionId id() const { return id_; }
-  // 0: no hello yet, or a node without a cluster.
-  [[nodiscard]] NodeId node_id() const { return hello_.node_id; }
-  [[nodiscard]] const Hello& hello() const { return hello_; }
-  [[nodiscard]] bool is_open() const { return connection_ != nullptr; }
-  // Time of the newest frame, or part of one.
-  [[nodiscard]] uint64_t arrived_ms() const { return arrived_ms_; }
-
- private:
-  size_t bytes_wanted(Connection& connection) override;
-  void on_handshake(Connection& connection, Clock::duration time, const Status& outcome) override;
-  void on_first_bytes(Connection& connection, ByteView bytes) override;
-  void on_frame(Connection& connection, const Frame& frame) override;
-  void on_partial(Connection& connection, FrameType type) override;
-  void on_closed(Connection& connection, const Status& why) override;
-
-  void hand_over(ByteView first_bytes);
-  void handle_hello(const Frame& frame);
-  void handle_ping(const Frame& frame);
-  void handle_member_frame(const Frame& frame);
-  void handle_request(const Frame& frame);
-  void handle_founding(const Frame& frame);
-  void check_silence(uint64_t now_ms);
-
-  Transport& transport_;
-  const ConnectionId id_;
-  Connection* connection_ = nullptr;
-  UnauthenticatedLimits::Pool pool_ = UnauthenticatedLimits::Pool::kUnknown;
-  bool hello_received_ = false;
-  Hello hello_;
-  uint64_t arrived_ms_ = 0;
-  // When a node without a cluster last sent something, and how many bytes had arrived then.
-  uint64_t heard_ms_ = 0;
-  uint64_t heard_bytes_ = 0;
-};
 
 Transport::Transport(Context& context, TransportDelegate& delegate)
     : context_(context), delegate_(delegate) {}
@@ -139,7 +48,8 @@ void Transport::close_except_http() {
 
 void Transport::accept_one(int descriptor) {
   const ConnectionId id = next_id_++;
-  auto inbound = std::make_unique<Inbound>(*this, id);
+  InboundOwner& self = *this;
+  auto inbound = std::make_unique<Inbound>(context_, self, delegate_, limits_, id);
   Connection* connection = Connection::accept(context_, *inbound, descriptor);
   if (connection == nullptr) return;
   if (inbound_.size() >= kMaxInbound) return connection->close();
@@ -195,7 +105,7 @@ void Transport::forget(ConnectionId id) {
   inbound_.erase(found);
 }
 
-Transport::Inbound* Transport::find(ConnectionId id) {
+Inbound* Transport::find(ConnectionId id) {
   const auto found = inbound_.find(id);
   return found == inbound_.end() ? nullptr : found->second.get();
 }
@@ -454,179 +364,6 @@ void Transport::link_frame(NodeId peer, const Frame& frame) {
 
 void Transport::link_lost(NodeId peer) {
   delegate_.handle_link_lost(peer);
-}
-
-// --- Inbound ---
-
-Transport::Inbound::~Inbound() {
-  close();
-}
-
-void Transport::Inbound::close() {
-  if (connection_ != nullptr) connection_->close();
-  connection_ = nullptr;
-}
-
-void Transport::Inbound::send(Bytes frame) {
-  if (connection_ == nullptr) return;
-  // The new frame does not count, because one reply about existing data may exceed the limit.
-  const size_t limit = node_id() == 0 ? kMaxUnreadUnauthenticated : kMaxUnreadByMember;
-  if (connection_->queued_bytes() > limit) return transport_.forget(id_);
-  connection_->send(std::move(frame));
-}
-
-void Transport::Inbound::tick(uint64_t now_ms) {
-  if (connection_ == nullptr) return;
-  if (!hello_received_) {
-    const uint64_t timeout_ms =
-        transport_.is_encrypted() ? UnauthenticatedLimits::kTimeoutMs : kHelloDeadlineMs;
-    const bool has_said_too_much = transport_.is_encrypted() && connection_->peer() == nullptr &&
-                                   connection_->received_bytes() >= UnauthenticatedLimits::kMostBytes;
-    if (has_said_too_much || now_ms >= connection_->began_ms() + timeout_ms) return transport_.forget(id_);
-    connection_->resume_reading();
-  } else if (node_id() == 0) {
-    check_silence(now_ms);
-  }
-}
-
-// Drops nodes without a cluster that fall silent: they could keep any number of connections. A member's
-// connection ends when the member makes its next one.
-void Transport::Inbound::check_silence(uint64_t now_ms) {
-  const uint64_t received = connection_->received_bytes();
-  if (received != heard_bytes_) heard_ms_ = now_ms;
-  heard_bytes_ = received;
-  if (now_ms >= heard_ms_ + kUnauthenticatedIdleMs) transport_.forget(id_);
-}
-
-size_t Transport::Inbound::bytes_wanted(Connection& connection) {
-  if (hello_received_) return SIZE_MAX;  // a member in plain text
-  const uint64_t left = UnauthenticatedLimits::kMostBytes -
-                        std::min(UnauthenticatedLimits::kMostBytes, connection.received_bytes());
-  return transport_.limits_.has_time(pool_) ? left : 0;
-}
-
-void Transport::Inbound::on_handshake(Connection& connection, Clock::duration time, const Status& outcome) {
-  transport_.limits_.spend(pool_, connection.peer_text(), time);
-  if (outcome.code() == Code::kRefused) transport_.log_refusal(outcome);
-  if (outcome && connection.peer() != nullptr) transport_.limits_.note_proof(connection.peer_text());
-}
-
-void Transport::Inbound::on_first_bytes(Connection& connection, ByteView bytes) {
-  if (transport_.closed_ && !is_http(bytes)) return transport_.forget(id_);
-  const tls::Peer* peer = connection.peer();
-  if (!transport_.is_encrypted() && bytes.front() == tls::kHandshakeRecord)
-    return connection.reject(encode(Refusal{{Code::kRefused, "TLS is not enabled: this node has no tls="}}));
-  if (transport_.is_encrypted() && peer == nullptr && !transport_.context_.security.allows_plaintext)
-    return connection.reject(answer_to_plain_text(bytes));
-  if (classify_first_word(bytes) == FirstWord::kUnknown) return hand_over(bytes);
-  if (peer != nullptr && peer->rights != tls::Rights::kNode)
-    refuse(tls::showed_client_key(connection.peer_text()));
-}
-
-void Transport::Inbound::hand_over(ByteView first_bytes) {
-  if (!transport_.delegate_.takes_clients()) return;
-  ClientArrival arrival = std::exchange(connection_, nullptr)->hand_over(first_bytes);
-  transport_.forget(id_);
-  if (arrival.descriptor >= 0) transport_.delegate_.handle_client(std::move(arrival));
-}
-
-void Transport::Inbound::on_frame(Connection&, const Frame& frame) {
-  arrived_ms_ = uv_now(transport_.context_.loop);
-  if (frame.type == FrameType::kHello) return handle_hello(frame);
-  if (!hello_received_)
-    return refuse({Code::kInvalid, "protocol error: a connection must begin with a handshake"});
-  if (frame.type == FrameType::kPing) return handle_ping(frame);
-  if (frame.type == FrameType::kJoinRequest) return handle_request(frame);
-  if (frame.type == FrameType::kFoundingRequest) return handle_founding(frame);
-  if (hello_.node_id == 0)
-    return refuse({Code::kRefused, "protocol error: a node that is not a member may only request to join"});
-  handle_member_frame(frame);
-}
-
-void Transport::Inbound::handle_hello(const Frame& frame) {
-  if (hello_received_)
-    return refuse({Code::kInvalid, "protocol error: second handshake on the same connection"});
-  Result<Hello> hello = decode_hello(frame.body);
-  Status judged = hello ? check_versions(*hello) : hello.status();
-  if (judged) judged = transport_.delegate_.judge_hello(*hello);
-  if (!judged) return refuse(judged);
-  hello_received_ = true;
-  hello_ = std::move(*hello);
-  transport_.limits_.remove(id_);
-  if (hello_.node_id != 0) {
-    connection_->set_max_body(kMaxFrameBody);
-    transport_.note_key(hello_.node_id, connection_->peer());
-  }
-  const std::string host = connection_->peer_text();  // `send` may drop the connection
-  send(encode(HelloAck{transport_.delegate_.make_hello(hello_.node_id)}));
-  transport_.hello_received(*this, host);
-}
-
-void Transport::Inbound::handle_ping(const Frame& frame) {
-  const std::optional<LagReport> report = decode_lag_report(frame.body);
-  if (!report) return send(encode_empty(FrameType::kPong));
-  const std::optional<LagReply> reply = transport_.delegate_.handle_lag_report(hello_.node_id, *report);
-  if (reply && report->sent_us != 0) send(encode(*reply));
-}
-
-void Transport::Inbound::handle_request(const Frame& frame) {
-  Result<Request> request = decode_any<Request>(frame);
-  if (!request) return refuse(request.status());
-  if (auto* join = std::get_if<JoinRequest>(&*request)) join->complete_from(hello_);
-  transport_.delegate_.handle_request(id_, std::move(*request));
-}
-
-void Transport::Inbound::handle_founding(const Frame& frame) {
-  Result<FoundingRequest> request = decode<FoundingRequest>(frame.body);
-  if (!request) return refuse(request.status());
-  transport_.delegate_.handle_founding(id_, *request);
-}
-
-void Transport::Inbound::handle_member_frame(const Frame& frame) {
-  switch (frame.type) {
-    case FrameType::kRaft: {
-      Result<Message> message = decode_message(frame.body);
-      if (!message) return refuse(message.status());
-      // The hello has identified the sender, so a message in another member's name is dropped.
-      if (message->from == hello_.node_id) transport_.delegate_.handle_message(std::move(*message));
-      return;
-    }
-    case FrameType::kBootReport: {
-      Result<BootReport> report = decode<BootReport>(frame.body);
-      if (!report) return refuse(report.status());
-      return transport_.delegate_.handle_boot_report(hello_.node_id, *report);
-    }
-    case FrameType::kEndpointReport: {
-      const Result<EndpointReport> report = decode<EndpointReport>(frame.body);
-      if (!report.is_ok()) return refuse(report.status());
-      return transport_.learn_endpoints(*report);
-    }
-    case FrameType::kReceiving:
-      return transport_.delegate_.handle_heard(hello_.node_id);
-    default:
-      return handle_request(frame);
-  }
-}
-
-void Transport::Inbound::on_partial(Connection&, FrameType type) {
-  arrived_ms_ = uv_now(transport_.context_.loop);
-  if (hello_received_ && hello_.node_id != 0 && type == FrameType::kRaft)
-    transport_.note_partial(hello_.node_id);
-}
-
-void Transport::Inbound::on_closed(Connection&, const Status&) {
-  connection_ = nullptr;
-  transport_.forget(id_);
-}
-
-void Transport::Inbound::refuse(const Status& reason) {
-  if (connection_ == nullptr) return;
-  send(encode(Refusal{reason}));
-  if (connection_ == nullptr) return;
-  Connection* connection = connection_;
-  connection_ = nullptr;
-  connection->close_when_sent();
-  transport_.forget(id_);
 }
 
 }  // namespace dqlite::raft::net

@@ -12,48 +12,18 @@
 #include <map>
 #include <memory>
 
+#include "raft/net/inbound.h"
 #include "raft/net/listener.h"
 #include "raft/net/network.h"
 #include "raft/net/peer_link.h"
 #include "raft/net/reachability.h"
+#include "raft/net/transport_delegate.h"
 #include "raft/net/unauthenticated_limits.h"
 #include "raft/net/wire.h"
 
 namespace dqlite::raft::net {
 
-class TransportDelegate {
- public:
-  virtual ~TransportDelegate() = default;
-  // Returns this node's hello for the member `peer`; 0: for any node.
-  virtual Hello make_hello(NodeId peer) = 0;
-  // Decides whether that node may talk to this one. A failure is sent back as a refusal.
-  virtual Status judge_hello(const Hello& hello) = 0;
-  // Decides whether the node that answered is the member `peer`.
-  virtual Status judge_answer(NodeId peer, const Hello& answer) = 0;
-  virtual void handle_message(Message message) = 0;
-  // A part of a long message from `peer` has arrived [B13].
-  virtual void handle_heard(NodeId peer) = 0;
-  virtual void handle_request(ConnectionId from, Request request) = 0;
-  virtual void handle_reply(NodeId from, Reply reply) = 0;
-  virtual void handle_boot_report(NodeId from, const BootReport& report) = 0;
-  virtual std::optional<LagReply> handle_lag_report(NodeId /*from*/, const LagReport& /*report*/) {
-    return std::nullopt;
-  }
-  virtual void handle_lag_reply(NodeId /*from*/, const LagReply& /*reply*/) {}
-  // A question about founding a cluster, from a node that has none. Members do not answer: their hello has
-  // said enough.
-  virtual void handle_founding(ConnectionId /*from*/, const FoundingRequest& /*request*/) {}
-  // Returns JoinReply::reservations for a node that has become a member.
-  virtual SharedBytes reservations() { return nullptr; }
-  // Connections that do not begin like a node's may be those of clients. If this returns true,
-  // `handle_client` gets them.
-  virtual bool takes_clients() { return false; }
-  virtual void handle_client(ClientArrival&& /*arrival*/) {}
-  // The link is gone: requests on it have an unknown outcome.
-  virtual void handle_link_lost(NodeId peer) = 0;
-};
-
-class Transport final : public Network, private PeerLinkDelegate {
+class Transport final : public Network, private PeerLinkDelegate, private InboundOwner {
  public:
   Transport(Context& context, TransportDelegate& delegate);
   ~Transport() override;
@@ -112,7 +82,6 @@ class Transport final : public Network, private PeerLinkDelegate {
  private:
   template <typename T>
   bool send_or_wake(NodeId peer, const T& request);
-  class Inbound;
 
   Hello hello_for(NodeId peer) override;
   Status check_ack(NodeId peer, const Hello& answer) override;
@@ -120,16 +89,18 @@ class Transport final : public Network, private PeerLinkDelegate {
   void link_lost(NodeId peer) override;
   void note_key(NodeId peer, const tls::Peer* proof) override;
 
+  [[nodiscard]] bool is_closed() const override { return closed_; }
+  void forget(ConnectionId id) override;
+  void hello_received(Inbound& inbound, const std::string& host) override;
+  void note_partial(NodeId from) override;
+  void learn_endpoints(const EndpointReport& report) override;
+  void log_refusal(const Status& refusal) override;
+
   void accept_one(int descriptor);
-  void forget(ConnectionId id);
   Inbound* find(ConnectionId id);
-  void hello_received(Inbound& inbound, const std::string& host);
-  void note_partial(NodeId from);
   void report_endpoints(PeerLink& receiver);
-  void learn_endpoints(const EndpointReport& report);
   [[nodiscard]] bool is_encrypted() const { return context_.security.keyring != nullptr; }
   [[nodiscard]] UnauthenticatedLimits::Pool pool_of(const std::string& host) const;
-  void log_refusal(const Status& refusal);
   void renew_one_link(uint64_t now_ms);
 
   Context& context_;
