@@ -43,6 +43,7 @@ class ForwardRouter {
   explicit ForwardRouter(HostAndPort address, const HostAndPort& program = {})
       : address_(std::move(address)), program_(program.is_set() ? program : address_) {}
 
+  [[nodiscard]] bool is_enabled() const { return address_.is_set(); }
   [[nodiscard]] const HostAndPort& program_address() const { return program_; }
   // True if the launcher and the program take turns on one port.
   [[nodiscard]] bool shares_port() const { return program_ == address_; }

@@ -36,7 +36,7 @@ bool is_port_taken(const HostAndPort& address) {
 }  // namespace
 
 void PortForwarder::follow(const codec::LockAnswer& answer, uint64_t claim, bool is_waiting) {
-  if (!is_enabled_ || (router_.shares_port() && !is_waiting)) return;
+  if (!router_.is_enabled() || (router_.shares_port() && !is_waiting)) return;
   if (pid_ == 0) start_relay();
   if (router_.is_program_unreachable(answer.own_address) && !std::exchange(has_warned_of_loopback_, true)) {
     print_problem(

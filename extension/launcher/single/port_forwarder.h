@@ -17,12 +17,11 @@ struct RelayCommand;
 class PortForwarder {
  public:
   // Takes the values of `--forward` and `--forward-to`. If `address` is unset, no call has an effect.
-  PortForwarder(const HostAndPort& address, const HostAndPort& program)
-      : is_enabled_(address.is_set()), router_(address, program) {}
+  PortForwarder(const HostAndPort& address, const HostAndPort& program) : router_(address, program) {}
 
   // Returns the address to which other launchers forward while this one runs the program, or an empty text.
   [[nodiscard]] std::string program_address() const {
-    return is_enabled_ ? router_.program_address().text() : "";
+    return router_.is_enabled() ? router_.program_address().text() : "";
   }
   // Returns the child process, or 0.
   [[nodiscard]] pid_t relay() const { return pid_; }
@@ -43,7 +42,6 @@ class PortForwarder {
   void kill_relay();
   void forget_relay();
 
-  const bool is_enabled_;
   ForwardRouter router_;
   pid_t pid_ = 0;
   int socket_ = -1;

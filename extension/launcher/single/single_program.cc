@@ -95,7 +95,6 @@ void SingleProgram::handle_answer(const codec::LockAnswer& answer) {
 
   if (is_waiting()) report_.report_wait(answer, claim);
   if (answer.status.is_ok()) forwarder_.follow(answer, claim, is_waiting());
-  if (child_) child_->set_relay(forwarder_.relay());
 }
 
 void SingleProgram::end_as_failed() {
@@ -121,7 +120,7 @@ bool SingleProgram::has_ended(pid_t node) {
   carry_out(claimant_->advance(boot_time()));
   if (const std::optional<codec::LockAnswer> answer = node_.take_answer()) handle_answer(*answer);
   if (node_.has_failed()) end_as_failed();
-  if (child_ && child_->has_ended(node)) end_run();
+  if (child_ && child_->has_ended_except({node, forwarder_.relay()})) end_run();
 
   const bool is_done = claimant_->state() == Claimant::State::kDone;
   if (must_exit_ && (is_done || !has_claimed_)) {

@@ -145,9 +145,9 @@ void ChildProgram::kill() {
   signal_group(SIGKILL);
 }
 
-bool ChildProgram::has_ended(pid_t node) {
-  if (is_killed_) leftovers_.kill_all(node);
-  if (exited_at_) return leftovers_.advance(describe_end(), Clock::now() - *exited_at_, node);
+bool ChildProgram::has_ended_except(const LauncherProcesses& own) {
+  if (is_killed_) leftovers_.kill_all(own);
+  if (exited_at_) return leftovers_.advance(describe_end(), Clock::now() - *exited_at_, own);
 
   if (kill_at_ && Clock::now() >= *kill_at_) signal_group(SIGKILL);
   return false;

@@ -31,16 +31,17 @@ class ChildProgram : public Program {
   [[nodiscard]] int terminal_descriptor() const { return terminal_.descriptor(); }
   [[nodiscard]] bool has_exited() const { return exited_at_.has_value(); }
 
-  void set_relay(pid_t relay) { leftovers_.set_relay(relay); }
   // Sends SIGTERM, unless the program has got it already.
   void terminate();
   // Kills the program and all its processes.
   void kill();
+  // Like `has_ended`, for a launcher that has more processes than the node.
+  bool has_ended_except(const LauncherProcesses& own);
 
   void handle_signal(const signalfd_siginfo& signal) override;
   void handle_child(pid_t child, int status) override;
   void end_as_failed() override;
-  bool has_ended(pid_t node) override;
+  bool has_ended(pid_t node) override { return has_ended_except({.node = node}); }
   [[nodiscard]] Wait next_wait() const override;
 
   [[noreturn]] void exit_like_program() const;

@@ -26,11 +26,11 @@ void warn_of_leftover(pid_t process, bool is_killed) {
 Leftovers::Leftovers(pid_t program, std::vector<ProcessInfo> inherited)
     : program_(program), inherited_(std::move(inherited)) {}
 
-bool Leftovers::advance(const ProgramEnd& end, Clock::duration since_exit, pid_t node) {
+bool Leftovers::advance(const ProgramEnd& end, Clock::duration since_exit, const LauncherProcesses& own) {
   if (end.signal == 0 && !end.ends_container) return true;
 
   std::vector<pid_t> awaited;
-  for (const ProcessInfo& process : find(node)) {
+  for (const ProcessInfo& process : find(own)) {
     const LeftoverPlan plan = plan_leftover(end, process, process.group == program_);
     // A server may ignore the signal once its shutdown has begun.
     if (plan.is_awaited || signaled_.contains(process.pid)) awaited.push_back(process.pid);
@@ -49,11 +49,11 @@ bool Leftovers::advance(const ProgramEnd& end, Clock::duration since_exit, pid_t
   return since_exit >= kLeftoverTimeout + kKilledExitTimeout;
 }
 
-void Leftovers::kill_all(pid_t node) const {
-  for (const ProcessInfo& process : find(node)) ::kill(process.pid, SIGKILL);
+void Leftovers::kill_all(const LauncherProcesses& own) const {
+  for (const ProcessInfo& process : find(own)) ::kill(process.pid, SIGKILL);
 }
 
-std::vector<ProcessInfo> Leftovers::find(pid_t node) const {
+std::vector<ProcessInfo> Leftovers::find(const LauncherProcesses& own) const {
   std::optional<std::vector<ProcessInfo>> children = own_children();
   if (!children) {
     if (::kill(-program_, 0) != 0) return {};
@@ -61,7 +61,7 @@ std::vector<ProcessInfo> Leftovers::find(pid_t node) const {
   }
 
   std::erase_if(*children, [&](const ProcessInfo& child) {
-    return child.pid == node || child.pid == relay_ ||
+    return child.pid == own.node || child.pid == own.relay ||
            std::ranges::count(inherited_, child.pid, &ProcessInfo::pid) != 0;
   });
   return *children;

@@ -12,23 +12,26 @@
 
 namespace dqlite::launcher {
 
+// The children that belong to dqlite-run itself, and are left alone. They may be younger than the program.
+struct LauncherProcesses {
+  pid_t node = 0;
+  pid_t relay = 0;  // of --forward
+};
+
 class Leftovers {
  public:
   // `inherited`: the children that dqlite-run had before the program, such as a logger or a proxy. They are left alone.
   Leftovers(pid_t program, std::vector<ProcessInfo> inherited);
 
-  // Names the relay process of --forward, which may be younger than the program, and is left alone too.
-  void set_relay(pid_t relay) { relay_ = relay; }
-  // Sends the signals that are due. Returns true if nothing is left to wait for. `node` is the node process.
-  bool advance(const ProgramEnd& end, Clock::duration since_exit, pid_t node);
-  void kill_all(pid_t node) const;
+  // Sends the signals that are due. Returns true if nothing is left to wait for.
+  bool advance(const ProgramEnd& end, Clock::duration since_exit, const LauncherProcesses& own);
+  void kill_all(const LauncherProcesses& own) const;
 
  private:
-  [[nodiscard]] std::vector<ProcessInfo> find(pid_t node) const;
+  [[nodiscard]] std::vector<ProcessInfo> find(const LauncherProcesses& own) const;
 
   const pid_t program_;
   const std::vector<ProcessInfo> inherited_;
-  pid_t relay_ = 0;
   std::set<pid_t> signaled_;
   bool has_warned_ = false;
 };

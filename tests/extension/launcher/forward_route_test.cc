@@ -55,6 +55,16 @@ TEST(ForwardRoutes, TheEpochsOfARestoredClusterMayBeLower) {
   CHECK(target_after(answer_with_holder({5, kOtherClaim}, "10.0.0.2"), kNextClaim) == "10.0.0.2:80");
 }
 
+TEST(ForwardRoutes, node_without_an_address_forwards_to_its_own_machine) {
+  codec::LockAnswer answer = answer_with_holder({10, kOwnClaim}, "");
+  answer.own_address = answer.lock.address = "";
+  ForwardRouter separate({"", 8080}, {"", 8000});
+  CHECK(separate.follow(answer, kOwnClaim).target.text() == "localhost:8000");
+
+  // Without --forward-to the program needs the port, so a second launcher cannot forward to itself.
+  CHECK_FALSE(router.follow(answer, kOtherClaim).listen.is_set());
+}
+
 TEST(ForwardRoutes, loopback_program_is_unreachable_for_other_machines) {
   const ForwardRouter local({"", 8080}, {"127.0.0.1", 8000});
   CHECK(local.is_program_unreachable("10.0.0.1:9001"));
