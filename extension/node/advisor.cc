@@ -120,7 +120,7 @@ void advise_on_founding(const HealthFacts& facts, AdviceList& all) {
 // A single node, and a cluster with voters=1, have one disk by their user's choice.
 void advise_on_only_member(const HealthFacts& facts, AdviceList& all) {
   const raft::NodeStatus& status = facts.status;
-  if (status.node_state == raft::NodeState::kLeader && status.members.size() == 1 && facts.is_meant_to_join &&
+  if (status.node_state == raft::NodeState::kLeader && is_only_member(status) && facts.is_meant_to_join &&
       facts.missing_voters.empty() && status.identity.voters != 1 && other_cluster_warning(status).empty()) {
     all.push_back(
         {.text = "commits are on one disk, because this node is the only member; start the other machines in "
@@ -133,7 +133,7 @@ void advise_on_only_member(const HealthFacts& facts, AdviceList& all) {
 void advise_on_only_voter(const HealthFacts& facts, AdviceList& all) {
   const raft::NodeStatus& status = facts.status;
   if (!can_change_members(facts) || !facts.is_caught_up || facts.is_empty ||
-      std::ranges::count_if(status.members, is_voter) != 1 || status.members.size() == 1 ||
+      std::ranges::count_if(status.members, is_voter) != 1 || is_only_member(status) ||
       status.identity.voters == 1)
     return;
   const bool has_replicas =
@@ -176,7 +176,7 @@ void advise_on_data(const HealthFacts& facts, AdviceList& all) {
              " cannot be restored and you want to give it up on all members, save its remaining files and run",
          "drop " + shell_word(name.starts_with('-') ? facts.directory + "/" + name : name)});
   }
-  if (!facts.status.corruption.empty() && facts.status.members.size() == 1 && facts.database_faults.empty())
+  if (!facts.status.corruption.empty() && is_only_member(facts.status) && facts.database_faults.empty())
     all.push_back(
         {"this node has no other member to repair from; stop it, move its directory away, and start it from a backup or the archive"});
   if (facts.has_archive_fork) {

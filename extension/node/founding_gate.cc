@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "extension/node/backoff.h"
+#include "extension/node/node_condition.h"
 #include "raft/net/address.h"
 
 namespace dqlite::extension {
@@ -90,10 +91,8 @@ void FoundingGate::refresh() {
 }
 
 void FoundingGate::judge_listed_nodes(const raft::NodeStatus& status) {
-  const bool is_only_member =
-      status.members.size() == 1 && status.members.front().is_self && !node_->replays_history();
-  checks_listed_nodes_ =
-      is_only_member && status.node_state < raft::NodeState::kRemoved && !is_opened_by_user_;
+  const bool is_alone = is_only_member(status) && !node_->replays_history();
+  checks_listed_nodes_ = is_alone && status.node_state < raft::NodeState::kRemoved && !is_opened_by_user_;
   const ListedFinding finding =
       checks_listed_nodes_ ? status.listed_nodes.finding : ListedFinding::kNoOtherCluster;
   const bool is_committing = term_ != 0 && held_term_ == 0;

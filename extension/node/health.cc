@@ -153,7 +153,7 @@ Health assess_health(const HealthFacts& facts) {
   const raft::NodeStatus& status = facts.status;
   Findings faults;
   add_faults(faults, facts.storage_faults);
-  const bool serves_the_rest = (status.members.size() == 1 || facts.do_others_share_faults) &&
+  const bool serves_the_rest = (is_only_member(status) || facts.do_others_share_faults) &&
                                facts.has_sound_database && !facts.database_faults.empty();
   if (!serves_the_rest) add_faults(faults, facts.database_faults);
   const bool is_unfit = !faults.empty() || !facts.expired_certificate.empty();

@@ -319,7 +319,7 @@ HealthFacts LocalNode::health_facts() {
     facts.notices.push_back(archived.problem);
   }
   monitor_.add_facts(*databases_, facts);
-  if (archive_ && facts.status.members.size() == 1 && !facts.lost_databases.empty())
+  if (archive_ && is_only_member(facts.status) && !facts.lost_databases.empty())
     facts.warnings.push_back(restore_advice(directory(), archiver()->location()));
   facts.warnings.push_back(databases_->dropped_copies().warning());
   if (client_limits_.clients != 0) facts.notices.push_back(clients_.problem());
@@ -352,7 +352,7 @@ void LocalNode::check_health() {
 }
 
 vfs::Members LocalNode::members() {
-  return consensus_->status().members.size() == 1 ? vfs::Members::kAlone : vfs::Members::kSeveral;
+  return is_only_member(consensus_->status()) ? vfs::Members::kAlone : vfs::Members::kSeveral;
 }
 
 Result<std::string> LocalNode::recover(bool force, Deadline deadline, const std::string& damage) {

@@ -88,7 +88,7 @@ archive::LogFacts NodeArchive::facts() {
                           .applied = databases_.applier().applied_point().index,
                           .appended_bytes = status.log_bytes + status.log_bytes_dropped,
                           .time = now(),
-                          .is_alone = status.members.size() == 1,
+                          .is_alone = is_only_member(status),
                           .descent = descent_.of(status.identity)};
   if (!is_caught_up || facts.applied == 0) facts.role = Role::kStarting;
   if (!is_member || is_spare(status)) facts.role = Role::kNone;

@@ -40,6 +40,10 @@ const raft::MemberStatus* own_member(const raft::NodeStatus& status) {
   return self == status.members.end() ? nullptr : &*self;
 }
 
+bool is_only_member(const raft::NodeStatus& status) {
+  return status.members.size() == 1 && status.members.front().is_self;
+}
+
 bool is_spare(const raft::NodeStatus& status) {
   const raft::MemberStatus* self = own_member(status);
   return self != nullptr && !self->is_removed && self->member.role == raft::MemberRole::kSpare;

@@ -12,6 +12,8 @@ namespace dqlite::extension {
 const char* state_name(raft::NodeState node_state);
 // Returns null on a node that is no member.
 const raft::MemberStatus* own_member(const raft::NodeStatus& status);
+// False if the one listed member is another node, as while this node joins or rejoins it.
+bool is_only_member(const raft::NodeStatus& status);
 bool is_spare(const raft::NodeStatus& status);
 // True for a member that runs and gets the Raft log.
 bool takes_part(const raft::NodeStatus& status);

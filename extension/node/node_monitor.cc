@@ -201,7 +201,7 @@ void NodeMonitor::report_losses(vfs::DatabaseSet& databases, const HealthFacts& 
 bool is_lost(vfs::DatabaseSet& databases, vfs::Database& database, const raft::NodeStatus& status) {
   if (!database.is_quarantined() || database.versions().file().state() == vfs::FileState::kForbidden)
     return false;
-  return status.members.size() == 1 || databases.repairer().is_missing_everywhere(database);
+  return is_only_member(status) || databases.repairer().is_missing_everywhere(database);
 }
 
 std::string long_writers(vfs::DatabaseSet& databases) {

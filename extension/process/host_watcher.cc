@@ -12,6 +12,7 @@
 #include "codec/base/node_files.h"
 #include "codec/base/thread.h"
 #include "extension/node/backoff.h"
+#include "extension/node/node_condition.h"
 #include "extension/process/process_handlers.h"
 #include "extension/sharing/guest_socket.h"
 #include "raft/log/directory_lock.h"
@@ -353,7 +354,7 @@ void HostWatcher::leave(Deadline deadline) {
   while (own_node_ == nullptr && fault().empty() && is_left_to_this_process() && backoff.pause(deadline)) {
   }
   // A node without others catches up as fast as its disk allows. Only then has it all rows for the file.
-  if (LocalNode* node = own_node_; node != nullptr && node->consensus().status().members.size() == 1)
+  if (LocalNode* node = own_node_; node != nullptr && is_only_member(node->consensus().status()))
     (void)node->consensus().wait_caught_up(deadline);
   is_stopped_ = true;
   while (is_starting_ && backoff.pause(deadline)) {

@@ -213,3 +213,11 @@ TEST(Health, awaited_entries_are_transient_but_corruption_is_not) {
   facts.status.awaits_entries = true;
   CHECK(WarningDelay().due_warnings(assess_health(facts), {}).empty());
 }
+
+TEST(Health, node_that_lists_only_its_leader_is_not_the_only_member) {
+  HealthFacts facts = healthy_member(kFollower);
+  std::erase_if(facts.status.members, [](const auto& member) { return !member.is_leader; });
+  facts.database_faults = {"a.db is missing"};
+  facts.has_sound_database = true;
+  CHECK_FALSE(assess_health(facts).is_ready);
+}
