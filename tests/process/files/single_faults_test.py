@@ -23,6 +23,7 @@ import traceback
 from archiving import compiled
 from cluster import Cluster
 from encrypted import make_key
+from nodes import MOVED_ASIDE
 from processes import C_SOURCES, EXTENSION, IS_LONG, ScratchTest, wait_until
 
 HEALTHY = ("n1", "n2")
@@ -115,7 +116,7 @@ class FaultCluster(Cluster):
         self.last_answer = []
 
     def run(self, name, text, timeout=None):
-        self.last_answer = super().run(name, text, timeout)
+        self.last_answer = [line for line in super().run(name, text, timeout) if not MOVED_ASIDE.match(line + "\n")]
         return self.last_answer
 
     def wait(self, condition, what):
