@@ -100,7 +100,7 @@ unit_tests() {
   shift
   # One more than there are processors: two of the long ones mostly wait, for disks and for elections.
   # Never two runs at once: one could take the port of a node that the other restarts.
-  output=$(flock "$LOGS" ctest --test-dir "$directory" --verbose --no-tests=error --timeout 1800 -j "$(($(nproc) + 1))" "$@")
+  output=$(flock "$LOGS" ctest --test-dir "$directory" --verbose --no-tests=error --timeout "$unit_timeout_s" -j "$(($(nproc) + 1))" "$@")
   code=$?
   echo "$output"
   # CppUTest ends with 'OK (12 tests, 10 ran, ...)' or 'Errors (3 failures, 12 tests, 10 ran, ...)', and counts a skipped test as run.
@@ -178,7 +178,7 @@ process_tests() {
 }
 
 # Rounds of the tests that kill processes; seeds of the simulation, which a sanitizer makes twenty times slower.
-rounds=10 sanitized_seeds=100 sim_seeds=600
+rounds=10 sanitized_seeds=100 sim_seeds=600 unit_timeout_s=1800
 export DQLITE_SEEDS=600
 # Only the long run has these under the sanitizers; `unit` has them always. They move hundreds of megabytes, repeat one path
 # many times, or have nothing to do with threads.
@@ -186,7 +186,7 @@ slow_for_address="LargeCheckpoint S3Store.an_endless_listing_is_an_error SimSeed
 slow_for_thread="LargeCheckpoint MachineCrash Differential"
 thread_modules=(vfs raft)
 if [ "$level" = long ]; then
-  rounds=200 sanitized_seeds=1000 sim_seeds=30000 slow_for_address='' slow_for_thread='' thread_modules+=(extension)
+  rounds=200 sanitized_seeds=1000 sim_seeds=30000 unit_timeout_s=7200 slow_for_address='' slow_for_thread='' thread_modules+=(extension)
   export DQLITE_LONG=1 DQLITE_SEEDS=100000 DQLITE_DEFERRED_SEEDS=200
 fi
 

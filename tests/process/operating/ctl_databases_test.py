@@ -91,6 +91,8 @@ def back_up_with_pause():
 
 
 class TenantsTest(ControllingTest):
+    LONGEST_S = 1800 if IS_LONG else 300  # the syncs of 10,000 databases
+
     def read(self, path, sql="SELECT x FROM t"):
         with contextlib.closing(sqlite3.connect(f"file:{self.directory / path}?mode=ro", uri=True)) as plain:
             self.assertEqual([("ok",)], plain.execute("PRAGMA integrity_check").fetchall())

@@ -127,6 +127,8 @@ def end_work():
 
 
 class GuestLifetime(SharingTest):
+    LONGEST_S = 1800 if IS_LONG else 300  # the syncs of 10,000 databases
+
     def test_a_guest_uses_more_databases_than_it_has_descriptors(self):
         host, guest = self.found(), self.enter()
         guest.run(resource.setrlimit, resource.RLIMIT_NOFILE, (64, 64))
