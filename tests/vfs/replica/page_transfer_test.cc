@@ -276,6 +276,18 @@ TEST(PageTransfer, a_wrong_answer_of_any_kind_changes_nothing) {
   transfer();
 }
 
+TEST(PageTransfer, no_page_is_fetched_unless_the_hashes_match_the_checksum) {
+  bool has_fetched = false;
+  receiver->cluster().at_answer([&](const Question& question, Result<Bytes>& answer) {
+    if (std::holds_alternative<PageHashes>(question)) answer->back() ^= 1;
+    if (std::holds_alternative<ExportedPages>(question)) has_fetched = true;
+  });
+
+  CHECK(fetch_snapshot(*receiver, sender).code() == Code::kCorrupt);
+  receiver->cluster().at_answer(nullptr);
+  CHECK_FALSE(has_fetched);
+}
+
 TEST(PageTransfer, a_staged_page_that_rots_before_the_installation_is_fetched_again) {
   transfer();
   Sql(sender).run("UPDATE t SET x = randomblob(900)");
