@@ -26,14 +26,15 @@ mutation("nobody is told what it had promised", TESTIMONY, ".promised = known ==
 mutation("a member that was set back goes on voting", TESTIMONY, "  is_restored = true;\n  out.restored", "  out.restored")
 mutation("a vote is given before the others were heard", TESTIMONY, "  return unheard().empty();", "  return true;")
 mutation("what was heard to be committed is not asked of a candidate", TESTIMONY,
-         "!is_restored && !is_vote_suspended() && !lacks_committed", "!is_restored && !is_vote_suspended()")
+         "!is_restored && !is_vote_suspended() && !lacks_committed(candidate)", "!is_restored && !is_vote_suspended()")
 mutation("a consent counts as a vote", "raft/core/election.cc", "  consents.insert(message.from);\n", "  votes[message.from] = true;\n")
 mutation("who may know of a newer log is not asked", TESTIMONY,
          "[&](const auto& told) { return is_newer(told.second, candidate); }", "[&](const auto&) { return false; }")
 mutation("a restarted follower counts with what it once had", "raft/core/progress.cc",
          "  match = commit_told = match_at_heartbeat = 0;", "  commit_told = match_at_heartbeat = 0;")
 mutation("what was heard to be committed is forgotten with the process", "raft/membership/peer_records.cc",
-         "  if (is_noting_heard_ || !is_missing_here || heard == noted_) return;", "  if (heard.in != UINT64_MAX) return;")
+         "  if (is_noting_heard_ || !is_missing_here || heard == noted_) return;", "  if (heard.in != UINT64_MAX) return;",
+         sim_group="SimRestored")
 
 # --- the supervisor of dqlite-run ---
 SUPERVISOR = "extension/launcher/supervisor/"
@@ -168,12 +169,16 @@ mutation("the membership changes during a transfer", MEMBERSHIP, "  if (transfer
 # --- replicas, and votes that return ---
 REPLICAS = "raft/membership/replicas.cc"
 ROLE_POLICY = "raft/core/role_policy.cc"
-mutation("a replica is promoted when it joins", MEMBERSHIP, "!pinned && wants_voter()", "wants_voter()")
-mutation("a promoted replica is removed for its silence", REPLICAS, "may_expire(*member, record.settings)", "record.settings.remove_after_ms != 0")
-mutation("the silences of a replica add up", REPLICAS, "std::exchange(next.silent_ms, 0) != 0", "next.silent_ms != 0")
-mutation("the records of replicas are not stored", REPLICAS, "  if (!std::exchange(needs_store_, false)) return;", "  if (!records_.empty()) return;")
-mutation("the records of replicas are not exchanged", "raft/membership/peer_links.cc", "? with_replicas : report", "? report : with_replicas")
-mutation("a promoted replica loses its vote by a restart", "raft/membership/role_manager.cc", "is_standby && member.pinned;", "false;")
+mutation("a replica is promoted when it joins", MEMBERSHIP, "!pinned && wants_voter()", "wants_voter()", sim_group="SimSeeds")
+mutation("a promoted replica is removed for its silence", REPLICAS, "may_expire(*member, record.settings)", "record.settings.remove_after_ms != 0",
+         sim_group="SimReplica")
+mutation("the silences of a replica add up", REPLICAS, "std::exchange(next.silent_ms, 0) != 0", "next.silent_ms != 0", sim_group="SimReplica")
+mutation("the records of replicas are not stored", REPLICAS, "  if (!std::exchange(needs_store_, false)) return;", "  if (!records_.empty()) return;",
+         sim_group="SimReplica")
+mutation("the records of replicas are not exchanged", "raft/membership/peer_links.cc", "? with_replicas : report", "? report : with_replicas",
+         sim_group="SimReplica")
+mutation("a promoted replica loses its vote by a restart", "raft/membership/role_manager.cc", "is_standby && member.pinned;", "false;",
+         sim_group="SimReplica")
 mutation("a vote moves to an equal member", ROLE_POLICY, "then.cost(standby) < then.cost(*worst)", "then.cost(standby) <= then.cost(*worst)")
 mutation("a vote moves to a member that cannot lead", ROLE_POLICY, " && !each.has_trouble", "")
 
@@ -630,14 +635,19 @@ mutation("deleting a member's directory drops its databases in the cluster", "ex
 
 # --- founding with existing data ---
 FOUNDING = "raft/bootstrap/founding.cc"
-mutation("the founder is chosen without regard to data", FOUNDING, "return {kSelectedData, instance};", "return {kNoData, instance};")
-mutation("a promise is given to a node with a stale summary", FOUNDING, "return request.known_digest == summary_->digest();", "return true;")
-mutation("a founder overlooks its own new file", FOUNDING, "  if (digest_of(summary_) != compared_digest_) return {Step::Kind::kContinue};\n", "")
+mutation("the founder is chosen without regard to data", FOUNDING, "return {kSelectedData, instance};", "return {kNoData, instance};",
+         sim_group="FoundingSimulation")
+mutation("a promise is given to a node with a stale summary", FOUNDING, "return request.known_digest == summary_->digest();", "return true;",
+         sim_group="FoundingSimulation")
+mutation("a founder overlooks its own new file", FOUNDING, "  if (digest_of(summary_) != compared_digest_) return {Step::Kind::kContinue};\n", "",
+         sim_group="FoundingSimulation")
 mutation("an older version may found over existing data", FOUNDING, "return !summary_->has_data() && with_data_.empty();", "return true;")
 mutation("older versions compete with the node that has data", FOUNDING, "  holds_back_older_ = !with_data_.empty();\n", "")
-mutation("a machine without the file chooses between different files", FOUNDING, " && comparison_.parties.contains(instance_)", "")
-mutation("a cluster is founded before the checksums are known", FOUNDING, ": comparison_.unfinished;", ': "";')
-mutation("a cluster is founded although an opened file differs", FOUNDING, "comparison_.differing.contains(name)", "false")
+mutation("a machine without the file chooses between different files", FOUNDING, " && comparison_.parties.contains(instance_)", "",
+         sim_group="FoundingSimulation")
+mutation("a cluster is founded before the checksums are known", FOUNDING, ": comparison_.unfinished;", ': "";', sim_group="FoundingSimulation")
+mutation("a cluster is founded although an opened file differs", FOUNDING, "comparison_.differing.contains(name)", "false",
+         sim_group="FoundingSimulation")
 mutation("different files are adopted at their first use", "extension/node/reserved_files.cc", "if (comparison.conflict.empty()) return true;",
          "if (!machines.empty()) return true;", process_test="test_size_does_not_decide_between_unselected_files")
 mutation("reserved names are forgotten with the process", "extension/node/reservations.cc", "  holders_ = std::move(*stored);\n", "",
