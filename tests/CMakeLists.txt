@@ -60,9 +60,6 @@ set_tests_properties(raft vfs PROPERTIES COST 2)  # the longest ones begin first
 dqlite_tests(extension extension fault_file_system PkgConfig::SQLITE)
 target_sources(test_extension PRIVATE ${CMAKE_SOURCE_DIR}/extension/launcher/supervisor/rules.cc
   ${CMAKE_SOURCE_DIR}/extension/launcher/single/forward_route.cc)
-if(DQLITE_SANITIZE STREQUAL "thread")
-  target_sources(test_extension PRIVATE raft/node/thread_sanitizer.cc)
-endif()
 
 # tests/sim: the simulation of whole nodes. Its two programs share everything but tests and main functions.
 file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cc)
