@@ -22,6 +22,7 @@ from volatile_disk import PowerSupply, VolatileDisk
 SEED = os.environ.get("DQLITE_SEED", "1")
 MOMENTS = ("start", "writes", "writes", "start", "writes") * (12 if os.environ.get("DQLITE_LONG") == "1" else 1)
 MKFS = {"ext4": "mkfs.ext4 -qF", "xfs": "mkfs.xfs -qf", "btrfs": "mkfs.btrfs -qf"}
+SECTOR_BYTES = {"ext4": 512, "xfs": 4096, "btrfs": 512}  # xfs does not mount if one of its directory blocks is torn
 MEMBERS = {f"member_{system}": f"127.0.0.1:{port}" for port, system in enumerate(MKFS, 9001)}
 CONTROL = "control_ext4"
 NODES = {
@@ -69,7 +70,7 @@ class PowerCutTest(unittest.TestCase):
         (directory / "kit").mkdir()
         shutil.copy(next(directory.glob("package/**/dqlite.so")), directory / "kit")
 
-        self.disks = [VolatileDisk(directory / node, loses_everything=node == CONTROL) for node in NODES]
+        self.disks = [VolatileDisk(directory / node, SECTOR_BYTES[file_system_of(node)], loses_everything=node == CONTROL) for node in NODES]
         for node, disk in zip(NODES, self.disks):
             self.addCleanup(disk.close)
             call(*MKFS[file_system_of(node)].split(), disk.image)

@@ -40,8 +40,9 @@ class PowerSupply:
 class VolatileDisk:
     """The image has all writes, and `cache` has the offset, the old data and the new data of those that may still be lost."""
 
-    def __init__(self, image: pathlib.Path, loses_everything: bool = False):
+    def __init__(self, image: pathlib.Path, sector_bytes: int, loses_everything: bool = False):
         self.image, self.address, self.loses_everything = image, image.with_suffix(".socket"), loses_everything
+        self.sector_bytes = sector_bytes
         self.cache: list[tuple[int, bytes, bytes]] = []
         self.descriptor = os.open(image, os.O_RDWR | os.O_CREAT)
         os.ftruncate(self.descriptor, SIZE_BYTES)
@@ -63,7 +64,7 @@ class VolatileDisk:
             os.pwrite(self.descriptor, old, offset)
 
         kept_share = 0 if self.loses_everything else dice.choice((0, 0.5, 0.5, 0.9, 1))
-        unit = dice.choice((512, 4096, SIZE_BYTES))
+        unit = dice.choice((self.sector_bytes, 4096, SIZE_BYTES))
         for offset, _, new in self.cache:
             for start in range(0, len(new), unit):
                 if dice.random() < kept_share:
