@@ -179,6 +179,7 @@ void Joiner::found_without_missing(StatusCompletion completion) {
   }
   if (!founding_client_) return completion->complete(refusal());
   founding_waiters_.push_back(std::move(completion));
+  parts_.shared.set_warning("");  // The missing nodes are no longer a reason to wait.
   founding_client_->force();
 }
 

@@ -3,6 +3,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
 #include <type_traits>
 
@@ -369,7 +370,9 @@ Status RealNode::join(const std::string& address, Deadline deadline) {
 }
 
 Status RealNode::found_without_missing(Deadline deadline) {
-  const std::optional<Status> founded = call_on_loop<Status>(&Driver::found_without_missing)->wait(deadline);
+  // The warning is out of date until the loop has seen the request, and the deadline may have passed already.
+  const std::optional<Status> founded =
+      call_on_loop<Status>(&Driver::found_without_missing)->wait(std::max(deadline, Clock::now() + kGrace));
   if (founded) return *founded;
   const std::string warning = shared_.warning();
   return warning.empty() ? timed_out("this node to become a cluster member")

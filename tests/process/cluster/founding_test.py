@@ -7,9 +7,10 @@ import shutil
 import sqlite3
 
 import child
+from archiving import compiled
 from child import connect, last_error
 from nodes import Node
-from processes import ScratchTest, free_port, wait_until
+from processes import C_SOURCES, ScratchTest, free_port, wait_until
 
 BUSY_S = 5
 NO_QUORUM = 5 | 40 << 8
@@ -37,10 +38,10 @@ class Machine(Node):
         self.parameters = parameters
         self.process = None
 
-    def start(self):
+    def start(self, prefix=()):
         """Starts the process, and does not wait until the node is open."""
         (self.test.directory / self.name).mkdir(exist_ok=True)
-        super().__init__(self.test.start(child.serve, prefix=self.test.inside))
+        super().__init__(self.test.start(child.serve, prefix=[*self.test.inside, *prefix]))
         self.send(child.enter, self.full_uri(), BUSY_S)
 
     def full_uri(self):
@@ -111,6 +112,14 @@ class FoundingTest(ScratchTest):
         for machine in machines:
             machine.wait_open()
             self.assertEqual([[[60000]], [], [[3]]], [machine.answer().get("rows") for _ in range(3)])
+
+    def test_timeout_of_dqlite_found_does_not_ask_for_the_missing_nodes(self):
+        first = self.machines(extra="timeout=100")[0]
+        first.start(["env", f"LD_PRELOAD={compiled(C_SOURCES / 'slow_disk.c')}"])
+        first.wait_open()
+        wait_until(lambda: "start the missing nodes" in (first.status("warning") or ""), "the warning")
+        self.assertIn("timed out waiting for this node to become a cluster member", first.ask("SELECT dqlite_found()")["text"])
+        self.wait_for_one_cluster([first])
 
     def adopted(self):
         """Returns three machines with a list. The first one has adopted a file, and runs."""
