@@ -12,7 +12,7 @@ option(DQLITE_QUICK_BUILD "Compile the directories that have little effect on sp
 # The directories whose code does not run for each row or page, or spends its time in system calls. Subdirectories are not
 # included. tests/bench/counts.py notices if a commit becomes more expensive.
 set(DQLITE_COLD_DIRECTORIES
-  extension extension/admin extension/archive extension/archive/history extension/archive/store extension/client extension/http
+  extension extension/admin extension/archive extension/archive/store extension/client extension/http
   extension/node extension/process extension/sharing extension/sql
   raft/bootstrap raft/locks raft/membership raft/net raft/recovery raft/tls
   vfs/link vfs/options vfs/replica)
