@@ -34,9 +34,11 @@ URL = re.compile(r"\b[a-z]+://\S+|\b(?:www\.|github\.com|sqlite\.org)\S*")
 def files() -> list[pathlib.Path]:
     """Returns all files that people write. It does not ask git, which may be missing."""
     found = []
-    for path in sorted(ROOT.rglob("*")):
+    # The build directories are not entered, because other steps remove directories there meanwhile.
+    entries = [entry for entry in ROOT.iterdir() if not entry.name.startswith(("build", "."))]
+    for path in sorted(path for entry in entries for path in (entry, *entry.rglob("*"))):
         inner = path.relative_to(ROOT).parts
-        if inner[0].startswith(("build", ".")) or "__pycache__" in inner or "corpus" in inner or not path.is_file():
+        if "__pycache__" in inner or "corpus" in inner or not path.is_file():
             continue
         if path.suffix in (".cc", ".h", ".md", ".py", ".sh", ".test", ".txt", ".c", ".go") or not path.suffix:
             found.append(path)
