@@ -1,11 +1,13 @@
 """All nodes are restored from backups of different moments, and started one after another in every order.
 
-Either the cluster continues from the newest backup and says so, or the node that has it refuses the history of the
-others and says what to do.
+Either the cluster continues from the newest backup and says so, or the nodes of one history refuse the other one and
+say what to do. The history with the higher term gets the leader.
 """
 
 import itertools
+import os
 import shutil
+import unittest
 
 from processes import WritersTest
 
@@ -19,9 +21,8 @@ class RestoredNodesTest(WritersTest):
         super().setUp()
         self.cluster = Cluster(self.directory)
         self.addCleanup(self.cluster.end)
-        self.held_rows = self.write_and_back_up()
 
-    def write_and_back_up(self):
+    def write_and_back_up(self, with_election=False):
         """Returns the least number of rows that the newest backup has."""
         self.found("n1")
         for name in ("n1", "n2", "n3"):
@@ -35,6 +36,8 @@ class RestoredNodesTest(WritersTest):
             self.wait_for_progress()
             with self.workers[name].held():
                 shutil.copytree(self.directory / name, self.directory / f"backup-{name}", ignore=shutil.ignore_patterns("door"))
+                if with_election:
+                    self.wait_for_progress()
             self.wait_for_progress()  # the next backup is newer by these rows, even if its node lags
         for worker in self.workers.values():
             worker.kill()
@@ -57,8 +60,8 @@ class RestoredNodesTest(WritersTest):
         return leader
 
     def start(self, order):
-        """Starts the nodes in this order, each when the others can do nothing more without it. Returns why the last
-        one refuses to take part, if it does."""
+        """Starts the nodes in this order, each when the others can do nothing more without it. Returns the reasons
+        of the nodes that refuse to take part, by name."""
         run = self.cluster.run
         first, second, last = order
         self.assertEqual([], self.open(first))
@@ -66,10 +69,12 @@ class RestoredNodesTest(WritersTest):
         self.assertEqual([], self.open(second))
         self.assertEqual([], run(self.leader_with_long_timeout([first, second]), "INSERT INTO t VALUES('of two', '');"))
         if self.open(last):
-            return "\n".join(run(last, "SELECT dqlite_last_error();"))
-        fault = "SELECT value FROM dqlite_status WHERE name = 'fault' AND value IS NOT NULL;"
-        # The newest learns from the others' hello messages that theirs is another history.
-        return "\n".join(wait_until(lambda: run(last, fault), "its refusal") if last == NEWEST else run(last, fault))
+            return {last: "\n".join(run(last, "SELECT dqlite_last_error();"))}
+        return wait_until(self.faults, "a refusal") if last == NEWEST else self.faults()
+
+    def faults(self):
+        query = "SELECT value FROM dqlite_status WHERE name = 'fault' AND value IS NOT NULL;"
+        return {name: "\n".join(lines) for name in NAMES if (lines := self.cluster.run(name, query))}
 
     def warnings(self, names):
         return "\n".join(line for name in names
@@ -107,28 +112,41 @@ class RestoredNodesTest(WritersTest):
             cluster.open(name, f"listen={self.address(name)}&join={self.address(NEWEST)}")
         self.check_same(NAMES, self.held_rows)
 
-    def check_refusal(self, order, refusal):
-        # The newest fails at the leader's first message, perhaps before it has sent its hello to the other node.
-        leader = self.cluster.wait_leader(order[:2])
-        wait_until(lambda: "history has diverged" in self.warnings([leader]), "the leader's warning")
-        for said in (refusal, self.warnings([leader])):
-            self.assertIn("history has diverged", said)
-            self.assertIn("dqlite_recover('force')", said)
-        if order[0] == OLDEST:
+    def check_refusals(self, order, refusals):
+        messages = list(refusals.values())
+        if NEWEST in refusals:
+            # The newest fails at the leader's first message, perhaps before it has sent its hello to the other node.
+            leader = self.cluster.wait_leader(order[:2])
+            wait_until(lambda: "history has diverged" in self.warnings([leader]), "the leader's warning")
+            messages.append(self.warnings([leader]))
+        for message in messages:
+            self.assertIn("history has diverged", message)
+            self.assertIn("dqlite_recover('force')", message)
+        if NEWEST in refusals and order[0] == OLDEST:
             self.keep_the_leaders_history(order[:2])
         else:
             self.keep_the_newest_backup()
 
-    def test_no_start_order_loses_data_silently(self):
-        for order in itertools.permutations(NAMES):
+    def check_orders(self, orders):
+        for order in orders:
             with self.subTest(order=order):
                 for name in NAMES:
                     self.restore(name)
-                refusal = self.start(order)
+                refusals = self.start(order)
                 if order[-1] != NEWEST:
-                    self.assertEqual("", refusal)
+                    self.assertEqual({}, refusals)
                     self.check_same(order, self.held_rows)
                     self.assertIn("had been restored from", self.warnings(order))
                 else:
-                    self.check_refusal(order, refusal)
+                    self.check_refusals(order, refusals)
             self.cluster.end()
+
+    def test_no_start_order_loses_data_silently(self):
+        self.held_rows = self.write_and_back_up()
+        self.check_orders(itertools.permutations(NAMES))
+
+    @unittest.skipUnless(os.environ.get("DQLITE_LONG"), "only in the long run")
+    def test_an_election_between_the_backups_loses_no_data_silently(self):
+        """A node's first election skips a random number of terms, so either history can have the higher term."""
+        self.held_rows = self.write_and_back_up(with_election=True)
+        self.check_orders([(OLDEST, MIDDLE, NEWEST), (MIDDLE, OLDEST, NEWEST)])
