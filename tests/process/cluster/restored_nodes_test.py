@@ -5,11 +5,10 @@ say what to do. The history with the higher term gets the leader.
 """
 
 import itertools
-import os
 import shutil
 import unittest
 
-from processes import WritersTest
+from processes import IS_LONG, WritersTest
 
 from cluster import Cluster, wait_until
 
@@ -145,7 +144,7 @@ class RestoredNodesTest(WritersTest):
         self.held_rows = self.write_and_back_up()
         self.check_orders(itertools.permutations(NAMES))
 
-    @unittest.skipUnless(os.environ.get("DQLITE_LONG"), "only in the long run")
+    @unittest.skipUnless(IS_LONG, "only in the long run")
     def test_an_election_between_the_backups_loses_no_data_silently(self):
         """A node's first election skips a random number of terms, so either history can have the higher term."""
         self.held_rows = self.write_and_back_up(with_election=True)
