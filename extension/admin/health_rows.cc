@@ -27,6 +27,7 @@ enum HealthColumn : uint8_t {
   kDatabases,
   kIsReplica,
   kAdvice,
+  kIsCurrent,  // only in the node's own row, and shown only by dqlite_ctl_health
   kHealthColumnCount,
 };
 
@@ -120,6 +121,7 @@ SqlRows own_view(LocalNode& node, const HealthFacts& facts) {
   own[kVersion] = DQLITE_VERSION;
   own[kIsSelf] = flag(true);
   own[kIsReady] = flag(health.is_ready);
+  own[kIsCurrent] = flag(health.is_current);
   own[kDatabases] = written_databases(node);
   if (!health.is_ready && !is_spare(facts.status)) add_problem(own, health.summary);
   for (const Advice& each : health.advice) {

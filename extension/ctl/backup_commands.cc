@@ -31,7 +31,7 @@ Status back_up_all(const Invocation& invocation) {
     const bool is_empty = opened.code() == Code::kNotFound && target.has_no_database();
     return is_empty ? Status(Code::kNotFound, "backup not written: the node has no database") : opened;
   }
-  const Result<std::string> why_stale = target.why_not_ready();
+  const Result<std::string> why_stale = target.why_stale();
   DQLITE_TRY(check_not_stopped());
   const Result<Table> json = with_progress(
       "writing " + one_line(path), [&target] { target.interrupt(); },
@@ -55,7 +55,7 @@ Status write_backup(Target& target, const std::string& path, const SpoolFile* sp
   const std::string activity = "writing " + (spool != nullptr ? "the backup" : one_line(path));
   DQLITE_TRY(
       with_progress(activity, {}, [&target] { return target.open_database(Target::Database::kOnly); }));
-  const Result<std::string> why_stale = target.why_not_ready();  // a node before 0.3.0 cannot tell
+  const Result<std::string> why_stale = target.why_stale();  // a node before 0.3.0 cannot tell
   DQLITE_TRY(check_not_stopped());
   {
     const Progress progress(

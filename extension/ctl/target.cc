@@ -160,12 +160,22 @@ Result<Table> Target::locks() {
                        {node});
 }
 
-// A new node is ready to create a cluster. But if it has a warning, it may be a member that has lost its directory.
 Result<std::string> Target::why_not_ready() {
+  return problem_unless("is_ready");
+}
+
+// A node before 0.18.0 reports only whether it is ready.
+Result<std::string> Target::why_stale() {
+  return problem_unless("ifnull(is_current, is_ready)");
+}
+
+// A new node is ready to create a cluster. But if it has a warning, it may be a member that has lost its directory.
+Result<std::string> Target::problem_unless(const std::string& condition) {
   DQLITE_TRY_VALUE(
       const Table reason,
       query_health("SELECT ifnull(problem, 'it is a ' || role) AS reason FROM dqlite_ctl_health(?, ?) "
-                   "WHERE is_self AND (NOT is_ready OR (state = 'new' AND problem IS NOT NULL))"));
+                   "WHERE is_self AND (NOT " +
+                   condition + " OR (state = 'new' AND problem IS NOT NULL))"));
   return reason.at(0, "reason").text;
 }
 

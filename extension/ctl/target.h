@@ -37,6 +37,8 @@ class Target {
   Result<Table> locks();
   // Returns an empty text if the node is ready to serve a read of current data and a write.
   Result<std::string> why_not_ready();
+  // Returns an empty text if the node would serve a read of current data, even if writes are blocked.
+  Result<std::string> why_stale();
   // Returns the names of the databases that were ever written on any member, those of this node first.
   Result<std::vector<std::string>> database_names();
   // True if the node is ready, and has no database that was ever written.
@@ -98,6 +100,7 @@ class Target {
 
   Status attach_to_node();
   Result<Table> query_health(const std::string& sql);
+  Result<std::string> problem_unless(const std::string& condition);
   Status choose_database(Database which);
   Status check_name(Database which, bool& is_new);
   Status open_chosen(bool is_new);

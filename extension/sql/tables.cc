@@ -198,7 +198,7 @@ struct Cursor : RowCursor {
 constexpr const char* kHealthHead =
     "CREATE TABLE dqlite_health(id INTEGER, address TEXT, role TEXT, state TEXT, lag INTEGER, version TEXT, "
     "is_self INTEGER, is_ready INTEGER, silent_ms INTEGER, problem TEXT, databases TEXT, node HIDDEN, ";
-constexpr const char* kHealthTail = "is_replica INTEGER, advice TEXT)";
+constexpr const char* kHealthTail = "is_replica INTEGER, advice TEXT";
 constexpr int kNodeColumn = 11;
 
 constexpr std::chrono::milliseconds kNodeTimeout{2000};
@@ -240,20 +240,20 @@ Result<SqlRows> find_health(sqlite3* handle, const char* node, int timeout_ms, I
   return health_at_address(handle, node, call);
 }
 
-// With `kHasTimeout`, this is dqlite_ctl_health (ctl_functions.h), whose second argument follows the column `node`.
-template <bool kHasTimeout>
+// With `kIsForCtl`, this is dqlite_ctl_health (ctl_functions.h), whose second argument follows the column `node`.
+template <bool kIsForCtl>
 struct HealthTable : ReadOnlyTable {
   HealthTable(sqlite3* connection, void*) : ReadOnlyTable(connection) {}
 
   int declare() const {
-    const std::string declaration =
-        std::string(kHealthHead) + (kHasTimeout ? "timeout_ms HIDDEN, " : "") + kHealthTail;
+    const std::string declaration = std::string(kHealthHead) + (kIsForCtl ? "timeout_ms HIDDEN, " : "") +
+                                    kHealthTail + (kIsForCtl ? ", is_current INTEGER)" : ")");
     if (int rc = sqlite3_declare_vtab(handle, declaration.c_str()); rc != SQLITE_OK) return rc;
     return sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);
   }
 
   static int best_index(sqlite3_index_info* info) {
-    for (int i = 0; kHasTimeout && i < info->nConstraint; i++) {
+    for (int i = 0; kIsForCtl && i < info->nConstraint; i++) {
       if (info->aConstraint[i].iColumn == kNodeColumn + 1)
         info->aConstraintUsage[i] = {.argvIndex = 2, .omit = 1};
     }
@@ -261,7 +261,7 @@ struct HealthTable : ReadOnlyTable {
   }
 };
 
-template <bool kHasTimeout>
+template <bool kIsForCtl>
 struct HealthCursor : RowCursor {
   int filter(int count, sqlite3_value** values) {
     auto& table = *static_cast<ReadOnlyTable*>(pVtab);
@@ -271,21 +271,20 @@ struct HealthCursor : RowCursor {
     const int timeout_ms = count > 1 ? sqlite3_value_int(values[1]) : static_cast<int>(kNodeTimeout.count());
     Result<SqlRows> found = find_health(table.handle, node, timeout_ms, probe);
     if (!found) {
-      const int code = kHasTimeout && found.status().code() == Code::kTimeout ? SQLITE_BUSY : SQLITE_ERROR;
+      const int code = kIsForCtl && found.status().code() == Code::kTimeout ? SQLITE_BUSY : SQLITE_ERROR;
       return table.fail(probe.is_interrupted() ? SQLITE_INTERRUPT : code, found.status().message());
     }
     for (SqlRow& row : *found) {
-      if (std::ssize(row) > kNodeColumn)
-        row.insert(row.begin() + kNodeColumn, kHasTimeout ? 2 : 1, SqlValue());
+      if (std::ssize(row) > kNodeColumn) row.insert(row.begin() + kNodeColumn, kIsForCtl ? 2 : 1, SqlValue());
     }
     return start_with(std::move(*found));
   }
 };
 
-template <bool kHasTimeout>
+template <bool kIsForCtl>
 int register_health_table(sqlite3* handle, const char* name) {
   static const sqlite3_module module =
-      ReadOnlyModule<HealthTable<kHasTimeout>, HealthCursor<kHasTimeout>>::make();
+      ReadOnlyModule<HealthTable<kIsForCtl>, HealthCursor<kIsForCtl>>::make();
   return sqlite3_create_module_v2(handle, name, &module, nullptr, nullptr);
 }
 

@@ -5,10 +5,12 @@ import os
 import re
 import shutil
 import sqlite3
+import subprocess
 
 import child
 from archiving import compiled
 from child import connect, last_error
+from controlling import CTL
 from nodes import Node
 from processes import C_SOURCES, ScratchTest, free_port, wait_until
 
@@ -159,6 +161,22 @@ class FoundingTest(ScratchTest):
             machine.kill()
         self.start_all([first, second])
         self.write([first], "INSERT INTO t VALUES('with two')")
+
+    def test_a_backup_does_not_warn_of_stale_data_if_only_writes_are_blocked(self):
+        second = self.adopted()[1]
+        self.start_all([second])
+        wait_until(lambda: second.value("SELECT count(*) FROM t") == 0, "the data")
+        wait_until(lambda: "cannot commit writes from other members" in (second.status("warning") or ""), "the blocked writes")
+
+        def is_silent(*arguments):
+            shutil.rmtree(self.directory / "backups", ignore_errors=True)
+            (self.directory / "backups").mkdir()
+            done = subprocess.run([*self.inside, CTL, "backup", *arguments], cwd=self.directory, capture_output=True, text=True, timeout=100)
+            return (done.returncode, done.stderr) == (0, "")
+        wait_until(lambda: is_silent("backups/app.db", "--database", "n2"), "a local backup without a warning")
+        wait_until(lambda: is_silent("backups/app.db", "--node", second.address), "a remote backup without a warning")
+        wait_until(lambda: is_silent("--all", "backups/all", "--database", "n2"), "a backup of all databases without a warning")
+        self.assertEqual(0, second.value("SELECT is_ready FROM dqlite_health WHERE is_self"))
 
     def test_members_join_a_founder_whose_raft_log_begins_after_its_last_checkpoint(self):
         """The founder checkpoints nothing before the others vote, so it must send them the file that it has."""

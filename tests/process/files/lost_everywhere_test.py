@@ -167,9 +167,7 @@ class MovedMemberTest(StoppedClusterTest):
 class DamagedSurvivorTest(StoppedClusterTest):
     def check_recovery(self, damage):
         self.form()
-        # The backup may warn: after a slow founding, a follower becomes ready only with the leader's next report.
-        backup = self.execute(CTL, "backup", "backup.db", "--database", "n1")
-        self.assertEqual(0, backup.returncode, backup.stderr)
+        self.output(CTL, "backup", "backup.db", "--database", "n1")
         self.cluster.node("n1").insist("PRAGMA wal_checkpoint(TRUNCATE)")
         for node in self.cluster.running().values():
             node.kill()
