@@ -11,7 +11,7 @@ from launching import RUN
 from nodes import NODES
 from processes import IS_LONG
 from single import SingleTest, open_plainly
-from supervising import CONTAINER, SERVICE, stat_of, until
+from supervising import CONTAINER, SERVICE, stat_of, stop_process, until
 
 IDLE = ["sleep", "1000"]
 
@@ -220,7 +220,7 @@ class ThreeMachinesTest(SingleTest):
         self.wait_for_voters("n1")
 
         for other in others:
-            other.send_signal(signal.SIGSTOP)
+            stop_process(other.pid)
         self.expect_error_output("n1", "killed the program")
         until(lambda: self.children_of(launcher.pid) == [self.node_process("n1")] and is_gone(first.pid), "the end of the program")
 
@@ -252,12 +252,15 @@ class ThreeMachinesTest(SingleTest):
         rounds = 50 if IS_LONG else 4
         for number in range(rounds):
             signal.alarm(self.LONGEST_S)
+            term = program.status("term")  # read first, in case an election follows
             leader = by_address[until(lambda: program.sql("SELECT dqlite_leader()")[0], "a leader")]
-            term = program.status("term")
             node = until(lambda: self.node_process(leader), "the node process")
             # A node process that keeps dying would end its launcher.
             is_killed = number % 10 == 1
-            os.kill(node, signal.SIGKILL if is_killed else signal.SIGSTOP)
+            if is_killed:
+                os.kill(node, signal.SIGKILL)
+            else:
+                stop_process(node)
 
             if leader == active and not is_killed:
                 other = next(name for name in NODES if name != active)
@@ -314,5 +317,5 @@ class ThreeMachinesTest(SingleTest):
         self.wait_for_voters("n1")
 
         for other in others:
-            other.send_signal(signal.SIGSTOP)
+            stop_process(other.pid)
         self.assertIn(program.fails("INSERT INTO t VALUES(1)")[0] & 0xff, (sqlite3.SQLITE_BUSY, sqlite3.SQLITE_IOERR))

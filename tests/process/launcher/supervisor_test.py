@@ -10,7 +10,7 @@ from controlling import CTL
 from launching import RUN
 from nodes import TIMEOUT_S
 from processes import IS_LONG, free_port
-from supervising import ARCHIVE, BOTH, CLEAN, CONTAINER, SCRIPT, SERVE, SERVICE, TINI, SupervisingTest, stat_of, until
+from supervising import ARCHIVE, BOTH, CLEAN, CONTAINER, SCRIPT, SERVE, SERVICE, TINI, SupervisingTest, stat_of, stop_process, until
 
 CATCHABLE = sorted(set(map(int, signal.valid_signals())) - {signal.SIGKILL, signal.SIGSTOP})
 CRASHES = {signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV}
@@ -192,7 +192,7 @@ class RestartTest(SupervisorTest):
         server = self.server(*BOTH)
         server.run(commit, "last")
         pid, node = server.run(os.getpid), self.node_process()
-        os.kill(node, signal.SIGSTOP)
+        stop_process(node)
         server.send(os._exit, 3)
         until(lambda: stat_of(pid)[0] == "X", "the program to be reaped")
         os.kill(node, signal.SIGKILL)

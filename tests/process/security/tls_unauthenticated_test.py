@@ -4,7 +4,6 @@ import contextlib
 import os
 import resource
 import select
-import signal
 import socket
 import ssl
 import statistics
@@ -119,13 +118,13 @@ class UnauthenticatedPeersTest(ClusterTest):
         hello = hello.read()
 
         answers = self.enterContext(select.epoll())  # reports sockets in the order in which they became readable
-        os.kill(self.leader.pid, signal.SIGSTOP)
+        self.leader.stop()
         unknown = [self.enterContext(self.connect()) for _ in range(120)]
         member = self.enterContext(socket.create_connection(("127.0.0.1", self.port), 60))
         for connection in (*unknown, member):
             connection.sendall(hello)
             answers.register(connection, select.EPOLLIN | select.EPOLLONESHOT)
-        os.kill(self.leader.pid, signal.SIGCONT)
+        self.leader.resume()
 
         self.assertNotEqual(b"", member.recv(1, socket.MSG_PEEK))
         order = [descriptor for descriptor, _ in answers.poll()]

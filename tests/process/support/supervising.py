@@ -34,6 +34,12 @@ def until(condition, what):
     return wait_until(condition, what, TIMEOUT_S)
 
 
+def stop_process(pid):
+    """Sends SIGSTOP, and waits until no thread runs. Until one of them has taken the signal, the others can still commit."""
+    os.kill(pid, signal.SIGSTOP)
+    until(lambda: all(stat_of(thread)[0] in "TXZ" for thread in os.listdir(f"/proc/{pid}/task")), f"process {pid} to stop")
+
+
 class SupervisingTest(LaunchingTest):
     """The archive `settings` gets a transaction only at a start or an exit."""
 
