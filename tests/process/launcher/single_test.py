@@ -264,7 +264,8 @@ class ThreeMachinesTest(SingleTest):
 
             if leader == active and not is_killed:
                 other = next(name for name in NODES if name != active)
-                until(lambda: (self.rows(other, "SELECT value FROM dqlite_status WHERE name = 'term'") or [{"value": 0}])[0]["value"] > term, "an election")
+                # A higher term is not enough: until a candidate has won, the old leader can commit with the third node.
+                until(lambda: self.rows(other, f"SELECT 1 WHERE dqlite_leader() != '{self.addresses[leader]}'"), "another leader")
                 os.kill(node, signal.SIGCONT)
             program.insert(number)
             if not is_killed:
