@@ -9,6 +9,7 @@ import time
 
 from child import connect
 from processes import ScratchTest, free_port
+from supervising import stop_process
 
 
 def update_rows(uri):
@@ -64,16 +65,7 @@ class VerifyTest(ScratchTest):
         self.addCleanup(lambda: self.writer.send_signal(signal.SIGCONT))
 
         def program(node, writer_pid):
-            os.kill(writer_pid, signal.SIGSTOP)
-            tasks = f"/proc/{writer_pid}/task"
-
-            def runs(task):
-                try:
-                    return "(stopped)" not in open(f"{tasks}/{task}/status").read()
-                except OSError:
-                    return False
-            while any(map(runs, os.listdir(tasks))):
-                time.sleep(0.01)
+            stop_process(writer_pid)
             ended = threading.Event()
 
             def interrupt():  # again and again: before the statement has begun it has no effect
