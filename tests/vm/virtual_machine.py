@@ -18,8 +18,10 @@ SYSTEMD, SHELL_ONLY = "/sbin/init", "/guest/serial-shell"
 TIMEOUT_S = 1500  # on the host's clock
 GUEST_TIMEOUT_S = 180
 
+# With -icount, qemu 7.2 can miss the next timer of an idle guest, and then sleeps until another event arrives. The unused monitor
+# provides that event, because qemu polls its terminal every second.
 QEMU = ("setpriv --pdeathsig KILL qemu-system-x86_64 -accel tcg -icount shift=1 -cpu Nehalem,+rdrand -smp 1 -m 1024 "
-        "-nodefaults -nic none -display none -no-reboot").split()
+        "-nodefaults -nic none -display none -no-reboot -monitor pty").split()
 # All options but the first three omit work that is slow under emulation.
 KERNEL_OPTIONS = ("console=ttyS0 quiet panic=-1 mitigations=off noreplace-smp lsm=capability norandmaps nokaslr cryptomgr.notests init_on_alloc=0 "
                   "tsc=reliable no_timer_check tsc_early_khz=1000000 initcall_blacklist=tracer_init_tracefs,trace_eval_init,ftrace_check_for_weak_functions")
