@@ -21,7 +21,8 @@ from volatile_disk import PowerSupply, VolatileDisk
 
 SEED = os.environ.get("DQLITE_SEED", "1")
 MOMENTS = ("start", "writes", "writes", "start", "writes") * (12 if os.environ.get("DQLITE_LONG") == "1" else 1)
-MKFS = {"ext4": "mkfs.ext4 -qF", "xfs": "mkfs.xfs -qf", "btrfs": "mkfs.btrfs -qf"}
+# With checksums, Linux 6.1 does not mount ext4 if the last commit block of its journal is torn.
+MKFS = {"ext4": "mkfs.ext4 -qF -O ^metadata_csum", "xfs": "mkfs.xfs -qf", "btrfs": "mkfs.btrfs -qf"}
 SECTOR_BYTES = {"ext4": 512, "xfs": 4096, "btrfs": 512}  # xfs does not mount if one of its directory blocks is torn
 MEMBERS = {f"member_{system}": f"127.0.0.1:{port}" for port, system in enumerate(MKFS, 9001)}
 CONTROL = "control_ext4"
