@@ -224,6 +224,7 @@ class FoundingTest(ScratchTest):
         late.start()
         late.wait_open()
         self.wait_for_one_cluster(machines)
+        self.write([late], "INSERT INTO t VALUES('late')")  # its join is complete only when it has applied the log
         refused = late.ask("SELECT dqlite_found()")
         self.assertIn("is already a member of cluster", refused["text"])
 

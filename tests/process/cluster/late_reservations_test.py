@@ -19,8 +19,8 @@ class LateReservationsTest(ExistingDataTest):
         self.make("n2/app.db", "app")
         self.program(child.enter, "file:n2/app.db?vfs=dqlite&timeout=60s")
         for name in ("n2", "n3"):
-            self.launch(name, database="")
-        self.expect_rows(["app"], ["n2", "n3"])
+            self.launch(name, database="", runs=table_names)  # a write would wait for n1
+        self.expect_rows(["t"], ["n2", "n3"])
 
         self.launch("n1", database="")
         self.expect_rows(["app"], ["n1"])
