@@ -72,8 +72,8 @@ TEST(Overdue, B15_a_writer_is_not_told_of_a_duplicate_that_is_then_lost) {
       std::future<int> lost = propose(first);
       std::future<int> repeated = repeat(second, before);
       overwrite();
-      CHECK_EQUAL(kNotCommitted, lost.get());
-      CHECK_EQUAL(SQLITE_OK, repeated.get());
+      LONGS_EQUAL(kNotCommitted, lost.get());
+      LONGS_EQUAL(SQLITE_OK, repeated.get());
       second.run(*before == 0 ? "DELETE FROM t" : "ROLLBACK");
     }
   }
@@ -85,8 +85,8 @@ TEST(Overdue, B15_a_writer_waits_in_its_busy_handler_until_the_proposal_is_commi
   std::future<int> late = propose(first);
   std::future<int> repeated = repeat(second, "");
   host->replicator().resume();
-  CHECK_EQUAL(SQLITE_OK, late.get());
-  CHECK_EQUAL(SQLITE_CONSTRAINT_PRIMARYKEY, repeated.get());
+  LONGS_EQUAL(SQLITE_OK, late.get());
+  LONGS_EQUAL(SQLITE_CONSTRAINT_PRIMARYKEY, repeated.get());
 }
 
 TEST(Overdue, B15_without_a_busy_timeout_the_write_is_refused_with_the_reason) {
@@ -98,7 +98,7 @@ TEST(Overdue, B15_without_a_busy_timeout_the_write_is_refused_with_the_reason) {
     const int code = second.attempt(before + insert);
     const std::string reason = second.message();
     host->replicator().resume();
-    CHECK_EQUAL(SQLITE_OK, late.get());
+    LONGS_EQUAL(SQLITE_OK, late.get());
     CHECK_EQUAL(SQLITE_BUSY, code);
     STRCMP_CONTAINS("majority", reason.c_str());
     first.run("DELETE FROM t");
@@ -116,8 +116,8 @@ TEST(Overdue, B15_a_guest_that_is_next_in_the_queue_waits_too) {
   host->write_lock().release(&holder);
   eventually([&] { return host->write_lock().queue_size().owners == 0; });
   overwrite();
-  CHECK_EQUAL(kNotCommitted, lost.get());
-  CHECK_EQUAL(SQLITE_OK, repeated.get());
+  LONGS_EQUAL(kNotCommitted, lost.get());
+  LONGS_EQUAL(SQLITE_OK, repeated.get());
 }
 
 TEST(Overdue, other_databases_are_not_affected) {
@@ -128,6 +128,6 @@ TEST(Overdue, other_databases_are_not_affected) {
   second.busy_timeout(0);
   const int code = second.attempt("BEGIN IMMEDIATE; ROLLBACK");
   host->replicator().resume();
-  CHECK_EQUAL(SQLITE_OK, late.get());
+  LONGS_EQUAL(SQLITE_OK, late.get());
   CHECK_EQUAL(SQLITE_OK, code);
 }

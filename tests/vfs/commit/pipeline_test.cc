@@ -30,11 +30,11 @@ TEST(Pipeline, many_commits_are_under_way_at_once_and_each_depends_on_the_one_be
   Sql reader(*node);
   STRCMP_EQUAL("1", reader.value("SELECT count(*) FROM t").c_str());
   node->cluster().commit_one();
-  CHECK_EQUAL(SQLITE_OK, codes[0].get());
+  LONGS_EQUAL(SQLITE_OK, codes[0].get());
   STRCMP_EQUAL("1|committed\n2|row 1\n", reader.rows("SELECT * FROM t").c_str());
   CHECK_TRUE(is_waiting(codes[1]));
   node->cluster().resume();
-  for (size_t i = 1; i < codes.size(); i++) CHECK_EQUAL(SQLITE_OK, codes[i].get());
+  for (size_t i = 1; i < codes.size(); i++) LONGS_EQUAL(SQLITE_OK, codes[i].get());
   STRCMP_EQUAL("row 6", reader.value("SELECT x FROM t ORDER BY id DESC").c_str());
   for (auto& writer : writers) STRCMP_EQUAL("7", writer->value("SELECT count(*) FROM t").c_str());
 }
@@ -48,7 +48,7 @@ TEST(Pipeline, A1_what_was_overwritten_takes_all_that_depended_on_it_and_nobody_
     codes.push_back(propose(*writers.back(), "INSERT INTO t(x) VALUES('lost')"));
   }
   overwrite();
-  for (std::future<int>& code : codes) CHECK_EQUAL(kNotCommitted, code.get());
+  for (std::future<int>& code : codes) LONGS_EQUAL(kNotCommitted, code.get());
   // Frame numbers come again with other pages [B11].
   writers[3]->run("INSERT INTO t(x) VALUES('kept')");
   for (auto& writer : writers) {
@@ -65,8 +65,8 @@ TEST(Pipeline, the_next_leader_may_have_them_and_then_each_is_told_so) {
   std::future<int> second = propose(other, "INSERT INTO t(x) VALUES('b')");
   node->cluster().lose_leadership(true);
   node->cluster().resume();
-  CHECK_EQUAL(SQLITE_OK, first.get());
-  CHECK_EQUAL(SQLITE_OK, second.get());
+  LONGS_EQUAL(SQLITE_OK, first.get());
+  LONGS_EQUAL(SQLITE_OK, second.get());
   STRCMP_EQUAL("a,b", one.value("SELECT group_concat(x) FROM t WHERE id > 1").c_str());
   node->cluster().gain_leadership();
   one.run("INSERT INTO t(x) VALUES('c')");
@@ -81,7 +81,7 @@ TEST(Pipeline, A1_iii_a_transaction_on_a_lost_tip_can_only_end) {
   other.run("PRAGMA cache_size = 0; BEGIN IMMEDIATE");
   STRCMP_EQUAL("2", other.value("SELECT count(*) FROM t").c_str());
   overwrite();
-  CHECK_EQUAL(kNotCommitted, lost.get());
+  LONGS_EQUAL(kNotCommitted, lost.get());
   one.run("INSERT INTO t(x) VALUES('new')");  // takes the place of the row that `other` has read
   const int code = other.attempt("INSERT INTO t(x) VALUES('on it'); COMMIT");
   CHECK_EQUAL(kNotCommitted, code);
@@ -103,10 +103,10 @@ TEST(Pipeline, B15_V_A4_a_rollback_waits_until_what_was_read_is_true) {
   Sql third(*node);
   std::future<int> next = propose(third, "INSERT INTO t(x) VALUES('later')");
   node->cluster().commit_one();
-  CHECK_EQUAL(SQLITE_OK, rollback.get());
+  LONGS_EQUAL(SQLITE_OK, rollback.get());
   node->cluster().resume();
-  CHECK_EQUAL(SQLITE_OK, first.get());
-  CHECK_EQUAL(SQLITE_OK, next.get());
+  LONGS_EQUAL(SQLITE_OK, first.get());
+  LONGS_EQUAL(SQLITE_OK, next.get());
 }
 
 TEST(Pipeline, B15_V_A4_a_constraint_that_fails_on_a_row_under_way_fails_when_the_row_is_committed) {
@@ -118,8 +118,8 @@ TEST(Pipeline, B15_V_A4_a_constraint_that_fails_on_a_row_under_way_fails_when_th
       std::async(std::launch::async, [&] { return other.attempt("INSERT INTO t VALUES(7, 'yours')"); });
   CHECK_TRUE(is_waiting(refused));
   node->cluster().resume();
-  CHECK_EQUAL(SQLITE_OK, first.get());
-  CHECK_EQUAL(SQLITE_CONSTRAINT_PRIMARYKEY, refused.get());
+  LONGS_EQUAL(SQLITE_OK, first.get());
+  LONGS_EQUAL(SQLITE_CONSTRAINT_PRIMARYKEY, refused.get());
 }
 
 TEST(Pipeline, A7_a_commit_without_changes_waits_for_what_it_read_and_for_the_leadership) {
@@ -127,23 +127,23 @@ TEST(Pipeline, A7_a_commit_without_changes_waits_for_what_it_read_and_for_the_le
   Sql one(*node);
   Sql other(*node);
   std::future<int> first = propose(one, "INSERT INTO t(x) VALUES('soon')");
-  auto query = std::async(std::launch::async,
-                          [&] { return other.attempt("BEGIN IMMEDIATE; SELECT count(*) FROM t; COMMIT"); });
+  other.run("BEGIN IMMEDIATE; SELECT count(*) FROM t");
+  auto query = std::async(std::launch::async, [&] { return other.attempt("COMMIT"); });
   CHECK_TRUE(is_waiting(query));
   const size_t confirmations = node->cluster().confirmations();
   node->cluster().resume();
-  CHECK_EQUAL(SQLITE_OK, first.get());
-  CHECK_EQUAL(SQLITE_OK, query.get());
+  LONGS_EQUAL(SQLITE_OK, first.get());
+  LONGS_EQUAL(SQLITE_OK, query.get());
   CHECK(node->cluster().confirmations() > confirmations);
   // COMMIT fails if what it has read is never committed.
   node->cluster().pause();
   first = propose(one, "INSERT INTO t(x) VALUES('lost')");
-  query = std::async(std::launch::async,
-                     [&] { return other.attempt("BEGIN IMMEDIATE; SELECT count(*) FROM t; COMMIT"); });
+  other.run("BEGIN IMMEDIATE; SELECT count(*) FROM t");
+  query = std::async(std::launch::async, [&] { return other.attempt("COMMIT"); });
   CHECK_TRUE(is_waiting(query));
   overwrite();
-  CHECK_EQUAL(kNotCommitted, first.get());
-  CHECK_EQUAL(kNotCommitted, query.get());
+  LONGS_EQUAL(kNotCommitted, first.get());
+  LONGS_EQUAL(kNotCommitted, query.get());
 }
 
 TEST(Pipeline, A7_a_commit_without_changes_fails_if_what_it_read_was_refused_though_this_node_leads_on) {
@@ -157,8 +157,8 @@ TEST(Pipeline, A7_a_commit_without_changes_fails_if_what_it_read_was_refused_tho
   reader.run("BEGIN IMMEDIATE");
   STRCMP_EQUAL("3", reader.value("SELECT count(*) FROM t").c_str());
   node->cluster().resume();
-  CHECK_EQUAL(SQLITE_OK, first.get());
-  CHECK_EQUAL(kNotCommitted, refused.get());
+  LONGS_EQUAL(SQLITE_OK, first.get());
+  LONGS_EQUAL(kNotCommitted, refused.get());
   CHECK_EQUAL(kNotCommitted, reader.attempt("COMMIT"));
   STRCMP_EQUAL("2", reader.value("SELECT count(*) FROM t").c_str());
 }
@@ -174,7 +174,7 @@ TEST(Pipeline, A10_a_select_after_an_insert_that_gave_up_sees_committed_rows_onl
   CHECK_EQUAL(SQLITE_BUSY, other.attempt("INSERT INTO t(x) VALUES('refused')"));
   STRCMP_EQUAL("1", other.value("SELECT count(*) FROM t").c_str());
   node->cluster().resume();
-  CHECK_EQUAL(SQLITE_OK, first.get());
+  LONGS_EQUAL(SQLITE_OK, first.get());
 }
 
 TEST(Pipeline, B14_a_transaction_over_two_databases_leaves_both_tips_together) {
@@ -187,8 +187,8 @@ TEST(Pipeline, B14_a_transaction_over_two_databases_leaves_both_tips_together) {
   Sql two(*node, "other.db");
   std::future<int> on_it = propose(two, "INSERT INTO u SELECT count(*) FROM u");
   overwrite();
-  CHECK_EQUAL(kNotCommitted, both.get());
-  CHECK_EQUAL(kNotCommitted, on_it.get());
+  LONGS_EQUAL(kNotCommitted, both.get());
+  LONGS_EQUAL(kNotCommitted, on_it.get());
   STRCMP_EQUAL("0", two.value("SELECT count(*) FROM u").c_str());
   STRCMP_EQUAL("1", one.value("SELECT count(*) FROM t").c_str());
 }
@@ -201,9 +201,9 @@ TEST(Pipeline, a_refused_proposal_takes_only_what_depends_on_it) {
   std::future<int> refused = propose(sqls[1], "INSERT INTO t(x) VALUES('b')");
   std::future<int> on_it = propose(sqls[2], "INSERT INTO t(x) VALUES('c')");
   node->cluster().resume();
-  CHECK_EQUAL(SQLITE_OK, first.get());
-  CHECK_EQUAL(kNotCommitted, refused.get());
-  CHECK_EQUAL(kNotCommitted, on_it.get());
+  LONGS_EQUAL(SQLITE_OK, first.get());
+  LONGS_EQUAL(kNotCommitted, refused.get());
+  LONGS_EQUAL(kNotCommitted, on_it.get());
   sqls[2].run("INSERT INTO t(x) VALUES('c')");
   STRCMP_EQUAL("a,c", sqls[1].value("SELECT group_concat(x) FROM t WHERE id > 1").c_str());
 }
@@ -251,7 +251,7 @@ TEST(Pipeline, B11_who_only_read_what_was_discarded_sees_what_came_in_its_place)
   other.run("BEGIN IMMEDIATE");
   STRCMP_EQUAL("lost", other.value("SELECT x FROM t WHERE id = 2").c_str());
   overwrite();
-  CHECK_EQUAL(kNotCommitted, lost.get());
+  LONGS_EQUAL(kNotCommitted, lost.get());
   other.run("ROLLBACK");
   one.run("INSERT INTO t(x) VALUES('kept')");  // has as many frames, so they get the same numbers
   STRCMP_EQUAL("kept", other.value("SELECT x FROM t WHERE id = 2").c_str());
@@ -275,8 +275,8 @@ TEST(Pipeline, what_a_transaction_only_read_of_another_database_is_committed_bef
   });
   is_waiting(code);
   node->cluster().resume();
-  CHECK_EQUAL(SQLITE_OK, first.get());
-  CHECK_EQUAL(kNotCommitted, refused.get());
+  LONGS_EQUAL(SQLITE_OK, first.get());
+  LONGS_EQUAL(kNotCommitted, refused.get());
   const int found = code.get();
   CHECK_EQUAL(kNotCommitted, found);
   STRCMP_EQUAL("1", one.value("SELECT count(*) FROM t").c_str());
@@ -297,7 +297,7 @@ TEST(Pipeline, V_A2_a_doomed_transaction_reads_no_mixture_of_two_states) {
   other.run("BEGIN IMMEDIATE");
   STRCMP_EQUAL("old", other.value("SELECT x FROM big WHERE id = 1").c_str());
   overwrite();
-  CHECK_EQUAL(kNotCommitted, lost.get());
+  LONGS_EQUAL(kNotCommitted, lost.get());
   third.run("UPDATE big SET x = 'new' WHERE id = 40");
   node->checkpoint();
   const std::string found = other.value("SELECT x FROM big WHERE id = 40");
@@ -317,8 +317,8 @@ TEST(Pipeline, B1_a_deferred_transaction_waits_long_enough_for_a_majority_far_aw
   auto again = std::async(std::launch::async, [&] { return other.attempt(is_deferred); });
   for (int i = 0; i < 10; i++) CHECK_TRUE(is_waiting(again));
   node->cluster().resume();
-  CHECK_EQUAL(SQLITE_OK, first.get());
-  CHECK_EQUAL(SQLITE_OK, again.get());
+  LONGS_EQUAL(SQLITE_OK, first.get());
+  LONGS_EQUAL(SQLITE_OK, again.get());
   STRCMP_EQUAL("2", one.value("SELECT x FROM t ORDER BY id DESC").c_str());
 }
 
@@ -333,6 +333,6 @@ TEST(Pipeline, a_database_that_is_held_and_not_changed_holds_nobody_up) {
     codes.push_back(propose(sql, "BEGIN IMMEDIATE; INSERT INTO t(x) SELECT count(*) FROM t; COMMIT"));
   }
   node->cluster().resume();
-  for (std::future<int>& code : codes) CHECK_EQUAL(SQLITE_OK, code.get());
+  for (std::future<int>& code : codes) LONGS_EQUAL(SQLITE_OK, code.get());
   STRCMP_EQUAL("committed,1,2,3", sqls[0].value("SELECT group_concat(x) FROM t").c_str());
 }

@@ -298,7 +298,7 @@ TEST(CommitValidation, P10_a_transaction_fails_if_the_tip_under_it_is_discarded)
   std::future<int> growth = propose(*other, "INSERT INTO log VALUES(zeroblob(20000))");
   mine->run("UPDATE t SET x = 'lost'");
   overwrite();
-  CHECK_EQUAL(kNotCommitted, growth.get());
+  LONGS_EQUAL(kNotCommitted, growth.get());
   check_commit_is_refused();
   STRCMP_EQUAL("old", mine->value("SELECT x FROM t").c_str());
   check_intact(mine.get());

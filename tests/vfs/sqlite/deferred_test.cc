@@ -23,7 +23,7 @@ TEST(Deferred, P1_what_nobody_changed_is_read_at_once_and_what_is_under_way_when
   node->cluster().resume();
   STRCMP_EQUAL("new", seen.get().c_str());
   STRCMP_EQUAL("new", plain.value("SELECT x FROM t").c_str());
-  CHECK_EQUAL(SQLITE_OK, first.get());
+  LONGS_EQUAL(SQLITE_OK, first.get());
   other.run("UPDATE t SET x = x || 'er'; COMMIT");
   STRCMP_EQUAL("newer", plain.value("SELECT x FROM t").c_str());
 }
@@ -35,8 +35,8 @@ TEST(Deferred, B1_those_that_touch_other_pages_are_under_way_together) {
   std::future<int> second = propose(sqls[1], "BEGIN; SELECT x FROM u; UPDATE u SET x = 'b'; COMMIT");
   CHECK_TRUE(is_waiting(first));
   node->cluster().resume();
-  CHECK_EQUAL(SQLITE_OK, first.get());
-  CHECK_EQUAL(SQLITE_OK, second.get());
+  LONGS_EQUAL(SQLITE_OK, first.get());
+  LONGS_EQUAL(SQLITE_OK, second.get());
   STRCMP_EQUAL("a|b\n", sqls[0].rows("SELECT t.x, u.x FROM t, u").c_str());
 }
 
@@ -51,7 +51,7 @@ TEST(Deferred, P3_what_is_discarded_is_never_seen_and_its_reader_continues_with_
   std::future<std::string> seen = read_async(other, "SELECT x FROM t");
   CHECK_TRUE(is_waiting(seen));
   overwrite();
-  CHECK_EQUAL(kNotCommitted, lost.get());
+  LONGS_EQUAL(kNotCommitted, lost.get());
   STRCMP_EQUAL("old", seen.get().c_str());
   one.run("UPDATE t SET x = 'kept'");
   one.run("UPDATE u SET x = 'kept'");
@@ -71,7 +71,7 @@ TEST(Deferred, P4_without_a_majority_the_committed_state_is_read_after_a_while) 
   STRCMP_EQUAL("old|other\n", other.rows("SELECT t.x, u.x FROM t, u").c_str());
   other.run("COMMIT");
   node->cluster().resume();
-  CHECK_EQUAL(SQLITE_OK, first.get());
+  LONGS_EQUAL(SQLITE_OK, first.get());
   STRCMP_EQUAL("soon", other.value("SELECT x FROM t").c_str());
 }
 
@@ -86,7 +86,7 @@ TEST(Deferred, P2_what_the_cache_has_of_a_transaction_that_could_see_it_is_not_s
   std::future<std::string> seen = read_async(other, "SELECT x FROM t");
   CHECK_TRUE(is_waiting(seen));
   overwrite();
-  CHECK_EQUAL(kNotCommitted, first.get());
+  LONGS_EQUAL(kNotCommitted, first.get());
   STRCMP_EQUAL("old", seen.get().c_str());
 }
 
@@ -100,7 +100,7 @@ TEST(Deferred, P1_the_size_of_the_database_is_a_committed_one) {
   std::future<std::string> seen = read_async(other, "PRAGMA page_count");
   CHECK_TRUE(is_waiting(seen));
   overwrite();
-  CHECK_EQUAL(kNotCommitted, first.get());
+  LONGS_EQUAL(kNotCommitted, first.get());
   STRCMP_EQUAL(before.c_str(), seen.get().c_str());
 }
 
@@ -129,7 +129,7 @@ TEST(Deferred, P18_the_frames_of_a_tip_that_was_shown_before_are_not_taken_for_i
   other.run("BEGIN IMMEDIATE; SELECT x FROM t; ROLLBACK; BEGIN");  // its wait has timed out
   STRCMP_EQUAL("other", other.value("SELECT min(x) FROM u").c_str());
   node->cluster().resume();
-  CHECK_EQUAL(SQLITE_OK, first.get());
+  LONGS_EQUAL(SQLITE_OK, first.get());
   other.run("UPDATE u SET x = 'mine'; COMMIT");
   STRCMP_EQUAL("new|mine\n", other.rows("SELECT t.x, u.x FROM t, u").c_str());
   STRCMP_EQUAL("new|mine\n", one.rows("SELECT t.x, u.x FROM t, u").c_str());
@@ -254,7 +254,7 @@ TEST(Deferred, P10_A1_iii_what_depends_on_a_lost_tip_since_it_writes_can_only_en
   std::future<int> lost = propose(one, "UPDATE u SET x = 'lost'");
   other.run("UPDATE t SET x = 'on it'");
   overwrite();
-  CHECK_EQUAL(kNotCommitted, lost.get());
+  LONGS_EQUAL(kNotCommitted, lost.get());
   CHECK_EQUAL(kNotCommitted, other.attempt("SELECT x FROM u; COMMIT"));
   if (sqlite3_get_autocommit(other.handle()) == 0) other.run("ROLLBACK");
   STRCMP_EQUAL("old|other\n", other.rows("SELECT t.x, u.x FROM t, u").c_str());
@@ -269,8 +269,8 @@ TEST(Deferred, P6_a_commit_does_not_wait_for_the_tip_of_a_database_that_it_has_o
   std::future<int> first = propose(one, "UPDATE t SET x = 'new'");
   std::future<int> second = propose(other, "BEGIN; SELECT x FROM u; INSERT INTO m VALUES(1); COMMIT");
   node->cluster().resume();
-  CHECK_EQUAL(SQLITE_OK, first.get());
-  CHECK_EQUAL(SQLITE_OK, second.get());
+  LONGS_EQUAL(SQLITE_OK, first.get());
+  LONGS_EQUAL(SQLITE_OK, second.get());
 }
 
 TEST(Deferred, P8_pages_of_earlier_transactions_are_no_conflict_for_one_that_thinks_long) {

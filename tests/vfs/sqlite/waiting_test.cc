@@ -102,7 +102,7 @@ TEST_GROUP(Waiting) {
     auto write = std::async(std::launch::async, [&] { return writer.attempt("INSERT INTO t(x) VALUES(1)"); });
     while (!node->databases().app_threads().are_concurrent()) reader.value("SELECT count(*) FROM t");
     holder.run("COMMIT");
-    CHECK_EQUAL(SQLITE_OK, write.get());
+    LONGS_EQUAL(SQLITE_OK, write.get());
   }
 };
 
@@ -139,7 +139,7 @@ TEST(Waiting, V_B1_a_waiter_gets_the_lock_when_the_holder_ends) {
         std::async(std::launch::async, [&] { return other.attempt("INSERT INTO t(x) VALUES(2)"); });
     wait_for_waiters(1);
     holder.run(end);
-    CHECK_EQUAL(SQLITE_OK, code.get());
+    LONGS_EQUAL(SQLITE_OK, code.get());
   }
 }
 
@@ -219,7 +219,7 @@ TEST(Waiting, B1_a_deferred_transaction_waits_where_others_were_seen_to_run) {
   std::this_thread::sleep_for(
       5 * kLockTimings.concurrency_trial);  // the application is busy between two statements
   holder.run("COMMIT");
-  CHECK_EQUAL(SQLITE_OK, deferred_result.get());
+  LONGS_EQUAL(SQLITE_OK, deferred_result.get());
 }
 
 TEST(Waiting, P17_the_last_thread_that_could_end_the_transaction_gives_up) {
@@ -303,7 +303,7 @@ TEST(Waiting, B1_the_lock_is_kept_for_as_long_as_others_took_to_write) {
   wait_for_waiters(1);
   std::this_thread::sleep_for(kLockTimings.deferred_reservation * 3 / 2);
   CHECK_EQUAL(SQLITE_OK, sql.attempt("INSERT INTO t(x) VALUES(3); COMMIT"));
-  CHECK_EQUAL(SQLITE_OK, other.get());
+  LONGS_EQUAL(SQLITE_OK, other.get());
 }
 
 TEST(Waiting, V_B3_a_plain_begin_whose_first_statement_writes_waits_like_autocommit) {
@@ -314,7 +314,7 @@ TEST(Waiting, V_B3_a_plain_begin_whose_first_statement_writes_waits_like_autocom
       std::launch::async, [&] { return other.attempt("BEGIN; INSERT INTO t(x) VALUES(2); COMMIT"); });
   wait_for_waiters(1);
   holder.run("COMMIT");
-  CHECK_EQUAL(SQLITE_OK, code.get());
+  LONGS_EQUAL(SQLITE_OK, code.get());
   STRCMP_EQUAL("2", other.value("SELECT count(*) FROM t").c_str());
 }
 
@@ -512,7 +512,7 @@ TEST(Waiting, a_write_learns_at_once_that_another_node_leads_or_that_nobody_has_
   node->cluster().set_node_state(NodeState::kLeaderless);
   auto waiting = std::async(std::launch::async, [&] { return sql.attempt("INSERT INTO t(x) VALUES(1)"); });
   node->cluster().set_node_state(NodeState::kFollower);
-  CHECK_EQUAL(kNotLeader, waiting.get());
+  LONGS_EQUAL(kNotLeader, waiting.get());
   node->cluster().set_node_state(NodeState::kLeaderless);
   // The first attempt waits for a leader until the timeout. SQLite's further attempts do not wait again.
   sql.busy_timeout(200);
@@ -575,7 +575,7 @@ TEST(Waiting, A10_a_select_after_a_refused_insert_sees_committed_rows_only) {
   node->cluster().wait_proposed(before + 1);
   STRCMP_EQUAL("1", other.value("SELECT count(*) FROM t").c_str());
   node->cluster().resume();
-  CHECK_EQUAL(SQLITE_OK, code.get());
+  LONGS_EQUAL(SQLITE_OK, code.get());
   STRCMP_EQUAL("2", other.value("SELECT count(*) FROM t").c_str());
 }
 
@@ -593,6 +593,6 @@ TEST(Waiting, lost_leadership_wakes_the_waiters_and_each_is_told) {
   }
   wait_for_waiters(3);
   node->cluster().lose_leadership(false);
-  for (std::future<int>& code : codes) CHECK_EQUAL(kNotLeader, code.get());
+  for (std::future<int>& code : codes) LONGS_EQUAL(kNotLeader, code.get());
   holder.run("ROLLBACK");
 }
