@@ -13,14 +13,18 @@ def table_names(path):
     return [name for name, in sqlite3.connect(path, timeout=100).execute("SELECT name FROM sqlite_master")]
 
 
+def read_rows(path):
+    return [x for x, in sqlite3.connect(path, timeout=100).execute("SELECT x FROM t")]
+
+
 class LateReservationsTest(ExistingDataTest):
     def test_an_earlier_member_reads_the_files_of_a_machine_that_was_left_out(self):
         self.make("n1/users.db", "old")
         self.make("n2/app.db", "app")
         self.program(child.enter, "file:n2/app.db?vfs=dqlite&timeout=60s")
         for name in ("n2", "n3"):
-            self.launch(name, database="", runs=table_names)  # a write would wait for n1
-        self.expect_rows(["t"], ["n2", "n3"])
+            self.launch(name, database="", runs=read_rows)  # a write would wait for n1
+        self.expect_rows(["app"], ["n2", "n3"])
 
         self.launch("n1", database="")
         self.expect_rows(["app"], ["n1"])
