@@ -439,16 +439,20 @@ int sleep_for(sqlite3_vfs*, int duration_us) {
 
 // Refuses a link that leads out of a node's directory to where no node is: an open would begin another cluster there.
 Status check_link(const std::string& name, const std::string& target) {
-  const auto belongs_to_node = [](const Path& path) {
-    return codec::is_in_subdirectory(path.name) || has_node(path.directory);
-  };
-  if (name == target || belongs_to_node(locate_with_environment(target))) return Status::ok();
-  if (const std::string directory = split_path(name).directory; has_node(directory)) {
+  if (name == target || normal_path(name) == target) return Status::ok();
+
+  // The target is examined last. Both paths may lead to one directory, in which another process is creating the node.
+  const std::string directory = split_path(name).directory;
+  const bool is_next_to_node = has_node(directory);
+  const Path meant = locate_with_environment(normal_path(name));
+  const Path reached = locate_with_environment(target);
+  if (codec::is_in_subdirectory(reached.name) || has_node(reached.directory)) return Status::ok();
+
+  if (is_next_to_node) {
     return {Code::kRefused,
             name + " is a symbolic link to " + target + ", but " + directory +
                 "/dqlite-node is still next to the link; move that directory next to the link's target"};
   }
-  const Path meant = locate_with_environment(normal_path(name));
   if (!codec::is_in_subdirectory(meant.name)) return Status::ok();
   return {Code::kRefused, name + " would not be replicated, because a symbolic link leads from " +
                               meant.directory + " to " + target + "; put the link's target in its place"};

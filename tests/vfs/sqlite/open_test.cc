@@ -315,3 +315,22 @@ TEST(Open, no_wal_or_shm_file_is_ever_made) {
   node->checkpoint();
   for (const char* suffix : {"-wal", "-shm", "-journal"}) CHECK_FALSE(there("app.db" + std::string(suffix)));
 }
+
+TEST(Open, a_path_is_accepted_while_another_process_creates_its_node) {
+  namespace fs = std::filesystem;
+  const fs::path data = plain.path() + "/data";
+  fs::create_directory(data);
+  fs::create_directory_symlink(data, plain.path() + "/link");
+  sqlite3_vfs* vfs = sqlite3_vfs_find("dqlite");
+  std::string resolved(static_cast<size_t>(vfs->mxPathname) + 1, '\0');
+
+  for (const std::string& path : {fs::relative(data / "app.db").string(), plain.path() + "/link/app.db"}) {
+    for (int round = 0; round < 100; round++) {
+      fs::remove(data / "dqlite-node");
+      const std::jthread creator([&] { fs::create_directory(data / "dqlite-node"); });
+      while (!fs::exists(data / "dqlite-node"))
+        LONGS_EQUAL(SQLITE_OK,
+                    vfs->xFullPathname(vfs, path.c_str(), vfs->mxPathname, resolved.data()) & 0xff);
+    }
+  }
+}
