@@ -188,7 +188,9 @@ void FakeReplicator::truncate_to_applied() {
 
 NodeState FakeReplicator::node_state() {
   std::lock_guard lock(mutex_);
-  return node_state_;
+  if (calls_in_election_ == 0 || calls_before_election_-- > 0) return node_state_;
+  calls_in_election_--;
+  return NodeState::kLeaderless;
 }
 
 Status FakeReplicator::bootstrap(bool adopted, Deadline) {
@@ -262,6 +264,7 @@ Status FakeReplicator::wait_caught_up(Deadline deadline) {
 
 Status FakeReplicator::wait_leader(Deadline deadline) {
   std::unique_lock lock(mutex_);
+  calls_in_election_ = 0;
   if (changed_.wait_until(lock, deadline, [&] { return node_state_ != NodeState::kLeaderless; }))
     return Status::ok();
   return {Code::kNoQuorum, "no leader is known"};
@@ -319,6 +322,12 @@ void FakeReplicator::set_node_state(NodeState node_state) {
   std::lock_guard lock(mutex_);
   node_state_ = node_state;
   changed_.notify_all();
+}
+
+void FakeReplicator::begin_election_after(int calls) {
+  std::lock_guard lock(mutex_);
+  calls_before_election_ = calls;
+  calls_in_election_ = 10;
 }
 
 void FakeReplicator::drop(uint64_t database) {

@@ -82,6 +82,8 @@ class FakeReplicator : public Replicator {
   void lose_leadership(bool keep);
   void gain_leadership();  // in a new term; returns when its first entry is committed
   void set_node_state(NodeState node_state);
+  // After `calls` more calls, node_state() reports kLeaderless ten times, or until wait_leader() is called.
+  void begin_election_after(int calls);
   void refuse_confirmation(bool refuse);
   // Runs `action` in the next read barrier, once. Commits of another node may arrive there.
   void at_barrier(std::function<Status()> action);
@@ -152,6 +154,8 @@ class FakeReplicator : public Replicator {
   std::vector<LogEntry> log_;          // log_[0] is entry 1
   std::map<uint64_t, Newest> newest_;  // for each database its newest entry, committed or not
   NodeState node_state_ = NodeState::kNew;
+  int calls_before_election_ = 0;
+  int calls_in_election_ = 0;
   uint64_t term_ = 0;
   uint64_t committed_ = 0;  // newest entry that the applier has begun
   uint64_t applied_ = 0;    // newest entry that it has completed

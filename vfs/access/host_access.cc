@@ -185,9 +185,12 @@ void HostAccess::expect_guests() {
   expects_guests_until_ = Clock::now() + timings().grace_for_guests;
 }
 
+bool HostAccess::can_lease(NodeState node_state) const {
+  return lease_client_ != nullptr && node_state == NodeState::kFollower;
+}
+
 bool HostAccess::can_write(bool may_lease) {
-  return leads_here() || (may_lease && lease_client_ != nullptr &&
-                          databases_.replicator().node_state() == NodeState::kFollower);
+  return leads_here() || (may_lease && can_lease(databases_.replicator().node_state()));
 }
 
 // A leader's grace period begins with its term, and a follower's with its first writer.
@@ -202,28 +205,34 @@ bool HostAccess::is_writable(bool may_lease) {
 
 Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler) {
   const std::chrono::milliseconds timeout(timeout_ms);
+  const Deadline begin = Clock::now();
   if (databases_.replicator().node_state() == NodeState::kNew) {
-    Status status = databases_.replicator().bootstrap(false, Clock::now() + timeout);
+    Status status = databases_.replicator().bootstrap(false, begin + timeout);
     // kNotLeader: another cluster misses a member at this node's address. It would not help to try again.
     if (!status)
       return status.code() == Code::kNotLeader ? status : Status(Code::kNoQuorum, status.message());
-  } else if (busy_handler) {
-    databases_.leadership().wait_for_leader(timeout, busy_handler);
   }
-  // The grace period affects liveness only, so a write that has waited for its whole timeout goes ahead.
-  if (!is_writable(may_lease) && can_write(may_lease))
-    databases_.leadership().failover_grace().wait(Clock::now() +
-                                                  std::max<Clock::duration>(timeout, timings().grace_period));
-  if (can_write(may_lease)) return Status::ok();
-  Status refusal = refuse_write();
-  // A leader may have appeared in between.
-  return can_write(may_lease) ? Status::ok() : refusal;
+
+  // The leader can change again while this thread waits for the end of the grace period.
+  Leadership& leadership = databases_.leadership();
+  for (;;) {
+    const bool has_found_leader = busy_handler && leadership.wait_for_leader(begin, timeout, busy_handler);
+    // The grace period affects liveness only, so a write that has waited for its whole timeout goes ahead.
+    if (!is_writable(may_lease) && can_write(may_lease))
+      leadership.failover_grace().wait(Clock::now() +
+                                       std::max<Clock::duration>(timeout, timings().grace_period));
+
+    const NodeState node_state = databases_.replicator().node_state();
+    if (leads_here() || (may_lease && can_lease(node_state))) return Status::ok();
+    const bool is_electing = node_state == NodeState::kLeaderless || node_state == NodeState::kLeader;
+    if (!has_found_leader || !is_electing) return refuse_write(node_state);
+  }
 }
 
 // Says why this node may not write.
-Status HostAccess::refuse_write() {
+Status HostAccess::refuse_write(NodeState node_state) {
   Replicator& replicator = databases_.replicator();
-  switch (replicator.node_state()) {
+  switch (node_state) {
     case NodeState::kFollower:
       return {Code::kNotLeader,
               "this node is not the leader; write on the leader, " + replicator.leader_address()};

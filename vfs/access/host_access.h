@@ -141,7 +141,8 @@ class HostAccess final : public NodeAccess {
   void update_file(const std::string& name, FileUpdate cause, int timeout_ms) override;
 
  private:
-  Status refuse_write();
+  [[nodiscard]] bool can_lease(NodeState node_state) const;
+  Status refuse_write(NodeState node_state);
   Status commit_anywhere(std::span<CommitPart> parts, const CommitTerms& terms);
   bool find_in_own_log(CommitPart& part, const CommitTerms& terms);
   Status commit_pages(std::span<CommitPart> parts, const CommitTerms& terms);

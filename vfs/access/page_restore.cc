@@ -21,8 +21,8 @@ constexpr std::chrono::milliseconds kRestoreLockPause{50};
 Result<WriteGrant> lock_for_restore(const DatabaseAccess& database, HeldWriteLock& lock, int timeout_ms) {
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
   for (;; std::this_thread::sleep_for(kRestoreLockPause)) {
-    DQLITE_TRY(database.node->become_writable(true, timeout_ms, {}));
-    Result<WriteGrant> grant = lock.acquire(deadline, timeout_ms);
+    const Status writable = database.node->become_writable(true, timeout_ms, {});
+    Result<WriteGrant> grant = writable.is_ok() ? lock.acquire(deadline, timeout_ms) : writable;
     if (grant.is_ok()) {
       (void)HeldSnapshot(*database.state);  // a guest moves to a new host only when it begins a snapshot
       if (database.state->wait_drained(deadline)) return grant;

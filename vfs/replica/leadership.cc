@@ -31,19 +31,23 @@ bool Leadership::may_lead_soon() {
   return write_term() == 0 && (node_state == NodeState::kLeaderless || node_state == NodeState::kLeader);
 }
 
-void Leadership::wait_for_leader(std::chrono::milliseconds timeout, const AppBusyHandler& busy_handler) {
-  if (!may_lead_soon()) return leaderless_.store(Deadline::min());
+bool Leadership::wait_for_leader(Deadline begin, std::chrono::milliseconds timeout,
+                                 const AppBusyHandler& busy_handler) {
+  if (!may_lead_soon()) {
+    leaderless_.store(Deadline::min());
+    return true;
+  }
   const Deadline now = Clock::now();
-  const Deadline deadline = first_of(leaderless_, now) + timeout;
+  const Deadline deadline = std::min(begin, first_of(leaderless_, now)) + timeout;
   await_leader(std::min(deadline, now + timings_.brief_wait));
   while (may_lead_soon() && Clock::now() < deadline && busy_handler()) {
   }
-  await_leader(deadline);
+  return await_leader(deadline);
 }
 
-void Leadership::await_leader(Deadline deadline) {
-  while (may_lead_soon() && Clock::now() < deadline) {
-    if (!replicator_->wait_leader(deadline)) return;
+bool Leadership::await_leader(Deadline deadline) {
+  while (may_lead_soon()) {
+    if (Clock::now() >= deadline || !replicator_->wait_leader(deadline)) return false;
     // If this node is the leader, it may write when the first entry of its term is applied, unless another
     // one takes over before.
     MutexLock lock(leading_);
@@ -51,6 +55,7 @@ void Leadership::await_leader(Deadline deadline) {
     while (may_lead_soon() && led_.wait_until(leading_, until)) {
     }
   }
+  return true;
 }
 
 void Leadership::follow(uint64_t term) {

@@ -28,11 +28,11 @@ class Leadership {
   // The term whose proposals this node may put on its tips as a follower, or 0: that of the last entry applied.
   [[nodiscard]] const std::atomic<uint64_t>& follow_term() const { return follow_term_; }
   // Lets a write wait while no leader is known, as after a restart or a failure: in its busy handler, and
-  // without one here. The time counts from the first write that waited, so those that come later learn at
-  // once that nobody leads.
-  void wait_for_leader(std::chrono::milliseconds timeout, const AppBusyHandler& busy_handler);
-  // Waits until this node may write, or another one leads.
-  void await_leader(Deadline deadline);
+  // without one here. The time counts from `begin`, or from an earlier write that waited, so those that come
+  // later learn at once that nobody leads. Returns false if the wait has failed.
+  bool wait_for_leader(Deadline begin, std::chrono::milliseconds timeout, const AppBusyHandler& busy_handler);
+  // Waits until this node may write, or another one leads. Returns false if the wait has failed.
+  bool await_leader(Deadline deadline);
   // Waits after a restart until this node knows as much as it had acknowledged before, for at most `timeout`
   // [A2]. While nobody leads, that time is granted once and not to every caller, since SQLite repeats a
   // refused statement as long as its busy handler likes. True if there was a wait, and it timed out.

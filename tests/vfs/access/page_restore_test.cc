@@ -62,6 +62,14 @@ TEST_GROUP_BASE(PageRestore, HostAndGuest) {
   }
 };
 
+TEST(PageRestore, a_restore_waits_for_an_election) {
+  back_up();
+  own.run(kRaise);
+  follower.replicator().begin_election_after(0);
+  restore(follower.node().access());
+  check_restored();
+}
+
 TEST(PageRestore, only_the_pages_that_differ_become_frames) {
   own.fill("large", 200);
   for (NodeAccess* node : nodes()) {

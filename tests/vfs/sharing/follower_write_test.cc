@@ -321,6 +321,23 @@ TEST(FollowerWrite, the_transaction_of_a_guest_outlives_its_host_while_others_wa
   LONGS_EQUAL(102, own.number(kCounter));
 }
 
+// SQLite would hide a refusal by retrying, unless the transaction has read.
+TEST(FollowerWrite, a_write_waits_for_an_election_that_begins_in_the_grace_period) {
+  cluster.timings->grace_period = std::chrono::milliseconds(10);
+  for (Process* process : both()) {
+    Session sql(*process);
+    for (int calls = 0; calls < 10; calls++) {
+      // A new statement is not predicted to write, and so does not take the lock before it reads.
+      sql.run("BEGIN; SELECT v AS " + std::string(static_cast<size_t>(calls) + 1, 'v') + " FROM counter");
+      follower.node().databases().leadership().failover_grace().begin(Clock::now());
+      follower.replicator().begin_election_after(calls);
+      LONGS_EQUAL(SQLITE_OK, sql.attempt(kRaise));
+      sql.run("COMMIT");
+    }
+  }
+  LONGS_EQUAL(21, own.number(kCounter));
+}
+
 TEST(FollowerWrite, the_lease_of_a_guest_expires_if_its_machine_does_not_return) {
   cluster.timings->grace_for_lease = std::chrono::milliseconds(20);
   Session sql(far_guest);
