@@ -9,11 +9,6 @@
 namespace dqlite::vfs {
 namespace {
 
-int milliseconds_until(Deadline deadline) {
-  const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now());
-  return static_cast<int>(std::max<int64_t>(left.count(), 0));
-}
-
 bool is_open(LinkPool& links, const std::weak_ptr<Link>& watched) {
   const std::shared_ptr<Link> link = watched.lock();
   return link != nullptr && links.is_current(*link) && !link->wait_ended(Clock::now());

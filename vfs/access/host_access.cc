@@ -216,16 +216,15 @@ Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHan
   // The leader can change again while this thread waits for the end of the grace period.
   Leadership& leadership = databases_.leadership();
   for (;;) {
-    const bool has_found_leader = busy_handler && leadership.wait_for_leader(begin, timeout, busy_handler);
+    const bool may_wait_again = busy_handler && leadership.wait_for_leader(begin, timeout, busy_handler);
     // The grace period affects liveness only, so a write that has waited for its whole timeout goes ahead.
     if (!is_writable(may_lease) && can_write(may_lease))
-      leadership.failover_grace().wait(Clock::now() +
-                                       std::max<Clock::duration>(timeout, timings().grace_period));
+      leadership.failover_grace().wait(
+          std::max(begin + timeout, Clock::now() + timings().grace_period.load()));
 
     const NodeState node_state = databases_.replicator().node_state();
     if (leads_here() || (may_lease && can_lease(node_state))) return Status::ok();
-    const bool is_electing = node_state == NodeState::kLeaderless || node_state == NodeState::kLeader;
-    if (!has_found_leader || !is_electing) return refuse_write(node_state);
+    if (!may_wait_again || !Leadership::may_lead(node_state)) return refuse_write(node_state);
   }
 }
 

@@ -20,9 +20,10 @@ constexpr std::chrono::milliseconds kRestoreLockPause{50};
 // An election or a change of the host makes the request fail for a moment.
 Result<WriteGrant> lock_for_restore(const DatabaseAccess& database, HeldWriteLock& lock, int timeout_ms) {
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
+  const auto gives_up = [] { return false; };  // any busy handler enables the wait for a leader
   for (;; std::this_thread::sleep_for(kRestoreLockPause)) {
-    const Status writable = database.node->become_writable(true, timeout_ms, {});
-    Result<WriteGrant> grant = writable.is_ok() ? lock.acquire(deadline, timeout_ms) : writable;
+    DQLITE_TRY(database.node->become_writable(true, milliseconds_until(deadline), gives_up));
+    Result<WriteGrant> grant = lock.acquire(deadline, timeout_ms);
     if (grant.is_ok()) {
       (void)HeldSnapshot(*database.state);  // a guest moves to a new host only when it begins a snapshot
       if (database.state->wait_drained(deadline)) return grant;

@@ -9,6 +9,7 @@
 // ends with its last connection or lease.
 #pragma once
 
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <vector>
@@ -81,5 +82,11 @@ struct CommitTerms {
   uint64_t named_after = 0;
   codec::Fence fence{};  // of the program that commits
 };
+
+// Returns the `timeout_ms` that ends at `deadline`.
+inline int milliseconds_until(Deadline deadline) {
+  const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now());
+  return static_cast<int>(std::max<int64_t>(left.count(), 0));
+}
 
 }  // namespace dqlite::vfs

@@ -28,7 +28,7 @@ bool Leadership::wait_timed_out(std::chrono::milliseconds timeout) {
 
 bool Leadership::may_lead_soon() {
   const NodeState node_state = replicator_->node_state();
-  return write_term() == 0 && (node_state == NodeState::kLeaderless || node_state == NodeState::kLeader);
+  return write_term() == 0 && may_lead(node_state);
 }
 
 bool Leadership::wait_for_leader(Deadline begin, std::chrono::milliseconds timeout,

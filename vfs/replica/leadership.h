@@ -27,11 +27,15 @@ class Leadership {
   [[nodiscard]] const std::atomic<uint64_t>& write_term() const { return write_term_; }
   // The term whose proposals this node may put on its tips as a follower, or 0: that of the last entry applied.
   [[nodiscard]] const std::atomic<uint64_t>& follow_term() const { return follow_term_; }
+  // True in the states in which a write without a write term waits. A new leader must first apply an entry of its term.
+  static bool may_lead(NodeState node_state) {
+    return node_state == NodeState::kLeaderless || node_state == NodeState::kLeader;
+  }
   // Lets a write wait while no leader is known, as after a restart or a failure: in its busy handler, and
   // without one here. The time counts from `begin`, or from an earlier write that waited, so those that come
-  // later learn at once that nobody leads. Returns false if the wait has failed.
+  // later learn at once that nobody leads. The result is that of `await_leader`.
   bool wait_for_leader(Deadline begin, std::chrono::milliseconds timeout, const AppBusyHandler& busy_handler);
-  // Waits until this node may write, or another one leads. Returns false if the wait has failed.
+  // Waits until this node may write, or `may_lead` is false. Returns false at `deadline`, or if Raft is not running.
   bool await_leader(Deadline deadline);
   // Waits after a restart until this node knows as much as it had acknowledged before, for at most `timeout`
   // [A2]. While nobody leads, that time is granted once and not to every caller, since SQLite repeats a

@@ -138,11 +138,11 @@ Status LeaseSession::become_writable(LeasedLock& leased, const sharing::Acquire&
     node.await_leader(Clock::now() + databases_.timings().queue_report);
     return report_waiting(databases_.replicator().why_no_leader());
   };
-  const bool has_found_leader = databases_.leadership().wait_for_leader(
-      Clock::now(), std::chrono::milliseconds(request.timeout_ms), busy_handler);
+  const Deadline begin = Clock::now();
+  const std::chrono::milliseconds timeout(request.timeout_ms);
+  databases_.leadership().wait_for_leader(begin, timeout, busy_handler);
   if (may_write()) return Status::ok();
-  return node.become_writable(true, static_cast<int>(request.timeout_ms),
-                              has_found_leader ? busy_handler : NodeAccess::BusyHandler());
+  return node.become_writable(true, milliseconds_until(begin + timeout), busy_handler);
 }
 
 // A follower is granted the lease at once if it can be sent the proposals on the tip, and otherwise when they are

@@ -328,9 +328,10 @@ TEST(Open, a_path_is_accepted_while_another_process_creates_its_node) {
     for (int round = 0; round < 100; round++) {
       fs::remove(data / "dqlite-node");
       const std::jthread creator([&] { fs::create_directory(data / "dqlite-node"); });
-      while (!fs::exists(data / "dqlite-node"))
+      do {
         LONGS_EQUAL(SQLITE_OK,
                     vfs->xFullPathname(vfs, path.c_str(), vfs->mxPathname, resolved.data()) & 0xff);
+      } while (!fs::exists(data / "dqlite-node"));
     }
   }
 }

@@ -520,6 +520,15 @@ TEST(Waiting, a_write_learns_at_once_that_another_node_leads_or_that_nobody_has_
   CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
 }
 
+TEST(Waiting, a_second_election_does_not_extend_the_timeout_of_a_write) {
+  node->cluster().lose_leadership(true);
+  node->cluster().wait_idle();
+  node->cluster().begin_election_after(0);  // would end as soon as somebody waits for it
+  const std::chrono::seconds timeout(10);
+  CHECK_FALSE(
+      node->databases().leadership().wait_for_leader(Clock::now() - timeout, timeout, [] { return true; }));
+}
+
 TEST(Waiting, the_log_has_one_line_for_each_write_that_waits) {
   Sql sql(*node, "app.db", "&timeout=1");
   int calls = 0;
