@@ -271,8 +271,11 @@ Status Target::check_name(Database which, bool& is_new) {
   if (!names) return may_go_without_names(names.status()) ? Status::ok() : names.status();
   if (std::ranges::any_of(*names, [&name](const std::string& each) { return is_listed_as(name, each); }))
     return Status::ok();
-  if (which == Database::kOnlyOrNew && names->empty()) {
-    is_new = has_leader();
+  if (names->empty()) {
+    if (!has_leader())
+      return {Code::kNotFound,
+              "this node has no database " + name + ", and no leader is known; see dqlite-ctl status"};
+    is_new = which == Database::kOnlyOrNew;
     if (is_new) return Status::ok();
   }
   const std::string nearest = nearest_name(name, *names);

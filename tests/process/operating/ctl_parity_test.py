@@ -191,6 +191,10 @@ class WithoutDatabaseTest(ControllingTest):
         self.assertIn("single-node cluster", self.ctl("recover", "--yes", *here))
         self.assertEqual(["dqlite-node"], os.listdir(self.directory / "n1"))
 
+    def test_a_joining_node_does_not_claim_that_the_cluster_is_empty(self):
+        self.start_node("n1", "--join", self.addresses["n2"])
+        self.assertIn("this node has no database app.db, and no leader is known", self.ctl("sql", "SELECT 1", *self.here("n1"), code=1))
+
     def test_sql_creates_the_first_database(self):
         for name, place in (("n1", self.here("n1")), ("n2", self.there("n2", "/app.db"))):
             self.start_node(name)
