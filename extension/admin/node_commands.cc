@@ -36,6 +36,8 @@ Result<SqlRows> join_cluster(LocalNode& node, const CommandCall& call) {
 }
 
 Result<SqlRows> found_without_missing(LocalNode& node, const CommandCall& call) {
+  DQLITE_TRY(node.opener().await_expected_join(call.timeout_ms));
+
   // A choice between files leaves no machine out, so the first commit still waits for the voters.
   const raft::NodeStatus status = node.consensus().status();
   if (status.node_state == raft::NodeState::kJoining && !status.lacks_founders &&

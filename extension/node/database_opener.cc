@@ -15,13 +15,15 @@
 
 namespace dqlite::extension {
 
-DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::string adoption_refusal)
+DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::string adoption_refusal,
+                               bool expects_join)
     : node_(node),
       databases_(node.databases()),
       consensus_(node.consensus()),
       bootstrap_(node.cluster_bootstrap()),
       adoption_refusal_(std::move(adoption_refusal)),
       has_created_node_(plan.creates_node),
+      expects_join_(expects_join),
       restore_(plan.may_be_provisional ? Restore::kUnmarked : Restore::kFinal),
       adopter_(
           node.access(),
@@ -45,6 +47,25 @@ void DatabaseOpener::stop() {
 
 Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
   const int timeout_ms = request.parameters.timeout_ms.value_or(node_.timeout_ms());
+  if (!request.parameters.join && request.path.name != vfs::kNodeOnly)
+    DQLITE_TRY(await_expected_join(timeout_ms));
+
+  Status opened = open_now(request, create, timeout_ms);
+  if (request.parameters.join) expects_join_ = false;
+  return opened;
+}
+
+Status DatabaseOpener::await_expected_join(int timeout_ms) {
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
+  for (Backoff backoff; expects_join_ && consensus_.node_state() == raft::NodeState::kNew;) {
+    if (!backoff.pause(deadline))
+      return {Code::kTimeout,
+              "this node is starting and has not begun its join yet; retry, or raise the timeout"};
+  }
+  return Status::ok();
+}
+
+Status DatabaseOpener::open_now(const vfs::OpenRequest& request, bool create, int timeout_ms) {
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
   DQLITE_TRY(node_.file_survey().before_open(request.path.name));
   DQLITE_TRY(maybe_restore(request));

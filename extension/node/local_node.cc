@@ -124,7 +124,7 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
   founding_gate_->begin(*consensus_);
   log_start();
 
-  start_access(plan, opened.refusal);
+  start_access(plan, opened.refusal, takes_over);
   existing_data_->set_restores(founding_restore_->is_requested());
   existing_data_->begin({consensus_.get(), &opener_->adopter(), timeout_ms_, hooks_.may_call_sqlite},
                         !takes_over);
@@ -160,12 +160,12 @@ Status LocalNode::expect_new_cluster(const raft::ClusterId& former) {
       {.duty = archive::Descent::Duty::kClose, .time = archive::utc_now(), .former = {former}});
 }
 
-void LocalNode::start_access(const StartPlan& plan, const std::string& adoption_refusal) {
+void LocalNode::start_access(const StartPlan& plan, const std::string& adoption_refusal, bool takes_over) {
   leader_dialer_ = std::make_unique<LeaderDialer>(*consensus_, security_.settings());
   access_ = std::make_unique<vfs::HostAccess>(*databases_);
   access_->lease_from(*leader_dialer_, milliseconds(client_limits_.idle_ms));
   if (inherits_guests_) access_->expect_guests();
-  opener_ = std::make_unique<DatabaseOpener>(*this, plan, adoption_refusal);
+  opener_ = std::make_unique<DatabaseOpener>(*this, plan, adoption_refusal, is_meant_to_join_ && !takes_over);
   lease_server_ = std::make_unique<vfs::LeaseServer>(*access_, hooks_.lease_service);
   leader_balancer_ = std::make_unique<LeaderBalancer>(*consensus_, *lease_server_);
 }

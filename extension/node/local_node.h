@@ -159,7 +159,7 @@ class LocalNode {
   // Notes that the node's next cluster replaces those in the archive.
   Status expect_new_cluster(const raft::ClusterId& former);
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file);
-  void start_access(const StartPlan& plan, const std::string& adoption_refusal);
+  void start_access(const StartPlan& plan, const std::string& adoption_refusal, bool takes_over);
   void log_start();
   bool must_flush_archive();
   void note_parameter_error(const std::string& error);

@@ -142,3 +142,20 @@ TEST(NodeServer, a_node_that_cannot_serve_its_guests_fails_and_keeps_its_old_par
   CHECK_FALSE(raft::DirectoryLock::holder(node_directory).has_value());
   LONGS_EQUAL(1234, raft::remembered_timeout_ms(raft::posix_disk(), node_directory));
 }
+
+TEST(NodeServer, no_cluster_is_created_before_the_first_open_has_tried_its_join) {
+  parameters.join = "127.0.0.1:1";
+  start();
+  LocalNode& node = server->node();
+  vfs::OpenRequest request;
+  request.path = {directory.path(), "app.db"};
+  request.parameters.timeout_ms = 1;
+  CHECK_HAS("has not begun its join", node.opener().open(request, true).message());
+  CHECK_HAS("has not begun its join", message_of(run_locally(kFoundCommand, node, {.timeout_ms = 1})));
+  CHECK_TRUE(node.consensus().node_state() == raft::NodeState::kNew);
+
+  vfs::OpenRequest first = request;
+  first.parameters.join = "no address";
+  CHECK_HAS("cannot join a cluster", node.opener().open(first, true).message());
+  CHECK_SUCCEEDS(node.opener().open(request, true));
+}
