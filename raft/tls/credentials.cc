@@ -240,8 +240,8 @@ Result<std::string> Credentials::write_cluster_key(const std::string& path) {
                     "insert a new key before the old key in the file");
 }
 
-// The client accepts the newest key alone, since an older one may be on its way out because it was lost. The
-// vouchers come before that key's own certificate: OpenSSL takes the first issuer that it finds.
+// The client accepts the newest key alone, since an older one may be on its way out because it was lost. So every
+// node that it accepts has that key, and needs no voucher. OpenSSL would reject the node if the CA file had one.
 Status Credentials::write_client_key(const std::string& path, const std::string& name, Rights rights) const {
   if (cluster_keys_.empty()) {
     return {Code::kRefused,
@@ -253,9 +253,7 @@ Status Credentials::write_client_key(const std::string& path, const std::string&
     const OpenSslScope scope;
     const Key& cluster_key = cluster_keys_.front();
     const Key& key = file.keys.emplace_back(make_ed25519_key());
-    file.certificates = vouchers_of(cluster_keys_);
-    file.certificates.insert(file.certificates.begin(),
-                             make_holder_certificate(key, name, rights, cluster_key));
+    file.certificates.push_back(make_holder_certificate(key, name, rights, cluster_key));
     if (!file.certificates.front())
       return {Code::kInvalid, "invalid client name: a certificate requires 1 to 64 characters of text"};
     file.certificates.push_back(make_cluster_certificate(cluster_key, cluster_key));

@@ -42,6 +42,16 @@ class StrictClientTest(ScratchTest):
         self.check_served(earlier, strict)
         self.check_served(self.client_key("later"), strict)
 
+    def test_key_issued_during_a_rotation_works_without_partial_chains(self):
+        self.rotate()
+        key = self.client_key("during")
+        self.check_served(key, ssl.VERIFY_X509_TRUSTED_FIRST)
+
+        self.node.kill()
+        put(self.directory / "cluster.key", (self.directory / "cluster.key").read_bytes().removesuffix(self.old_key))
+        self.cluster.node("n1", "tls=cluster.key").sql("INSERT INTO t VALUES(1)")
+        self.check_served(key, ssl.VERIFY_X509_TRUSTED_FIRST)
+
     def test_released_client_key_works_before_and_during_a_rotation(self):
         key = self.directory / "client.pem"
         put(key, (RELEASED / "client.pem").read_bytes())
