@@ -207,8 +207,13 @@ TEST(NodeMembers, M14_a_change_that_would_leave_no_living_majority_is_refused) {
   const auto soon = [] { return Clock::now() + std::chrono::milliseconds(600); };
   FAILS_WITH(Code::kNoQuorum, "1 of 2 voters would be reachable",
              a.node->change_members(removal_of(living), soon()).status());
-  FAILS_WITH(Code::kNoQuorum, "1 of 2 voters would be reachable",
-             b.node->change_members(role_of(living, MemberRole::kStandby), soon()).status());
+  // The outcome is unknown to a follower whose last request is still unanswered at the deadline.
+  Status forwarded;
+  CHECK(eventually([&] {
+    forwarded = b.node->change_members(role_of(living, MemberRole::kStandby), soon()).status();
+    return forwarded.code() != Code::kUnknown;
+  }));
+  FAILS_WITH(Code::kNoQuorum, "1 of 2 voters would be reachable", forwarded);
   done(b, removal_of(dead));
   done(a, removal_of(living));
   CHECK(is_removed(b));
