@@ -5,7 +5,7 @@
 //                   the old key accepts the new one: machines may get a new file in any order.
 //   a folder        tls.crt with its chain, tls.key, and the authorities in ca.crt. Without ca.crt the
 //                   certificate is its own authority.
-//   a client's key  one file with certificate, cluster certificates and private key.
+//   a client's key  one file with certificate, cluster certificate (older files have several) and private key.
 //
 // What the object stands for never changes. Reading blocks on the disk. Any thread.
 #pragma once
