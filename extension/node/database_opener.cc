@@ -45,16 +45,6 @@ void DatabaseOpener::stop() {
   if (deleted_files_) deleted_files_->stop();
 }
 
-Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
-  const int timeout_ms = request.parameters.timeout_ms.value_or(node_.timeout_ms());
-  if (!request.parameters.join && request.path.name != vfs::kNodeOnly)
-    DQLITE_TRY(await_expected_join(timeout_ms));
-
-  Status opened = open_now(request, create, timeout_ms);
-  if (request.parameters.join) expects_join_ = false;
-  return opened;
-}
-
 Status DatabaseOpener::await_expected_join(int timeout_ms) {
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
   for (Backoff backoff; expects_join_ && consensus_.node_state() == raft::NodeState::kNew;) {
@@ -65,7 +55,11 @@ Status DatabaseOpener::await_expected_join(int timeout_ms) {
   return Status::ok();
 }
 
-Status DatabaseOpener::open_now(const vfs::OpenRequest& request, bool create, int timeout_ms) {
+Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
+  const int timeout_ms = request.parameters.timeout_ms.value_or(node_.timeout_ms());
+  if (!request.parameters.join && request.path.name != vfs::kNodeOnly)
+    DQLITE_TRY(await_expected_join(timeout_ms));
+
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
   DQLITE_TRY(node_.file_survey().before_open(request.path.name));
   DQLITE_TRY(maybe_restore(request));

@@ -22,7 +22,7 @@ class LocalNode;
 class DatabaseOpener {
  public:
   // `node` owns this object, and its consensus is running. `adoption_refusal`: see OpenedDatabases.
-  // `expects_join` is true if an open with join= has started the node, and will call `open`.
+  // `expects_join` is true if an open with join= has started the node, and will call `end_first_open`.
   DatabaseOpener(LocalNode& node, const StartPlan& plan, std::string adoption_refusal, bool expects_join);
 
   // A join that outlasts the node's time-out continues in the background.
@@ -30,6 +30,7 @@ class DatabaseOpener {
   // Waits until the open that has started the node has begun its join, or has failed. Until then the node is new: it
   // would show empty databases, and create a cluster without asking the machines in join=.
   Status await_expected_join(int timeout_ms);
+  void end_first_open() { expects_join_ = false; }
   // Returns why statements on a database that has just been opened will find it locked, or an empty text.
   [[nodiscard]] std::string warning_about(const std::string& name);
   // Lets the next start undo the restore of this one, unless a database is opened: see provisional_restore.h.
@@ -44,7 +45,6 @@ class DatabaseOpener {
  private:
   enum class Restore : uint8_t { kFinal, kUnmarked, kProvisional };
 
-  Status open_now(const vfs::OpenRequest& request, bool create, int timeout_ms);
   Status maybe_restore(const vfs::OpenRequest& request);
   Status check_empty_start(const vfs::OpenRequest& request);
   Status make_restore_final();

@@ -187,6 +187,14 @@ Result<vfs::OpenedNode> NodeRegistry::open_once(const vfs::OpenRequest& request,
   const bool is_guest = entry->is_guest();
   HostWatcher* watcher = entry->watcher();
   NodeServer* server = entry->server();
+  // Other requests wait for the open that has started the node, however it ends.
+  const struct FirstOpen {
+    ~FirstOpen() {
+      if (started != nullptr) started->node().opener().end_first_open();
+    }
+    NodeServer* started;
+  } first_open{is_first && !is_guest ? server : nullptr};
+
   if (is_guest ? watcher->is_stopped() : server->node().has_left()) {
     return Status(Code::kRefused, "the node of " + path +
                                       " was shut down by dqlite_stop(); start a new process to restart it");

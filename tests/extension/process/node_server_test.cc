@@ -154,8 +154,11 @@ TEST(NodeServer, no_cluster_is_created_before_the_first_open_has_tried_its_join)
   CHECK_HAS("has not begun its join", message_of(run_locally(kFoundCommand, node, {.timeout_ms = 1})));
   CHECK_TRUE(node.consensus().node_state() == raft::NodeState::kNew);
 
-  vfs::OpenRequest first = request;
-  first.parameters.join = "no address";
-  CHECK_HAS("cannot join a cluster", node.opener().open(first, true).message());
+  vfs::OpenRequest other = request;
+  other.parameters.join = "no address";
+  CHECK_HAS("cannot join a cluster", node.opener().open(other, true).message());
+  CHECK_HAS("has not begun its join", node.opener().open(request, true).message());
+
+  node.opener().end_first_open();
   CHECK_SUCCEEDS(node.opener().open(request, true));
 }

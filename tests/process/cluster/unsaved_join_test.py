@@ -33,3 +33,10 @@ class UnsavedJoinTest(ScratchTest):
         self.assertNotIn("tables: []", answers)
         self.assertRegex("\n".join(answers), "cannot store the join address.*No space")
         self.assertIn(JOINING, answers[-1])
+
+    def test_a_first_open_that_fails_before_its_join_blocks_no_other_open(self):
+        self.idle().enter("file:app.db?vfs=dqlite").end()
+        node = self.idle()
+        joining = f"listen=127.0.0.1:{free_port()}&join=127.0.0.1:{free_port()}"
+        self.assertIn("missing.db", node.run(read_schema, f"file:missing.db?vfs=dqlite&mode=ro&{joining}"))
+        self.assertEqual("tables: []", node.run(read_schema, "file:app.db?vfs=dqlite"))
