@@ -546,8 +546,8 @@ mutation("the link stays open after the leader refuses a proposal", SESSION,
          "    return false;\n  }\n  server_.committed_for(", "    return true;\n  }\n  server_.committed_for(")
 # LinkHandler.a_proposal_needs_the_lease_of_a_member_in_the_present_term_W2
 mutation("a proposal is taken under the lease of an earlier term", SESSION,
-         "leased->grant.term, request.name,", "databases_.leadership().write_term(), request.name,",
-         "!write_lock.reserve(leased.get(), BlockingWriteLock::kUnlimited) || ", "!(write_lock.reserve(leased.get(), BlockingWriteLock::kUnlimited), true) || ")
+         "leased.grant.term, request.name,", "databases_.leadership().write_term(), request.name,",
+         "!write_lock.reserve(&leased, BlockingWriteLock::kUnlimited) || ", "!(write_lock.reserve(&leased, BlockingWriteLock::kUnlimited), true) || ")
 # LinkHandler.the_link_is_closed_if_the_cluster_refuses_a_proposal_later_W9
 mutation("the link stays open after the cluster refuses a proposal", SESSION, "open->shut_down();", "(void)open;")
 # FollowerTip.commits_whose_proposals_a_snapshot_discards_learn_their_outcomes_W13

@@ -208,8 +208,18 @@ Status FakeReplicator::bootstrap(bool adopted, Deadline) {
 void FakeReplicator::propose(ReplicatedProposal proposal) {
   auto probe = std::make_unique<int>(0);  // memory runs out here, before anything is proposed, or not at all
   UncountedNew uncounted;
+  std::function<void()> action;
+  {
+    std::lock_guard lock(mutex_);
+    append_proposal(proposal);
+    action.swap(after_proposal_);
+  }
+  if (action) action();
+}
+
+void FakeReplicator::after_proposal(std::function<void()> action) {
   std::lock_guard lock(mutex_);
-  append_proposal(proposal);
+  after_proposal_ = std::move(action);
 }
 
 void FakeReplicator::expect_entry(uint64_t) {

@@ -87,6 +87,8 @@ class FakeReplicator : public Replicator {
   void refuse_confirmation(bool refuse);
   // Runs `action` in the next read barrier, once. Commits of another node may arrive there.
   void at_barrier(std::function<Status()> action);
+  // Runs `action` on the thread of the next proposal, once, when that has been appended.
+  void after_proposal(std::function<void()> action);
   // Tells `listener` of each entry from now on, on the applier thread: before it is applied, or after if it is held.
   using Listener = std::function<void(uint64_t index, const LogEntry& entry)>;
   void at_commit(Listener listener);
@@ -180,6 +182,7 @@ class FakeReplicator : public Replicator {
   std::atomic<size_t> barriers_{0};
   std::atomic<size_t> waits_{0};
   std::function<Status()> at_barrier_;
+  std::function<void()> after_proposal_;
   Listener at_commit_;
   AnswerHook at_answer_;
   std::atomic<size_t> checkpoints_{0};

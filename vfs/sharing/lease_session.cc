@@ -194,10 +194,12 @@ bool LeaseSession::serve(const sharing::Release&) {
 
 // A refusal closes the link, which ends the lease and tells the follower to ask about all its open proposals.
 bool LeaseSession::serve(const sharing::Proposal& request) {
-  std::unique_ptr<LeasedLock> leased = server_.leases().take(lease_);
-  if (leased == nullptr || (request.name & Outcomes::kNameBit) == 0 || databases_.checks().has_failed())
-    return false;
-  Committer::RemoteProposal proposal{&leased->writer.database(), leased->grant.term, request.name,
+  return server_.leases().use(lease_, [&](LeasedLock& leased) { return propose(leased, request); });
+}
+
+bool LeaseSession::propose(LeasedLock& leased, const sharing::Proposal& request) {
+  if ((request.name & Outcomes::kNameBit) == 0 || databases_.checks().has_failed()) return false;
+  Committer::RemoteProposal proposal{&leased.writer.database(), leased.grant.term, request.name,
                                      std::make_shared<const Bytes>(request.entry)};
   proposal.fence = request.fence;
   if (request.named_after != 0) {
@@ -213,13 +215,12 @@ bool LeaseSession::serve(const sharing::Proposal& request) {
     if (const std::shared_ptr<Link> open = link.lock()) open->shut_down();
   };
   // The hold time begins anew, so that waiting writers judge each transaction and not the round.
-  BlockingWriteLock& write_lock = leased->writer.write_lock();
-  if (!write_lock.reserve(leased.get(), BlockingWriteLock::kUnlimited) || !write_lock.acquire(leased.get()) ||
+  BlockingWriteLock& write_lock = leased.writer.write_lock();
+  if (!write_lock.reserve(&leased, BlockingWriteLock::kUnlimited) || !write_lock.acquire(&leased) ||
       !databases_.committer().propose_remote(std::move(proposal))) {
     return false;
   }
   server_.committed_for(peer_.member);
-  server_.leases().put_back(lease_, std::move(leased));
   return true;
 }
 

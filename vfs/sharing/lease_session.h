@@ -46,6 +46,7 @@ class LeaseSession {
   Result<WriteGrant> request_grant(LeasedLock& leased, const sharing::Acquire& request, Deadline deadline);
   sharing::Grant describe_lease(const LeasedLock& leased, bool with_proposals);
   bool report_waiting(const std::string& reason);
+  bool propose(LeasedLock& leased, const sharing::Proposal& request);
   Result<sharing::Outcome> commit(const sharing::Commit& request, const Locks& locks);
   Status commit_as_leader(const sharing::Commit& request, std::span<CommitPart> parts,
                           const CommitTerms& terms);

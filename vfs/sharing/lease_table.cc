@@ -25,13 +25,39 @@ uint64_t LeaseTable::add(std::unique_ptr<LeasedLock> leased) {
   return last_lease_;
 }
 
-void LeaseTable::put_back(uint64_t lease, std::unique_ptr<LeasedLock> leased) {
+bool LeaseTable::use(uint64_t lease, const std::function<bool(LeasedLock&)>& action) {
+  std::unique_ptr<LeasedLock> leased = begin_use(lease);
+  if (leased == nullptr) return false;
+
+  try {
+    const bool continues = action(*leased);
+    end_use(lease, continues ? std::move(leased) : nullptr);
+    return continues;
+  } catch (...) {
+    end_use(lease, nullptr);
+    throw;
+  }
+}
+
+std::unique_ptr<LeasedLock> LeaseTable::begin_use(uint64_t lease) {
   MutexLock lock(mutex_);
-  leases_[lease] = std::move(leased);
+  const auto found = leases_.find(lease);
+  return found != leases_.end() ? std::move(found->second) : nullptr;
+}
+
+void LeaseTable::end_use(uint64_t lease, std::unique_ptr<LeasedLock> leased) {
+  MutexLock lock(mutex_);
+  if (leased != nullptr) {
+    leases_.at(lease) = std::move(leased);
+  } else {
+    leases_.erase(lease);
+  }
+  changed_.notify_all();
 }
 
 std::unique_ptr<LeasedLock> LeaseTable::take(uint64_t lease) {
   MutexLock lock(mutex_);
+  while (leases_.contains(lease) && leases_.at(lease) == nullptr) changed_.wait(mutex_);
   auto found = leases_.extract(lease);
   return found ? std::move(found.mapped()) : nullptr;
 }

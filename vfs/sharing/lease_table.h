@@ -2,6 +2,7 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <map>
 #include <memory>
 
@@ -29,9 +30,10 @@ class LeaseTable {
  public:
   // Stores a lock under a new lease number.
   uint64_t add(std::unique_ptr<LeasedLock> leased);
-  // Stores a lock again that its session has taken for a proposal.
-  void put_back(uint64_t lease, std::unique_ptr<LeasedLock> leased);
+  // Runs `action` with a lock, for its own session. The lease ends unless that returns true. False if it has ended.
+  bool use(uint64_t lease, const std::function<bool(LeasedLock&)>& action);
   // Removes a lock, for its own session or for one that commits several databases. Null if the lease has ended.
+  // Waits for a running `use`, whose proposal the client may have seen committed already.
   std::unique_ptr<LeasedLock> take(uint64_t lease);
 
   // Keeps a lock for the next host of `member`, whose guest has an open transaction (failover_grace.h). Returns when
@@ -45,9 +47,13 @@ class LeaseTable {
   void count_lock(int change);  // called by LeasedLock
 
  private:
+  std::unique_ptr<LeasedLock> begin_use(uint64_t lease);
+  void end_use(uint64_t lease, std::unique_ptr<LeasedLock> leased);
+
   std::atomic<bool> is_closed_{false};
   Mutex mutex_;
   Condition changed_;
+  // A value is null during `use`.
   std::map<uint64_t, std::unique_ptr<LeasedLock>> leases_ DQLITE_GUARDED_BY(mutex_);
   // Each value points to the argument of a running `keep_for`.
   std::map<std::pair<uint64_t, const HostWriter*>, std::unique_ptr<LeasedLock>*> kept_

@@ -95,7 +95,9 @@ bool LockClient::lock_early(bool is_deferred) {
   if (!(is_deferred ? wait_for_lock(limit) : try_reserve_lock())) return false;
   if (!access_.node->is_writable(may_lease_)) return true;
   const Deadline end = Clock::now() + (is_deferred ? timings().long_hold : Clock::duration::zero());
-  if (wait_for_grant(limit, end)) return true;
+  const bool is_granted = wait_for_grant(limit, end).is_ok();
+  renew();
+  if (is_granted) return true;
   if (is_deferred) release();
   return false;
 }
@@ -195,11 +197,12 @@ LockClient::Attempt LockClient::acquire_after_reading() {
   WaitLimit limit(
       WaitLimit::Purpose::kWrite, [this] { return other_locks(false); }, access_.node->app_threads(),
       timings(), Clock::now());
-  while (write_lock().acquire(this) || wait_for_lock(limit)) {
+  // The lock must not expire from here on. Otherwise the granted lease could end, or serve another writer.
+  while (acquire_lock(limit)) {
     Result<WriteGrant> grant = wait_for_grant(limit, Deadline::max());
     if (grant.status().code() == Code::kTimeout && limit.deadlock() != nullptr) break;
     if (!grant || write_lock().acquire(this)) return {grant.is_ok(), std::move(grant), think_time};
-    // The reservation has ended with the term, or while this thread got no processor.
+    // The reservation has ended with the term.
     if (!handle_.call_busy_handler()) break;
   }
   if (limit.deadlock() == nullptr) return {false, Status::unexplained(Code::kTimeout), think_time};
@@ -360,8 +363,15 @@ bool LockClient::wait_for_lock(WaitLimit& limit) {
   return true;
 }
 
-// Waits for a grant in the same way, as the holder, and leaves the lock reserved. Returns kTimeout at `end`, at the
-// limit, or when the busy handler gives up.
+bool LockClient::acquire_lock(WaitLimit& limit) {
+  while (!write_lock().acquire(this)) {
+    if (!wait_for_lock(limit)) return false;
+  }
+  return true;
+}
+
+// Waits for a grant in the busy handler, as the holder. Returns kTimeout at `end`, at the limit, or when the busy handler
+// gives up. After a grant the reservation may be unlimited, so the caller must acquire the lock or call `renew`.
 Result<WriteGrant> LockClient::wait_for_grant(WaitLimit& limit, Deadline end) {
   if (access_.node->leads_here()) {
     Result<WriteGrant> at_once = access_.write->request_grant({}, timeout_ms_);
@@ -387,7 +397,7 @@ Result<WriteGrant> LockClient::wait_for_grant(WaitLimit& limit, Deadline end) {
     grant = Status(Code::kFull, "no resources");  // memory or a thread; needs no allocation itself
   }
   expect_nothing();
-  write_lock().renew(this, deferred_reservation());
+  if (!grant) renew();
   return grant;
 }
 

@@ -143,6 +143,7 @@ class LockClient : public LockOwner {
   bool try_reserve_lock();
   bool lock_early(bool is_deferred);
   bool wait_for_lock(WaitLimit& limit);
+  bool acquire_lock(WaitLimit& limit);
   Result<WriteGrant> wait_for_grant(WaitLimit& limit, Deadline end);
 
   const DatabaseAccess& access_;

@@ -95,6 +95,45 @@ TEST(FollowerRound, pages_do_not_overtake_a_proposal_on_another_link_W14) {
   LONGS_EQUAL(112, counter_on(host));
 }
 
+TEST(FollowerRound, pages_keep_their_lease_if_the_leader_is_slow_to_finish_a_proposal_on_another_link) {
+  RoundWriter both(follower, true);
+  Session(host, "", "second.db").fill("s", 1);
+  follower.replicator().wait_idle();
+  Session sql(*both.guest, "", "second.db");
+  sql.attach("app");
+  sql.run("BEGIN; UPDATE s SET v = 2");
+
+  queue_round({append_digit(1)});
+  both.code = sql.start(append_digit(2) + "COMMIT");
+  await_waiting(follower, 1);
+  rival.start(append_digit(9));
+  await_waiting(host, 2);
+
+  std::promise<void> finish;
+  host.replicator().after_proposal([finished = finish.get_future().share()] { finished.wait(); });
+  grant_lease();
+  eventually([&] { return follower.route.count(Kind::kCommit) != 0; });
+  const bool has_waited = both.keeps_waiting();
+  finish.set_value();
+
+  LONGS_EQUAL(SQLITE_OK, both.code.get() | rival.code.get());
+  CHECK_TRUE(has_waited);
+  check_codes({SQLITE_OK});
+  LONGS_EQUAL(1129, counter_on(host));
+}
+
+// A reservation of no length stands for a thread that is not scheduled for longer than its reservation.
+TEST(FollowerRound, a_deferred_transaction_keeps_the_lock_between_its_grant_and_its_write) {
+  LockTimings& timings = *cluster.timings;
+  timings.deferred_reservation = timings.max_think_time = timings.overtaking = Clock::duration::zero();
+  writer(0).sql.run("BEGIN");
+  LONGS_EQUAL(20, writer(0).sql.number(kSumOfAll));
+
+  begin_round({append_digit(1) + "COMMIT", append_digit(2)});
+  check_codes({SQLITE_OK, SQLITE_OK});
+  LONGS_EQUAL(112, counter_on(host));
+}
+
 TEST(FollowerRound, a_database_that_was_only_locked_is_released_before_the_commit_of_another) {
   cluster.timings->lease_linger = kLongTime;
   writer(0).sql.attach("second");

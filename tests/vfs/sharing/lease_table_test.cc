@@ -29,6 +29,19 @@ TEST(LeaseTable, a_lease_is_taken_once_and_its_lock_is_released_with_it) {
   CHECK_TRUE(table.take(lease) == nullptr);
 }
 
+TEST(LeaseTable, a_use_that_fails_or_throws_ends_the_lease) {
+  uint64_t lease = table.add(acquire());
+  CHECK_TRUE(table.use(lease, [](LeasedLock&) { return true; }));
+  CHECK_FALSE(table.use(lease, [](LeasedLock&) { return false; }));
+  CHECK_FALSE(table.use(lease, [](LeasedLock&) { return true; }));
+  CHECK_TRUE(table.take(lease) == nullptr);
+
+  lease = table.add(acquire());
+  CHECK_THROWS(std::bad_alloc, table.use(lease, [](LeasedLock&) -> bool { throw std::bad_alloc(); }));
+  CHECK_FALSE(writer.write_lock().holder().exists);
+  CHECK_TRUE(table.take(lease) == nullptr);
+}
+
 TEST(LeaseTable, a_kept_lock_goes_to_its_member_alone) {
   auto keeper = std::async(std::launch::async, [&, leased = acquire()]() mutable {
     table.keep_for(7, std::move(leased), far_deadline());
