@@ -312,7 +312,8 @@ bool LockClient::sleep(int microseconds) {
                                timings.retry_reservation);
   }
   if (has_lock && !awaited.sleep_end && (awaited.lacked_grant || !awaited.node->leads_here())) {
-    write_lock.reserve(awaited.owner, BlockingWriteLock::kUnlimited);
+    // The reservation may have expired already, and only the holder may request a grant.
+    if (!write_lock.reserve(awaited.owner, BlockingWriteLock::kUnlimited)) return true;
     awaited.node->leads_here() ? await_grant(end) : await_lease(end);
     write_lock.reserve(awaited.owner, timings.retry_reservation);
   }
@@ -377,12 +378,16 @@ Result<WriteGrant> LockClient::wait_for_grant(WaitLimit& limit, Deadline end) {
     Result<WriteGrant> at_once = access_.write->request_grant({}, timeout_ms_);
     if (at_once.status().code() != Code::kTimeout) return at_once;
   }
-  write_lock().reserve(this, BlockingWriteLock::kUnlimited);
+
+  // A reservation for a snapshot may have expired. A write loses its lock only with the term, and then waits for the next.
+  const bool is_write = end == Deadline::max();
   Result<WriteGrant> grant = Status::unexplained(Code::kTimeout);
+  if (!write_lock().reserve(this, BlockingWriteLock::kUnlimited) && !is_write) return grant;
+
   Clock::duration credit{};
   try {
     for (bool retries = true; retries;) {
-      const Status writable = end == Deadline::max() ? become_writable() : Status::ok();
+      const Status writable = is_write ? become_writable() : Status::ok();
       grant = writable ? request_grant() : writable;
       expect_lock();
       awaited.has_lock = true;
