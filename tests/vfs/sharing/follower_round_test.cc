@@ -73,17 +73,27 @@ TEST(FollowerRound, a_transaction_on_two_databases_is_sent_as_pages_and_keeps_it
   LONGS_EQUAL(2, Session(host, "", "second.db").number("SELECT v FROM s"));
 }
 
+namespace {
+
 // The pages use the link of the first database, and the proposal is on the link of the other one.
+std::unique_ptr<Session> queue_pages_behind_proposal(Rounds& rounds, RoundWriter& both) {
+  Session(rounds.host, "", "second.db").fill("s", 1);
+  rounds.follower.replicator().wait_idle();
+  auto sql = std::make_unique<Session>(*both.guest, "", "second.db");
+  sql->attach("app");
+  sql->run("BEGIN; UPDATE s SET v = 2");
+
+  rounds.queue_round({append_digit(1)});
+  both.code = sql->start(append_digit(2) + "COMMIT");
+  Rounds::await_waiting(rounds.follower, 1);
+  return sql;
+}
+
+}  // namespace
+
 TEST(FollowerRound, pages_do_not_overtake_a_proposal_on_another_link_W14) {
   RoundWriter both(follower, true);
-  Session(host, "", "second.db").fill("s", 1);
-  follower.replicator().wait_idle();
-  Session sql(*both.guest, "", "second.db");
-  sql.attach("app");
-  sql.run("BEGIN; UPDATE s SET v = 2");
-  queue_round({append_digit(1)});
-  both.code = sql.start(append_digit(2) + "COMMIT");
-  await_waiting(follower, 1);
+  const std::unique_ptr<Session> sql = queue_pages_behind_proposal(*this, both);
   follower.route.hold_next(Kind::kProposal);
   grant_lease();
   eventually([&] { return both.guest->route.count(Kind::kCommit) != 0; });
@@ -97,15 +107,7 @@ TEST(FollowerRound, pages_do_not_overtake_a_proposal_on_another_link_W14) {
 
 TEST(FollowerRound, pages_keep_their_lease_if_the_leader_is_slow_to_finish_a_proposal_on_another_link) {
   RoundWriter both(follower, true);
-  Session(host, "", "second.db").fill("s", 1);
-  follower.replicator().wait_idle();
-  Session sql(*both.guest, "", "second.db");
-  sql.attach("app");
-  sql.run("BEGIN; UPDATE s SET v = 2");
-
-  queue_round({append_digit(1)});
-  both.code = sql.start(append_digit(2) + "COMMIT");
-  await_waiting(follower, 1);
+  const std::unique_ptr<Session> sql = queue_pages_behind_proposal(*this, both);
   rival.start(append_digit(9));
   await_waiting(host, 2);
 
