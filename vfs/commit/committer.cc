@@ -156,7 +156,7 @@ Status Committer::create_missing(std::vector<DatabaseCommit>& parts, uint64_t te
 size_t Committer::writers_to_wait_for(const Pending& pending) {
   if (pending.parts.size() != 1 || pending.closed_set != 0 || pending.on_decided) return 0;
   const WriteLock::QueueSize queue = pending.parts[0].database->write_lock().queue_size();
-  // A queued guest would wait for a proposal of this process (GuestDatabase::ask).
+  // A queued guest would wait for a proposal of this process (GuestDatabase::request_grant).
   return pending.parts[0].is_remote || !queue.has_remote ? queue.waiting : 0;
 }
 
