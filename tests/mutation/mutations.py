@@ -484,6 +484,10 @@ mutation("a connection keeps the index of what was not committed", WRITE,
          "    transaction_.proposed_frames = 0;\n    view_.invalidate();\n", "    transaction_.proposed_frames = 0;\n")
 mutation("whoever has the turn sees what is not committed, also in a SELECT", "vfs/sqlite/lock_client.cc",
          "return handle_.writing_statement() == refused_statement_;", "return true;")
+mutation("a statement requests a lease after its reservation has expired", "vfs/sqlite/lock_client.cc",
+         "BlockingWriteLock::kUnlimited)) return true;", "BlockingWriteLock::kUnlimited)) {}")
+mutation("a transaction requests a lease after its reservation has expired", "vfs/sqlite/lock_client.cc",
+         "&& !is_write) return grant;", "&& !is_write) {}")
 mutation("a ROLLBACK tells of rows that may never be", WRITE, "  view_.wait_until_committed();\n", "")
 mutation("a replicated database has a shared cache", "vfs/sqlite/sqlite_vfs.cc", "mark_path(out, size);", "")
 mutation("an attached plain file loses its shared cache", "vfs/sqlite/sqlite_vfs.cc", "if (!is_plain || !wants_shared_cache) ", "")
