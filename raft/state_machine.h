@@ -80,8 +80,8 @@ class StateMachine {
   // it holds.
   virtual EntryId durable_point() = 0;
 
-  // Newest entry of which anything is durable outside the log. An entry that is new to the state machine must
-  // come above it. Any thread.
+  // Newest entry of which anything is durable outside the log. It is committed, and a start replays the log up to
+  // it. An entry that is new to the state machine must come above it. Any thread.
   virtual EntryId newest_held() = 0;
 
   // Opens a snapshot, which stays valid while later checkpoints run. Its `last` must not be before `log_start`,

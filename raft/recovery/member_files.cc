@@ -80,6 +80,14 @@ Index replay_behind(const Log& log, EntryId durable, bool is_damaged) {
   return is_damaged && disagrees ? start : std::max(durable.index, start);
 }
 
+// Returns the newest entry of the log that is known to be committed. The stored commit index lags by a batch, and one
+// database may have been checkpointed beyond it. A replay that ended there would leave the other databases behind [C5].
+Index known_commit(const Log& log, EntryId held) {
+  const Index stored = log.recovered().commit;
+  const bool is_in_log = held.index <= log.last_index() && log.term_at(held.index) == held.term;
+  return is_in_log ? std::max(stored, held.index) : stored;
+}
+
 // Removes the log of a founding or a join that was cut off between steps 1 and 3. No promise to another node
 // depends on it.
 Status discard_unfinished_log(Disk& disk, const NodeOptions& options, const Identity& identity) {
@@ -195,7 +203,8 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
   Result<OpenedLog> opened = open_log_of_member(disk, options, identity, knows_peers);
   DQLITE_TRY(opened);
   files.failed = opened->failed;
-  files.held = state_machine.newest_held().index;
+  const EntryId held = state_machine.newest_held();
+  files.held = held.index;
   files.damage = opened->damage;
   files.lost = opened->lost;
   files.may_force_new_cluster = opened->log == nullptr || opened->is_alone;
@@ -227,6 +236,7 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
   DQLITE_TRY(check_agreement(*opened->log, durable, is_damaged));
   files.log = std::move(opened->log);
   files.recovered = files.log->recovered();
+  files.recovered.commit = known_commit(*files.log, held);
   files.recovered.vote_suspended_below = opened->vote_suspended_below;
   files.recovered.was_restored = opened->was_restored;
   // Newer databases show that the log is an older copy, too.

@@ -36,6 +36,10 @@ mutation("what was heard to be committed is forgotten with the process", "raft/m
          "  if (is_noting_heard_ || !is_missing_here || heard == noted_) return;", "  if (heard.in != UINT64_MAX) return;",
          sim_group="SimRestored")
 
+# --- several databases ---
+mutation("the replay ends at the stored commit index", "raft/recovery/member_files.cc",
+         "is_in_log ? std::max(stored, held.index) : stored;", "is_in_log ? stored + 0 : stored;", sim_group="SimSeeds")
+
 # --- the supervisor of dqlite-run ---
 SUPERVISOR = "extension/launcher/supervisor/"
 mutation("workers survive a killed supervisor", SUPERVISOR + "node_child.cc", "::kill(-program.pid, SIGKILL);", "",

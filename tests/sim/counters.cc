@@ -20,6 +20,7 @@ const char* Counters::name(Count count) {
       "member changes done",
       "moves",
       "checkpoints",
+      "starts with a file beyond the stored commit",
       "compactions",
       "snapshots installed",
       "restarts",

@@ -24,6 +24,7 @@ enum class Count : uint8_t {
   kMemberChanges,
   kMoves,
   kCheckpoints,
+  kStartsWithNewerFile,
   kCompactions,
   kSnapshotsInstalled,
   kRestarts,

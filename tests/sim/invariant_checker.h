@@ -16,6 +16,7 @@
 //   order                      a transaction is applied to the content that it read (SimStateMachine), and
 //                              after all that was acknowledged before it began (SimLeaseClient)
 //   readers                    they see what the log has, and no proposal (SimDatabase)
+//   one state                  after the replay of a start, no database is ahead of the others (SimProcess)
 //   a leader's tip             it has only what this leader proposed in this term (SimLeaseServer)
 //   drops                      no entry of a stream follows its end, and no end precedes level 2 (SimStateMachine)
 //   feature level              it never falls, and every member has run a version that supports it (SimStateMachine);

@@ -388,6 +388,12 @@ void SimProcess::become_member(const MemberFiles& files) {
   handshake_.set_identity(files.identity, host_.address);
   log_ = files.log;
   seen_commit_ = files.recovered.commit;
+  if (const EntryId held = state_machine_.newest_held(); log_->term_at(held.index) == held.term) {
+    replay_to_ = files.recovered.commit;
+    if (!host_.storage.newer_files.empty() && held.index > log_->recovered().commit)
+      host_.world.counters[Count::kStartsWithNewerFile]++;
+  }
+  check_replay();
   note_logged();
   const MemberServices services{
       .options = host_.options,

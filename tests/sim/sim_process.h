@@ -99,7 +99,8 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void change_members(const MemberChange& change, Micros timeout);
   // Changes the leader's core at once, for scenarios.
   Result<Index> change(const std::function<Result<Index>(Core&)>& change);
-  void make_checkpoint();
+  // `blocked`: a stream whose file cannot be written, as under a reader of stock SQLite.
+  void make_checkpoint(uint64_t blocked = 0);
 
   // --- leases of the write lock ---
   void propose(const Proposal& proposal);
@@ -176,6 +177,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void note_logged();
   void observe();
   void observe_commits();
+  void check_replay();
   void wait_for_writer();
 
   static constexpr Index kNoIndex = UINT64_MAX;
@@ -210,6 +212,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
 
   // --- what was observed ---
   std::map<Index, Term> logged_;
+  std::optional<Index> replay_to_;  // until the replay has ended; unset if the log lacks an entry of a file
   Index seen_commit_ = 0;
   Index observed_commit_ = 0;
   Index seen_start_ = kNoIndex;

@@ -155,8 +155,8 @@ Result<Index> SimProcess::change(const std::function<Result<Index>(Core&)>& chan
   return changed;
 }
 
-void SimProcess::make_checkpoint() {
-  if (!member_ || poisoned_ || !state_machine_.checkpoint()) return;
+void SimProcess::make_checkpoint(uint64_t blocked) {
+  if (!member_ || poisoned_ || !state_machine_.checkpoint(blocked)) return;
   host_.world.counters[Count::kCheckpoints]++;
   database_.checkpointed();
   post([this] {
@@ -256,6 +256,26 @@ void SimProcess::handle_applied(const Entry& entry, ProposalId own) {
   if (entry.kind == EntryKind::kCommand && decode_write(entry.payload).kind == Write::Kind::kCreate)
     host_.world.counters[Count::kRecreations]++;
   database_.applied(entry, own);
+  check_replay();
+
+  // A node updates a single file at any time, as when the last writer of that database closes.
+  constexpr uint64_t kCommitsPerFileUpdate = 4;
+  if (entry.kind == EntryKind::kCommand && mix(entry.index, generation_) % kCommitsPerFileUpdate == 0)
+    state_machine_.update_file(decode_write(entry.payload).stream);
+}
+
+// The open of a real node returns when its replay ends. Readers must then find all databases at the same entry [C5].
+void SimProcess::check_replay() {
+  const EntryId applied = state_machine_.state().last;
+  if (!replay_to_ || applied.index < *replay_to_) return;
+
+  replay_to_.reset();
+  for (const auto& [stream, file] : host_.storage.newer_files) {
+    if (state_machine_.shown(stream).index <= applied.index) continue;
+    host_.world.checker.fail("mixed state: h" + std::to_string(host()) + " shows database " +
+                             std::to_string(stream) + " at entry " + text(file) +
+                             ", and the others at entry " + text(applied));
+  }
 }
 
 void SimProcess::handle_leadership() {

@@ -135,7 +135,7 @@ class SimStateMachine::Sink final : public SnapshotSink {
       if (state_machine_.is_replayed_) return Status::ok();
       state_machine_.checker_.fail("a snapshot took the state machine back to " + text(state.last));
     }
-    state_machine_.storage_.checkpoint = state;
+    state_machine_.store(state);
     state_machine_.state_ = state;
     state_machine_.events_.installed();
     return Status::ok();
@@ -245,10 +245,40 @@ EntryId SimStateMachine::newest(uint64_t stream) const {
   return found == state_.streams.end() ? EntryId() : found->second;
 }
 
-bool SimStateMachine::checkpoint() {
-  if (storage_.checkpoint.last == state_.last) return false;
-  storage_.checkpoint = state_;
+EntryId SimStateMachine::shown(uint64_t stream) const {
+  const auto file = storage_.newer_files.find(stream);
+  if (file != storage_.newer_files.end() && file->second.index > state_.last.index) return file->second;
+  return newest(stream);
+}
+
+EntryId SimStateMachine::newest_held() {
+  EntryId held = storage_.checkpoint.last;
+  for (const auto& [stream, entry] : storage_.newer_files) {
+    if (entry.index > held.index) held = entry;
+  }
+  return held;
+}
+
+void SimStateMachine::update_file(uint64_t stream) {
+  const EntryId entry = shown(stream);
+  if (entry.index > storage_.checkpoint.last.index) storage_.newer_files[stream] = entry;
+}
+
+bool SimStateMachine::checkpoint(uint64_t blocked) {
+  for (const auto& [stream, entry] : state_.streams) {
+    if (stream != blocked) update_file(stream);
+  }
+
+  const bool is_held_back = newest(blocked).index > storage_.checkpoint.last.index;
+  if (is_held_back || storage_.checkpoint.last == state_.last) return false;
+  store(state_);
   return true;
+}
+
+void SimStateMachine::store(const AppliedState& state) {
+  storage_.checkpoint = state;
+  std::erase_if(storage_.newer_files,
+                [&](const auto& file) { return file.second.index <= state.last.index; });
 }
 
 }  // namespace dqlite::raft::sim

@@ -1,5 +1,5 @@
-// State machine whose state is a hash of everything applied, and the newest entry of each stream. Its
-// checkpoint stands for the database file: it outlives the process, and is replaced at once or not at all.
+// State machine whose state is a hash of everything applied, and the newest entry of each stream. A stream stands
+// for a database. Each has its own file, which outlives the process and is checkpointed by itself.
 #pragma once
 
 #include <functional>
@@ -29,8 +29,9 @@ constexpr uint64_t kTenantName = 3;
 
 // State that outlives a process.
 struct Storage {
-  AppliedState checkpoint;
-  Bytes incoming;  // snapshot that was cut off: the next one may continue from there
+  AppliedState checkpoint;                  // all files have the entries up to here
+  std::map<uint64_t, EntryId> newer_files;  // by stream: the newest entry of each file that has more
+  Bytes incoming;                           // snapshot that was cut off: the next one may continue from there
 };
 
 class SimStateMachine final : public StateMachine {
@@ -60,7 +61,7 @@ class SimStateMachine final : public StateMachine {
   void proposal_dropped(ProposalId id, const Status& reason) override { events_.dropped(id, reason); }
   void poisoned(const Status&) override { lead(0); }
   EntryId durable_point() override { return storage_.checkpoint.last; }
-  EntryId newest_held() override { return storage_.checkpoint.last; }
+  EntryId newest_held() override;
   Result<std::unique_ptr<SnapshotSource>> open_snapshot(EntryId log_start) override;
   Result<std::unique_ptr<SnapshotSink>> begin_install(EntryId last, uint64_t size_bytes) override;
 
@@ -71,8 +72,12 @@ class SimStateMachine final : public StateMachine {
   void expect_replay() { is_replayed_ = true; }
   // Called when the process ends: from then on nothing has an effect.
   void die() { is_dead_ = true; }
-  // False: there is nothing new.
-  bool checkpoint();
+  // Checkpoints one database, and leaves the durable point where it is.
+  void update_file(uint64_t stream);
+  // Checkpoints each database except `blocked`. Returns true if the durable point has moved.
+  bool checkpoint(uint64_t blocked = 0);
+  // Returns the newest entry that readers of a database see, which comes from its file or from the replay.
+  [[nodiscard]] EntryId shown(uint64_t stream) const;
   [[nodiscard]] const AppliedState& state() const { return state_; }
   [[nodiscard]] EntryId newest(uint64_t stream) const;
   // Returns the stream of the newest database of that name, which may have been dropped.
@@ -86,6 +91,7 @@ class SimStateMachine final : public StateMachine {
   class Source;
   class Sink;
 
+  void store(const AppliedState& state);
   void lead(Term term);
   void configure(const Entry& entry);
   void create(EntryId entry, uint64_t name);

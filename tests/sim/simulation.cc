@@ -283,7 +283,9 @@ void Simulation::operate(Fault fault, SimHost& host, Random& random) {
       return process->hand_over();
     case Fault::kCheckpoint:
       for (const auto& [number, each] : cluster_.hosts()) {
-        if (each->is_running() && random.below(3) != 0) each->process()->make_checkpoint();
+        if (!each->is_running()) continue;
+        const bool is_blocked = random.below(3) == 0;
+        each->process()->make_checkpoint(is_blocked ? each->process()->state_machine().stream_of(1) : 0);
       }
       return;
     case Fault::kForward: {
