@@ -83,6 +83,8 @@ class StateMachine {
   // Newest entry of which anything is durable outside the log. It is committed, and a start replays the log up to
   // it. An entry that is new to the state machine must come above it. Any thread.
   virtual EntryId newest_held() = 0;
+  // Newest entry that only some parts of the state may hold, so that it must be applied again; 0 if there is none.
+  virtual Index partly_held() { return 0; }
 
   // Opens a snapshot, which stays valid while later checkpoints run. Its `last` must not be before `log_start`,
   // which was a durable point once, because the log could not continue it. Any thread.

@@ -22,7 +22,7 @@ Result<SqlRows> list_members(LocalNode& node, const CommandCall&) {
 
 SqlRow database_row(vfs::Database& database) {
   const vfs::DatabaseView view = database.committed();
-  const Status served = database.availability();
+  const Status served = database.readability();
   const Status placed = database.file_watcher().lasting_error();
   std::string state = "ok";
   std::string problem = database.long_wait(Clock::now());

@@ -36,6 +36,7 @@ class ReplicatedDatabases : public raft::StateMachine {
   void poisoned(const Status& reason) override;
   raft::EntryId durable_point() override;
   raft::EntryId newest_held() override;
+  raft::Index partly_held() override { return databases_.withheld().awaited_entry(); }
   Result<std::unique_ptr<raft::SnapshotSource>> open_snapshot(raft::EntryId log_start) override;
   Result<std::unique_ptr<raft::SnapshotSource>> open_snapshot_to_fetch(raft::EntryId log_start) override;
   Result<std::unique_ptr<raft::SnapshotSink>> begin_install(raft::EntryId last, uint64_t size_bytes) override;

@@ -142,20 +142,34 @@ Result<MemberFiles> become_member(Disk& disk, const NodeOptions& options, Identi
   return open_member_files(disk, options, file, state_machine);
 }
 
-void refuse_copy(const NodeOptions& options, MemberFiles& files) {
+// Fails a cluster's only member. `reason` ends with the beginning of a sentence about a forced recovery.
+void fail_only_member(MemberFiles& files, const std::string& reason) {
   const Recovered& recovered = files.recovered;
-  files.failed = {Code::kPoisoned,
-                  options.directory +
-                      " was copied, restored or moved from another location, and is read-only because two "
-                      "nodes with the same identity would form two diverging clusters. If the original "
-                      "still exists, use it, and let this node join it with an empty directory. Otherwise, "
-                      "to continue with this node as a new cluster, " +
-                      kForceNewCluster};
+  files.failed = {Code::kPoisoned, reason + kForceNewCluster};
   files.may_force_new_cluster = true;
   // The member takes part in nothing until it has failed, which is at once.
   files.recovered.vote_suspended_below = std::max(recovered.hard_state.term, files.log->highest_term()) + 1;
   files.recovered.hard_state = {files.recovered.vote_suspended_below, 0};
   files.recovered.commit = recovered.last_index;
+}
+
+void refuse_copy(const NodeOptions& options, MemberFiles& files) {
+  fail_only_member(files,
+                   options.directory +
+                       " was copied, restored or moved from another location, and is read-only because two "
+                       "nodes with the same identity would form two diverging clusters. If the original "
+                       "still exists, use it, and let this node join it with an empty directory. Otherwise, "
+                       "to continue with this node as a new cluster, ");
+}
+
+// A corrupt last batch is cut like a torn write. If one database has its part of a transaction from that batch, the only
+// member must not continue by itself, because the other parts are lost.
+void refuse_partial_state(const NodeOptions& options, MemberFiles& files, Index partly_held) {
+  files.lost = "the Raft log is corrupt: in " + options.directory + " it ends at entry " +
+               std::to_string(files.recovered.last_index) + ", but a database has entry " +
+               std::to_string(partly_held) +
+               ", and the other databases may lack their part of that transaction";
+  fail_only_member(files, files.lost + ". Restore a backup; otherwise, ");
 }
 
 // Decides what becomes of a directory that was copied or moved. Other members judge it by the boot counter,
@@ -249,6 +263,9 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
   // Term and vote are kept in memory alone if the log cannot be written: this member says nothing that
   // depends on them.
   if (!files.failed.is_ok()) files.recovered.hard_state = {opened->vote_suspended_below, 0};
+  const Index partly_held = state_machine.partly_held();
+  if (files.failed.is_ok() && !has_others && !knows_peers && partly_held > files.recovered.last_index)
+    refuse_partial_state(options, files, partly_held);
   files.applied = replay_behind(*files.log, durable, is_damaged);
   return files;
 }

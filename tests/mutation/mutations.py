@@ -39,6 +39,9 @@ mutation("what was heard to be committed is forgotten with the process", "raft/m
 # --- several databases ---
 mutation("the replay ends at the stored commit index", "raft/recovery/member_files.cc",
          "is_in_log ? std::max(stored, held.index) : stored;", "is_in_log ? stored + 0 : stored;", sim_group="SimSeeds")
+mutation("a file that is ahead of the log is served", "vfs/replica/withheld_databases.cc", "entry > oldest &&", "entry < oldest &&")
+mutation("a copy that is ahead of the log is served", "vfs/replica/database_set_recovery.cc",
+         "  if (catalog_.size() > 1) withheld_.withhold(database, index);\n", "  (void)index;\n")
 
 # --- the supervisor of dqlite-run ---
 SUPERVISOR = "extension/launcher/supervisor/"

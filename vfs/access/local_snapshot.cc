@@ -16,7 +16,7 @@ LocalSnapshot::LocalSnapshot(DatabaseSet& databases, Database& database, int tim
 Status LocalSnapshot::has_state() {
   if (has_state_) return Status::ok();
   const bool has_pages = database_.committed().mark.page_count != 0;
-  DQLITE_TRY(databases_.has_state());
+  DQLITE_TRY(databases_.has_state(database_));
   if (!has_pages) DQLITE_TRY(databases_.replicator().check_unreserved(database_.name()));
   has_state_ = has_pages;
   return Status::ok();

@@ -19,7 +19,7 @@ class LocalSnapshot final : public StateAccess {
 
   Status has_state() override;
   bool wait_timed_out() override { return databases_.leadership().wait_timed_out(timeout_); }
-  Status availability() override { return database_.availability(); }
+  Status availability() override { return databases_.withheld().wait_readable(database_, timeout_); }
   DatabaseView committed() override { return database_.committed(); }
   Result<SharedPage> newest_page(uint32_t page_number) override { return database_.newest_page(page_number); }
   WritePredictor& write_predictor() override { return write_predictor_; }

@@ -222,6 +222,7 @@ Result<bool> Committer::publish(uint64_t id, uint64_t index, uint64_t term) {
     CommitMark& mark = pending->marks[i];
     mark.index = index;
     mark.term = term;
+    if (pending->parts.size() > 1) pending->parts[i].database->note_shared_entry(index);
     pending->parts[i].database->commit(pending->parts[i].frames, mark);
   }
   committed_count_.fetch_add(1);

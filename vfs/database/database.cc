@@ -79,8 +79,10 @@ void Database::changed() {
 
 void Database::tell_observer() {
   DatabaseObserver* observer = readers_.observer().get();
-  if (observer != nullptr && !observer->changed(wal_, versions_.current(), !is_quarantined_ && !is_dropped_))
-    readers_.retire_observer();
+  if (observer == nullptr) return;
+
+  const bool is_served = !is_quarantined_ && !is_dropped_ && !is_withheld();
+  if (!observer->changed(wal_, versions_.current(), is_served)) readers_.retire_observer();
 }
 
 void Database::append(const std::vector<PageImage>& frames, const CommitMark& mark) {
@@ -409,11 +411,33 @@ void Database::skip_entry(uint64_t index) {
   report_pending();
 }
 
+// --- a file that is ahead of the other databases ---
+
+void Database::set_awaited_entry(uint64_t entry) {
+  MutexLock lock(mutex_);
+  awaited_entry_ = entry;
+  tell_observer();
+}
+
+Status Database::readability() {
+  DQLITE_TRY(availability());
+  const uint64_t entry = awaited_entry_;
+  if (entry == 0) return Status::ok();
+  return {
+      Code::kBusy,
+      name_ +
+          " is ahead of the other databases of this node, which may lack their part of a transaction up to Raft log entry " +
+          std::to_string(entry) +
+          "; retry when the node has caught up with a leader. If no other member has "
+          "that entry, a forced recovery keeps the databases as they are"};
+}
+
 // --- the applier thread ---
 
 Status Database::create(uint64_t id, uint32_t page_size, uint64_t index, uint64_t term) {
   MutexLock work(file_watcher_.file_mutex());
   CheckpointRecord record{id, name_, page_size, 0, index, term, 0};
+  record.shared_entry = 0;
   DQLITE_TRY(versions_.file().establish(record));
   MutexLock lock(mutex_);
   versions_.record_changed();
@@ -439,6 +463,7 @@ Status Database::adopt(uint64_t id, uint64_t term) {
   const FoundFile& found = versions_.file().found();
   DQLITE_TRY_VALUE(uint64_t checksum, versions_.file().compute_checksum());
   CheckpointRecord record{id, name_, found.page_size, found.page_count, id, term, checksum};
+  record.shared_entry = 0;
   DQLITE_TRY(versions_.file().establish(record));
   MutexLock lock(mutex_);
   readers_.retire_observer();

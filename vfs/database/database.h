@@ -193,7 +193,17 @@ class Database : public std::enable_shared_from_this<Database> {
   // The newest log entry that was skipped because the copy was quarantined; 0: none.
   [[nodiscard]] uint64_t skipped_entry();
 
+  // --- a file that is ahead of the other databases (vfs/replica/withheld_databases.h); any thread ---
+  // Refuses new readers, and names `entry` as the cause. 0 admits them again.
+  void set_awaited_entry(uint64_t entry);
+  [[nodiscard]] uint64_t awaited_entry() const { return awaited_entry_; }
+  [[nodiscard]] bool is_withheld() const { return awaited_entry_ != 0; }
+  // Like `availability`, but also returns kBusy if the database is withheld.
+  [[nodiscard]] Status readability();
+
   // --- the applier thread ---
+  // Called before an entry is published that also changes another database.
+  void note_shared_entry(uint64_t index) { shared_entry_ = index; }
   // Gives the file its first checkpoint record. Called when CREATE is committed, or when a copy arrives that
   // is newer than `index`.
   Status create(uint64_t id, uint32_t page_size, uint64_t index, uint64_t term);
@@ -281,6 +291,8 @@ class Database : public std::enable_shared_from_this<Database> {
   uint64_t epoch_ DQLITE_GUARDED_BY(mutex_) = 1;
   std::atomic<bool> is_quarantined_{false};  // read without the mutex for speed, changed under it
   std::atomic<bool> is_dropped_{false};      // likewise, and also under FileWatcher::file_mutex
+  std::atomic<uint64_t> awaited_entry_{0};
+  std::atomic<uint64_t> shared_entry_{0};
   std::atomic<bool> expects_first_commit_{false};
   std::string quarantine_reason_ DQLITE_GUARDED_BY(mutex_);
   uint64_t skipped_entry_ DQLITE_GUARDED_BY(mutex_) = 0;

@@ -113,6 +113,7 @@ Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, Checkpoin
                                    readers_.longest_reader(since) +
                                    ", which needs the old pages; finish that transaction");
   }
+  record.shared_entry = std::max(last_shared_entry(record), shared_entry_.load());
   record.page_count = target.page_count;
   record.index = target.index;
   record.term = target.term;

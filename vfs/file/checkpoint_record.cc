@@ -14,6 +14,7 @@ namespace dqlite::vfs {
 namespace {
 
 constexpr Magic kRecordMagic{"dqliteR1"};
+constexpr Magic kSharedEntryMagic{"dqliteS1"};
 constexpr Magic kEndMagic{"dqliteE1"};
 constexpr Magic kMarkMagic{"dqliteM1"};
 constexpr uint32_t kRecordVersion = 1;
@@ -27,6 +28,16 @@ Bytes with_checksum(Bytes block, uint64_t seed) {
 
 bool begins_with(ByteView bytes, ByteView block) {
   return bytes.size() >= block.size() && std::ranges::equal(bytes.first(block.size()), block);
+}
+
+Bytes encode_shared_entry(const CheckpointRecord& record, uint64_t entry) {
+  return with_checksum(write_fields(kSharedEntryMagic, entry), record.index);
+}
+
+uint64_t decode_shared_entry(const CheckpointRecord& record, ByteView bytes) {
+  uint64_t entry = 0;
+  FieldReader{bytes}(kSharedEntryMagic, entry);
+  return begins_with(bytes, encode_shared_entry(record, entry)) ? entry : UINT64_MAX;
 }
 
 Status damaged(const std::string& what) {
@@ -62,7 +73,12 @@ Result<std::vector<uint64_t>> databases_with(Files& files, const std::string& no
 }  // namespace
 
 Bytes encode_record(const CheckpointRecord& record) {
-  return with_checksum(write_fields(kRecordMagic, write_fields(kRecordVersion, record)), 0);
+  Bytes block = with_checksum(write_fields(kRecordMagic, write_fields(kRecordVersion, record)), 0);
+  if (record.shared_entry == UINT64_MAX) return block;
+
+  const Bytes shared = encode_shared_entry(record, record.shared_entry);
+  if (block.size() + shared.size() <= kBlockSize) block.insert(block.end(), shared.begin(), shared.end());
+  return block;
 }
 
 Result<CheckpointRecord> decode_record(ByteView bytes) {
@@ -91,6 +107,7 @@ Result<CheckpointRecord> decode_record(ByteView bytes) {
   if (!reader.finished() || record.name.empty() || !codec::is_page_size(record.page_size)) {
     return damaged("its checksum is correct, but its fields are invalid");
   }
+  record.shared_entry = decode_shared_entry(record, bytes.subspan(frame.position()));
   return record;
 }
 

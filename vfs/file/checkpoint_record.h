@@ -12,6 +12,9 @@
 //                   body         version 4 (= 1), database 8, name 4 + n, page size 4, page count 4,
 //                                index 8, term 8, checksum 8
 //                   checksum     8 bytes   codec::checksum of all before it
+//   then, optional  "dqliteS1"   8 bytes   versions before 0.19.0 neither write nor read this part
+//                   entry        8 bytes   CheckpointRecord::shared_entry; unknown if this part is invalid
+//                   checksum     8 bytes   codec::checksum of these two, seeded with the record's index
 //   block at 4096   "dqliteE1"   8 bytes
 //                   the file as this checkpoint's last write left it: device 8, inode 8, size 8, ctime 8
 //                   checksum     8 bytes   codec::checksum of all before it, seeded with the record's

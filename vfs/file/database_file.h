@@ -27,6 +27,7 @@
 // that were not touched yet. The next open recovers the file.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -53,6 +54,8 @@ struct CheckpointRecord {
   uint64_t index = 0;       // of the newest log entry of this database that is in the file
   uint64_t term = 0;
   uint64_t checksum = 0;  // rolling: XOR of codec::page_hash over all pages
+  // No later entry in the file has also changed another database. Messages and older records lack this field.
+  uint64_t shared_entry = UINT64_MAX;
   static void fields(auto& m, auto& each) {
     each(m.database, m.name, m.page_size, m.page_count, m.index, m.term, m.checksum);
   }
@@ -60,6 +63,11 @@ struct CheckpointRecord {
 
 constexpr uint64_t pages_bytes(const CheckpointRecord& record) {
   return uint64_t{record.page_count} * record.page_size;
+}
+
+// Returns the entry that the other databases must have, so that this file shows no transaction in part.
+constexpr uint64_t last_shared_entry(const CheckpointRecord& record) {
+  return std::min(record.shared_entry, record.index);
 }
 
 // The content of a file without a checkpoint record.

@@ -22,21 +22,20 @@ Result<SharedDatabase> CopyInstaller::find_or_create(const CheckpointRecord& rec
 }
 
 Result<bool> CopyInstaller::install(const CheckpointRecord& record, const PageSource& source) {
-  return install_with(record, [&](Database& database) -> Result<bool> {
-    DQLITE_TRY(database.replace(record, source, Clock::now() + kInstallTimeout));
-    return true;
+  return install_with(record, [&](Database& database, bool& /*needs_repair*/) {
+    return database.replace(record, source, Clock::now() + kInstallTimeout);
   });
 }
 
 Result<bool> CopyInstaller::install(const CheckpointRecord& record, StagedCopy* copy) {
-  return install_with(record, [&](Database& database) -> Result<bool> {
-    if (copy == nullptr || !copy->is_complete()) return false;
+  return install_with(record, [&](Database& database, bool& needs_repair) {
+    needs_repair = copy == nullptr || !copy->is_complete();
+    if (needs_repair) return Status::unexplained(Code::kNotFound);
 
-    const Status installed = copy->install(database, Clock::now() + kInstallTimeout);
-    const bool needs_repair = installed.code() == Code::kCorrupt || installed.code() == Code::kFull;
-    if (needs_repair && database.versions().file().failure().is_ok()) return false;
-    DQLITE_TRY(installed);
-    return true;
+    Status installed = copy->install(database, Clock::now() + kInstallTimeout);
+    const bool is_repairable = installed.code() == Code::kCorrupt || installed.code() == Code::kFull;
+    needs_repair = is_repairable && database.versions().file().failure().is_ok();
+    return installed;
   });
 }
 
@@ -53,14 +52,15 @@ Result<bool> CopyInstaller::install_with(const CheckpointRecord& record, const M
   if (record.index <= database->committed().file->record().index) return false;
   database->file_watcher().keep("a snapshot arrived for it");
   const uint64_t corrupt_pages = databases_.repairer().pages_found();
-  Result<bool> has_moved = move(*database);
+  bool needs_repair = false;
+  const Status moved =
+      databases_.install_copy(*database, record.index, [&] { return move(*database, needs_repair); });
   databases_.repairer().maybe_read_again(corrupt_pages);
-  DQLITE_TRY(has_moved);
-  if (!*has_moved) {
+  if (needs_repair) {
     DQLITE_TRY(databases_.require_entries(*database, record.index));
     return false;
   }
-  databases_.copy_arrived(*database);
+  DQLITE_TRY(moved);
   return true;
 }
 
@@ -69,9 +69,9 @@ Status CopyInstaller::install_file(const CheckpointRecord& record, const std::st
   MutexLock applying(databases_.applier().applying());
   DQLITE_TRY_VALUE(SharedDatabase database, find_or_create(record));
   if (is_unusable(database->versions().file().state())) return Status::unexplained(Code::kUnsupported);
-  DQLITE_TRY(database->take(record, path, std::move(hashes), Clock::now() + kInstallTimeout));
-  databases_.copy_arrived(*database);
-  return Status::ok();
+  return databases_.install_copy(*database, record.index, [&] {
+    return database->take(record, path, std::move(hashes), Clock::now() + kInstallTimeout);
+  });
 }
 
 }  // namespace dqlite::vfs

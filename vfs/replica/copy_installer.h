@@ -23,8 +23,8 @@ class CopyInstaller {
   Status install_file(const CheckpointRecord& record, const std::string& path, std::vector<uint64_t> hashes);
 
  private:
-  // Returns false if it lacks pages, and has changed nothing.
-  using Move = std::function<Result<bool>(Database&)>;
+  // Sets `needs_repair` if it fails for lack of pages or space, and has changed nothing.
+  using Move = std::function<Status(Database&, bool& needs_repair)>;
 
   Result<SharedDatabase> find_or_create(const CheckpointRecord& record);
   Result<bool> install_with(const CheckpointRecord& record, const Move& move);

@@ -48,6 +48,7 @@ Result<std::unique_ptr<DatabaseSet>> DatabaseSet::open(Files& files, NodePaths p
     (void)mark_subdirectories(files, set->paths_.directory, true);  // replaces a lost marker
   if (!expected.empty()) set->permissions_.refresh();
   DQLITE_TRY(finish_installation(*set));
+  set->withheld_.withhold_newer_files(set->databases());
   set->strays_.dispose_of_candidates();
   if (!recover && !unusable_of(*set).empty()) return unusable_of(*set).front()->versions().file().failure();
   return set;
@@ -62,6 +63,7 @@ void DatabaseSet::attach(Replicator& replicator) {
 }
 
 void DatabaseSet::begin_reading(Members members) {
+  withheld_.applied(replicator_->applied_index());  // the log may have no entry after its start
   responder_.begin_answering();
   for (const SharedDatabase& database : databases()) request_copy(*database);
   repairer_.begin_checking(members);
@@ -87,6 +89,12 @@ Status DatabaseSet::has_state() {
   const std::string in_the_way = has_cause ? replicator_->fault() : "";
   return {Code::kBusy, "this node is joining a cluster and has not received its data yet" +
                            (in_the_way.empty() ? "" : ": " + in_the_way)};
+}
+
+Status DatabaseSet::has_state(Database& database) {
+  DQLITE_TRY(has_state());
+  Status readable = database.readability();
+  return readable.code() == Code::kBusy ? readable : Status::ok();
 }
 
 // Corrupt pages are found by whoever reads them: a connection, the applier, a checkpoint, a snapshot, a backup
@@ -336,6 +344,7 @@ uint64_t DatabaseSet::checkpoint_space() {
 }
 
 void DatabaseSet::leadership_gained(uint64_t term) {
+  withheld_.release_all();
   leadership_.gain(term, applier_.outcomes().has_seen_names());
   checkpointer_->leadership_gained();
 }

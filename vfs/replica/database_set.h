@@ -35,6 +35,7 @@
 #include "vfs/replica/staging_area.h"
 #include "vfs/replica/stray_files.h"
 #include "vfs/replica/verifier.h"
+#include "vfs/replica/withheld_databases.h"
 
 namespace dqlite::vfs {
 
@@ -105,6 +106,7 @@ class DatabaseSet {
   [[nodiscard]] CopyModes& copy_modes() { return copy_modes_; }
   [[nodiscard]] DroppedCopies& dropped_copies() { return dropped_copies_; }
   [[nodiscard]] StrayFiles& strays() { return strays_; }
+  [[nodiscard]] WithheldDatabases& withheld() { return withheld_; }
   [[nodiscard]] const NodePaths& paths() const { return paths_; }
   [[nodiscard]] const LockTimings& timings() const { return timings_; }
   [[nodiscard]] Checks& checks() { return checks_; }
@@ -167,6 +169,8 @@ class DatabaseSet {
   Status checkpoint_locally(Deadline deadline);
   // Returns kBusy while this node joins a cluster and has not applied its own join yet.
   [[nodiscard]] Status has_state();
+  // Also returns kBusy while this database is withheld.
+  [[nodiscard]] Status has_state(Database& database);
   // Disk space that the next checkpoint may take at most, for its journal and the growth of the files.
   // Includes transactions that are on their way here: when they are published, the log may have taken the
   // space.
@@ -204,8 +208,8 @@ class DatabaseSet {
   // Called when entries of the database up to `index` may exist that this node will never get. Unless its file has
   // them, the copy is outdated: it is kept, but not served before another member has confirmed or replaced it.
   Status require_entries(Database& database, uint64_t index);
-  // Called when a copy has been replaced by the cluster's.
-  void copy_arrived(Database& database);
+  // Runs `replace`, which moves the database to the cluster's copy as of the entry `index`.
+  Status install_copy(Database& database, uint64_t index, const std::function<Status()>& replace);
   Status remove(Database& database, Removal removal);
 
  private:
@@ -234,6 +238,7 @@ class DatabaseSet {
   DroppedCopies dropped_copies_{files_, paths_.node_directory, catalog_};
   StrayFiles strays_{files_, paths_.directory, paths_.node_directory, catalog_};
   StagingArea staging_{files_, paths_.node_directory};
+  WithheldDatabases withheld_;
   std::atomic<OnDelete> on_delete_{OnDelete::kRestore};
   Leadership leadership_{catalog_, timings_};
   Replicator* replicator_ = nullptr;

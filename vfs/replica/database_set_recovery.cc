@@ -195,10 +195,19 @@ Status DatabaseSet::require_entries(Database& database, uint64_t index) {
   return catalog_.save();
 }
 
-void DatabaseSet::copy_arrived(Database& database) {
+// A copy does not say which of its transactions have also changed other databases.
+Status DatabaseSet::install_copy(Database& database, uint64_t index, const std::function<Status()>& replace) {
+  const uint64_t earlier = database.awaited_entry();
+  if (catalog_.size() > 1) withheld_.withhold(database, index);
+  if (Status replaced = replace(); !replaced.is_ok()) {
+    withheld_.withhold(database, earlier);
+    return replaced;
+  }
+
   catalog_.set_outdated(database, false);
   (void)catalog_.save();
   staging_.remove(database.id());
+  return Status::ok();
 }
 
 }  // namespace dqlite::vfs

@@ -112,9 +112,9 @@ Status LogApplier::rebuild_if_lost(const CheckpointRecord& first) {
   if (!catalog_.is_outdated(first.database) || database->committed().mark.index > first.index ||
       is_unusable(database->versions().file().state()))
     return Status::ok();
-  DQLITE_TRY(database->replace_state(first, {}, Clock::now() + kRebuildLockWait));
-  databases_.copy_arrived(*database);
-  return Status::ok();
+  return databases_.install_copy(*database, first.index, [&] {
+    return database->replace_state(first, {}, Clock::now() + kRebuildLockWait);
+  });
 }
 
 // Stores the drop first, because a replay skips the entries of an unlisted database only up to there.
@@ -159,6 +159,7 @@ Status LogApplier::apply_transaction(uint64_t index, uint64_t term, const codec:
       continue;
     }
     if (index <= database->committed().mark.index) continue;  // in the file already [A5]
+    if (command.changes.size() > 1) database->note_shared_entry(index);
     if (leadership_.write_term() == 0) {
       const ProposalKey key = ProposalKey::of(outcomes_.name_at(index, term), change);
       if (command.set == 0 && command.changes.size() == 1 && database->commit_if_oldest(key, index, term))
@@ -228,6 +229,7 @@ void LogApplier::end_sets(const codec::Transaction& command) {
 void LogApplier::applied(uint64_t index, uint64_t term) {
   enter_term(term);
   outcomes_.applied(index);
+  databases_.withheld().applied(index);
   databases_.strays().dispose_of_candidates();
   if (!stage_.empty()) databases_.committer().retry_aborts(leadership_.write_term());
   leadership_.note_leader();

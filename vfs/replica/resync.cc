@@ -108,8 +108,8 @@ Status Resync::install() {
         {Code::kUnknown, "the copy of " + database_.name() +
                              " was replaced before this node learned the outcome of the Raft log entry"});
   }
-  DQLITE_TRY(copy_->install(database_, Clock::now() + kResyncLockWait));
-  databases_.copy_arrived(database_);
+  const auto replace = [this] { return copy_->install(database_, Clock::now() + kResyncLockWait); };
+  DQLITE_TRY(databases_.install_copy(database_, copy_->target().index, replace));
   databases_.strays().dispose_of_candidates();
   return Status::ok();
 }

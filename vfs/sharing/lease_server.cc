@@ -194,10 +194,13 @@ bool LinkHandler::serve(const sharing::Map& request) {
   mappings_.merge(added);
   if (last_mapping_++ == 0 && peer_.origin == Origin::kGuest) server_.count_guest(1);
   if (peer_.origin == Origin::kGuest) server_.refusals().note_success();
-  // A host that has caught up sends one byte. It is 1 if the node is joining a cluster, or may still join one.
+  // A host that has caught up sends one byte. It is 1 if the node is joining a cluster, may still join one, or
+  // withholds the database.
   Replicator& replicator = databases_.replicator();
-  const uint8_t may_lack_state =
-      replicator.node_state() == NodeState::kNew || replicator.awaits_first_state() ? 1 : 0;
+  const uint8_t may_lack_state = replicator.node_state() == NodeState::kNew ||
+                                         replicator.awaits_first_state() || (*database)->is_withheld()
+                                     ? 1
+                                     : 0;
   link_.queue(sharing::Done{last_mapping_, replicator.is_caught_up() ? Bytes{may_lack_state} : Bytes()});
   return link_.flush(Deadline::max(), std::array{(*publisher)->descriptor(), descriptor->number()}).is_ok();
 }
@@ -252,10 +255,10 @@ bool LinkHandler::serve(const sharing::Wait& request) {
              !database) {
     status = database.status();
   } else if (request.what == sharing::Wait::kHasState) {
-    status = databases_.has_state();
+    status = databases_.has_state(**database);
     if (status.is_ok()) status = databases_.replicator().check_unreserved(request.database);
   } else {
-    status = (*database)->availability();
+    status = databases_.withheld().wait_readable(**database, timeout);
   }
   // Without a reply the guest asks the next host.
   if (!status) return !server_.is_leaving() && refuse(status);

@@ -309,7 +309,9 @@ int Connection::move_snapshot() {
   if (int rc = is_first_attempt ? schema_.lock_read() : SQLITE_OK; rc != SQLITE_OK) return rc;
   access_.node->app_threads().called();
   if (int rc = is_first_attempt ? wait_until_current() : SQLITE_OK; rc != SQLITE_OK) return rc;
-  if (int rc = check_available(); rc != SQLITE_OK) return rc;
+  // A hidden database shows no data, and the node's own tables can be read meanwhile.
+  const bool is_hidden = schema_.awaits_state() && !lock_.has_seen_drop() && !access_.write->is_dropped();
+  if (int rc = is_hidden ? SQLITE_OK : check_available(); rc != SQLITE_OK) return rc;
   if (is_first_attempt && lock_.lock_before_snapshot()) view_.drop_cache();
   view_.set_read_lock(true);
   upgrade_.begin_snapshot();

@@ -5,6 +5,7 @@ import sqlite3
 
 from processes import ScratchTest, wait_until
 
+NO_QUORUM = 5 | 40 << 8
 BOTH = "SELECT x FROM main.t UNION ALL SELECT x FROM other"
 
 
@@ -23,11 +24,23 @@ class TwoDatabasesTest(ScratchTest):
         with contextlib.closing(sqlite3.connect(self.directory / name / "app.db", timeout=60)) as reader:
             reader.executescript("BEGIN; SELECT * FROM t")  # blocks the checkpoints of this file
             node.sql("CREATE TEMP TRIGGER transfer AFTER UPDATE ON main.t BEGIN UPDATE other SET x = 100; END")
+            self.earlier_log = {path: path.read_bytes() for path in (self.directory / name / "dqlite-node").glob("log-*")}
             node.insist("UPDATE main.t SET x = 0")
             node.sql("DETACH second")
             wait_until(lambda: self.stock(f"{name}/second.db", "SELECT x FROM other;") == ["100"], "the update of one file")
             for each in self.cluster.running().values():
                 each.kill()
+
+    def lose_the_entry(self):
+        for path, content in self.earlier_log.items():
+            path.write_bytes(content)
+
+    def assert_withheld(self, node):
+        code, message = node.fails(BOTH)
+        self.assertEqual(NO_QUORUM, code, message)
+        self.assertIn("second.db is ahead", message)
+        self.assertEqual([100], node.sql("SELECT x FROM main.t"))
+        self.assertEqual(["second.db"], node.sql("SELECT name FROM dqlite_databases WHERE state = 'unavailable'"))
 
     def restart_alone(self, name):
         node = self.cluster.nodes[name] = self.new_process().enter(self.cluster.uri(name, timeout="200ms"), busy_s=0.1)
@@ -38,3 +51,29 @@ class TwoDatabasesTest(ScratchTest):
         self.cluster.form()
         self.crash_between_the_files("n3")
         self.assertEqual([0, 100], self.restart_alone("n3").sql(BOTH))
+
+    def test_C5_member_whose_log_has_lost_the_transaction_waits_for_a_leader(self):
+        self.cluster.form()
+        self.crash_between_the_files("n3")
+        self.lose_the_entry()
+        node = self.restart_alone("n3")
+        self.assert_withheld(node)
+        guest = self.new_process().enter("file:n3/second.db?vfs=dqlite&timeout=5s", busy_s=0)
+        self.assertEqual(NO_QUORUM, guest.fails("SELECT x FROM other")[0])
+
+        self.cluster.start("n1", "n2")
+        self.assertEqual([100], guest.insist("SELECT x FROM other"))
+        self.assertEqual([0, 100], node.insist(BOTH))
+
+    def test_C5_only_member_keeps_part_of_a_transaction_only_by_a_forced_recovery(self):
+        self.crash_between_the_files("n1")
+        self.lose_the_entry()
+        node = self.restart_alone("n1")
+        self.assert_withheld(node)
+        self.assertIn("dqlite_recover('force')", node.status("fault"))
+        node.end()
+
+        self.cluster.node("n1").sql("SELECT dqlite_recover('force')")
+        self.cluster.node("n1").end()
+        self.attach("n1")
+        self.assertEqual([100, 100], self.cluster.node("n1").sql(BOTH))

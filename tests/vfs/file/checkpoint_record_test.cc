@@ -154,3 +154,20 @@ TEST(CheckpointRecord, a_name_longer_than_a_record_is_invalid) {
   LONGS_EQUAL(static_cast<int>(Code::kInvalid),
               static_cast<int>(RecordStore(files, "/node", 7).write(RecordSlot::kA, record).code()));
 }
+
+TEST(CheckpointRecord, the_shared_entry_follows_the_older_format_and_is_unknown_if_corrupt) {
+  CheckpointRecord record = example();
+  const Bytes older = encode_record(record);
+  CHECK_EQUAL(9U, last_shared_entry(*decode_record(older)));
+
+  record.shared_entry = 4;
+  const Bytes bytes = encode_record(record);
+  MEMCMP_EQUAL(older.data(), bytes.data(), older.size());
+  CHECK_EQUAL(4U, last_shared_entry(*decode_record(bytes)));
+
+  for (size_t offset = older.size(); offset < bytes.size(); offset++) {
+    Bytes corrupt = bytes;
+    corrupt[offset] ^= 1;
+    CHECK_EQUAL(9U, last_shared_entry(*decode_record(corrupt)));
+  }
+}

@@ -1,0 +1,98 @@
+// One file of a follower has a transaction that its other database lacks.
+#include "vfs/replica/withheld_databases.h"
+
+#include "tests/vfs/replica/tenants.h"
+#include "tests/vfs/sharing/machines.h"
+
+namespace dqlite::vfs::test {
+
+TEST_GROUP_BASE(Withheld, HostAndGuest) {
+  static constexpr const char* kRaiseOther = "UPDATE other SET v = v + 1";
+  static constexpr const char* kOther = "SELECT v FROM other";
+
+  Session writer{host};
+  Machine follower{cluster};
+
+  void setup() override {
+    writer.attach("second");
+    writer.run("CREATE TABLE second.other AS SELECT 1 AS v");
+    host.checkpoint();
+    follower.checkpoint();
+  }
+  void raise_both() {
+    writer.run(std::string("BEGIN;") + kRaise + ";" + kRaiseOther + "; COMMIT");
+  }
+  void restart_with_one_newer_file() {
+    follower.replicator().wait_idle();
+    DatabaseSet::flush(follower.node().database("second.db"));
+    follower.kill();
+    follower.start_behind();
+  }
+};
+
+TEST(Withheld, C5_a_file_with_part_of_a_transaction_is_not_read_before_the_log_has_the_rest) {
+  raise_both();
+  restart_with_one_newer_file();
+  LONGS_EQUAL(1, Session(follower, "&timeout=10").number(kCounter));
+  Session second(follower, "&timeout=10", "second.db");
+  second.busy_timeout(0);
+  LONGS_EQUAL(kNoQuorum, second.attempt(kOther));
+  STRCMP_CONTAINS("second.db is ahead", second.message().c_str());
+
+  follower.follow();
+  second.busy_timeout(kLongMs);
+  LONGS_EQUAL(2, second.number(kOther));
+  LONGS_EQUAL(2, Session(follower).number(kCounter));
+}
+
+TEST(Withheld, a_newer_file_is_read_if_its_newer_transactions_changed_no_other_database) {
+  raise_both();
+  follower.checkpoint();
+  writer.run(kRaiseOther);
+  restart_with_one_newer_file();
+  LONGS_EQUAL(3, Session(follower, "&timeout=10", "second.db").number(kOther));
+}
+
+TEST(Withheld, the_node_that_proposed_a_shared_entry_records_it_too) {
+  raise_both();
+  const uint64_t shared = host.node().database().committed().mark.index;
+  writer.run(kRaise);
+  host.checkpoint();
+  CHECK_EQUAL(shared, last_shared_entry(host.node().database().committed().file->record()));
+}
+
+TEST(Withheld, C5_open_connections_wait_for_the_entries_after_a_snapshot_of_unequal_files) {
+  Guest there(follower);
+  Session in_host(follower, "&timeout=10", "second.db");
+  Session in_guest(there, "", "second.db");
+  LONGS_EQUAL(1, in_host.number(kOther));
+  LONGS_EQUAL(1, in_guest.number(kOther));
+  follower.fall_behind();
+  raise_both();
+  DatabaseSet::flush(host.node().database("second.db"));
+  CHECK(receive(follower.node(), stream_of(host.node())).is_ok());
+
+  LONGS_EQUAL(1, Session(follower).number(kCounter));
+  LONGS_EQUAL(kSnapshotLost, in_host.attempt(kOther));
+  const int waits = there.route.count(Kind::kWait);
+  std::future<int> read = in_guest.start(kOther);
+  eventually([&] { return there.route.count(Kind::kWait) > waits; });
+  CHECK_FALSE(is_done(read));
+
+  follower.follow();
+  LONGS_EQUAL(SQLITE_OK, read.get());
+  LONGS_EQUAL(2, in_host.number(kOther));
+  LONGS_EQUAL(2, Session(follower).number(kCounter));
+}
+
+TEST(Withheld, a_failed_installation_leaves_the_database_readable) {
+  Database& second = follower.node().database("second.db");
+  const auto fail = [&] {
+    CHECK(second.is_withheld());
+    return Status::unexplained(Code::kFull);
+  };
+  CHECK(follower.node().databases().install_copy(second, UINT32_MAX, fail).code() == Code::kFull);
+  CHECK(second.readability().is_ok());
+}
+
+}  // namespace dqlite::vfs::test
