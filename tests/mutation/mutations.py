@@ -43,6 +43,12 @@ mutation("a file that is ahead of the log is served", "vfs/replica/withheld_data
 mutation("a copy that is ahead of the log is served", "vfs/replica/database_set_recovery.cc",
          "  if (catalog_.size() > 1) withheld_.withhold(database, index);\n", "  (void)index;\n")
 
+# --- a file that shrinks ---
+mutation("a truncation is not synced", "vfs/file/database_file_checkpoint.cc",
+         "  DQLITE_TRY(set_size(pages_bytes(next)));\n  return file->sync();", "  return set_size(pages_bytes(next));")
+mutation("a recovery truncates a file whose journal may come back", "vfs/file/database_file_open.cc",
+         "  DQLITE_TRY(remove_journal());  // a killed", "  // a killed")
+
 # --- the supervisor of dqlite-run ---
 SUPERVISOR = "extension/launcher/supervisor/"
 mutation("workers survive a killed supervisor", SUPERVISOR + "node_child.cc", "::kill(-program.pid, SIGKILL);", "",

@@ -4,6 +4,16 @@
 
 namespace dqlite::vfs {
 
+uint64_t bytes_kept_for_connections(const CheckpointPlan& plan, const CheckpointRecord& file,
+                                    const std::vector<PageImage>& pages) {
+  if (!plan.older_connection) return 0;
+
+  const auto new_pages = std::ranges::upper_bound(pages, file.page_count, {}, &PageImage::number);
+  uint64_t replaced = static_cast<uint64_t>(new_pages - pages.begin());
+  if (file.page_count > plan.target.page_count) replaced += file.page_count - plan.target.page_count;
+  return replaced * file.page_size;
+}
+
 CheckpointPlan CheckpointPlanner::plan(const MemoryWal& wal, ReaderSet& readers, const CheckpointRecord& file,
                                        uint64_t durable_index, Deadline now) {
   if (postponed_index_ <= file.index || wal.newest_at(postponed_index_).sequence < wal.whole_since()) {
@@ -28,10 +38,7 @@ CheckpointPlan CheckpointPlanner::plan(const MemoryWal& wal, ReaderSet& readers,
 
 bool CheckpointPlanner::postpone(const CheckpointPlan& plan, const CheckpointRecord& file,
                                  const std::vector<PageImage>& pages, Clock::duration timeout, Deadline now) {
-  const auto new_pages = std::ranges::upper_bound(pages, file.page_count, {}, &PageImage::number);
-  uint64_t replaced = static_cast<uint64_t>(new_pages - pages.begin());
-  if (file.page_count > plan.target.page_count) replaced += file.page_count - plan.target.page_count;
-  if (!plan.older_connection || replaced * file.page_size <= FileVersions::memory_limit()) return false;
+  if (bytes_kept_for_connections(plan, file, pages) <= FileVersions::memory_limit()) return false;
   if (postponed_since_ == Deadline{}) postponed_since_ = now;
   if (now >= postponed_since_ + timeout) return false;
   postponed_index_ = plan.target.index;

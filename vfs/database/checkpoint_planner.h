@@ -18,6 +18,11 @@ struct CheckpointPlan {
   bool is_possible = true;        // false: frames that it would need were pruned
 };
 
+// Returns the size of the pages of `file` that a checkpoint overwrites or truncates while a connection still needs them.
+// `pages`: those that it writes, ascending.
+uint64_t bytes_kept_for_connections(const CheckpointPlan& plan, const CheckpointRecord& file,
+                                    const std::vector<PageImage>& pages);
+
 class CheckpointPlanner {
  public:
   // Plans to move the commits up to `durable_index` to the file. After `postpone`, plans stop at the postponed

@@ -31,6 +31,7 @@
 #include "vfs/file/file_versions.h"
 #include "vfs/lock/blocking_write_lock.h"
 #include "vfs/lock/write_predictor.h"
+#include "vfs/os/space_check.h"
 #include "vfs/pages/memory_wal.h"
 #include "vfs/pages/page_set.h"
 
@@ -62,8 +63,8 @@ struct WalSize {
   uint64_t all_bytes = 0;      // in memory and in spill files, also what only a long reader needs
 };
 
-// Returns the disk space that a checkpoint may take to write and to truncate so many bytes.
-uint64_t checkpoint_space_for(uint64_t page_bytes, uint64_t truncated_bytes = 0);
+// Returns the disk space that a checkpoint may take to write so many bytes.
+uint64_t checkpoint_space_for(uint64_t page_bytes);
 
 class Database : public std::enable_shared_from_this<Database> {
  public:
@@ -275,6 +276,8 @@ class Database : public std::enable_shared_from_this<Database> {
   Result<DatabaseCheckpoint> try_checkpoint(uint64_t durable_index, Deadline deadline);
   Result<CheckpointCost> carry_out(const CheckpointPlan& plan, CheckpointRecord record,
                                    MemoryWal::Excerpt& excerpt, Deadline deadline);
+  Result<CheckpointCost> write_file(const CheckpointPlan& plan, const CheckpointRecord& next,
+                                    const std::vector<PageImage>& pages, Deadline deadline);
   void spill_frames();
   void spill(std::vector<MemoryWal::Numbered> pages);
 
@@ -283,6 +286,7 @@ class Database : public std::enable_shared_from_this<Database> {
   FileVersions versions_;
   BlockingWriteLock write_lock_;
   FileWatcher file_watcher_;
+  SpaceCheck space_check_;  // of checkpoints, which hold FileWatcher::file_mutex
   Mutex mutex_;
   MemoryWal wal_ DQLITE_GUARDED_BY(mutex_);
   ProposalList proposals_ DQLITE_GUARDED_BY(mutex_);  // one for each proposal of wal_

@@ -20,13 +20,12 @@ constexpr uint32_t kPagesBeforeTrim = 100000;
 
 }  // namespace
 
-// A page takes space either in the journal or in the growing file, and the journal also has the truncated pages. The
-// reserve is at most twice the pages, because it stops all writes on a disk that lacks it.
-uint64_t checkpoint_space_for(uint64_t page_bytes, uint64_t truncated_bytes) {
+// A page takes space either in the journal or in the growing file. The reserve is at most twice the pages, because
+// it stops all writes on a disk that lacks it.
+uint64_t checkpoint_space_for(uint64_t page_bytes) {
   constexpr uint64_t kMargin = 64 << 20;
-  const uint64_t journal_overhead =
-      (page_bytes + truncated_bytes) / 64;  // 8 bytes for each of the smallest pages
-  return page_bytes + std::min(page_bytes, truncated_bytes + journal_overhead + kMargin);
+  const uint64_t journal_overhead = page_bytes / 64;  // 8 bytes for each of the smallest pages
+  return page_bytes + std::min(page_bytes, journal_overhead + kMargin);
 }
 
 Result<DatabaseCheckpoint> Database::checkpoint(uint64_t durable_index, Deadline deadline) {
@@ -118,13 +117,43 @@ Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, Checkpoin
   record.index = target.index;
   record.term = target.term;
   record.checksum = target.checksum;
-  Result<CheckpointCost> cost =
-      versions_.advance(record, pages, plan.older_pinned, deadline, plan.present_pinned);
+  Result<CheckpointCost> cost = write_file(plan, record, pages, deadline);
   mutex_.lock();
   const std::shared_ptr<DatabaseObserver> observer = readers_.observer();
   mutex_.unlock();
   if (cost && observer != nullptr) observer->file_changed(pages, target);
   return cost;
+}
+
+// After a failure on a full disk, checks the space first.
+Result<CheckpointCost> Database::write_file(const CheckpointPlan& plan, const CheckpointRecord& next,
+                                            const std::vector<PageImage>& pages, Deadline deadline) {
+  constexpr uint64_t kOverheadPerPage = 8;     // in the journal, or in the page sums
+  constexpr uint64_t kFixedBytes = 128 << 10;  // the smallest journal, and the record
+  const DatabaseFile& file = versions_.file();
+  const uint64_t kept_bytes = bytes_kept_for_connections(plan, file.record(), pages);
+  const uint64_t spilled_bytes = kept_bytes - std::min(kept_bytes, FileVersions::memory_limit());
+  const uint64_t needed_bytes =
+      kFixedBytes + pages.size() * (next.page_size + kOverheadPerPage) + spilled_bytes;
+  const std::string operation =
+      "the checkpoint of " + name_ + (spilled_bytes != 0 ? " during a long read transaction" : "");
+
+  if (space_check_.has_failed()) {
+    const SpaceEstimate before(needed_bytes, file.free_bytes());
+    if (!space_check_.allows(before)) return before.shortage(file.directory(), operation);
+  }
+
+  Result<CheckpointCost> cost =
+      versions_.advance(next, pages, plan.older_pinned, deadline, plan.present_pinned);
+  if (cost.status().code() != Code::kFull) return cost;
+
+  // The cause may also be a quota, or a lack of memory or descriptors.
+  const SpaceEstimate after(needed_bytes, file.free_bytes());
+  if (!after.is_short())
+    return cost.status().in("cannot write " + base::megabytes_text(needed_bytes) + " for " + operation);
+
+  space_check_.note_failure(after);
+  return after.shortage(file.directory(), operation);
 }
 
 // Moves frames that take too much memory to a spill file, while no checkpoint can be made. They stay in
@@ -201,9 +230,7 @@ uint64_t Database::checkpoint_space() {
   const uint64_t pending = wal_.pending_bytes();
   const uint64_t in_memory =
       FileVersions::memory_limit() - std::min(FileVersions::memory_limit(), versions_.kept_bytes());
-  const CheckpointRecord& file = versions_.current()->record();
-  const uint64_t truncated_pages = file.page_count - std::min(file.page_count, wal_.newest().page_count);
-  return checkpoint_space_for(pending, truncated_pages * file.page_size) +
+  return checkpoint_space_for(pending) +
          (readers_.may_be_read() && pending > in_memory ? pending - in_memory : 0);
 }
 

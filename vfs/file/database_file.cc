@@ -261,6 +261,14 @@ bool DatabaseFile::State::read_run(uint32_t first_page, std::span<uint8_t> out) 
   return true;
 }
 
+const std::string& DatabaseFile::directory() const {
+  return state_->directory;
+}
+
+Result<uint64_t> DatabaseFile::free_bytes() const {
+  return state_->files.free_bytes(state_->directory);
+}
+
 FrameList DatabaseFile::page_list(size_t memory_bytes) const {
   return {state_->files, state_->node_directory, memory_bytes};
 }

@@ -6,11 +6,12 @@
 //
 // A checkpoint has these steps, and all but the last are durable before the next one begins:
 //
-//   1. the old pages go to the journal
+//   1. the pages that will be overwritten go to the journal
 //   2. the new record is written beside the old one
 //   3. the new pages are written in place
 //   4. the journal is deleted: the new checkpoint counts
-//   5. the old record is deleted
+//   5. a file that shrinks is truncated; until then, SQLite ignores the pages beyond the size in the header
+//   6. the old record is deleted
 //
 // After a crash anywhere the file is at the new checkpoint, or whoever opens it first, this class or stock
 // SQLite, rolls it back to the old one. The stamp in its header tells which record is true.
@@ -238,6 +239,9 @@ class DatabaseFile {
 
   [[nodiscard]] const CheckpointRecord& record() const;
   [[nodiscard]] const std::string& path() const;
+  // The directory of the node's databases, and its free space.
+  [[nodiscard]] const std::string& directory() const;
+  [[nodiscard]] Result<uint64_t> free_bytes() const;
   // Returns an empty list for pages of this file. What exceeds `memory_bytes` goes to a spill file of the
   // node.
   [[nodiscard]] FrameList page_list(size_t memory_bytes) const;

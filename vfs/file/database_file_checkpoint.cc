@@ -13,21 +13,14 @@
 namespace dqlite::vfs {
 namespace {
 
-// Returns the pages whose old content has to be kept: those that are overwritten or truncated, and page 1 for
-// its stamp.
-std::vector<uint32_t> pages_to_journal(const CheckpointRecord& base, const CheckpointRecord& next,
+// Returns the pages whose old content has to be kept: those that are overwritten, and page 1 for its stamp.
+std::vector<uint32_t> pages_to_journal(const CheckpointRecord& base,
                                        const std::vector<uint32_t>& overwritten) {
   std::vector<uint32_t> numbers;
   if (base.page_count == 0) return numbers;
-  const uint32_t lock_page = lock_byte_page(base.page_size);
   numbers.push_back(1);
   for (uint32_t number : overwritten) {
     if (number > 1 && number <= base.page_count) numbers.push_back(number);
-  }
-  // Overwritten pages are at or below next.page_count, so this stays ascending.
-  for (uint64_t number = std::max<uint64_t>(2, uint64_t{next.page_count} + 1); number <= base.page_count;
-       number++) {
-    if (number != lock_page) numbers.push_back(static_cast<uint32_t>(number));
   }
   return numbers;
 }
@@ -307,7 +300,7 @@ Status DatabaseFile::State::check_beside() {
 // Called with EXCLUSIVE held. A failure is undone, and the file stays as it was, if no page was overwritten
 // yet, or if the reason is a lack of disk space or memory, or the source of the pages.
 Status DatabaseFile::State::carry_out(const CheckpointRecord& next, NewPages& pages, CheckpointCost& cost) {
-  const std::vector<uint32_t> journalled = pages_to_journal(record, next, pages.changes.numbers);
+  const std::vector<uint32_t> journalled = pages_to_journal(record, pages.changes.numbers);
   JournalMark mark;
   mark.database = record.database;
   mark.base_index = record.index;
@@ -336,6 +329,7 @@ Status DatabaseFile::State::carry_out(const CheckpointRecord& next, NewPages& pa
     if (Status undone = undo(mark, copied); undone) return done;
   }
   if (done) done = remove_journal();
+  if (done && next.page_count < record.page_count) done = shrink_to(next);
   if (!done) return give_up(done);
   moved_to(next);
   end_copy(pages.changes);
@@ -449,7 +443,14 @@ Status DatabaseFile::State::copy_pages(const CheckpointRecord& next, NewPages& p
     cost.pages++;
     cost.bytes += size;
   }
-  DQLITE_TRY(set_size(uint64_t{next.page_count} * size));
+  DQLITE_TRY(set_size(std::max(pages_bytes(record), pages_bytes(next))));
+  return file->sync();
+}
+
+// The removal of the journal must be durable, because a rollback could not restore the truncated pages. The old record
+// must still exist, because it tells a recovery how long the file may be.
+Status DatabaseFile::State::shrink_to(const CheckpointRecord& next) {
+  DQLITE_TRY(set_size(pages_bytes(next)));
   return file->sync();
 }
 

@@ -181,6 +181,7 @@ Status DatabaseFile::State::recover(const FoundRecords& records_found) {
       break;
     case Recovery::kKeepNewer:
     case Recovery::kCompareNewer:
+      DQLITE_TRY(finish_shrinking(older.record, newer.record));
       kept = &newer;
       break;
     case Recovery::kRollBack:
@@ -204,6 +205,22 @@ Status DatabaseFile::State::recover(const FoundRecords& records_found) {
   if (!must_write) return Status::ok();
   DQLITE_TRY(remove_empty_wal());
   return lock->back_to_reserved();
+}
+
+// Completes a checkpoint that was interrupted before its truncation was durable. Leaves a file that lacks the pages of
+// `newer` as it is, for `verify` to refuse.
+Status DatabaseFile::State::finish_shrinking(const CheckpointRecord& older, const CheckpointRecord& newer) {
+  if (newer.page_count >= older.page_count) return Status::ok();
+
+  DQLITE_TRY_VALUE(const uint64_t size, file->size());
+  if (size < pages_bytes(newer) || size > pages_bytes(older)) return Status::ok();
+  if (size > pages_bytes(newer)) {
+    DQLITE_TRY_VALUE(const PageSums present, sum_pages(newer.page_size, newer.page_count));
+    if (present.total() != newer.checksum) return Status::ok();
+  }
+
+  DQLITE_TRY(remove_journal());  // a killed process may have removed it without a sync [A12]
+  return shrink_to(newer);
 }
 
 // Checks that the file is the one that `kept` describes: by inode, size and ctime if the record has them,

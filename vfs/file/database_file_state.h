@@ -50,6 +50,7 @@ struct DatabaseFile::State {
   void set_paths(const std::string& name);
   Status open_file(const std::string& name, bool create);
   Status recover(const FoundRecords& records_found);
+  Status finish_shrinking(const CheckpointRecord& older, const CheckpointRecord& newer);
   Status verify(const StoredRecord& kept, Recovery recovery);
   Status clean_up(const StoredRecord& kept, const FoundRecords& records_found, bool journal_there);
   Status undo_adoption();
@@ -82,6 +83,7 @@ struct DatabaseFile::State {
   static Status write_page1(DataFile& target, const std::string& name, uint32_t stamp, uint32_t size);
   Status read_new_page(const PageChanges& changes, size_t position, std::span<uint8_t> out) const;
   Status set_size(uint64_t size);
+  Status shrink_to(const CheckpointRecord& next);
   Status remove_journal();
   Status undo(const JournalMark& mark, bool copied);
   Status give_up(const Status& reason);

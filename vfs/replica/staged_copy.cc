@@ -232,8 +232,7 @@ uint64_t StagedCopy::install_bytes() const {
   // A page takes space in the journal or in the growing file. A page of a lost file may take both.
   constexpr uint64_t kJournalBytesPerPage = 8;
   const uint64_t changed = places_.size() - static_cast<uint64_t>(std::ranges::count(places_, Place::kLocal));
-  const uint64_t truncated = local_page_count_ - std::min(local_page_count_, target_.page_count);
-  return sums_bytes + ((is_lost_ ? 2 : 1) * changed + truncated) * (target_.page_size + kJournalBytesPerPage);
+  return sums_bytes + (is_lost_ ? 2 : 1) * changed * (target_.page_size + kJournalBytesPerPage);
 }
 
 Status StagedCopy::install(Database& database, Deadline deadline) {

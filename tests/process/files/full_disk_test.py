@@ -1,8 +1,10 @@
 """Nodes on file systems that are really full: nothing is lost, reads work, and writes do when there is space again."""
 
 import os
+import subprocess
 import time
 
+from controlling import CTL
 from disks import DiskNode
 from processes import IS_LONG, ScratchTest, free_port, wait_until
 
@@ -107,6 +109,31 @@ class FullDiskTest(ScratchTest):
         self.empty("n2")
         wait_until(lambda: member.ask("SELECT min(length(x)) FROM t") == "20001", "the third snapshot")
         wait_until(lambda: "snapshot" not in (member.status("warning") or ""), "the end of the warning")
+
+    def start_with_large_file(self):
+        """Returns a node whose database takes 60 % of its disk."""
+        self.make_disks(n1=120)
+        fill = "CREATE TABLE t(id INTEGER PRIMARY KEY, x); CREATE TABLE event AS SELECT randomblob(104000) FROM generate_series(1, 720)"
+        subprocess.run([*self.inside, "sqlite3", self.directory / "n1/app.db", fill], check=True)
+        return self.node("n1")
+
+    def assert_shrunk(self, node):
+        node.sql("SELECT dqlite_checkpoint()")
+        self.assertLess(self.path("n1/app.db").stat().st_size, MB)
+        self.assertEqual("done", node.write_rows(1, 20))
+
+    def test_vacuum_frees_a_disk_that_is_over_half_full(self):
+        node = self.start_with_large_file()
+        for statement in ("PRAGMA secure_delete = OFF", "DROP TABLE event", "VACUUM"):
+            node.sql(statement)
+        self.assert_shrunk(node)
+
+    def test_restore_of_a_small_file_frees_a_disk_that_is_over_half_full(self):
+        node = self.start_with_large_file()
+        small = self.directory / "small.db"
+        subprocess.run(["sqlite3", small, "CREATE TABLE t(id INTEGER PRIMARY KEY, x)"], check=True)
+        subprocess.run([*self.inside, CTL, "restore", small, "--database", self.directory / "n1/app.db", "--yes", "--timeout", "60s"], check=True)
+        self.assert_shrunk(node)
 
     def test_a_node_that_is_killed_on_a_full_disk_starts_again(self):
         self.make_disks(n1=64)

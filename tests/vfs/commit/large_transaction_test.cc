@@ -309,7 +309,6 @@ TEST(LargeTransaction, a_checkpoint_reserves_little_more_than_its_pages) {
   constexpr uint64_t kLarge = uint64_t{100} << 30;
   CHECK_COMPARE(checkpoint_space_for(kLarge), >, kLarge + kLarge / 64);
   CHECK_COMPARE(checkpoint_space_for(kLarge), <, kLarge + kLarge / 50);
-  CHECK_COMPARE(checkpoint_space_for(kLarge, kLarge / 2), >, kLarge + kLarge / 2);
   CHECK_EQUAL(8192U, checkpoint_space_for(4096));
 }
 

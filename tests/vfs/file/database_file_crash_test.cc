@@ -227,6 +227,39 @@ TEST(DatabaseFileCrash, A12_a_recovery_from_what_was_only_cached_holds_when_the_
   }
 }
 
+TEST(DatabaseFileCrash, A12_a_shrinking_file_survives_a_kill_and_then_a_power_failure_during_the_recovery) {
+  const Image base = random_image(6, 1);
+  const Step step{"shrinks", base, cut(with_pages(base, {1, 2}, 6), 3)};
+  for (uint64_t seed = 0; seed < 8; seed += kSample) {
+    Stopped stopped{true, false};
+    for (uint64_t call = 1; stopped.in_time; call++) {
+      bool is_recovering = true;
+      for (uint64_t recovery_call = 1; is_recovering; recovery_call++) {
+        CrashingMachine machine(seed * 10000 + call * 100 + recovery_call);
+        stopped = stop_in_checkpoint(machine, step, call, false);
+        machine.disk.crash_at(recovery_call);
+        (void)machine.open();
+        is_recovering = machine.disk.is_off();
+
+        machine.disk.power_loss();
+        if (seed % 2 == 0) open_like_stock(machine.disk, kPath);
+        machine.check_whole(step);
+      }
+    }
+  }
+}
+
+TEST(DatabaseFileCrash, a_shrinking_file_needs_no_space_for_the_truncated_pages) {
+  const Image base = random_image(2000, 1);
+  const Step step{"shrinks", base, cut(base, 3)};
+  CrashingMachine machine(1);
+  machine.set_up(base);
+  machine.disk.set_space(machine.disk.used() + (100 << 10));
+  CHECK_TRUE(machine.checkpoint(base, step.new_image).is_ok());
+  machine.disk.power_loss();
+  CHECK_TRUE(machine.check_whole(step));
+}
+
 TEST(DatabaseFileCrash, a_failing_call_fails_the_checkpoint_and_the_next_open_recovers) {
   for (const Step& step : all_steps()) {
     uint64_t calls = 0;

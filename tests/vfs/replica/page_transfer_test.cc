@@ -259,6 +259,14 @@ TEST(PageTransfer, a_shortage_of_space_is_reported_before_any_page_is_sent) {
   LONGS_EQUAL(0, staged_file_count(files, *receiver));
 }
 
+TEST(PageTransfer, a_database_that_shrinks_needs_no_space_for_the_truncated_pages) {
+  transfer();
+  Sql(sender).run("DELETE FROM t WHERE id > 10; VACUUM");
+  files.free = kBytes / 10;
+  transfer();
+  CHECK(files.written < kBytes / 10);
+}
+
 TEST(PageTransfer, a_wrong_answer_of_any_kind_changes_nothing) {
   for (const Question& spoiled : std::initializer_list<Question>{PageHashes{}, ExportedPages{}}) {
     for (const bool is_cut : {false, true}) {

@@ -97,7 +97,7 @@ class Writer:
         self.main.executescript("SELECT dqlite_checkpoint()")
 
     def vacuum(self):
-        self.main.executescript("DELETE FROM bulk WHERE id % 2; VACUUM")
+        self.main.executescript("DELETE FROM bulk WHERE id % 2; VACUUM; SELECT dqlite_checkpoint()")
 
     def create_tenant(self):
         tenant = next(self.new_names) + self.dice.choice((".db", "/main.db"))
@@ -124,7 +124,7 @@ class Writer:
         while not os.path.exists("/tmp/write"):
             time.sleep(0.1)
 
-        actions = [self.commit] * 36 + [self.create_or_drop_tenant] * 8 + [self.checkpoint] * 5 + [self.vacuum]
+        actions = [self.commit] * 36 + [self.create_or_drop_tenant] * 8 + [self.checkpoint] * 3 + [self.vacuum] * 3
         while True:
             self.attempt(self.dice.choice(actions))
 
