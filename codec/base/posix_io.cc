@@ -52,7 +52,9 @@ std::vector<std::string> names_in(const std::string& directory, int& error) {
 int free_bytes(const std::string& path, uint64_t& bytes) {
   struct statvfs found {};
   if (::statvfs(path.c_str(), &found) != 0) return -1;
-  bytes = static_cast<uint64_t>(found.f_bavail) * found.f_frsize;
+
+  const bool reports_size = found.f_blocks != 0 && found.f_frsize != 0;
+  bytes = reports_size ? static_cast<uint64_t>(found.f_bavail) * found.f_frsize : UINT64_MAX;
   return 0;
 }
 

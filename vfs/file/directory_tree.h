@@ -59,6 +59,7 @@ class DirectoryTree final : public Files {
     return below_.list(directory);
   }
   Result<uint64_t> free_bytes(const std::string& path) override { return below_.free_bytes(path); }
+  bool may_compress(const std::string& path) override { return below_.may_compress(path); }
   Status make_directory(const std::string& path) override { return below_.make_directory(path); }
   Status make_subdirectory(const std::string& path, uint32_t mode) override {
     return below_.make_subdirectory(path, mode);

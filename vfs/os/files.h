@@ -91,6 +91,8 @@ class Files : public base::FileSystem {
   }
   // True if permissions, or a read-only file system, keep this process from reading or writing the file.
   virtual bool is_forbidden(const std::string& /*path*/) { return false; }
+  // True if the file system can compress, so that more than `free_bytes` may fit.
+  virtual bool may_compress(const std::string& /*path*/) { return false; }
   // Describes a file without opening it; kNotFound if there is none.
   virtual Result<FileInfo> path_info(const std::string& path) = 0;
   // Returns the type and the permissions, as lstat() does: a symbolic link is not followed.

@@ -3,8 +3,10 @@
 #include <linux/fs.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <optional>
@@ -94,6 +96,14 @@ class PosixFiles : public Files {
     uint64_t bytes = 0;
     if (base::free_bytes(path, bytes) != 0) return failed_call("statvfs", path, errno);
     return bytes;
+  }
+
+  bool may_compress(const std::string& path) override {
+    // The values of f_type for Btrfs, ZFS, bcachefs, UBIFS and JFFS2. FUSE may be any of them.
+    constexpr uint32_t kTypes[] = {0x9123683e, 0x2fc12fc1, 0xca451a4e, 0x24051905, 0x72b6, 0x65735546};
+    struct statfs found {};
+    return ::statfs(path.c_str(), &found) == 0 &&
+           std::ranges::count(kTypes, static_cast<uint32_t>(found.f_type)) != 0;
   }
 
   Result<std::vector<std::string>> list(const std::string& directory) override {

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "codec/base/megabytes.h"
 #include "codec/fields.h"
 #include "vfs/pages/page_runs.h"
 #include "vfs/replica/database_set.h"
@@ -54,8 +53,20 @@ Status PageTransfer::run(const std::vector<Source>& sources) {
                                 " from member " + std::to_string(member_) + " do not match Raft log entry " +
                                 std::to_string(source.copy->target().index) + "; run dqlite-ctl verify"};
   }
-  DQLITE_TRY(plan_space(sources));
 
+  const uint64_t needed_bytes = plan_space(sources);
+  DQLITE_TRY(check_space(needed_bytes));
+  Status fetched = fetch_all(sources);
+  if (fetched.code() != Code::kFull) return fetched;
+
+  const SpaceEstimate estimate = estimate_space(needed_bytes);
+  if (!estimate.is_short() || !databases_.files().may_compress(databases_.paths().node_directory))
+    return fetched;
+  databases_.staging().space_check().note_failure(estimate);
+  return shortage(estimate);
+}
+
+Status PageTransfer::fetch_all(const std::vector<Source>& sources) {
   for (const Source& source : sources) DQLITE_TRY(fetch_pages(source));
   return finish_all();
 }
@@ -110,8 +121,8 @@ Status PageTransfer::compare_pages(const Source& source, const std::vector<uint3
   return Status::ok();
 }
 
-// The databases are installed one at a time, and each frees its journal and its staged file.
-Status PageTransfer::plan_space(const std::vector<Source>& sources) {
+// Returns the needed space. The databases are installed one at a time, and each frees its journal and its staged file.
+uint64_t PageTransfer::plan_space(const std::vector<Source>& sources) {
   uint64_t staged_bytes = 0;
   missing_bytes_ = 0;
   for (const Source& source : sources) {
@@ -119,17 +130,24 @@ Status PageTransfer::plan_space(const std::vector<Source>& sources) {
     staged_bytes += source.copy->missing_disk_bytes();
     install_bytes_ = std::max(install_bytes_, source.copy->install_bytes());
   }
-  return check_space(staged_bytes + install_bytes_);
+  return staged_bytes + install_bytes_;
 }
 
+SpaceEstimate PageTransfer::estimate_space(uint64_t needed_bytes) {
+  return {needed_bytes, databases_.files().free_bytes(databases_.paths().node_directory)};
+}
+
+Status PageTransfer::shortage(const SpaceEstimate& estimate) const {
+  return estimate.shortage(databases_.paths().node_directory, "fetching and installing the missing pages");
+}
+
+// If the file system compresses, only an attempt can show that the pages do not fit.
 Status PageTransfer::check_space(uint64_t needed_bytes) {
-  const std::string& directory = databases_.paths().node_directory;
-  const Result<uint64_t> free_bytes = databases_.files().free_bytes(directory);
-  if (!free_bytes.is_ok() || needed_bytes <= *free_bytes) return Status::ok();
-  return {Code::kFull, "not enough disk space in " + directory +
-                           ": fetching and installing the missing pages needs " +
-                           base::megabytes_text(needed_bytes) + "; free at least " +
-                           base::megabytes_text(needed_bytes - *free_bytes)};
+  const SpaceEstimate estimate = estimate_space(needed_bytes);
+  const bool may_fit =
+      !estimate.is_short() || databases_.files().may_compress(databases_.paths().node_directory);
+  if (may_fit && databases_.staging().space_check().allows(estimate)) return Status::ok();
+  return shortage(estimate);
 }
 
 Status PageTransfer::fetch_pages(const Source& source) {

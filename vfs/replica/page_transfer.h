@@ -53,7 +53,10 @@ class PageTransfer {
 
   Status compare_ranges(const Source& source, std::vector<uint32_t>& differing);
   Status compare_pages(const Source& source, const std::vector<uint32_t>& ranges);
-  Status plan_space(const std::vector<Source>& sources);
+  Status fetch_all(const std::vector<Source>& sources);
+  uint64_t plan_space(const std::vector<Source>& sources);
+  SpaceEstimate estimate_space(uint64_t needed_bytes);
+  [[nodiscard]] Status shortage(const SpaceEstimate& estimate) const;
   Status check_space(uint64_t needed_bytes);
   Status fetch_pages(const Source& source);
   Status request_pages(const Source& source, std::vector<uint32_t> page_numbers);

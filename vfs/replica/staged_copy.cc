@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string_view>
+#include <utility>
 
 #include "codec/checksum.h"
 #include "codec/page.h"
@@ -49,7 +50,7 @@ Result<StagedCopy> StagedCopy::open(DatabaseSet& databases, const CheckpointReco
 }
 
 Status StagedCopy::retarget(const CheckpointRecord& target) {
-  if (has_file_ && target.page_count < target_.page_count) {
+  if (has_file_ && target.page_count != target_.page_count) {
     DQLITE_TRY(open_file());
     DQLITE_TRY(file_->truncate(pages_bytes(target)));
   }
@@ -188,8 +189,10 @@ Status StagedCopy::open_file() {
   if (file_ != nullptr) return Status::ok();
 
   DQLITE_TRY_VALUE(file_, files_->open(path_, !has_file_));
-  has_file_ = true;
-  return Status::ok();
+  if (std::exchange(has_file_, true)) return Status::ok();
+
+  // XFS preallocates behind a write that extends a file, and keeps those blocks if a later write skips them.
+  return discard_after(file_->truncate(pages_bytes(target_)));
 }
 
 Status StagedCopy::write(uint32_t first_page, ByteView pages) {

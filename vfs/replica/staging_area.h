@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "vfs/os/files.h"
+#include "vfs/os/space_check.h"
 
 namespace dqlite::vfs {
 
@@ -28,6 +29,8 @@ class StagingArea {
 
   // Returns null if another transfer is running.
   Lock try_lock() { return Lock(is_locked_.exchange(true) ? nullptr : this); }
+  // Only the holder of the lock may use the result.
+  SpaceCheck& space_check() { return space_check_; }
 
   [[nodiscard]] std::string path_of(uint64_t database) const;
   // Best effort, because a file that stays only takes space.
@@ -39,6 +42,7 @@ class StagingArea {
   Files& files_;
   const std::string node_directory_;
   std::atomic<bool> is_locked_{false};
+  SpaceCheck space_check_;
 };
 
 }  // namespace dqlite::vfs
