@@ -203,6 +203,8 @@ bool WalView::wait_until_committed(int timeout_ms) const {
 // --- pages ---
 
 // Without a read lock SQLite reads only the database header, when it opens the file. It gets the newest one.
+// If that cannot be read, as while the copy is replaced, SQLite needs only the page size (Connection::read). The first
+// statement reads the header again, and reports a failure with its proper code.
 int WalView::read(std::span<uint8_t> out, sqlite3_int64 offset, size_t& done) {
   if (has_read_lock_ && is_lost_) return fail_lost_frame();
   std::optional<DatabaseView> newest;
@@ -220,8 +222,7 @@ int WalView::read(std::span<uint8_t> out, sqlite3_int64 offset, size_t& done) {
     });
   } else {
     const Result<SharedPage> page = access_.state->newest_page(page_number);
-    if (!page) return handle_.fail(SQLITE_IOERR_READ, page.status().message());
-    if (*page == nullptr) return SQLITE_OK;
+    if (!page.is_ok() || *page == nullptr) return SQLITE_OK;
     std::memcpy(part.data(), (*page)->data() + within, part.size());
   }
   if (rc == SQLITE_OK) done = part.size();

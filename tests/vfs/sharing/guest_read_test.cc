@@ -256,6 +256,19 @@ TEST(GuestRead, G39_a_quarantined_copy_is_refused_and_the_one_that_replaces_it_i
   LONGS_EQUAL(kSnapshotLost, old.attempt(kSumOfAll));
 }
 
+TEST(GuestRead, an_open_succeeds_while_the_copy_is_replaced_and_its_reads_can_be_retried) {
+  host.checkpoint();
+  std::optional<Session> late;
+  (void)host.node().database().versions().replace([&](const std::function<void()>& before_copy) {
+    before_copy();
+    late.emplace(host);
+    LONGS_EQUAL(SQLITE_OK, late->open_result());
+    LONGS_EQUAL(kSnapshotLost, late->attempt(kCounter));
+    return Status::unexplained(Code::kFull);
+  });
+  LONGS_EQUAL(1, late->number(kCounter));
+}
+
 TEST(GuestRead, a_linearizable_read_has_the_host_ask_the_leader) {
   Session strict(guest, "&read=linearizable");
   strict.run(kCounter);
