@@ -427,7 +427,7 @@ mutation("a copy that differs is served", "vfs/database/database.cc", "  is_quar
 mutation("a lent state changes with the file", "vfs/database/state_reader.cc", "  database.readers().add(reader_);\n", "")
 mutation("a transaction has no limit", "vfs/sqlite/pending_write.cc", "(uint64_t{header.slot} + 1) * image.size() > max_mb_ << 20", "false")
 mutation("a checkpoint does not wait for a reader that would need too many old pages",
-         "vfs/database/checkpoint_planner.cc", "if (!plan.older_connection || replaced", "if (true || replaced")
+         "vfs/database/checkpoint_planner.cc", "if (bytes_kept_for_connections(", "if (true || bytes_kept_for_connections(")
 mutation("a checkpoint that waits for readers goes further each time", "vfs/database/checkpoint_planner.cc",
          "postponed_index_ = plan.target.index;", "")
 mutation("old pages for a snapshot take any memory", "vfs/file/file_versions.cc",
@@ -705,7 +705,7 @@ mutation("any release frees a lock", ARBITER, "  if (!is_from_holder(request, lo
 TRANSFER = "vfs/replica/page_transfer.cc"
 STAGED = "vfs/replica/staged_copy.cc"
 mutation("a member's page hashes need not add up", TRANSFER, "if (source.copy->has_target_hashes()) continue;", "continue;")
-mutation("a transfer begins without the space for it", TRANSFER, "return check_space(staged_bytes + install_bytes_);", "return Status::ok();")
+mutation("a transfer begins without the space for it", TRANSFER, "  DQLITE_TRY(check_space(needed_bytes));\n", "")
 mutation("fetched pages are installed without a sync", STAGED, "discard_after(file_->sync());", "Status::ok();")
 mutation("a fetched page need not have its hash", STAGED, "== hashes_[number - 1]) continue;", "!= 0) continue;")
 mutation("an interrupted transfer begins again", STAGED, "  DQLITE_TRY(copy.find_staged_pages(is_cancelled));\n", "")

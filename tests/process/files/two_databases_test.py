@@ -3,9 +3,9 @@
 import contextlib
 import sqlite3
 
+from history import NO_QUORUM
 from processes import ScratchTest, wait_until
 
-NO_QUORUM = 5 | 40 << 8
 BOTH = "SELECT x FROM main.t UNION ALL SELECT x FROM other"
 
 
@@ -43,7 +43,7 @@ class TwoDatabasesTest(ScratchTest):
         self.assertEqual(["second.db"], node.sql("SELECT name FROM dqlite_databases WHERE state = 'unavailable'"))
 
     def restart_alone(self, name):
-        node = self.cluster.nodes[name] = self.new_process().enter(self.cluster.uri(name, timeout="200ms"), busy_s=0.1)
+        node = self.cluster.nodes[name] = self.idle().enter(self.cluster.uri(name, timeout="200ms"), busy_s=0.1)
         self.attach(name)
         return node
 
@@ -58,7 +58,7 @@ class TwoDatabasesTest(ScratchTest):
         self.lose_the_entry()
         node = self.restart_alone("n3")
         self.assert_withheld(node)
-        guest = self.new_process().enter("file:n3/second.db?vfs=dqlite&timeout=5s", busy_s=0)
+        guest = self.idle().enter("file:n3/second.db?vfs=dqlite&timeout=5s", busy_s=0)
         self.assertEqual(NO_QUORUM, guest.fails("SELECT x FROM other")[0])
 
         self.cluster.start("n1", "n2")
