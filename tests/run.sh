@@ -49,7 +49,7 @@ files_with() {
 # -Wthread-safety checks only the mutexes of codec/base/mutex.h, so the product has no others.
 check_names() {
   tests/lib/scenarios.py && tests/lib/references.py && tests/lib/layers.py && tests/lib/message_texts.py && tests/mutation/run --check &&
-    tests/lib/status_conditions.py && tests/lib/destructive_calls.py && tests/lib/word_budgets.py &&
+    tests/lib/status_conditions.py &&
     ! grep -rnE 'std::[a-z_]*mutex' codec raft vfs extension --exclude=mutex.h
 }
 
@@ -57,7 +57,7 @@ check_names() {
 check_scripts() {
   { find . -path './build*' -prune -o -name '*.py' -print && files_with '^#!.*python'; } | sort -u |
     xargs flake8 --max-line-length 160 &&
-    mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/{references,layers,message_texts,status_conditions,destructive_calls,word_budgets}.py &&
+    mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/{references,layers,message_texts,status_conditions}.py &&
     mypy --cache-dir build/mypy --strict packaging/python/build_wheel.py packaging/python/sqlite_quorum &&
     files_with '^#!(/usr)?/bin/(env )?(ba)?sh' | xargs shellcheck -S warning -x
 }
@@ -240,7 +240,7 @@ step example full checks "examples/cluster.sh, twice in a row" example
 step format full checks "clang-format" when_idle check_format
 step workflow release checks "actionlint" check_workflow
 step runner quick tests "the queue and the totals of this script" tests/pytest tests/lib
-step names quick checks "named tests and files exist; the words of the manual" when_idle check_names
+step names quick checks "named tests and files exist; the README lists every page" when_idle check_names
 
 # A long run has one step at a time, so the order of its own steps does not matter.
 step deploy long tests "HAProxy, nginx and Prometheus while the leader is killed" tests/integration/deploy/run

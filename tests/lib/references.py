@@ -6,6 +6,7 @@ test begins with its tags, as in `A8_...` or `V_C6_...`.
 Files: a path such as `raft/node.h` starts at the root, at the folder of the file that names it, or at one above. A
 source may be named without its folder.
 Links in pages: the file must exist, and the heading behind the #.
+The index: a table of the README must link to each page in docs/.
 """
 
 import functools
@@ -130,10 +131,18 @@ def problems_of(path: pathlib.Path, tags: set[str]) -> Iterator[str]:
         yield from (f" {problem}" for problem in broken_links(path, text))
 
 
+def unindexed_pages() -> list[str]:
+    rows = re.findall(r"^\|.*", (ROOT / "README.md").read_text(), re.MULTILINE)
+    indexed = {link.partition("#")[0] for row in rows for link in LINK.findall(row)}
+    pages = {str(path.relative_to(ROOT)) for path in (ROOT / "docs").rglob("*.md")}
+    return sorted(pages - indexed)
+
+
 def main() -> int:
     hazards, scenarios = defined_tags()
     shared = {tag[0] for tag in hazards} & {tag[0] for tag in scenarios}
     problems = [f"hazards and scenarios share the letter {letter}" for letter in sorted(shared)]
+    problems += [f"{page} is not in the index; link to it from the table of pages in README.md" for page in unindexed_pages()]
     checked = files()
     for path in checked:
         problems += [f"{path.relative_to(ROOT)}:{problem}" for problem in problems_of(path, hazards | scenarios)]
