@@ -3,8 +3,8 @@
 #
 #   tests/run.sh                unit tests, SQL scripts, real processes, the simulator and the released formats
 #   tests/run.sh --quick        only the build, the unit tests and the SQL scripts
-#   tests/run.sh --ci           also the thread sanitizer, clang-tidy and the packages
-#   tests/run.sh --release      also the address sanitizer, other languages, servers and real systems
+#   tests/run.sh --ci           also the thread sanitizer, clang-tidy, the packages and clusters with the previous release
+#   tests/run.sh --release      also the address sanitizer, other languages, servers, real systems and all releases
 #   tests/run.sh --long         all steps, one after the other, with many more seeds and crashes; takes hours
 #
 #   --list         prints the steps of the run
@@ -15,6 +15,7 @@
 set -u
 source "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 source "$ROOT/tests/lib/steps.sh"
+source "$ROOT/tests/released/history.sh"
 
 while [ $# -gt 0 ]; do
   case $1 in
@@ -151,21 +152,25 @@ unit_under_load() {
   return $code
 }
 
-# The long run builds the releases, too, for clusters of two versions and to compare their costs.
-build_releases() {
-  local states
-  [ "$level" = long ] || return 0
-  for states in tests/released/*/states.json; do
-    tests/released/build "$(basename "$(dirname "$states")")" || return 1
-  done
+# The long run also compares the costs with those of the releases.
+count_costs() {
+  build build dqlite measure test_vfs || return
+  [ "$level" != long ] || tests/released/build || return
+  tests/bench/counts.py
 }
 
-count_costs() {
-  build build dqlite measure test_vfs && build_releases && tests/bench/counts.py
-}
+# The tests that run the library of a release, and the names of those that need only the previous release.
+mixed_files=("$ROOT"/tests/released/{*_mixed,feature_level,parameters,upgrade}_test.py)
+with_previous="previous or $PREVIOUS_RELEASE"
 
 released_tests() {
-  build_releases && tests/pytest tests/released
+  tests/pytest tests/released --no-skips "${mixed_files[@]/#/--ignore=}"
+}
+
+# mixed_tests SELECTION COMMIT...
+mixed_tests() {
+  when_idle tests/released/build "${@:2}" && build build pipeline_node &&
+    with_product tests/pytest "${mixed_files[@]}" --no-skips -k "$1" -n 2
 }
 
 example() {
@@ -204,6 +209,8 @@ step build quick checks "the library and its tests, with warnings as errors" bui
 wait_for_steps || end_run
 step counts quick checks "syncs, messages, instructions of a commit" count_costs
 wait_for_steps  # load would change the counts
+step old-tests release repeats "the process tests of the previous release on these binaries" tests/released/old_tests
+wait_for_steps  # some of those tests measure latency
 
 # The queue. The longest steps come first, so that no processor is idle at the end.
 step bare-12 release repeats "the README's commands and the packages on a bare Debian 12" tests/lib/bare_machine.sh bookworm
@@ -222,6 +229,7 @@ else
 fi
 step thread ci repeats "thread sanitizer: ${thread_modules[*]}" thread
 step tidy ci checks "clang-tidy" when_idle check_style
+step mixed-long release tests "clusters with members of the older releases" mixed_tests "not ($with_previous)" "${RELEASES[@]}"
 step toolchain release tests "the example with the newest gcc, CMake and OpenSSL, without dpkg" tests/integration/toolchain/run
 step versions release repeats "the oldest supported and the newest SQLite" tests/integration/versions/run -n 3
 step languages release tests "nodes in PHP, Go, Ruby, Perl, Node.js and Bun" with_product tests/integration/languages/run -n 2
@@ -229,6 +237,7 @@ step servers release tests "gunicorn, PHP-FPM, Puma and Node.js under load and f
 step apps-single release tests "Buildbot under --single, behind HAProxy" with_product tests/integration/applications/run --buildbot
 step unit quick tests "unit tests" unit
 step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" when_idle tests/sim/run --seeds $sim_seeds
+step mixed-short ci tests "clusters with members of the previous release" mixed_tests "$with_previous" "$PREVIOUS_RELEASE"
 step packages ci tests "the wheel, the npm package and the .deb, installed" tests/packages/run
 step released full tests "what released nodes stored, say and offer to programs" released_tests
 step clients full tests "Go's driver, dqlite's shell and its benchmark as clients" tests/integration/clients/run --rounds $rounds

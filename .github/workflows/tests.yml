@@ -1,5 +1,5 @@
 # Every change runs .ci/run. A version tag, a manual start and the weekly run add a job for each step of `tests/run.sh --release`.
-# The containers are privileged because tests create namespaces and mount file systems.
+# The containers are privileged because tests create namespaces and mount file systems. The releases are built from the history.
 name: Tests
 
 on:
@@ -25,6 +25,7 @@ jobs:
     steps:
       - run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
+        with: {fetch-depth: 0}
       - uses: ./.github/actions/prepare
       - run: bash .ci/run
       - uses: actions/upload-artifact@v4
@@ -36,13 +37,14 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [address, apps-single, bare-12, bare-13, corpus, docker, kubernetes, languages, packages, servers, toolchain, versions, vm-power, vm-systemd, workflow]
+        step: [address, apps-single, bare-12, bare-13, corpus, docker, kubernetes, languages, mixed-long, old-tests, packages, servers, toolchain, versions, vm-power, vm-systemd, workflow]
     runs-on: ubuntu-24.04
     container: {image: 'debian:12', options: --init --privileged --shm-size 4g --cgroupns host}
     timeout-minutes: 90
     steps:
       - run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
+        with: {fetch-depth: 0}
       - uses: ./.github/actions/prepare
       - run: tests/run.sh --release --only ${{ matrix.step }}
       - name: Fail if the step was skipped

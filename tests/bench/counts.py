@@ -5,10 +5,11 @@ and instructions.
 So a slower commit path fails a check, while times would depend on the machine. The counts of three nodes include
 other work, such as heartbeats and checkpoints; so several batches are run, and the best one is judged. The
 instructions are those of a unit test, tests/vfs/allocations_test.cc, which also limits the allocations of a commit.
-Releases that tests/released/build has built are compared, too.
+With DQLITE_LONG=1, the releases in build/released are compared, too.
 The last line is 'N passed, N failed'.
 """
 
+import os
 import re
 import subprocess
 import sys
@@ -76,7 +77,8 @@ def main():
             best = [min(values) for values in zip(*(batch(cluster, writers) for _ in range(BATCHES)))]
             for (what, limit), value in zip(limits.items(), best):
                 judge(f"{writers:2} at a time: {what}", value, limit)
-        for released in sorted(REPOSITORY.glob("build/released/*/dqlite.so")):
+        releases = REPOSITORY.glob("build/released/*/dqlite.so") if os.environ.get("DQLITE_LONG") else ()
+        for released in sorted(releases):
             name = released.parent.name
             own, other = instructions_of_inserts(EXTENSION, root / f"own-{name}"), instructions_of_inserts(released, root / name)
             judge(f"instructions of a process alone, beside {name}", own / other, 1.03)

@@ -87,6 +87,14 @@ install_missing() {
   rm -f "$log"
 }
 
+# Installs MinIO, rclone and Litestream in build/s3. Returns false if micromamba is missing or fails.
+install_s3_programs() {
+  local prefix=$ROOT/build/s3
+  [ -x "$prefix/bin/minio" ] && [ -x "$prefix/bin/rclone" ] && [ -x "$prefix/bin/litestream" ] && return
+  rm -rf "$prefix"
+  micromamba create --quiet --yes --override-channels --channel conda-forge minio-server rclone litestream --prefix "$prefix"
+}
+
 # unpack DIRECTORY PACKAGE...: extracts packages below $ROOT. It is for those whose installation would start system services.
 unpack() (
   local directory=$ROOT/$1 archive output

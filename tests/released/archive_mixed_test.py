@@ -1,7 +1,7 @@
 """An archive in a cluster with members of a released version."""
 
 from archiving import DAY, MINUTE, ArchiveTest
-from upgrade_test import NEWEST, SECOND, THIRD, released
+from upgrade_test import PREVIOUS, SECOND, THIRD, released
 
 
 class MixedArchiveTest(ArchiveTest):
@@ -25,8 +25,8 @@ class MixedArchiveTest(ArchiveTest):
     def test_each_version_continues_and_restores_the_bases_and_pieces_of_the_other(self):
         self.check_both_ways(released(THIRD))
 
-    def test_the_newest_release_continues_and_restores_the_archive(self):
-        self.check_both_ways(released(NEWEST))
+    def test_the_previous_release_continues_and_restores_the_archive(self):
+        self.check_both_ways(released(PREVIOUS))
 
     def check_both_ways(self, old):
         self.form(extensions={"n1": old, "n3": old})

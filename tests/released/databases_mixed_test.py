@@ -2,7 +2,7 @@
 
 from cluster import Cluster
 from processes import EXTENSION, ScratchTest, wait_until
-from upgrade_test import NAMES, NEWEST, THIRD, released
+from upgrade_test import FOURTH, NAMES, PREVIOUS, THIRD, released
 
 
 class MixedDatabasesTest(ScratchTest):
@@ -169,5 +169,9 @@ class MixedDatabasesTest(ScratchTest):
         self.check_second_upgrade(NAMES, self.cluster.kill)
 
 
-class NewestMixedDatabasesTest(MixedDatabasesTest):
-    RELEASE = NEWEST
+class FourthMixedDatabasesTest(MixedDatabasesTest):
+    RELEASE = FOURTH
+
+
+class PreviousMixedDatabasesTest(MixedDatabasesTest):
+    RELEASE = PREVIOUS

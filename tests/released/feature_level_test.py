@@ -4,7 +4,7 @@ import hashlib
 
 from cluster import Cluster
 from processes import EXTENSION, ScratchTest, wait_until
-from upgrade_test import FIRST, NEWEST, SECOND, THIRD, released
+from upgrade_test import FIRST, PREVIOUS, SECOND, THIRD, released
 
 AT_LEVEL_1 = (FIRST, SECOND)
 DROP = "SELECT dqlite_drop('tenant.db') > 0;"
@@ -103,8 +103,8 @@ class FeatureLevelTest(ScratchTest):
         self.assertEqual([], self.open("n4", old))
         self.assertIn("feature level 3; upgrade", str(cluster.run("n4", f"SELECT dqlite_join('{cluster.address('n1')}');")))
 
-    def test_the_newest_release_shares_subdirectories_and_allows_a_downgrade(self):
-        cluster, old = self.cluster, released(NEWEST)
+    def test_the_previous_release_shares_subdirectories_and_allows_a_downgrade(self):
+        cluster, old = self.cluster, released(PREVIOUS)
         self.form(old, EXTENSION, old)
         self.assertEqual([], cluster.run("n2", ".open file:n2/app.db?vfs=dqlite&subdirectories=1\n.open file:n2/acme/main.db?vfs=dqlite\n"
                                                "CREATE TABLE u AS SELECT 8 AS x;"))

@@ -1,16 +1,17 @@
-"""New machines of which some run a release that knows nothing of the data on other machines."""
+"""New machines of which some run a release. The fourth release knows nothing of the data on other machines."""
 
 import child
 from existing_data import ExistingDataTest, application
 from nodes import NODES
 from processes import EXTENSION, IS_LONG, wait_until
-from upgrade_test import released
+from upgrade_test import FOURTH, PREVIOUS, released
 
-WITHOUT_SUMMARIES = "c117ef97"
 ROUNDS = 8 if IS_LONG else 2  # that release orders the machines by a random number
 
 
 class MixedFoundingTest(ExistingDataTest):
+    release = FOURTH
+
     def launch_all(self, older):
         for name in NODES:
             if name in older:
@@ -19,7 +20,7 @@ class MixedFoundingTest(ExistingDataTest):
                 self.launch(name, database="")
 
     def launch_older(self, name):
-        self.extension = released(WITHOUT_SUMMARIES)
+        self.extension = released(self.release)
         program = self.programs[name] = self.idle(["env", f"DQLITE_DATABASE={name}/", f"DQLITE_LISTEN={self.addresses[name]}", f"DQLITE_JOIN={self.join()}"])
         self.extension = EXTENSION
         program.run(child.enter, ":memory:")
@@ -27,6 +28,15 @@ class MixedFoundingTest(ExistingDataTest):
 
     def check_one_cluster(self):
         self.assertEqual(1, len({program.status("cluster_id") for program in self.programs.values()}))
+
+    def test_machines_of_the_previous_release_give_and_receive_the_first_data(self):
+        self.release = PREVIOUS
+        for older in (["n1"], ["n2", "n3"]):
+            self.reset()
+            self.make("n1/app.db", "old")
+            self.launch_all(older)
+            self.expect_rows(["old"])
+            self.check_one_cluster()
 
     def test_empty_machines_become_one_cluster(self):
         for number in range(ROUNDS):

@@ -60,6 +60,11 @@ class ReleasedTest(ScratchTest):
             self.assertEqual([str(row)], self.stock(f"{cluster.root}/{node}/app.db", COUNT_ROWS))
 
 
+def test_each_release_with_stored_states_is_listed():
+    stored = sorted(path.parent.name for path in HERE.glob("*/states.json"))
+    assert sorted((HERE / "commits.txt").read_text().split()) == stored, stored
+
+
 def add_test(commit, name, expected):
     def test(self):
         if len(expected["addresses"]) > 1:

@@ -4,7 +4,7 @@ import re
 
 from controlling import ControllingTest
 from processes import EXTENSION
-from upgrade_test import NEWEST, THIRD, released
+from upgrade_test import FOURTH, PREVIOUS, THIRD, released
 
 
 class MixedReplicasTest(ControllingTest):
@@ -15,14 +15,14 @@ class MixedReplicasTest(ControllingTest):
         leader.sql("CREATE TABLE IF NOT EXISTS t(x)")
         return leader
 
-    def test_the_newest_release_adds_a_replica(self):
-        leader = self.older_leader(commit=NEWEST)
+    def test_the_previous_release_adds_a_replica(self):
+        leader = self.older_leader(commit=PREVIOUS)
         self.add("r1", "role=standby&remove_after=1h")
         self.expect_member(leader, "r1", "is_replica", 1)
         self.expect_member(leader, "r1", "remove_after_ms", 3600000)
 
     def test_an_older_leader_accepts_remove_after_and_is_not_asked_for_a_rejoin(self):
-        leader = self.older_leader(commit=NEWEST)
+        leader = self.older_leader(commit=FOURTH)
         self.add("n2", "remove_after=1h").kill()
         leader.insist(f"SELECT dqlite_remove('{self.addresses['n2']}')")
         self.expect_warning(self.open("n2"), "was removed")

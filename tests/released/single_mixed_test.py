@@ -4,7 +4,7 @@ import child
 from launching import RUN
 from processes import EXTENSION
 from single import SingleTest
-from upgrade_test import NEWEST, released
+from upgrade_test import FOURTH, PREVIOUS, released
 
 
 class SingleMixedTest(SingleTest):
@@ -17,10 +17,19 @@ class SingleMixedTest(SingleTest):
     def single(self, *program):
         return self.execute(RUN, "--single", "--database", "n1/app.db", "--", *program)
 
+    def test_a_leader_of_the_previous_release_grants_the_lock(self):
+        older, uri = self.with_library(released(PREVIOUS), f"n2/app.db?listen={self.addresses['n2']}")
+        older.enter(uri).sql("CREATE TABLE t(x)")
+        self.cluster.node("n1", f"join={self.addresses['n2']}")
+
+        done = self.single("sqlite3", "n1/app.db", ".timeout 60000", "INSERT INTO t VALUES(7)")
+        self.assertEqual(0, done.returncode, done.stderr)
+        self.assertEqual([7], older.rows())
+
     def test_an_older_member_is_named_and_the_cluster_can_still_be_downgraded(self):
         first = self.cluster.node("n1")
         first.sql("CREATE TABLE t AS SELECT 7 AS x")
-        older, uri = self.with_library(released(NEWEST), f"n2/app.db?listen={self.addresses['n2']}&join={self.cluster.addresses['n1']}")
+        older, uri = self.with_library(released(FOURTH), f"n2/app.db?listen={self.addresses['n2']}&join={self.cluster.addresses['n1']}")
         older.enter(uri)
 
         done = self.single("touch", "started")
@@ -29,14 +38,14 @@ class SingleMixedTest(SingleTest):
         self.assertFalse((self.directory / "started").exists())
 
         first.end()
-        downgraded, uri = self.with_library(released(NEWEST), "n1/app.db?log=off")
+        downgraded, uri = self.with_library(released(FOURTH), "n1/app.db?log=off")
         self.assertEqual([7], downgraded.enter(uri).rows())
 
     def test_a_program_with_an_older_library_is_refused(self):
         self.launch("n1", program=["sleep", "1000"], alone=True)
         self.run_number(1)
 
-        older, uri = self.with_library(released(NEWEST), "n1/app.db?log=off")
+        older, uri = self.with_library(released(FOURTH), "n1/app.db?log=off")
         self.assertIn("upgrade that library", older.fails(child.enter, uri)[1])
 
         self.launchers["n1"].process.terminate()

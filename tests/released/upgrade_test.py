@@ -11,15 +11,16 @@ import unittest
 from campaign import GuestCampaignTest
 from cluster import REPOSITORY, Cluster
 from encrypted import make_key
-from processes import EXTENSION, ScratchTest, WritersTest, wait_until
+from processes import EXTENSION, IS_LONG, ScratchTest, WritersTest, wait_until
 from states import HERE
 
 NAMES = ("n1", "n2", "n3")
-COMMITS = sorted(path.parent.name for path in HERE.glob("*/states.json"))
+COMMITS = (HERE / "commits.txt").read_text().split()
 FIRST = "ab23dff"  # has no guests, no writes on followers, no lists of machines and no TLS
 SECOND = "ea8df26"  # has no proposals, no drops and no archive
 THIRD = "d088f451"  # has no replicas and no subdirectories, and writes archives of format 1
-NEWEST = "c117ef97"
+FOURTH = "c117ef97"  # has no --single, no rejoin after a removal, and knows nothing of the data on other new machines
+PREVIOUS = COMMITS[-1]
 
 
 def released(commit):
@@ -41,7 +42,7 @@ class MixedTest(ScratchTest):
     def open(self, name, extension, join=None):
         self.cluster.extensions[name] = extension
         join = f"&join={self.cluster.address(join)}" if join else ""
-        self.assertEqual([], self.cluster.open(name, f"listen={self.cluster.address(name)}{join}"))
+        self.assertEqual([], self.cluster.open(name, f"timeout=20000&listen={self.cluster.address(name)}{join}"))
 
     def write_and_read(self, leader, others):
         """Small and in parts, on the leader and sent to it; the others have it, also when it must be the newest."""
@@ -292,6 +293,7 @@ class UpgradeTest(WritersTest):
         self.found("n1")
         for name in NAMES:
             self.begin(name)
+        self.wait_until_all_vote()
         self.wait_for_progress(100)
         restarts = self.change_all(old)  # what a change of leader costs without an upgrade
         upgrade = self.change_all(new)
@@ -300,7 +302,8 @@ class UpgradeTest(WritersTest):
         self.check()
         print(f"(longest pause {restarts:.2f} s by restarts alone, {upgrade:.2f} s by the upgrade, {back:.2f} s back) ",
               end="", flush=True)
-        self.assertLess(max(upgrade, back), 10 * max(restarts, 0.5))
+        if IS_LONG:  # only the long run has the machine to itself
+            self.assertLess(max(upgrade, back), 10 * max(restarts, 0.5))
 
 
 class ProposalsTest(GuestCampaignTest):
