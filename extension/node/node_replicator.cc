@@ -280,6 +280,8 @@ std::string NodeReplicator::fault() {
   // A node that joins by a list of machines says which of them are missing.
   if (status.node_state == raft::NodeState::kJoining)
     return status.identity.join_target.find(',') == std::string::npos ? "" : status.warning;
+  // The join may have ended since the caller read the state.
+  if (node_state() != vfs::NodeState::kFailed) return "";
   return "it was shut down by dqlite_stop() or by process exit";
 }
 

@@ -81,6 +81,17 @@ TEST(LocalNode, the_directory_stays_locked_until_the_last_step_of_stopping) {
   CHECK(can_take_lock());
 }
 
+TEST(LocalNode, only_a_stopped_member_reports_a_shutdown) {
+  const std::unique_ptr<LocalNode> node = started();
+  CHECK_SUCCEEDS(node->cluster_bootstrap().found(test_deadline()));
+  vfs::Replicator& replicator = node->databases().replicator();
+  STRCMP_EQUAL("", replicator.fault().c_str());
+
+  CHECK(node->begin_stop());
+  node->stop_as_last(test_deadline());
+  STRCMP_CONTAINS("was shut down", replicator.fault().c_str());
+}
+
 TEST(LocalNode, parameters_are_remembered_and_can_be_restored) {
   parameters.timeout_ms = 1234;
   started();
