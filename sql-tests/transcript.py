@@ -10,10 +10,12 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests" / "lib"))
 from cluster import Cluster, ShellError  # noqa: E402
+from retries import LAG  # noqa: E402
 
 INPUT = re.compile(r"^(?P<wait>wait )?(?P<who>[a-z]\w*> |\$ )(?P<text>.*)$")
 SAME = re.compile(r"^same (?P<who>[a-z][\w ]*)> (?P<text>.*)$")
 CONTINUATION = "...> "
+ALSO = "also ~"
 PLACEHOLDER = re.compile(r"\{(?:(address|port|pid):)?([a-z]\w*)\}")
 VERBS = ("node", "shell", "stock", "quit", "restart", "kill", "elect", "requires")
 WAIT_SECONDS = 30.0
@@ -31,6 +33,7 @@ class Step:
     text: str            # the input, or the verb's arguments
     waits: bool = False
     expected: list = dataclasses.field(default_factory=list)
+    also: list = dataclasses.field(default_factory=list)  # further errors after which a waiting step is repeated
 
 
 def parse(text):
@@ -49,6 +52,8 @@ def parse(text):
             steps.append(Step(number, "same", same["who"], same["text"], waits=True))
         elif line.startswith(CONTINUATION) and steps:
             steps[-1].text += "\n" + line[len(CONTINUATION):]
+        elif line.startswith(ALSO) and steps:
+            steps[-1].also.append(line[len(ALSO):])
         elif word in VERBS and (word != "kill" or line.startswith("kill -9 ")):
             rest = line[len("kill -9 "):] if word == "kill" else line[len(word) + 1:]
             who, _, text = rest.partition(" ")
@@ -73,7 +78,7 @@ class Interpreter:
         for step in steps:
             try:
                 self._run_step(step)
-            except (Failed, ShellError, TimeoutError) as problem:
+            except (AssertionError, Failed, ShellError, TimeoutError) as problem:
                 raise Failed(f"line {step.line}: {problem}") from None
             except KeyError as problem:
                 raise Failed(f"line {step.line}: no shell is called {problem}") from None
@@ -90,6 +95,10 @@ class Interpreter:
                 return
             if not step.waits or time.monotonic() > deadline:
                 raise Failed(self._difference(step, answers))
+
+            for who, answer in zip(step.who.split(), answers):
+                if not self._matches(step.expected, answer):
+                    self.cluster.check_retry(self._aliases.get(who, who), answer, LAG, *step.also)
             time.sleep(0.02)
 
     def _answers(self, step):

@@ -12,6 +12,7 @@ import random
 import socket
 import time
 
+from retries import LAG, check_retry
 from sqlite_shell import Shell, ShellError
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
@@ -103,6 +104,11 @@ class Cluster:
     def run(self, name, text, timeout=None):
         return self.shells[name].run(text, timeout)
 
+    def set_up(self, name, sql):
+        """Runs SQL without a result on a second connection with a long timeout, for tests whose nodes have a short timeout."""
+        output = self.run(name, f".connection 1\n.open 'file:{name}/app.db?vfs=dqlite&timeout=25s'\n{sql}\n.connection 0\n.connection close 1")
+        assert not output, output
+
     def quit(self, name, timeout=30.0):
         return self.shells.pop(name).quit(timeout)
 
@@ -135,26 +141,36 @@ class Cluster:
         except TimeoutError as error:
             raise TimeoutError(f"{error}{self.explain(names)}") from None
 
-    def write(self, names, text):
-        """Runs SQL without a result on whichever of `names` leads, until it succeeds, and returns that name. It must bear
-        a repetition: an election may leave its outcome unknown."""
+    def check_retry(self, name, answer, *also):
+        """Fails the test if the first error in a shell's answer may not be retried; see retries.py."""
+        error = next((line for line in answer if line.startswith("Error:")), None)
+        if error:
+            check_retry(error, " ".join(self.run(name, "SELECT dqlite_last_error();")), *also)
+
+    def write(self, names, text, also=""):
+        """Runs SQL without a result on whichever of `names` leads, and returns that name. The SQL must be idempotent, because
+        it is retried after the errors of a failover, and after those that match `also`."""
         last = []
 
         def writer():
             leader = self.wait_leader(names)
             last[:] = self.run(leader, text)
+            self.check_retry(leader, last, also)
             return None if last else leader
         try:
             return wait_until(writer, text)
         except TimeoutError as error:
             raise TimeoutError(f"{error}, the last answer was {last}{self.explain(names)}") from None
 
-    def wait_answer(self, name, text, expected, timeout=60.0):
-        """Waits until the answer is `expected`, a list of lines."""
+    def wait_answer(self, name, text, expected, timeout=60.0, also=""):
+        """Waits until the answer is `expected`, a list of lines. Until then, the only errors allowed are those of a failover,
+        a table that has not arrived yet, and those that match `also`."""
         last = []
 
         def asked():
             last[:] = self.run(name, text)
+            if last != expected:
+                self.check_retry(name, last, LAG, also)
             return last == expected
         try:
             wait_until(asked, text, timeout)

@@ -66,7 +66,7 @@ class MainJobTest(MuslTest):
             return process.run(f"SELECT value FROM dqlite_status WHERE name = '{name}'")
 
         def write(process, sql):
-            wait_until(lambda: process.run(sql) == [], sql, TIMEOUT_S)
+            wait_until(lambda: process.try_write(sql), sql, TIMEOUT_S)
 
         def read_on(processes, sql, rows):
             wait_until(lambda: all(process.run(sql) == rows for process in processes), f"{rows} from {sql}", TIMEOUT_S)

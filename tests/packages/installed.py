@@ -12,6 +12,7 @@ import unittest
 from build_settings import runs_on_old_glibc
 from cluster import REPOSITORY
 from processes import PYTHON, ScratchTest, free_port, wait_until
+from retries import LAG, check_retry
 
 HERE = pathlib.Path(__file__).resolve().parent
 PACKAGES = REPOSITORY / "build" / "test-packages"
@@ -52,6 +53,13 @@ class Machine:
 
     def __init__(self, command, **options):
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, **options)
+
+    def try_write(self, sql):
+        """Returns false after the error of a failover. Any other error fails the test."""
+        error = self.run(sql)
+        if error:
+            check_retry(error, str(self.run("SELECT dqlite_last_error()")), LAG)
+        return not error
 
     def run(self, sql):
         """Returns the rows, or the text of an error."""
@@ -105,7 +113,7 @@ class InstalledTest(ScratchTest):
 
         def write(sql):
             """Returns the machine that took it. Any may lead at any moment, so the statement must bear a repetition."""
-            return wait_until(lambda: next((machine for machine in machines if machine.run(sql) == []), None), sql, TIMEOUT_S)
+            return wait_until(lambda: next((machine for machine in machines if machine.try_write(sql)), None), sql, TIMEOUT_S)
 
         def read_on_all(sql, rows):
             wait_until(lambda: all(machine.run(sql) == rows for machine in machines), f"{rows} from {sql}", TIMEOUT_S)

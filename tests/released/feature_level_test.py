@@ -70,7 +70,7 @@ class FeatureLevelTest(ScratchTest):
         self.restart("n1", EXTENSION)
         self.restart("n3", EXTENSION)
         cluster.wait_answer("n2", f"SELECT dqlite_role('{cluster.address('n3')}', 'voter');", ["voter"])
-        cluster.wait_answer("n1", DROP, ["1"])
+        cluster.wait_answer("n1", DROP, ["1"], also="runs an older version")
         for name in ("n1", "n2", "n3"):
             self.wait_level_2(name)
             wait_until(lambda: not (self.directory / name / "tenant.db").exists(), f"{name} to remove the file")

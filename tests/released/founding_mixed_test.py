@@ -4,6 +4,7 @@ import child
 from existing_data import ExistingDataTest, application
 from nodes import NODES
 from processes import EXTENSION, IS_LONG, wait_until
+from retries import RESERVED
 from upgrade_test import FOURTH, PREVIOUS, released
 
 ROUNDS = 8 if IS_LONG else 2  # that release orders the machines by a random number
@@ -56,8 +57,8 @@ class MixedFoundingTest(ExistingDataTest):
             self.expect_rows(["old"], ["n1"])
             for name in ("n2", "n3"):
                 self.programs[name].outcome()  # an older version gets an error instead of waiting for an adoption
-                self.assertEqual(["old"], self.programs[name].insist(application, f"{name}/app.db"))
-            self.assertEqual(["unopened"], self.programs["n3"].insist(application, "n3/unopened.db"))
+                self.assertEqual(["old"], self.programs[name].insist(application, f"{name}/app.db", also=RESERVED))
+            self.assertEqual(["unopened"], self.programs["n3"].insist(application, "n3/unopened.db", also=RESERVED))
             self.assertEqual([], self.files_aside())
             self.check_one_cluster()
 
@@ -68,7 +69,7 @@ class MixedFoundingTest(ExistingDataTest):
         self.expect_rows(["old"], ["n1", "n2"])
         self.programs["n3"].outcome()
 
-        self.assertEqual(["interrupted"], self.programs["n3"].insist(application, "n3/users.db"))
+        self.assertEqual(["interrupted"], self.programs["n3"].insist(application, "n3/users.db", also=RESERVED))
         self.assertEqual([], self.files_aside())
 
     def test_a_rolling_upgrade_reserves_the_unopened_files(self):

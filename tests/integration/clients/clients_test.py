@@ -23,8 +23,7 @@ class ClientsTest(ScratchTest):
         self.addCleanup(self.cluster.end)
         self.addresses = [self.cluster.address(name) for name in NAMES]
         self.cluster.open("n1", f"listen={self.addresses[0]}{self.PARAMETERS}")
-        # Founding the cluster may outlast a short time-out.
-        self.cluster.wait_answer("n1", "CREATE TABLE IF NOT EXISTS t(id INTEGER PRIMARY KEY, x);", [])
+        self.cluster.set_up("n1", "CREATE TABLE t(id INTEGER PRIMARY KEY, x);")
         for name, address in zip(NAMES[1:], self.addresses[1:]):
             self.cluster.open(name, f"listen={address}&join={self.addresses[0]}{self.PARAMETERS}")
         self.cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])

@@ -9,6 +9,7 @@ import threading
 from cluster import REPOSITORY, free_port, wait_until
 from javascript import JavaScriptRuntimes
 from launching import RUN
+from retries import check_retry
 
 NAMES = ("n1", "n2", "n3")
 WRITES = 20  # acknowledged by each node before the leader is killed, and again afterwards
@@ -31,6 +32,13 @@ class Session:
         if not response:
             raise EOFError(f"the program exited with {self.process.wait()}")
         return response.split()
+
+    def try_write(self, statement):
+        """Returns false after the error of a failover. Any other error fails the test."""
+        response = self.ask(statement)
+        if response != ["ok"]:
+            check_retry(" ".join(response), " ".join(self.ask("SELECT dqlite_last_error()")))
+        return response == ["ok"]
 
     def write_until(self, stop, ids):
         while not stop.is_set():
@@ -82,7 +90,7 @@ class FailoverTest(JavaScriptRuntimes):
 
         self.assertEqual(["ok"] * 3, [response[0] for response in ask_all("SELECT count(*) FROM dqlite_cluster")])
         wait_until(lambda: ask_all("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == [["ok", "3"]] * 3, "three voters")
-        wait_until(lambda: sessions["n1"].ask("CREATE TABLE IF NOT EXISTS note(id INTEGER PRIMARY KEY)") == ["ok"], "the table")
+        wait_until(lambda: sessions["n1"].try_write("CREATE TABLE IF NOT EXISTS note(id INTEGER PRIMARY KEY)"), "the table")
         self.assertNotIn("/libsqlite3", self.mapped_files(sessions["n1"]))
         address, = wait_until(lambda: sessions["n1"].ask("SELECT address FROM dqlite_cluster WHERE is_leader")[1:], "a leader")
         leader, = (name for name in NAMES if self.addresses[name] == address)

@@ -110,7 +110,7 @@ class RecoveryTest(ArchiveTest):
         node.archive_now()
         self.kill("n1", "n2")
         self.advance(MINUTE)
-        node.insist("SELECT dqlite_recover('force')")
+        node.insist("SELECT dqlite_recover('force')", also="nothing to recover|voters is reachable")
         self.wait(lambda: len(list(self.store.iterdir())) == 2, "the folder of the new cluster")
         new = self.write(node)
         node.archive_now()

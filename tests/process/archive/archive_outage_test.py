@@ -245,7 +245,7 @@ class GapTest(ArchiveTest):
             while True:
                 filler.write(bytes(1 << 20))
         self.wait(lambda: self.node.attempt(REPLACE) and self.node.status("log_start") > self.lost.index, "the end of the hold")
-        self.node.insist(REPLACE)
+        self.node.insist(REPLACE, also="disk is full")
         self.path("n1/filler").unlink()
         self.check_gap()
 

@@ -318,8 +318,8 @@ class BucketTest(ContainerTest):
         common = f"vfs=dqlite&timeout=500ms&archive={self.archive}&restore=required&join={','.join(addresses.values())}"
         nodes = [Node(self.start(child.serve)).enter(f"file:{disk}/app.db?{common}&listen={listen}", busy_s=0) for disk, listen in addresses.items()]
         self.server.intercept = lambda request: None
-        for node in nodes:
-            node.insist("INSERT INTO t VALUES(2)")
+        for disk, node in zip(addresses, nodes):
+            node.enter(f"file:{disk}/app.db?vfs=dqlite&timeout=60s").insist("INSERT INTO t VALUES(2)")
 
     def test_a_new_node_shows_no_database_until_the_store_answers(self):
         self.server.objects.clear()
@@ -327,7 +327,7 @@ class BucketTest(ContainerTest):
         node = Node(self.start(child.serve)).enter(f"file:n1/app.db?vfs=dqlite&timeout=200ms&archive={self.archive}", busy_s=0)
         self.assertIn("is known to be empty", node.attempt(ROWS)[1])
         self.server.intercept = lambda request: None
-        node.insist("CREATE TABLE t(x)")
+        node.enter("file:n1/app.db?vfs=dqlite&timeout=60s").insist("CREATE TABLE IF NOT EXISTS t(x)")
 
     def test_a_successor_is_found_after_many_pieces(self):
         self.sql("green", "INSERT INTO t VALUES(2)")

@@ -35,7 +35,7 @@ class ErrorsTest(ScratchTest):
         ports = [free_port(), free_port()]
 
         def program(uri):
-            connect(uri).execute("CREATE TABLE t(x)")
+            connect(uri + "&timeout=60s").execute("CREATE TABLE t(x)")
             node = connect(uri + "&timeout=300")
             print("up")
             sys.stdin.readline()

@@ -13,6 +13,7 @@ from child import connect, last_error
 from controlling import CTL
 from nodes import Node
 from processes import C_SOURCES, ScratchTest, free_port, wait_until
+from retries import LAG, check_retry
 
 BUSY_S = 5
 NO_QUORUM = 5 | 40 << 8
@@ -91,9 +92,12 @@ class FoundingTest(ScratchTest):
 
     def write(self, machines, sql):
         """Runs `sql` on whichever machine leads. It is retried after an unknown outcome, too."""
-        def written():
-            return any("rows" in machine.ask(sql) for machine in machines)
-        wait_until(written, sql, 60)
+        def has_written(machine):
+            answer = machine.ask(sql)
+            if "rows" not in answer:
+                check_retry(answer["text"], answer["why"], LAG)
+            return "rows" in answer
+        wait_until(lambda: any(map(has_written, machines)), sql, 60)
 
     def test_started_in_the_same_second_they_are_one_cluster(self):
         is_long = int(os.environ.get("DQLITE_CRASH_ROUNDS", "20")) > 100

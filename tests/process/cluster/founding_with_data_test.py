@@ -9,6 +9,7 @@ import child
 from existing_data import ExistingDataTest, application
 from nodes import NODES, ProcessExited
 from processes import IS_LONG, wait_until
+from retries import RESERVED
 
 
 def without_busy_handler(path, statement):
@@ -287,11 +288,11 @@ class UnopenedFilesTest(ExistingDataTest):
         (self.directory / "n1/deleted.db").unlink()
         self.launch("n1", database="").answer()
         self.assertEqual(["acme"], second.run(application, "n2/acme.db"))
-        self.assertEqual([], second.insist(application, "n2/deleted.db"))
+        self.assertEqual([], second.insist(application, "n2/deleted.db", also=RESERVED))
 
         self.programs["n1"].kill()
         second.insist("SELECT dqlite_remove(?)", self.addresses["n1"])
-        self.assertEqual([], second.insist(application, "n2/lost.db"))
+        self.assertEqual([], second.insist(application, "n2/lost.db", also=RESERVED))
 
     def test_a_founder_without_a_list_reserves_its_files(self):
         self.make("n1/app.db", "app")

@@ -46,7 +46,7 @@ class Members(WritersTest):
 
     def transfer(self, name):
         """A transfer is given up if its target has not taken over within an election time-out."""
-        wait_until(lambda: self.ask(f"SELECT dqlite_transfer('{self.address(name)}')") == f"answer {self.address(name)}", f"{name} to lead")
+        self.assertEqual([self.address(name)], self.control.insist("SELECT dqlite_transfer(?)", self.address(name)))
 
 
 class MembersTest(Members):

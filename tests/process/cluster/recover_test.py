@@ -77,12 +77,12 @@ class RecoverTest(ScratchTest):
         cluster = self.cluster
         cluster.open("n1", f"listen={cluster.address('n1')}")
         cluster.run("n1", "CREATE TABLE t(x); SELECT dqlite_checkpoint();")
-        cluster.open("n2", f"listen={cluster.address('n2')}&join={cluster.address('n1')}&timeout=500")
+        cluster.open("n2", f"listen={cluster.address('n2')}&join={cluster.address('n1')}&timeout=20s")
         cluster.wait_answer("n2", "SELECT count(*) FROM t;", ["0"])
         cluster.kill("n1")
         cluster.wait_answer("n2", "SELECT value FROM dqlite_status WHERE name = 'state';", ["leaderless"])
         cluster.kill("n2")
-        cluster.reopen("n2")
+        cluster.open("n2", f"listen={cluster.address('n2')}&join={cluster.address('n1')}&timeout=500")
         self.assertEqual(["0"], cluster.run("n2", "SELECT count(*) FROM t;"))
 
     def test_a_survivor_killed_right_after_the_decision_is_the_new_cluster(self):

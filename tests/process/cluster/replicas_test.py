@@ -26,7 +26,7 @@ class ReplicaTest(ControllingTest):
         return replica, "removed" if code else replica.status("role")
 
     def remove(self, leader, name):
-        wait_until(lambda: leader.attempt(f"SELECT dqlite_remove('{self.addresses[name]}')")[0] == 0, "the removal", TIMEOUT_S)
+        leader.insist(f"SELECT dqlite_remove('{self.addresses[name]}')")
 
     def run_from_manual(self, name, command):
         self.prepare(name)
@@ -147,7 +147,7 @@ class ReplicaTest(ControllingTest):
         replica.stop()
         self.expect_member(leader, "n2", "role")
         replica.resume()
-        self.expect_rows(replica, "INSERT OR REPLACE INTO t(rowid, x) VALUES(3, 3)", [])
+        self.expect_rows(replica, "INSERT OR REPLACE INTO t(rowid, x) VALUES(3, 3)", [], also="removed")
         self.expect_member(leader, "n2", "is_replica", 1)
         self.expect_rows(replica, "SELECT is_ready FROM dqlite_health WHERE is_self", [1])
 
@@ -193,7 +193,7 @@ class ReplicaTest(ControllingTest):
 
         lose_new_id(replica)
         replica = self.open("n2")
-        self.expect_rows(replica, "DELETE FROM t", [])
+        self.expect_rows(replica, "DELETE FROM t", [], also="removed")
         self.assertEqual(new_id, replica.status("node_id"))
 
         lose_new_id(replica)

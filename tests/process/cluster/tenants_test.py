@@ -1,9 +1,12 @@
 """Databases in subdirectories on three nodes."""
 
+import contextlib
 import os
 import shutil
+import sqlite3
 import time
 
+import child
 from nodes import NODES
 from processes import free_port, wait_until
 from sharing import TIMEOUT_S, SharingTest
@@ -17,13 +20,22 @@ def read_when_there(path):
     return use_here(path, "SELECT x FROM t")
 
 
+def create_here(path):
+    with contextlib.closing(child.connect(f"file:{path}?vfs=dqlite&timeout=60s", timeout=60)) as db:
+        try:
+            db.execute("CREATE TABLE IF NOT EXISTS t AS SELECT 1 AS x")
+        except sqlite3.Error as error:
+            error.args = (f"{error}: {child.last_error(db)}",)  # the driver asks only its own connection
+            raise
+
+
 class TenantsTest(SharingTest):
     def setUp(self):
         super().setUp()
         self.cluster.form("subdirectories=1")
 
     def create(self, node, name):
-        wait_until(lambda: create(self.cluster.node(node), f"{node}/{name}") == [], f"the creation of {name}", TIMEOUT_S)
+        self.cluster.node(node).insist(create_here, f"{node}/{name}")
 
     def wait_rows(self, node, name):
         wait_until(lambda: os.path.isfile(self.directory / node / name) and rows(self.cluster.node(node), f"{node}/{name}") == [1],

@@ -5,6 +5,7 @@ import sqlite3
 
 from cluster import Cluster
 from processes import ScratchTest, wait_until
+from retries import REPAIR
 
 NAMES = ["n1", "n2", "n3"]
 WARNING = "SELECT value FROM dqlite_status WHERE name = 'warning';"
@@ -25,7 +26,7 @@ class ChangedMemberTest(ScratchTest):
         self.cluster.quit(name)
 
     def check_served(self, name, rows):
-        self.cluster.wait_answer(name, "SELECT count(*) FROM t;", [str(rows)])
+        self.cluster.wait_answer(name, "SELECT count(*) FROM t;", [str(rows)], also=REPAIR)
         self.cluster.wait_answer(name, "SELECT DISTINCT result FROM dqlite_verify;", ["ok"])
 
     def test_the_file_is_moved_aside_and_replaced_by_the_clusters_copy(self):
@@ -76,6 +77,8 @@ class ChangedMemberTest(ScratchTest):
             self.addCleanup(plain.close)
             plain.executescript("PRAGMA journal_mode = wal; SELECT count(*) FROM t")
             self.assertEqual([], self.cluster.open(name, "timeout=100"))
+        for name in NAMES:
+            self.assertEqual([], self.cluster.run(name, f".open 'file:{name}/app.db?vfs=dqlite&timeout=20s'"))
         self.cluster.write(NAMES, "REPLACE INTO t VALUES(1, 'later');")
         self.check_served("n1", 2)
 
@@ -93,8 +96,9 @@ class ChangedMemberTest(ScratchTest):
         self.assertEqual(["app.db", "app.db.changed-1"], sorted(path.name for path in self.directory.glob("n1/app.db*")))
         cluster.reopen("n1")
         cluster.open("n2", "timeout=20s")
-        cluster.write(["n1", "n2"], "REPLACE INTO t VALUES(1, 'later');")
-        cluster.wait_answer("n1", "SELECT count(*) FROM t;", ["2"])
+        cluster.run("n1", ".open 'file:n1/app.db?vfs=dqlite&timeout=20s'")
+        cluster.write(["n1", "n2"], "REPLACE INTO t VALUES(1, 'later');", also=REPAIR)
+        cluster.wait_answer("n1", "SELECT count(*) FROM t;", ["2"], also=REPAIR)
 
     def test_the_only_voter_gets_the_copy_of_its_standby(self):
         self.begin(NAMES[:2])

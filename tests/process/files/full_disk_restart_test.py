@@ -39,7 +39,7 @@ class FullDiskRestartTest(ScratchTest):
 
             self.path("n1/filler").unlink()
             rows.append(len(rows))
-            node.insist("REPLACE INTO t(rowid, x) VALUES(?1 + 1, ?1)", rows[-1])
+            node.insist("REPLACE INTO t(rowid, x) VALUES(?1 + 1, ?1)", rows[-1], also="disk is full")
         self.assertEqual(rows, node.rows())
 
     def test_ext4_that_gives_freed_blocks_only_to_root(self):
@@ -51,7 +51,7 @@ class FullDiskRestartTest(ScratchTest):
         self.check_restarts(lambda: os.truncate(self.path("n1/dqlite-node/lock"), 0))
 
     def test_btrfs_where_an_overwrite_needs_space(self):
-        self.mount_disk(150, "mkfs.btrfs", "-m", "single")
+        self.mount_disk(200, "mkfs.btrfs", "-m", "dup")  # the 8 MB of metadata of "single" can be too little to create the filler
         self.check_restarts()
 
     def test_xfs(self):

@@ -9,6 +9,7 @@ from controlling import CTL
 from launching import RUN, LaunchingTest
 from nodes import NODES
 from processes import wait_until
+from retries import REPAIR
 
 MIGRATION = "CREATE TABLE added(x)"
 
@@ -21,7 +22,7 @@ class StoppedClusterTest(LaunchingTest):
             self.expect_rows(node, [7])
 
     def expect_rows(self, node, rows):
-        wait_until(lambda: node.attempt("SELECT x FROM t") == (0, rows), f"the rows {rows}")
+        wait_until(lambda: node.insist("SELECT x FROM t", also=REPAIR) == rows, f"the rows {rows}")
 
     def stop(self, *names):
         for name in names:

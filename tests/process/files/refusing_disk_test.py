@@ -28,10 +28,10 @@ class RefusingDiskTest(ScratchTest):
         return DiskNode(self, self.uri(name))
 
     def begin(self, name="n1"):
-        node = self.node(name)
+        node = DiskNode(self, self.uri(name) + "&commit_timeout=60s")
         self.assertEqual("", node.ask("CREATE TABLE t(id INTEGER PRIMARY KEY, x)"))
         self.assertEqual("done", node.write_rows(1, 100))
-        return node
+        return node.enter(self.uri(name), busy_s=5)
 
     def as_nobody(self):
         """Runs the node as another user, since root is never refused."""

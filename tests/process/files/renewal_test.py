@@ -7,6 +7,7 @@ import unittest
 from processes import IS_LONG, ScratchTest, wait_until
 
 from cluster import Cluster
+from retries import REPAIR
 
 ROWS = 2000
 
@@ -42,9 +43,9 @@ class RenewalTest(ScratchTest):
 
     def check_equal(self, name):
         newest = self.cluster.run(self.cluster.wait_leader(self.cluster.shells), "SELECT sum(length(x)), max(hex(substr(x, 1, 8))) FROM t;")
-        self.cluster.wait_answer(name, "SELECT sum(length(x)), max(hex(substr(x, 1, 8))) FROM t;", newest)
+        self.cluster.wait_answer(name, "SELECT sum(length(x)), max(hex(substr(x, 1, 8))) FROM t;", newest, also=REPAIR)
         self.cluster.wait_answer(name, "SELECT count(*) FROM dqlite_status WHERE name IN ('warning', 'fault') "
-                                 "AND value IS NOT NULL;", ["0"])
+                                 "AND value IS NOT NULL;", ["0"], also=REPAIR)
         self.assertEqual(["follower"], self.cluster.run(name, "SELECT value FROM dqlite_status WHERE name = 'state';"))
         self.assertEqual(["ok"], self.cluster.run(name, "PRAGMA integrity_check;"))
         self.assertEqual(["ok|3"], self.cluster.run(name, "SELECT result, count(*) FROM dqlite_verify GROUP BY 1;"))
@@ -58,10 +59,10 @@ class RenewalTest(ScratchTest):
     def check_all(self, names, row):
         """Checks that every copy is intact and has `row`, also in its file."""
         for name in names:
-            self.cluster.wait_answer(name, f"SELECT count(*) FROM t WHERE id = {row};", ["1"])
-            self.cluster.wait_answer(name, "PRAGMA integrity_check;", ["ok"])
+            self.cluster.wait_answer(name, f"SELECT count(*) FROM t WHERE id = {row};", ["1"], also=REPAIR)
+            self.cluster.wait_answer(name, "PRAGMA integrity_check;", ["ok"], also=REPAIR)
             self.cluster.wait_answer(name, "SELECT count(*) FROM dqlite_status WHERE name IN ('warning', 'fault') "
-                                     "AND value IS NOT NULL;", ["0"])
+                                     "AND value IS NOT NULL;", ["0"], also=REPAIR)
             wait_until(lambda: self.stock(f"{name}/app.db", f"SELECT count(*) FROM t WHERE id = {row}") == ["1"],
                        f"the file of {name}")
         self.assertEqual(["ok|3"], self.cluster.run(names[0], "SELECT result, count(*) FROM dqlite_verify GROUP BY 1;"))
@@ -79,7 +80,7 @@ class RenewalTest(ScratchTest):
             # After this no node has the overwritten pages any more.
             for _ in range(2):
                 row += 1
-                self.cluster.write(names, f"REPLACE INTO t VALUES({row}, 'later');")
+                self.cluster.write(names, f"REPLACE INTO t VALUES({row}, 'later');", also=REPAIR)
                 self.cluster.run(self.cluster.wait_leader(names), "UPDATE t SET x = randomblob(3000) WHERE id < 500; "
                                  "SELECT dqlite_checkpoint();")
             self.check_all(names, row)
@@ -89,7 +90,7 @@ class RenewalTest(ScratchTest):
     def test_a_leader_whose_file_is_truncated_twice_hands_over_twice(self):
         cluster, names = self.cluster, ["n1", "n2", "n3"]
         for row in (ROWS + 1, ROWS + 2):
-            cluster.wait_answer("n1", f"SELECT dqlite_transfer('{cluster.address('n1')}');", [cluster.address("n1")])
+            cluster.wait_answer("n1", f"SELECT dqlite_transfer('{cluster.address('n1')}');", [cluster.address("n1")], also="cannot lead now")
             cluster.run("n1", "SELECT dqlite_checkpoint();")
             os.truncate(self.directory / "n1" / "app.db", 100 * 4096)
             cluster.run("n1", "SELECT count(*) FROM dqlite_verify;")  # meets the damage

@@ -25,6 +25,7 @@ from cluster import Cluster
 from encrypted import make_key
 from nodes import MOVED_ASIDE
 from processes import C_SOURCES, EXTENSION, IS_LONG, ScratchTest, wait_until
+from retries import REPAIR
 
 HEALTHY = ("n1", "n2")
 MEMBER = "n3"  # has the fault
@@ -126,7 +127,8 @@ class FaultCluster(Cluster):
             raise TimeoutError(f"{error}; the last answer was {self.last_answer}") from None
 
     def insist(self, name, sql, *expected):
-        self.wait(lambda: self.run(name, sql) == list(expected), f"{name}> {sql}")
+        """The nodes have a short timeout, and only the damaged member may be under repair."""
+        self.wait_answer(name, sql, list(expected), TIMEOUT_S, also=f"timed out|{REPAIR}" if name == MEMBER else "timed out")
 
     def uri(self, name, database):
         """The cases rely on the parameters that each node remembers."""

@@ -575,7 +575,7 @@ class ThreeNodes(ScratchTest):
         self.addCleanup(self.cluster.end)
         self.addresses = [self.cluster.address(name) for name in ("n1", "n2", "n3")]
         self.cluster.open("n1", f"listen={self.addresses[0]}{self.PARAMETERS}")
-        self.cluster.wait_answer("n1", "CREATE TABLE IF NOT EXISTS t(x);", [])  # founding may outlast a short time-out
+        self.cluster.set_up("n1", "CREATE TABLE t(x);")
         for name, address in zip(("n2", "n3"), self.addresses[1:]):
             self.cluster.open(name, f"listen={address}&join={self.addresses[0]}{self.PARAMETERS}")
         self.cluster.wait_answer("n1", "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter';", ["3"])

@@ -4,6 +4,7 @@ import os
 import sqlite3
 
 import child
+from cluster import Cluster
 from processes import ScratchTest
 
 numbers = []
@@ -39,6 +40,30 @@ class NodeDriverTest(ScratchTest):
         self.assertRaisesRegex(AssertionError, "returned", node.fails, "SELECT 1")
         self.assertEqual(sqlite3.SQLITE_CANTOPEN, node.fails(child.enter, "file:app.db?vfs=dqlite&timeout=soon")[0])
         self.assertRaisesRegex(AssertionError, "(?s)node_driver_test.py.*ZeroDivisionError", node.fails, lambda: 1 / 0)
+
+    def test_insist_retries_only_a_failover_and_named_errors(self):
+        def fail_once(message):
+            if not numbers:
+                numbers.append(1)
+                error = sqlite3.OperationalError(message)
+                error.sqlite_errorcode = sqlite3.SQLITE_ERROR
+                raise error
+            return numbers.pop()
+
+        node = self.idle().enter(":memory:")
+        self.assertEqual(1, node.insist(fail_once, "no leader is known"))
+        self.assertEqual(1, node.insist(fail_once, "database or disk is full", also="is full"))
+        for message in ("database or disk is full", "database disk image is malformed", "disk I/O error", "no such table: t"):
+            self.assertRaisesRegex(AssertionError, "not the error of a failover", node.insist, fail_once, message)
+            node.run(fail_once, message)
+
+    def test_shells_retry_no_other_error(self):
+        shells = Cluster(self.directory)
+        self.addCleanup(shells.end)
+        shells.open("n1")
+        shells.set_up("n1", "CREATE TABLE t(x NOT NULL);")
+        self.assertRaisesRegex(AssertionError, "failover.*constraint", shells.write, ["n1"], "INSERT INTO t VALUES(NULL);")
+        self.assertRaisesRegex(AssertionError, "failover.*no such column", shells.wait_answer, "n1", "SELECT y FROM t;", [])
 
     def test_failed_assertion_in_a_program_fails_the_test(self):
         def program(number):

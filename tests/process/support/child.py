@@ -97,12 +97,12 @@ def run_call(text):
 
 
 def serve():
-    """Runs each line of the input as a call. Prints `(0, result)`, or the code and the message of an SQLite error."""
+    """Runs each line of the input as a call. Prints `(0, result)`, or `(code, (message, cause))` for an SQLite error."""
     for line in sys.stdin:
         try:
             outcome = 0, run_call(line)
         except sqlite3.Error as error:
-            outcome = error.sqlite_errorcode, f"{error}: {last_error(db)}"
+            outcome = error.sqlite_errorcode, (str(error), last_error(db))
         sys.stdout.write(f"{outcome!a}\n")
 
 

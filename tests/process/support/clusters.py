@@ -7,6 +7,7 @@ import child
 from encrypted import new_key, put
 from nodes import TIMEOUT_S, Node
 from processes import free_port, wait_until
+from retries import LAG
 from sharing import SharingTest
 from web import fetch
 
@@ -80,8 +81,8 @@ class ClusterTest(SharingTest):
         self.prepare(name)
         return self.open(name, f"tls={name}.key&{parameters}", joins=True)
 
-    def expect_rows(self, node: Node, sql: str, rows: list) -> None:
-        wait_until(lambda: node.attempt(sql) == (0, rows), f"{rows} from {sql}", TIMEOUT_S)
+    def expect_rows(self, node: Node, sql: str, rows: list, also: str = LAG) -> None:
+        wait_until(lambda: node.insist(sql, also=also) == rows, f"{rows} from {sql}", TIMEOUT_S)
 
     def expect_member(self, node: Node, name: str, column: str, *values: object) -> None:
         self.expect_rows(node, f"SELECT {column} FROM dqlite_cluster WHERE address = '{self.addresses[name]}'", list(values))

@@ -24,6 +24,7 @@ import time
 import calls
 import child
 from cluster import free_port, wait_until
+from retries import check_retry
 
 NODES = ("n1", "n2", "n3")
 TIMEOUT_S = 100
@@ -52,6 +53,14 @@ class Node:
 
     def outcome(self):
         """Returns 0 and the result, or the extended error code and the message followed by dqlite_last_error()."""
+        code, result = self._receive()
+        if code == 0:
+            return code, result
+
+        error, cause = result
+        return code, f"{error}: {cause}"
+
+    def _receive(self):
         while MOVED_ASIDE.match(line := self.process.stdout.readline()):
             self.moved_aside.append(line)
         if not line:
@@ -86,13 +95,18 @@ class Node:
         assert code != 0, f"{command} returned {result}"
         return code, result
 
-    def insist(self, command, *arguments):
-        """Retries a command until it succeeds, because a busy machine can cause an election at any time."""
+    def insist(self, command, *arguments, also=""):
+        """Like `run`, but retries after the errors of a failover, and after those that match the regular expression `also`."""
         deadline = time.monotonic() + TIMEOUT_S
-        while (outcome := self.attempt(command, *arguments))[0] != 0:
-            assert time.monotonic() < deadline, (command, outcome)
+        while True:
+            self.send(command, *arguments)
+            code, result = self._receive()
+            if code == 0:
+                return result
+
+            check_retry(*result, also)
+            assert time.monotonic() < deadline, (command, code, result)
             time.sleep(0.02)
-        return outcome[1]
 
     # SQL
 

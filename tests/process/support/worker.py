@@ -27,6 +27,8 @@ from cluster import EXTENSION
 from nodes import Node
 
 LEADERSHIP_LOST = 10 | 41 << 8
+# SQLITE_BUSY, SQLITE_BUSY_SNAPSHOT, NO_QUORUM, NOT_LEADER, NOT_COMMITTED and SNAPSHOT_LOST. Releases differ in their messages.
+RETRIED = (5, 517, 10245, 10248, 10762, 11274)
 
 
 # In the process of the node
@@ -60,6 +62,8 @@ def write(connection, row, is_unknown):
                 connection.execute("ROLLBACK")
             if error.sqlite_errorcode == LEADERSHIP_LOST:
                 return row
+            if error.sqlite_errorcode not in RETRIED:
+                child.kept.faults.add(f"{error} ({error.sqlite_errorcode})")
             time.sleep(0.02)  # nobody leads, or the leader takes no writes from here
     if is_unknown:
         return row
@@ -81,6 +85,7 @@ def write_rows(uri, prefix, idle):
 
 def start_writers(uri, prefix, events):
     child.db = open_both(uri)
+    child.kept.faults = set()
     child.kept.events, child.kept.running, child.kept.idle = events, threading.Event(), [threading.Event(), threading.Event()]
     for number, idle in enumerate(child.kept.idle):
         threading.Thread(target=write_rows, args=(uri, f"{prefix}-{number}", idle), daemon=True).start()
@@ -103,6 +108,7 @@ def pause_and_report():
     connection.execute("COMMIT")
     problems = [line for name in ("main", "second")
                 for line, in connection.execute(f"PRAGMA {name}.integrity_check") if line != "ok"]
+    problems += child.kept.faults
     return {"rows": rows, "digest": digest.hexdigest(), "problems": problems, "same_in_both": sorted(rows) == sorted(second)}
 
 
