@@ -184,11 +184,11 @@ Bytes write_fields(const auto&... values) {
   return bytes;
 }
 
-// Returns true if `bytes` has exactly the length of these fields.
+// Returns true if `bytes` has exactly these fields, and all of them are valid.
 bool read_fields(ByteView bytes, auto&... values) {
   FieldReader reader(bytes);
   reader(values...);
-  return reader.finished();
+  return reader.is_well_formed();
 }
 
 }  // namespace dqlite

@@ -2,6 +2,8 @@
 
 #include <CppUTest/TestHarness.h>
 
+#include "codec/cluster_lock.h"
+
 using namespace dqlite;
 
 namespace {
@@ -59,4 +61,20 @@ TEST(Fields, only_whole_last_fields_of_the_message_itself_may_be_missing) {
     if (!reader.failed()) LONGS_EQUAL(size == bytes.size() ? 4 : 9, message.last);
     CHECK_EQUAL(size == bytes.size(), read_fields(ByteView(bytes).first(size), message));
   }
+}
+
+TEST(Fields, read_fields_rejects_invalid_values_of_the_right_length) {
+  bool flag = false;
+  CHECK(read_fields(Bytes{1}, flag));
+  CHECK_FALSE(read_fields(Bytes{2}, flag));
+
+  const auto accepts_claim = [](const char* name, uint32_t takeover_ms) {
+    codec::LockRequest request{
+        .action = codec::LockRequest::Action::kClaim, .name = name, .takeover_ms = takeover_ms};
+    return read_fields(write_fields(request), request);
+  };
+  CHECK(accepts_claim("web", codec::kMinTakeoverMs));
+  CHECK(accepts_claim("web", codec::kMaxTakeoverMs));
+  CHECK_FALSE(accepts_claim("web", 0));
+  CHECK_FALSE(accepts_claim("a\nb", codec::kMinTakeoverMs));
 }
