@@ -363,7 +363,8 @@ void flush_events(Deadline deadline, bool with_counts) noexcept {
 void print_error(const std::string& text, Deadline deadline) noexcept {
   try {
     if (const std::string* log = event_destination.load(); log != nullptr && *log == "stderr") return;
-    const std::array lines{EventLine{std::chrono::system_clock::now(), Level::kError, "dqlite: " + text}};
+    const std::array lines{
+        EventLine{std::chrono::system_clock::now(), Level::kError, "dqlite: " + one_line(text)}};
     run_detached("dqlite-events", [lines] {
       (void)write_to_stream(STDERR_FILENO, lines);
     }).wait_until(deadline);

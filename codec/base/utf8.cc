@@ -1,42 +1,45 @@
 #include "codec/base/utf8.h"
 
-#include <bit>
-#include <cstdint>
+#include "codec/base/utf8_character.h"
 
 namespace dqlite::base {
 namespace {
 
-// Returns the length of the printable character with which `text` begins; 0 if there is none.
-size_t printable_length(std::string_view text) {
-  const size_t length = utf8_length(text);
-  const std::string_view character = text.substr(0, length);
-  const bool is_control = character < " " || (character >= "\x7f" && character <= "\xc2\x9f");
-  return is_control && character != "\n" ? 0 : length;
+std::string replace_unprintable(std::string_view text, const char* (*substitute)(char)) {
+  std::string out;
+  while (!text.empty()) {
+    const size_t length = printable_character_length(text.data(), text.size());
+    out += length == 0 ? substitute(text.front()) : text.substr(0, length);
+    text.remove_prefix(length == 0 ? 1 : length);
+  }
+  return out;
 }
 
 }  // namespace
 
 size_t utf8_length(std::string_view text) {
-  const auto first = static_cast<uint8_t>(text.front());
-  if (first < 0x80) return 1;
-  const auto length = static_cast<size_t>(std::countl_one(first));
-  if (length < 2 || length > 4 || length > text.size()) return 0;
-  uint32_t code = first & (0x7fU >> length);
-  for (const char next : text.substr(1, length - 1)) {
-    if ((static_cast<uint8_t>(next) & 0xc0) != 0x80) return 0;
-    code = code << 6 | (static_cast<uint8_t>(next) & 0x3f);
-  }
-  constexpr uint32_t kLowest[] = {0, 0, 0x80, 0x800, 0x10000};
-  const bool is_surrogate = code >= 0xd800 && code < 0xe000;
-  return code >= kLowest[length] && code <= 0x10ffff && !is_surrogate ? length : 0;
+  return utf8_character_length(text.data(), text.size());
 }
 
 std::string printable_utf8(std::string_view text) {
+  return replace_unprintable(text,
+                             [](char byte) -> const char* { return byte == '\n' ? "\n" : "\xef\xbf\xbd"; });
+}
+
+std::string one_line(std::string_view text) {
+  return replace_unprintable(text, substitute_for_byte);
+}
+
+std::string hex_escaped(std::string_view text, std::string_view prefix) {
+  constexpr std::string_view kDigits = "0123456789ABCDEF";
   std::string out;
-  while (!text.empty()) {
-    const size_t length = printable_length(text);
-    out += length == 0 ? "\xef\xbf\xbd" : text.substr(0, length);
-    text.remove_prefix(length == 0 ? 1 : length);
+  for (const char c : text) {
+    const auto byte = static_cast<uint8_t>(c);
+    if (byte >= ' ' && byte <= '~' && c != '\'' && c != prefix.front()) {
+      out += c;
+    } else {
+      out.append(prefix).append({kDigits[byte >> 4], kDigits[byte & 15]});
+    }
   }
   return out;
 }

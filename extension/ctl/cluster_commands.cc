@@ -248,7 +248,7 @@ Status recover_cluster(const Invocation& invocation) {
                            [&invocation] { invocation.target.interrupt(); });  // the plan reads all databases
     DQLITE_TRY_VALUE(const Table plan, change_cluster(invocation.target, "dqlite_recover", "plan"));
     if (announces_refusal(plan.at(0, "plan").text)) return {Code::kRefused, plan.at(0, "plan").text};
-    std::cerr << base::printable_utf8(in_command_words(plan.at(0, "plan").text, "")) << "\n";
+    std::cerr << one_line(in_command_words(plan.at(0, "plan").text, "")) << "\n";
   }
   if (Status confirmed = invocation.confirm("Make this node a new cluster, and give up the other members?");
       !confirmed) {

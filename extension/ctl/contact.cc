@@ -114,9 +114,10 @@ Result<Table> ask_first_member(SqlConnection& connection, Location& location, De
   } while (!waiting.empty() && Clock::now() < deadline);
   DQLITE_TRY(check_not_stopped());
   std::string text = members.size() == 1 ? "" : "no member has answered:";
-  for (const std::string& address : members)
-    text +=
-        (text.empty() ? "" : "\n  ") + why_no_answer(address, owners[address], failures[address].message());
+  for (const std::string& address : members) {
+    if (!text.empty()) text += {kNextLine, ' ', ' '};
+    text += why_no_answer(address, owners[address], failures[address].message());
+  }
   return Status(Code::kTimeout, text);
 }
 

@@ -79,7 +79,7 @@ int exit_status_of(Status outcome) {
   if (!std::cout.flush() && outcome) outcome = {Code::kIo, "cannot write the result to standard output"};
   if (outcome) return 0;
   if (!outcome && outcome.reason() != Reason::kUnexplained)
-    std::cerr << "dqlite-ctl: " + base::printable_utf8(outcome.message()) + "\n";
+    std::cerr << "dqlite-ctl: " + error_text(outcome.message()) + "\n";
   if (stop_signal() != 0) return stopped_status();
   return outcome.code() == Code::kInvalid ? kUsage : kFailure;
 }
@@ -91,7 +91,7 @@ int main(int count, char** words) {
   try {
     return dqlite::ctl::exit_status_of(dqlite::ctl::run({words + 1, words + count}));
   } catch (const std::exception& error) {
-    std::cerr << "dqlite-ctl: " << error.what() << "\n";
+    std::cerr << "dqlite-ctl: " << dqlite::base::one_line(error.what()) << "\n";
     return dqlite::ctl::kFailure;
   }
 }

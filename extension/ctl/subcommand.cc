@@ -239,7 +239,7 @@ Result<std::string> new_file_path(const std::string& typed, const std::string& w
 }
 
 void Invocation::report(const Table& result, const std::string& sentence) const {
-  std::cout << (wants_json() ? json_object(result, 0) : base::printable_utf8(sentence)) << "\n";
+  std::cout << (wants_json() ? json_object(result, 0) : one_line(sentence)) << "\n";
 }
 
 Status Invocation::confirm(const std::string& question) const {
@@ -247,7 +247,7 @@ Status Invocation::confirm(const std::string& question) const {
   if (line.flags.contains("yes")) return Status::ok();
   if (!can_ask())
     return {Code::kInvalid, "confirmation required: standard input is not a terminal; add --yes to proceed"};
-  if (ask(base::printable_utf8(question))) return Status::ok();
+  if (ask(one_line(question))) return Status::ok();
   return {Code::kRefused, "not confirmed; the command was cancelled"};
 }
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "codec/base/utf8.h"
 #include "extension/node/json_text.h"
 
 namespace dqlite::ctl {
@@ -40,13 +39,18 @@ std::string size_text(uint64_t bytes) {
   return bytes < (10 << 20) ? std::to_string(bytes >> 10) + " KB" : std::to_string(bytes >> 20) + " MB";
 }
 
-std::string one_line(const std::string& text) {
+std::string error_text(std::string_view message) {
+  std::string text;
   std::string line;
-  for (const char c : text) {
-    const char* escape = c == '\n' ? "\\n" : c == '\r' ? "\\r" : c == '\t' ? "\\t" : nullptr;
-    line += escape != nullptr ? escape : std::string(1, c);
+  for (const char c : message) {
+    if (c == kNextLine) {
+      text += one_line(line) + "\n";
+      line.clear();
+    } else {
+      line += c;
+    }
   }
-  return base::printable_utf8(line);
+  return text + one_line(line);
 }
 
 std::string aligned_text(const Table& table) {

@@ -5,6 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/utf8.h"
+
 namespace dqlite::ctl {
 
 struct Cell {
@@ -30,7 +32,11 @@ std::string json_object(const Table& table, size_t row);
 std::string json_array(const Table& table);
 // Returns a size in bytes, KB or MB.
 std::string size_text(uint64_t bytes);
-// Returns `text` on one line, and without the characters that would control a terminal.
-std::string one_line(const std::string& text);
+
+using base::one_line;
+// Separates the lines of an error message. A line feed cannot do that, because it may be part of a file name.
+inline constexpr char kNextLine = '\0';
+// Returns an error message in the form in which it is printed.
+std::string error_text(std::string_view message);
 
 }  // namespace dqlite::ctl

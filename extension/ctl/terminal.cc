@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "codec/base/clock.h"
+#include "codec/base/utf8.h"
 #include "vfs/options/settings.h"
 
 namespace dqlite::ctl {
@@ -95,7 +96,7 @@ void Progress::run() {
     const std::string line = activity_ + (detail.empty() ? "" : ": " + detail) + " (" +
                              std::to_string(seconds) + " s)" +
                              (stop_signal() != 0 ? ", stopping if possible" : "");
-    if (std::exchange(shown, line) != line) std::cerr << kClearLine + line;
+    if (std::exchange(shown, line) != line) std::cerr << kClearLine + base::one_line(line);
   }
   if (!shown.empty()) std::cerr << kClearLine;
 }

@@ -157,8 +157,8 @@ Status check_options(const Subcommand& subcommand, const launcher::CommandLine& 
       if (takes(other, option)) owners.push_back("'dqlite-ctl " + std::string(other.name) + "'");
     }
     return {Code::kInvalid, option_text(name) + " is not an option of '" + std::string(subcommand.name) +
-                                "': it is among the options of " + listed(owners, "and") + " only\n" +
-                                usage_of(subcommand)};
+                                "': it is among the options of " + listed(owners, "and") + " only" +
+                                kNextLine + usage_of(subcommand)};
   }
   return Status::ok();
 }
@@ -213,7 +213,7 @@ Status check_usage(const Subcommand& subcommand, const launcher::CommandLine& li
     mistake = parts_of(subcommand.arguments, " ")[0] + " is empty";
   }
   if (mistake.empty()) return Status::ok();
-  return {Code::kInvalid, "wrong number of arguments: " + mistake + "\n" + usage_of(subcommand)};
+  return {Code::kInvalid, "wrong number of arguments: " + mistake + kNextLine + usage_of(subcommand)};
 }
 
 std::string general_help() {

@@ -77,7 +77,7 @@ std::string json_member(const raft::MemberStatus& member) {
 }  // namespace
 
 Response unavailable(const std::string& reason) {
-  return {503, base::printable_utf8(reason) + "\n"};
+  return {503, base::one_line(reason) + "\n"};
 }
 
 Response check_health(const raft::NodeStatus& status, const Health& health) {

@@ -49,6 +49,12 @@ std::string label_value(std::string_view text) {
   return value + '"';
 }
 
+// Two databases must not share a series. No name begins with a slash, so an encoded name differs from all plain names.
+std::string database_label(const std::string& name) {
+  if (base::printable_utf8(name) == name) return name;
+  return "/" + base::hex_escaped(name, "%");
+}
+
 void Exposition::family(std::string_view name, Type type, std::string_view help) {
   constexpr const char* kTypeNames[] = {"counter", "gauge", "histogram"};
   const std::string stem = "dqlite_" + std::string(name);
@@ -192,7 +198,8 @@ void write_storage(Exposition& out, LocalNode& node, const raft::NodeStatus& sta
   const std::vector<vfs::DatabaseStatus> databases = node.databases().status();
   const auto write = [&](const char* name, const char* help, auto value_of) {
     out.family(name, Type::kGauge, help);
-    for (const vfs::DatabaseStatus& each : databases) out.sample(value_of(each), {{"database", each.name}});
+    for (const vfs::DatabaseStatus& each : databases)
+      out.sample(value_of(each), {{"database", database_label(each.name)}});
   };
   write("database_bytes", "Size of a database.",
         [](const auto& each) { return uint64_t{each.page_count} * each.page_size; });

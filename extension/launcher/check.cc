@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <iostream>
 
+#include "codec/base/utf8.h"
 #include "extension/application_sqlite.h"
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/open_plan.h"
@@ -55,14 +56,16 @@ std::string explanation_of(const Reachability& found) {
 bool print_open_plan(const std::string& extension, bool has_program) {
   ::setenv("DQLITE_LOG", "off", 1);  // an event would create the file
   if (const Status found = open_system_sqlite().status(); !found) {
-    std::cout << "The options cannot be checked: " << found.message() << "\n";
+    std::cout << "The options cannot be checked: " << base::one_line(found.message()) << "\n";
     return has_program;
   }
   const Status loaded = load_system_sqlite(extension).status();
   if (loaded && planner != nullptr)
-    return planner->describe(has_program, [](const char* line) { std::cout << line << "\n"; });
+    return planner->describe(has_program,
+                             [](const char* line) { std::cout << base::one_line(line) << "\n"; });
   std::cout << "An open would be refused: "
-            << (loaded ? extension + " is older than dqlite-run; install them together" : loaded.message())
+            << base::one_line(loaded ? extension + " is older than dqlite-run; install them together"
+                                     : loaded.message())
             << "\n";
   return false;
 }

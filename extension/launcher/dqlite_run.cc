@@ -14,14 +14,15 @@
 #include <string>
 #include <vector>
 
-#include "codec/base/journal.h"
 #include "codec/base/standard_streams.h"
 #include "codec/base/status.h"
+#include "codec/base/utf8.h"
 #include "extension/launcher/archive_variables.h"
 #include "extension/launcher/check.h"
 #include "extension/launcher/first_import.h"
 #include "extension/launcher/first_restore.h"
 #include "extension/launcher/installed_files.h"
+#include "extension/launcher/messages.h"
 #include "extension/launcher/node_calls.h"
 #include "extension/launcher/node_process.h"
 #include "extension/launcher/run_options.h"
@@ -72,7 +73,7 @@ constexpr const char* kHelp =
     "environment variable, such as DQLITE_DATABASE, DQLITE_LISTEN or DQLITE_JOIN.\n";
 
 int fail(int code, const std::string& message) {
-  std::cerr << journal_prefix(LOG_ERR) << "dqlite-run: " << message << "\n";
+  launcher::print_problem(LOG_ERR, message);
   return code;
 }
 
@@ -102,7 +103,7 @@ Status preload(std::filesystem::path library) {
 }
 
 void warn(const std::string& message) {
-  std::cerr << journal_prefix(LOG_WARNING) << "dqlite-run: warning: " << message << "\n";
+  launcher::print_problem(LOG_WARNING, "warning: " + message);
 }
 
 // Fails if the program would write to a plain file, unless that is allowed.
@@ -209,7 +210,7 @@ int check(const Options& options) {
                                  ": it is not a program or a regular file, or its interpreter is missing" +
                                  options.advice_on_program);
     }
-    std::cout << launcher::explanation_of(*found) << "\n";
+    std::cout << base::one_line(launcher::explanation_of(*found)) << "\n";
     code = found->reach == kReachable || found->reach == kOtherProcessor ? 0 : 1;
   }
   if (options.database.empty()) return code;
@@ -219,7 +220,7 @@ int check(const Options& options) {
   export_settings(options, *extension);
   if (code != 0) std::cout << "The next lines hold only for a program that can be reached.\n";
   if (!launcher::print_open_plan(*extension, !options.program.empty())) return refused;
-  if (options.single) std::cout << launcher::describe(*options.single) << "\n";
+  if (options.single) std::cout << base::one_line(launcher::describe(*options.single)) << "\n";
   return code;
 }
 

@@ -7,6 +7,8 @@
 #include <cstring>
 #include <iostream>
 
+#include "codec/base/utf8.h"
+
 namespace dqlite::launcher {
 namespace {
 
@@ -25,7 +27,7 @@ bool is_stream_full() {
 // Uses one write, because the program shares standard error.
 void print_problem(int priority, const std::string& message) {
   if (!may_block && is_stream_full()) return;
-  std::cerr << std::string(journal_prefix(priority)) + "dqlite-run: " + message + "\n";
+  std::cerr << std::string(journal_prefix(priority)) + "dqlite-run: " + base::one_line(message) + "\n";
 }
 
 void drop_messages_that_would_block() {

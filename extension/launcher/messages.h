@@ -8,7 +8,7 @@
 
 namespace dqlite::launcher {
 
-// `priority` is LOG_ERR or another level of syslog.
+// Prints one line, whatever `message` contains. `priority` is LOG_ERR or another level of syslog.
 void print_problem(int priority, const std::string& message);
 // From now on, a message is dropped if standard error is a full pipe or socket, whose reader may never return.
 void drop_messages_that_would_block();

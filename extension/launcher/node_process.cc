@@ -17,6 +17,7 @@
 #include <thread>
 
 #include "codec/base/clock.h"
+#include "codec/base/utf8.h"
 #include "extension/launcher/check.h"
 #include "extension/launcher/first_import.h"
 #include "extension/launcher/installed_files.h"
@@ -84,7 +85,7 @@ void open_database(void* library, const std::string& database, NodeUse use,
   if (is_open &&
       (is_file ? !founds || found_if_new(library, handle)
                : start_directory(library, handle, directory, founds && !awaits_adoption() ? "found" : ""))) {
-    std::cerr << "dqlite-run: the node of " + database + " is running\n";
+    std::cerr << "dqlite-run: the node of " + base::one_line(database) + " is running\n";
     ::eventfd_write(outcome->done, 1);
     // If another process runs the node, this one is next. The signals stay blocked.
     if (is_file) run_sql(library, handle, "SELECT dqlite_serve()");

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "codec/base/journal.h"
+#include "codec/base/utf8_character.h"
 
 /* Without a limit, a program with a file for each customer would flood standard error. */
 enum { kMaxReportedFiles = 8 };
@@ -29,6 +30,17 @@ int is_first_report_of(const char* path) {
   return 0;
 }
 
+/* Like base::one_line. Returns the new end of the line, which grows by at most three bytes for each byte of `text`. */
+static char* append_printable(char* end, const char* text) {
+  const char* const text_end = text + strlen(text);
+  while (text < text_end) {
+    const size_t length = printable_character_length(text, text_end - text);
+    end = length ? mempcpy(end, text, length) : stpcpy(end, substitute_for_byte(*text));
+    text += length ? length : 1;
+  }
+  return end;
+}
+
 void report(const char* what, const char* format, ...) {
   static uint64_t previous;
   char reason[kMessageBytes];
@@ -39,10 +51,12 @@ void report(const char* what, const char* format, ...) {
   const uint64_t hash = hash_of(reason);
   if (__atomic_exchange_n(&previous, hash, __ATOMIC_RELAXED) == hash) return;
   /* dprintf() would allocate memory and take a lock. */
-  char line[kMessageBytes + 128];
+  char line[3 * kMessageBytes + 128];
   const char* prefix = journal_prefix(strcmp(what, "warning") == 0 ? LOG_WARNING : LOG_ERR);
-  snprintf(line, sizeof line, "%sdqlite-run: %.64s in process %d: %s\n", prefix, what, (int)getpid(), reason);
-  (void)!write(STDERR_FILENO, line, strlen(line));
+  snprintf(line, sizeof line, "%sdqlite-run: %.64s in process %d: ", prefix, what, (int)getpid());
+  char* end = append_printable(line + strlen(line), reason);
+  *end++ = '\n';
+  (void)!write(STDERR_FILENO, line, end - line);
 }
 
 /* The extension looks up these two by name (vfs/os/launcher.h). */

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "codec/base/log_queue.h"
+#include "codec/base/utf8.h"
 #include "extension/admin/import_commands.h"
 #include "extension/node/file_import.h"
 #include "extension/node/json_text.h"
@@ -67,7 +68,7 @@ const char* name_of_scope(vfs::Selection::Scope scope) {
 }
 
 void print_ctl_progress(const std::string& text) {
-  const std::string line = text + "\n";
+  const std::string line = base::one_line(text) + "\n";
   [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, line.data(), line.size());
 }
 

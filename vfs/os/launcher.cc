@@ -9,6 +9,7 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/mutex.h"
+#include "codec/base/utf8.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -90,7 +91,7 @@ void report_progress_to_launcher(const std::string& message) {
   const size_t hash = std::hash<std::string>()(message);
   if (previous.exchange(hash) == hash) return;
 
-  const std::string line = "dqlite-run: " + message + "\n";
+  const std::string line = "dqlite-run: " + base::one_line(message) + "\n";
   [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, line.data(), line.size());
 }
 

@@ -1,5 +1,6 @@
 #include "extension/launcher/single/wait_report.h"
 
+#include "codec/base/utf8.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/supervisor/service_program.h"
 
@@ -67,7 +68,7 @@ void WaitReport::print(int priority, const std::string& line) {
   if (line == std::exchange(last_line_, line)) return;
 
   print_problem(priority, line);
-  notify_service_manager("STATUS=" + line);
+  notify_service_manager("STATUS=" + base::one_line(line));
 }
 
 }  // namespace dqlite::launcher
