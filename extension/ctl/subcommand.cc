@@ -211,8 +211,8 @@ constexpr Subcommand kSubcommands[] = {
          "PRAGMA foreign_keys = OFF, or ON outside a transaction, overrides this for all later statements.\n\n"
          "NULL is printed as -. A blob, or a text that contains NUL, is printed in hexadecimal. --json prints one array\n"
          "for each statement that returns rows, or [] if none does. The whole result is held in memory.\n\n"
-         "With --node, ATTACH, VACUUM INTO, PRAGMA writable_schema and the functions that write files do not work, and\n"
-         "an integer in a column of the type BOOLEAN is printed as 0 or 1.",
+         "With --node, ATTACH, VACUUM INTO and the functions that write files do not work, a client key cannot use\n"
+         "PRAGMA writable_schema, and an integer in a column of the type BOOLEAN is printed as 0 or 1.",
      .example = "'SELECT count(*) FROM orders' --database /var/lib/app/app.db",
      .run = run_sql},
 };

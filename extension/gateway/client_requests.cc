@@ -160,6 +160,7 @@ int ResultStream::run(int first_step) {
 
 Failure ClientDatabase::compile(std::string_view sql, unsigned flags, sqlite3_stmt** statement,
                                 std::string_view& tail) {
+  const SchemaPragmaScope scope(handle_, rights_, sql);
   const char* end = nullptr;
   // The size includes the NUL after the text, or SQLite would copy it.
   const int size = static_cast<int>(sql.size()) + 1;

@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <span>
 
+#include "codec/base/sql_words.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
@@ -151,6 +152,26 @@ int limit_rights(sqlite3* handle, ClientRights& client) {
 
 bool is_client_connection(const sqlite3* handle) {
   return handle == client_connection;
+}
+
+SchemaPragmaScope::SchemaPragmaScope(sqlite3* handle, const ClientRights& client, std::string_view sql) {
+  if (client.rights != Rights::kNode) return;
+
+  base::SqlWords words(sql);
+  words.skip_empty_statements();
+  if (!words.accept("pragma") || words.next_name() != "writable_schema") return;
+
+  handle_ = handle;
+  sqlite3_db_config(handle_, SQLITE_DBCONFIG_DEFENSIVE, 0, nullptr);
+}
+
+// The pragma takes effect when it is compiled.
+SchemaPragmaScope::~SchemaPragmaScope() {
+  if (handle_ == nullptr) return;
+
+  int is_writable = 0;
+  sqlite3_db_config(handle_, SQLITE_DBCONFIG_WRITABLE_SCHEMA, -1, &is_writable);
+  if (is_writable == 0) sqlite3_db_config(handle_, SQLITE_DBCONFIG_DEFENSIVE, 1, nullptr);
 }
 
 int register_fence_function(sqlite3* handle) {

@@ -9,6 +9,8 @@
 // that a client has gone, so here it sets `busy_timeout_ms` instead.
 #pragma once
 
+#include <string_view>
+
 #include "raft/tls/rights.h"
 #include "vfs/os/sqlite_api.h"
 
@@ -23,6 +25,20 @@ struct ClientRights {
 [[nodiscard]] int limit_rights(sqlite3* handle, ClientRights& client);
 // True if this thread has limited the rights of `handle`. dqlite_query() refuses such a connection.
 bool is_client_connection(const sqlite3* handle);
+
+// Encloses the compilation of a statement. A dump needs PRAGMA writable_schema for its virtual tables, but SQLite's defensive mode
+// disables that pragma. So the mode is off for as long as a client with the rights of a node has the pragma on.
+class SchemaPragmaScope {
+ public:
+  // `sql` begins with the statement.
+  SchemaPragmaScope(sqlite3* handle, const ClientRights& client, std::string_view sql);
+  ~SchemaPragmaScope();
+  SchemaPragmaScope(const SchemaPragmaScope&) = delete;
+  SchemaPragmaScope& operator=(const SchemaPragmaScope&) = delete;
+
+ private:
+  sqlite3* handle_ = nullptr;  // null for other statements and other clients
+};
 
 // Adds the function dqlite_run_fence(epoch, claim), with which dqlite_exec() passes on the fence of its process. It can only make
 // the connection's own transactions fail.

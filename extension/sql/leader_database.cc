@@ -105,6 +105,9 @@ constexpr Hint kHints[] = {
     {"not authorized to use function: dqlite_",
      ": a client key cannot change the members, and some functions must be called on the node itself"},
     {"not authorized", ": a statement that is sent to the leader may use only the databases of its node"},
+    {"table sqlite_master may not be modified",
+     ": that needs PRAGMA writable_schema, which has no effect with a client key or on a leader before version 0.19.0; "
+     "use the cluster key, or run it on a machine of the cluster"},
     {"rows yielded when none expected", ": dqlite_exec() does not return rows; use dqlite_query(NULL, sql)"},
     {kStatementTail,
      ": dqlite_query() runs only one statement, so nothing was run; use dqlite_exec() for several"},
