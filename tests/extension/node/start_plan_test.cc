@@ -175,13 +175,24 @@ class Enumeration {
     if (!plan->warning.empty()) messages.insert(plan->warning);
     check_no_empty_database(*plan);
     check_deletion(*plan);
+    check_join(*plan);
+  }
+
+  // A start founds a cluster only through `completes_adoption` or a restore. The plan does not decide whether a later write
+  // founds one, because the node does not act on Action::kJoin.
+  void check_join(const StartPlan& plan) {
+    const bool is_joining = facts_.node == Node::kJoining;
+    if (!is_joining && !given_.join) return;
+
+    if (is_joining || !facts_.has_adopted)
+      require(!plan.completes_adoption, "the start of a node that is to join founds nothing");
+    require(plan.action != Action::kRestore, "a node that is to join plans no restore");
+    require(plan.action != Action::kCreate, "--check announces no new cluster for a node that is to join");
   }
 
   // Rule 1.
   void check_no_empty_database(const StartPlan& plan) {
     const bool founds = plan.action == Action::kCreate || plan.action == Action::kRestore;
-    if (founds)
-      require(!given_.join && facts_.node != Node::kJoining, "a node that is to join founds nothing");
     if (founds) require(!facts_.has_adopted, "an adopted file is the first state");
     if (founds && facts_.node <= Node::kNew)
       require(rarity_ != Rarity::kMisspelt, "a misspelt join founds nothing");

@@ -3,6 +3,8 @@
 #include "vfs/sqlite/error_codes.h"
 
 #include <cerrno>
+#include <cstdarg>
+#include <utility>
 
 #include "codec/base/log_queue.h"
 #include "tests/vfs/fixture.h"
@@ -10,6 +12,21 @@
 using namespace dqlite;
 using namespace dqlite::vfs;
 using namespace dqlite::vfs::test;
+
+namespace {
+
+std::vector<std::string> logged_errors;
+
+void record_logged_error(int, const char* format, ...) {
+  char line[64];
+  va_list arguments;
+  va_start(arguments, format);
+  sqlite3_vsnprintf(sizeof line, line, format, arguments);
+  va_end(arguments);
+  logged_errors.emplace_back(line);
+}
+
+}  // namespace
 
 TEST_GROUP(ErrorCodes) {
   TemporaryDirectory directory;
@@ -67,11 +84,23 @@ TEST(ErrorCodes, a_failure_does_not_report_the_errno_of_an_earlier_system_call) 
 }
 
 TEST(ErrorCodes, V_D12_lines_of_the_nodes_threads_wait_for_an_application_thread) {
+  sqlite3_api_routines listening = *sqlite3_api;
+  listening.log = record_logged_error;
   pass_on_log_lines();
+
+  const sqlite3_api_routines* const api = sqlite3_api;
+  set_sqlite_api(&listening);
   std::thread([] {
-    // More lines than the queue keeps.
     for (int i = 0; i < 1000; i++) base::queue_log("line " + std::to_string(i));
   }).join();
+  const size_t early_count = logged_errors.size();
   pass_on_log_lines();
   pass_on_log_lines();
+  set_sqlite_api(api);
+
+  // The queue keeps the newest lines, and passes each on once.
+  const std::vector<std::string> lines = std::exchange(logged_errors, {});
+  LONGS_EQUAL(0, early_count);
+  LONGS_EQUAL(256, lines.size());
+  for (size_t i = 0; i < lines.size(); i++) CHECK(lines[i] == "dqlite: line " + std::to_string(744 + i));
 }
