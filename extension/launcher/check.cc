@@ -1,14 +1,18 @@
 #include "extension/launcher/check.h"
 
+#include <algorithm>
+#include <climits>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
+#include <fstream>
 #include <iostream>
 
 #include "codec/base/utf8.h"
 #include "extension/application_sqlite.h"
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/open_plan.h"
+#include "extension/launcher/supervisor/rules.h"
 
 extern "C" {
 #include "extension/launcher/program_file.h"
@@ -20,6 +24,16 @@ namespace {
 static_assert(kOldestReachableSqlite == extension::kOldestSqlite);
 
 const OpenPlanner* planner = nullptr;
+
+bool names_shell_or_script(const std::string& word) {
+  char file[PATH_MAX];
+  if (find_command(word.c_str(), kInPath, file) == 0 || follow_interpreters(file, kProgramOfEnv) == 0)
+    return false;
+  if (is_shell(std::filesystem::path(file).filename().string())) return true;
+
+  // execvp() passes a file that has neither an ELF header nor #! to sh.
+  return std::ifstream(file).get() != 0x7f;
+}
 
 }  // namespace
 
@@ -51,6 +65,10 @@ std::optional<Reachability> examine_command(const std::vector<std::string>& comm
 
 std::string explanation_of(const Reachability& found) {
   return std::string(found.file) + " " + found.explanation;
+}
+
+bool may_run_shell(const std::vector<std::string>& command) {
+  return std::ranges::any_of(command, names_shell_or_script);
 }
 
 bool print_open_plan(const std::string& extension, bool has_program) {

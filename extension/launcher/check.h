@@ -20,6 +20,8 @@ std::vector<char*> pointers_to(const std::vector<std::string>& words);
 // `accepts_library`: the file need not be executable.
 std::optional<Reachability> examine_command(const std::vector<std::string>& command, bool accepts_library);
 std::string explanation_of(const Reachability& found);
+// True if a word of the command names a shell or a shell script. Earlier words may be wrappers, such as env or gosu.
+bool may_run_shell(const std::vector<std::string>& command);
 
 // Returns null until dqlite-run has loaded a dqlite.so of its own version.
 const OpenPlanner* loaded_planner();

@@ -132,7 +132,11 @@ Status start_node_processes(const Options& options, const std::string& extension
   if (!options.serves && !archives) return Status::ok();
 
   const std::string directory = node_directory_of(options);
-  const launcher::NodeTask task{options.database, directory, extension, options.serves};
+  const launcher::NodeTask task{.database = options.database,
+                                .directory = directory,
+                                .extension = extension,
+                                .serves = options.serves,
+                                .may_be_script = launcher::may_run_shell(options.program)};
   if (options.serves) {
     DQLITE_TRY(launcher::start_supervisor(task, Status::ok));
     launcher::note_archive_compared(directory);
@@ -182,7 +186,12 @@ int run_single(const Options& options, const std::string& extension, const std::
   if (!reach) return refuse_program(options);
   if (const Status admitted = admit(*reach); !admitted.is_ok()) return fail(1, admitted.message());
 
-  const launcher::NodeTask task{options.database, node_directory_of(options), extension, true, true};
+  const launcher::NodeTask task{.database = options.database,
+                                .directory = node_directory_of(options),
+                                .extension = extension,
+                                .serves = true,
+                                .claims = true,
+                                .may_be_script = launcher::may_run_shell(options.program)};
   const auto execute = [&] { return become_with_preload(options, library, reach->accepts_preload != 0); };
   return fail(1, launcher::supervise_single(task, *options.single, execute).message());
 }

@@ -33,9 +33,10 @@ bool ends_the_wait(const signalfd_siginfo& signal) {
 
 }  // namespace
 
-SingleProgram::SingleProgram(SingleOptions options, NodeKeeper& node, Execute execute)
+SingleProgram::SingleProgram(SingleOptions options, NodeKeeper& node, bool may_be_script, Execute execute)
     : options_(std::move(options)),
       node_(node),
+      may_be_script_(may_be_script),
       execute_(std::move(execute)),
       forwarder_(options_.forward, options_.forward_to),
       report_(options_.name) {
@@ -181,7 +182,7 @@ void SingleProgram::start_program() {
     ::_exit(execute_(claimant_->fence()));
   }
 
-  child_.emplace(child, lineage, std::move(inherited), true);
+  child_.emplace(child, lineage, std::move(inherited), true, may_be_script_);
   node_.set_program(child);
 }
 

@@ -20,7 +20,7 @@ class SingleProgram : public Program {
   // Runs the program in a forked child, and returns an exit status if that fails.
   using Execute = std::function<int(const codec::Fence&)>;
 
-  SingleProgram(SingleOptions options, NodeKeeper& node, Execute execute);
+  SingleProgram(SingleOptions options, NodeKeeper& node, bool may_be_script, Execute execute);
 
   void handle_signal(const signalfd_siginfo& signal) override;
   void handle_child(pid_t child, int status) override;
@@ -43,6 +43,7 @@ class SingleProgram : public Program {
 
   const SingleOptions options_;
   NodeKeeper& node_;
+  const bool may_be_script_;
   const Execute execute_;
   PortForwarder forwarder_;
   WaitReport report_;

@@ -44,7 +44,7 @@ Status supervise_single(const NodeTask& task, const SingleOptions& options,
   ::prctl(PR_SET_CHILD_SUBREAPER, 1);
 
   NodeKeeper node(task, {.owns_group = true, .dies_with_supervisor = true});
-  SingleProgram program(options, node, [&](const codec::Fence& fence) {
+  SingleProgram program(options, node, task.may_be_script, [&](const codec::Fence& fence) {
     signals.restore();
     export_single_variables(task.directory, fence);
     return execute();

@@ -41,14 +41,19 @@ void begin_as_child_program(pid_t supervisor) {
 }
 
 ChildProgram::ChildProgram(pid_t pid, std::span<const ProcessInfo> lineage,
-                           std::vector<ProcessInfo> inherited, bool ends_all_processes)
+                           std::vector<ProcessInfo> inherited, bool ends_all_processes, bool may_be_script)
     : pid_(pid),
       ends_container_(ends_all_processes),
       terminal_(pid, lineage.size() > 1 && is_shell(lineage[1].command)),
-      leftovers_(pid, std::move(inherited)) {}
+      leftovers_(pid, std::move(inherited)) {
+  if (may_be_script) witness_.start();
+}
 
 void ChildProgram::handle_signal(const signalfd_siginfo& signal) {
   const int number = static_cast<int>(signal.ssi_signo);
+  // The witness must also forget the signals that take another route.
+  const bool is_for_group = number != SIGCHLD && witness_.take(number);
+
   if (terminal_.is_relay(static_cast<pid_t>(signal.ssi_pid))) {
     last_routes_[number] = Route::kProgramGroup;  // the terminal has delivered it
     return;
@@ -58,6 +63,7 @@ void ChildProgram::handle_signal(const signalfd_siginfo& signal) {
     case Route::kDrop:
       return;
     case Route::kProgram:
+      if (is_for_group) return signal_program_and_commands(number);
       return signal_program(number);
     case Route::kProgramGroup:
       return signal_group(number);
@@ -72,6 +78,31 @@ void ChildProgram::signal_program(int signal) {
   last_routes_[signal] = Route::kProgram;
   if (asks_to_end(signal)) end_request_ = signal;
   ::kill(pid_, signal);
+}
+
+// The commands are listed first, so that the commands of a trap are not among them. Each shell is signaled before its commands,
+// because it would otherwise go on to its next command.
+void ChildProgram::signal_program_and_commands(int signal) {
+  const std::vector<ScriptCommand> commands = commands_to_signal(signal, group_members(pid_));
+  signal_program(signal);
+
+  for (const ScriptCommand& command : commands) {
+    if (command.awaits_trap) {
+      delayed_signals_.push_back({command.pid, signal, Clock::now() + kTrapTimeout});
+    } else {
+      leftovers_.send(command.pid, signal);
+    }
+  }
+}
+
+void ChildProgram::send_delayed_signals() {
+  while (!delayed_signals_.empty() && Clock::now() >= delayed_signals_.front().due_at) {
+    const DelayedSignal due = delayed_signals_.front();
+    delayed_signals_.pop_front();
+
+    const bool is_running = ::getpgid(due.process) == pid_;
+    if (is_running && !leftovers_.has_sent(due.process, due.signal)) leftovers_.send(due.process, due.signal);
+  }
 }
 
 void ChildProgram::signal_group(int signal) {
@@ -92,6 +123,9 @@ void ChildProgram::handle_child(pid_t child, int status) {
     exited_at_ = Clock::now();
     terminal_.return_to_caller();
     terminal_.end_relay();
+    witness_.stop();
+  } else {
+    witness_.handle_exit(child);
   }
 }
 
@@ -146,6 +180,7 @@ void ChildProgram::kill() {
 }
 
 bool ChildProgram::has_ended_except(const LauncherProcesses& own) {
+  send_delayed_signals();
   if (is_killed_) leftovers_.kill_all(own);
   if (exited_at_) return leftovers_.advance(describe_end(), Clock::now() - *exited_at_, own);
 
@@ -167,7 +202,7 @@ ProgramEnd ChildProgram::describe_end() const {
 }
 
 Program::Wait ChildProgram::next_wait() const {
-  if (exited_at_ || kill_at_ || is_killed_) return {.timeout_ms = kEndingPollMs};
+  if (exited_at_ || kill_at_ || is_killed_ || !delayed_signals_.empty()) return {.timeout_ms = kEndingPollMs};
   return {};
 }
 

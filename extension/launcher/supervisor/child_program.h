@@ -2,12 +2,14 @@
 // signals, stops when job control stops the program, and exits as the program did.
 #pragma once
 
+#include <deque>
 #include <map>
 #include <optional>
 #include <span>
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "extension/launcher/supervisor/group_witness.h"
 #include "extension/launcher/supervisor/leftovers.h"
 #include "extension/launcher/supervisor/program.h"
 #include "extension/launcher/supervisor/rules.h"
@@ -23,12 +25,13 @@ void begin_as_child_program(pid_t supervisor);
 class ChildProgram : public Program {
  public:
   // `lineage` and `inherited` are own_lineage() and own_children() from before the fork. With `ends_all_processes`, none of
-  // the program's processes outlives it.
+  // the program's processes outlives it. `may_be_script`: see NodeTask.
   ChildProgram(pid_t pid, std::span<const ProcessInfo> lineage, std::vector<ProcessInfo> inherited,
-               bool ends_all_processes);
+               bool ends_all_processes, bool may_be_script);
 
   [[nodiscard]] pid_t pid() const { return pid_; }
   [[nodiscard]] int terminal_descriptor() const { return terminal_.descriptor(); }
+  [[nodiscard]] int witness_descriptor() const { return witness_.descriptor(); }
   [[nodiscard]] bool has_exited() const { return exited_at_.has_value(); }
 
   // Sends SIGTERM, unless the program has got it already.
@@ -47,8 +50,16 @@ class ChildProgram : public Program {
   [[noreturn]] void exit_like_program() const;
 
  private:
+  struct DelayedSignal {
+    pid_t process;
+    int signal;
+    Deadline due_at;
+  };
+
   [[nodiscard]] ProgramEnd describe_end() const;
   void signal_program(int signal);
+  void signal_program_and_commands(int signal);
+  void send_delayed_signals();
   void signal_group(int signal);
   void handle_stop(int signal);
   void handle_stop_of_caller();
@@ -58,6 +69,8 @@ class ChildProgram : public Program {
   const bool ends_container_;
   Terminal terminal_;
   Leftovers leftovers_;
+  GroupWitness witness_;
+  std::deque<DelayedSignal> delayed_signals_;
 
   std::map<int, Route> last_routes_;  // by signal
   int end_request_ = 0;               // the last signal that has asked only the program to end

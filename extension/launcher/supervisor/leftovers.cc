@@ -32,11 +32,12 @@ bool Leftovers::advance(const ProgramEnd& end, Clock::duration since_exit, const
   std::vector<pid_t> awaited;
   for (const ProcessInfo& process : find(own)) {
     const LeftoverPlan plan = plan_leftover(end, process, process.group == program_);
+    const bool was_signaled = has_sent(process.pid, end.signal) || has_sent(process.pid, SIGTERM);
     // A server may ignore the signal once its shutdown has begun.
-    if (plan.is_awaited || signaled_.contains(process.pid)) awaited.push_back(process.pid);
+    if (plan.is_awaited || was_signaled) awaited.push_back(process.pid);
 
     const bool is_due = plan.signal != 0 && since_exit >= plan.delay;
-    if (is_due && signaled_.insert(process.pid).second) ::kill(process.pid, plan.signal);
+    if (is_due && !was_signaled) send(process.pid, plan.signal);
   }
   if (awaited.empty()) return true;
   if (since_exit < kLeftoverTimeout) return false;
@@ -51,6 +52,16 @@ bool Leftovers::advance(const ProgramEnd& end, Clock::duration since_exit, const
 
 void Leftovers::kill_all(const LauncherProcesses& own) const {
   for (const ProcessInfo& process : find(own)) ::kill(process.pid, SIGKILL);
+}
+
+void Leftovers::send(pid_t process, int signal) {
+  if (asks_to_end(signal)) signaled_[process] = signal;
+  ::kill(process, signal);
+}
+
+bool Leftovers::has_sent(pid_t process, int signal) const {
+  const auto found = signaled_.find(process);
+  return found != signaled_.end() && found->second == signal;
 }
 
 std::vector<ProcessInfo> Leftovers::find(const LauncherProcesses& own) const {

@@ -4,7 +4,7 @@
 // /proc, the program's process group takes their place.
 #pragma once
 
-#include <set>
+#include <map>
 #include <vector>
 
 #include "codec/base/clock.h"
@@ -27,12 +27,16 @@ class Leftovers {
   bool advance(const ProgramEnd& end, Clock::duration since_exit, const LauncherProcesses& own);
   void kill_all(const LauncherProcesses& own) const;
 
+  // Sends a signal to one of the program's processes. `advance` does not repeat it.
+  void send(pid_t process, int signal);
+  [[nodiscard]] bool has_sent(pid_t process, int signal) const;
+
  private:
   [[nodiscard]] std::vector<ProcessInfo> find(const LauncherProcesses& own) const;
 
   const pid_t program_;
   const std::vector<ProcessInfo> inherited_;
-  std::set<pid_t> signaled_;
+  std::map<pid_t, int> signaled_;  // the last signal that has asked each process to end
   bool has_warned_ = false;
 };
 

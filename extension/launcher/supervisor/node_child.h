@@ -19,6 +19,8 @@ struct NodeTask {
   bool serves = false;
   bool claims =
       false;  // true under --single: the process also passes lock requests to the node (claim_relay.h)
+  // True if the program may be or become a shell, whose commands need the signals to the process group.
+  bool may_be_script = false;
 };
 
 // Sends the values of NodeProgress to `socket`. Starts the node after `pause`. Prints the cause of a failure.

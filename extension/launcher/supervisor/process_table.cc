@@ -74,6 +74,16 @@ std::string command_of_process(const ProcEntry& entry) {
   return std::filesystem::path(first_word).filename();
 }
 
+// The permissions of the link show how the file was opened.
+bool has_null_input(const ProcEntry& entry) {
+  namespace fs = std::filesystem;
+  const fs::path link = "/proc/" + std::to_string(entry.pids[0]) + "/fd/0";
+  std::error_code ignored;
+  const fs::perms access = fs::symlink_status(link, ignored).permissions();
+  return (access & fs::perms::owner_write) == fs::perms::none &&
+         fs::read_symlink(link, ignored) == "/dev/null";
+}
+
 }  // namespace
 
 std::vector<ProcessInfo> own_lineage() {
@@ -102,6 +112,37 @@ std::optional<std::vector<ProcessInfo>> own_children() {
     if (entry.parent == self->pids[0]) children.push_back(as_seen_by(*self, entry));
   }
   return children;
+}
+
+std::vector<ProcessInfo> group_members(pid_t child) {
+  const std::optional<ProcEntry> self = read_proc_entry("self");
+  if (!self) return {};
+
+  const std::vector<ProcEntry> entries = read_proc_entries(*self);
+  const auto leader = std::ranges::find_if(entries, [&](const ProcEntry& entry) {
+    return entry.parent == self->pids[0] && as_seen_by(*self, entry).pid == child;
+  });
+  if (leader == entries.end()) return {};
+
+  // Follows the parents, because /proc may also show other containers, whose IDs mean nothing here.
+  std::vector<const ProcEntry*> found{&*leader};
+  std::vector<ProcessInfo> members{as_seen_by(*self, *leader)};
+  for (size_t i = 0; i < found.size(); i++) {
+    members[i].command = command_of_process(*found[i]);
+    members[i].reads_null = has_null_input(*found[i]);
+
+    for (const ProcEntry& entry : entries) {
+      if (entry.parent != found[i]->pids[0]) continue;
+
+      ProcessInfo member = as_seen_by(*self, entry);
+      if (member.group != child) continue;
+
+      member.parent = members[i].pid;
+      members.push_back(member);
+      found.push_back(&entry);
+    }
+  }
+  return members;
 }
 
 bool is_group_running(pid_t group) {

@@ -24,6 +24,28 @@ bool may_forward_sigterm(const ProcessInfo& shell, const ProcessInfo& child) {
   return shell.catches(SIGTERM) && child.ignores(SIGINT);
 }
 
+// A shell starts a background command with SIGINT ignored, which a server may undo, and with /dev/null as its input.
+bool seems_in_background(const ProcessInfo& shell, const ProcessInfo& child) {
+  return (child.ignores(SIGINT) && !shell.ignores(SIGINT)) || (child.reads_null && !shell.reads_null);
+}
+
+void add_script_commands(int signal, std::span<const ProcessInfo> members, const ProcessInfo& parent,
+                         bool parent_awaits_trap, std::vector<ScriptCommand>& commands) {
+  if (!is_shell(parent.command)) return;
+
+  for (const ProcessInfo& child : members) {
+    if (child.parent != parent.pid) continue;
+
+    const bool awaits_trap =
+        parent_awaits_trap || (parent.catches(signal) && seems_in_background(parent, child));
+    // A command keeps running after a reload, so nothing shows whether the trap has forwarded such a signal.
+    if (awaits_trap && !asks_to_end(signal)) continue;
+
+    if (!child.ignores(signal)) commands.push_back({child.pid, awaits_trap});
+    add_script_commands(signal, members, child, awaits_trap, commands);
+  }
+}
+
 }  // namespace
 
 Route route_signal(int signal, Sender sender) {
@@ -41,6 +63,12 @@ Route route_signal(int signal, Sender sender) {
 
 bool asks_to_end(int signal) {
   return signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
+}
+
+std::vector<ScriptCommand> commands_to_signal(int signal, std::span<const ProcessInfo> members) {
+  std::vector<ScriptCommand> commands;
+  if (!members.empty()) add_script_commands(signal, members, members.front(), false, commands);
+  return commands;
 }
 
 StopAction react_to_stop(int signal, Foreground foreground, bool is_requested) {

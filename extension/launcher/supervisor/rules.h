@@ -5,6 +5,7 @@
 #include <optional>
 #include <span>
 #include <string_view>
+#include <vector>
 
 #include "codec/base/clock.h"
 #include "extension/launcher/supervisor/process_table.h"
@@ -25,6 +26,21 @@ enum class Route {
 Route route_signal(int signal, Sender sender);
 // True for the signals with which users and service managers end a program.
 bool asks_to_end(int signal);
+
+// The time in which a script's trap can end its background commands. A second signal may cut a graceful shutdown short, but
+// with kLeftoverTimeout or more, a command could be killed without any signal.
+inline constexpr std::chrono::seconds kTrapTimeout{4};
+
+struct ScriptCommand {
+  pid_t pid = 0;
+  bool awaits_trap = false;  // true if it gets the signal only after kTrapTimeout
+
+  bool operator==(const ScriptCommand&) const = default;
+};
+
+// Returns who gets a signal to the supervisor's group besides the program: the commands of a shell, which cannot forward a
+// signal while it waits for one of them. Any other process signals its own workers. `members` is from group_members().
+std::vector<ScriptCommand> commands_to_signal(int signal, std::span<const ProcessInfo> members);
 
 // The process group that has the terminal. kNone means that there is no terminal.
 enum class Foreground { kNone, kCaller, kProgram, kOtherJob };

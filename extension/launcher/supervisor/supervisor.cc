@@ -32,8 +32,9 @@ Result<int> supervise_as_parent(const NodeTask& task, int signals) {
     return forked.socket;
   }
 
-  ChildProgram program(forked.child, lineage, std::move(inherited), is_main_process_of_container(lineage));
-  give_up_descriptors({signals, forked.socket, program.terminal_descriptor()});
+  ChildProgram program(forked.child, lineage, std::move(inherited), is_main_process_of_container(lineage),
+                       task.may_be_script);
+  give_up_descriptors({signals, forked.socket, program.terminal_descriptor(), program.witness_descriptor()});
   NodeKeeper node(task, {.pid = forked.child, .owns_group = true, .dies_with_supervisor = true});
   run_supervisor_loop(program, node, signals, forked.socket);
   program.exit_like_program();

@@ -35,6 +35,23 @@ TEST(SupervisorRules, every_signal_of_a_process_is_forwarded) {
   }
 }
 
+TEST(SupervisorRules, group_signal_reaches_the_commands_of_shells_but_no_workers) {
+  const std::vector<ProcessInfo> members = {
+      {.pid = 1, .command = "bash", .caught_signals = mask_of(SIGTERM) | mask_of(SIGHUP)},
+      {.pid = 2, .command = "sh", .parent = 1},
+      {.pid = 3, .command = "gunicorn", .parent = 2},
+      {.pid = 4, .command = "gunicorn", .parent = 3},
+      {.pid = 5, .command = "cron", .ignored_signals = mask_of(SIGINT), .parent = 1},
+      {.pid = 6, .command = "node", .parent = 1, .reads_null = true},
+  };
+  using Commands = std::vector<ScriptCommand>;
+  CHECK(commands_to_signal(SIGTERM, members) == (Commands{{2}, {3}, {5, true}, {6, true}}));
+  CHECK(commands_to_signal(SIGHUP, members) == (Commands{{2}, {3}}));
+  CHECK(commands_to_signal(SIGINT, members) == (Commands{{2}, {3}, {6}}));
+  CHECK(commands_to_signal(SIGTERM, std::span(members).subspan(2)).empty());
+  CHECK(commands_to_signal(SIGTERM, {}).empty());
+}
+
 TEST(SupervisorRules, terminal_signals_reach_the_group) {
   for (const int signal : {SIGINT, SIGQUIT, SIGTSTP, SIGHUP, SIGWINCH})
     CHECK(route_signal(signal, Sender::kKernel) == Route::kProgramGroup);

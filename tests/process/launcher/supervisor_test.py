@@ -150,6 +150,52 @@ class SignalTest(SupervisorTest):
         self.assertEqual(0, node.wait(TIMEOUT_S))
 
 
+class ScriptTest(SupervisorTest):
+    TRAPPING = ["-c", 'trap "echo cleaned >&2" TERM INT QUIT HUP USR1; "$@"; exit', "sh"]
+
+    def assert_no_signal(self, server):
+        """The supervisor and the server take signals in the order of their numbers, and a shell ignores SIGWINCH."""
+        os.killpg(server.pid, signal.SIGWINCH)
+        self.assertEqual(signal.SIGWINCH, abs(server.run(next_signal)))
+
+    def test_group_signal_reaches_the_foreground_server_once_and_not_its_worker(self):
+        script = self.directory / "start"
+        script.write_text(f"#!/usr/bin/env bash\n{self.TRAPPING[1]}\n")
+        script.chmod(0o755)
+        single = [*SERVE[:-2], "--single", "--takeover", "60s", "--"]
+        for prefix in ([*SERVE, script], [*single, "env", "A=1", script], [*ARCHIVE, "sh", *self.TRAPPING, script]):
+            server = self.supervised(*prefix)
+            worker = server.run(start_worker)
+            server.run(block_signals)
+            for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):
+                os.killpg(server.pid, number)
+                self.assertEqual(-number, server.run(next_signal), prefix)
+                os.kill(server.pid, number)
+                self.assert_no_signal(server)
+
+            self.assertIn(worker, self.processes())
+            os.kill(worker, signal.SIGKILL)
+            server.send(os._exit, 7)
+            self.assertEqual(7, server.process.wait(TIMEOUT_S))
+            self.assertIn("cleaned", self.errors())
+            self.wait_for_all()
+
+    def test_server_of_a_script_that_dies_gets_the_group_signal_once(self):
+        for script in (SCRIPT, [*SCRIPT, "bash", *self.TRAPPING]):
+            server = self.server(*ARCHIVE, *script)
+            os.killpg(server.pid, signal.SIGTERM)
+            self.assertEqual(signal.SIGTERM, abs(server.run(next_signal)))
+            self.check_last_commit(server)
+
+    def test_background_server_is_left_to_the_trap_unless_it_keeps_running(self):
+        server = self.server(*SERVE, "sh", "-c", 'trap \'kill -HUP $!\' HUP; trap : TERM; exec 3<&0; "$@" <&3 & until wait; do :; done', "sh")
+        os.killpg(server.pid, signal.SIGHUP)
+        self.assertEqual(signal.SIGHUP, server.run(next_signal))
+        self.assert_no_signal(server)
+        os.killpg(server.pid, signal.SIGTERM)
+        self.assertEqual(-signal.SIGTERM, server.run(next_signal))
+
+
 class RestartTest(SupervisorTest):
     def test_dead_node_is_reported_and_restarted(self):
         for prefix in (SERVE, SERVICE + SERVE):
