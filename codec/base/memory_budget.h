@@ -1,4 +1,4 @@
-// Sizes the buffers of this process by the memory limit of its cgroup.
+// Sizes the buffers of this process by its memory limit, which comes from the machine or from a cgroup.
 //
 // Each buffer has a full size, which it gets without a limit and from kAmpleMemory on. Under a lower limit, all buffers
 // shrink in proportion, so that together they take the same share of it. Any thread; nothing here takes a lock.
@@ -15,8 +15,8 @@ constexpr uint64_t kAmpleMemory = 1 << 30;
 // Buffers shrink no further below this limit, because they would save little and cost many checkpoints.
 constexpr uint64_t kScarceMemory = 64 << 20;
 
-// Returns the lowest limit in bytes of this process's cgroup (v1 or v2) and its ancestors, or UINT64_MAX if none
-// can be read. `root` is put before /proc and /sys.
+// Returns the lowest of the machine's memory and the limits of this process's cgroup (v1 or v2) and its ancestors, in
+// bytes, or UINT64_MAX if none can be read. `root` is put before /proc and /sys.
 uint64_t read_memory_limit(const std::string& root = "");
 
 // The limit in bytes. The extension sets it before the process opens a node.

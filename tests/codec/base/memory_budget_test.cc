@@ -1,4 +1,4 @@
-// The memory limit of a cgroup, and the sizes of buffers under it.
+// The memory limit of a machine or a cgroup, and the sizes of buffers under it.
 #include "codec/base/memory_budget.h"
 
 #include <filesystem>
@@ -56,6 +56,33 @@ TEST(MemoryBudget, a_v1_group_is_found_on_the_machine_and_in_a_container) {
   write("/sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712");
   write("/sys/fs/cgroup/memory/docker/abc/memory.limit_in_bytes", "4000");
   CHECK_EQUAL(4000, limit());
+}
+
+TEST(MemoryBudget, a_v1_container_has_the_limit_of_an_ancestor_that_it_cannot_see) {
+  write("/proc/self/cgroup", "4:memory:/pod/abc");
+  write("/sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712");
+  write("/sys/fs/cgroup/memory/memory.stat", "cache 1\nhierarchical_memory_limit 5000\ntotal_cache 2");
+  CHECK_EQUAL(5000, limit());
+}
+
+TEST(MemoryBudget, the_memory_of_the_machine_counts_unless_a_cgroup_has_less) {
+  write("/proc/meminfo", "MemTotal:         262144 kB\nMemFree:            1000 kB");
+  CHECK_EQUAL(256 << 20, limit());
+
+  write("/proc/self/cgroup", "0::/");
+  write("/sys/fs/cgroup/memory.max", "2000000000");
+  CHECK_EQUAL(256 << 20, limit());
+
+  write("/sys/fs/cgroup/memory.max", "5000");
+  CHECK_EQUAL(5000, limit());
+}
+
+TEST(MemoryBudget, an_invalid_size_of_the_machine_means_no_limit) {
+  for (const char* text :
+       {"MemFree: 1 kB", "MemTotal:", "MemTotal: 0 kB", "MemTotal: 18014398509481984 kB"}) {
+    write("/proc/meminfo", text);
+    CHECK_EQUAL(UINT64_MAX, limit());
+  }
 }
 
 TEST(MemoryBudget, buffers_shrink_in_proportion_between_two_bounds) {
