@@ -100,6 +100,7 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
   const bool drops_deleted = remembered.value("on_delete") == "drop";
   DQLITE_TRY(vfs::OpenMark::enable(directory(), drops_deleted));
   databases_->set_on_delete(drops_deleted ? vfs::OnDelete::kDrop : vfs::OnDelete::kRestore);
+  databases_->checkpointer().set_file_delay(milliseconds(file_delay_ms_));
   inherits_guests_ = takes_over || hooks_.has_guests();
   if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
 
@@ -152,6 +153,8 @@ Result<RememberedParameters> LocalNode::take_parameters(const PreparedStart& sta
   is_meant_to_join_ = parameters.join.has_value();
   remember_archive(start.plan.archive, remembered);
   if (parameters.on_delete) remembered.set("on_delete", parameters.on_delete == "drop" ? "drop" : "");
+  if (parameters.file_delay_ms) remembered.set("file_delay", std::to_string(*parameters.file_delay_ms));
+  file_delay_ms_ = remembered_file_delay_ms(remembered);
   return remembered;
 }
 
@@ -244,6 +247,7 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
 
 Status LocalNode::check_parameters(const vfs::OpenParameters& parameters, vfs::Origin origin) {
   DQLITE_TRY(check_addresses(parameters));
+  note_parameter_error(file_delay_mismatch(parameters, file_delay_ms_));
   note_parameter_error(archive_mismatch(parameters.archive, archive_ ? archiver()->location() : ""));
   note_parameter_error(parameters.parameter_error);
   // The node would become a member that may vote.

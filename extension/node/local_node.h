@@ -174,6 +174,7 @@ class LocalNode {
   std::string listen_;
   NodeAddresses addresses_;
   raft::ReplicaSettings replica_;
+  int file_delay_ms_ = 0;
   NodeSecurity security_;
   ClientLimits client_limits_;
   int timeout_ms_ = 0;

@@ -11,6 +11,7 @@
 #include "raft/log/node_files.h"
 #include "raft/net/address.h"
 #include "raft/net/own_address.h"
+#include "vfs/options/amounts.h"
 #include "vfs/options/parameter_names.h"
 
 namespace dqlite::extension {
@@ -146,6 +147,18 @@ Status RememberedParameters::store() const {
   DQLITE_TRY(raft::write_node_file(raft::posix_disk(), node_directory_, raft::node_files::kSettings, body,
                                    sequence));
   return base::replace_file(raft::posix_disk(), node_directory_, kParametersFile, body);
+}
+
+int remembered_file_delay_ms(const RememberedParameters& remembered) {
+  const std::optional<int> delay_ms = vfs::amount_of(remembered.value("file_delay"), vfs::kDefaultFileDelayMs,
+                                                     vfs::kHighestFileDelayMs, vfs::kTimeUnits);
+  return delay_ms.value_or(vfs::kDefaultFileDelayMs);
+}
+
+std::string file_delay_mismatch(const vfs::OpenParameters& parameters, int running_ms) {
+  if (!parameters.file_delay_ms || parameters.file_delay_ms == running_ms) return "";
+  return "file_delay= is ignored: the node is already running with " + std::to_string(running_ms) +
+         " ms; stop all programs that use the node, and give the parameter to the first that starts";
 }
 
 Status check_addresses(const vfs::OpenParameters& parameters) {

@@ -53,6 +53,11 @@ class RememberedParameters {
   bool is_text_damaged_ = false;
 };
 
+// Returns the `file_delay` that a node remembers, or the default.
+int remembered_file_delay_ms(const RememberedParameters& remembered);
+// Returns why `file_delay` has no effect on a node that runs with `running_ms`, or an empty text.
+std::string file_delay_mismatch(const vfs::OpenParameters& parameters, int running_ms);
+
 // What a node is called by others: `advertise=`, `url=` and `http=`, from its URI or its directory.
 //
 // Called at the start of a node. Blocks as the resolver does.

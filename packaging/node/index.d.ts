@@ -16,6 +16,8 @@ export interface Parameters {
   role?: string;
   /** The silence after which such a standby is removed from the cluster, such as '1h'. */
   remove_after?: string | number;
+  /** How long the plain file can lag behind the last commit, from '1s' to '30s'. A longer delay saves disk writes. */
+  file_delay?: string | number;
   read?: 'local' | 'linearizable';
   timeout?: string | number;
   [name: string]: string | number | readonly string[] | undefined;

@@ -80,6 +80,13 @@ Status read_replica(const UriParameters& uri, OpenParameters& out) {
   return Status::ok();
 }
 
+// An invalid value in a URI fails no open, because earlier releases ignored it. `drop_foreign` or `find_mistake` reports it.
+Status read_file_delay(const UriParameters& uri, std::optional<int>& out) {
+  Status status = take(uri.duration_ms("file_delay", kDefaultFileDelayMs, kHighestFileDelayMs), out);
+  if (uri.variables().contains("file_delay")) return status;
+  return Status::ok();
+}
+
 Status read_node(const UriParameters& uri, OpenParameters& out) {
   out.failure_domain = uri.find("failure_domain");  // an empty value removes the one that the node remembers
   Status status = take(uri.text("listen"), out.listen);
@@ -95,6 +102,7 @@ Status read_node(const UriParameters& uri, OpenParameters& out) {
   if (status) status = take(uri.duration_ms("idle", 1, kDayMs), out.idle_ms);
   if (status) status = take(uri.boolean("subdirectories"), out.subdirectories);
   if (status) status = read_replica(uri, out);
+  if (status) status = read_file_delay(uri, out.file_delay_ms);
   if (status) status = read_on_delete(uri, out.on_delete);
   if (status) status = read_archive(uri, out);
   if (status) status = read_tls(uri, out);

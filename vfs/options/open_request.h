@@ -30,6 +30,7 @@ struct OpenParameters {
   bool is_standby = false;             // `role=standby`
   std::optional<int> remove_after_ms;  // 0 for `remove_after=off`
   std::optional<bool> subdirectories;
+  std::optional<int> file_delay_ms;
   // Clients that are no nodes: how many may be connected, and for how long an open transaction may wait for
   // its client. `idle_ms` also applies to this connection's write transactions on a follower.
   std::optional<int> clients;

@@ -11,8 +11,10 @@ namespace dqlite::vfs {
 
 constexpr int kDefaultTransactionMb = 4096;     // of max_transaction
 constexpr int kHighestTransactionMb = 1 << 20;  // of max_transaction: 1 TB
+constexpr int kDefaultFileDelayMs = 1000;       // of file_delay, and also its lowest value
+constexpr int kHighestFileDelayMs = 30000;      // of file_delay
 
-constexpr std::array<std::string_view, 28> kParameterNames = {"listen",
+constexpr std::array<std::string_view, 29> kParameterNames = {"listen",
                                                               "join",
                                                               "timeout",
                                                               "commit_timeout",
@@ -39,7 +41,8 @@ constexpr std::array<std::string_view, 28> kParameterNames = {"listen",
                                                               "restore_from",
                                                               "subdirectories",
                                                               "role",
-                                                              "remove_after"};
+                                                              "remove_after",
+                                                              "file_delay"};
 
 inline std::string lower_case(std::string text) {
   std::transform(text.begin(), text.end(), text.begin(),

@@ -13,7 +13,8 @@ namespace {
 // Too many words of SQLite and of drivers are two letters away from these names, such as `vfs` and `uri`.
 constexpr std::string_view kShortNames[] = {"tls", "url", "http", "log", "role"};
 // Ordinary words are two letters away from these names, such as `active`, `keystore` and `restart`.
-constexpr std::string_view kCommonNames[] = {"archive", "restore", "restore_from", "remove_after"};
+constexpr std::string_view kCommonNames[] = {"archive", "restore", "restore_from", "remove_after",
+                                             "file_delay"};
 constexpr std::string_view kMistakenForTls[] = {"tsl", "lts", "ssl", "tlss", "ttls", "mtls"};
 
 }  // namespace

@@ -157,6 +157,9 @@ bool UriParameters::is_foreign(const Parameter& parameter) const {
     return !means_on(word) && !means_off(word) && swallowed_parameter(word).empty();
   if (name == "remove_after")
     return !find("role") && !means_off(word) && !amount_of(word, 1000, kLongestRemoveAfterMs, kTimeUnits);
+  if (name == "file_delay")
+    return !amount_of(word, kDefaultFileDelayMs, kHighestFileDelayMs, kTimeUnits) &&
+           swallowed_parameter(word).empty();
   if (word.find('=') != word.npos) return false;  // a wrong separator, which hides another parameter
   if (name == "commit_timeout") return !is_all_digits(word.substr(0, 1));
   if (name == "plaintext") return !resembles_boolean(word) && !find("tls");

@@ -12,6 +12,9 @@ constexpr int kSamplesPerQuietTime = 4;
 // The interval between updates after a close stays a second for this many. With fewer, a script that runs a few
 // commands and then copies the file gets a stale copy.
 constexpr int kPromptCloseUpdates = 4;
+// The shortest time from a checkpoint of the cluster to one for a pause, in quiet times. With less, occasional commits
+// cost more Raft log entries and syncs.
+constexpr int kQuietTimesPerCheckpoint = 5;
 // Enough for a second to reach kLongestDelay.
 constexpr int kMaxDoublings = 5;
 
@@ -19,9 +22,9 @@ Time::duration longest_delay(Time::duration shortest) {
   return std::max<Time::duration>(CheckpointSchedule::kLongestDelay, shortest);
 }
 
-Time::duration backed_off(Time::duration shortest, int doublings) {
+Time::duration backed_off(Time::duration shortest, int doublings, Time::duration longest) {
   const int factor = 1 << std::clamp(doublings, 0, kMaxDoublings);
-  return std::min(shortest * factor, longest_delay(shortest));
+  return std::max(shortest, std::min(shortest * factor, longest));
 }
 
 }  // namespace
@@ -32,8 +35,8 @@ void CheckpointSchedule::Pause::note_commit(Time now, Time::duration quiet) {
   last_commit_ = now;
 }
 
-Time CheckpointSchedule::Pause::end(Time::duration quiet) const {
-  return last_commit_ + backed_off(quiet, doublings_);
+Time CheckpointSchedule::Pause::end(Time::duration quiet, Time::duration longest) const {
+  return last_commit_ + backed_off(quiet, doublings_, longest);
 }
 
 // --- checkpoints of the cluster ---
@@ -49,7 +52,7 @@ void CheckpointSchedule::note_applied(uint64_t newest, Time now) {
 
 void CheckpointSchedule::proposed(Time now) {
   proposed_at_ = now;
-  pause_.note_checkpoint(now, quiet_);
+  pause_.note_checkpoint(now, quiet_, file_delay_);
 }
 
 bool CheckpointSchedule::is_due(const PendingFrames& pending, Time now) const {
@@ -66,7 +69,9 @@ Time CheckpointSchedule::next_check(bool many, Time now) const {
 }
 
 Time CheckpointSchedule::latest() const {
-  return std::min(pause_.end(quiet_), first_frame_at_ + longest_delay(quiet_));
+  const Time after_pause =
+      std::max(pause_.end(quiet_, file_delay_), proposed_at_ + kQuietTimesPerCheckpoint * quiet_);
+  return std::min(after_pause, first_frame_at_ + longest_delay(quiet_));
 }
 
 // --- updates of one file ---
@@ -107,7 +112,7 @@ void CheckpointSchedule::note_sample(const Sample& sample, Time now) {
   for (auto& [name, file] : files_) {
     if (!file.lags || sample.contains(name)) continue;
     file.lags = false;
-    file.pause.note_checkpoint(now, quiet_);  // which may have been one of the cluster
+    file.pause.note_checkpoint(now, quiet_, file_delay_);  // which may have been one of the cluster
   }
 
   paused_.clear();
@@ -116,7 +121,7 @@ void CheckpointSchedule::note_sample(const Sample& sample, Time now) {
     file.lags = true;
     if (std::exchange(file.index, index) != index) file.pause.note_commit(now, quiet_);
 
-    const Time due = std::max(file.pause.end(quiet_), file.updated_at + quiet_);
+    const Time due = std::max(file.pause.end(quiet_, file_delay_), file.updated_at + quiet_);
     if (now >= due) paused_.emplace(due, name);
   }
 
@@ -141,7 +146,7 @@ std::optional<std::string> CheckpointSchedule::begin_paused(Time now) {
   if (paused_.empty()) return std::nullopt;
 
   std::string name = std::move(paused_.extract(paused_.begin()).value().second);
-  files_[name].pause.note_checkpoint(now, quiet_);
+  files_[name].pause.note_checkpoint(now, quiet_, file_delay_);
   return begin_update(std::move(name), now);
 }
 
@@ -158,7 +163,8 @@ std::string CheckpointSchedule::begin_update(std::string name, Time now) {
 
   if (std::exchange(file.is_closed, false)) {
     file.close_updates++;
-    file.next_close_update = now + backed_off(kShortestInterval, file.close_updates - kPromptCloseUpdates);
+    file.next_close_update =
+        now + backed_off(kShortestInterval, file.close_updates - kPromptCloseUpdates, file_delay_);
   }
   return name;
 }

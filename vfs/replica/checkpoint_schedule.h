@@ -1,8 +1,8 @@
 // Decides when checkpoints are due [B3]. Pure: the caller brings the time. Used by the checkpointer, under its mutex.
 //
-// A checkpoint is due when the writes pause. The required pause is a second, and doubles whenever a commit follows such
-// a checkpoint, because a checkpoint costs several times as many syncs as a commit. The leader applies this rule to the
-// whole cluster. Each node also applies it to each database, which it then updates without a Raft log entry.
+// A checkpoint is due when the writes pause. The required pause is a second. Each node applies this rule to each
+// database, which it then updates without a Raft log entry. The leader also applies it to the whole cluster, but at
+// most every five seconds.
 //
 // A checkpoint of the cluster is also due in these cases:
 //
@@ -16,10 +16,12 @@
 // their tables, and copy it after they have closed it:
 //
 // - The first commit of a database is due at once.
-// - The close of the last connection that wrote is due at once, but only once a second. That interval doubles, too,
-//   after a few updates. Otherwise a program with a connection for each request would pay for a checkpoint each time.
+// - The close of the last connection that wrote is due at once, but only once a second. Otherwise a program
+//   with a connection for each request would pay for a checkpoint each time.
 //
-// Both kinds of backoff end at 30 s, and start over after 30 s without a commit or a close.
+// A checkpoint costs several times as many syncs as a commit, so `file_delay` allows two kinds of backoff. The required
+// pause doubles whenever a commit follows its checkpoint, and the interval for closes doubles after a few updates. Both
+// end at `file_delay`, and start over after 30 s without a commit or a close.
 #pragma once
 
 #include <chrono>
@@ -63,6 +65,8 @@ class CheckpointSchedule {
 
   // Replaces kQuiet, for tests that look at what is not in the files yet.
   void set_quiet(Time::duration quiet) { quiet_ = quiet; }
+  // Sets the end of the backoff, from kQuiet (no backoff) to kLongestDelay.
+  void set_file_delay(Time::duration delay) { file_delay_ = delay; }
 
   // --- checkpoints of the cluster ---
   void frames_wait_since(Time now);
@@ -102,8 +106,10 @@ class CheckpointSchedule {
   class Pause {
    public:
     void note_commit(Time now, Time::duration quiet);
-    void note_checkpoint(Time now, Time::duration quiet) { has_elapsed_ = now >= end(quiet); }
-    [[nodiscard]] Time end(Time::duration quiet) const;
+    void note_checkpoint(Time now, Time::duration quiet, Time::duration longest) {
+      has_elapsed_ = now >= end(quiet, longest);
+    }
+    [[nodiscard]] Time end(Time::duration quiet, Time::duration longest) const;
     [[nodiscard]] Time last_commit() const { return last_commit_; }
 
    private:
@@ -138,6 +144,7 @@ class CheckpointSchedule {
   void forget_idle_files(Time now);
 
   Time::duration quiet_ = kQuiet;
+  Time::duration file_delay_ = kQuiet;
 
   Pause pause_;
   Time first_frame_at_{};

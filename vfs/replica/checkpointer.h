@@ -70,6 +70,11 @@ class Checkpointer {
   void wait_for_guests(Time listening_at);
   // See CheckpointSchedule::set_quiet.
   void set_quiet(Time::duration quiet);
+  // See CheckpointSchedule::set_file_delay. Called before the first commit.
+  void set_file_delay(Time::duration delay) {
+    const MutexLock lock(mutex_);
+    schedule_.set_file_delay(delay);
+  }
 
  private:
   // Does what is due, and returns when more will be. Throws if memory runs out; requests then stay for the next call.

@@ -92,3 +92,28 @@ class FileUpdateTest(SharingTest):
         self.assertEqual([], host.run(close_and_copy, "n1/app.db"))
         reader.execute("COMMIT")
         wait_until(lambda: self.stock("n1/app.db", "SELECT x FROM t") == ["1"], "the row")
+
+    def test_file_delay_is_remembered_and_another_value_for_a_running_node_is_a_warning(self):
+        self.enter(prefix=["env", "DQLITE_FILE_DELAY=30s"]).end()
+        for is_guest in False, True:
+            host = self.enter()
+            program = self.enter(URI + "&file_delay=30000")
+            self.assertIsNone(program.status("warning"))
+            program.end()
+
+            program = self.idle() if is_guest else host
+            program.enter(URI + "&file_delay=1s")
+            self.assertIn("already running with 30000 ms", host.status("warning"))
+            program.kill()
+            host.kill()
+
+        self.assertIsNone(self.enter(URI + "&file_delay=1s").enter(URI + "&file_delay=1s").status("warning"))
+
+    def test_an_invalid_file_delay_fails_the_open_only_in_a_variable(self):
+        host = self.found(URI + "&idle_delay=1")
+        self.assertIsNone(host.status("warning"))
+        for rest in "=", "=soon", "=30", "=1h", "=-1", "=a=b", "=2s;join=x", "=2s&file_delay=3s", "s=2s":
+            self.assertIn("file_delay", host.enter(f"{URI}&file_delay{rest}").status("warning"))
+
+        _, message = self.idle(["env", "DQLITE_FILE_DELAY=soon"]).fails(child.enter, URI)
+        self.assertIn("DQLITE_FILE_DELAY", message)

@@ -63,19 +63,33 @@ TEST(CheckpointSchedule, B3_with_a_commit_now_and_then_a_few_frames_are_due_afte
 }
 
 TEST(CheckpointSchedule, B3_a_single_frame_is_due_after_a_pause_that_doubles_while_commits_recur) {
+  schedule.set_file_delay(seconds(30));
   schedule.note_applied(100, start);
   schedule.note_applied(100, start + milliseconds(999));
   CHECK_FALSE(schedule.is_due({1, 4096}, start + milliseconds(999)));
 
   auto now = start;
-  for (const int pause : {1, 2, 4, 8, 16, 30}) {
+  for (const int pause : {1, 5, 5, 8, 16, 30}) {
     CHECK(schedule.next_check(false, now) == now + seconds(pause));
     now += seconds(pause);
     CHECK(schedule.is_due({1, 4096}, now));
     schedule.proposed(now);
     schedule.frames_wait_since(now);
   }
-  CHECK(schedule.next_check(false, now) == now + seconds(1));
+  CHECK(schedule.next_check(false, now) == now + seconds(5));
+}
+
+TEST(CheckpointSchedule, by_default_a_pause_is_due_after_a_second_but_at_most_every_five_seconds) {
+  auto now = start;
+  for (int i = 0; i < 10; i++) {
+    CHECK(schedule.next_check(false, now) == now + seconds(1));
+    schedule.proposed(now + seconds(1));
+    now += seconds(6);
+    schedule.frames_wait_since(now);
+  }
+
+  schedule.proposed(now);
+  CHECK(schedule.next_check(false, now) == now + seconds(5));
 }
 
 // Otherwise the checkpointer would check again and again, without a pause.
@@ -149,7 +163,35 @@ TEST(FileSchedule, the_oldest_file_is_first_and_a_failed_one_waits_again) {
   CHECK(pass(milliseconds(250)) == "ab");
 }
 
+TEST(FileSchedule, by_default_each_recurring_commit_is_in_the_file_after_a_second) {
+  for (const int gap_s : {0, 1, 4, 20}) {
+    for (int i = 0; i < 10; i++) {
+      commit("a");
+      CHECK(pass(milliseconds(1250)) == "a");
+      pass(seconds(gap_s));
+    }
+  }
+}
+
+TEST(FileSchedule, by_default_each_recurring_close_is_due_at_once) {
+  for (int i = 0; i < 20; i++) {
+    commit("a");
+    CHECK(schedule.request("a", FileUpdate::kLastClose, now) == now);
+    CHECK(pass(seconds(1)) == "a");
+  }
+}
+
+TEST(FileSchedule, the_backoff_ends_at_the_file_delay) {
+  schedule.set_file_delay(seconds(5));
+  for (const int pause_s : {1, 2, 4, 5, 5}) {
+    commit("a");
+    CHECK(pass(seconds(pause_s)).empty());
+    CHECK(pass(milliseconds(250)) == "a");
+  }
+}
+
 TEST(FileSchedule, recurring_commits_back_off_until_the_database_is_idle) {
+  schedule.set_file_delay(seconds(30));
   CHECK_EQUAL(1U, recur(100, false));
   commit("b");
   CHECK(pass(seconds(30)) == "ab");
@@ -159,6 +201,7 @@ TEST(FileSchedule, recurring_commits_back_off_until_the_database_is_idle) {
 }
 
 TEST(FileSchedule, a_checkpoint_of_the_cluster_after_the_pause_counts_for_the_backoff) {
+  schedule.set_file_delay(seconds(30));
   commit("a");
   pass(seconds(1));
   lagging.clear();
@@ -167,11 +210,13 @@ TEST(FileSchedule, a_checkpoint_of_the_cluster_after_the_pause_counts_for_the_ba
 }
 
 TEST(FileSchedule, a_close_is_due_at_once_even_after_recurring_commits) {
+  schedule.set_file_delay(seconds(30));
   recur(100, false);
   CHECK(schedule.request("a", FileUpdate::kLastClose, now) == now);
 }
 
 TEST(FileSchedule, a_few_closes_are_due_within_a_second) {
+  schedule.set_file_delay(seconds(30));
   for (int i = 0; i < 5; i++) {
     commit("a");
     const auto due = schedule.request("a", FileUpdate::kLastClose, now);
@@ -184,6 +229,7 @@ TEST(FileSchedule, a_few_closes_are_due_within_a_second) {
 }
 
 TEST(FileSchedule, a_connection_for_each_commit_backs_off_too) {
+  schedule.set_file_delay(seconds(30));
   recur(30, true);
   CHECK_EQUAL(10U, recur(150, true));
 
