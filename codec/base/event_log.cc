@@ -16,6 +16,7 @@
 #include <cstring>
 #include <exception>
 #include <map>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -316,6 +317,14 @@ std::string EventQueue::trouble() {
 
 constinit ProcessLocal<EventQueue> event_queue;
 
+// Without this limit, a pipe that nobody reads would cost a thread and a wait for each error.
+constexpr long kMaxErrorPrinters = 8;
+
+struct ErrorPrinters {
+  std::shared_ptr<int> references = std::make_shared<int>();
+};
+constinit ProcessLocal<ErrorPrinters> error_printers;
+
 }  // namespace
 
 // A destination is never freed, since another thread may be writing to it. So each is made once.
@@ -365,7 +374,11 @@ void print_error(const std::string& text, Deadline deadline) noexcept {
     if (const std::string* log = event_destination.load(); log != nullptr && *log == "stderr") return;
     const std::array lines{
         EventLine{std::chrono::system_clock::now(), Level::kError, "dqlite: " + one_line(text)}};
-    run_detached("dqlite-events", [lines] {
+
+    // Each thread holds a reference until it has written its line.
+    const std::shared_ptr<int>& printers = error_printers.get().references;
+    if (printers.use_count() > kMaxErrorPrinters) return;
+    run_detached("dqlite-events", [lines, reference = printers] {
       (void)write_to_stream(STDERR_FILENO, lines);
     }).wait_until(deadline);
   } catch (const std::exception&) {

@@ -20,6 +20,7 @@
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/open_mark.h"
 #include "vfs/sqlite/plain_files.h"
+#include "vfs/sqlite/unchecked_commit.h"
 
 namespace dqlite::extension {
 namespace {
@@ -311,6 +312,7 @@ HealthFacts LocalNode::health_facts() {
     facts.warnings.push_back(notice_);
   }
   facts.warnings.push_back(vfs::plain_write_warning(*databases_));
+  facts.warnings.push_back(vfs::unchecked_commit_warning(directory()));
   std::ranges::move(nested_node_warnings(directory()), std::back_inserter(facts.warnings));
   facts.warnings.push_back(file_survey_->mount_warning());
   facts.warnings.push_back(base::event_log_trouble());

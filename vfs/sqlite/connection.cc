@@ -13,6 +13,7 @@
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
+#include "vfs/sqlite/unchecked_commit.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -516,7 +517,11 @@ int Connection::super_journal_deleted(const char* name) {
   for (Connection* sibling : ConnectionRegistry::of(handle)) {
     if (!sibling->is_writing(handle) || sibling->write_.is_committed_early()) continue;
     if (!sibling->write_.outcome()) sibling->commit_transaction(handle);
-    if (sibling->write_.outcome() != SQLITE_OK) return *sibling->write_.outcome();
+    const int outcome = *sibling->write_.outcome();
+    if (outcome == SQLITE_OK) continue;
+
+    sibling->write_failed(outcome);
+    return outcome;
   }
   return SQLITE_OK;
 }
@@ -532,7 +537,14 @@ int Connection::commit_phase_two() {
     has_written_ = true;
     await_first_content(view_.snapshot().file_page_count != 0);
   }
-  return write_.end_phase_two();
+
+  const int outcome = write_.end_phase_two();
+  if (outcome == SQLITE_OK && !checks_resets_) log_first_unchecked_commit(handle(), request_.path);
+  return outcome;
+}
+
+void Connection::write_failed(int code) const noexcept {
+  if (!checks_resets_) report_unchecked_failure(handle(), request_.path, code);
 }
 
 // Commits all databases of this node that the transaction has locked for writing, and sets their outcomes.

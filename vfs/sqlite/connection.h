@@ -77,6 +77,9 @@ class Connection {
   int wal_read(void* out, int amount, sqlite3_int64 offset);
   int wal_write(const void* data, int amount, sqlite3_int64 offset);
 
+  // Called when SQLite is about to get an error that ends the write transaction (unchecked_commit.h).
+  void write_failed(int code) const noexcept;
+
   // Called once, when a handle has been opened with this connection as its main database, and before anything
   // else reads it. With a shared cache `handle()` may be another one, which another thread uses.
   void opened(sqlite3* new_handle);
@@ -94,6 +97,8 @@ class Connection {
   [[nodiscard]] const std::string& name() const { return access_.write->name(); }
   // Makes writes fail unless this node leads, as the clients of the gateway expect.
   void write_on_leader_only() { lock_.forbid_leases(); }
+  // Declares that the caller checks the result of sqlite3_reset, so that none of its commits is reported as unchecked.
+  void set_checks_resets() { checks_resets_ = true; }
   [[nodiscard]] const ConnectionOptions& options() const { return options_; }
   [[nodiscard]] const codec::Fence& fence() const { return fence_; }
   // Replaces the fence of this process, on a connection that serves another process.
@@ -185,6 +190,7 @@ class Connection {
   SnapshotUpgrade upgrade_;
   uint32_t first_page_size_ = 0;  // from SQLite's WAL header, for a database without pages
   bool lacks_own_write_ = false;
+  bool checks_resets_ = false;
   bool has_seen_content_ = false;
   std::atomic<bool> has_written_{false};
   CheckpointState checkpoint_;

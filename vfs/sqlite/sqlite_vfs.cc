@@ -77,6 +77,17 @@ int guarded(Function&& function) noexcept {
   }
 }
 
+// Like `guarded`, for a call that SQLite may make during a commit.
+template <typename Function>
+int guarded_io(sqlite3_file* file, Function&& function) noexcept {
+  const int rc = guarded(std::forward<Function>(function));
+  if (rc == SQLITE_OK || rc == SQLITE_IOERR_SHORT_READ) return rc;
+
+  const Connection& failed = connection(file);
+  if (failed.is_writing(failed.handle())) failed.write_failed(rc);
+  return rc;
+}
+
 [[gnu::cold]] int reopen_or_report(sqlite3* handle) {
   return guarded([&] {
     const Status status = reopen_inherited(handle);
@@ -111,7 +122,7 @@ int main_close(sqlite3_file* file) {
 
 int main_read(sqlite3_file* file, void* out, int amount, sqlite3_int64 offset) {
   if (!reach_node(file)) return SQLITE_IOERR_READ;
-  return guarded([&] { return connection(file).read(out, amount, offset); });
+  return guarded_io(file, [&] { return connection(file).read(out, amount, offset); });
 }
 
 int main_write(sqlite3_file* file, const void*, int, sqlite3_int64) {
@@ -164,7 +175,7 @@ void warn_of_read_uncommitted(const ConnectionFile& file, char** pragma) {
 
 int main_file_control(sqlite3_file* file, int operation, void* argument) {
   if (operation == SQLITE_FCNTL_COMMIT_PHASETWO && !reach_node(file)) return SQLITE_IOERR_WRITE;
-  return guarded([&] {
+  const int result = guarded([&] {
     if (KeyProbe* probe = key_probe_of(file)) {
       if (const int rc = probe->file_control(operation, argument); rc != SQLITE_NOTFOUND) return rc;
     }
@@ -172,6 +183,9 @@ int main_file_control(sqlite3_file* file, int operation, void* argument) {
       warn_of_read_uncommitted(*reinterpret_cast<ConnectionFile*>(file), static_cast<char**>(argument));
     return connection(file).file_control(operation, argument);
   });
+
+  if (operation == SQLITE_FCNTL_COMMIT_PHASETWO && result != SQLITE_OK) connection(file).write_failed(result);
+  return result;
 }
 
 int sector_size(sqlite3_file*) {
@@ -185,7 +199,7 @@ int device_characteristics(sqlite3_file*) {
 
 int main_shm_map(sqlite3_file* file, int region, int size, int extend, void volatile** out) {
   if (!reach_node(file)) return SQLITE_IOERR_SHMMAP;
-  return guarded([&] { return connection(file).shm_map(region, size, extend, out); });
+  return guarded_io(file, [&] { return connection(file).shm_map(region, size, extend, out); });
 }
 
 int main_shm_lock(sqlite3_file* file, int offset, int count, int flags) {
@@ -243,12 +257,12 @@ constexpr sqlite3_io_methods kMainMethods = {3,
 
 int wal_read(sqlite3_file* file, void* out, int amount, sqlite3_int64 offset) {
   if (!reach_node(file)) return SQLITE_IOERR_READ;
-  return guarded([&] { return connection(file).wal_read(out, amount, offset); });
+  return guarded_io(file, [&] { return connection(file).wal_read(out, amount, offset); });
 }
 
 int wal_write(sqlite3_file* file, const void* data, int amount, sqlite3_int64 offset) {
   if (!reach_node(file)) return SQLITE_IOERR_WRITE;
-  return guarded([&] {
+  return guarded_io(file, [&] {
     if (refuse_cipher_key(file)) return SQLITE_IOERR_WRITE;  // the key was set after the first read
     return connection(file).wal_write(data, amount, offset);
   });

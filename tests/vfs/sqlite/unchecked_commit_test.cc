@@ -1,0 +1,117 @@
+// Which failed commits become a warning, because they happen in sqlite3_reset or sqlite3_finalize.
+#include "vfs/sqlite/unchecked_commit.h"
+
+#include <filesystem>
+#include <fstream>
+
+#include "tests/vfs/fixture.h"
+
+using namespace dqlite;
+using namespace dqlite::vfs;
+using namespace dqlite::vfs::test;
+
+TEST_GROUP(UncheckedCommit) {
+  TemporaryDirectory directory;
+  TemporaryDirectory elsewhere;
+  std::unique_ptr<TestNode> node;
+  std::unique_ptr<Sql> sql;
+  std::vector<sqlite3_stmt*> statements;
+  const std::string note = directory.path() + "/dqlite-node/unchecked-commit";
+
+  void setup() override {
+    node = std::make_unique<TestNode>(directory.path());
+    sql = std::make_unique<Sql>(*node, "app.db", "&max_transaction=1");
+    sql->run("CREATE TABLE t(x); INSERT INTO t VALUES(1)");
+  }
+  void teardown() override {
+    for (sqlite3_stmt* statement : statements) sqlite3_finalize(statement);
+    sql.reset();
+    node.reset();
+  }
+  // Returns the statement at its first row.
+  sqlite3_stmt* start(const char* text = "INSERT INTO t VALUES(2) RETURNING x") {
+    CHECK_EQUAL(SQLITE_OK, sqlite3_prepare_v2(sql->handle(), text, -1, &statements.emplace_back(), nullptr));
+    CHECK_EQUAL(SQLITE_ROW, sqlite3_step(statements.back()));
+    return statements.back();
+  }
+  std::string warning() const {
+    return unchecked_commit_warning(directory.path());
+  }
+  void check_reported(int code) const {
+    CHECK(code != SQLITE_OK);
+    STRCMP_CONTAINS("RETURNING", warning().c_str());
+    STRCMP_CONTAINS(sql->message().c_str(), warning().c_str());
+    std::filesystem::remove(note);
+  }
+};
+
+TEST(UncheckedCommit, a_failure_in_a_reset_or_a_finalize_is_reported) {
+  node->cluster().fill_log(true);
+  check_reported(sqlite3_reset(start()));
+
+  sqlite3_stmt* insert = start();
+  statements.pop_back();
+  start("SELECT x FROM t");
+  check_reported(sqlite3_finalize(insert));
+}
+
+TEST(UncheckedCommit, a_failure_that_a_step_returns_is_not_reported) {
+  CHECK_EQUAL(SQLITE_OK, sqlite3_reset(start()));
+  node->cluster().fill_log(true);
+  CHECK_EQUAL(SQLITE_FULL, sqlite3_step(start()));
+
+  sql->run("BEGIN");
+  CHECK_EQUAL(SQLITE_OK, sqlite3_reset(start()));
+  start("SELECT x FROM t");
+  CHECK_EQUAL(SQLITE_FULL, sql->attempt("COMMIT"));
+  CHECK(sql->attempt("INSERT INTO t VALUES(3)") != SQLITE_OK);
+  STRCMP_EQUAL("", warning().c_str());
+}
+
+TEST(UncheckedCommit, a_failure_to_write_the_frames_is_reported) {
+  check_reported(sqlite3_reset(start("INSERT INTO t VALUES(zeroblob(1200000)) RETURNING 1")));
+}
+
+TEST(UncheckedCommit, a_failure_without_changes_is_reported) {
+  sqlite3_stmt* update = start("UPDATE t SET x = x RETURNING x");
+  node->cluster().refuse_confirmation(true);
+  check_reported(sqlite3_reset(update));
+}
+
+TEST(UncheckedCommit, a_failure_under_a_super_journal_is_reported) {
+  sql->run("ATTACH '" + elsewhere.path() + "/a.db' AS a; CREATE TABLE a.u(x)");
+  sql->run("ATTACH '" + elsewhere.path() + "/b.db' AS b; CREATE TABLE b.v(x)");
+  sqlite3_stmt* insert = start();
+  sql->run("INSERT INTO u VALUES(1); INSERT INTO v VALUES(1)");
+  node->cluster().fill_log(true);
+  check_reported(sqlite3_reset(insert));
+}
+
+TEST(UncheckedCommit, a_caller_that_checks_its_resets_is_not_reported) {
+  connection_of(sql->handle(), "main")->set_checks_resets();
+  node->cluster().fill_log(true);
+  CHECK_EQUAL(SQLITE_FULL, sqlite3_reset(start()));
+  STRCMP_EQUAL("", warning().c_str());
+}
+
+TEST(UncheckedCommit, the_stack_tells_a_step_from_a_reset) {
+  static bool was_in_step = false;
+  const auto hook = [](void*) {
+    was_in_step = is_inside_step();
+    return 0;
+  };
+  sqlite3_commit_hook(sql->handle(), hook, nullptr);
+
+  CHECK_EQUAL(SQLITE_DONE, sqlite3_step(start()));
+  CHECK_TRUE(was_in_step);
+  CHECK_EQUAL(SQLITE_OK, sqlite3_reset(start()));
+  CHECK_FALSE(was_in_step);
+}
+
+TEST(UncheckedCommit, an_empty_note_is_a_warning_for_a_day) {
+  std::ofstream(note).close();
+  STRCMP_CONTAINS(note.c_str(), warning().c_str());
+
+  std::filesystem::last_write_time(note, std::filesystem::last_write_time(note) - std::chrono::hours(25));
+  STRCMP_EQUAL("", warning().c_str());
+}

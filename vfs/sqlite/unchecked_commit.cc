@@ -1,0 +1,161 @@
+#include "vfs/sqlite/unchecked_commit.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include <unwind.h>
+
+#include <array>
+#include <atomic>
+#include <cerrno>
+#include <ctime>
+#include <exception>
+
+#include "codec/base/event_log.h"
+#include "codec/base/node_files.h"
+#include "codec/base/posix_io.h"
+#include "codec/base/utf8.h"
+#include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/sqlite_handle.h"
+
+namespace dqlite::vfs {
+namespace {
+
+constexpr const char* kUncheckedCommitNote = "/dqlite-node/unchecked-commit";
+constexpr const char* kReturningRemedy = "run such statements between BEGIN and COMMIT";
+// The text of the warning names this time.
+constexpr time_t kUncheckedWarningSeconds = 86400;
+// If this were shorter, a program that exits at once could lose the line on a busy machine.
+constexpr std::chrono::milliseconds kUncheckedPrintTime{500};
+// With fewer frames, sqlite3_step would not be found in a build without optimization.
+constexpr int kMaxStackFrames = 32;
+// A search of the stack takes microseconds. So after this many successful commits with RETURNING, only a sample is
+// examined. The interval is a prime, so that the sample reaches each statement of a loop.
+constexpr uint64_t kFullyExaminedCommits = 1000;
+constexpr uint64_t kExaminedCommitInterval = 61;
+
+struct StepSearch {
+  int frames = 0;
+  bool is_found = false;
+};
+
+_Unwind_Reason_Code examine_stack_frame(_Unwind_Context* frame, void* argument) {
+  StepSearch& search = *static_cast<StepSearch*>(argument);
+  const uintptr_t start = _Unwind_GetRegionStart(frame);
+  const auto belongs_to = [start](auto* function) { return start == reinterpret_cast<uintptr_t>(function); };
+
+  search.is_found = belongs_to(sqlite3_step);
+  if (search.is_found || belongs_to(sqlite3_reset) || belongs_to(sqlite3_finalize)) return _URC_END_OF_STACK;
+  if (++search.frames == kMaxStackFrames) return _URC_END_OF_STACK;
+  return _URC_NO_REASON;
+}
+
+// True if a statement with a row may be in its last step. Before version 3.41, a step begins by discarding the row.
+// Later versions discard it after the commit (vdbeapi.c, sqlite3Step), so only the stack tells a step from a reset.
+bool steps_past_row() {
+  return sqlite3_libversion_number() >= 3041000 && is_inside_step();
+}
+
+// True if the statement that commits has a row. It is the only running statement that is not a query.
+bool commits_with_row(sqlite3* handle) {
+  for (sqlite3_stmt* each = next_running(handle); each != nullptr; each = next_running(handle, each)) {
+    const bool is_query = sqlite3_stmt_readonly(each) != 0 && sqlite3_column_count(each) != 0;
+    if (!is_query) return sqlite3_data_count(each) != 0;
+  }
+  return false;
+}
+
+// True if the application has a row of a statement that writes, and no step of that statement will return the failure.
+bool is_failure_unchecked(sqlite3* handle) {
+  if (sqlite3_get_autocommit(handle) == 0) return false;
+
+  bool has_written_row = false;
+  bool steps_other_statement = false;  // as FTS5 does during a commit
+  for (sqlite3_stmt* each = next_running(handle); each != nullptr; each = next_running(handle, each)) {
+    const bool has_row = sqlite3_data_count(each) != 0;
+    has_written_row |= has_row && sqlite3_stmt_readonly(each) == 0;
+    steps_other_statement |= !has_row;
+  }
+  return has_written_row && (steps_other_statement || !steps_past_row());
+}
+
+std::string unchecked_failure_message(const std::string& details) {
+  std::string message =
+      "commit failed after RETURNING had returned a row, so the program may have lost a write without an error";
+  if (!details.empty()) message += " (" + base::printable_utf8(details) + ")";
+  return message + "; " + kReturningRemedy;
+}
+
+void replace_unchecked_note(const std::string& path, const std::string& details) {
+  ::unlink(path.c_str());
+  const int note = base::create_node_file(path, O_WRONLY);
+  if (note < 0) return;
+
+  [[maybe_unused]] const ssize_t written = ::write(note, details.data(), details.size());
+  base::close_file(note);
+}
+
+}  // namespace
+
+bool is_inside_step() {
+  StepSearch search;
+  _Unwind_Backtrace(examine_stack_frame, &search);
+  return search.is_found;
+}
+
+void log_first_unchecked_commit(sqlite3* handle, const Path& database) noexcept {
+  static constinit std::atomic<bool> has_logged{false};
+  static constinit std::atomic<uint64_t> commits{0};
+  if (!base::is_logging() || has_logged || handle == nullptr || !commits_with_row(handle)) return;
+
+  const uint64_t number = commits++;
+  if (number >= kFullyExaminedCommits && number % kExaminedCommitInterval != 0) return;
+  if (steps_past_row() || has_logged.exchange(true)) return;
+
+  try {
+    base::log_event(
+        base::Level::kWarning,
+        "a statement with RETURNING was committed by its reset, where many drivers ignore a failure",
+        {{"remedy", kReturningRemedy}, {"database", database.name}, {"node", database.directory}});
+  } catch (const std::exception&) {
+    has_logged = false;  // memory has run out, and the next such commit retries
+  }
+}
+
+void report_unchecked_failure(sqlite3* handle, const Path& database, int code) noexcept {
+  if (handle == nullptr || !is_failure_unchecked(handle)) return;
+
+  const int saved_errno = errno;  // for sqlite3_system_errno()
+  try {
+    const std::string cause = code == SQLITE_IOERR_NOMEM ? "out of memory" : last_error(handle);
+    const std::string details = database.name + ", process " + std::to_string(::getpid()) + ": " + cause;
+    const std::string message = unchecked_failure_message(details);
+
+    const Deadline deadline = Clock::now() + kUncheckedPrintTime;
+    base::log_event(base::Level::kError, message, {{"node", database.directory}});
+    base::print_error(message, deadline);
+    base::flush_events(deadline);
+    replace_unchecked_note(database.directory + kUncheckedCommitNote, details);
+  } catch (const std::exception&) {
+    // Memory has run out. SQLite must still get the original code.
+  }
+  errno = saved_errno;
+}
+
+std::string unchecked_commit_warning(const std::string& directory) {
+  const std::string path = directory + kUncheckedCommitNote;
+  struct stat found {};
+  if (::lstat(path.c_str(), &found) != 0 || found.st_mtime < std::time(nullptr) - kUncheckedWarningSeconds)
+    return "";
+
+  std::array<uint8_t, 2048> details{};
+  size_t size = 0;
+  if (const int note = base::open_file(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK); note >= 0) {
+    size = base::read_at(note, 0, details).bytes;
+    base::close_file(note);
+  }
+  return unchecked_failure_message({details.begin(), details.begin() + size}) +
+         "; this warning ends after a day, or when you delete " + path;
+}
+
+}  // namespace dqlite::vfs

@@ -1,0 +1,33 @@
+// Reports commits whose result the application probably does not check.
+//
+// Outside a transaction, INSERT ... RETURNING yields its rows first, and commits in its last sqlite3_step. A driver's call
+// for one row omits that step. SQLite then commits in sqlite3_reset or sqlite3_finalize, and many drivers discard the
+// result. The VFS cannot make such a call fail, so it tells the operator.
+//
+// The warning is the file `dqlite-node/unchecked-commit`, with one line of text. A message to the host would not do,
+// because the host's exit or suspension may be why a guest's commit has failed. The file is empty if the disk was full.
+//
+// The functions with a handle are called inside a call of SQLite, on its thread. Reports are best effort.
+#pragma once
+
+#include <string>
+
+#include "vfs/os/database_path.h"
+#include "vfs/os/sqlite_api.h"
+
+namespace dqlite::vfs {
+
+// True if the innermost call of the application to SQLite on this thread is known to be sqlite3_step. False if SQLite
+// has no unwind tables.
+bool is_inside_step();
+
+// Called after a successful commit. Writes the first unchecked commit of this process to the event log.
+void log_first_unchecked_commit(sqlite3* handle, const Path& database) noexcept;
+// Called when `code` ends a write transaction. If its commit is unchecked, reports that on standard error, in the event log
+// and in the node's warning. Waits half a second at most for the output.
+void report_unchecked_failure(sqlite3* handle, const Path& database, int code) noexcept;
+
+// Returns the warning of the node of `directory`, or an empty text. Any thread.
+std::string unchecked_commit_warning(const std::string& directory);
+
+}  // namespace dqlite::vfs
