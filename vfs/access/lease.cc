@@ -33,7 +33,8 @@ Result<sharing::Grant> Lease::await_grant(Deadline deadline) {
     }
   } while (Clock::now() < deadline);
   const bool is_silent = call(&LeaseState::is_server_silent, Clock::now());
-  return Status(Code::kTimeout, is_silent ? links_.dialer().silence() : reason_);
+  if (is_silent) return Status(Code::kTimeout, links_.dialer().silence());
+  return Status::received(Code::kTimeout, reason_);  // unexplained if the server has given no reason
 }
 
 Status Lease::send_request(Deadline deadline) {

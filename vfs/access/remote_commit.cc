@@ -100,9 +100,12 @@ Status RemoteCommit::run(uint64_t name) {
     if (terms_.is_cancelled()) return {Code::kUnknown, "the guest process closed its connection"};
     if (has_time && leased.reason() == Reason::kDropped && retry_.may_be_committed())
       return outcome_after_drop(name, leased);
-    if (!has_time || !leased)
-      return retry_.give_up(leased.reason() == Reason::kUnexplained ? client_.links().dialer().silence()
-                                                                    : leased.message());
+    if (has_time && leased.is_ok()) continue;
+
+    // An attempt without a reply has no status of its own.
+    if (leased.is_ok() || leased.reason() == Reason::kUnexplained)
+      return retry_.give_up(client_.links().dialer().silence());
+    return retry_.give_up(leased.message());
   }
 }
 
@@ -176,8 +179,12 @@ CommitAttempt RemoteCommit::attempt(uint64_t name) {
   // The time that a large transaction takes to send does not count, once.
   if (!retry_.may_be_committed() && bytes > sharing::kMostPagesBytes) deadline_ = Clock::now() + left;
   if (bytes != 0) retry_.sent(granted);
-  return receive_outcome(std::move(link), deadline_ + timings.reply_margin +
-                                              static_cast<int64_t>(bytes) * timings.reply_per_byte);
+
+  // A host must time out before its guest does, or the guest would report the host as the cause.
+  const Clock::duration margin =
+      parts_.front().change.is_remote ? timings.reply_margin / 2 : timings.reply_margin;
+  return receive_outcome(std::move(link),
+                         deadline_ + margin + static_cast<int64_t>(bytes) * timings.reply_per_byte);
 }
 
 CommitAttempt RemoteCommit::receive_outcome(std::shared_ptr<Link> link, Deadline deadline) {
