@@ -134,6 +134,7 @@ struct MemberStatus {
   ReplicaSettings replica{};      // of its newest start, as far as they are known here
   std::string lookup_failure{};   // why its name cannot be resolved, or empty
   std::string endpoint{};         // like NodeStatus::leader_endpoint; empty if this node has no link to it
+  bool has_leader = false;        // true if it has told this node last that it leads or hears a leader
 };
 
 // What the only member of a cluster has found at the addresses of Node::set_discovery_addresses.

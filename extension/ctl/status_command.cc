@@ -90,6 +90,9 @@ Result<std::vector<std::string>> advice_of(const Invocation& invocation, const T
           {health.at(row, "advice").text}));
   std::vector<std::string> texts;
   for (size_t i = 0; i < items.rows.size(); i++) {
+    // A member that is cut off, or older, may not know of the leader.
+    if (items.at(i, "command").text == "recover" && has_member_in_state(health, "leader")) continue;
+
     const std::string directory = items.at(i, "directory").text;
     extension::CommandContext context =
         directory.empty() ? extension::CommandContext{own_options(invocation)}

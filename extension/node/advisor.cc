@@ -74,6 +74,13 @@ void advise_on_members(const HealthFacts& facts, AdviceList& all) {
   }
 }
 
+// True if a responding member leads or hears a leader. A spare is not asked regularly, so its answer may be stale.
+bool has_leader_elsewhere(const raft::NodeStatus& status) {
+  return std::ranges::any_of(status.members, [](const MemberStatus& each) {
+    return each.has_leader && !is_silent(each) && each.member.role != MemberRole::kSpare;
+  });
+}
+
 // A recovery is advised only if no other remedy is in sight. Members that refuse this node, or cannot connect to it, are
 // running, so a recovery here would split the cluster.
 void advise_on_recovery(const HealthFacts& facts, AdviceList& all) {
@@ -88,6 +95,7 @@ void advise_on_recovery(const HealthFacts& facts, AdviceList& all) {
   if (!lacks_leader(status) || !facts.expired_certificate.empty() || !why_unreachable(status).empty() ||
       std::ranges::any_of(status.members, &MemberStatus::is_refused))
     return;
+  if (has_leader_elsewhere(status)) return;
   if (own_member(status) == nullptr) return;  // its log has nothing to recover
   if (!has_responding_majority(status))
     return recover(

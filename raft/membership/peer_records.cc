@@ -150,8 +150,7 @@ std::string PeerRecords::trouble() const {
   return "committed entries are missing: entry " + std::to_string(missing) +
          " is known to be committed, but this node's Raft log ends at " + std::to_string(core.last().index) +
          ", so this node neither becomes the leader nor votes for a node that lacks the "
-         "entry. Start a member that has the entry; if there is none, recover "
-         "the member with the most recent data";
+         "entry. Start a member that has the entry, and check that it can reach this node";
 }
 
 }  // namespace dqlite::raft

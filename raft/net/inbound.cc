@@ -153,7 +153,7 @@ void Inbound::handle_hello(const Frame& frame) {
 
 void Inbound::handle_ping(const Frame& frame) {
   const std::optional<LagReport> report = decode_lag_report(frame.body);
-  if (!report) return send(encode_empty(FrameType::kPong));
+  if (!report) return send(encode(Pong{delegate_.has_leader()}));
   const std::optional<LagReply> reply = delegate_.handle_lag_report(hello_.node_id, *report);
   if (reply && report->sent_us != 0) send(encode(*reply));
 }

@@ -164,6 +164,10 @@ void PeerLink::on_frame(Connection&, const Frame& frame) {
     Result<Refusal> refusal = decode<Refusal>(frame.body);
     return lose(refusal ? refusal->reason : refusal.status());
   }
+  if (frame.type == FrameType::kPong && !decode_lag_reply(frame.body)) {
+    const Result<Pong> pong = decode<Pong>(frame.body);
+    has_leader_ = pong.is_ok() && pong->has_leader;
+  }
   delegate_.link_frame(peer_, frame);
 }
 

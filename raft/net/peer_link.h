@@ -58,6 +58,8 @@ class PeerLink final : private ConnectionOwner {
   [[nodiscard]] bool has_name() const;
   // True if the connected member reads an EndpointReport.
   [[nodiscard]] bool takes_endpoints() const { return takes_endpoints_; }
+  // True if the newest pong of the member says that it has a leader.
+  [[nodiscard]] bool has_leader() const { return has_leader_; }
   // Why the last attempt failed, or ok.
   [[nodiscard]] const Status& last_failure() const { return last_failure_; }
   // Why the member's name could not be resolved, until it is resolved or the member is found.
@@ -104,6 +106,7 @@ class PeerLink final : private ConnectionOwner {
   std::deque<Address> fallbacks_;  // each gets one attempt before `address_` is dialled again
   bool dials_address_ = true;      // true if the newest attempt took `address_`
   bool takes_endpoints_ = false;
+  bool has_leader_ = false;
   Status lookup_failure_;
   State state_ = State::kIdle;
   Connection* connection_ = nullptr;

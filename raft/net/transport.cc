@@ -175,6 +175,11 @@ Status Transport::lookup_failure(NodeId peer) const {
   return link == links_.end() ? Status::ok() : link->second->lookup_failure();
 }
 
+bool Transport::has_leader(NodeId peer) const {
+  const auto link = links_.find(peer);
+  return link != links_.end() && link->second->has_leader();
+}
+
 bool Transport::send(const Message& message) {
   const auto link = links_.find(message.to);
   if (closed_ || link == links_.end() || !link->second->accepts()) return false;

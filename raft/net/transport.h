@@ -70,6 +70,8 @@ class Transport final : public Network, private PeerLinkDelegate, private Inboun
   // See PeerLink for these two. They return an empty text and ok if there is no link.
   [[nodiscard]] std::string endpoint_of(NodeId peer) const;
   [[nodiscard]] Status lookup_failure(NodeId peer) const;
+  // True if the member has said last that it leads or hears a leader.
+  [[nodiscard]] bool has_leader(NodeId peer) const;
 
   // Returns the fingerprint of the key that a member showed last; empty for plain text, or if it showed none.
   [[nodiscard]] std::string key_of(NodeId peer) const;

@@ -28,6 +28,8 @@ class TransportDelegate {
     return std::nullopt;
   }
   virtual void handle_lag_reply(NodeId /*from*/, const LagReply& /*reply*/) {}
+  // Returns Pong::has_leader.
+  virtual bool has_leader() { return false; }
   // A question about founding a cluster, from a node that has none. Members do not answer: their hello has
   // said enough.
   virtual void handle_founding(ConnectionId /*from*/, const FoundingRequest& /*request*/) {}

@@ -104,6 +104,14 @@ struct LagReply {
   static void fields(auto& m, auto& each) { each(m.sent_us, m.weight, m.is_ready_to_lead); }
 };
 
+// The answer to a plain ping. Versions up to 0.18 send no body, and ignore this one because it is shorter than a LagReply.
+struct Pong {
+  static constexpr FrameType kType = FrameType::kPong;
+  static constexpr const char* kName = "pong";
+  bool has_leader = false;  // true if the sender leads, or has just heard its leader
+  static void fields(auto& m, auto& each) { each(m.has_leader); }
+};
+
 // The reason why a connection is closed. In answer to a hello, kNotFound tells a member that it was removed from the
 // cluster.
 struct Refusal {

@@ -202,6 +202,7 @@ void Driver::describe_links(NodeStatus& status) const {
   for (MemberStatus& each : status.members) {
     each.endpoint = transport_.endpoint_of(each.member.id);
     each.lookup_failure = transport_.lookup_failure(each.member.id).message();
+    each.has_leader = transport_.has_leader(each.member.id);
   }
 
   if (!parts_.options.security.keyring) return;
@@ -335,6 +336,10 @@ void Driver::handle_boot_report(NodeId from, const net::BootReport& report) {
 
 std::optional<net::LagReply> Driver::handle_lag_report(NodeId from, const net::LagReport& report) {
   return member() ? member_->handle_lag_report(from, report) : std::nullopt;
+}
+
+bool Driver::has_leader() {
+  return member() && (member_->core().role() == Role::kLeader || member_->hears_leader());
 }
 
 void Driver::handle_lag_reply(NodeId from, const net::LagReply& reply) {

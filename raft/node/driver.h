@@ -131,6 +131,7 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void handle_boot_report(NodeId from, const net::BootReport& report) override;
   std::optional<net::LagReply> handle_lag_report(NodeId from, const net::LagReport& report) override;
   void handle_lag_reply(NodeId from, const net::LagReply& reply) override;
+  bool has_leader() override;
   void handle_link_lost(NodeId peer) override;
   bool takes_clients() override { return parts_.options.client_arrived != nullptr; }
   void handle_client(net::ClientArrival&& arrival) override {

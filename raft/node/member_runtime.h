@@ -155,6 +155,7 @@ class MemberRuntime {
   [[nodiscard]] std::optional<Status> link_to(const std::string& address) const;
   std::optional<net::LagReply> handle_lag_report(NodeId from, const net::LagReport& report);
   void handle_lag_reply(NodeId from, const net::LagReply& reply);
+  [[nodiscard]] bool hears_leader() const;
   // Fills in the part of the status that only the loop knows.
   void fill(NodeStatus& status) const;
 
@@ -174,7 +175,6 @@ class MemberRuntime {
   void process_configuration();
   void watch_progress();
   void give_way();
-  [[nodiscard]] bool hears_leader() const;
   [[nodiscard]] bool leads_others() const;
   [[nodiscard]] bool may_have_expired() const {
     return services_.may_rejoin && !member_client_.has_asked_to_leave();

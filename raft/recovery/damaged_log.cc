@@ -105,7 +105,7 @@ std::string being_repaired(const RepairMarker& marker) {
          ". This member does not vote or start elections until a leader elected by the other "
          "members has sent it the missing entries, which happens automatically. If the other "
          "members cannot elect a leader because most of them are down or corrupt too, bring "
-         "them back, or recover the member with the most recent data";
+         "them back";
 }
 
 const Configuration& newest_configuration(const Recovered& recovered) {
