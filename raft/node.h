@@ -135,6 +135,7 @@ struct MemberStatus {
   std::string lookup_failure{};   // why its name cannot be resolved, or empty
   std::string endpoint{};         // like NodeStatus::leader_endpoint; empty if this node has no link to it
   bool has_leader = false;        // true if it has told this node last that it leads or hears a leader
+  bool misses_large_packets = false;  // true if only small packets of this node reach it
 };
 
 // What the only member of a cluster has found at the addresses of Node::set_discovery_addresses.

@@ -77,6 +77,7 @@ std::string advice_json(const std::vector<Advice>& advice, const std::string& di
     add(json.size() == 1 ? "{\"text\":" : ",{\"text\":", each.text);
     if (!each.command.empty()) add(",\"command\":", each.command);
     if (each.is_local) add(",\"directory\":", directory);
+    if (each.is_failure) json += ",\"is_failure\":true";
     json += '}';
   }
   return json + "]";
@@ -142,10 +143,10 @@ Result<SqlRows> view_of_member(LocalNode& node, const SqlRow& member, const Canc
   const bool is_known_silent = member[kSilentMs] != SqlValue();
   const std::string endpoint =
       endpoint_for(node.consensus().recent_status(), text_at(member, kMemberAddress));
-  DQLITE_TRY_VALUE(
-      RemoteNode remote,
-      RemoteNode::connect(endpoint, node.security().settings(),
-                          is_known_silent ? kSilentMemberTimeout : kMemberTimeout, is_cancelled));
+  DQLITE_TRY_VALUE(RemoteNode remote,
+                   RemoteNode::connect(endpoint, node.security().settings(),
+                                       is_known_silent ? kSilentMemberTimeout : kMemberTimeout, is_cancelled,
+                                       PacketSize::kSmall));
   Result<SqlRows> view = request_health(remote, HealthScope::kOwnView);
   const bool has_declined = remote.failure_code() != 0 || view.status().code() == Code::kUnknown;
   return has_declined ? SqlRows{} : view;

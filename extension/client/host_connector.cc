@@ -1,6 +1,7 @@
 #include "extension/client/host_connector.h"
 
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 
 #include <algorithm>
@@ -23,6 +24,7 @@ using std::chrono::milliseconds;
 using Addresses = std::vector<sockaddr_storage>;
 
 constexpr milliseconds kHeadStart{250};  // how long each address is tried alone (RFC 8305, section 5)
+constexpr int kSmallSegmentBytes = 536;  // fits the 576 bytes that every IPv4 host must accept
 
 // The lookup runs on a thread of its own, because one that hangs cannot be cancelled.
 Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point deadline,
@@ -47,7 +49,8 @@ Result<Addresses> look_up(const raft::net::Address& host, Clock::time_point dead
 // All attempts to connect to one host. The first that succeeds wins.
 class Race {
  public:
-  Race(std::string name, Addresses addresses) : name_(std::move(name)), addresses_(std::move(addresses)) {}
+  Race(std::string name, Addresses addresses, PacketSize packets)
+      : name_(std::move(name)), addresses_(std::move(addresses)), packets_(packets) {}
 
   Result<vfs::HeldDescriptor> run(Clock::time_point deadline, const Cancel& is_cancelled);
 
@@ -58,6 +61,7 @@ class Race {
 
   const std::string name_;
   const Addresses addresses_;
+  const PacketSize packets_;
   size_t next_ = 0;
   Clock::time_point next_at_;
   std::vector<pollfd> runners_;
@@ -77,6 +81,8 @@ void Race::start_next() {
     return;
   }
 
+  if (packets_ == PacketSize::kSmall)
+    (void)::setsockopt(descriptor, IPPROTO_TCP, TCP_MAXSEG, &kSmallSegmentBytes, sizeof(kSmallSegmentBytes));
   sockets_.emplace(descriptor, vfs::HeldDescriptor(descriptor));
   runners_.push_back({descriptor, POLLOUT, 0});
   const socklen_t size = address.ss_family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in);
@@ -126,16 +132,17 @@ Result<vfs::HeldDescriptor> Race::run(Clock::time_point deadline, const Cancel& 
 }  // namespace
 
 Result<vfs::HeldDescriptor> connect_to(const std::string& address, Clock::time_point deadline,
-                                       const Cancel& is_cancelled) {
+                                       const Cancel& is_cancelled, PacketSize packets) {
   DQLITE_TRY_VALUE(const std::string whole, raft::net::complete_address(address));
   const Result<raft::net::Address> host = raft::net::parse_address(whole);
   DQLITE_TRY_VALUE(Addresses addresses, look_up(*host, deadline, is_cancelled));
-  return connect_to_any(whole, std::move(addresses), deadline, is_cancelled);
+  return connect_to_any(whole, std::move(addresses), deadline, is_cancelled, packets);
 }
 
 Result<vfs::HeldDescriptor> connect_to_any(const std::string& name, std::vector<sockaddr_storage> addresses,
-                                           Clock::time_point deadline, const Cancel& is_cancelled) {
-  return Race(name, std::move(addresses)).run(deadline, is_cancelled);
+                                           Clock::time_point deadline, const Cancel& is_cancelled,
+                                           PacketSize packets) {
+  return Race(name, std::move(addresses), packets).run(deadline, is_cancelled);
 }
 
 Status wait_or_cancel(int socket, short events, const std::string& name, Deadline deadline,

@@ -21,13 +21,17 @@ namespace dqlite::extension {
 // A wait checks for its cancellation at this interval.
 constexpr std::chrono::milliseconds kCancelInterval{100};
 
+// The size of a connection's packets, in both directions. Small ones let a diagnosis pass a path with a wrong MTU.
+enum class PacketSize : uint8_t { kNormal, kSmall };
+
 // Returns a non-blocking socket, which no forked child keeps. kInvalid: there is no such host. kNoQuorum: no
 // address accepts. kTimeout: nobody had answered by the deadline.
 Result<vfs::HeldDescriptor> connect_to(const std::string& address, Clock::time_point deadline,
-                                       const Cancel& is_cancelled);
+                                       const Cancel& is_cancelled, PacketSize packets = PacketSize::kNormal);
 // Connects to the host `name` at one of `addresses`, of which there must be at least one.
 Result<vfs::HeldDescriptor> connect_to_any(const std::string& name, std::vector<sockaddr_storage> addresses,
-                                           Clock::time_point deadline, const Cancel& is_cancelled);
+                                           Clock::time_point deadline, const Cancel& is_cancelled,
+                                           PacketSize packets = PacketSize::kNormal);
 // Waits for the `events` of poll() on a socket to the host `name`. kTimeout: the deadline came first.
 Status wait_or_cancel(int socket, short events, const std::string& name, Deadline deadline,
                       const Cancel& is_cancelled);

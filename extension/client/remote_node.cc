@@ -16,9 +16,9 @@ constexpr size_t kAnswerPart = 1 << 20;
 }  // namespace
 
 Result<RemoteNode> RemoteNode::connect(const std::string& address, const raft::tls::Security& security,
-                                       Clock::duration timeout, Cancel is_cancelled) {
+                                       Clock::duration timeout, Cancel is_cancelled, PacketSize packets) {
   DQLITE_TRY_VALUE(OpenedSocket socket,
-                   connect_securely(address, security, Clock::now() + timeout, is_cancelled));
+                   connect_securely(address, security, Clock::now() + timeout, is_cancelled, packets));
   return over(std::move(socket), address, timeout, std::move(is_cancelled));
 }
 

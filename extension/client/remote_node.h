@@ -20,7 +20,8 @@ class RemoteNode {
   // `timeout` limits the connection attempt, over all addresses of the host, and then each wait for further
   // bytes. A whole answer has no time limit, since the node may work on it for long.
   static Result<RemoteNode> connect(const std::string& address, const raft::tls::Security& security,
-                                    Clock::duration timeout, Cancel is_cancelled = {});
+                                    Clock::duration timeout, Cancel is_cancelled = {},
+                                    PacketSize packets = PacketSize::kNormal);
   // Takes ownership of a socket that is connected already.
   static Result<RemoteNode> over(OpenedSocket socket, const std::string& name, Clock::duration timeout,
                                  Cancel is_cancelled = {});

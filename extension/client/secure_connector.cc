@@ -77,8 +77,8 @@ Status Attempt::receive_input(SecureChannel& channel) {
 }  // namespace
 
 Result<OpenedSocket> connect_securely(const std::string& address, const raft::tls::Security& security,
-                                      Deadline deadline, const Cancel& is_cancelled) {
-  DQLITE_TRY_VALUE(vfs::HeldDescriptor socket, connect_to(address, deadline, is_cancelled));
+                                      Deadline deadline, const Cancel& is_cancelled, PacketSize packets) {
+  DQLITE_TRY_VALUE(vfs::HeldDescriptor socket, connect_to(address, deadline, is_cancelled, packets));
   const int yes = 1;
   ::setsockopt(socket.number(), IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));
   if (!security.keyring) return OpenedSocket{std::move(socket)};
@@ -87,7 +87,7 @@ Result<OpenedSocket> connect_securely(const std::string& address, const raft::tl
   const Status shaken = Attempt(socket.number(), address, deadline, is_cancelled).shake_hands(*channel);
   if (shaken) return OpenedSocket{std::move(socket), base::SocketStream(std::move(channel))};
   if (!channel->other_lacks_tls() || !security.allows_plaintext) return shaken;
-  return connect_securely(address, {}, deadline, is_cancelled);
+  return connect_securely(address, {}, deadline, is_cancelled, packets);
 }
 
 }  // namespace dqlite::extension

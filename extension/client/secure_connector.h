@@ -21,6 +21,7 @@ struct OpenedSocket {
 // Fails as `connect_to` does, and with kRefused if this side does not accept the node. That the node does not
 // accept this side shows with its first answer.
 Result<OpenedSocket> connect_securely(const std::string& address, const raft::tls::Security& security,
-                                      Deadline deadline, const Cancel& is_cancelled);
+                                      Deadline deadline, const Cancel& is_cancelled,
+                                      PacketSize packets = PacketSize::kNormal);
 
 }  // namespace dqlite::extension

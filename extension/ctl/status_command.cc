@@ -20,9 +20,16 @@ bool has_member_in_state(const Table& health, const std::string& state) {
 }
 
 // A spare is never ready. Nothing is known of a member whose `is_ready` is NULL, except that it runs.
-bool is_healthy(const Table& health) {
+Result<bool> judge_health(Target& target, const Table& health) {
   for (size_t row = 0; row < health.rows.size(); row++) {
     if (health.at(row, "is_ready").text == "0" && health.at(row, "role").text != "spare") return false;
+    if (health.at(row, "advice").type == Cell::Type::kNull) continue;
+
+    DQLITE_TRY_VALUE(
+        const Table failures,
+        target.connection().query("SELECT 1 FROM json_each(?) WHERE json_extract(value, '$.is_failure')",
+                                  {health.at(row, "advice").text}));
+    if (!failures.rows.empty()) return false;
   }
   return !has_member_in_state(health, "new");
 }
@@ -147,9 +154,10 @@ Status show_status(const Invocation& invocation) {
   DQLITE_TRY(health);
   const Table locks = known_locks(target);
   DQLITE_TRY(check_not_stopped());
+  DQLITE_TRY_VALUE(const bool is_healthy, judge_health(target, *health));
 
   if (invocation.wants_json()) {
-    std::cout << "{\"healthy\": " << (is_healthy(*health) ? "true" : "false") << ", \"members\":\n"
+    std::cout << "{\"healthy\": " << (is_healthy ? "true" : "false") << ", \"members\":\n"
               << json_array(*health) << (locks.rows.empty() ? "" : ",\n\"single\":\n" + json_array(locks))
               << "}\n";
   } else {
@@ -157,8 +165,7 @@ Status show_status(const Invocation& invocation) {
     if (!locks.rows.empty()) std::cout << "\n" << aligned_text(lock_table(locks));
     DQLITE_TRY(print_warnings(invocation, *health));
   }
-  return is_healthy(*health) ? Status::ok()
-                             : Status::unexplained(Code::kRefused);  // the warnings have said why
+  return is_healthy ? Status::ok() : Status::unexplained(Code::kRefused);  // the warnings have said why
 }
 
 }  // namespace dqlite::ctl

@@ -22,6 +22,8 @@ struct Advice {
   bool is_about_other_member = false;
   // True if the condition also occurs for a few seconds while members start or restart.
   bool may_be_transient = false;
+  // True if `dqlite-ctl status` must fail even if all members are ready.
+  bool is_failure = false;
 };
 
 // The way in which the reader of an advice reaches a node.

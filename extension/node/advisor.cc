@@ -4,6 +4,7 @@
 
 #include "extension/node/founding_gate.h"
 #include "extension/node/node_condition.h"
+#include "raft/net/mtu_probes.h"
 
 namespace dqlite::extension {
 namespace {
@@ -68,9 +69,23 @@ void advise_on_members(const HealthFacts& facts, AdviceList& all) {
       all.push_back({.text = member.member.address + " cannot participate: " + member.problem,
                      .is_about_other_member = true,
                      .may_be_transient = true});
-    } else if (is_silent(member)) {
+    } else if (is_silent(member) && !member.misses_large_packets) {
       all.push_back(silent_member_advice(facts, member));
     }
+  }
+}
+
+// A path between two followers counts, too, if one of them can become the leader.
+void advise_on_mtu(const raft::NodeStatus& status, AdviceList& all) {
+  const MemberStatus* self = own_member(status);
+  for (const MemberStatus& each : status.members) {
+    if (!each.misses_large_packets) continue;
+
+    const std::string text = raft::net::mtu_message(each.member.address);
+    std::erase_if(all, [&text](const Advice& finding) { return finding.text == text; });
+    const bool has_voter = is_voter(each) || (self != nullptr && is_voter(*self));
+    const bool has_spare = is_spare(status) || each.member.role == MemberRole::kSpare;
+    all.push_back({.text = text, .is_failure = has_voter && !has_spare});
   }
 }
 
@@ -95,7 +110,7 @@ void advise_on_recovery(const HealthFacts& facts, AdviceList& all) {
   if (!lacks_leader(status) || !facts.expired_certificate.empty() || !why_unreachable(status).empty() ||
       std::ranges::any_of(status.members, &MemberStatus::is_refused))
     return;
-  if (has_leader_elsewhere(status)) return;
+  if (has_leader_elsewhere(status) || !mtu_obstacle(status).empty()) return;
   if (own_member(status) == nullptr) return;  // its log has nothing to recover
   if (!has_responding_majority(status))
     return recover(
@@ -198,6 +213,7 @@ void advise_on_data(const HealthFacts& facts, AdviceList& all) {
 
 std::vector<Advice> advise(const HealthFacts& facts, const std::vector<Advice>& findings) {
   AdviceList all = findings;
+  advise_on_mtu(facts.status, all);
   advise_on_members(facts, all);
   advise_on_recovery(facts, all);
   advise_on_founding(facts, all);

@@ -96,6 +96,7 @@ std::string slow_leader_warning(const raft::NodeStatus& status) {
 // Returns why a follower's write would not be committed by its leader, or an empty text.
 std::string leader_obstacle(const HealthFacts& facts) {
   const raft::NodeStatus& status = facts.status;
+  if (std::string obstacle = mtu_obstacle(status); !obstacle.empty()) return obstacle;
   if (status.node_state != NodeState::kFollower) return "";
   if (!facts.expired_certificate.empty()) return facts.expired_certificate;
   const std::string leader = "the leader, " + status.leader_address + ", ";

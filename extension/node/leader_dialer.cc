@@ -8,6 +8,7 @@
 
 #include "codec/base/worker.h"
 #include "extension/client/secure_connector.h"
+#include "extension/node/node_condition.h"
 #include "vfs/commit/replicator.h"
 
 namespace dqlite::extension {
@@ -90,7 +91,10 @@ Result<std::unique_ptr<vfs::Link>> LeaderDialer::dial(Deadline deadline) {
 }
 
 std::string LeaderDialer::silence() {
-  const std::string leader = node_.recent_status().leader_address;
+  const raft::NodeStatus status = node_.recent_status();
+  if (std::string obstacle = mtu_obstacle(status); !obstacle.empty()) return obstacle;
+
+  const std::string& leader = status.leader_address;
   return leader.empty() ? vfs::kNoLeader : "the leader, " + leader + ", is not responding";
 }
 

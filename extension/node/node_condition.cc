@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "raft/net/mtu_probes.h"
+
 namespace dqlite::extension {
 namespace {
 
@@ -116,13 +118,24 @@ std::string why_unreachable(const raft::NodeStatus& status) {
          "firewall and the published port, and set may_host=0 for processes that do not run at that address";
 }
 
+std::string mtu_obstacle(const raft::NodeStatus& status) {
+  for (const raft::MemberStatus& each : status.members) {
+    const bool may_lead =
+        status.node_state == raft::NodeState::kLeaderless && each.member.role == raft::MemberRole::kVoter;
+    if (each.misses_large_packets && (each.is_leader || may_lead))
+      return raft::net::mtu_message(each.member.address);
+  }
+  return "";
+}
+
 Status with_refusal(Status outcome, const raft::Node& node) {
   const bool has_waited = outcome.code() == Code::kNoQuorum || outcome.code() == Code::kTimeout;
   if (!has_waited || node.node_state() != raft::NodeState::kLeaderless) return outcome;
   const raft::NodeStatus status = node.status();
   if (!status.departure.empty()) return {outcome.code(), status.departure};
-  if (const std::string why = why_unreachable(status);
-      !why.empty() && outcome.message().find(why) == std::string::npos)
+  std::string why = mtu_obstacle(status);
+  if (why.empty()) why = why_unreachable(status);
+  if (!why.empty() && outcome.message().find(why) == std::string::npos)
     return {outcome.code(), outcome.message() + "; " + why};
   const std::vector<raft::MemberStatus>& members = status.members;
   const auto refusing = std::ranges::find_if(members, &raft::MemberStatus::is_refused);

@@ -30,6 +30,8 @@ std::string whole_seconds(uint64_t ms);
 std::string condition_of(const raft::NodeStatus& status);
 // Says that the other members cannot connect to this node, and what to do; empty if nothing shows that.
 std::string why_unreachable(const raft::NodeStatus& status);
+// Says that large packets do not reach the leader or, if none is known, a voter; empty if nothing shows that.
+std::string mtu_obstacle(const raft::NodeStatus& status);
 // Adds to a failure for lack of a leader that a member runs and refuses this node or cannot reach it: starting
 // more machines would not help then. Returns any other outcome as it is.
 Status with_refusal(Status outcome, const raft::Node& node);

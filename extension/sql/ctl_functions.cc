@@ -76,9 +76,9 @@ Result<SqlRows> lock_rows_of(sqlite3* handle, std::string node, const CommandCal
   }
 
   DQLITE_TRY_VALUE(const raft::tls::Security security, take_security(handle, node));
-  DQLITE_TRY_VALUE(
-      RemoteNode remote,
-      RemoteNode::connect(node, security, std::chrono::milliseconds(call.timeout_ms), call.is_cancelled));
+  DQLITE_TRY_VALUE(RemoteNode remote,
+                   RemoteNode::connect(node, security, std::chrono::milliseconds(call.timeout_ms),
+                                       call.is_cancelled, PacketSize::kSmall));
   return request_health(remote, HealthScope::kLocks);
 }
 

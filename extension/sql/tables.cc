@@ -209,7 +209,8 @@ Result<SqlRows> health_at_address(sqlite3* handle, std::string address, const Co
   const std::chrono::milliseconds timeout(call.timeout_ms);
   DQLITE_TRY_VALUE(const raft::tls::Security security, take_security(handle, address));
   address = address.substr(0, address.find('/'));  // dqlite_query() takes a database's name there
-  DQLITE_TRY_VALUE(RemoteNode node, RemoteNode::connect(address, security, timeout, call.is_cancelled));
+  DQLITE_TRY_VALUE(RemoteNode node,
+                   RemoteNode::connect(address, security, timeout, call.is_cancelled, PacketSize::kSmall));
   // The first request takes no time, so that a node that hangs is noticed early.
   Result<SqlRows> rows = request_health(node, HealthScope::kOwnView);
   node.set_timeout(std::max(timeout, kCollectionTimeout));

@@ -21,6 +21,7 @@
 #include "raft/net/address.h"
 #include "raft/net/client_arrival.h"
 #include "raft/net/frame.h"
+#include "raft/net/mtu_probes.h"
 #include "raft/tls/secure_channel.h"
 
 namespace dqlite::raft::net {
@@ -31,6 +32,7 @@ class Connection;
 struct Context {
   uv_loop_t* loop = nullptr;
   base::Descriptors descriptors;
+  MtuProbes mtu_probes{descriptors};  // the transport ticks them
   tls::Security security;
   std::vector<Connection*> unflushed;  // connections with frames that wait for `flush_all`
   std::vector<char> read_buffer = std::vector<char>(256 << 10);

@@ -33,7 +33,8 @@ class Exchange : private ConnectionOwner {
   [[nodiscard]] const Hello& own_hello() const { return hello_; }
   // `choice`: see Connection::connect.
   Exchange(Context& context, const Address& address, unsigned choice, Hello hello, Done done)
-      : hello_(std::move(hello)),
+      : context_(context),
+        hello_(std::move(hello)),
         target_(address.text()),
         done_(std::move(done)),
         connection_(Connection::connect(context, *this, address, choice)) {}
@@ -47,7 +48,14 @@ class Exchange : private ConnectionOwner {
     const Result<Refusal> refusal = decode<Refusal>(frame.body);
     finish(refusal ? refusal->reason.in(target_) : refusal.status());
   }
-  void time_out() { finish(Status(Code::kTimeout, target_ + " is not responding")); }
+  void time_out() {
+    const Address& address = connection_->remote_address();
+    if (is_reached_) context_.mtu_probes.watch(address, uv_now(context_.loop));
+
+    if (context_.mtu_probes.drops_large_packets(address))
+      return finish(Status(Code::kTimeout, mtu_message(target_)));
+    finish(Status(Code::kTimeout, target_ + " is not responding"));
+  }
   // The callback may destroy this object, so it comes last.
   void finish(const Result<Answer>& answer) {
     close();
@@ -68,6 +76,7 @@ class Exchange : private ConnectionOwner {
     connection_ = nullptr;
   }
 
+  Context& context_;
   const Hello hello_;
   const std::string target_;
   Done done_;

@@ -82,7 +82,7 @@ void PeerLink::set_address(const Address& address) {
   if (connection_ != nullptr)
     lose({Code::kIo, "member " + std::to_string(peer_) + " moved to " + address.text()});
   if (state_ == State::kWaiting) state_ = State::kIdle;
-  found_at_ = tried_at_ = hello_source_ = reported_at_ = {};
+  found_at_ = tried_at_ = connected_at_ = hello_source_ = reported_at_ = {};
   fallbacks_.clear();
   lookup_failure_ = Status::ok();
 }
@@ -155,6 +155,8 @@ void PeerLink::lose(const Status& why) {
 }
 
 void PeerLink::on_connected(Connection& connection) {
+  connected_at_ = connection.remote_address();
+  context_.mtu_probes.watch(connected_at_, uv_now(context_.loop));
   connection.send(encode(delegate_.hello_for(peer_)));
 }
 
@@ -238,6 +240,7 @@ void PeerLink::check_silence(uint64_t now_ms) {
   if (now_ms >= next_ping_ms_) {
     next_ping_ms_ = now_ms + kPingIntervalMs;
     connection_->send(encode_empty(FrameType::kPing));
+    context_.mtu_probes.watch(connected_at_, now_ms);
   }
 }
 

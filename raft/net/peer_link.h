@@ -60,6 +60,9 @@ class PeerLink final : private ConnectionOwner {
   [[nodiscard]] bool takes_endpoints() const { return takes_endpoints_; }
   // True if the newest pong of the member says that it has a leader.
   [[nodiscard]] bool has_leader() const { return has_leader_; }
+  [[nodiscard]] bool drops_large_packets() const {
+    return context_.mtu_probes.drops_large_packets(connected_at_);
+  }
   // Why the last attempt failed, or ok.
   [[nodiscard]] const Status& last_failure() const { return last_failure_; }
   // Why the member's name could not be resolved, until it is resolved or the member is found.
@@ -101,6 +104,7 @@ class PeerLink final : private ConnectionOwner {
   // over.
   Address found_at_;
   Address tried_at_;
+  Address connected_at_;           // where a connection was last accepted, even if its handshake then failed
   Address hello_source_;           // the host of the member's newest hello, with the port of `address_`
   Address reported_at_;            // where another member reaches it
   std::deque<Address> fallbacks_;  // each gets one attempt before `address_` is dialled again

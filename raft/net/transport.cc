@@ -44,6 +44,7 @@ void Transport::close_except_http() {
   closed_ = true;
   for (auto& [id, inbound] : inbound_) inbound->close();
   for (auto& [peer, link] : links_) link->close();
+  context_.mtu_probes.clear();
 }
 
 void Transport::accept_one(int descriptor) {
@@ -178,6 +179,11 @@ Status Transport::lookup_failure(NodeId peer) const {
 bool Transport::has_leader(NodeId peer) const {
   const auto link = links_.find(peer);
   return link != links_.end() && link->second->has_leader();
+}
+
+bool Transport::drops_large_packets(NodeId peer) const {
+  const auto link = links_.find(peer);
+  return link != links_.end() && link->second->drops_large_packets();
 }
 
 bool Transport::send(const Message& message) {
@@ -326,6 +332,7 @@ void Transport::tick() {
   for (Inbound* each : inbound) each->tick(now);
   for (const auto& [peer, link] : links_) link->tick(now);
   renew_one_link(now);
+  context_.mtu_probes.tick(now);
   reachability_.observe(is_outbound_only(), now);
 }
 

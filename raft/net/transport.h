@@ -72,6 +72,8 @@ class Transport final : public Network, private PeerLinkDelegate, private Inboun
   [[nodiscard]] Status lookup_failure(NodeId peer) const;
   // True if the member has said last that it leads or hears a leader.
   [[nodiscard]] bool has_leader(NodeId peer) const;
+  // True if the path to the member drops large packets (raft/net/mtu_probes.h).
+  [[nodiscard]] bool drops_large_packets(NodeId peer) const;
 
   // Returns the fingerprint of the key that a member showed last; empty for plain text, or if it showed none.
   [[nodiscard]] std::string key_of(NodeId peer) const;

@@ -203,6 +203,7 @@ void Driver::describe_links(NodeStatus& status) const {
     each.endpoint = transport_.endpoint_of(each.member.id);
     each.lookup_failure = transport_.lookup_failure(each.member.id).message();
     each.has_leader = transport_.has_leader(each.member.id);
+    each.misses_large_packets = transport_.drops_large_packets(each.member.id);
   }
 
   if (!parts_.options.security.keyring) return;
