@@ -61,6 +61,7 @@ struct NodeOptions {
   uint64_t weight = 0;
   std::string url{};          // a free text that the other members are told
   ReplicaSettings replica{};  // a node with role=standby never founds a cluster, and joins as a replica
+  bool has_archive = false;   // true if this node archives the log; the other members are told
   // Log that is kept before the state machine's durable point, for lagging followers.
   uint64_t log_tail_bytes = 256ULL << 20;
   uint64_t segment_bytes = 8 << 20;
@@ -136,6 +137,7 @@ struct MemberStatus {
   std::string endpoint{};         // like NodeStatus::leader_endpoint; empty if this node has no link to it
   bool has_leader = false;        // true if it has told this node last that it leads or hears a leader
   bool misses_large_packets = false;  // true if only small packets of this node reach it
+  std::optional<bool> has_archive{};  // unset if this node has not heard, or the member is older
 };
 
 // What the only member of a cluster has found at the addresses of Node::set_discovery_addresses.

@@ -191,6 +191,32 @@ void advise_on_own_role(const raft::NodeStatus& status, AdviceList& all) {
        role_command(self->member.address, "voter")});
 }
 
+// One member suffices to archive, so the others are only a notice while it runs. Replicas are not expected to archive.
+void advise_on_archive(const HealthFacts& facts, AdviceList& all) {
+  const raft::NodeStatus& status = facts.status;
+  bool is_archived = facts.archiving_member != 0;
+  std::string lacking;
+  for (const MemberStatus& each : status.members) {
+    if (each.has_archive == true) is_archived = true;
+    if (each.has_archive == false && !raft::is_replica(each.member, each.replica))
+      lacking += (lacking.empty() ? "" : ", ") + each.member.address;
+  }
+  if (!takes_part(status) || !is_archived || lacking.empty()) return;
+
+  const std::string cause = "no archive is set on " + lacking;
+  const std::string remedy = "; restart each with the cluster's --archive or archive=";
+  const bool may_be_cut_off = status.node_state == raft::NodeState::kLeaderless;
+  if (may_be_cut_off || std::ranges::any_of(status.members, may_be_archiving)) {
+    all.push_back({.text = cause + ": archiving stops whenever the members that have one are down" + remedy,
+                   .is_warning = false});
+    return;
+  }
+
+  all.push_back({.text = "archiving has stopped: no member with the archive receives transactions, and " +
+                         cause + remedy,
+                 .may_be_transient = true});
+}
+
 void advise_on_data(const HealthFacts& facts, AdviceList& all) {
   for (const std::string& name : facts.lost_databases) {
     // dqlite-ctl would take a name that begins with a dash for an option, and also takes the path of a database.
@@ -220,6 +246,7 @@ std::vector<Advice> advise(const HealthFacts& facts, const std::vector<Advice>& 
   advise_on_only_member(facts, all);
   advise_on_only_voter(facts, all);
   advise_on_own_role(facts.status, all);
+  advise_on_archive(facts, all);
   advise_on_data(facts, all);
   std::stable_partition(all.begin(), all.end(), [](const Advice& each) { return each.command.empty(); });
   return all;

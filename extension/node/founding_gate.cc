@@ -40,9 +40,10 @@ std::string other_cluster_warning(const raft::NodeStatus& status) {
          "such a copy, move only dqlite-node away on each; to stay separate, remove join=";
 }
 
-FoundingGate::FoundingGate(vfs::DatabaseSet& databases, RememberedParameters& remembered, size_t voters,
-                           const std::optional<std::string>& join)
+FoundingGate::FoundingGate(vfs::DatabaseSet& databases, RememberedParameters& remembered,
+                           ParameterWriter& writer, size_t voters, const std::optional<std::string>& join)
     : databases_(databases),
+      writer_(writer),
       voters_(voters),
       join_(join),
       machines_(std::strtoul(remembered.value(kAwaitedMachines).c_str(), nullptr, 10)) {
@@ -153,10 +154,7 @@ Status FoundingGate::expect(size_t machines) {
 }
 
 Status FoundingGate::store(size_t machines) {
-  DQLITE_TRY_VALUE(RememberedParameters remembered,
-                   RememberedParameters::read(databases_.paths().node_directory));
-  remembered.set(kAwaitedMachines, machines == 0 ? "" : std::to_string(machines));
-  return remembered.save();
+  return writer_.store(kAwaitedMachines, machines == 0 ? "" : std::to_string(machines));
 }
 
 void FoundingGate::leadership_gained(raft::Term term) {

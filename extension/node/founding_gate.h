@@ -33,8 +33,8 @@ std::string other_cluster_warning(const raft::NodeStatus& status);
 class FoundingGate {
  public:
   // `voters` and `join` are the node's parameters. The caller saves `remembered` before `begin`.
-  FoundingGate(vfs::DatabaseSet& databases, RememberedParameters& remembered, size_t voters,
-               const std::optional<std::string>& join);
+  FoundingGate(vfs::DatabaseSet& databases, RememberedParameters& remembered, ParameterWriter& writer,
+               size_t voters, const std::optional<std::string>& join);
 
   // `node` must outlive all later calls.
   void begin(raft::Node& node);
@@ -78,6 +78,7 @@ class FoundingGate {
   [[nodiscard]] size_t required_voters() const;
 
   vfs::DatabaseSet& databases_;
+  ParameterWriter& writer_;
   const size_t voters_;
   const std::optional<std::string> join_;
   Mutex mutex_;  // serializes changes of the atomics, too; taken before LogApplier::applying

@@ -105,8 +105,8 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
   inherits_guests_ = takes_over || hooks_.has_guests();
   if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
 
-  founding_gate_ =
-      std::make_unique<FoundingGate>(*databases_, remembered, file.identity().voters, parameters.join);
+  founding_gate_ = std::make_unique<FoundingGate>(*databases_, remembered, parameter_writer_,
+                                                  file.identity().voters, parameters.join);
   existing_data_ = std::make_unique<ExistingData>(*databases_, *founding_gate_);
   DQLITE_TRY(existing_data_->load());
   first_files_->exclude([this](const std::string& name) { return existing_data_->is_undecided(name); });
@@ -153,6 +153,7 @@ Result<RememberedParameters> LocalNode::take_parameters(const PreparedStart& sta
   client_limits_.idle_ms = parameters.idle_ms.value_or(client_limits_.idle_ms);
   is_meant_to_join_ = parameters.join.has_value();
   remember_archive(start.plan.archive, remembered);
+  archiving_member_.load(remembered, parameters.archive.has_value());
   if (parameters.on_delete) remembered.set("on_delete", parameters.on_delete == "drop" ? "drop" : "");
   if (parameters.file_delay_ms) remembered.set("file_delay", std::to_string(*parameters.file_delay_ms));
   file_delay_ms_ = remembered_file_delay_ms(remembered);
@@ -220,6 +221,7 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   options.failure_domain = identity.failure_domain;
   options.weight = identity.weight;
   options.replica = replica_;
+  options.has_archive = archive_ != nullptr;
   options.security = security_.settings();
   options.first_state = first_files_.get();
   options.local_data = existing_data_.get();
@@ -324,6 +326,7 @@ HealthFacts LocalNode::health_facts() {
     facts.has_archive_fork = archived.has_fork;
     facts.notices.push_back(archived.problem);
   }
+  facts.archiving_member = archiving_member_.id();
   monitor_.add_facts(*databases_, facts);
   if (archive_ && is_only_member(facts.status) && !facts.lost_databases.empty())
     facts.warnings.push_back(restore_advice(directory(), archiver()->location()));
@@ -344,6 +347,7 @@ void LocalNode::check_health() {
     if (has_original_directory()) databases_->dropped_copies().expire(Clock::now());
     monitor_.check_files(*databases_);
     founding_gate_->refresh();
+    remember_archiving_member();
     const HealthFacts facts = health_facts();
     const Health health = assess_health(facts);
     consensus_->set_fitness(health.fitness);
@@ -355,6 +359,11 @@ void LocalNode::check_health() {
   } catch (const std::exception&) {
     // The next check repeats all of this.
   }
+}
+
+void LocalNode::remember_archiving_member() {
+  if (!archive_ && has_original_directory())
+    archiving_member_.update(consensus_->recent_status(), parameter_writer_);
 }
 
 vfs::Members LocalNode::members() {
@@ -426,6 +435,7 @@ void LocalNode::stop_for_successor(Deadline deadline) {
 
 void LocalNode::stop_as_last(Deadline deadline) {
   monitor_.report_rollback(directory(), consensus_->status());  // a short program ends before a health check
+  remember_archiving_member();
   opener_->drop_deleted_at_exit(deadline);
   const Deadline applied = part_of_time(deadline, 1, inherits_guests_ ? 2 : 4);
   const Deadline stopped = part_of_time(deadline, 5, 8);

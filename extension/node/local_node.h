@@ -161,6 +161,7 @@ class LocalNode {
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file);
   void start_access(const StartPlan& plan, const std::string& adoption_refusal, bool takes_over);
   void log_start();
+  void remember_archiving_member();
   bool must_flush_archive();
   void note_parameter_error(const std::string& error);
 
@@ -190,6 +191,8 @@ class LocalNode {
   NodeMonitor monitor_;
   NodeReplicator replicator_;
   DescentFile descent_{paths_.node_directory};
+  ParameterWriter parameter_writer_{paths_.node_directory};
+  ArchivingMember archiving_member_;
   std::unique_ptr<vfs::DatabaseSet> databases_;
   std::unique_ptr<FoundingRestore> founding_restore_;
   std::unique_ptr<FirstFiles> first_files_;

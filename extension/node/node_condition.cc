@@ -66,6 +66,10 @@ bool is_silent(const raft::MemberStatus& member) {
   return member.member.role != raft::MemberRole::kSpare && member.silent_ms >= kSilentAfterMs;
 }
 
+bool may_be_archiving(const raft::MemberStatus& member) {
+  return member.has_archive != false && member.member.role != raft::MemberRole::kSpare && !is_silent(member);
+}
+
 std::string endpoint_for(const raft::NodeStatus& status, const std::string& address) {
   for (const raft::MemberStatus& each : status.members) {
     if (each.member.address == address && !each.endpoint.empty()) return each.endpoint;

@@ -21,6 +21,8 @@ bool takes_part(const raft::NodeStatus& status);
 bool lacks_leader(const raft::NodeStatus& status);
 // True if a member that should answer this node has not done so for seconds.
 bool is_silent(const raft::MemberStatus& member);
+// True if the member receives the Raft log, responds, and is not known to lack an archive.
+bool may_be_archiving(const raft::MemberStatus& member);
 // Returns where Raft reaches the member with this address, or else `address`.
 std::string endpoint_for(const raft::NodeStatus& status, const std::string& address);
 // Returns why the member's name cannot be resolved, in parentheses after a space, or an empty text.

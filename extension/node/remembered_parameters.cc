@@ -161,6 +161,13 @@ std::string file_delay_mismatch(const vfs::OpenParameters& parameters, int runni
          " ms; stop all programs that use the node, and give the parameter to the first that starts";
 }
 
+Status ParameterWriter::store(const std::string& name, const std::string& value) {
+  const MutexLock lock(mutex_);
+  DQLITE_TRY_VALUE(RememberedParameters remembered, RememberedParameters::read(node_directory_));
+  remembered.set(name, value);
+  return remembered.save();
+}
+
 Status check_addresses(const vfs::OpenParameters& parameters) {
   if (const std::string listen = parameters.listen.value_or("");
       vfs::is_switch_word(vfs::lower_case(listen))) {

@@ -18,6 +18,7 @@
 #include <map>
 #include <string>
 
+#include "codec/base/mutex.h"
 #include "codec/base/status.h"
 #include "raft/log/identity.h"
 #include "raft/tls/keyring.h"
@@ -57,6 +58,18 @@ class RememberedParameters {
 int remembered_file_delay_ms(const RememberedParameters& remembered);
 // Returns why `file_delay` has no effect on a node that runs with `running_ms`, or an empty text.
 std::string file_delay_mismatch(const vfs::OpenParameters& parameters, int running_ms);
+
+// Changes remembered values while the node runs. Any thread; blocks on the disk.
+class ParameterWriter {
+ public:
+  explicit ParameterWriter(std::string node_directory) : node_directory_(std::move(node_directory)) {}
+
+  Status store(const std::string& name, const std::string& value);
+
+ private:
+  const std::string node_directory_;
+  Mutex mutex_;  // guards the files
+};
 
 // What a node is called by others: `advertise=`, `url=` and `http=`, from its URI or its directory.
 //

@@ -88,7 +88,8 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
                       .fetches_snapshots = true,
                       .takes_yielded_votes = true,
                       .readmits = true,
-                      .takes_endpoints = true};
+                      .takes_endpoints = true,
+                      .has_archive = has_archive_};
     hello.release = DQLITE_VERSION;
   }
   return hello;

@@ -59,6 +59,7 @@ class HandshakePolicy {
 
   void set_placement(const Placement& placement) { placement_ = placement; }
   void set_replica(const ReplicaSettings& replica) { replica_ = replica; }
+  void set_has_archive(bool has_archive) { has_archive_ = has_archive; }
   void set_weight_of(NodeId id, uint64_t weight) { placements_[id].weight = weight; }
   // Location that a member reported since this process started, or this node's own.
   [[nodiscard]] std::optional<Placement> placement_of(NodeId id) const;
@@ -157,6 +158,7 @@ class HandshakePolicy {
   std::string address_;
   Placement placement_;
   ReplicaSettings replica_;
+  bool has_archive_ = false;
   std::map<NodeId, Placement> placements_;
   std::map<NodeId, Library> libraries_;
   Configuration configuration_;

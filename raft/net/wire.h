@@ -39,14 +39,15 @@ struct PeerFeatures {
   bool takes_yielded_votes = false;      // it knows MemberAction::kYieldVote
   bool readmits = false;                 // it reads JoinRequest::former_id
   bool takes_endpoints = false;          // it reads EndpointReport
+  std::optional<bool> has_archive{};     // see NodeOptions; unset if its version does not tell
 };
 
 // The first message of the side that connects. A node without a cluster has `node_id` 0 and no cluster id, and may
 // only ask to join. After `fields` a member adds its peer record (raft/core/peer_record.h); `ended_start`, zeros
 // if there is none; u64 features (1: `grants_leases`, 2: `takes_entries_back` of the peer record,
 // 4: `takes_partial_snapshots`, 8: `knows_replicas`, 16: `fetches_snapshots`, 32: `takes_yielded_votes`,
-// 64: `readmits`, 128: `knows_former_end` of the peer record, 256: `takes_endpoints`); and `url`
-// and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
+// 64: `readmits`, 128: `knows_former_end` of the peer record, 256: `takes_endpoints`, 512: `has_archive` is true,
+// 1024: it is false); and `url` and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
 // is 1 and nothing follows, and a node with role=standby or remove_after= adds `replica`. Older versions end before the
 // peer record, the features, the release or the level, and ignore the rest.
 // Without a peer record, at most 15 bytes may follow `fields`.

@@ -149,6 +149,7 @@ Driver::Driver(const Parts& parts)
   handshake_.set_identity(parts.file.identity(), "");
   set_weight(parts.options.weight);
   handshake_.set_replica(parts.options.replica);
+  handshake_.set_has_archive(parts.options.has_archive);
   handshake_.set_hears(
       [this](uint64_t instance, uint64_t nonce) { return transport_.hears(instance, nonce); });
   handshake_.set_removed([this](NodeId id) { return member_ && member_->was_removed(id); });

@@ -345,6 +345,8 @@ void MemberRuntime::fill(NodeStatus& status) const {
     }
     member.grants_leases = services_.handshake.grants_leases(peer.member.id);
     member.version = services_.handshake.version_of(peer.member);
+    member.has_archive = services_.handshake.features_of(peer.member.id).has_archive;
+    if (member.is_self) member.has_archive = services_.options.has_archive;
     member.problem = problem_of(peer.member);
     member.replica = replicas_.settings_of(peer.member);
     member.is_refused = !services_.network.link_refusal(peer.member.id).is_ok();

@@ -44,7 +44,8 @@ class PoweredNode : public vfs::NodeProvider {
     databases_->limits() = {8 << 10, 4 << 10, 2};  // so that some transactions are sent in fragments
     RememberedParameters remembered;
     restore_.emplace(*databases_, descent_, "");
-    gate_.emplace(*databases_, remembered, 1, std::nullopt);
+    parameter_writer_.emplace(databases_->paths().node_directory);
+    gate_.emplace(*databases_, remembered, *parameter_writer_, 1, std::nullopt);
     state_machine_.emplace(*databases_, *gate_);
     raft::NodeOptions options;
     options.directory = paths_.node_directory;
@@ -98,6 +99,7 @@ class PoweredNode : public vfs::NodeProvider {
   std::unique_ptr<vfs::DatabaseSet> databases_;
   DescentFile descent_{""};  // is not used without an archive
   std::optional<FoundingRestore> restore_;
+  std::optional<ParameterWriter> parameter_writer_;
   std::optional<FoundingGate> gate_;
   std::optional<ReplicatedDatabases> state_machine_;
   std::unique_ptr<raft::Node> consensus_;
