@@ -3,8 +3,8 @@
 // Every member inspects the store (branch_writer.h) at its start, after a failure, and after a piece that may have made
 // a fork; a leader also when its term begins, after each hour with writes, and daily.
 //
-// The leader writes a piece each `every`, or when one is full, and each base that is due. A follower replaces a leader
-// that does not: it writes what is still missing after a delay that depends on its rank. Two writers do no harm.
+// The leader writes a piece each `every`, when one is full or the members have changed, and each base that is due. A follower
+// replaces a leader that does not: it writes what is still missing after a delay that depends on its rank. Two writers do no harm.
 //
 // One thread. All timers use LogSource::now.
 #pragma once

@@ -86,8 +86,9 @@ Result<raft::Index> Archiver::ask_writer(Order order, raft::Index wanted, const 
 }
 
 // While the index is 0, the node may not know its newest change yet.
-Status Archiver::flush(Deadline began) {
-  if (state().index != 0 && !is_behind()) return Status::ok();
+Status Archiver::flush(Deadline began, raft::Index required) {
+  const raft::Index archived = state().index;
+  if (archived != 0 && archived >= required && !is_behind()) return Status::ok();
 
   const auto end = [&] { return began + exit_wait_.load(); };
   const Deadline warning_due = Clock::now() + kFlushWarningDelay;

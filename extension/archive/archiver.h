@@ -38,7 +38,8 @@ class Archiver {
   Result<raft::Index> archive_now(const Cancel& is_cancelled, Order order = Order::kCheck);
   // Waits for the node to catch up, and writes the transactions that are not archived yet. Gives up when
   // Settings::exit_wait has passed since `began`, or if a bucket denies access. Warns if it takes long.
-  Status flush(Deadline began);
+  // The entries up to `required` are written even if they have no transaction.
+  Status flush(Deadline began, raft::Index required = 0);
   // True if the node has applied a transaction that is not known to be archived. Never blocks.
   bool is_behind() { return source_.newest_change() > state().index; }
   // Cancels what is under way. `join` waits until the thread has ended, which a hung disk may delay.

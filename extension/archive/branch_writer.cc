@@ -314,6 +314,8 @@ Status BranchWriter::follow() {
 // --- pieces ---
 
 bool BranchWriter::is_piece_due() const {
+  if (progress_ && progress_->tip.index < facts_.members_changed_at) return true;
+
   return age_of(piece_at_) >= status_.every || facts_.appended_bytes >= appended_at_piece_ + kPieceBytes;
 }
 

@@ -29,6 +29,9 @@ struct LogFacts {
   UtcTime time{};               // read after `applied`
   bool is_alone = false;        // the cluster has no other member
   Descent descent{};
+  // The newest change of members in a cluster of several, or 0. A member that has joined with a snapshot lacks entries before
+  // it, and can continue the archive without a gap only if the archive has reached this entry.
+  raft::Index members_changed_at = 0;
 };
 
 class LogSource {

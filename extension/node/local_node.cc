@@ -32,6 +32,8 @@ constexpr std::chrono::seconds kUndoTime{5};
 // A replay that takes longer makes checkpoints, whatever guests still read.
 constexpr std::chrono::seconds kLongestReplay{10};
 constexpr milliseconds kPrintTime{250};
+// Time for an exiting follower to apply the newest commits before it archives. A lost leader delays the exit by this much.
+constexpr milliseconds kFlushBarrierTime{1000};
 
 Status shut_down_status() {
   return {Code::kUnknown, "the node was shut down by dqlite_stop() or by process exit"};
@@ -392,7 +394,10 @@ bool LocalNode::must_flush_archive() {
   if (state == raft::NodeState::kLeader) return true;
   const bool is_leaderless = state == raft::NodeState::kLeaderless;
   if (members() == vfs::Members::kAlone) return is_leaderless || state == raft::NodeState::kPoisoned;
-  return is_leaderless && consensus_->is_caught_up() && !consensus_->is_spare() &&
+
+  const bool replaces_leader =
+      state == raft::NodeState::kFollower && !archive_->can_leave_to_leader(consensus_->status());
+  return (is_leaderless || replaces_leader) && consensus_->is_caught_up() && !consensus_->is_spare() &&
          databases_->applier().applied_point().index != 0;
 }
 
@@ -400,8 +405,15 @@ void LocalNode::flush_archive(ArchiveFlush& flush) {
   if (!must_flush_archive()) return flush.outcome.reset();
   if (flush.outcome && !flush.outcome->is_ok()) return;
   const Deadline began = Clock::now() - flush.waited;
-  const bool has_failed = consensus_->node_state() == raft::NodeState::kPoisoned;
-  flush.outcome = has_failed ? Status(Code::kPoisoned, consensus_->status().fault) : archiver()->flush(began);
+  if (!flush.outcome && consensus_->node_state() == raft::NodeState::kFollower)
+    (void)consensus_->read_barrier(Clock::now() + kFlushBarrierTime);
+
+  const raft::NodeStatus status = consensus_->status();
+  if (status.node_state == raft::NodeState::kPoisoned) {
+    flush.outcome = Status(Code::kPoisoned, status.fault);
+  } else {
+    flush.outcome = archiver()->flush(began, archive_->members_changed_at(status));
+  }
   flush.waited = Clock::now() - began;
 }
 
@@ -409,6 +421,15 @@ void LocalNode::end_archive(const ArchiveFlush& flush, bool has_successor) {
   if (archive_) archiver()->stop();
   if (!flush.outcome || (flush.outcome->is_ok() && has_successor)) return;
   if (consensus_->is_caught_up() && !archiver()->is_behind()) return;
+
+  // A follower cannot stop the commits of the other members.
+  const raft::NodeStatus status = consensus_->status();
+  const auto continues = [](const raft::MemberStatus& each) {
+    return !each.is_self && may_be_archiving(each);
+  };
+  if (status.node_state == raft::NodeState::kFollower && std::ranges::any_of(status.members, continues))
+    return;
+
   const std::string message =
       "the archive may lack the last transactions of " + directory() + ": " +
       (flush.outcome->is_ok() ? "they were committed while the node was stopping"

@@ -80,6 +80,23 @@ raft::LogHold NodeArchive::hold() {
   return {archiver_.hold_after(), std::max(kLeastHoldBytes, database_bytes())};
 }
 
+// A member's ID is the index of the entry that added it, which this process may not have applied.
+raft::Index NodeArchive::members_changed_at(const raft::NodeStatus& status) const {
+  if (is_only_member(status)) return 0;
+
+  raft::Index index = state_machine_.newest_configuration();
+  for (const raft::MemberStatus& each : status.members) index = std::max(index, each.member.id);
+  return index;
+}
+
+bool NodeArchive::can_leave_to_leader(const raft::NodeStatus& status) {
+  const auto leader = std::ranges::find_if(status.members, &raft::MemberStatus::is_leader);
+  if (leader == status.members.end() || leader->has_archive != true) return false;
+
+  const bool has_joined_earlier = leader->member.id < status.identity.node_id;
+  return has_joined_earlier || archiver_.state().index >= members_changed_at(status);
+}
+
 Status NodeArchive::wait_applied(raft::Index index, Deadline deadline) {
   DQLITE_TRY(node_->wait_caught_up(deadline));
   // After a restart, the databases have no applied point until they get the first entry of the log.
@@ -106,7 +123,8 @@ archive::LogFacts NodeArchive::facts() {
                           .appended_bytes = status.log_bytes + status.log_bytes_dropped,
                           .time = now(),
                           .is_alone = is_only_member(status),
-                          .descent = descent_.of(status.identity)};
+                          .descent = descent_.of(status.identity),
+                          .members_changed_at = members_changed_at(status)};
   if (!is_caught_up || facts.applied == 0) facts.role = Role::kStarting;
   if (!is_member || is_spare(status)) facts.role = Role::kNone;
   return facts;

@@ -48,6 +48,10 @@ class NodeArchive final : private archive::LogSource {
   [[nodiscard]] archive::Archiver& archiver() { return archiver_; }
   // For raft::NodeOptions. It may be called before `begin`.
   raft::LogHold hold();
+  // Returns LogFacts::members_changed_at.
+  [[nodiscard]] raft::Index members_changed_at(const raft::NodeStatus& status) const;
+  // True if the leader of this follower is known to have an archive, and all entries that the archive lacks.
+  bool can_leave_to_leader(const raft::NodeStatus& status);
 
  private:
   raft::Index newest_change() override {

@@ -59,7 +59,10 @@ Status ReplicatedDatabases::apply(const raft::Entry& entry, std::optional<raft::
     DQLITE_TRY(databases_.applier().apply(entry.index, entry.term, payload, own));
   }
   databases_.applier().applied(entry.index, entry.term);
-  if (entry.kind == raft::EntryKind::kConfiguration) gate_.members_changed();
+  if (entry.kind == raft::EntryKind::kConfiguration) {
+    newest_configuration_ = entry.index;
+    gate_.members_changed();
+  }
   return Status::ok();
 }
 

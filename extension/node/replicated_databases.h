@@ -28,6 +28,8 @@ class ReplicatedDatabases : public raft::StateMachine {
 
   // The newest entry that has changed a database since the node started. Any thread.
   [[nodiscard]] raft::Index newest_change() const { return newest_change_.load(std::memory_order_relaxed); }
+  // The newest entry that has changed the members since the node started. Any thread.
+  [[nodiscard]] raft::Index newest_configuration() const { return newest_configuration_; }
 
   Status apply(const raft::Entry& entry, std::optional<raft::ProposalId> own) override;
   void leadership_gained(raft::Term term) override { gate_.leadership_gained(term); }
@@ -49,6 +51,7 @@ class ReplicatedDatabases : public raft::StateMachine {
   ReservedFiles* const reserved_files_;
   std::atomic<bool> expects_stop_{false};
   std::atomic<raft::Index> newest_change_{0};
+  std::atomic<raft::Index> newest_configuration_{0};
 };
 
 }  // namespace dqlite::extension
