@@ -79,6 +79,10 @@ const HealthRow kHealthRows[] = {
   {kLeader, [](HealthFacts& f) { f.status.log_full = "no space"; }, kNothing, "no space"},
   {kFollower, [](HealthFacts& f) { f.status.corruption = "page 7"; }, kNothing, "page 7"},
 
+  {kFollower, [](HealthFacts& f) { f.status.members[1].misses_large_packets = true; }, kReads, "MTU"},
+  {kFollower, [](HealthFacts& f) { f.status.members[2].misses_large_packets = true; }, kAll, "MTU"},
+  {kLeader, [](HealthFacts& f) { f.status.members[2].misses_large_packets = true; }, kAll, "MTU"},
+
   {kLeaderless, [](HealthFacts& f) { f.status.leaderless_ms = 1999; }, kAll, ""},
   {kLeaderless, [](HealthFacts& f) { f.is_caught_up = false; }, kNothing, ""},
   {kLeaderless, [](HealthFacts& f) { f.status.leaderless_ms = 2000; }, kNothing, "no leader is known"},
@@ -166,6 +170,33 @@ TEST(Health, the_only_member_of_a_join_list_is_told_of_its_one_disk_without_a_wa
   const Health health = assess_health(facts);
   CHECK(health.warnings.empty());
   STRCMP_CONTAINS("commits are on one disk", health.advice.at(0).text.c_str());
+}
+
+TEST(Health, recovery_is_not_advised_while_a_responding_member_has_a_leader) {
+  HealthFacts facts = healthy_member(kLeaderless);
+  facts.status.leaderless_ms = 9000;
+  facts.status.lacks_entries = true;
+  CHECK_EQUAL("recover", assess_health(facts).advice.back().command);
+  facts.status.members[1].has_leader = true;
+  CHECK_EQUAL("", assess_health(facts).advice.back().command);
+  facts.status.members[1].silent_ms = 2000;
+  CHECK_EQUAL("recover", assess_health(facts).advice.back().command);
+  facts.status.members[1].misses_large_packets = true;
+  CHECK_EQUAL("", assess_health(facts).advice.back().command);
+}
+
+TEST(Health, member_without_archive_is_a_warning_only_if_no_member_may_be_archiving) {
+  HealthFacts facts = healthy_member(kLeader);
+  facts.status.members[0].has_archive = false;
+  CHECK(assess_health(facts).advice.empty());
+
+  facts.archiving_member = 7;
+  STRCMP_CONTAINS("no archive is set on a:1:", assess_health(facts).advice.at(0).text.c_str());
+  CHECK(assess_health(facts).warnings.empty());
+
+  facts.status.members[1].has_archive = facts.status.members[2].has_archive = false;
+  STRCMP_CONTAINS("archiving has stopped", joined(assess_health(facts).warnings).c_str());
+  CHECK(assess_health(facts).is_ready);
 }
 
 TEST(Health, readiness_has_a_limit_for_the_lag) {
