@@ -80,7 +80,7 @@ Index replay_behind(const Log& log, EntryId durable, bool is_damaged) {
   return is_damaged && disagrees ? start : std::max(durable.index, start);
 }
 
-// Returns the newest entry of the log that is known to be committed. The stored commit index lags by a batch, and one
+// Returns the newest entry of the Raft log that is known to be committed. The stored commit index lags by a batch, and one
 // database may have been checkpointed beyond it. A replay that ended there would leave the other databases behind [C5].
 Index known_commit(const Log& log, EntryId held) {
   const Index stored = log.recovered().commit;
@@ -142,8 +142,8 @@ Result<MemberFiles> become_member(Disk& disk, const NodeOptions& options, Identi
   return open_member_files(disk, options, file, state_machine);
 }
 
-// Fails a cluster's only member. `reason` ends with the beginning of a sentence about a forced recovery.
-void fail_only_member(MemberFiles& files, const std::string& reason) {
+// Fails a cluster's only voter. `reason` ends with the beginning of a sentence about a forced recovery.
+void fail_only_voter(MemberFiles& files, const std::string& reason) {
   const Recovered& recovered = files.recovered;
   files.failed = {Code::kPoisoned, reason + kForceNewCluster};
   files.may_force_new_cluster = true;
@@ -154,22 +154,22 @@ void fail_only_member(MemberFiles& files, const std::string& reason) {
 }
 
 void refuse_copy(const NodeOptions& options, MemberFiles& files) {
-  fail_only_member(files,
-                   options.directory +
-                       " was copied, restored or moved from another location, and is read-only because two "
-                       "nodes with the same identity would form two diverging clusters. If the original "
-                       "still exists, use it, and let this node join it with an empty directory. Otherwise, "
-                       "to continue with this node as a new cluster, ");
+  fail_only_voter(files,
+                  options.directory +
+                      " was copied, restored or moved from another location, and is read-only because two "
+                      "nodes with the same identity would form two diverging clusters. If the original "
+                      "still exists, use it, and let this node join it with an empty directory. Otherwise, "
+                      "to continue with this node as a new cluster, ");
 }
 
 // A corrupt last batch is cut like a torn write. If one database has its part of a transaction from that batch, the only
-// member must not continue by itself, because the other parts are lost.
+// voter must not continue by itself, because the other parts are lost.
 void refuse_partial_state(const NodeOptions& options, MemberFiles& files, Index partly_held) {
   files.lost = "the Raft log is corrupt: in " + options.directory + " it ends at entry " +
                std::to_string(files.recovered.last_index) + ", but a database has entry " +
                std::to_string(partly_held) +
                ", and the other databases may lack their part of that transaction";
-  fail_only_member(files, files.lost + ". Restore a backup; otherwise, ");
+  fail_only_voter(files, files.lost + ". Restore a backup; otherwise, ");
 }
 
 // Decides what becomes of a directory that was copied or moved. Other members judge it by the boot counter,
@@ -264,7 +264,9 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
   // depends on them.
   if (!files.failed.is_ok()) files.recovered.hard_state = {opened->vote_suspended_below, 0};
   const Index partly_held = state_machine.partly_held();
-  if (files.failed.is_ok() && !has_others && !knows_peers && partly_held > files.recovered.last_index)
+  const Configuration& newest = newest_configuration(files.recovered);
+  const bool elects_itself = !is_damaged && newest.voter_count() == 1 && newest.is_voter(identity.node_id);
+  if (elects_itself && partly_held > files.recovered.last_index)
     refuse_partial_state(options, files, partly_held);
   files.applied = replay_behind(*files.log, durable, is_damaged);
   return files;

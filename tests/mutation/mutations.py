@@ -41,7 +41,7 @@ mutation("the replay ends at the stored commit index", "raft/recovery/member_fil
          "is_in_log ? std::max(stored, held.index) : stored;", "is_in_log ? stored + 0 : stored;", sim_group="SimSeeds")
 mutation("a file that is ahead of the log is served", "vfs/replica/withheld_databases.cc", "entry > oldest &&", "entry < oldest &&")
 mutation("a copy that is ahead of the log is served", "vfs/replica/database_set_recovery.cc",
-         "  if (catalog_.size() > 1) withheld_.withhold(database, index);\n", "  (void)index;\n")
+         "if (may_share) withheld_", "if (false && may_share) withheld_")
 
 # --- a file that shrinks ---
 mutation("a truncation is not synced", "vfs/file/database_file_checkpoint.cc",

@@ -36,7 +36,7 @@ Result<uint64_t> write_backup(Files& files, Database& database, const std::strin
                               const Cancel& is_cancelled) {
   BackupFile file(files, path);
   DQLITE_TRY(file.begin(database.versions().file().path()));
-  DQLITE_TRY(database.readability());
+  DQLITE_TRY(database.availability());
   StateReader reader(database);
   const auto read = [&](uint32_t number, std::span<uint8_t> out) { return reader.read(number, out); };
   DQLITE_TRY(copy_to_backup(file, reader.state(), read, "of " + database.name(), is_cancelled));

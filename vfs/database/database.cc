@@ -155,6 +155,15 @@ CommitMark Database::mark_at(uint64_t index) {
   return mark.index == index ? mark : CommitMark{.index = index};
 }
 
+CheckpointRecord Database::record_at(const CommitMark& mark, CheckpointRecord file) const {
+  file.shared_entry = std::max(last_shared_entry(file), shared_entry_.load());
+  file.page_count = mark.page_count;
+  file.index = mark.index;
+  file.term = mark.term;
+  file.checksum = mark.checksum;
+  return file;
+}
+
 Result<SharedPage> Database::newest_page(uint32_t page_number) {
   return page_at(&MemoryWal::newest, page_number);
 }

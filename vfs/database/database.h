@@ -115,6 +115,8 @@ class Database : public std::enable_shared_from_this<Database> {
   bool wait_published(uint64_t index, Deadline deadline);
   // Returns the state after that entry; only its index if it is not published, or a checkpoint has passed it.
   CommitMark mark_at(uint64_t index);
+  // Returns the record of a committed state, given that of the file before it.
+  [[nodiscard]] CheckpointRecord record_at(const CommitMark& mark, CheckpointRecord file) const;
 
   // Returns the newest committed content of a page, for differences and hashes [A4]. Null: it has none, since
   // it is zeros or out of range.

@@ -112,12 +112,7 @@ Result<CheckpointCost> Database::carry_out(const CheckpointPlan& plan, Checkpoin
                                    readers_.longest_reader(since) +
                                    ", which needs the old pages; finish that transaction");
   }
-  record.shared_entry = std::max(last_shared_entry(record), shared_entry_.load());
-  record.page_count = target.page_count;
-  record.index = target.index;
-  record.term = target.term;
-  record.checksum = target.checksum;
-  Result<CheckpointCost> cost = write_file(plan, record, pages, deadline);
+  Result<CheckpointCost> cost = write_file(plan, record_at(target, std::move(record)), pages, deadline);
   mutex_.lock();
   const std::shared_ptr<DatabaseObserver> observer = readers_.observer();
   mutex_.unlock();

@@ -10,12 +10,8 @@ StateReader::StateReader(Database& database) : database_(database) {
   const CommitMark& mark = database.wal().newest();
   changes_ = database.wal().changes_until(mark);
   reader_.scanned_file = database.versions().current();
-  state_ = reader_.scanned_file->record();
-  file_page_count_ = state_.page_count;
-  state_.page_count = mark.page_count;
-  state_.index = mark.index;
-  state_.term = mark.term;
-  state_.checksum = mark.checksum;
+  file_page_count_ = reader_.scanned_file->record().page_count;
+  state_ = database.record_at(mark, reader_.scanned_file->record());
   reader_.of_file = true;
   reader_.backfill = UINT64_MAX;
   reader_.sequence = mark.sequence;

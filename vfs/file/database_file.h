@@ -55,7 +55,7 @@ struct CheckpointRecord {
   uint64_t index = 0;       // of the newest log entry of this database that is in the file
   uint64_t term = 0;
   uint64_t checksum = 0;  // rolling: XOR of codec::page_hash over all pages
-  // No later entry in the file has also changed another database. Messages and older records lack this field.
+  // No later entry in the file has also changed another database. UINT64_MAX if unknown; `fields` omits it.
   uint64_t shared_entry = UINT64_MAX;
   static void fields(auto& m, auto& each) {
     each(m.database, m.name, m.page_size, m.page_count, m.index, m.term, m.checksum);

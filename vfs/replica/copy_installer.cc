@@ -28,7 +28,7 @@ Result<bool> CopyInstaller::install(const CheckpointRecord& record, const PageSo
 }
 
 Result<bool> CopyInstaller::install(const CheckpointRecord& record, StagedCopy* copy) {
-  return install_with(record, [&](Database& database, bool& needs_repair) {
+  return install_with(copy != nullptr ? copy->target() : record, [&](Database& database, bool& needs_repair) {
     needs_repair = copy == nullptr || !copy->is_complete();
     if (needs_repair) return Status::unexplained(Code::kNotFound);
 
@@ -54,7 +54,7 @@ Result<bool> CopyInstaller::install_with(const CheckpointRecord& record, const M
   const uint64_t corrupt_pages = databases_.repairer().pages_found();
   bool needs_repair = false;
   const Status moved =
-      databases_.install_copy(*database, record.index, [&] { return move(*database, needs_repair); });
+      databases_.install_copy(*database, record, [&] { return move(*database, needs_repair); });
   databases_.repairer().maybe_read_again(corrupt_pages);
   if (needs_repair) {
     DQLITE_TRY(databases_.require_entries(*database, record.index));
@@ -69,7 +69,7 @@ Status CopyInstaller::install_file(const CheckpointRecord& record, const std::st
   MutexLock applying(databases_.applier().applying());
   DQLITE_TRY_VALUE(SharedDatabase database, find_or_create(record));
   if (is_unusable(database->versions().file().state())) return Status::unexplained(Code::kUnsupported);
-  return databases_.install_copy(*database, record.index, [&] {
+  return databases_.install_copy(*database, record, [&] {
     return database->take(record, path, std::move(hashes), Clock::now() + kInstallTimeout);
   });
 }

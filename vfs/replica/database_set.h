@@ -208,8 +208,9 @@ class DatabaseSet {
   // Called when entries of the database up to `index` may exist that this node will never get. Unless its file has
   // them, the copy is outdated: it is kept, but not served before another member has confirmed or replaced it.
   Status require_entries(Database& database, uint64_t index);
-  // Runs `replace`, which moves the database to the cluster's copy as of the entry `index`.
-  Status install_copy(Database& database, uint64_t index, const std::function<Status()>& replace);
+  // Runs `replace`, which moves the database to the cluster's copy.
+  Status install_copy(Database& database, const CheckpointRecord& copy,
+                      const std::function<Status()>& replace);
   Status remove(Database& database, Removal removal);
 
  private:

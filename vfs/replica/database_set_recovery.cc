@@ -195,10 +195,13 @@ Status DatabaseSet::require_entries(Database& database, uint64_t index) {
   return catalog_.save();
 }
 
-// A copy does not say which of its transactions have also changed other databases.
-Status DatabaseSet::install_copy(Database& database, uint64_t index, const std::function<Status()>& replace) {
+Status DatabaseSet::install_copy(Database& database, const CheckpointRecord& copy,
+                                 const std::function<Status()>& replace) {
   const uint64_t earlier = database.awaited_entry();
-  if (catalog_.size() > 1) withheld_.withhold(database, index);
+  // A known shared entry may concern a database that has not arrived yet.
+  const bool may_share = copy.shared_entry != UINT64_MAX || catalog_.size() > 1;
+  if (may_share) withheld_.withhold(database, last_shared_entry(copy));
+
   if (Status replaced = replace(); !replaced.is_ok()) {
     withheld_.withhold(database, earlier);
     return replaced;

@@ -112,9 +112,8 @@ Status LogApplier::rebuild_if_lost(const CheckpointRecord& first) {
   if (!catalog_.is_outdated(first.database) || database->committed().mark.index > first.index ||
       is_unusable(database->versions().file().state()))
     return Status::ok();
-  return databases_.install_copy(*database, first.index, [&] {
-    return database->replace_state(first, {}, Clock::now() + kRebuildLockWait);
-  });
+  return databases_.install_copy(
+      *database, first, [&] { return database->replace_state(first, {}, Clock::now() + kRebuildLockWait); });
 }
 
 // Stores the drop first, because a replay skips the entries of an unlisted database only up to there.

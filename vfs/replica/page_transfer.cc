@@ -41,6 +41,8 @@ Status PageTransfer::run(const std::vector<Source>& sources) {
   const bool is_older = std::ranges::any_of(sources, &Source::is_of_older_member);
   window_requests_ = is_older ? kOlderMemberWindowRequests : kWindowRequests;
 
+  for (const Source& source : sources) DQLITE_TRY(ask_shared_entry(source));
+
   std::vector<std::vector<uint32_t>> differing(sources.size());
   for (size_t i = 0; i < sources.size(); i++) DQLITE_TRY(compare_ranges(sources[i], differing[i]));
   DQLITE_TRY(finish_all());
@@ -69,6 +71,15 @@ Status PageTransfer::run(const std::vector<Source>& sources) {
 Status PageTransfer::fetch_all(const std::vector<Source>& sources) {
   for (const Source& source : sources) DQLITE_TRY(fetch_pages(source));
   return finish_all();
+}
+
+Status PageTransfer::ask_shared_entry(const Source& source) {
+  if (source.is_of_older_member) return Status::ok();
+
+  return request(SharedEntry{source.export_id}, [copy = source.copy](ByteView answer) {
+    if (uint64_t entry = 0; read_fields(answer, entry)) copy->set_shared_entry(entry);
+    return Status::ok();
+  });
 }
 
 Status PageTransfer::compare_ranges(const Source& source, std::vector<uint32_t>& differing) {
@@ -202,17 +213,19 @@ Status PageTransfer::store_pages(StagedCopy& copy, const std::vector<uint32_t>& 
 Status PageTransfer::request(const Question& question, Handler handle) {
   if (window_.size() == window_requests_) DQLITE_TRY(finish_oldest());
 
-  window_.push_back(
-      {databases_.replicator().send_question(member_, encode_question(question)), std::move(handle)});
+  window_.push_back({databases_.replicator().send_question(member_, encode_question(question)),
+                     std::move(handle), std::holds_alternative<SharedEntry>(question)});
   return Status::ok();
 }
 
 Status PageTransfer::finish_oldest() {
   const Request oldest = std::move(window_.front());
   window_.pop_front();
-  DQLITE_TRY_VALUE(const Bytes answer,
-                   await_answer(oldest.answer, [this] { return observer_(missing_bytes_); }));
-  return oldest.handle(answer);
+  const Result<Bytes> answer = await_answer(oldest.answer, [this] { return observer_(missing_bytes_); });
+  if (oldest.is_optional && answer.status().code() == Code::kUnsupported) return Status::ok();
+
+  DQLITE_TRY(answer);
+  return oldest.handle(*answer);
 }
 
 Status PageTransfer::finish_all() {

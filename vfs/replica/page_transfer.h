@@ -49,8 +49,10 @@ class PageTransfer {
   struct Request {
     PendingAnswer answer;
     Handler handle;
+    bool is_optional = false;  // true if the member need not know the question
   };
 
+  Status ask_shared_entry(const Source& source);
   Status compare_ranges(const Source& source, std::vector<uint32_t>& differing);
   Status compare_pages(const Source& source, const std::vector<uint32_t>& ranges);
   Status fetch_all(const std::vector<Source>& sources);

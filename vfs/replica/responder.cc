@@ -49,6 +49,7 @@ Result<Bytes> Responder::find_answer(const Question& question) {
   if (const auto* pages = std::get_if<ExportedPages>(&question)) return exports_.answer(*pages);
   if (const auto* pages = std::get_if<PageHashes>(&question)) return exports_.answer(*pages);
   if (const auto* ranges = std::get_if<RangeHashes>(&question)) return exports_.answer(*ranges);
+  if (const auto* shared = std::get_if<SharedEntry>(&question)) return exports_.answer(*shared);
 
   if (const auto* page = std::get_if<PageName>(&question)) {
     DQLITE_TRY_VALUE(const SharedDatabase database, find_database(page->database));

@@ -109,7 +109,7 @@ Status Resync::install() {
                              " was replaced before this node learned the outcome of the Raft log entry"});
   }
   const auto replace = [this] { return copy_->install(database_, Clock::now() + kResyncLockWait); };
-  DQLITE_TRY(databases_.install_copy(database_, copy_->target().index, replace));
+  DQLITE_TRY(databases_.install_copy(database_, copy_->target(), replace));
   databases_.strays().dispose_of_candidates();
   return Status::ok();
 }

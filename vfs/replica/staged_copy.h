@@ -31,6 +31,7 @@ class StagedCopy {
   [[nodiscard]] const CheckpointRecord& target() const { return target_; }
   // Changes the target to another state with the same page size, and keeps the staged pages.
   Status retarget(const CheckpointRecord& target);
+  void set_shared_entry(uint64_t entry) { target_.shared_entry = entry; }
 
   // --- comparing; page numbers are within the target ---
   // True if these pages are all here, and the XOR of their hashes is `hash`.

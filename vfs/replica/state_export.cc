@@ -67,6 +67,11 @@ Result<std::shared_ptr<StateExports::Export>> StateExports::find(uint64_t export
   return found->second;
 }
 
+Result<Bytes> StateExports::answer(const SharedEntry& question) {
+  DQLITE_TRY_VALUE(const std::shared_ptr<Export> found, find(question.export_id));
+  return write_fields(last_shared_entry(found->reader.state()));
+}
+
 Result<Bytes> StateExports::answer(const RangeHashes& question) {
   DQLITE_TRY_VALUE(const std::shared_ptr<Export> found, find(question.export_id));
   const CheckpointRecord& state = found->reader.state();

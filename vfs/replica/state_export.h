@@ -33,6 +33,7 @@ class StateExports {
   Result<Bytes> answer(const RangeHashes& question);
   Result<Bytes> answer(const PageHashes& question);
   Result<Bytes> answer(const ExportedPages& question);
+  Result<Bytes> answer(const SharedEntry& question);
   // Returns the hashes of all pages, for a member before version 0.16.0.
   Result<std::vector<uint64_t>> all_hashes(uint64_t export_id);
 

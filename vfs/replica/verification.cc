@@ -117,7 +117,7 @@ Bytes encode_question(const Question& question) {
 Result<Question> decode_question(ByteView bytes) {
   for (Question question :
        std::initializer_list<Question>{VerifyAll{}, PageName{}, StateName{}, ExportedPages{}, ListAll{},
-                                       BeginExport{}, RangeHashes{}, PageHashes{}}) {
+                                       BeginExport{}, RangeHashes{}, PageHashes{}, SharedEntry{}}) {
     const auto read = [&](auto& body) {
       FieldReader reader(bytes);
       if (reader.u16() != kVersion1 || reader.u8() != body.kKind) return false;

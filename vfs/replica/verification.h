@@ -133,6 +133,13 @@ struct ExportedPages {
   static void fields(auto& m, auto& each) { each(m.export_id, m.page_numbers); }
 };
 
+// Asks for CheckpointRecord::shared_entry of an export, as a u64. Versions before 0.19.0 do not know this question.
+struct SharedEntry {
+  static constexpr uint8_t kKind = 9;
+  uint64_t export_id = 0;
+  static void fields(auto& m, auto& each) { each(m.export_id); }
+};
+
 // The hashes of all pages of one state.
 struct StateSums {
   CheckpointRecord state;  // without id and name if it comes from another member
@@ -156,7 +163,7 @@ struct ListAll {
 };
 
 using Question = std::variant<VerifyAll, PageName, StateName, ExportedPages, ListAll, BeginExport,
-                              RangeHashes, PageHashes>;
+                              RangeHashes, PageHashes, SharedEntry>;
 
 Bytes encode_question(const Question& question);
 // kUnsupported: this build does not know the version or the kind.

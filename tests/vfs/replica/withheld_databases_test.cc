@@ -22,6 +22,14 @@ TEST_GROUP_BASE(Withheld, HostAndGuest) {
   void raise_both() {
     writer.run(std::string("BEGIN;") + kRaise + ";" + kRaiseOther + "; COMMIT");
   }
+  // Returns true if the copy is withheld afterwards.
+  bool fetch_second_again() {
+    Database& second = follower.node().database("second.db");
+    follower.replicator().set_other(&host.node().databases());
+    follower.node().databases().quarantine(second, {Code::kCorrupt, "it differs"});
+    eventually([&] { return !second.is_quarantined(); });
+    return second.is_withheld();
+  }
   void restart_with_one_newer_file() {
     follower.replicator().wait_idle();
     DatabaseSet::flush(follower.node().database("second.db"));
@@ -85,13 +93,38 @@ TEST(Withheld, C5_open_connections_wait_for_the_entries_after_a_snapshot_of_uneq
   LONGS_EQUAL(2, Session(follower).number(kCounter));
 }
 
+TEST(Withheld, C5_a_repaired_copy_waits_for_a_shared_entry) {
+  follower.fall_behind();
+  raise_both();
+  CHECK(fetch_second_again());
+  follower.follow();
+  LONGS_EQUAL(2, Session(follower, "", "second.db").number(kOther));
+}
+
+TEST(Withheld, a_repaired_copy_waits_for_no_other_entry) {
+  follower.fall_behind();
+  writer.run(kRaiseOther);
+  CHECK_FALSE(fetch_second_again());
+}
+
+TEST(Withheld, a_copy_from_an_older_version_waits_for_all_its_entries) {
+  follower.replicator().at_answer([](const Question& question, Result<Bytes>& answer) {
+    if (std::holds_alternative<SharedEntry>(question)) answer = Status::unexplained(Code::kUnsupported);
+  });
+  follower.fall_behind();
+  writer.run(kRaiseOther);
+  CHECK(fetch_second_again());
+}
+
 TEST(Withheld, a_failed_installation_leaves_the_database_readable) {
   Database& second = follower.node().database("second.db");
   const auto fail = [&] {
     CHECK(second.is_withheld());
     return Status::unexplained(Code::kFull);
   };
-  CHECK(follower.node().databases().install_copy(second, UINT32_MAX, fail).code() == Code::kFull);
+  CheckpointRecord copy;
+  copy.index = UINT32_MAX;
+  CHECK(follower.node().databases().install_copy(second, copy, fail).code() == Code::kFull);
   CHECK(second.readability().is_ok());
 }
 
