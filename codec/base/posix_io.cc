@@ -53,8 +53,9 @@ int free_bytes(const std::string& path, uint64_t& bytes) {
   struct statvfs found {};
   if (::statvfs(path.c_str(), &found) != 0) return -1;
 
+  constexpr uint64_t kUnlimitedBytes = uint64_t{1} << 62;  // callers may add to it
   const bool reports_size = found.f_blocks != 0 && found.f_frsize != 0;
-  bytes = reports_size ? static_cast<uint64_t>(found.f_bavail) * found.f_frsize : UINT64_MAX;
+  bytes = reports_size ? static_cast<uint64_t>(found.f_bavail) * found.f_frsize : kUnlimitedBytes;
   return 0;
 }
 

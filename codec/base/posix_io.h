@@ -34,7 +34,7 @@ Transferred write_at(int descriptor, uint64_t offset, std::span<const uint8_t> b
 std::vector<std::string> names_in(const std::string& directory, int& error);
 
 // Finds how much this process may still take of the file system that `path` is on; a quota may allow less.
-// That is UINT64_MAX if the file system reports no size, as ramfs and many FUSE file systems do. Returns 0, or -1 with errno.
+// That is a huge number if the file system reports no size, as ramfs and many FUSE file systems do. Returns 0, or -1 with errno.
 int free_bytes(const std::string& path, uint64_t& bytes);
 
 // Translates an errno: kNotFound; kFull for space, quota and descriptors; kRefused for permissions and for

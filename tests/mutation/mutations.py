@@ -427,7 +427,7 @@ mutation("a copy that differs is served", "vfs/database/database.cc", "  is_quar
 mutation("a lent state changes with the file", "vfs/database/state_reader.cc", "  database.readers().add(reader_);\n", "")
 mutation("a transaction has no limit", "vfs/sqlite/pending_write.cc", "(uint64_t{header.slot} + 1) * image.size() > max_mb_ << 20", "false")
 mutation("a checkpoint does not wait for a reader that would need too many old pages",
-         "vfs/database/checkpoint_planner.cc", "if (bytes_kept_for_connections(", "if (true || bytes_kept_for_connections(")
+         "vfs/database/checkpoint_planner.cc", "if (!plan.older_connection ||", "if (true ||")
 mutation("a checkpoint that waits for readers goes further each time", "vfs/database/checkpoint_planner.cc",
          "postponed_index_ = plan.target.index;", "")
 mutation("old pages for a snapshot take any memory", "vfs/file/file_versions.cc",

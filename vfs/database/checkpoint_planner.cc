@@ -4,9 +4,9 @@
 
 namespace dqlite::vfs {
 
-uint64_t bytes_kept_for_connections(const CheckpointPlan& plan, const CheckpointRecord& file,
-                                    const std::vector<PageImage>& pages) {
-  if (!plan.older_connection) return 0;
+uint64_t bytes_kept_for_readers(const CheckpointPlan& plan, const CheckpointRecord& file,
+                                const std::vector<PageImage>& pages) {
+  if (!plan.older_pinned) return 0;
 
   const auto new_pages = std::ranges::upper_bound(pages, file.page_count, {}, &PageImage::number);
   uint64_t replaced = static_cast<uint64_t>(new_pages - pages.begin());
@@ -38,7 +38,8 @@ CheckpointPlan CheckpointPlanner::plan(const MemoryWal& wal, ReaderSet& readers,
 
 bool CheckpointPlanner::postpone(const CheckpointPlan& plan, const CheckpointRecord& file,
                                  const std::vector<PageImage>& pages, Clock::duration timeout, Deadline now) {
-  if (bytes_kept_for_connections(plan, file, pages) <= FileVersions::memory_limit()) return false;
+  if (!plan.older_connection || bytes_kept_for_readers(plan, file, pages) <= FileVersions::memory_limit())
+    return false;
   if (postponed_since_ == Deadline{}) postponed_since_ = now;
   if (now >= postponed_since_ + timeout) return false;
   postponed_index_ = plan.target.index;

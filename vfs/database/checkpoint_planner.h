@@ -18,10 +18,10 @@ struct CheckpointPlan {
   bool is_possible = true;        // false: frames that it would need were pruned
 };
 
-// Returns the size of the pages of `file` that a checkpoint overwrites or truncates while a connection still needs them.
+// Returns the size of the pages of `file` that a checkpoint overwrites or truncates while a reader still needs them.
 // `pages`: those that it writes, ascending.
-uint64_t bytes_kept_for_connections(const CheckpointPlan& plan, const CheckpointRecord& file,
-                                    const std::vector<PageImage>& pages);
+uint64_t bytes_kept_for_readers(const CheckpointPlan& plan, const CheckpointRecord& file,
+                                const std::vector<PageImage>& pages);
 
 class CheckpointPlanner {
  public:

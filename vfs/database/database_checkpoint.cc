@@ -126,12 +126,12 @@ Result<CheckpointCost> Database::write_file(const CheckpointPlan& plan, const Ch
   constexpr uint64_t kOverheadPerPage = 8;     // in the journal, or in the page sums
   constexpr uint64_t kFixedBytes = 128 << 10;  // the smallest journal, and the record
   const DatabaseFile& file = versions_.file();
-  const uint64_t kept_bytes = bytes_kept_for_connections(plan, file.record(), pages);
+  const uint64_t kept_bytes = bytes_kept_for_readers(plan, file.record(), pages);
   const uint64_t spilled_bytes = kept_bytes - std::min(kept_bytes, FileVersions::memory_limit());
   const uint64_t needed_bytes =
       kFixedBytes + pages.size() * (next.page_size + kOverheadPerPage) + spilled_bytes;
   const std::string operation =
-      "the checkpoint of " + name_ + (spilled_bytes != 0 ? " during a long read transaction" : "");
+      "the checkpoint of " + name_ + (spilled_bytes != 0 ? " during a long read" : "");
 
   if (space_check_.has_failed()) {
     const SpaceEstimate before(needed_bytes, file.free_bytes());

@@ -58,14 +58,28 @@ Status PageTransfer::run(const std::vector<Source>& sources) {
 
   const uint64_t needed_bytes = plan_space(sources);
   DQLITE_TRY(check_space(needed_bytes));
-  Status fetched = fetch_all(sources);
-  if (fetched.code() != Code::kFull) return fetched;
+  if (may_compress()) return fetch_and_measure(sources, needed_bytes);
+  return fetch_all(sources);
+}
 
-  const SpaceEstimate estimate = estimate_space(needed_bytes);
-  if (!estimate.is_short() || !databases_.files().may_compress(databases_.paths().node_directory))
-    return fetched;
-  databases_.staging().space_check().note_failure(estimate);
-  return shortage(estimate);
+// The space that the fetched pages take shows how well they compress. An installation that does not fit must not begin,
+// because its failure would quarantine the database.
+Status PageTransfer::fetch_and_measure(const std::vector<Source>& sources, uint64_t needed_bytes) {
+  const SpaceEstimate before = estimate_space(needed_bytes);
+  Status fetched = fetch_all(sources);
+  if (!fetched.is_ok() && fetched.code() != Code::kFull) return fetched;
+
+  const SpaceEstimate after = estimate_space(fetched.is_ok() ? install_bytes_ : needed_bytes);
+  if (!after.is_short()) return fetched;
+
+  if (fetched.is_ok()) {
+    const uint64_t staged_bytes = std::max<uint64_t>(1, needed_bytes - install_bytes_);
+    const uint64_t taken_bytes = before.free_bytes - std::min(before.free_bytes, after.free_bytes);
+    const double ratio = static_cast<double>(taken_bytes) / static_cast<double>(staged_bytes);
+    if (ratio * static_cast<double>(install_bytes_) < static_cast<double>(after.free_bytes)) return fetched;
+  }
+  databases_.staging().space_check().note_failure(after);
+  return shortage(after);
 }
 
 Status PageTransfer::fetch_all(const std::vector<Source>& sources) {
@@ -144,6 +158,10 @@ uint64_t PageTransfer::plan_space(const std::vector<Source>& sources) {
   return staged_bytes + install_bytes_;
 }
 
+bool PageTransfer::may_compress() const {
+  return databases_.files().may_compress(databases_.paths().node_directory);
+}
+
 SpaceEstimate PageTransfer::estimate_space(uint64_t needed_bytes) {
   return {needed_bytes, databases_.files().free_bytes(databases_.paths().node_directory)};
 }
@@ -155,8 +173,7 @@ Status PageTransfer::shortage(const SpaceEstimate& estimate) const {
 // If the file system compresses, only an attempt can show that the pages do not fit.
 Status PageTransfer::check_space(uint64_t needed_bytes) {
   const SpaceEstimate estimate = estimate_space(needed_bytes);
-  const bool may_fit =
-      !estimate.is_short() || databases_.files().may_compress(databases_.paths().node_directory);
+  const bool may_fit = !estimate.is_short() || may_compress();
   if (may_fit && databases_.staging().space_check().allows(estimate)) return Status::ok();
   return shortage(estimate);
 }

@@ -55,8 +55,10 @@ class PageTransfer {
   Status ask_shared_entry(const Source& source);
   Status compare_ranges(const Source& source, std::vector<uint32_t>& differing);
   Status compare_pages(const Source& source, const std::vector<uint32_t>& ranges);
+  Status fetch_and_measure(const std::vector<Source>& sources, uint64_t needed_bytes);
   Status fetch_all(const std::vector<Source>& sources);
   uint64_t plan_space(const std::vector<Source>& sources);
+  [[nodiscard]] bool may_compress() const;
   SpaceEstimate estimate_space(uint64_t needed_bytes);
   [[nodiscard]] Status shortage(const SpaceEstimate& estimate) const;
   Status check_space(uint64_t needed_bytes);

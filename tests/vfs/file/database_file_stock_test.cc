@@ -172,13 +172,20 @@ TEST_GROUP(DatabaseFileStock) {
         STRCMP_EQUAL("ok", stock.run("PRAGMA integrity_check").rows.c_str());
       }
       const Bytes found = read_whole(path);
-      const bool is_new = found == file_of(content.new_image, kNewIndex);
-      if (!is_new && found != file_of(content.old_image, kOldIndex)) {
+      const Bytes old_file = file_of(content.old_image, kOldIndex);
+      const Bytes new_file = file_of(content.new_image, kNewIndex);
+      Bytes untruncated = old_file;
+      untruncated.resize(std::max(old_file.size(), new_file.size()));
+      std::ranges::copy(new_file, untruncated.begin());
+
+      const bool is_new = found == new_file || found == untruncated;
+      if (!is_new && found != old_file) {
         FAIL(("a mixture after call " + std::to_string(call)).c_str());
       }
       (is_new ? seen_new : seen_old) = true;
       auto file = open();
       CHECK_EQUAL(is_new ? kNewIndex : kOldIndex, file->record().index);
+      CHECK_TRUE(read_whole(path) == (is_new ? new_file : old_file));
     }
     CHECK_TRUE(seen_old && seen_new && seen_journal);
   }
@@ -198,7 +205,7 @@ TEST(DatabaseFileStock, A9_stock_sqlite_rolls_back_a_journal_that_is_shorter_tha
   }
 }
 
-TEST(DatabaseFileStock, A9_stock_sqlite_brings_pages_back_that_were_cut_off) {
+TEST(DatabaseFileStock, A9_stock_sqlite_finds_a_whole_database_at_each_step_of_shrinking) {
   for (uint32_t page_size : {512U, 4096U}) kill_everywhere(make_content(page_size, kShrinkSql));
 }
 

@@ -32,10 +32,14 @@ class MeteredFiles final : public ForwardingFiles {
   Result<std::shared_ptr<DataFile>> open_database(const std::string& path, bool create) override {
     return metered(ForwardingFiles::open_database(path, create));
   }
-  Result<uint64_t> free_bytes(const std::string&) override { return free.load(); }
+  Result<uint64_t> free_bytes(const std::string&) override {
+    return free - std::min<uint64_t>(free, compression == 0 ? 0 : written / compression);
+  }
+  bool may_compress(const std::string&) override { return compression != 0; }
 
   std::atomic<uint64_t> written{0};
   std::atomic<uint64_t> free{UINT64_MAX};
+  std::atomic<uint64_t> compression{0};  // unless 0, this many written bytes take one of the free space
 
  private:
   class File final : public ForwardingFile {
@@ -265,6 +269,29 @@ TEST(PageTransfer, a_database_that_shrinks_needs_no_space_for_the_truncated_page
   files.free = kBytes / 10;
   transfer();
   CHECK(files.written < kBytes / 10);
+}
+
+TEST(PageTransfer, pages_that_compress_are_installed_in_less_than_the_estimated_space) {
+  transfer();
+  Sql(sender).run("UPDATE t SET x = randomblob(900)");
+  files.compression = 10;
+  files.free = kBytes / 2;
+  transfer();
+}
+
+TEST(PageTransfer, pages_that_do_not_compress_are_not_installed_without_the_space) {
+  transfer();
+  Sql(sender).run("UPDATE t SET x = randomblob(900)");
+  forget_counts();
+  files.compression = 1;
+  files.free = kBytes * 3 / 2;
+  for (int attempt = 0; attempt < 2; attempt++)
+    CHECK(fetch_snapshot(*receiver, sender).code() == Code::kFull);
+  CHECK_FALSE(receiver->database().is_quarantined());
+
+  files.free = kBytes * 3;
+  transfer();
+  CHECK(sent() < kBytes / 50);
 }
 
 TEST(PageTransfer, a_wrong_answer_of_any_kind_changes_nothing) {
