@@ -18,6 +18,7 @@ constexpr Subcommand kSubcommands[] = {
      .details =
          "Works without a leader or a majority. LAG is the number of committed Raft log entries that a member\n"
          "lacks. The exit status is 0 if every voter and standby is ready, even with warnings, and otherwise 1.\n"
+         "It is also 1 if the network drops large packets on the way to a voter.\n"
          "A member that runs but cannot report, because it accepts no clients, counts as ready.\n"
          "The locks of dqlite-run --single follow the members, and do not affect the exit status.",
      .example = "--node 10.0.0.1:9001 --tls /etc/app/cluster.key",
