@@ -29,6 +29,8 @@
 //   answer   u32 count, then per range u64 the XOR of its page hashes
 //   kind 8   hashes of the pages in some ranges: u64 export id, u32 count, then for each u32 range
 //   answer   u32 count, then per page u64 hash
+//   kind 9   the last entry of an export that also changed another database: u64 export id; from version 0.19.0 on
+//   answer   u64 index, which may be too high
 //
 // Example: the question for page 3 of database 7 is
 //   01 00 | 02 | 07 00 00 00 00 00 00 00 | 03 00 00 00 | hash
@@ -133,7 +135,6 @@ struct ExportedPages {
   static void fields(auto& m, auto& each) { each(m.export_id, m.page_numbers); }
 };
 
-// Asks for CheckpointRecord::shared_entry of an export, as a u64. Versions before 0.19.0 do not know this question.
 struct SharedEntry {
   static constexpr uint8_t kKind = 9;
   uint64_t export_id = 0;

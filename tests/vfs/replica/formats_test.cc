@@ -78,7 +78,8 @@ TEST(ReplicaFormats, a_question_is_its_version_its_kind_and_its_fields) {
   check_question(BeginExport{{7, 9}}, little_endian({{8, 7}, {8, 9}}, {1, 0, 6}));
   check_question(RangeHashes{7, 3, 2}, little_endian({{8, 7}, {4, 3}, {4, 2}}, {1, 0, 7}));
   check_question(PageHashes{7, {3}}, little_endian({{8, 7}, {4, 1}, {4, 3}}, {1, 0, 8}));
-  for (const Bytes& unknown : {Bytes{}, Bytes{2, 0, 1}, Bytes{1, 0, 9}, Bytes{1, 0, 2}})
+  check_question(SharedEntry{7}, little_endian({{8, 7}}, {1, 0, 9}));
+  for (const Bytes& unknown : {Bytes{}, Bytes{2, 0, 1}, Bytes{1, 0, 10}, Bytes{1, 0, 2}})
     CHECK(decode_question(unknown).status().code() == Code::kUnsupported);
 }
 

@@ -190,6 +190,7 @@ TEST(Snapshot, A5_each_database_has_its_own_index_and_skips_what_its_copy_holds)
     Status status = receiver.databases().applier().apply(i + 1, log[i].term, *log[i].payload, std::nullopt);
     if (!status) FAIL(status.message().c_str());
   }
+  receiver.databases().applier().applied(log.size(), log.back().term);
   Sql copy_of_first(receiver, "first.db");
   Sql copy_of_second(receiver, "second.db");
   STRCMP_EQUAL(first.rows("SELECT id, hex(x) FROM t").c_str(),
