@@ -236,20 +236,20 @@ step languages release tests "nodes in PHP, Go, Ruby, Perl, Node.js and Bun" wit
 step servers release tests "gunicorn, PHP-FPM, Puma and Node.js under load and faults" with_product tests/integration/servers/run
 step apps-single release tests "Buildbot under --single, behind HAProxy" with_product tests/integration/applications/run --buildbot
 step unit quick tests "unit tests" unit
-step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" when_idle tests/sim/run --seeds $sim_seeds
+step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" nice -n 5 tests/sim/run --seeds $sim_seeds
 step mixed-short ci tests "clusters with members of the previous release" mixed_tests "$with_previous" "$PREVIOUS_RELEASE"
 step packages ci tests "the wheel, the npm package and the .deb, installed" tests/packages/run
 step released full tests "what released nodes stored, say and offer to programs" released_tests
 step clients full tests "Go's driver, dqlite's shell and its benchmark as clients" tests/integration/clients/run --rounds $rounds
 step corpus release checks "the fuzzers' corpus and seeded mutations of it" when_idle tests/fuzz/run --replay
-step scripts full checks "flake8, mypy and shellcheck" when_idle check_scripts
+step scripts full checks "flake8, mypy and shellcheck" check_scripts
 step sql quick tests "scripts for the sqlite3 shell" tests/pytest sql-tests/scripts_test.py::test_script -n 3
 step sql-settings quick repeats "those scripts in guests and on followers" tests/pytest sql-tests/scripts_test.py::test_other_setting -n 3
 step example full checks "examples/cluster.sh, twice in a row" example
-step format full checks "clang-format" when_idle check_format
+step format full checks "clang-format" check_format
 step workflow release checks "actionlint" check_workflow
 step runner quick tests "the queue and the totals of this script" tests/pytest tests/lib
-step names quick checks "named tests and files exist; the README lists every page" when_idle check_names
+step names quick checks "named tests and files exist; the README lists every page" check_names
 
 # A long run has one step at a time, so the order of its own steps does not matter.
 step deploy long tests "HAProxy, nginx and Prometheus while the leader is killed" tests/integration/deploy/run

@@ -103,7 +103,7 @@ wait_for_steps() {
 }
 
 # when_idle COMMAND...: runs the command only while no other program needs the processor. It is for work that only computes: the
-# nodes of a test would lose their elections.
+# nodes of a test would lose their elections. On a busy machine it may never end, so the default run does not use it.
 when_idle() (
   renice -n 19 "$BASHPID" >/dev/null
   chrt --idle --pid 0 "$BASHPID" 2>/dev/null
