@@ -17,7 +17,8 @@ _FAILOVER = re.compile("|".join((
     r"connection to member \d+ was lost", "timed out waiting for the (leader|membership change)")))
 
 # Other errors that several tests expect.
-LAG = "no such table"
+# SQLite does not retry if the schema changes while it connects to a virtual table (17 is SQLITE_SCHEMA).
+LAG = r"no such table|vtable constructor failed: \w+ \(17\)"
 REPAIR = "fetched (again|the pages) from"
 RESERVED = "database not replicated yet"
 
