@@ -67,22 +67,6 @@ void settle(int descriptor, const struct stat& directory, mode_t mode) {
   if (missing != 0) (void)change_mode(descriptor, (found.st_mode & 07777) | missing);
 }
 
-bool is_empty_directory(int descriptor) {
-  const int copy = open_with_reserve([&] { return ::fcntl(descriptor, F_DUPFD_CLOEXEC, 0); });
-  DIR* entries = copy < 0 ? nullptr : ::fdopendir(copy);
-  if (entries == nullptr) {
-    if (copy >= 0) ::close(copy);
-    return false;
-  }
-  int names = 0;
-  while (const dirent* entry = ::readdir(entries)) {
-    const std::string_view name = entry->d_name;
-    if (name != "." && name != "..") names++;
-  }
-  ::closedir(entries);
-  return names == 0;
-}
-
 // The directory in which something is created. It is used by its descriptor, so that nobody can replace it in
 // between.
 class Parent {
@@ -192,6 +176,24 @@ int create_copy(const std::string& path, int flags, const std::string& original)
 ino_t inode_at(const std::string& path) {
   struct stat found {};
   return ::stat(path.c_str(), &found) == 0 ? found.st_ino : 0;
+}
+
+bool is_empty_directory(int descriptor) {
+  const int copy = open_with_reserve([&] { return ::fcntl(descriptor, F_DUPFD_CLOEXEC, 0); });
+  DIR* entries = copy < 0 ? nullptr : ::fdopendir(copy);
+  if (entries == nullptr) {
+    if (copy >= 0) ::close(copy);
+    return false;
+  }
+
+  bool is_empty = true;
+  while (const dirent* entry = ::readdir(entries)) {
+    const std::string_view name = entry->d_name;
+    is_empty = name == "." || name == "..";
+    if (!is_empty) break;
+  }
+  ::closedir(entries);
+  return is_empty;
 }
 
 int make_directory(const std::string& path, mode_t mode, bool is_exact) {

@@ -43,6 +43,8 @@ auto close_unless_owned(int descriptor, const Make& make) {
 }
 // Returns 0 if nothing has that name.
 ino_t inode_at(const std::string& path);
+// True if the directory can be read, and has no entries. Changes the offset of the descriptor.
+bool is_empty_directory(int descriptor);
 // Returns 0 or -1. `is_exact`: the umask does not apply.
 int make_directory(const std::string& path, mode_t mode, bool is_exact = false);
 // Gives a directory and the files in it to `writers` (see `grant`). Follows no link. Best effort.

@@ -11,6 +11,7 @@
 
 #include "codec/base/descriptors.h"
 #include "codec/base/file_access.h"
+#include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
 #include "codec/base/random.h"
 #include "extension/archive/store/store.h"
@@ -49,23 +50,29 @@ int write_file_in(int folder, const std::string& name, const std::string& tempor
   return error;
 }
 
+// True if the folder is still as mkdir() has left it. Its creator may have died before it could grant access.
+bool is_new_folder(int folder) {
+  struct stat found {};
+  const bool is_private = ::fstat(folder, &found) == 0 && (found.st_mode & (S_IRWXG | S_IRWXO)) == 0;
+  return is_private && base::is_empty_directory(folder);
+}
+
 // Takes over the descriptor `folder`, or the errno of its failed open. Follows no link, so that root cannot be led to
 // give away a file elsewhere. Every level is synced, because the creator of a folder may have died before its sync.
 int write_below(int folder, const std::string& name, const std::string& temporary, ByteView bytes,
-                const base::Writers& writers, bool is_new_folder) {
+                const base::Writers& writers, bool is_subfolder) {
   if (folder < 0) return errno;
   const vfs::HeldDescriptor held(folder);
-  if (is_new_folder) base::grant(folder, writers);
+  if (is_subfolder && is_new_folder(folder)) base::grant(folder, writers);
   int error = 0;
   if (const size_t slash = name.find('/'); slash == std::string::npos) {
     error = write_file_in(folder, name, temporary, bytes, writers);
   } else {
     const std::string child = name.substr(0, slash);
     const std::string rest = name.substr(slash + 1);
-    const bool is_new = ::mkdirat(folder, child.c_str(), S_IRWXU) == 0;
-    if (!is_new && errno != EEXIST) return errno;
+    if (::mkdirat(folder, child.c_str(), S_IRWXU) != 0 && errno != EEXIST) return errno;
     error = write_below(open_below(folder, child, O_RDONLY | O_DIRECTORY | O_NOFOLLOW), rest, temporary,
-                        bytes, writers, is_new);
+                        bytes, writers, true);
   }
   return error != 0 ? error : sync_folder(folder);
 }

@@ -49,4 +49,17 @@ class LimitedRootTest(LaunchingTest):
 
     def test_root_that_may_open_any_file_gives_all_files_away(self):
         self.operate("+chown,+dac_override")
-        self.assertEqual("", self.output("find", "n1", "store", "backups", "!", "-uid", str(USER)))
+        self.assertEqual("", self.output("find", "n1", "backups", "!", "-uid", str(USER)))
+        # The kill may have come between the creation of an entry and the change of its owner.
+        self.assertEqual("", self.output("find", "store", "!", "-empty", "!", "-uid", str(USER)))
+
+    def test_next_write_gives_away_an_archive_folder_of_a_killed_process(self):
+        self.output("install", "-d", "-o", str(USER), "store")
+        node = self.cluster.node("n1")
+        node.insist("CREATE TABLE t(x)")
+        folder = self.directory / "store" / node.status("cluster_id")
+        node.exit()
+        folder.mkdir(mode=0o700)
+
+        self.cluster.node("n1", f"archive={self.directory}/store").insist("SELECT dqlite_archive_now()")
+        self.assertEqual(USER, folder.stat().st_uid)
