@@ -41,11 +41,6 @@ OpenedLog as_far_as_readable(std::unique_ptr<Log> log, const std::string& why,
   return opened;
 }
 
-bool is_alone(const Log& log, NodeId self) {
-  const Configuration& newest = newest_configuration(log.recovered());
-  return newest.is_voter(self) && newest.voter_count() == 1;
-}
-
 // Does steps 1 to 3.
 Result<OpenedLog> move_aside(Disk& disk, const NodeOptions& options, const Identity& identity,
                              std::unique_ptr<Log> readable, const std::optional<RepairMarker>& before) {
@@ -78,7 +73,7 @@ Result<OpenedLog> open_damaged(Disk& disk, const NodeOptions& options, const Ide
     return readable.status().code() == Code::kCorrupt ? Result<OpenedLog>(without_votes(reason))
                                                       : Result<OpenedLog>(readable.status());
   }
-  if (is_alone(**readable, identity.node_id) && !knows_peers) {
+  if (is_only_voter((*readable)->recovered(), identity.node_id) && !knows_peers) {
     OpenedLog opened = as_far_as_readable(
         std::move(*readable), "No other member exists to repair it",
         std::string("Restore the file from a copy of the same Raft log and restart the node; otherwise, ") +
@@ -106,6 +101,11 @@ std::string being_repaired(const RepairMarker& marker) {
          "members has sent it the missing entries, which happens automatically. If the other "
          "members cannot elect a leader because most of them are down or corrupt too, bring "
          "them back";
+}
+
+bool is_only_voter(const Recovered& recovered, NodeId self) {
+  const Configuration& newest = newest_configuration(recovered);
+  return newest.is_voter(self) && newest.voter_count() == 1;
 }
 
 const Configuration& newest_configuration(const Recovered& recovered) {

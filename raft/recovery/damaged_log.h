@@ -61,5 +61,7 @@ Result<OpenedLog> open_log_of_member(Disk& disk, const NodeOptions& options, con
 
 // Returns the newest configuration of a recovered log, committed or not.
 const Configuration& newest_configuration(const Recovered& recovered);
+// True if `self` is the only voter of that configuration.
+bool is_only_voter(const Recovered& recovered, NodeId self);
 
 }  // namespace dqlite::raft

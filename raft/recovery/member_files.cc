@@ -264,8 +264,7 @@ Result<MemberFiles> open_member_files(Disk& disk, const NodeOptions& options, co
   // depends on them.
   if (!files.failed.is_ok()) files.recovered.hard_state = {opened->vote_suspended_below, 0};
   const Index partly_held = state_machine.partly_held();
-  const Configuration& newest = newest_configuration(files.recovered);
-  const bool elects_itself = !is_damaged && newest.voter_count() == 1 && newest.is_voter(identity.node_id);
+  const bool elects_itself = !is_damaged && is_only_voter(files.recovered, identity.node_id);
   if (elects_itself && partly_held > files.recovered.last_index)
     refuse_partial_state(options, files, partly_held);
   files.applied = replay_behind(*files.log, durable, is_damaged);
