@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <list>
 #include <optional>
@@ -171,6 +172,16 @@ int create_copy(const std::string& path, int flags, const std::string& original)
   // The bits for others also apply to the original's group if the copy has another, and the reverse.
   if (readers != (S_IRGRP | S_IROTH) && group != source.st_gid) readers = 0;
   return create_in(parent, flags, S_IRUSR | S_IWUSR | readers);
+}
+
+std::string read_note(const std::string& path) {
+  const int note = open_file(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+  if (note < 0) return {};
+
+  std::array<uint8_t, 4096> text{};
+  const size_t size = read_at(note, 0, text).bytes;
+  close_file(note);
+  return {text.begin(), text.begin() + size};
 }
 
 ino_t inode_at(const std::string& path) {

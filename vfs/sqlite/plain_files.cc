@@ -137,17 +137,14 @@ void report_plain_write(const char* path) noexcept {
 }
 
 std::string plain_write_warning(DatabaseSet& databases) {
-  const std::string& node_directory = databases.paths().node_directory;
-  const int note = base::open_file(node_directory + kPlainWriteNote, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
-  if (note < 0) return "";
-  std::array<char, PATH_MAX> message{};
-  const ssize_t size = ::read(note, message.data(), message.size());
-  base::close_file(note);
+  std::string message = base::read_note(databases.paths().node_directory + kPlainWriteNote);
+  if (message.empty()) return "";
+
   // The write that founds a cluster may leave a database of one page.
   for (const SharedDatabase& database : databases.databases()) {
     if (database->committed().mark.page_count > 1) return "";
   }
-  return size > 0 ? std::string(message.data(), static_cast<size_t>(size)) : "";
+  return message;
 }
 
 }  // namespace dqlite::vfs

@@ -5,7 +5,6 @@
 #include <unistd.h>
 #include <unwind.h>
 
-#include <array>
 #include <atomic>
 #include <cerrno>
 #include <ctime>
@@ -13,7 +12,6 @@
 
 #include "codec/base/event_log.h"
 #include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
 #include "codec/base/utf8.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_handle.h"
@@ -148,13 +146,7 @@ std::string unchecked_commit_warning(const std::string& directory) {
   if (::lstat(path.c_str(), &found) != 0 || found.st_mtime < std::time(nullptr) - kUncheckedWarningSeconds)
     return "";
 
-  std::array<uint8_t, 2048> details{};
-  size_t size = 0;
-  if (const int note = base::open_file(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK); note >= 0) {
-    size = base::read_at(note, 0, details).bytes;
-    base::close_file(note);
-  }
-  return unchecked_failure_message({details.begin(), details.begin() + size}) +
+  return unchecked_failure_message(base::read_note(path)) +
          "; this warning ends after a day, or when you delete " + path;
 }
 
