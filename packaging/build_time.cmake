@@ -13,6 +13,7 @@ option(DQLITE_QUICK_BUILD "Compile the directories that have little effect on sp
 # included. tests/bench/counts.py notices if a commit becomes more expensive.
 set(DQLITE_COLD_DIRECTORIES
   extension extension/admin extension/archive extension/archive/store extension/client extension/http
+  extension/health extension/start extension/formation extension/import
   extension/node extension/process extension/sharing extension/sql
   raft/bootstrap raft/locks raft/membership raft/net raft/recovery raft/tls
   vfs/link vfs/options vfs/replica)

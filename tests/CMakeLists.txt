@@ -11,7 +11,7 @@ function(dqlite_tests module)
   if(DQLITE_SANITIZE STREQUAL "thread")
     # The tests of Raft's core, of the start plan and of files on simulated disks have a single thread, so there is nothing to check.
     list(FILTER sources EXCLUDE REGEX
-      "/(core/[a-z_]*_test|core/simulation|transcripts/[a-z_]*|log/log_crash_test|file/database_file_crash_test|node/start_plan_test)\\.cc$")
+      "/(core/[a-z_]*_test|core/simulation|transcripts/[a-z_]*|log/log_crash_test|file/database_file_crash_test|start/start_plan_test)\\.cc$")
   endif()
   if(sources)
     # The helpers are a library, because sources with options of their own are left out of unity builds.

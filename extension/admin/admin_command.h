@@ -13,8 +13,8 @@
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "codec/base/worker.h"
+#include "extension/health/node_condition.h"
 #include "extension/node/local_node.h"
-#include "extension/node/node_condition.h"
 
 namespace dqlite::extension {
 

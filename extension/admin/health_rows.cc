@@ -5,9 +5,9 @@
 
 #include "extension/admin/lock_commands.h"
 #include "extension/admin/table_rows.h"
-#include "extension/node/advisor.h"
+#include "extension/health/advisor.h"
+#include "extension/health/node_condition.h"
 #include "extension/node/json_text.h"
-#include "extension/node/node_condition.h"
 
 namespace dqlite::extension {
 namespace {

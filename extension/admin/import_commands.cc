@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "codec/command.h"
+#include "extension/health/health.h"
+#include "extension/import/pending_import.h"
 #include "extension/node/file_import.h"
-#include "extension/node/health.h"
-#include "extension/node/pending_import.h"
 
 namespace dqlite::extension {
 namespace {
@@ -55,7 +55,7 @@ Result<SqlRows> describe_import(LocalNode& node, const CommandCall&) {
   return one_value(node.first_files().progress().text());
 }
 
-// True if the leader may still be waiting for voters (extension/node/founding_gate.h).
+// True if the leader may still be waiting for voters (extension/formation/founding_gate.h).
 bool may_await_voters(const raft::NodeStatus& status, int64_t machines) {
   const auto voters = std::ranges::count(status.members, raft::MemberRole::kVoter,
                                          [](const auto& each) { return each.member.role; });

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "extension/client/host_connector.h"
-#include "extension/node/node_condition.h"
+#include "extension/health/node_condition.h"
 #include "raft/node.h"
 
 namespace dqlite::extension {

@@ -6,8 +6,8 @@
 #include "codec/fields.h"
 #include "extension/admin/node_commands.h"
 #include "extension/archive/utc_time.h"
-#include "extension/node/backoff.h"
 #include "extension/node/json_text.h"
+#include "extension/start/backoff.h"
 
 namespace dqlite::extension {
 namespace {

@@ -6,8 +6,8 @@
 
 #include "codec/base/clock.h"
 #include "codec/command.h"
+#include "extension/health/node_condition.h"
 #include "extension/node/local_node.h"
-#include "extension/node/node_condition.h"
 #include "vfs/commit/outcomes.h"
 
 namespace dqlite::extension {

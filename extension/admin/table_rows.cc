@@ -6,7 +6,7 @@
 #include <cstdio>
 
 #include "extension/archive/archiver.h"
-#include "extension/node/node_condition.h"
+#include "extension/health/node_condition.h"
 #include "raft/core/configuration.h"
 #include "vfs/replica/verification.h"
 

@@ -5,7 +5,7 @@
 
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
-#include "extension/node/advice.h"
+#include "extension/health/advice.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
 

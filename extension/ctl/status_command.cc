@@ -5,7 +5,7 @@
 
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
-#include "extension/node/advice.h"
+#include "extension/health/advice.h"
 
 namespace dqlite::ctl {
 namespace {

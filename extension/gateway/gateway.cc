@@ -16,7 +16,7 @@
 #include "extension/gateway/client_database.h"
 #include "extension/gateway/cluster_requests.h"
 #include "extension/gateway/database_dump.h"
-#include "extension/node/backoff.h"
+#include "extension/start/backoff.h"
 
 namespace dqlite::extension {
 namespace {

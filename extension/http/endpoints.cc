@@ -8,9 +8,9 @@
 #include "codec/base/utf8.h"
 #include "extension/admin/lock_commands.h"
 #include "extension/admin/table_rows.h"
+#include "extension/health/node_condition.h"
 #include "extension/http/reports.h"
 #include "extension/node/json_text.h"
-#include "extension/node/node_condition.h"
 #include "vfs/options/parameter_names.h"
 
 namespace dqlite::extension::http {

@@ -5,8 +5,8 @@
 #include <string>
 
 #include "codec/base/clock.h"
+#include "extension/health/health.h"
 #include "extension/http/message.h"
-#include "extension/node/health.h"
 #include "extension/node/local_node.h"
 #include "raft/node.h"
 

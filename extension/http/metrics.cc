@@ -6,9 +6,9 @@
 #include "codec/base/utf8.h"
 #include "extension/admin/table_rows.h"
 #include "extension/archive/archiver.h"
+#include "extension/health/node_condition.h"
 #include "extension/http/message.h"
 #include "extension/http/reports.h"
-#include "extension/node/node_condition.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::extension::http {

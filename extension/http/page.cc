@@ -5,8 +5,8 @@
 #include "codec/base/utf8.h"
 #include "extension/admin/table_rows.h"
 #include "extension/archive/archiver.h"
+#include "extension/health/node_condition.h"
 #include "extension/http/reports.h"
-#include "extension/node/node_condition.h"
 
 namespace dqlite::extension::http {
 namespace {

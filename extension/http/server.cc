@@ -14,7 +14,7 @@
 #include "codec/base/log_queue.h"
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
-#include "extension/node/backoff.h"
+#include "extension/start/backoff.h"
 #include "raft/net/address.h"
 #include "raft/net/listener.h"
 

@@ -14,11 +14,11 @@
 #include <vector>
 
 #include "codec/base/name_list.h"
-#include "extension/node/node_start.h"
-#include "extension/node/remembered_parameters.h"
-#include "extension/node/start_inspection.h"
 #include "extension/process/host_watcher.h"
 #include "extension/sharing/generation_file.h"
+#include "extension/start/node_start.h"
+#include "extension/start/remembered_parameters.h"
+#include "extension/start/start_inspection.h"
 #include "raft/log/directory_lock.h"
 #include "raft/net/address.h"
 #include "raft/net/listener.h"

@@ -1,4 +1,4 @@
-// Gives dqlite-run the plan for a start of the node of DQLITE_DATABASE (extension/node/start_plan.h), without changing a file
+// Gives dqlite-run the plan for a start of the node of DQLITE_DATABASE (extension/start/start_plan.h), without changing a file
 // or starting a node. No other machine is asked, except the archive's store.
 //
 // open_plan.cc is part of dqlite.so, which exports only its entry point. When that library is loaded into dqlite-run, it passes

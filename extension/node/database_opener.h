@@ -9,10 +9,10 @@
 #include <string>
 
 #include "codec/base/mutex.h"
-#include "extension/node/cluster_bootstrap.h"
+#include "extension/formation/cluster_bootstrap.h"
 #include "extension/node/deleted_files.h"
-#include "extension/node/start_plan.h"
 #include "extension/node/waiting_opens.h"
+#include "extension/start/start_plan.h"
 #include "vfs/sqlite/adopter.h"
 
 namespace dqlite::extension {

@@ -1,9 +1,9 @@
 #include "extension/node/file_import.h"
 
 #include "codec/command.h"
-#include "extension/node/backoff.h"
 #include "extension/node/database_opener.h"
 #include "extension/node/local_node.h"
+#include "extension/start/backoff.h"
 #include "vfs/os/mount_point.h"
 #include "vfs/sqlite/adopter.h"
 

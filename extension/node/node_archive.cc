@@ -6,8 +6,8 @@
 
 #include "codec/command.h"
 #include "extension/archive/store/variable_names.h"
-#include "extension/node/backoff.h"
-#include "extension/node/node_condition.h"
+#include "extension/health/node_condition.h"
+#include "extension/start/backoff.h"
 #include "vfs/options/environment.h"
 
 namespace dqlite::extension {

@@ -6,15 +6,12 @@
 #include <string>
 
 #include "extension/archive/archiver.h"
-#include "extension/node/descent_file.h"
-#include "extension/node/remembered_parameters.h"
 #include "extension/node/replicated_databases.h"
+#include "extension/start/descent_file.h"
+#include "extension/start/remembered_parameters.h"
 #include "raft/node.h"
 
 namespace dqlite::extension {
-
-// The name of `archive=` in extension/node/remembered_parameters.h.
-constexpr const char* kArchiveParameter = "archive";
 
 // Notes the location, and whether `key` and `keep` came from variables. Their values are not stored, so a later host must be
 // given them again. Otherwise it would write clear text, or delete history that is to be kept.

@@ -4,8 +4,8 @@
 
 #include "codec/command.h"
 #include "extension/archive/utc_time.h"
-#include "extension/node/node_condition.h"
-#include "extension/node/reserved_files.h"
+#include "extension/health/node_condition.h"
+#include "extension/import/reserved_files.h"
 
 namespace dqlite::extension {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
-#include "extension/node/cluster_bootstrap.h"
+#include "extension/formation/cluster_bootstrap.h"
 #include "raft/node.h"
 #include "vfs/commit/replicator.h"
 

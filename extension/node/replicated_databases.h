@@ -9,7 +9,7 @@
 #include <atomic>
 #include <memory>
 
-#include "extension/node/founding_gate.h"
+#include "extension/formation/founding_gate.h"
 #include "raft/state_machine.h"
 #include "vfs/replica/database_set.h"
 

@@ -1,6 +1,6 @@
 #include "extension/node/waiting_opens.h"
 
-#include "extension/node/backoff.h"
+#include "extension/start/backoff.h"
 
 namespace dqlite::extension {
 namespace {

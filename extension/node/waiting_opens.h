@@ -8,8 +8,8 @@
 #include <set>
 #include <string>
 
-#include "extension/node/existing_data.h"
-#include "extension/node/founding_gate.h"
+#include "extension/formation/founding_gate.h"
+#include "extension/import/existing_data.h"
 
 namespace dqlite::extension {
 

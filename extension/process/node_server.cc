@@ -10,7 +10,7 @@
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 #include "codec/base/worker.h"
-#include "extension/node/backoff.h"
+#include "extension/start/backoff.h"
 
 namespace dqlite::extension {
 namespace {

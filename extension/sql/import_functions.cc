@@ -32,7 +32,7 @@ constexpr std::chrono::seconds kLeaderReportDelay{8};
 
 using PrintLine = void (*)(const std::string&);
 
-// A guest asks for the progress while it waits. A host prints its own (extension/node/import_progress.h).
+// A guest asks for the progress while it waits. A host prints its own (extension/import/import_progress.h).
 Result<ImportReport> order_import(const std::string& directory, SqlRow arguments, PrintLine print,
                                   const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(directory));

@@ -8,7 +8,7 @@
 #include "extension/admin/table_rows.h"
 #include "extension/gateway/client_rights.h"
 #include "extension/gateway/failure.h"
-#include "extension/node/node_condition.h"
+#include "extension/health/node_condition.h"
 #include "extension/process/node_registry.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/ctl_functions.h"

@@ -18,7 +18,8 @@ FOLDERS = {
              "raft/membership", "raft/locks", "raft/bootstrap", "raft/node"),
     "vfs": ("vfs/os", "vfs/pages", "vfs/file", "vfs/lock", "vfs/database", "vfs/commit", "vfs/replica", "vfs/link", "vfs/access",
             "vfs/sharing", "vfs/options", "vfs/sqlite"),
-    "extension": ("extension/client", "extension/archive/store", "extension/archive", "extension/archive/history", "extension/node",
+    "extension": ("extension/client", "extension/archive/store", "extension/archive", "extension/archive/history",
+                  "extension/health", "extension/start", "extension/formation", "extension/import", "extension/node",
                   "extension/admin", "extension/gateway", "extension/http", "extension/sharing",
                   "extension/process", "extension/sql", "extension", "extension/launcher", "extension/ctl"),
 }

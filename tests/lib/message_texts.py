@@ -15,8 +15,8 @@ ALLOWED = {
     "codec/base/status.h": (1, "the protocols have no field for the reason"),
     # Suppression of repeated text
     "extension/admin/health_rows.cc": (1, "lists a problem once"),
-    "extension/node/health.cc": (1, "lists a problem once"),
-    "extension/node/node_condition.cc": (2, "appends a cause unless the message has it"),
+    "extension/health/health.cc": (1, "lists a problem once"),
+    "extension/health/node_condition.cc": (2, "appends a cause unless the message has it"),
     "extension/node/node_monitor.cc": (1, "logs a warning once, although its amounts change"),
     "raft/bootstrap/founding_client.cc": (3, "names an address once"),
     "raft/net/transport.cc": (1, "logs a repeated refusal less often"),

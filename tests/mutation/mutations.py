@@ -637,13 +637,13 @@ mutation("a read-only key may write", "extension/gateway/client_database.cc", "s
          process_test="test_a_client_key_has_only_its_rights")
 
 # --- extension: founding a cluster, and deleting data ---
-mutation("a new cluster commits before its voters have joined", "extension/node/founding_gate.cc",
+mutation("a new cluster commits before its voters have joined", "extension/formation/founding_gate.cc",
          "if (held_term_ == 0 || required_voters() > 1) return;", "if (held_term_ == 0) return;",
          process_test="test_after_an_adoption_no_process_commits_before_all_vote")
-mutation("an empty cluster is founded beside an archive with data", "extension/node/start_plan.cc",
+mutation("an empty cluster is founded beside an archive with data", "extension/start/start_plan.cc",
          "return *has_data ? plan_beside_data()", "return *has_data && !plan_.restore.at.empty() ? plan_beside_data()",
          process_test="test_no_way_of_founding_creates_an_empty_cluster")
-mutation("a restore is undone after a later start has committed", "extension/node/provisional_restore.cc",
+mutation("a restore is undone after a later start has committed", "extension/start/provisional_restore.cc",
          "record.boot_counter == identity.boot_counter", "record.boot_counter <= identity.boot_counter",
          process_test="test_a_restore_is_not_undone_after_another_start_even_if_that_left_its_marker")
 mutation("deleting a member's directory drops its databases in the cluster", "extension/node/deleted_files.cc",
@@ -665,13 +665,13 @@ mutation("a machine without the file chooses between different files", FOUNDING,
 mutation("a cluster is founded before the checksums are known", FOUNDING, ": comparison_.unfinished;", ': "";', sim_group="FoundingSimulation")
 mutation("a cluster is founded although an opened file differs", FOUNDING, "comparison_.differing.contains(name)", "false",
          sim_group="FoundingSimulation")
-mutation("different files are adopted at their first use", "extension/node/reserved_files.cc", "if (comparison.conflict.empty()) return true;",
+mutation("different files are adopted at their first use", "extension/import/reserved_files.cc", "if (comparison.conflict.empty()) return true;",
          "if (!machines.empty()) return true;", process_test="test_size_does_not_decide_between_unselected_files")
-mutation("reserved names are forgotten with the process", "extension/node/reservations.cc", "  holders_ = std::move(*stored);\n", "",
+mutation("reserved names are forgotten with the process", "extension/import/reservations.cc", "  holders_ = std::move(*stored);\n", "",
          process_test="test_a_name_stays_reserved_while_its_machine_is_down")
 
 # --- the plan of a start ---
-PLAN = "extension/node/start_plan.cc"
+PLAN = "extension/start/start_plan.cc"
 mutation("a store that does not answer counts as empty", PLAN, "return refuse_unanswered(has_data.status());", "return plan_beside_empty_archive();")
 mutation("an unfinished restore ends with an empty cluster", PLAN, '!= "latest" || plan_.continues_restore)', '!= "latest")')
 mutation("a restore under another file name is silent", PLAN, "if (std::ranges::count(names, wanted) != 0)", "if (!names.empty())")

@@ -1,0 +1,113 @@
+// Tells the consensus about the plain files that this machine had before its cluster, and runs the thread that surveys them
+// (data_survey.h) and adopts them on request (reserved_files.h).
+//
+// The thread has work only while the node starts or joins, or names are reserved. Any thread, unless raft::LocalData says otherwise.
+#pragma once
+
+#include <functional>
+#include <optional>
+
+#include "codec/base/worker.h"
+#include "extension/formation/founding_gate.h"
+#include "extension/import/data_survey.h"
+#include "extension/import/holder_notices.h"
+#include "extension/import/reserved_files.h"
+#include "raft/bootstrap/local_data.h"
+#include "vfs/sqlite/adopter.h"
+
+namespace dqlite::extension {
+
+class ExistingData : public raft::LocalData {
+ public:
+  struct Parts {
+    raft::Node* node = nullptr;
+    vfs::Adopter* adopter = nullptr;
+    int timeout_ms = 0;
+    bool may_call_sqlite = false;  // true if a thread of the node may
+  };
+
+  // The references must outlive this object.
+  ExistingData(vfs::DatabaseSet& databases, FoundingGate& gate);
+  ~ExistingData() override { stop(); }
+
+  // Called before the consensus is opened.
+  Status load() { return reservations_.load(); }
+  // With `awaits_open`, the node neither founds nor joins before `note_open`, because the open selects a file.
+  void begin(const Parts& parts, bool awaits_open);
+  void note_open(const vfs::OpenRequest& request);
+  // Keeps the members from using the database as an empty one if this node fails during its adoption. Blocks on the cluster.
+  void reserve_for_adoption(const std::string& name);
+  // A node that is asked to restore comes before machines without selected files, because only the founder restores.
+  void set_restores(bool restores) { survey_.set_restores(restores); }
+  // Waits for the thread. Called after the consensus has stopped.
+  void stop();
+
+  // Ends a member's wait for the files of machines that have never joined. Returns true if there were any.
+  bool release_missing_machines();
+  // True if the cluster has refused this node because of its directory (guessed_directory.h).
+  [[nodiscard]] bool was_refused() const { return was_refused_; }
+  // True if another new machine has a file with the name of a selected one, so that a user may have to choose.
+  [[nodiscard]] bool has_shared_names() const { return has_shared_names_; }
+  // True if several new machines have this name, and their files are neither chosen nor known to be equal.
+  [[nodiscard]] bool is_undecided(const std::string& name);
+  [[nodiscard]] Reservations& reserved_names() { return reservations_; }
+  [[nodiscard]] ReservedFiles& reserved_files() { return reserved_files_; }
+
+  raft::SharedSummary summary() override;
+  void note_comparison(const raft::DataComparison& comparison) override;
+  std::optional<Bytes> introduction(bool was_left_out) override;
+  void not_admitted() override { was_refused_ = true; }
+  Status admit(ByteView introduced) override;
+  SharedBytes reservations() override { return reservations_.encode(); }
+  Status reserve(const std::vector<raft::MachineData>& machines) override;
+  Status receive_reservations(const SharedBytes& encoded) override;
+
+ private:
+  struct Introduction;
+
+  [[nodiscard]] std::optional<Bytes> known_guess();
+  [[nodiscard]] bool is_search_incomplete();
+  void report_unreadable_directory();
+  bool add_files(Introduction& own);
+  Status compare_files(const Introduction& other);
+  Status admit_files(const Introduction& other);
+  void contest_name(const std::string& name);
+  void wake();
+  [[nodiscard]] Parts known_parts();
+  Deadline work();
+  Deadline survey(const Parts& parts);
+  void reserve_own_files(const raft::NodeStatus& status);
+  void update_reservations(raft::Node& node);
+  void expect_announcement();
+  void announce_own_files(const raft::NodeStatus& status);
+  void list_remaining_files(const raft::NodeStatus& status);
+
+  vfs::DatabaseSet& databases_;
+  FoundingGate& gate_;
+  DataSurvey survey_;
+  DataSurvey remaining_;  // of a member, because the join has cancelled `survey_`
+  Reservations reservations_;
+  HolderNotices notices_{reservations_};
+  ReservedFiles reserved_files_;
+  std::atomic<bool> was_refused_{false};
+  std::atomic<bool> has_shared_names_{false};
+  std::atomic<bool> is_summary_wanted_{false};
+  // True on a founder without a list from the first request to join until it has reserved its own files.
+  std::atomic<bool> must_reserve_own_{false};
+  std::atomic<bool> are_reservations_complete_{false};
+  std::atomic<bool> must_announce_{false};
+  Deadline next_update_{};                       // these five belong to the thread
+  std::pair<raft::Index, uint64_t> updated_at_;  // the applied index, and the version of the reservations
+  Deadline next_listing_{};
+  size_t databases_at_listing_ = 0;
+  std::string reported_failure_;
+
+  Mutex mutex_;
+  Parts parts_ DQLITE_GUARDED_BY(mutex_);
+  std::set<std::string> undecided_ DQLITE_GUARDED_BY(mutex_);
+  std::optional<Bytes> guess_
+      DQLITE_GUARDED_BY(mutex_);  // see guessed_directory.h; unset before the first open
+  base::Worker worker_{"dqlite-existing", [this] { return work(); }};
+};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,290 @@
+#include "extension/import/first_files.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "codec/base/log_queue.h"
+#include "codec/command.h"
+#include "codec/fields.h"
+#include "extension/formation/cluster_bootstrap.h"
+#include "raft/log/node_files.h"
+#include "raft/recovery/member_files.h"
+#include "vfs/os/mount_point.h"
+#include "vfs/sqlite/adopter.h"
+
+namespace dqlite::extension {
+namespace {
+
+using raft::node_files::kFirstFiles;
+
+struct FirstFileList {
+  std::string cluster{};
+  std::vector<std::string> names{};
+  static void fields(auto& m, auto& each) { each(m.cluster, m.names); }
+};
+
+// True if the Raft log has only its first entry. An older version, which ignores the list, may have run the node since.
+bool has_never_run(const std::string& node_directory, const raft::Identity& identity, raft::Index start) {
+  raft::NodeOptions options;
+  options.directory = node_directory;
+  const Result<raft::OfflineLog> log = raft::read_offline_log(
+      raft::posix_disk(), options, identity, [](const raft::Entry&) { return Status::ok(); });
+  return log.is_ok() && log->last.index == start + 1;
+}
+
+std::vector<vfs::FileInfo> version_of_file(vfs::Files& files, const std::string& path) {
+  std::vector<vfs::FileInfo> version;
+  for (const char* suffix : {"", "-wal"}) {
+    if (const Result<vfs::FileInfo> info = files.path_info(path + suffix); info.is_ok())
+      version.push_back(*info);
+  }
+  return version;
+}
+
+bool has_hard_links(const std::string& path) {
+  struct stat found {};
+  return ::stat(path.c_str(), &found) == 0 && found.st_nlink > 1;
+}
+
+// The refusals of FoundingRestore are worded for a node without files.
+Status with_advice_for_files(const Status& refusal) {
+  return {refusal.code(),
+          refusal.message() + "; with restore=none, the cluster begins with this node's existing files"};
+}
+
+}  // namespace
+
+FirstFiles::FirstFiles(vfs::DatabaseSet& databases, raft::FirstState& restore)
+    : databases_(databases),
+      restore_(restore),
+      progress_(vfs::is_import_ordered(databases.paths().directory)),
+      must_offer_all_(vfs::is_import_ordered(databases.paths().directory)) {}
+
+// Without a valid list the remaining files stay plain, and are adopted through the Raft log.
+Status FirstFiles::begin(const raft::Identity& identity) {
+  const std::string& node_directory = databases_.paths().node_directory;
+  if (base::inode_at(node_directory + "/" + kFirstFiles.name) == 0) return Status::ok();
+
+  DQLITE_TRY_VALUE(const std::optional<FirstFileList> list,
+                   raft::read_node_file<FirstFileList>(raft::posix_disk(), node_directory, kFirstFiles));
+  const bool is_own =
+      list.has_value() && identity.node_id != 0 && list->cluster == identity.cluster_id.text();
+  if (is_own && has_never_run(node_directory, identity, list->names.size())) return adopt_all(list->names);
+  return raft::remove_node_file(raft::posix_disk(), node_directory, kFirstFiles);
+}
+
+// --- offers ---
+
+bool FirstFiles::has_cluster() {
+  const vfs::NodeState state = databases_.replicator().node_state();
+  return state != vfs::NodeState::kNew && state != vfs::NodeState::kJoining;
+}
+
+void FirstFiles::offer_for(const vfs::OpenRequest& request) {
+  if (has_cluster() || request.is_read_only) return;
+
+  const std::string& directory = databases_.paths().directory;
+  const std::string& name = request.path.name;
+  const bool is_joining =
+      request.parameters.join || databases_.replicator().node_state() == vfs::NodeState::kJoining;
+  vfs::Selection selection{directory};
+  if (must_offer_all_.exchange(false)) selection = vfs::selection_of(directory, name);
+  if (is_joining && name != vfs::kNodeOnly) selection.names.insert(name);
+  offer(vfs::find_unreplicated_files(selection), request.may_call_sqlite);
+}
+
+void FirstFiles::offer(const std::vector<vfs::UnreplicatedFile>& files, bool may_call_sqlite,
+                       const Cancel& is_cancelled) {
+  if (files.empty()) return;
+
+  const MutexLock working(working_);
+  is_offering_ = true;
+  struct Offering {
+    ~Offering() { flag = false; }
+    std::atomic<bool>& flag;
+  } const offering{is_offering_};
+
+  size_t done = 0;
+  for (const vfs::UnreplicatedFile& file : files) {
+    if (has_cluster() || is_cancelled_ || is_cancelled()) return;
+    progress_.set("checked", done++, files.size());
+    // The Raft log makes a copy, which two names of one file need, and which gives a candidate its name.
+    const bool needs_copy =
+        has_hard_links(file.path) || file.path != databases_.paths().directory + "/" + file.name;
+    if (!needs_copy) offer_one(file, may_call_sqlite);
+  }
+}
+
+void FirstFiles::offer_one(const vfs::UnreplicatedFile& file, bool may_call_sqlite) {
+  const std::vector<vfs::FileInfo> version = version_of_file(databases_.files(), file.path);
+  {
+    const MutexLock lock(mutex_);
+    const auto known = offers_.find(file.name);
+    const bool is_unchanged = known != offers_.end() && known->second.version == version;
+    if (is_unchanged && failure_class(known->second.outcome.code()) != FailureClass::kTemporary) return;
+  }
+
+  Status outcome = check(file, may_call_sqlite);
+  Offer offer{version_of_file(databases_.files(), file.path), std::move(outcome)};
+  const MutexLock lock(mutex_);
+  offers_[file.name] = std::move(offer);
+}
+
+Status FirstFiles::check(const vfs::UnreplicatedFile& file, bool may_call_sqlite) {
+  if (!codec::is_database_name(file.name))
+    return {Code::kRefused, std::string("invalid name: ") + codec::kDatabaseNameRule};
+  DQLITE_TRY(vfs::check_not_mounted(file.path));
+
+  // Keeps a snapshot from replacing the file meanwhile, if the node joins.
+  const MutexLock applying(databases_.applier().applying());
+  if (const vfs::SharedDatabase known = databases_.find_name(file.name)) {
+    if (known->id() != 0) return Status::ok();
+    known->close_unrecorded();
+  }
+
+  vfs::OpenRequest request;
+  request.may_call_sqlite = may_call_sqlite;
+  return vfs::open_sound_file(databases_, request, file.name).status();
+}
+
+Status FirstFiles::refusal_of(const std::string& name) {
+  const MutexLock lock(mutex_);
+  const auto known = offers_.find(name);
+  return known == offers_.end() ? Status::ok() : known->second.outcome;
+}
+
+bool FirstFiles::has_offers() {
+  const MutexLock lock(mutex_);
+  return !offers_.empty();
+}
+
+std::vector<std::string> FirstFiles::accepted_names() {
+  std::vector<std::string> names;
+  const MutexLock lock(mutex_);
+  for (const auto& [name, offer] : offers_) {
+    if (offer.outcome.is_ok()) names.push_back(name);
+  }
+  return names;
+}
+
+// --- a cluster of one ---
+
+Status FirstFiles::found(ClusterBootstrap& bootstrap, int timeout_ms) {
+  if (accepted_names().empty()) return Status::ok();
+
+  const std::chrono::milliseconds timeout(timeout_ms);
+  Status founded = bootstrap.found(Clock::now() + timeout);
+  if (!founded.is_ok() && bootstrap.restore().hides_databases()) return with_advice_for_files(founded);
+  if (founded.code() != Code::kTimeout) return founded;
+
+  // Waits for the installation.
+  working_.lock();
+  working_.unlock();
+  return bootstrap.found(Clock::now() + timeout);
+}
+
+// A single file needs no list: its record is written first, and a start that finds a record completes the founding.
+Result<bool> FirstFiles::found_for(const vfs::OpenRequest& request, ClusterBootstrap& bootstrap,
+                                   int timeout_ms) {
+  if (has_cluster()) return false;
+
+  const auto found_with = [&](vfs::Database& database) {
+    return bootstrap.adopt(database, Clock::now() + std::chrono::milliseconds(timeout_ms));
+  };
+  {
+    const MutexLock working(working_);
+    const bool is_new = databases_.replicator().node_state() == vfs::NodeState::kNew;
+    if (!is_new || request.is_import) return false;
+    if (request.parameters.join || accepted_names().empty())
+      return vfs::found_with_file(databases_, request, found_with);
+  }
+
+  DQLITE_TRY(found(bootstrap, timeout_ms));
+  return false;
+}
+
+// --- the first state ---
+
+Result<raft::Index> FirstFiles::poll() {
+  if (is_offering_) return Status(Code::kBusy, "this node is checking its existing databases");
+  if (is_cancelled_) return Status(Code::kRefused, "cannot create a cluster: the node is stopping");
+
+  const Result<raft::Index> polled = restore_.poll();
+  if (polled.status().code() == Code::kNotLeader && has_offers())
+    return with_advice_for_files(polled.status());
+  DQLITE_TRY_VALUE(const raft::Index restored, polled);
+  std::vector<std::string> names;
+  if (restored == 0) names = accepted_names();
+  if (is_excluded_) std::erase_if(names, is_excluded_);
+
+  const MutexLock lock(mutex_);
+  chosen_ = std::move(names);
+  return restored + chosen_.size();
+}
+
+std::vector<std::string> FirstFiles::chosen_names() {
+  const MutexLock lock(mutex_);
+  return chosen_;
+}
+
+uint32_t FirstFiles::feature_level() {
+  if (std::ranges::any_of(chosen_names(), codec::is_in_subdirectory))
+    return raft::kFeatureLevelSubdirectories;
+  return restore_.feature_level();
+}
+
+Status FirstFiles::prepare(const raft::ClusterId& cluster) {
+  const FirstFileList list{cluster.text(), chosen_names()};
+  if (list.names.empty()) return restore_.prepare(cluster);
+  return raft::write_node_file(raft::posix_disk(), databases_.paths().node_directory, kFirstFiles,
+                               write_fields(list));
+}
+
+Status FirstFiles::install() {
+  const std::vector<std::string> names = chosen_names();
+  return names.empty() ? restore_.install() : adopt_all(names);
+}
+
+Status FirstFiles::adopt_all(const std::vector<std::string>& names) {
+  const MutexLock working(working_);
+  const vfs::NodePaths& paths = databases_.paths();
+  if (std::ranges::any_of(names, codec::is_in_subdirectory))
+    DQLITE_TRY(vfs::mark_subdirectories(databases_.files(), paths.directory, true));
+
+  for (size_t i = 0; i < names.size(); i++) {
+    if (is_cancelled_)
+      return {Code::kRefused, "the import was interrupted; the next start of this node continues it"};
+    progress_.set("imported", i, names.size());
+
+    const Status adopted = adopt(names[i], i + 1).in("cannot adopt " + names[i]);
+    // After a failed write, only a start can tell whether the file has a record.
+    if (adopted.code() == Code::kFull || adopted.code() == Code::kIo)
+      return {adopted.code(), adopted.message() + "; the next start of this node continues with that file"};
+    if (!adopted.is_ok()) base::queue_log(adopted.message());
+  }
+
+  databases_.applier().installed({names.size(), 1});
+  return raft::remove_node_file(raft::posix_disk(), paths.node_directory, kFirstFiles);
+}
+
+Status FirstFiles::adopt(const std::string& name, uint64_t id) {
+  if (const vfs::SharedDatabase known = databases_.find_name(name)) {
+    if (known->id() != 0) return Status::ok();
+    known->close_unrecorded();
+  }
+  if (!vfs::is_occupied(databases_.files(), databases_.paths().directory + "/" + name))
+    return {Code::kNotFound, "the file is missing or empty"};
+
+  const Result<vfs::SharedDatabase> database = databases_.open_database(name, false);
+  Status adopted = database.is_ok() ? databases_.adopt(name, id) : database.status();
+  const bool has_failed_write = database.is_ok() && !(*database)->versions().file().failure().is_ok();
+  if (database.is_ok()) (*database)->close_unrecorded();
+
+  // A file that cannot be read must not stop the other files.
+  if (adopted.code() == Code::kIo && !has_failed_write) return {Code::kRefused, adopted.message()};
+  return adopted;
+}
+
+}  // namespace dqlite::extension

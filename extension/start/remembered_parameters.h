@@ -1,0 +1,131 @@
+// The URI parameters that a node remembers beside those in its identity, whose format takes no more fields, and what
+// they mean: its addresses and its encryption.
+//
+// `dqlite-node/parameters` is a text file with a line `name=value` for each, in the order of the names. Unknown
+// names are kept, and an older version ignores the file. The line for `tls` is always there:
+//
+//   advertise=db1.example:9001
+//   advertised_for=db1.example:9001 0.0.0.0:9001
+//   tls=off
+//
+// That file has no checksum, so the same text is also the body of the mirrored file `settings`
+// (raft/log/checked_file.h), which counts if the two differ. But older versions change only `parameters`, so a
+// well-formed `parameters` counts if such a version has run the node last.
+//
+// Only the holder of the directory's lock may write. `read`, `repair` and `save` block on the disk.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "codec/base/mutex.h"
+#include "codec/base/status.h"
+#include "raft/log/identity.h"
+#include "raft/tls/keyring.h"
+#include "vfs/options/open_request.h"
+
+namespace dqlite::extension {
+
+// The name under which `archive=` is remembered.
+constexpr const char* kArchiveParameter = "archive";
+
+class RememberedParameters {
+ public:
+  static constexpr const char* kTls = "tls";
+  static constexpr const char* kNoTls = "off";
+
+  // A directory without the files remembers nothing. kCorrupt: none of them is valid.
+  static Result<RememberedParameters> read(const std::string& node_directory);
+
+  // Rewrites the files if `read` found them to differ. Called before `set`. A failure is logged, and the next start retries.
+  void repair(raft::IdentityFile& identity) const;
+
+  // Empty if there is none.
+  [[nodiscard]] std::string value(const std::string& name) const;
+  // An empty value is forgotten. No value may have a line break.
+  void set(const std::string& name, const std::string& value);
+  // Replaces the files durably, if anything was changed.
+  [[nodiscard]] Status save() const;
+
+ private:
+  [[nodiscard]] Status store() const;
+
+  std::string node_directory_;
+  std::map<std::string, std::string> values_;
+  bool is_changed_ = false;
+  bool needs_repair_ = false;
+  bool is_text_damaged_ = false;
+};
+
+// Returns the `file_delay` that a node remembers, or the default.
+int remembered_file_delay_ms(const RememberedParameters& remembered);
+// Returns why `file_delay` has no effect on a node that runs with `running_ms`, or an empty text.
+std::string file_delay_mismatch(const vfs::OpenParameters& parameters, int running_ms);
+
+// Changes remembered values while the node runs. Any thread; blocks on the disk.
+class ParameterWriter {
+ public:
+  explicit ParameterWriter(std::string node_directory) : node_directory_(std::move(node_directory)) {}
+
+  Status store(const std::string& name, const std::string& value);
+
+ private:
+  const std::string node_directory_;
+  Mutex mutex_;  // guards the files
+};
+
+// What a node is called by others: `advertise=`, `url=` and `http=`, from its URI or its directory.
+//
+// Called at the start of a node. Blocks as the resolver does.
+struct NodeAddresses {
+  std::string advertise;  // as raft::NodeOptions takes it
+  bool is_guessed = false;
+  std::string url;
+  std::string http_port;  // the address of a port for HTTP alone, or empty
+  bool http_at_listen = true;
+};
+
+// Checks the form of all addresses in a URI.
+Status check_addresses(const vfs::OpenParameters& parameters);
+// Returns the complete `listen=` of checked parameters, or `otherwise`.
+std::string listen_address(const vfs::OpenParameters& parameters, const std::string& otherwise);
+// Returns the addresses of a node with checked parameters, and brings `remembered` up to date. `listened`: the
+// address at which it listened before, or empty.
+Result<NodeAddresses> choose_addresses(const vfs::OpenParameters& parameters, const std::string& listened,
+                                       RememberedParameters& remembered);
+
+// The encryption of one node: what `tls=` and `plaintext=` in its URIs mean, what its directory remembers of
+// them, and what its status says.
+//
+// A node never goes back to plain text by accident: one that remembers a key and cannot read it does not
+// start. The first two calls belong to the node's start, and block on the disk; then any thread may call the
+// others.
+class NodeSecurity {
+ public:
+  // Reads the key that the URI names. Called before anything is made in the node's directory.
+  Status take_from_uri(const vfs::OpenParameters& parameters);
+  // Reads the remembered key or, if the URI has `tls=`, puts that into `remembered`.
+  Status reconcile(RememberedParameters& remembered);
+
+  [[nodiscard]] const raft::tls::Security& settings() const { return security_; }
+  // Empty without encryption.
+  [[nodiscard]] std::string path() const { return security_.keyring ? security_.keyring->path() : ""; }
+  // True if a further open with these parameters asks for the encryption that the node has.
+  [[nodiscard]] bool fits(const vfs::OpenParameters& parameters) const;
+
+  // The value of `encryption` in dqlite_status. `address`: where the node listens, or empty.
+  [[nodiscard]] std::string description(const std::string& address) const;
+  // These two are empty without encryption.
+  [[nodiscard]] std::string fingerprint() const;
+  [[nodiscard]] std::string warning() const;
+  // Returns the part of `warning` which says that the certificate has expired; else empty.
+  [[nodiscard]] std::string expiry() const;
+
+ private:
+  Status open_keyring(const std::string& path);
+
+  raft::tls::Security security_;
+  bool is_in_uri_ = false;
+};
+
+}  // namespace dqlite::extension
