@@ -70,6 +70,8 @@ struct NodeOptions {
   std::function<uint64_t()> log_leaves_free{};
   // Asked before the log's prefix is dropped, on the reader thread. Whoever moves the hold calls `durable_point_moved`.
   std::function<LogHold()> log_hold{};
+  // True if no earlier process has used the identity's join target, so that a refusal may make the node new again.
+  bool is_first_join = false;
   // Asked before this node founds a cluster (raft/recovery/first_state.h). Null: the cluster begins empty.
   FirstState* first_state = nullptr;
   // Tells of existing files (raft/bootstrap/local_data.h). Null: there are none.

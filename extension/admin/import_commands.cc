@@ -55,7 +55,7 @@ Result<SqlRows> describe_import(LocalNode& node, const CommandCall&) {
   return one_value(node.first_files().progress().text());
 }
 
-// True if the leader may still be waiting for voters (extension/formation/founding_gate.h).
+// True if the leader may still be waiting for voters (extension/formation/formation.h).
 bool may_await_voters(const raft::NodeStatus& status, int64_t machines) {
   const auto voters = std::ranges::count(status.members, raft::MemberRole::kVoter,
                                          [](const auto& each) { return each.member.role; });
@@ -71,7 +71,8 @@ Result<SqlRows> describe_start_obstacle(LocalNode& node, const CommandCall& call
     return one_value(facts.status.warning);
 
   const auto* was_member = value_at<int64_t>(call.arguments, 1);
-  if (was_member != nullptr && *was_member == 1 && !node.cluster_bootstrap().gate().is_closed())
+  if (was_member != nullptr && *was_member == 1 &&
+      node.formation().admit(FormationDriver::Kind::kCommit).cause.is_ok())
     return SqlRows{};
 
   if (node.consensus().is_spare()) return SqlRows{};

@@ -46,7 +46,7 @@ Result<SqlRows> find_route(LocalNode& node, const CommandCall&) {
 
 Result<SqlRows> found_for_first_write(LocalNode& node, const CommandCall& call) {
   if (node.consensus().node_state() == raft::NodeState::kNew) {
-    DQLITE_TRY(node.cluster_bootstrap().found(call.deadline()));
+    DQLITE_TRY(node.formation().found(call.deadline()));
   }
   return find_route(node, call);
 }

@@ -22,10 +22,8 @@ constexpr std::chrono::milliseconds kLockListTimeout{500};
 
 // No program will make the first write, because it starts only when it has the lock.
 Status become_member(LocalNode& node, Deadline deadline) {
-  raft::Node& consensus = node.consensus();
-  if (consensus.node_state() == raft::NodeState::kNew && !node.is_meant_to_join() && !node.is_standby())
-    return node.cluster_bootstrap().found(deadline);
-  if (consensus.node_state() > raft::NodeState::kJoining) return Status::ok();
+  if (node.consensus().node_state() > raft::NodeState::kJoining) return Status::ok();
+  if (!node.is_standby()) return node.formation().found(deadline);
   return {Code::kNoQuorum, assess_health(node.health_facts()).summary};
 }
 

@@ -31,22 +31,14 @@ Result<SqlRows> join_cluster(LocalNode& node, const CommandCall& call) {
                   "invalid argument to dqlite_join(): expected the address of a member as text, as in "
                   "dqlite_join('db1.example:9001')");
   }
-  DQLITE_TRY(node.cluster_bootstrap().join(*address, call.deadline()));
+  DQLITE_TRY(node.formation().join(*address, call.deadline()));
   return one_value(node.consensus().status().leader_address);
 }
 
 Result<SqlRows> found_without_missing(LocalNode& node, const CommandCall& call) {
-  DQLITE_TRY(node.opener().await_expected_join(call.timeout_ms));
-
-  // A choice between files leaves no machine out, so the first commit still waits for the voters.
-  const raft::NodeStatus status = node.consensus().status();
-  if (status.node_state == raft::NodeState::kJoining && !status.lacks_founders &&
-      node.existing_data().has_shared_names()) {
-    DQLITE_TRY(node.consensus().found_without_missing(call.deadline()));
-    return one_value(node.consensus().status().leader_address);
-  }
-
-  const Status founded = node.cluster_bootstrap().found_without_missing(call.deadline());
+  const Status founded = node.formation().run(
+      {.kind = FormationDriver::Kind::kForce, .has_shared_names = node.existing_data().has_shared_names()},
+      call.deadline());
   if (founded.code() != Code::kRefused) DQLITE_TRY(founded);
 
   // A member of a running cluster may still wait for the files of a machine that has never joined, or else for a choice.

@@ -94,8 +94,7 @@ Failure ClusterRequests::add(const ClientRequest& request) {
   const std::string address(request.text);
   const raft::NodeStatus status = node_.consensus().status();
   if (status.node_state == raft::NodeState::kNew || status.node_state == raft::NodeState::kJoining) {
-    if (Status joined = node_.cluster_bootstrap().join(address, node_.deadline()); !joined)
-      return failure_of(joined);
+    if (Status joined = node_.formation().join(address, node_.deadline()); !joined) return failure_of(joined);
     socket_.send(codec::encode_empty());
     return {};
   }

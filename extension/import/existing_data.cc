@@ -32,9 +32,9 @@ struct ExistingData::Introduction {
   static void fields(auto& m, auto& each) { each(m.guess, m.files, m.has_more_files, m.instance, m.address); }
 };
 
-ExistingData::ExistingData(vfs::DatabaseSet& databases, FoundingGate& gate)
+ExistingData::ExistingData(vfs::DatabaseSet& databases, FormationDriver& formation)
     : databases_(databases),
-      gate_(gate),
+      formation_(formation),
       survey_(databases.paths().directory,
               [this](const std::string& name) { return reserved_files_.is_replicated(name); }),
       remaining_(databases.paths().directory, {}),  // lookups would make all databases recent
@@ -55,13 +55,13 @@ void ExistingData::begin(const Parts& parts, bool awaits_open) {
   if (!reservations_.is_empty()) wake();
 }
 
-void ExistingData::note_open(const vfs::OpenRequest& request) {
+void ExistingData::note_open(const vfs::OpenRequest& request, bool may_begin) {
   if (databases_.replicator().node_state() > vfs::NodeState::kJoining) return contest_name(request.path.name);
   if (request.path.name != vfs::kNodeOnly) survey_.select(request.path.name);
 
   Bytes guess = describe_guess(request);
   const MutexLock lock(mutex_);
-  if (!guess_) guess_ = std::move(guess);
+  if (!guess_ && may_begin) guess_ = std::move(guess);
 }
 
 // A file that no list has covered must be compared with those of the holders, or one of theirs would replace it.
@@ -219,7 +219,7 @@ Status ExistingData::compare_files(const Introduction& other) {
 
 Status ExistingData::admit_files(const Introduction& other) {
   if (Status compared = compare_files(other); !compared.is_ok()) {
-    gate_.note_conflict();
+    formation_.note(formation::FilesDiffer());
     return compared;
   }
 
@@ -250,7 +250,7 @@ Status ExistingData::admit(ByteView introduced) {
     DQLITE_TRY(check_guess(other.guess, names));
   }
 
-  if (other.files.empty() || !gate_.is_forming()) return Status::ok();
+  if (other.files.empty() || !formation_.get(&Formation::is_forming)) return Status::ok();
   return admit_files(other);
 }
 

@@ -8,7 +8,7 @@
 #include <optional>
 
 #include "codec/base/worker.h"
-#include "extension/formation/founding_gate.h"
+#include "extension/formation/formation_driver.h"
 #include "extension/import/data_survey.h"
 #include "extension/import/holder_notices.h"
 #include "extension/import/reserved_files.h"
@@ -27,14 +27,14 @@ class ExistingData : public raft::LocalData {
   };
 
   // The references must outlive this object.
-  ExistingData(vfs::DatabaseSet& databases, FoundingGate& gate);
+  ExistingData(vfs::DatabaseSet& databases, FormationDriver& formation);
   ~ExistingData() override { stop(); }
 
   // Called before the consensus is opened.
   Status load() { return reservations_.load(); }
-  // With `awaits_open`, the node neither founds nor joins before `note_open`, because the open selects a file.
+  // With `awaits_open`, the node neither founds nor joins before `note_open` with `may_begin`, because that open selects a file.
   void begin(const Parts& parts, bool awaits_open);
-  void note_open(const vfs::OpenRequest& request);
+  void note_open(const vfs::OpenRequest& request, bool may_begin);
   // Keeps the members from using the database as an empty one if this node fails during its adoption. Blocks on the cluster.
   void reserve_for_adoption(const std::string& name);
   // A node that is asked to restore comes before machines without selected files, because only the founder restores.
@@ -83,7 +83,7 @@ class ExistingData : public raft::LocalData {
   void list_remaining_files(const raft::NodeStatus& status);
 
   vfs::DatabaseSet& databases_;
-  FoundingGate& gate_;
+  FormationDriver& formation_;
   DataSurvey survey_;
   DataSurvey remaining_;  // of a member, because the join has cancelled `survey_`
   Reservations reservations_;

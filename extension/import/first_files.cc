@@ -8,9 +8,9 @@
 #include "codec/base/log_queue.h"
 #include "codec/command.h"
 #include "codec/fields.h"
-#include "extension/formation/cluster_bootstrap.h"
 #include "raft/log/node_files.h"
 #include "raft/recovery/member_files.h"
+#include "vfs/os/launcher.h"
 #include "vfs/os/mount_point.h"
 #include "vfs/sqlite/adopter.h"
 
@@ -56,9 +56,9 @@ Status with_advice_for_files(const Status& refusal) {
 
 }  // namespace
 
-FirstFiles::FirstFiles(vfs::DatabaseSet& databases, raft::FirstState& restore)
+FirstFiles::FirstFiles(vfs::DatabaseSet& databases, FormationDriver& formation)
     : databases_(databases),
-      restore_(restore),
+      formation_(formation),
       progress_(vfs::is_import_ordered(databases.paths().directory)),
       must_offer_all_(vfs::is_import_ordered(databases.paths().directory)) {}
 
@@ -87,24 +87,26 @@ void FirstFiles::offer_for(const vfs::OpenRequest& request) {
 
   const std::string& directory = databases_.paths().directory;
   const std::string& name = request.path.name;
-  const bool is_joining =
-      request.parameters.join || databases_.replicator().node_state() == vfs::NodeState::kJoining;
-  vfs::Selection selection{directory};
-  if (must_offer_all_.exchange(false)) selection = vfs::selection_of(directory, name);
+  const bool is_joining = request.parameters.join || formation_.get(&Formation::is_to_join);
+  mutex_.lock();
+  const bool offers_all = std::exchange(must_offer_all_, false);
+  mutex_.unlock();
+
+  vfs::Selection selection = offers_all ? vfs::selection_of(directory, name) : vfs::Selection{directory};
   if (is_joining && name != vfs::kNodeOnly) selection.names.insert(name);
   offer(vfs::find_unreplicated_files(selection), request.may_call_sqlite);
 }
 
 void FirstFiles::offer(const std::vector<vfs::UnreplicatedFile>& files, bool may_call_sqlite,
-                       const Cancel& is_cancelled) {
+                       const Cancel& is_cancelled, bool is_alone) {
   if (files.empty()) return;
 
   const MutexLock working(working_);
-  is_offering_ = true;
+  formation_.note(formation::FilesChecked{false});
   struct Offering {
-    ~Offering() { flag = false; }
-    std::atomic<bool>& flag;
-  } const offering{is_offering_};
+    ~Offering() { driver.note(formation::FilesChecked{true}); }
+    FormationDriver& driver;
+  } const offering{formation_};
 
   size_t done = 0;
   for (const vfs::UnreplicatedFile& file : files) {
@@ -113,26 +115,27 @@ void FirstFiles::offer(const std::vector<vfs::UnreplicatedFile>& files, bool may
     // The Raft log makes a copy, which two names of one file need, and which gives a candidate its name.
     const bool needs_copy =
         has_hard_links(file.path) || file.path != databases_.paths().directory + "/" + file.name;
-    if (!needs_copy) offer_one(file, may_call_sqlite);
+    if (!needs_copy || is_alone) offer_one(file, may_call_sqlite, is_alone);
   }
 }
 
-void FirstFiles::offer_one(const vfs::UnreplicatedFile& file, bool may_call_sqlite) {
+void FirstFiles::offer_one(const vfs::UnreplicatedFile& file, bool may_call_sqlite, bool is_alone) {
   const std::vector<vfs::FileInfo> version = version_of_file(databases_.files(), file.path);
   {
     const MutexLock lock(mutex_);
     const auto known = offers_.find(file.name);
-    const bool is_unchanged = known != offers_.end() && known->second.version == version;
+    const bool is_unchanged =
+        !is_alone && known != offers_.end() && !known->second.is_alone && known->second.version == version;
     if (is_unchanged && failure_class(known->second.outcome.code()) != FailureClass::kTemporary) return;
   }
 
-  Status outcome = check(file, may_call_sqlite);
-  Offer offer{version_of_file(databases_.files(), file.path), std::move(outcome)};
+  Status outcome = check(file, may_call_sqlite, is_alone);
+  Offer offer{version_of_file(databases_.files(), file.path), std::move(outcome), is_alone};
   const MutexLock lock(mutex_);
   offers_[file.name] = std::move(offer);
 }
 
-Status FirstFiles::check(const vfs::UnreplicatedFile& file, bool may_call_sqlite) {
+Status FirstFiles::check(const vfs::UnreplicatedFile& file, bool may_call_sqlite, bool is_alone) {
   if (!codec::is_database_name(file.name))
     return {Code::kRefused, std::string("invalid name: ") + codec::kDatabaseNameRule};
   DQLITE_TRY(vfs::check_not_mounted(file.path));
@@ -144,9 +147,16 @@ Status FirstFiles::check(const vfs::UnreplicatedFile& file, bool may_call_sqlite
     known->close_unrecorded();
   }
 
-  vfs::OpenRequest request;
-  request.may_call_sqlite = may_call_sqlite;
-  return vfs::open_sound_file(databases_, request, file.name).status();
+  Status damage;
+  DQLITE_TRY(vfs::open_checked_file(databases_, file.name, may_call_sqlite, damage));
+  if (damage.is_ok() || !is_alone) return damage;
+
+  const std::string text = file.path + " is corrupt, and is replicated as it is: " + damage.message();
+  base::queue_log(text);
+  vfs::report_warning_to_launcher(text);
+  const MutexLock lock(mutex_);
+  warning_ = text;
+  return Status::ok();
 }
 
 Status FirstFiles::refusal_of(const std::string& name) {
@@ -171,47 +181,54 @@ std::vector<std::string> FirstFiles::accepted_names() {
 
 // --- a cluster of one ---
 
-Status FirstFiles::found(ClusterBootstrap& bootstrap, int timeout_ms) {
-  if (accepted_names().empty()) return Status::ok();
-
-  const std::chrono::milliseconds timeout(timeout_ms);
-  Status founded = bootstrap.found(Clock::now() + timeout);
-  if (!founded.is_ok() && bootstrap.restore().hides_databases()) return with_advice_for_files(founded);
-  if (founded.code() != Code::kTimeout) return founded;
-
-  // Waits for the installation.
-  working_.lock();
-  working_.unlock();
-  return bootstrap.found(Clock::now() + timeout);
+bool FirstFiles::is_importing() {
+  const MutexLock lock(mutex_);
+  return std::ranges::any_of(
+      offers_, [](const auto& each) { return each.second.outcome.is_ok() && !each.second.is_alone; });
 }
 
-// A single file needs no list: its record is written first, and a start that finds a record completes the founding.
-Result<bool> FirstFiles::found_for(const vfs::OpenRequest& request, ClusterBootstrap& bootstrap,
-                                   int timeout_ms) {
-  if (has_cluster()) return false;
+Status FirstFiles::found(int timeout_ms) {
+  if (accepted_names().empty()) return Status::ok();
 
-  const auto found_with = [&](vfs::Database& database) {
-    return bootstrap.adopt(database, Clock::now() + std::chrono::milliseconds(timeout_ms));
-  };
-  {
-    const MutexLock working(working_);
-    const bool is_new = databases_.replicator().node_state() == vfs::NodeState::kNew;
-    if (!is_new || request.is_import) return false;
-    if (request.parameters.join || accepted_names().empty())
-      return vfs::found_with_file(databases_, request, found_with);
+  formation::Request request{.kind = FormationDriver::Kind::kFound};
+  if (!is_importing()) request.file = StartFacts::File::kUnrecorded;
+
+  const std::chrono::milliseconds timeout(timeout_ms);
+  Status founded = formation_.run(request, Clock::now() + timeout);
+  if (founded.code() == Code::kTimeout) {
+    // Waits for the installation.
+    working_.lock();
+    working_.unlock();
+    return formation_.run(request, Clock::now() + timeout);
   }
 
-  DQLITE_TRY(found(bootstrap, timeout_ms));
-  return false;
+  const bool is_hidden =
+      formation_.admit(FormationDriver::Kind::kRead).kind != formation::Verdict::Kind::kProceed;
+  return !founded.is_ok() && is_hidden ? with_advice_for_files(founded) : founded;
+}
+
+Status FirstFiles::found_for(const vfs::OpenRequest& request, int timeout_ms) {
+  if (has_cluster() || request.is_import || formation_.get(&Formation::is_to_join)) return Status::ok();
+
+  // A name in a subdirectory must follow the entry that raises the feature level.
+  const std::string& name = request.path.name;
+  const std::string path = databases_.paths().directory + "/" + name;
+  if (!is_importing() && vfs::is_occupied(databases_.files(), path) && !codec::is_in_subdirectory(name)) {
+    offer({{.name = name, .path = path}}, request.may_call_sqlite, {}, true);
+    DQLITE_TRY(refusal_of(name).in("cannot adopt " + name));
+  }
+  return found(timeout_ms);
+}
+
+std::string FirstFiles::warning() {
+  const MutexLock lock(mutex_);
+  return warning_;
 }
 
 // --- the first state ---
 
 Result<raft::Index> FirstFiles::poll() {
-  if (is_offering_) return Status(Code::kBusy, "this node is checking its existing databases");
-  if (is_cancelled_) return Status(Code::kRefused, "cannot create a cluster: the node is stopping");
-
-  const Result<raft::Index> polled = restore_.poll();
+  const Result<raft::Index> polled = formation_.poll();
   if (polled.status().code() == Code::kNotLeader && has_offers())
     return with_advice_for_files(polled.status());
   DQLITE_TRY_VALUE(const raft::Index restored, polled);
@@ -232,19 +249,19 @@ std::vector<std::string> FirstFiles::chosen_names() {
 uint32_t FirstFiles::feature_level() {
   if (std::ranges::any_of(chosen_names(), codec::is_in_subdirectory))
     return raft::kFeatureLevelSubdirectories;
-  return restore_.feature_level();
+  return formation_.feature_level();
 }
 
 Status FirstFiles::prepare(const raft::ClusterId& cluster) {
   const FirstFileList list{cluster.text(), chosen_names()};
-  if (list.names.empty()) return restore_.prepare(cluster);
+  if (list.names.empty()) return formation_.prepare(cluster);
   return raft::write_node_file(raft::posix_disk(), databases_.paths().node_directory, kFirstFiles,
                                write_fields(list));
 }
 
 Status FirstFiles::install() {
   const std::vector<std::string> names = chosen_names();
-  return names.empty() ? restore_.install() : adopt_all(names);
+  return names.empty() ? formation_.install() : adopt_all(names);
 }
 
 Status FirstFiles::adopt_all(const std::vector<std::string>& names) {

@@ -19,6 +19,7 @@
 
 #include "codec/base/mutex.h"
 #include "codec/base/worker.h"
+#include "extension/formation/formation_driver.h"
 #include "extension/import/import_progress.h"
 #include "raft/log/identity.h"
 #include "raft/recovery/first_state.h"
@@ -28,12 +29,10 @@
 
 namespace dqlite::extension {
 
-class ClusterBootstrap;
-
 class FirstFiles : public raft::FirstState {
  public:
   // The references must outlive this object.
-  FirstFiles(vfs::DatabaseSet& databases, raft::FirstState& restore);
+  FirstFiles(vfs::DatabaseSet& databases, FormationDriver& formation);
 
   // Completes an interrupted installation. Called before the consensus is opened.
   Status begin(const raft::Identity& identity);
@@ -43,17 +42,19 @@ class FirstFiles : public raft::FirstState {
   }
   // Offers the file of an open with join=, or all selected files after --import. Does nothing on a member.
   void offer_for(const vfs::OpenRequest& request);
-  // A file that is unchanged since its last offer is not read again.
+  // A file that is unchanged since its last offer is not read again. `is_alone`: see Offer.
   void offer(const std::vector<vfs::UnreplicatedFile>& files, bool may_call_sqlite,
-             const Cancel& is_cancelled = {});
+             const Cancel& is_cancelled = {}, bool is_alone = false);
   // Returns why the file was refused when it was last offered; otherwise ok.
   [[nodiscard]] Status refusal_of(const std::string& name);
   // True if this process has offered a file, so the node began without a cluster.
   [[nodiscard]] bool has_offers();
   // Founds a cluster of one if any file was accepted. The timeout does not limit the installation.
-  Status found(ClusterBootstrap& bootstrap, int timeout_ms);
+  Status found(int timeout_ms);
   // See vfs::Adopter::Found.
-  Result<bool> found_for(const vfs::OpenRequest& request, ClusterBootstrap& bootstrap, int timeout_ms);
+  Status found_for(const vfs::OpenRequest& request, int timeout_ms);
+  // Returns the warning about a corrupt file that was adopted, or an empty text.
+  [[nodiscard]] std::string warning();
 
   Result<raft::Index> poll() override;
   uint32_t feature_level() override;
@@ -68,25 +69,30 @@ class FirstFiles : public raft::FirstState {
   struct Offer {
     std::vector<vfs::FileInfo> version;  // of the file and its -wal, after the check
     Status outcome;
+    // True if an open founds a cluster of one with the file. Plain SQLite would open it even if it is corrupt.
+    bool is_alone = false;
   };
 
   [[nodiscard]] bool has_cluster();
+  [[nodiscard]] bool is_importing();
   [[nodiscard]] std::vector<std::string> accepted_names();
   [[nodiscard]] std::vector<std::string> chosen_names();
-  void offer_one(const vfs::UnreplicatedFile& file, bool may_call_sqlite) DQLITE_REQUIRES(working_);
-  Status check(const vfs::UnreplicatedFile& file, bool may_call_sqlite) DQLITE_REQUIRES(working_);
+  void offer_one(const vfs::UnreplicatedFile& file, bool may_call_sqlite, bool is_alone)
+      DQLITE_REQUIRES(working_);
+  Status check(const vfs::UnreplicatedFile& file, bool may_call_sqlite, bool is_alone)
+      DQLITE_REQUIRES(working_);
   Status adopt_all(const std::vector<std::string>& names);
   Status adopt(const std::string& name, uint64_t id) DQLITE_REQUIRES(working_);
 
   vfs::DatabaseSet& databases_;
-  raft::FirstState& restore_;
+  FormationDriver& formation_;
   std::function<bool(const std::string&)> is_excluded_;
   ImportProgress progress_;
   std::atomic<bool> is_cancelled_{false};
-  std::atomic<bool> must_offer_all_;
-  std::atomic<bool> is_offering_{false};
   Mutex working_;  // held while files are checked or adopted; taken before LogApplier::applying
   Mutex mutex_;
+  bool must_offer_all_ DQLITE_GUARDED_BY(mutex_);
+  std::string warning_ DQLITE_GUARDED_BY(mutex_);
   std::map<std::string, Offer> offers_ DQLITE_GUARDED_BY(mutex_);
   std::vector<std::string> chosen_
       DQLITE_GUARDED_BY(mutex_);  // by the last poll; empty if the archive has the state

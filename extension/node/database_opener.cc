@@ -1,5 +1,6 @@
 #include "extension/node/database_opener.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "codec/base/log_queue.h"
@@ -15,24 +16,27 @@
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
+namespace {
 
-DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::string adoption_refusal,
-                               bool expects_join)
+// Must be shorter than the margin that a guest adds to the timeout of its open.
+constexpr std::chrono::milliseconds kWaitOfOneOpen{500};
+
+}  // namespace
+
+DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::string adoption_refusal)
     : node_(node),
       databases_(node.databases()),
       consensus_(node.consensus()),
-      bootstrap_(node.cluster_bootstrap()),
+      formation_(node.formation()),
       adoption_refusal_(std::move(adoption_refusal)),
       has_created_node_(plan.creates_node),
-      expects_join_(expects_join),
       restore_(plan.may_be_provisional ? Restore::kUnmarked : Restore::kFinal),
       adopter_(
           node.access(),
           [this](const vfs::OpenRequest& request) {
-            return node_.first_files().found_for(request, bootstrap_, node_.timeout_ms());
+            return node_.first_files().found_for(request, node_.timeout_ms());
           },
-          [this](const std::string& name) { node_.existing_data().reserve_for_adoption(name); }),
-      waiting_opens_(consensus_, bootstrap_.gate(), node.existing_data(), adopter_) {
+          [this](const std::string& name) { node_.existing_data().reserve_for_adoption(name); }) {
   if (databases_.on_delete() != vfs::OnDelete::kDrop) return;
 
   deleted_files_ = std::make_unique<DeletedFiles>(
@@ -46,32 +50,22 @@ void DatabaseOpener::stop() {
   if (deleted_files_) deleted_files_->stop();
 }
 
-Status DatabaseOpener::await_expected_join(int timeout_ms) {
-  const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
-  for (Backoff backoff; expects_join_ && consensus_.node_state() == raft::NodeState::kNew;) {
-    if (!backoff.pause(deadline))
-      return {Code::kTimeout,
-              "this node is starting and has not begun its join yet; retry, or raise the timeout"};
-  }
-  return Status::ok();
+Deadline DatabaseOpener::deadline_for(const vfs::OpenParameters& parameters) const {
+  const int timeout_ms = std::min(parameters.timeout_ms.value_or(node_.timeout_ms()), node_.timeout_ms());
+  return Clock::now() + std::chrono::milliseconds(timeout_ms);
 }
 
 Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
   const int timeout_ms = request.parameters.timeout_ms.value_or(node_.timeout_ms());
-  if (!request.parameters.join && request.path.name != vfs::kNodeOnly)
-    DQLITE_TRY(await_expected_join(timeout_ms));
-
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
   DQLITE_TRY(node_.file_survey().before_open(request.path.name));
-  DQLITE_TRY(maybe_restore(request));
-  DQLITE_TRY(check_empty_start(request));
-  node_.first_files().offer_for(request);
-  node_.existing_data().note_open(request);
+  if (consensus_.node_state() <= raft::NodeState::kJoining) DQLITE_TRY(prepare_new_node(request));
+  node_.existing_data().note_open(request, request.parameters.join || !node_.is_meant_to_join());
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
+
   DQLITE_TRY(make_restore_final());
   DQLITE_TRY(prepare_file(request.path.name));
-  DQLITE_TRY(
-      waiting_opens_.adopt(request, timeout_ms, [&] { return find_cluster(request.parameters, false); }));
+  DQLITE_TRY(adopt(request, timeout_ms));
   return vfs::open_on_node(databases_, request, create, timeout_ms, prepare);
 }
 
@@ -80,39 +74,71 @@ std::string DatabaseOpener::warning_about(const std::string& name) {
   return node_.existing_data().reserved_files().check(name).message();
 }
 
-Status DatabaseOpener::maybe_restore(const vfs::OpenRequest& request) {
-  if (consensus_.node_state() > raft::NodeState::kJoining) return Status::ok();
-  DQLITE_TRY(bootstrap_.restore().request(request));
-  node_.existing_data().set_restores(bootstrap_.restore().is_requested());
-  if (request.parameters.join || node_.is_meant_to_join()) return Status::ok();
-  DQLITE_TRY(bootstrap_.maybe_restore(node_.deadline()));
+Status DatabaseOpener::prepare_new_node(const vfs::OpenRequest& request) {
+  DQLITE_TRY(formation_.take_restore(request));
+  node_.existing_data().set_restores(formation_.get(&Formation::restore).wants_data());
+
+  if (!request.parameters.join) {
+    formation::Request open{.kind = FormationDriver::Kind::kOpen};
+    if (request.path.name != vfs::kNodeOnly) {
+      open.name = request.path.name;
+      open.file = inspect_plain_file(node_.directory(), open.name);
+    }
+    DQLITE_TRY(formation_.run(std::move(open), deadline_for(request.parameters)));
+  }
+
   // A process that exits without a transaction must have made its choice, too. After a failure the archiver retries.
   if (node_.archiver() != nullptr &&
       node_.descent().of(consensus_.status().identity).duty == archive::Descent::Duty::kAbandon)
     (void)node_.archiver()->archive_now([this] { return node_.is_stopped(); },
                                         archive::Archiver::Order::kFlush);
+
+  node_.first_files().offer_for(request);
   return Status::ok();
 }
 
-// A node that may not found an empty cluster must not show an empty database either. The open
-// itself fails only if it would adopt a file, or if its connection could neither wait for the store nor call dqlite_join().
-Status DatabaseOpener::check_empty_start(const vfs::OpenRequest& request) {
-  if (consensus_.node_state() != raft::NodeState::kNew) return Status::ok();
-  if (request.parameters.join || node_.is_meant_to_join()) return Status::ok();
+// A founder has adopted its file before the cluster can commit, so an early file may need no adoption.
+Status DatabaseOpener::adopt(const vfs::OpenRequest& request, int timeout_ms) {
+  const std::string& name = request.path.name;
+  const bool has_file = adopter_.is_needed(name);
+  if (has_file && !request.is_import)
+    formation_.note(formation::FileOpened{name, request.parameters.join.has_value()});
+  const bool is_early = !request.is_import && formation_.get(&Formation::is_early_file, name);
+  if (!has_file && !is_early) return Status::ok();
 
-  using File = StartFacts::File;
-  const bool opens_database = request.path.name != vfs::kNodeOnly;
-  const File file = opens_database ? inspect_plain_file(node_.directory(), request.path.name) : File::kEmpty;
-  Status empty = bootstrap_.restore().check_empty(file, node_.deadline());
-  if (empty.is_ok() || !opens_database) return Status::ok();
+  DQLITE_TRY(find_cluster(request.parameters, false));
 
-  const bool is_final = bootstrap_.restore().hides_databases() && empty.code() == Code::kNotLeader;
-  const bool would_adopt = file != File::kEmpty;
-  if (is_final && (would_adopt || node_.listen().empty())) return {Code::kRefused, empty.message()};
-  if (would_adopt) return empty;
+  // A comparison reads the whole file.
+  const auto bytes =
+      static_cast<int64_t>(vfs::bytes_to_adopt(databases_.files(), node_.directory() + "/" + name));
+  const Clock::duration limit =
+      std::chrono::milliseconds(timeout_ms) + bytes * node_.access().timings().reply_per_byte;
+  Status adopted = await_other_files(request, Clock::now() + (is_early ? kWaitOfOneOpen : limit));
+  if (adopted.code() == Code::kRefused) return adopted;
+  if (!adopted.is_ok()) return {is_early ? kWaits : Code::kBusy, adopted.message()};
 
-  vfs::report_warning_to_launcher(empty.message());
-  return Status::ok();
+  adopted = adopter_.adopt(request, timeout_ms);
+  if (is_early && (adopted.code() == Code::kNoQuorum || adopted.code() == Code::kTimeout))
+    return {kWaits, adopted.message()};
+
+  if (is_early) formation_.note(formation::FileAdopted{name});
+  if (adopted.code() == kWaits) return {Code::kBusy, adopted.message()};
+  return adopted;
+}
+
+// Waits until the cluster can commit, and no other machine's file comes first. An import must not wait for a choice.
+Status DatabaseOpener::await_other_files(const vfs::OpenRequest& request, Deadline deadline) {
+  const std::string& name = request.path.name;
+  ExistingData& data = node_.existing_data();
+  const uint64_t self = consensus_.recent_status().identity.instance;
+
+  return formation_.run({.kind = FormationDriver::Kind::kOpenFile}, deadline, [&](formation::Request& open) {
+    const std::vector<Reservations::Machine> holders = data.reserved_names().holders_of(name);
+    const bool comes_first = holders.size() == 1 && (holders.front().instance == self || request.is_import);
+    const bool has_failed = request.is_import && data.reserved_files().has_just_failed(name);
+    open.reservation = comes_first ? Status::ok() : data.reserved_files().check(name);
+    return has_failed ? open.reservation : Status::ok();
+  });
 }
 
 // The replay of the Raft log, or another member, may be about to provide the record of this database.
@@ -179,7 +205,10 @@ Status DatabaseOpener::database_opened(vfs::Database& database, const vfs::OpenP
   }
 
   const int timeout_ms = parameters.timeout_ms.value_or(node_.timeout_ms());
-  waiting_opens_.await_holder(database.name(), timeout_ms);
+  // After the timeout, statements wait in their busy handler.
+  const Deadline limit = Clock::now() + std::chrono::milliseconds(timeout_ms);
+  for (Backoff backoff; !warning_about(database.name()).empty() && backoff.pause(limit);) {
+  }
   adopter_.await_first_commit(database, timeout_ms);
   return found;
 }
@@ -190,19 +219,23 @@ Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters, bool 
   // A replica may be removed before it knows any member.
   if (has_joined || node_.is_standby()) consensus_.set_discovery_addresses(*parameters.join);
   if (has_joined) {
-    bootstrap_.gate().check_join(*parameters.join, node_.deadline());
-    if (warns && bootstrap_.gate().is_closed()) report_other_cluster();
+    (void)formation_.run(
+        {.kind = FormationDriver::Kind::kCheckJoin, .targets = addresses_in(*parameters.join)},
+        deadline_for(parameters));
+    if (warns && !formation_.is_serving()) report_other_cluster();
     return Status::ok();
   }
 
-  Status joined = bootstrap_.join(*parameters.join, node_.deadline());
   // A program that exited after the timeout would never let its node complete the restore.
-  while (joined.code() == Code::kTimeout && bootstrap_.restore().is_working())
-    joined = bootstrap_.join(*parameters.join, node_.deadline());
+  Status joined;
+  do {
+    joined = formation_.join(*parameters.join, deadline_for(parameters), true);
+  } while (joined.code() == Code::kTimeout && formation_.get(&Formation::is_downloading));
+
   if (joined.code() == Code::kRefused && node_.existing_data().was_refused())
     return give_up_misplaced_node(node_.node_directory(), has_created_node_, joined);
   if (failure_class(joined.code()) != FailureClass::kTemporary) return joined;
-  // The disk had no space for the target. A new node would show empty databases, and found its own cluster.
+  // The disk had no space for the target. Nothing continues in the background then.
   if (consensus_.node_state() == raft::NodeState::kNew) return joined;
 
   // The join continues in the background, and the health check warns if it takes long.
@@ -214,7 +247,8 @@ Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters, bool 
 // The program itself gets only SQLITE_BUSY.
 void DatabaseOpener::report_other_cluster() {
   const std::string warning = other_cluster_warning(consensus_.recent_status());
-  if (!warning.empty() && !has_reported_other_cluster_.exchange(true))
+  const MutexLock lock(mutex_);
+  if (!warning.empty() && !std::exchange(has_reported_other_cluster_, true))
     vfs::report_warning_to_launcher(warning);
 }
 
@@ -224,7 +258,7 @@ Status DatabaseOpener::mark_restore_provisional() {
   if (restore_ != Restore::kUnmarked || identity.node_id == 0) return Status::ok();
 
   restore_ = Restore::kProvisional;
-  return mark_provisional(identity, databases_, bootstrap_.restore().source());
+  return mark_provisional(identity, databases_, formation_.get(&Formation::restore));
 }
 
 Status DatabaseOpener::make_restore_final() {

@@ -82,17 +82,15 @@ class FileImport {
     node_.first_files().offer(files, order_.may_call_sqlite, order_.is_cancelled);
     if (is_cancelled()) return interrupted();
 
-    const bool joins =
-        node_.is_meant_to_join() || node_.consensus().node_state() == raft::NodeState::kJoining;
-    if (!joins) return node_.first_files().found(node_.cluster_bootstrap(), order_.timeout_ms);
+    if (!node_.formation().get(&Formation::is_to_join)) return node_.first_files().found(order_.timeout_ms);
 
     const Deadline end = order_.waits_for_cluster ? Deadline::max() : deadline();
-    for (Backoff backoff; !is_member();) {
-      if (is_cancelled()) return interrupted();
-      if (!backoff.pause(end))
-        return {Code::kNoQuorum, "this node has not joined its cluster yet; see dqlite-ctl status"};
-    }
-    return Status::ok();
+    const auto check_cancel = [this](formation::Request&) {
+      return is_cancelled() ? interrupted() : Status::ok();
+    };
+    return node_.formation()
+        .run({.kind = FormationDriver::Kind::kMembership}, end, check_cancel)
+        .in("this node has not joined its cluster yet");
   }
 
   // Fails unless the cluster takes writes. Otherwise each remaining file would wait for its own timeout.

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <iterator>
 #include <tuple>
 
@@ -94,10 +95,10 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
   databases_->attach(replicator_);  // before anything can fail, because the destructor stops the checkpointer
   if (parameters.subdirectories == false && !databases_->has_subdirectories())
     DQLITE_TRY(vfs::mark_subdirectories(databases_->files(), directory(), false));
-  founding_restore_ = std::make_unique<FoundingRestore>(*databases_, descent_, plan.archive);
-  DQLITE_TRY(founding_restore_->begin(start));
-  first_files_ = std::make_unique<FirstFiles>(*databases_, *founding_restore_);
-  DQLITE_TRY(first_files_->begin(file.identity()));
+  DQLITE_TRY(start_formation(start, parameters, remembered));
+  // With its address, the node would join at any later start. So its key and its role are stored first.
+  if (plan.begins_join()) DQLITE_TRY(remembered.save().in(kCannotStoreJoin));
+  DQLITE_TRY(remember_parameters(file, parameters));
   file_survey_ = std::make_unique<FileSurvey>(*databases_, !takes_over);
 
   const bool drops_deleted = remembered.value("on_delete") == "drop";
@@ -107,29 +108,29 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
   inherits_guests_ = takes_over || hooks_.has_guests();
   if (inherits_guests_) databases_->checkpointer().wait_for_guests(Clock::now() + kLongestReplay);
 
-  founding_gate_ = std::make_unique<FoundingGate>(*databases_, remembered, parameter_writer_,
-                                                  file.identity().voters, parameters.join);
-  existing_data_ = std::make_unique<ExistingData>(*databases_, *founding_gate_);
+  existing_data_ = std::make_unique<ExistingData>(*databases_, *formation_);
   DQLITE_TRY(existing_data_->load());
   first_files_->exclude([this](const std::string& name) { return existing_data_->is_undecided(name); });
   replicator_.set_reserved_files(existing_data_->reserved_files());
 
   state_machine_ =
-      std::make_unique<ReplicatedDatabases>(*databases_, *founding_gate_, &existing_data_->reserved_files());
+      std::make_unique<ReplicatedDatabases>(*databases_, *formation_, &existing_data_->reserved_files());
   if (!plan.archive.empty()) {
     archive_ = std::make_unique<NodeArchive>(remembered, *databases_, *state_machine_, descent_);
     replicator_.mark_time();
     if (file.identity().cluster_id != former) DQLITE_TRY(expect_new_cluster(former));
   }
 
-  DQLITE_TRY(start_consensus(std::move(start.identity)));
-  if (plan.completes_adoption) DQLITE_TRY(cluster_bootstrap_->found(deadline()));
-  DQLITE_TRY(remembered.save());
-  founding_gate_->begin(*consensus_);
+  DQLITE_TRY(start_consensus(std::move(start.identity), plan));
+  if (!plan.begins_join()) DQLITE_TRY(remembered.save());
+  if (parameters.join && plan.action != StartPlan::Action::kJoin)
+    consensus_->set_discovery_addresses(*parameters.join);
+  formation_->begin(*consensus_);
+  if (plan.completes_adoption) DQLITE_TRY(formation_->found(deadline()));
   log_start();
 
-  start_access(plan, opened.refusal, takes_over);
-  existing_data_->set_restores(founding_restore_->is_requested());
+  start_access(plan, opened.refusal);
+  existing_data_->set_restores(formation_->get(&Formation::restore).wants_data());
   existing_data_->begin({consensus_.get(), &opener_->adopter(), timeout_ms_, hooks_.may_call_sqlite},
                         !takes_over);
   if (archive_) archive_->begin(*consensus_);
@@ -147,7 +148,9 @@ Result<RememberedParameters> LocalNode::take_parameters(const PreparedStart& sta
   DQLITE_TRY(security_.reconcile(remembered));
   DQLITE_TRY_VALUE(addresses_, choose_addresses(parameters, file.identity().listen, remembered));
   if (!addresses_.http_port.empty()) DQLITE_TRY(hooks_.listen_for_http(addresses_.http_port));
-  DQLITE_TRY(remember_parameters(file, parameters));
+  listen_ = listen_address(parameters, file.identity().listen);
+  if (const std::string& target = file.identity().join_target; start.plan.begins_join())
+    DQLITE_TRY(check_join(target, listen_, target == addresses_.advertise));
 
   replica_ = choose_replica_settings(parameters, remembered);
   note_parameter_error(replica_mismatch(parameters, replica_));
@@ -162,17 +165,40 @@ Result<RememberedParameters> LocalNode::take_parameters(const PreparedStart& sta
   return remembered;
 }
 
+Status LocalNode::start_formation(const PreparedStart& start, const vfs::OpenParameters& parameters,
+                                  RememberedParameters& remembered) {
+  founding_restore_ = std::make_unique<FoundingRestore>(*databases_, descent_, start.plan.archive);
+  DQLITE_TRY_VALUE(const raft::Index downloaded, founding_restore_->begin(start));
+
+  const raft::Identity& identity = start.identity->identity();
+  formation_ = std::make_unique<FormationDriver>(
+      FormationDriver::Parts{*databases_, *founding_restore_, parameter_writer_, listen_},
+      formation::Start{
+          .plan = start.plan,
+          .voters = parameters.voters ? static_cast<size_t>(*parameters.voters) : identity.voters,
+          .awaited_machines = std::strtoul(remembered.value(kAwaitedMachines).c_str(), nullptr, 10),
+          .join = addresses_in(parameters.join.value_or("")),
+          .target = addresses_in(identity.join_target),
+          .downloaded = downloaded,
+          .has_address = !listen_.empty(),
+          .takes_over = start.caller.kind == StartCaller::Kind::kTakeOver});
+  remembered.set(kAwaitedMachines, awaited_machines_text(formation_->get(&Formation::awaited_machines)));
+
+  first_files_ = std::make_unique<FirstFiles>(*databases_, *formation_);
+  return first_files_->begin(identity);
+}
+
 Status LocalNode::expect_new_cluster(const raft::ClusterId& former) {
   return descent_.store(
       {.duty = archive::Descent::Duty::kClose, .time = archive::utc_now(), .former = {former}});
 }
 
-void LocalNode::start_access(const StartPlan& plan, const std::string& adoption_refusal, bool takes_over) {
+void LocalNode::start_access(const StartPlan& plan, const std::string& adoption_refusal) {
   leader_dialer_ = std::make_unique<LeaderDialer>(*consensus_, security_.settings());
   access_ = std::make_unique<vfs::HostAccess>(*databases_);
   access_->lease_from(*leader_dialer_, milliseconds(client_limits_.idle_ms));
   if (inherits_guests_) access_->expect_guests();
-  opener_ = std::make_unique<DatabaseOpener>(*this, plan, adoption_refusal, is_meant_to_join_ && !takes_over);
+  opener_ = std::make_unique<DatabaseOpener>(*this, plan, adoption_refusal);
   lease_server_ = std::make_unique<vfs::LeaseServer>(*access_, hooks_.lease_service);
   leader_balancer_ = std::make_unique<LeaderBalancer>(*consensus_, *lease_server_);
 }
@@ -191,7 +217,6 @@ void LocalNode::log_start() {
 
 Status LocalNode::remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters) {
   raft::Identity identity = file.identity();
-  listen_ = listen_address(parameters, identity.listen);
   timeout_ms_ = parameters.timeout_ms.value_or(identity.timeout_ms);
   raft::Identity wanted = identity;
   wanted.listen = listen_;
@@ -209,7 +234,7 @@ Status LocalNode::remember_parameters(raft::IdentityFile& file, const vfs::OpenP
   return file.save(wanted);
 }
 
-Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
+Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file, const StartPlan& plan) {
   raft::NodeOptions options;
   options.directory = node_directory();
   options.listen = listen_;
@@ -225,6 +250,7 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
   options.replica = replica_;
   options.has_archive = archive_ != nullptr;
   options.security = security_.settings();
+  options.is_first_join = plan.begins_join();
   options.first_state = first_files_.get();
   options.local_data = existing_data_.get();
   options.client_arrived = hooks_.client_arrived;
@@ -243,9 +269,7 @@ Status LocalNode::start_consensus(std::unique_ptr<raft::IdentityFile> file) {
         "cluster with the new ID " +
         now.text());
   }
-  cluster_bootstrap_ = std::make_unique<ClusterBootstrap>(*consensus_, *databases_, *founding_gate_,
-                                                          *founding_restore_, listen_);
-  replicator_.connect(*consensus_, *cluster_bootstrap_);
+  replicator_.connect(*consensus_, *formation_);
   databases_->begin_reading(cluster.is_set() ? members() : vfs::Members::kAlone);
   return Status::ok();
 }
@@ -299,12 +323,12 @@ HealthFacts LocalNode::health_facts() {
   facts.is_caught_up =
       facts.status.has_synced && consensus_->is_caught_up() && !consensus_->replays_history();
   facts.is_meant_to_join = is_meant_to_join_;
-  facts.missing_voters = founding_gate_->obstacle();
+  facts.missing_voters = formation_->commit_obstacle();
   facts.expired_certificate = security_.expiry();
   facts.storage_faults.push_back(databases_->applier().apply_waits_for());
   facts.problems.push_back(why_unreachable(facts.status));
   if (facts.status.node_state == raft::NodeState::kNew)
-    facts.problems.push_back(founding_restore_->obstacle());
+    facts.problems.push_back(formation_->admit(FormationDriver::Kind::kMembership).cause.message());
   if (const std::string cause = lease_server_->refusals().cause(Clock::now()); !cause.empty())
     facts.storage_faults.push_back(
         "the host process cannot serve other processes and needs higher resource limits: " + cause);
@@ -321,7 +345,8 @@ HealthFacts LocalNode::health_facts() {
   facts.warnings.push_back(file_survey_->mount_warning());
   facts.warnings.push_back(base::event_log_trouble());
   for (std::string& stray : databases_->strays().warnings()) facts.warnings.push_back(std::move(stray));
-  if (facts.status.identity.node_id == 1) facts.warnings.push_back(founding_restore_->warning());
+  facts.warnings.push_back(formation_->get(&Formation::notice, Clock::now()));
+  facts.warnings.push_back(first_files_->warning());
   if (archive_) {
     archive::ArchiveState archived = archiver()->state();
     std::ranges::move(archived.warnings, std::back_inserter(facts.warnings));
@@ -348,7 +373,7 @@ void LocalNode::check_health() {
     databases_->exports().expire(Clock::now());
     if (has_original_directory()) databases_->dropped_copies().expire(Clock::now());
     monitor_.check_files(*databases_);
-    founding_gate_->refresh();
+    formation_->tick();
     remember_archiving_member();
     const HealthFacts facts = health_facts();
     const Health health = assess_health(facts);
@@ -382,7 +407,8 @@ Result<std::string> LocalNode::recover(bool force, Deadline deadline, const std:
   }
   const raft::ClusterId former = consensus_->status().identity.cluster_id;
   Result<std::string> text = consensus_->recover(force, deadline, damage);
-  Status opened = force && text ? founding_gate_->open() : Status::ok();
+  Status opened =
+      force && text ? formation_->run({.kind = FormationDriver::Kind::kRelease}, deadline) : Status::ok();
   if (force && text && opened && archive_) opened = expect_new_cluster(former);
   return opened ? text : opened;
 }
@@ -442,7 +468,7 @@ void LocalNode::end_archive(const ArchiveFlush& flush, bool has_successor) {
 bool LocalNode::begin_stop() {
   if (stopped_.exchange(true)) return false;
   state_machine_->expect_stop();
-  founding_restore_->cancel();
+  formation_->cancel();
   first_files_->cancel();
   return true;
 }
@@ -475,7 +501,7 @@ bool LocalNode::release_locks(Deadline deadline) {
   leader_balancer_->join();
   existing_data_->stop();
   if (archive_) archiver()->join_unless_hung();
-  founding_restore_->stop();
+  formation_->stop();
   opener_->stop();
   access_->note_release();
   databases_->release_files();

@@ -14,7 +14,8 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
-#include "extension/formation/cluster_bootstrap.h"
+#include "extension/formation/formation_driver.h"
+#include "extension/import/existing_data.h"
 #include "extension/import/file_survey.h"
 #include "extension/import/first_files.h"
 #include "extension/node/database_opener.h"
@@ -89,7 +90,7 @@ class LocalNode {
   [[nodiscard]] vfs::HostAccess& access() { return *access_; }
   [[nodiscard]] vfs::LeaseServer& lease_server() { return *lease_server_; }
   [[nodiscard]] raft::Node& consensus() { return *consensus_; }
-  [[nodiscard]] ClusterBootstrap& cluster_bootstrap() { return *cluster_bootstrap_; }
+  [[nodiscard]] FormationDriver& formation() { return *formation_; }
   [[nodiscard]] DatabaseOpener& opener() { return *opener_; }
   [[nodiscard]] DescentFile& descent() { return descent_; }
   [[nodiscard]] FirstFiles& first_files() { return *first_files_; }
@@ -156,10 +157,12 @@ class LocalNode {
   Result<RememberedParameters> take_parameters(const PreparedStart& start,
                                                const vfs::OpenParameters& parameters);
   Status remember_parameters(raft::IdentityFile& file, const vfs::OpenParameters& parameters);
+  Status start_formation(const PreparedStart& start, const vfs::OpenParameters& parameters,
+                         RememberedParameters& remembered);
   // Notes that the node's next cluster replaces those in the archive.
   Status expect_new_cluster(const raft::ClusterId& former);
-  Status start_consensus(std::unique_ptr<raft::IdentityFile> file);
-  void start_access(const StartPlan& plan, const std::string& adoption_refusal, bool takes_over);
+  Status start_consensus(std::unique_ptr<raft::IdentityFile> file, const StartPlan& plan);
+  void start_access(const StartPlan& plan, const std::string& adoption_refusal);
   void log_start();
   void remember_archiving_member();
   bool must_flush_archive();
@@ -195,14 +198,13 @@ class LocalNode {
   ArchivingMember archiving_member_;
   std::unique_ptr<vfs::DatabaseSet> databases_;
   std::unique_ptr<FoundingRestore> founding_restore_;
+  std::unique_ptr<FormationDriver> formation_;  // uses the consensus, too
   std::unique_ptr<FirstFiles> first_files_;
   std::unique_ptr<FileSurvey> file_survey_;
-  std::unique_ptr<FoundingGate> founding_gate_;
   std::unique_ptr<ExistingData> existing_data_;  // its thread uses the consensus and the opener, too
   std::unique_ptr<ReplicatedDatabases> state_machine_;
   std::unique_ptr<NodeArchive> archive_;  // null without archive=; its thread uses the consensus, too
   std::unique_ptr<raft::Node> consensus_;
-  std::unique_ptr<ClusterBootstrap> cluster_bootstrap_;
   std::unique_ptr<LeaderDialer> leader_dialer_;
   std::unique_ptr<vfs::HostAccess> access_;
   std::unique_ptr<DatabaseOpener> opener_;

@@ -59,9 +59,8 @@ vfs::NodeState NodeReplicator::node_state() {
   return vfs::NodeState::kFailed;
 }
 
-// ClusterBootstrap sees from the databases whether a file was adopted.
 Status NodeReplicator::bootstrap(bool, Deadline deadline) {
-  return node() == nullptr ? not_open_yet() : cluster_bootstrap_->found(deadline);
+  return node() == nullptr ? not_open_yet() : formation_->found(deadline);
 }
 
 Status NodeReplicator::allow_subdirectories(Deadline deadline) {
@@ -131,12 +130,14 @@ bool NodeReplicator::is_caught_up() {
   return opened != nullptr && opened->is_caught_up();
 }
 
-bool NodeReplicator::awaits_first_state() {
+// A member replays the past again when it ceases to be a spare.
+Status NodeReplicator::check_first_state() {
   raft::Node* opened = node();
-  if (opened == nullptr) return false;
-  const raft::NodeState state = opened->node_state();
-  if (state == raft::NodeState::kNew) return cluster_bootstrap_->restore().hides_databases();
-  return state == raft::NodeState::kJoining || opened->replays_history();
+  if (opened == nullptr || (formation_->is_serving() && !opened->replays_history())) return Status::ok();
+
+  const formation::Verdict verdict = formation_->admit(FormationDriver::Kind::kRead);
+  if (verdict.kind == formation::Verdict::Kind::kProceed) return Status::ok();
+  return {Code::kBusy, verdict.cause.message()};
 }
 
 Status NodeReplicator::check_unreserved(const std::string& name) {
@@ -275,11 +276,10 @@ std::string NodeReplicator::fault() {
   if (opened == nullptr) return not_open_yet().message();
   raft::NodeStatus status = opened->status();
   if (!status.fault.empty()) return status.fault;
-  if (status.node_state == raft::NodeState::kNew) return cluster_bootstrap_->restore().obstacle();
   if (status.node_state == raft::NodeState::kRemoved) return status.warning;
   // A node that joins by a list of machines says which of them are missing.
-  if (status.node_state == raft::NodeState::kJoining)
-    return status.identity.join_target.find(',') == std::string::npos ? "" : status.warning;
+  if (status.identity.join_target.find(',') != std::string::npos)
+    return formation_->admit(FormationDriver::Kind::kMembership).cause.message();
   // The join may have ended since the caller read the state.
   if (node_state() != vfs::NodeState::kFailed) return "";
   return "it was shut down by dqlite_stop() or by process exit";
@@ -293,7 +293,7 @@ std::string NodeReplicator::leader_address() {
 std::string NodeReplicator::why_no_leader() {
   raft::Node* opened = node();
   if (opened == nullptr) return vfs::kNoLeader;
-  if (std::string obstacle = cluster_bootstrap_->gate().obstacle(); !obstacle.empty()) return obstacle;
+  if (std::string obstacle = formation_->commit_obstacle(); !obstacle.empty()) return obstacle;
   return with_refusal({Code::kNoQuorum, vfs::kNoLeader}, *opened).message();
 }
 

@@ -9,7 +9,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
-#include "extension/formation/cluster_bootstrap.h"
+#include "extension/formation/formation_driver.h"
 #include "raft/node.h"
 #include "vfs/commit/replicator.h"
 
@@ -20,8 +20,8 @@ class ReservedFiles;
 class NodeReplicator : public vfs::Replicator {
  public:
   // Both objects must outlive all calls of this one.
-  void connect(raft::Node& node, ClusterBootstrap& cluster_bootstrap) {
-    cluster_bootstrap_ = &cluster_bootstrap;
+  void connect(raft::Node& node, FormationDriver& formation) {
+    formation_ = &formation;
     node_.store(&node, std::memory_order_release);
   }
 
@@ -37,7 +37,7 @@ class NodeReplicator : public vfs::Replicator {
   uint64_t durable_index() override;
   uint64_t applied_index() override;
   bool is_caught_up() override;
-  bool awaits_first_state() override;
+  Status check_first_state() override;
   Status check_unreserved(const std::string& name) override;
   Status check_creation(const std::string& name, Deadline deadline) override;
   Status wait_caught_up(Deadline deadline) override;
@@ -66,9 +66,9 @@ class NodeReplicator : public vfs::Replicator {
   bool was_silent(raft::NodeId id);
   void note_silence(raft::NodeId id);
 
-  bool marks_time_ = false;                        // written before node_
-  ClusterBootstrap* cluster_bootstrap_ = nullptr;  // written before node_
-  ReservedFiles* reserved_files_ = nullptr;        // written before node_
+  bool marks_time_ = false;                  // written before node_
+  FormationDriver* formation_ = nullptr;     // written before node_
+  ReservedFiles* reserved_files_ = nullptr;  // written before node_
   std::atomic<raft::Node*> node_{nullptr};
   Mutex mutex_;
   std::map<raft::NodeId, Deadline> silent_until_ DQLITE_GUARDED_BY(mutex_);

@@ -61,7 +61,7 @@ Status ReplicatedDatabases::apply(const raft::Entry& entry, std::optional<raft::
   databases_.applier().applied(entry.index, entry.term);
   if (entry.kind == raft::EntryKind::kConfiguration) {
     newest_configuration_ = entry.index;
-    gate_.members_changed();
+    formation_.tick();
   }
   return Status::ok();
 }
@@ -73,7 +73,7 @@ void ReplicatedDatabases::proposal_dropped(raft::ProposalId id, const Status& re
 void ReplicatedDatabases::poisoned(const Status& reason) {
   base::queue_log("the node of " + databases_.paths().directory + " stopped: " + reason.message(),
                   expects_stop_ ? base::Level::kInfo : base::Level::kError);
-  gate_.leadership_lost();
+  formation_.leadership_lost();
   databases_.failed(reason);
 }
 

@@ -2,14 +2,14 @@
 // vfs::DatabaseSet.
 //
 // It only translates, since both interfaces state the same order of events. Changes of leadership go
-// through the FoundingGate. Called by the node's applier, and
+// through the FormationDriver. Called by the node's applier, and
 // for snapshots by its reader thread. A failure of `apply` stops the node (see raft/state_machine.h).
 #pragma once
 
 #include <atomic>
 #include <memory>
 
-#include "extension/formation/founding_gate.h"
+#include "extension/formation/formation_driver.h"
 #include "raft/state_machine.h"
 #include "vfs/replica/database_set.h"
 
@@ -19,9 +19,9 @@ class ReservedFiles;
 
 class ReplicatedDatabases : public raft::StateMachine {
  public:
-  ReplicatedDatabases(vfs::DatabaseSet& databases, FoundingGate& gate,
+  ReplicatedDatabases(vfs::DatabaseSet& databases, FormationDriver& formation,
                       ReservedFiles* reserved_files = nullptr)
-      : databases_(databases), gate_(gate), reserved_files_(reserved_files) {}
+      : databases_(databases), formation_(formation), reserved_files_(reserved_files) {}
 
   // Says that the node is being stopped on purpose, so that the event log does not call that an error.
   void expect_stop() { expects_stop_ = true; }
@@ -32,8 +32,8 @@ class ReplicatedDatabases : public raft::StateMachine {
   [[nodiscard]] raft::Index newest_configuration() const { return newest_configuration_; }
 
   Status apply(const raft::Entry& entry, std::optional<raft::ProposalId> own) override;
-  void leadership_gained(raft::Term term) override { gate_.leadership_gained(term); }
-  void leadership_lost() override { gate_.leadership_lost(); }
+  void leadership_gained(raft::Term term) override { formation_.leadership_gained(term); }
+  void leadership_lost() override { formation_.leadership_lost(); }
   void proposal_dropped(raft::ProposalId id, const Status& reason) override;
   void poisoned(const Status& reason) override;
   raft::EntryId durable_point() override;
@@ -47,7 +47,7 @@ class ReplicatedDatabases : public raft::StateMachine {
 
  private:
   vfs::DatabaseSet& databases_;
-  FoundingGate& gate_;
+  FormationDriver& formation_;
   ReservedFiles* const reserved_files_;
   std::atomic<bool> expects_stop_{false};
   std::atomic<raft::Index> newest_change_{0};

@@ -149,7 +149,7 @@ bool may_replace(const NodeEntry& entry, bool has_users, const std::string& name
 
 }  // namespace
 
-// Repeats the open of an existing file that waits for its cluster (extension/node/waiting_opens.h).
+// Repeats the open of an existing file that waits for its cluster (extension/node/database_opener.h).
 Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool create) {
   // An interpreter's handler only sets a flag, so Ctrl-C has no effect until the open returns.
   std::optional<SignalWatch> interrupt;
@@ -167,7 +167,7 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
     const Code code = opened.status().code();
     const bool lacks_host = code == Code::kUnknown || code == Code::kTimeout;
     const bool waits =
-        code == WaitingOpens::kWaits || (lacks_host && !reported.empty()) ||
+        code == DatabaseOpener::kWaits || (lacks_host && !reported.empty()) ||
         (code == Code::kUnknown && std::exchange(is_first_loss, false) && brings_file_to_cluster(request));
     if (!waits) return opened;
 
@@ -187,14 +187,6 @@ Result<vfs::OpenedNode> NodeRegistry::open_once(const vfs::OpenRequest& request,
   const bool is_guest = entry->is_guest();
   HostWatcher* watcher = entry->watcher();
   NodeServer* server = entry->server();
-  // Other requests wait for the open that has started the node, however it ends.
-  const struct FirstOpen {
-    ~FirstOpen() {
-      if (started != nullptr) started->node().opener().end_first_open();
-    }
-    NodeServer* started;
-  } first_open{is_first && !is_guest ? server : nullptr};
-
   if (is_guest ? watcher->is_stopped() : server->node().has_left()) {
     return Status(Code::kRefused, "the node of " + path +
                                       " was shut down by dqlite_stop(); start a new process to restart it");

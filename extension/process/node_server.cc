@@ -42,7 +42,7 @@ Result<std::unique_ptr<NodeServer>> NodeServer::open(const std::string& director
   std::unique_ptr<NodeServer> server(new NodeServer(directory, std::move(resigner)));
   const Result<bool> has_lock = server->node_.start(parameters, caller);
   if (has_lock && !*has_lock) return std::unique_ptr<NodeServer>();
-  Status status = has_lock ? server->begin_serving(parameters, caller) : has_lock.status();
+  Status status = has_lock ? server->begin_serving() : has_lock.status();
   if (status) return server;
   const std::optional<raft::Identity> before = server->node_.previous_identity();
   const std::string node_directory = server->node_.node_directory();
@@ -51,17 +51,13 @@ Result<std::unique_ptr<NodeServer>> NodeServer::open(const std::string& director
   return status;
 }
 
-Status NodeServer::begin_serving(const vfs::OpenParameters& parameters, const StartCaller& caller) {
+Status NodeServer::begin_serving() {
   if (Status opened = open_guest_listener().in("other processes cannot use this node"); !opened) {
     // A node runs without the listener, as on a file system without sockets, unless it has guests already.
     if (node_.inherits_guests()) return opened;
     node_.add_notice(opened.message());
   }
   has_started_ = true;
-  // A join that the last host had begun continues by itself.
-  if (caller.kind == StartCaller::Kind::kTakeOver && parameters.join &&
-      node_.consensus().node_state() > raft::NodeState::kJoining)
-    node_.consensus().set_discovery_addresses(*parameters.join);
   if (!node_.listen().empty()) gateway_.begin();
   http_.begin();
   return Status::ok();

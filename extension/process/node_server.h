@@ -55,7 +55,7 @@ class NodeServer {
  private:
   NodeServer(const std::string& directory, Resigner resigner);
 
-  Status begin_serving(const vfs::OpenParameters& parameters, const StartCaller& caller);
+  Status begin_serving();
   Status open_guest_listener();
   void connection_arrived(raft::net::ClientArrival arrival);
   void each_second();

@@ -310,8 +310,8 @@ Status start(sqlite3_context*, Arguments arguments) {
   if (action.empty() || server == nullptr) return Status::ok();
   LocalNode& node = server->node();
   if (action == "restore") return node.opener().mark_restore_provisional();
-  if (node.is_meant_to_join() || node.consensus().node_state() != raft::NodeState::kNew) return Status::ok();
-  return node.cluster_bootstrap().found(Clock::now() + std::chrono::milliseconds(opened.timeout_ms));
+  if (node.formation().get(&Formation::is_to_join)) return Status::ok();
+  return node.formation().found(Clock::now() + std::chrono::milliseconds(opened.timeout_ms));
 }
 
 Status exec_on_leader(sqlite3_context* context, Arguments arguments) {

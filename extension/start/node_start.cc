@@ -9,6 +9,8 @@
 #include "extension/start/descent_file.h"
 #include "extension/start/remembered_parameters.h"
 #include "extension/start/start_inspection.h"
+#include "raft/net/address.h"
+#include "raft/net/own_address.h"
 #include "vfs/file/directory_tree.h"
 #include "vfs/os/launcher.h"
 
@@ -73,7 +75,15 @@ Status become_new_node(const StartInspection& inspection, PreparedStart& start) 
   return Status::ok();
 }
 
-// Does the part of the plan that precedes the opening of the databases. Founding and joining need a running node.
+Status store_join_target(PreparedStart& start) {
+  if (start.identity == nullptr || !start.plan.join_target) return Status::ok();
+
+  raft::Identity identity = start.identity->identity();
+  identity.join_target = *start.plan.join_target;
+  return start.identity->save(identity).in(kCannotStoreJoin);
+}
+
+// Does the part of the plan that precedes the opening of the databases. Founding needs a running node.
 Status carry_out(const StartInspection& inspection, PreparedStart& start) {
   const StartPlan& plan = start.plan;
   base::log_event(base::Level::kInfo, "start planned",
@@ -84,13 +94,16 @@ Status carry_out(const StartInspection& inspection, PreparedStart& start) {
     vfs::report_warning_to_launcher(plan.warning);
   }
 
-  if (plan.undo != StartPlan::Undo::kNone) return become_new_node(inspection, start);
+  if (plan.undo != StartPlan::Undo::kNone) {
+    DQLITE_TRY(become_new_node(inspection, start));
+    return store_join_target(start);
+  }
 
   if (inspection.facts.provisional != StartFacts::Provisional::kNone)
     DQLITE_TRY(remove_provisional_mark(inspection.paths.node_directory));
   if (plan.renews_instance) DQLITE_TRY(renew_instance(*start.identity));
   if (plan.duty == archive::Descent::Duty::kCloseFormer) DQLITE_TRY(detach_from_original(inspection, start));
-  return Status::ok();
+  return store_join_target(start);
 }
 
 Result<StartInspection> inspect_and_plan(const vfs::NodePaths& paths, const vfs::OpenParameters& parameters,
@@ -98,6 +111,11 @@ Result<StartInspection> inspect_and_plan(const vfs::NodePaths& paths, const vfs:
   DQLITE_TRY_VALUE(StartInspection inspection, inspect(paths, start.caller));
   DQLITE_TRY_VALUE(start.plan, complete_plan(inspection, parameters));
   DQLITE_TRY(check_archive_settings(inspection.facts, start.plan));
+  if (!start.plan.begins_join()) return inspection;
+
+  const std::chrono::milliseconds timeout(parameters.timeout_ms.value_or(inspection.identity.timeout_ms));
+  DQLITE_TRY(check_reachable(*start.plan.join_target, listen_address(parameters, inspection.facts.listen),
+                             Clock::now() + timeout));
   return inspection;
 }
 
@@ -143,6 +161,14 @@ Result<PreparedStart> prepare_start(const vfs::NodePaths& paths, const StartCall
   const bool has_address = !listen_address(parameters, start.identity->identity().listen).empty();
   note_nested_node(paths.directory, start.plan.creates_node, has_address);
   return start;
+}
+
+Status check_reachable(const std::string& join, const std::string& listen, Deadline deadline) {
+  DQLITE_TRY_VALUE(const raft::net::Addresses targets, raft::net::parse_address_list(join));
+  const Deadline end = part_of_time(deadline, 1, 2);
+  for (const raft::net::Address& target : targets)
+    DQLITE_TRY(raft::net::check_reachable_from(target.text(), listen, end));
+  return Status::ok();
 }
 
 Status check_archive_settings(const StartFacts& facts, const StartPlan& plan) {

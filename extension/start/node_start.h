@@ -14,6 +14,8 @@
 
 namespace dqlite::extension {
 
+constexpr const char* kCannotStoreJoin = "cannot store the join address";
+
 struct PreparedStart {
   std::unique_ptr<raft::IdentityFile> identity{};  // holds the lock; null if another process has it
   StartCaller caller{};
@@ -24,6 +26,8 @@ struct PreparedStart {
 Result<PreparedStart> prepare_start(const vfs::NodePaths& paths, const StartCaller& caller,
                                     const vfs::OpenParameters& parameters);
 
+// Fails if a machine in `join` cannot connect to `listen`. Waits for the resolver during half of the remaining time.
+Status check_reachable(const std::string& join, const std::string& listen, Deadline deadline);
 // Checks the settings of the archive, without a request. A member starts even if they are invalid, and warns.
 Status check_archive_settings(const StartFacts& facts, const StartPlan& plan);
 

@@ -23,7 +23,7 @@ namespace {
 
 StartFacts::Node node_fact_of(const raft::Identity& identity) {
   if (identity.node_id != 0) return StartFacts::Node::kMember;
-  if (!identity.join_target.empty()) return StartFacts::Node::kJoining;
+  if (!identity.join_target.empty() && !identity.listen.empty()) return StartFacts::Node::kJoining;
   return identity.cluster_id.is_set() ? StartFacts::Node::kFounding : StartFacts::Node::kNew;
 }
 
@@ -35,6 +35,7 @@ Status inspect_identity(StartInspection& inspection) {
   StartFacts& facts = inspection.facts;
   facts.node = node_fact_of(inspection.identity);
   facts.listen = inspection.identity.listen;
+  facts.join_target = inspection.identity.join_target;
   if (file->was_copied()) facts.location = StartFacts::Location::kCopiedElsewhere;
   if (file->was_copied_here()) facts.location = StartFacts::Location::kCopiedHere;
   return Status::ok();

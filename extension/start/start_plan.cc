@@ -292,6 +292,11 @@ class StartPlanner {
     }
     if (parameters_.join) return plan_join(*parameters_.join, listen);
     if (facts_.node == Node::kJoining) return decide(Action::kJoin, ", and continue to join its cluster");
+    if (!facts_.join_target.empty()) {
+      // An open without an address, such as that of a scheduled job, relies on the parameters of the start that has failed.
+      if (listen.empty()) return decide(Action::kAwaitJoin, ", and wait until its failed join is repeated");
+      plan_.join_target = "";
+    }
     if (parameters_.is_standby)
       return decide(Action::kAwaitJoin,
                     ", and wait for a join, because a read replica never founds a cluster");
@@ -327,7 +332,9 @@ class StartPlanner {
   Status plan_join(const std::string& typed, const std::string& listen) {
     DQLITE_TRY_VALUE(const raft::net::Addresses targets, raft::net::parse_address_list(typed));
     const std::string list = raft::net::text(targets);
-    if (!is_for(Kind::kLauncher) && !is_in_use()) DQLITE_TRY(check_join(list, listen, list == listen));
+    const Status possible = check_join(list, listen, list == listen);
+    if (!is_for(Kind::kLauncher) && !is_in_use()) DQLITE_TRY(possible);
+    if (possible.is_ok() && facts_.node != Node::kJoining) plan_.join_target = list;
 
     std::string description = ", and join the cluster of " + list;
     if (targets.size() > 1) description += ", or found it with these machines if none of them is a member";

@@ -4,7 +4,7 @@
 //
 // Some facts cost a request to the store or a read of all pages. They are unset at first, and a plan that needs one is only a
 // `question`: the caller learns that fact, and plans again. `dqlite-run` prints or follows the same plan. A new node plans
-// once more when it is about to found a cluster (founding_restore.h). What only other machines can tell is left to
+// once more when it is about to found a cluster (extension/formation). What only other machines can tell is left to
 // raft/bootstrap/founding.h.
 //
 // tests/extension/start/start_plan_test.cc checks these rules for all combinations of facts:
@@ -81,6 +81,8 @@ struct StartFacts {
 
   // The parameters and requests that earlier starts have stored.
   std::string listen{};
+  // Without `listen`, the start that has stored it has failed. No request has left then, and the node is still new.
+  std::string join_target{};
   std::string archive{};
   bool drops_deleted = false;
   RestoreRequest unfinished_restore{};
@@ -119,7 +121,7 @@ struct StartPlan {
     kLeaveToProgram,  // only for the launcher
     kResume,          // the node is a member already
     kJoin,
-    kAwaitJoin,  // a read replica without `join`
+    kAwaitJoin,  // without `join`: a read replica, or a node whose start with `join` has failed
     kAdopt,
     kRestore,
     kCreate,  // the first write founds a cluster, if the plan for Kind::kFounder allows that
@@ -131,6 +133,8 @@ struct StartPlan {
   Action action = Action::kResume;
   Undo undo = Undo::kNone;
   std::string archive{};  // the location to which the node writes; may be empty
+  // Replaces the stored join target before the node runs, so that no request finds a node that may found a cluster.
+  std::optional<std::string> join_target{};
   RestoreRequest restore{};
   archive::Descent::Duty duty = archive::Descent::Duty::kNone;  // of the node's next cluster
   bool creates_node = false;                                    // true if `dqlite-node` does not exist yet
@@ -141,6 +145,8 @@ struct StartPlan {
   std::string description{};        // continues "An open would"
   std::string notice{};             // stays in the node's `warning`
   std::string warning{};            // for standard error and the event log
+
+  [[nodiscard]] bool begins_join() const { return join_target && !join_target->empty(); }
 };
 
 // A refusal has its cause and its remedy. The addresses in `parameters` must have passed `check_addresses`.

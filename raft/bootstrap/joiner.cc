@@ -20,12 +20,6 @@ bool is_service(const net::Address& name, const std::string& own_address) {
          !net::numeric_socket_address(name, ignored);
 }
 
-Status founding_refusal(const std::string& join_target) {
-  return {Code::kRefused, "cannot create a cluster: this node has started to join the cluster at " +
-                              join_target +
-                              "; wait for the join to finish, or choose another target with dqlite_join()"};
-}
-
 }  // namespace
 
 JoinClient::JoinClient(net::Context& context, const net::Address& target, const net::Hello& hello,
@@ -159,10 +153,12 @@ Status Joiner::check_may_found() const {
 
 void Joiner::bootstrap(bool adopted, StatusCompletion completion) {
   if (Status allowed = check_may_found(); !allowed) return completion->complete(allowed);
-  // Until the target is saved, callers see a new node. join() refuses them when they can see that it is joining.
-  const bool is_saving_target =
-      phase_ == Phase::kJoining && parts_.shared.node_state.load() == NodeState::kNew;
-  if (is_joining() && !is_saving_target) return completion->complete(founding_refusal(join_target()));
+  if (is_joining()) {
+    return completion->complete(
+        {Code::kRefused, "cannot create a cluster: this node has started to join the cluster at " +
+                             join_target() +
+                             "; wait for the join to finish, or choose another target with dqlite_join()"});
+  }
 
   founding_waiters_.push_back(std::move(completion));
   if (is_new()) found(adopted);
@@ -274,20 +270,14 @@ void Joiner::join(const net::Addresses& targets, IndexCompletion completion) {
   founding_client_.reset();
   // The targets are durable before the first request leaves [B7].
   save_target(net::text(targets), Phase::kJoining, [this, targets](const Status& saved) {
-    if (saved.is_ok()) {
-      begin_asking(targets);
-    } else {
-      target_not_saved(saved.in("saving the join target"));
-    }
-
-    for (const StatusCompletion& waiter : std::exchange(founding_waiters_, {}))
-      waiter->complete(founding_refusal(net::text(targets)));
+    if (!saved.is_ok()) return target_not_saved(saved.in("saving the join target"));
+    begin_asking(targets);
   });
 }
 
-// Continues a join that an earlier process began. It may have had an effect, because its answers are not known.
+// The join of an earlier process may have had an effect, because its answers are not known.
 void Joiner::resume_join(const net::Addresses& targets, const FoundingPromise& promise) {
-  join_may_have_effect_ = true;
+  join_may_have_effect_ = !parts_.options.is_first_join;
   promise_ = promise;
   begin_asking(targets);
 }

@@ -311,7 +311,7 @@ Status RealNode::begin_as_what_it_is() {
     }
     replay_to_ = files.recovered.commit;
     driver_.joiner().become_member(files);
-  } else if (!identity.join_target.empty()) {
+  } else if (!identity.join_target.empty() && !options_.listen.empty()) {
     Result<net::Addresses> targets = net::parse_address_list(identity.join_target);
     if (!targets) return targets.status().in("the saved join target");
     DQLITE_TRY_VALUE(FoundingPromise promise, read_promise_marker(file_->disk(), options_.directory));

@@ -46,7 +46,10 @@ class FakeReplicator : public Replicator {
   uint64_t durable_index() override;
   uint64_t applied_index() override { return databases_.applier().applied_point().index; }
   bool is_caught_up() override;
-  bool awaits_first_state() override { return awaits_first_state_; }
+  Status check_first_state() override {
+    if (!awaits_first_state_) return Status::ok();
+    return {Code::kBusy, "this node is joining a cluster and has not received its data yet"};
+  }
   Status check_creation(const std::string& /*name*/, Deadline /*deadline*/) override {
     return reserves_names ? Status(Code::kBusy, "the name is reserved") : Status::ok();
   }

@@ -74,13 +74,20 @@ TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const Trans
   databases_->checkpointer().set_quiet(kTestTimeout);
   databases_->begin_reading();
   access_ = std::make_unique<HostAccess>(*databases_);
-  const auto found = [this](Database& database) -> Result<bool> {
-    Status status = databases_->adopt(database.name());
-    if (status) status = replicator_->bootstrap(true, std::chrono::steady_clock::now() + kTestTimeout);
-    return status ? Result<bool>(true) : status;
-  };
-  adopter_ = std::make_unique<Adopter>(*access_, [this, found](const OpenRequest& request) {
-    return found_with_file(access_->databases(), request, found);
+  adopter_ = std::make_unique<Adopter>(*access_, [this](const OpenRequest& request) -> Status {
+    const std::string& name = request.path.name;
+    const bool has_file = is_occupied(databases_->files(), databases_->paths().directory + "/" + name);
+    if (replicator_->node_state() != NodeState::kNew || !has_file || codec::is_in_subdirectory(name))
+      return Status::ok();
+
+    if (const SharedDatabase known = databases_->find_name(name)) known->close_unrecorded();
+    Status damage;
+    DQLITE_TRY(open_checked_file(*databases_, name, true, damage));
+    DQLITE_TRY_VALUE(const SharedDatabase database, databases_->open_database(name, false));
+    const Status adopted = databases_->adopt(name);
+    database->close_unrecorded();
+    DQLITE_TRY(adopted);
+    return replicator_->bootstrap(true, std::chrono::steady_clock::now() + kTestTimeout);
   });
   TestProvider::instance().add(this);
 }

@@ -92,9 +92,9 @@ class Replicator {
   // False after a restart until this node knows that all it had acknowledged is committed [A2].
   [[nodiscard]] virtual bool is_caught_up() = 0;
   virtual Status wait_caught_up(Deadline deadline) = 0;
-  // True while this node joins a cluster whose state it has not got yet. A database may be empty then, or be
+  // Returns kBusy, with the cause, until this node has the first state of its cluster. A database may be empty then, or be
   // one that was dropped long ago.
-  virtual bool awaits_first_state() { return false; }
+  virtual Status check_first_state() { return Status::ok(); }
   // Returns kBusy while a machine has a plain file that is to become the database of this name. Never waits.
   virtual Status check_unreserved(const std::string& /*name*/) { return Status::ok(); }
   // Like `check_unreserved`, on a leader that is about to create the database. Ok for the adoption of that file.

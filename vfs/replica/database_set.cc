@@ -81,14 +81,7 @@ void DatabaseSet::release_files() {
 }
 
 Status DatabaseSet::has_state() {
-  if (!replicator_->awaits_first_state()) return Status::ok();
-  const NodeState state = replicator_->node_state();
-  if (state == NodeState::kNew) return {Code::kBusy, "this node has no data yet: " + replicator_->fault()};
-  const bool has_cause =
-      state == NodeState::kJoining || state == NodeState::kRemoved || state == NodeState::kFailed;
-  const std::string in_the_way = has_cause ? replicator_->fault() : "";
-  return {Code::kBusy, "this node is joining a cluster and has not received its data yet" +
-                           (in_the_way.empty() ? "" : ": " + in_the_way)};
+  return replicator_->check_first_state();
 }
 
 Status DatabaseSet::has_state(Database& database) {

@@ -198,7 +198,7 @@ bool LinkHandler::serve(const sharing::Map& request) {
   // withholds the database.
   Replicator& replicator = databases_.replicator();
   const uint8_t may_lack_state = replicator.node_state() == NodeState::kNew ||
-                                         replicator.awaits_first_state() || (*database)->is_withheld()
+                                         !replicator.check_first_state().is_ok() || (*database)->is_withheld()
                                      ? 1
                                      : 0;
   link_.queue(sharing::Done{last_mapping_, replicator.is_caught_up() ? Bytes{may_lack_state} : Bytes()});

@@ -29,10 +29,10 @@ Result<WriteGrant> lock_for_adoption(HeldWriteLock& lock, Database& database, De
 }
 
 // Completes or undoes a write that another program left unfinished.
-Status recover_for(const OpenRequest& request, const std::string& path) {
+Status maybe_recover(const std::string& path, bool may_call_sqlite) {
   const Result<bool> is_needed = needs_recovery(path);
   if (!is_needed || !*is_needed) return is_needed.status();
-  if (request.may_call_sqlite) return recover_with_sqlite(path);
+  if (may_call_sqlite) return recover_with_sqlite(path);
   return {Code::kRefused, "cannot recover " + path +
                               " from an interrupted write: the SQLite library in the process that runs the "
                               "node is single-threaded; read the file once with plain SQLite, then retry"};
@@ -40,16 +40,16 @@ Status recover_for(const OpenRequest& request, const std::string& path) {
 
 }  // namespace
 
-Result<std::unique_ptr<DatabaseFile>> open_sound_file(DatabaseSet& databases, const OpenRequest& request,
-                                                      const std::string& name) {
+Result<std::unique_ptr<DatabaseFile>> open_checked_file(DatabaseSet& databases, const std::string& name,
+                                                        bool may_call_sqlite, Status& damage) {
   const NodePaths& paths = databases.paths();
   const std::string path = paths.directory + "/" + name;
-  DQLITE_TRY(recover_for(request, path));
+  DQLITE_TRY(maybe_recover(path, may_call_sqlite));
   Result<std::unique_ptr<DatabaseFile>> file =
       DatabaseFile::open_unrecorded(databases.files(), paths.directory, paths.node_directory, name, false);
   if (!file) return file;
   DQLITE_TRY((*file)->lock_found());
-  DQLITE_TRY(request.may_call_sqlite ? check_locked_file(path) : Status::ok());
+  if (may_call_sqlite) damage = check_locked_file(path);
   return file;
 }
 
@@ -60,24 +60,6 @@ uint64_t bytes_to_adopt(Files& files, const std::string& path) {
       return info->size_bytes;
   }
   return 0;
-}
-
-Result<bool> found_with_file(DatabaseSet& databases, const OpenRequest& request,
-                             const std::function<Result<bool>(Database&)>& found) {
-  const std::string& name = request.path.name;
-  const std::string path = databases.paths().directory + "/" + name;
-  if (databases.replicator().node_state() != NodeState::kNew) return false;
-  if (request.parameters.join)
-    return Status(Code::kNoQuorum, "cannot adopt " + path + ": the join has not begun; try again");
-  // A name in a subdirectory must follow the entry that raises the feature level.
-  if (!is_occupied(databases.files(), path) || codec::is_in_subdirectory(name)) return false;
-
-  if (const SharedDatabase known = databases.find_name(name)) known->close_unrecorded();
-  DQLITE_TRY(recover_for(request, path));
-  DQLITE_TRY_VALUE(const SharedDatabase database, databases.open_database(name, false));
-  Result<bool> founded = found(*database);
-  database->close_unrecorded();
-  return founded;
 }
 
 void complete_moved_files(DatabaseSet& databases) {
@@ -115,7 +97,9 @@ Status Adopter::adopt(const OpenRequest& request, int timeout_ms) {
   DQLITE_TRY(node_.databases().check_name(name));
   node_.databases().strays().find_in_subdirectory(name);
   if (!request.is_import) complete_moved_files(node_.databases());
-  if (const Result<bool> founded = found_(request); !founded || *founded) return founded.status();
+  DQLITE_TRY(found_(request));
+  if (!is_needed(name)) return Status::ok();
+
   const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
   for (;; std::this_thread::sleep_for(kAdoptionPause)) {
     const Status status = attempt(request, timeout_ms, deadline);
@@ -189,8 +173,10 @@ Status Adopter::commit_file(const OpenRequest& request, CommitPart& part, int ti
   const std::string path = path_of(name);
   DatabaseCommit& change = part.change;
   const bool has_name = change.base.database == 0 && is_occupied(files, path);
+  Status damage;
   Result<std::unique_ptr<DatabaseFile>> opened =
-      open_sound_file(databases, request, has_name ? name : candidate_path(name));
+      open_checked_file(databases, has_name ? name : candidate_path(name), request.may_call_sqlite, damage);
+  DQLITE_TRY(damage);
   if (request.is_import && opened.status().code() == Code::kBusy)
     return {Code::kRefused, opened.status().message()};
   DQLITE_TRY_VALUE(const std::unique_ptr<DatabaseFile> file, std::move(opened));

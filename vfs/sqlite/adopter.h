@@ -31,18 +31,15 @@ uint64_t bytes_to_adopt(Files& files, const std::string& path);
 
 // Called before an adoption, and once before an import: the file may be that of a database which a program has just renamed.
 void complete_moved_files(DatabaseSet& databases);
-// Returns the file `name`, recovered, checked, and locked against other programs. The caller keeps the node from using it.
-Result<std::unique_ptr<DatabaseFile>> open_sound_file(DatabaseSet& databases, const OpenRequest& request,
-                                                      const std::string& name);
-// Opens the requested file on a new node, and passes it to `found`, which makes it the initial state of a cluster. Returns
-// what Adopter::Found does.
-Result<bool> found_with_file(DatabaseSet& databases, const OpenRequest& request,
-                             const std::function<Result<bool>(Database&)>& found);
+// Returns the file `name`, recovered, and locked against other programs. The caller keeps the node from using it. Sets
+// `damage` if it fails the integrity check.
+Result<std::unique_ptr<DatabaseFile>> open_checked_file(DatabaseSet& databases, const std::string& name,
+                                                        bool may_call_sqlite, Status& damage);
 
 class Adopter {
  public:
-  // Founds a cluster whose initial state is the requested file. False: the file must pass through the Raft log.
-  using Found = std::function<Result<bool>(const OpenRequest&)>;
+  // May found a cluster whose initial state has the requested file. Otherwise the file passes through the Raft log.
+  using Found = std::function<Status(const OpenRequest&)>;
 
   // Tells the other members that this machine has the content of the database. May be empty.
   using Reserve = std::function<void(const std::string& name)>;

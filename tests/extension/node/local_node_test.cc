@@ -69,7 +69,7 @@ TEST(LocalNode, a_severe_parameter_error_creates_no_node) {
 
 TEST(LocalNode, the_directory_stays_locked_until_the_last_step_of_stopping) {
   const std::unique_ptr<LocalNode> node = started();
-  CHECK_SUCCEEDS(node->cluster_bootstrap().found(test_deadline()));
+  CHECK_SUCCEEDS(node->formation().found(test_deadline()));
   CHECK_FALSE(can_take_lock());
   CHECK(node->begin_stop());
   CHECK_FALSE(node->begin_stop());
@@ -83,7 +83,7 @@ TEST(LocalNode, the_directory_stays_locked_until_the_last_step_of_stopping) {
 
 TEST(LocalNode, only_a_stopped_member_reports_a_shutdown) {
   const std::unique_ptr<LocalNode> node = started();
-  CHECK_SUCCEEDS(node->cluster_bootstrap().found(test_deadline()));
+  CHECK_SUCCEEDS(node->formation().found(test_deadline()));
   vfs::Replicator& replicator = node->databases().replicator();
   STRCMP_EQUAL("", replicator.fault().c_str());
 

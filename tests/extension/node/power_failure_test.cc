@@ -42,21 +42,21 @@ class PoweredNode : public vfs::NodeProvider {
     DQLITE_TRY_VALUE(databases_, vfs::DatabaseSet::open(files_, paths_));
     databases_->attach(replicator_);
     databases_->limits() = {8 << 10, 4 << 10, 2};  // so that some transactions are sent in fragments
-    RememberedParameters remembered;
     restore_.emplace(*databases_, descent_, "");
     parameter_writer_.emplace(databases_->paths().node_directory);
-    gate_.emplace(*databases_, remembered, *parameter_writer_, 1, std::nullopt);
-    state_machine_.emplace(*databases_, *gate_);
+    formation::Start start{.voters = 1};
+    if (identity->identity().node_id == 0) start.plan.action = StartPlan::Action::kCreate;
+    formation_.emplace(FormationDriver::Parts{*databases_, *restore_, *parameter_writer_}, start);
+    state_machine_.emplace(*databases_, *formation_);
     raft::NodeOptions options;
     options.directory = paths_.node_directory;
     options.segment_bytes = 32 << 10;  // so that most compactions remove a segment
     DQLITE_TRY_VALUE(consensus_, raft::Node::open(options, std::move(identity), *state_machine_));
-    bootstrap_.emplace(*consensus_, *databases_, *gate_, *restore_, "");
-    replicator_.connect(*consensus_, *bootstrap_);
+    replicator_.connect(*consensus_, *formation_);
     databases_->begin_reading();
-    gate_->begin(*consensus_);
+    formation_->begin(*consensus_);
     access_.emplace(*databases_);
-    if (consensus_->node_state() == raft::NodeState::kNew) DQLITE_TRY(bootstrap_->found(test_deadline()));
+    DQLITE_TRY(formation_->found(test_deadline()));
     return consensus_->wait_caught_up(test_deadline());
   }
 
@@ -100,10 +100,9 @@ class PoweredNode : public vfs::NodeProvider {
   DescentFile descent_{""};  // is not used without an archive
   std::optional<FoundingRestore> restore_;
   std::optional<ParameterWriter> parameter_writer_;
-  std::optional<FoundingGate> gate_;
+  std::optional<FormationDriver> formation_;
   std::optional<ReplicatedDatabases> state_machine_;
   std::unique_ptr<raft::Node> consensus_;
-  std::optional<ClusterBootstrap> bootstrap_;
   std::optional<vfs::HostAccess> access_;
 };
 

@@ -39,7 +39,7 @@ TEST_GROUP(NodeServer) {
     address = server->node().consensus().status().address;
   }
   void found() {
-    CHECK_SUCCEEDS(server->node().cluster_bootstrap().found_without_missing(test_deadline()));
+    CHECK_SUCCEEDS(server->node().formation().run({.kind = FormationDriver::Kind::kForce}, test_deadline()));
   }
   // Returns the leader's address as a client learns it, or the failure.
   std::string ask_for_leader() {
@@ -143,22 +143,16 @@ TEST(NodeServer, a_node_that_cannot_serve_its_guests_fails_and_keeps_its_old_par
   LONGS_EQUAL(1234, raft::remembered_timeout_ms(raft::posix_disk(), node_directory));
 }
 
-TEST(NodeServer, no_cluster_is_created_before_the_first_open_has_tried_its_join) {
+TEST(NodeServer, node_with_join_is_joining_before_its_first_open) {
   parameters.join = "127.0.0.1:1";
   start();
   LocalNode& node = server->node();
   vfs::OpenRequest request;
   request.path = {directory.path(), "app.db"};
   request.parameters.timeout_ms = 1;
-  CHECK_HAS("has not begun its join", node.opener().open(request, true).message());
-  CHECK_HAS("has not begun its join", message_of(run_locally(kFoundCommand, node, {.timeout_ms = 1})));
-  CHECK_TRUE(node.consensus().node_state() == raft::NodeState::kNew);
-
-  vfs::OpenRequest other = request;
-  other.parameters.join = "no address";
-  CHECK_HAS("cannot join a cluster", node.opener().open(other, true).message());
-  CHECK_HAS("has not begun its join", node.opener().open(request, true).message());
-
-  node.opener().end_first_open();
+  CHECK_TRUE(node.consensus().node_state() == raft::NodeState::kJoining);
   CHECK_SUCCEEDS(node.opener().open(request, true));
+  CHECK_HAS("has not received its data yet", node.databases().has_state().message());
+  CHECK_HAS("waiting for the nodes in join=", node.formation().found(test_deadline()).message());
+  CHECK_HAS("is configured to join", message_of(run_locally(kFoundCommand, node, {.timeout_ms = 60000})));
 }

@@ -178,14 +178,14 @@ class Enumeration {
     check_join(*plan);
   }
 
-  // A start founds a cluster only through `completes_adoption` or a restore. The plan does not decide whether a later write
-  // founds one, because the node does not act on Action::kJoin.
   void check_join(const StartPlan& plan) {
     const bool is_joining = facts_.node == Node::kJoining;
     if (!is_joining && !given_.join) return;
 
     if (is_joining || !facts_.has_adopted)
       require(!plan.completes_adoption, "the start of a node that is to join founds nothing");
+    if (plan.action == Action::kJoin && !is_joining && given_.listen)
+      require(plan.begins_join(), "the target is stored before the node runs");
     require(plan.action != Action::kRestore, "a node that is to join plans no restore");
     require(plan.action != Action::kCreate, "--check announces no new cluster for a node that is to join");
   }

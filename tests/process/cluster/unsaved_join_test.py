@@ -34,9 +34,32 @@ class UnsavedJoinTest(ScratchTest):
         self.assertRegex("\n".join(answers), "cannot store the join address.*No space")
         self.assertIn(JOINING, answers[-1])
 
-    def test_a_first_open_that_fails_before_its_join_blocks_no_other_open(self):
+    def test_a_first_open_that_fails_before_its_join_leaves_the_node_joining(self):
         self.idle().enter("file:app.db?vfs=dqlite").end()
         node = self.idle()
         joining = f"listen=127.0.0.1:{free_port()}&join=127.0.0.1:{free_port()}"
         self.assertIn("missing.db", node.run(read_schema, f"file:missing.db?vfs=dqlite&mode=ro&{joining}"))
-        self.assertEqual("tables: []", node.run(read_schema, "file:app.db?vfs=dqlite"))
+        self.assertIn(JOINING, node.run(read_schema, "file:app.db?vfs=dqlite"))
+
+    def test_second_process_founds_nothing_after_a_full_disk(self):
+        for at in range(2, 9):  # the first rename creates the node
+            self.first_read(f"n{at}", "full_at_rename.c", f"FULL_AT_RENAME={at}")
+            job = self.idle()
+            self.assertIn(JOINING, job.run(read_schema, f"file:n{at}/app.db?vfs=dqlite&timeout=2s"))
+            job.fails("CREATE TABLE t(x)")
+            self.assertIn(job.status("state"), ("new", "joining"))
+
+    def test_failed_start_is_followed_by_a_cluster_of_one_only_on_request(self):
+        for name in ("ordered", "reconfigured"):
+            self.assertIn("No space", self.first_read(name, "full_at_rename.c", "FULL_AT_RENAME=2"))
+
+        job = self.idle()
+        self.assertIn("an open with join= has failed", job.run(read_schema, "file:ordered/app.db?vfs=dqlite&timeout=60s"))
+        job.sql("SELECT dqlite_found()")
+        job.insist("CREATE TABLE t(x)")
+        self.idle().enter(f"file:reconfigured/app.db?vfs=dqlite&timeout=60s&listen=127.0.0.1:{free_port()}").insist("CREATE TABLE t(x)")
+
+    def test_refused_join_founds_nothing(self):
+        node, port = self.idle(), free_port()
+        self.assertIn("own address", node.run(read_schema, f"file:app.db?vfs=dqlite&timeout=60s&listen=127.0.0.1:{port}&join=localhost:{port}"))
+        self.assertRegex(self.idle().run(read_schema, "file:app.db?vfs=dqlite"), JOINING + ".*own address")
