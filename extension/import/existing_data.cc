@@ -38,13 +38,13 @@ ExistingData::ExistingData(vfs::DatabaseSet& databases, FormationDriver& formati
       survey_(databases.paths().directory,
               [this](const std::string& name) { return reserved_files_.is_replicated(name); }),
       remaining_(databases.paths().directory, {}),  // lookups would make all databases recent
-      reservations_(databases.paths().node_directory),
-      reserved_files_(databases, reservations_, [this] { wake(); }) {}
+      sync_(reservations_, databases.paths().node_directory),
+      reserved_files_(databases, reservations_, sync_, [this] { wake(); }) {}
 
 void ExistingData::begin(const Parts& parts, bool awaits_open) {
   reserved_files_.begin(*parts.adopter, parts.timeout_ms, parts.may_call_sqlite);
   if (parts.node->recent_status().members.size() > 1) {
-    are_reservations_complete_ = true;
+    set(&Flags::are_reservations_complete, true);
     expect_announcement();
   }
   {
@@ -56,7 +56,7 @@ void ExistingData::begin(const Parts& parts, bool awaits_open) {
 }
 
 void ExistingData::note_open(const vfs::OpenRequest& request, bool may_begin) {
-  if (databases_.replicator().node_state() > vfs::NodeState::kJoining) return contest_name(request.path.name);
+  if (databases_.replicator().node_state() > vfs::NodeState::kJoining) return note_members_open(request);
   if (request.path.name != vfs::kNodeOnly) survey_.select(request.path.name);
 
   Bytes guess = describe_guess(request);
@@ -64,45 +64,47 @@ void ExistingData::note_open(const vfs::OpenRequest& request, bool may_begin) {
   if (!guess_ && may_begin) guess_ = std::move(guess);
 }
 
-// A file that no list has covered must be compared with those of the holders, or one of theirs would replace it.
-void ExistingData::contest_name(const std::string& name) {
-  if (reservations_.holders_of(name).empty() || reserved_files_.is_replicated(name)) return;
+void ExistingData::note_members_open(const vfs::OpenRequest& request) {
+  const std::string& name = request.path.name;
+  const Parts parts = known_parts();
+  if (name == vfs::kNodeOnly || parts.node == nullptr || reserved_files_.is_replicated(name)) return;
 
-  const raft::NodeStatus status = known_parts().node->recent_status();
-  const uint64_t self = status.identity.instance;
+  // Without a majority the open goes on, like any stale read. The leader asks again before it creates the database.
+  const std::chrono::milliseconds timeout(request.parameters.timeout_ms.value_or(parts.timeout_ms));
+  const Deadline deadline = Clock::now() + std::min<Clock::duration>(timeout, ReservationSync::kSilence);
+  if (reservations_.holders_of(name).empty()) (void)reserved_files_.learn(*parts.node, deadline);
+  if (!parts.node->replays_history()) reservations_.follow_members(parts.node->recent_status());
+  if (reservations_.holders_of(name).empty()) return;
+
+  // A file that no list has covered must be compared with those of the holders, or one of theirs would replace it.
   const bool has_data =
       inspect_plain_file(databases_.paths().directory, name) == StartFacts::File::kUnrecorded;
-  if (!has_data || reservations_.is_partial(self)) return;
-
-  const uint64_t former_version = reservations_.version();
-  reservations_.add({self, status.address, raft::DataSummary::of({{name}})});
-  if (reservations_.version() == former_version) return;
-
-  remaining_.select(name);
-  must_announce_ = true;
-  wake();
+  if (has_data) announce_name(name);
 }
 
+// Returns false if the name needs no further reservation.
+bool ExistingData::announce_name(const std::string& name) {
+  const raft::NodeStatus status = known_parts().node->recent_status();
+  if (reservations_.own_reservation(name) || reservations_.is_partial(status.identity.instance)) return false;
+
+  reservations_.announce(status, raft::DataSummary::of({{name}}), last_drop());
+  wake();
+  return true;
+}
+
+// A distant replica would delay each file of an import, so the thread informs it later.
 void ExistingData::reserve_for_adoption(const std::string& name) {
   raft::Node* node = known_parts().node;
-  if (node == nullptr) return;
-
-  const raft::NodeStatus status = node->recent_status();
-  const uint64_t self = status.identity.instance;
-  const bool is_announced =
-      std::ranges::count(reservations_.holders_of(name), self, &Reservations::Machine::instance) != 0;
-  if (is_announced || reservations_.is_partial(self)) return;
-
-  // This node needs no reservation, because its own opens adopt the file.
-  HolderNotices::send_once(*node, {self, status.address, raft::DataSummary::of({{name}})});
+  if (node == nullptr || node->recent_status().members.size() < 2) return;
+  if (announce_name(name)) sync_.spread(*node, /*only_voters=*/true);
 }
 
 bool ExistingData::release_missing_machines() {
   const raft::NodeStatus status = known_parts().node->status();
   if (own_member(status) == nullptr) return false;
 
-  reservations_.follow_members(status.members);
-  return reservations_.release_missing_machines() && reservations_.save().is_ok();
+  reservations_.follow_members(status);
+  return reservations_.release_missing_machines() && sync_.save().is_ok();
 }
 
 // --- the consensus ---
@@ -111,7 +113,7 @@ raft::SharedSummary ExistingData::summary() {
   if (!known_guess()) return nullptr;
 
   raft::SharedSummary known = survey_.summary();
-  is_summary_wanted_ = true;
+  set(&Flags::is_summary_wanted, true);
   if (known == nullptr) wake();
   return is_search_incomplete() ? nullptr : known;
 }
@@ -138,7 +140,7 @@ std::optional<Bytes> ExistingData::known_guess() {
 }
 
 void ExistingData::note_comparison(const raft::DataComparison& comparison) {
-  has_shared_names_ = !comparison.shared_names.empty();
+  set(&Flags::has_shared_names, !comparison.shared_names.empty());
   survey_.request_checksums(comparison.shared_names);
 
   const MutexLock lock(mutex_);
@@ -224,17 +226,19 @@ Status ExistingData::admit_files(const Introduction& other) {
   }
 
   const raft::MachineData holder{other.instance, other.address, raft::DataSummary::of(other.files)};
-  reservations_.add(holder);
-  const bool is_announced = notices_.add(holder);
+  reservations_.amend(holder, last_drop());
+  const uint64_t round = reservations_.round();
   wake();
-  if (!is_announced)
+
+  const MutexLock lock(mutex_);
+  if (spread_round_ < round)
     return {Code::kBusy, "the members are still reserving the names of this machine's databases"};
   return Status::ok();
 }
 
 Status ExistingData::admit(ByteView introduced) {
-  if (!are_reservations_complete_) {
-    must_reserve_own_ = true;
+  if (!flags().are_reservations_complete) {
+    set(&Flags::must_announce, true);
     wake();
     return {Code::kBusy, "the member is still searching its directory for existing databases"};
   }
@@ -256,18 +260,18 @@ Status ExistingData::admit(ByteView introduced) {
 
 Status ExistingData::reserve(const std::vector<raft::MachineData>& machines) {
   reservations_.replace(machines);
-  are_reservations_complete_ = true;
-  return reservations_.save();
+  set(&Flags::are_reservations_complete, true);
+  return sync_.save();
 }
 
 Status ExistingData::receive_reservations(const SharedBytes& encoded) {
   survey_.cancel();
-  was_refused_ = false;
+  set(&Flags::was_refused, false);
   DQLITE_TRY(reservations_.replace(encoded));
-  are_reservations_complete_ = true;
+  set(&Flags::are_reservations_complete, true);
   expect_announcement();
   if (encoded != nullptr) wake();
-  return reservations_.save();
+  return sync_.save();
 }
 
 // --- the thread ---
@@ -288,6 +292,16 @@ ExistingData::Parts ExistingData::known_parts() {
   return parts_;
 }
 
+ExistingData::Flags ExistingData::flags() const {
+  const MutexLock lock(mutex_);
+  return flags_;
+}
+
+void ExistingData::set(bool Flags::*flag, bool value) {
+  const MutexLock lock(mutex_);
+  flags_.*flag = value;
+}
+
 Deadline ExistingData::work() {
   const Parts parts = known_parts();
   if (parts.node == nullptr) return Clock::now() + kSurveyPause;
@@ -298,17 +312,24 @@ Deadline ExistingData::work() {
   if (state > raft::NodeState::kRemoved || !databases_.check_directory().is_ok())
     return base::Worker::kWhenWoken;
   if (state <= raft::NodeState::kJoining)
-    return is_summary_wanted_ ? survey(parts) : Clock::now() + kReservationUpdatePause;
+    return flags().is_summary_wanted ? survey(parts) : Clock::now() + kReservationUpdatePause;
 
-  if (must_reserve_own_ && !are_reservations_complete_) reserve_own_files(node.status());
-  (void)reservations_.save();  // the next steps may be slow; a failure is handled below
+  (void)sync_.save();  // the next steps may be slow; a failure is handled below
   update_reservations(node);
-  notices_.send(node);  // before any adoption, which the leader accepts only from a holder that it knows
+
+  // The leader accepts an adoption only from a holder that it knows.
+  const uint64_t round = reservations_.round();
+  sync_.spread(node, /*only_voters=*/false);
+  {
+    const MutexLock lock(mutex_);
+    spread_round_ = round;
+  }
   reserved_files_.serve_requests(node, [this] { return worker_.is_stopping(); });
 
-  const bool is_saved = reservations_.save().is_ok();
-  if (must_announce_ && !node.is_spare()) return Clock::now() + kSurveyPause;
-  if (is_saved && reservations_.is_empty() && !must_announce_) return base::Worker::kWhenWoken;
+  const bool is_saved = sync_.save().is_ok();
+  if (flags().must_announce && !node.is_spare()) return Clock::now() + kSurveyPause;
+  const bool is_idle = reservations_.is_empty() && reservations_.uninformed(node.recent_status()).empty();
+  if (is_saved && is_idle && !flags().must_announce) return base::Worker::kWhenWoken;
   return Clock::now() + kReservationUpdatePause;
 }
 
@@ -322,55 +343,53 @@ Deadline ExistingData::survey(const Parts& parts) {
   return Clock::now() + std::max<Clock::duration>(kSurveyPause, search_time * kSurveyPauseFactor);
 }
 
-void ExistingData::reserve_own_files(const raft::NodeStatus& status) {
-  survey_.refresh();
-  const raft::SharedSummary own = survey_.summary();
-  if (own == nullptr) return;
-
-  reservations_.add({status.identity.instance, status.address, own});
-  are_reservations_complete_ = reservations_.save().is_ok();
-}
-
 // A member that replays the past would take a machine that has joined later for a removed one.
 void ExistingData::update_reservations(raft::Node& node) {
-  const bool is_due = must_announce_ || Clock::now() >= next_update_;
-  if (!is_due || node.replays_history() || !node.is_caught_up()) return;
-  next_update_ = Clock::now() + kReservationUpdatePause;
-
+  if (node.replays_history() || !node.is_caught_up()) return;
   const raft::NodeStatus status = node.status();
   if (own_member(status) == nullptr) return;
-  reservations_.follow_members(status.members);
+  reservations_.follow_members(status);
 
-  if (must_announce_ && !node.is_spare()) announce_own_files(status);
+  if (!flags().must_announce && Clock::now() < next_update_) return;
+  next_update_ = Clock::now() + kReservationUpdatePause;
+  if (flags().must_announce && !node.is_spare()) announce_own_files(status);
+
+  // A snapshot does not tell which names were dropped.
+  const raft::Index drop = last_drop();
+  if (std::exchange(known_drop_, drop) != drop) reservations_.suspect_stale();
 
   const std::pair current(status.applied_index, reservations_.version());
   if (std::exchange(updated_at_, current) != current)
     reservations_.release_names(
-        [this](const std::string& name) { return reserved_files_.is_replicated(name); });
+        [this](const std::string& name) { return reserved_files_.is_replicated(name); },
+        status.applied_index);
 
   if (reservations_.is_partial(status.identity.instance)) list_remaining_files(status);
 }
 
 // A file that is selected by its name is adopted by its open.
 void ExistingData::expect_announcement() {
-  must_announce_ = vfs::selection_of(databases_.paths().directory).scope != vfs::Selection::Scope::kNames;
-  if (must_announce_) wake();
+  set(&Flags::must_announce,
+      vfs::selection_of(databases_.paths().directory).scope != vfs::Selection::Scope::kNames);
+  if (flags().must_announce) wake();
 }
 
 // The founding has not covered this machine if it has joined later, or if an older version was the founder.
 void ExistingData::announce_own_files(const raft::NodeStatus& status) {
-  must_announce_ = false;
-  if (reservations_.is_partial(status.identity.instance)) return;
+  const bool is_founder = !flags().are_reservations_complete;
+  if (!reservations_.is_partial(status.identity.instance)) {
+    DataSurvey& survey = is_founder ? survey_ : remaining_;
+    survey.refresh();
+    const raft::SharedSummary own = survey.summary();
+    if (own == nullptr) return;
 
-  remaining_.refresh();
-  const raft::MachineData own{status.identity.instance, status.address, remaining_.summary()};
-  if (own.summary == nullptr) {
-    must_announce_ = true;
-    return;
+    reserved_files_.release_missing_files(status.identity.instance);
+    reservations_.announce(status, own, last_drop());
   }
+  if (!sync_.save().is_ok() && is_founder) return;
 
-  reservations_.add(own);
-  notices_.add(own);
+  set(&Flags::are_reservations_complete, true);
+  set(&Flags::must_announce, false);
 }
 
 // Ends the reservation of every name, as soon as adoptions have left few enough files to list.
@@ -394,7 +413,7 @@ void ExistingData::list_remaining_files(const raft::NodeStatus& status) {
   const raft::SharedSummary confirmed = remaining_.summary();
   if (confirmed == nullptr || confirmed->digest() != listed->digest()) return;
 
-  notices_.add({status.identity.instance, status.address, listed});
+  reservations_.announce(status, listed, last_drop());
   next_listing_ = Deadline::max();
 }
 

@@ -10,7 +10,6 @@
 #include "codec/base/worker.h"
 #include "extension/formation/formation_driver.h"
 #include "extension/import/data_survey.h"
-#include "extension/import/holder_notices.h"
 #include "extension/import/reserved_files.h"
 #include "raft/bootstrap/local_data.h"
 #include "vfs/sqlite/adopter.h"
@@ -31,9 +30,10 @@ class ExistingData : public raft::LocalData {
   ~ExistingData() override { stop(); }
 
   // Called before the consensus is opened.
-  Status load() { return reservations_.load(); }
+  Status load() { return sync_.load(); }
   // With `awaits_open`, the node neither founds nor joins before `note_open` with `may_begin`, because that open selects a file.
   void begin(const Parts& parts, bool awaits_open);
+  // Blocks on the cluster if the database has no pages.
   void note_open(const vfs::OpenRequest& request, bool may_begin);
   // Keeps the members from using the database as an empty one if this node fails during its adoption. Blocks on the cluster.
   void reserve_for_adoption(const std::string& name);
@@ -45,9 +45,9 @@ class ExistingData : public raft::LocalData {
   // Ends a member's wait for the files of machines that have never joined. Returns true if there were any.
   bool release_missing_machines();
   // True if the cluster has refused this node because of its directory (guessed_directory.h).
-  [[nodiscard]] bool was_refused() const { return was_refused_; }
+  [[nodiscard]] bool was_refused() const { return flags().was_refused; }
   // True if another new machine has a file with the name of a selected one, so that a user may have to choose.
-  [[nodiscard]] bool has_shared_names() const { return has_shared_names_; }
+  [[nodiscard]] bool has_shared_names() const { return flags().has_shared_names; }
   // True if several new machines have this name, and their files are neither chosen nor known to be equal.
   [[nodiscard]] bool is_undecided(const std::string& name);
   [[nodiscard]] Reservations& reserved_names() { return reservations_; }
@@ -56,7 +56,7 @@ class ExistingData : public raft::LocalData {
   raft::SharedSummary summary() override;
   void note_comparison(const raft::DataComparison& comparison) override;
   std::optional<Bytes> introduction(bool was_left_out) override;
-  void not_admitted() override { was_refused_ = true; }
+  void not_admitted() override { set(&Flags::was_refused, true); }
   Status admit(ByteView introduced) override;
   SharedBytes reservations() override { return reservations_.encode(); }
   Status reserve(const std::vector<raft::MachineData>& machines) override;
@@ -64,19 +64,30 @@ class ExistingData : public raft::LocalData {
 
  private:
   struct Introduction;
+  struct Flags {
+    bool was_refused = false;
+    bool has_shared_names = false;
+    bool is_summary_wanted = false;
+    bool must_announce = false;
+    // False on a founder without a list until it has announced its files, which the first request to join makes it do.
+    bool are_reservations_complete = false;
+  };
 
+  [[nodiscard]] Flags flags() const;
+  void set(bool Flags::*flag, bool value);
+  [[nodiscard]] raft::Index last_drop() { return databases_.catalog().last_drop().index; }
   [[nodiscard]] std::optional<Bytes> known_guess();
   [[nodiscard]] bool is_search_incomplete();
   void report_unreadable_directory();
   bool add_files(Introduction& own);
   Status compare_files(const Introduction& other);
   Status admit_files(const Introduction& other);
-  void contest_name(const std::string& name);
+  void note_members_open(const vfs::OpenRequest& request);
+  bool announce_name(const std::string& name);
   void wake();
   [[nodiscard]] Parts known_parts();
   Deadline work();
   Deadline survey(const Parts& parts);
-  void reserve_own_files(const raft::NodeStatus& status);
   void update_reservations(raft::Node& node);
   void expect_announcement();
   void announce_own_files(const raft::NodeStatus& status);
@@ -87,22 +98,18 @@ class ExistingData : public raft::LocalData {
   DataSurvey survey_;
   DataSurvey remaining_;  // of a member, because the join has cancelled `survey_`
   Reservations reservations_;
-  HolderNotices notices_{reservations_};
+  ReservationSync sync_;
   ReservedFiles reserved_files_;
-  std::atomic<bool> was_refused_{false};
-  std::atomic<bool> has_shared_names_{false};
-  std::atomic<bool> is_summary_wanted_{false};
-  // True on a founder without a list from the first request to join until it has reserved its own files.
-  std::atomic<bool> must_reserve_own_{false};
-  std::atomic<bool> are_reservations_complete_{false};
-  std::atomic<bool> must_announce_{false};
-  Deadline next_update_{};                       // these five belong to the thread
+  Deadline next_update_{};                       // these six belong to the thread
   std::pair<raft::Index, uint64_t> updated_at_;  // the applied index, and the version of the reservations
+  raft::Index known_drop_ = 0;
   Deadline next_listing_{};
   size_t databases_at_listing_ = 0;
   std::string reported_failure_;
 
-  Mutex mutex_;
+  mutable Mutex mutex_;
+  Flags flags_ DQLITE_GUARDED_BY(mutex_);
+  uint64_t spread_round_ DQLITE_GUARDED_BY(mutex_) = 0;  // the last that was offered to all members
   Parts parts_ DQLITE_GUARDED_BY(mutex_);
   std::set<std::string> undecided_ DQLITE_GUARDED_BY(mutex_);
   std::optional<Bytes> guess_

@@ -3,64 +3,84 @@
 #include <algorithm>
 #include <iterator>
 
+#include "codec/checksum.h"
 #include "codec/fields.h"
-#include "raft/log/node_files.h"
 
 namespace dqlite::extension {
 namespace {
 
 // A name that is forgotten costs another inquiry, unless its database has been created.
-constexpr size_t kMaxAbsentNames = 10000;
+constexpr size_t kMaxEndedNames = 10000;
+// An edition begins with the boot counter, because a holder without reservations stores nothing.
+constexpr int kEditionBitsPerBoot = 32;
 
 }  // namespace
 
-Status Reservations::load() {
-  DQLITE_TRY_VALUE(std::optional<std::vector<Holder>> stored,
-                   raft::read_node_file<std::vector<Holder>>(raft::posix_disk(), node_directory_,
-                                                             raft::node_files::kReserved));
-  if (!stored) return Status::ok();
-
-  const MutexLock saving(saving_);
-  const MutexLock lock(mutex_);
-  has_file_ = true;
-  holders_ = std::move(*stored);
-  return Status::ok();
+bool Reservations::Holder::may_have(const std::string& name) const {
+  return std::ranges::binary_search(names, name) || (is_partial && !ended.contains(name));
 }
 
-Status Reservations::save() {
-  const MutexLock saving(saving_);
-  const uint64_t current = version();
-  if (current == saved_version_) return Status::ok();
+bool Reservations::Holder::unite(const Holder& other) {
+  if (is_partial && !other.is_partial) names.clear();
+  std::vector<std::string> all;
+  std::ranges::set_union(names, other.names, std::back_inserter(all));
+  if (all == names && is_partial == other.is_partial) return false;
 
-  if (const SharedBytes body = encode()) {
-    has_file_ = true;
-    DQLITE_TRY(
-        raft::write_node_file(raft::posix_disk(), node_directory_, raft::node_files::kReserved, *body));
-  } else if (has_file_) {
-    DQLITE_TRY(raft::remove_node_file(raft::posix_disk(), node_directory_, raft::node_files::kReserved));
-    has_file_ = false;
-  }
-
-  saved_version_ = current;
-  return Status::ok();
+  names = std::move(all);
+  is_partial = other.is_partial;
+  return true;
 }
 
-SharedBytes Reservations::encode() {
-  const MutexLock lock(mutex_);
-  if (holders_.empty()) return nullptr;
-  return std::make_shared<const Bytes>(write_fields(holders_));
+// Applies rules 3 and 4 to a copy of the same edition.
+bool Reservations::Holder::reconcile(Holder copy) {
+  stamp.is_amended |= copy.stamp.is_amended;
+  if (!stamp.is_amended)
+    return std::erase_if(
+               names, [&](const auto& name) { return !std::ranges::binary_search(copy.names, name); }) != 0;
+  if (copy.is_partial && !is_partial) return false;
+
+  if (copy.stamp.last_drop <= stamp.last_drop) copy.release(ended);
+  stamp.last_drop = std::max(stamp.last_drop, copy.stamp.last_drop);
+  return unite(copy);
+}
+
+bool Reservations::Holder::release(const std::set<std::string>& released) {
+  if (ended.size() >= kMaxEndedNames) ended.clear();
+  std::ranges::copy_if(released, std::inserter(ended, ended.end()),
+                       [this](const auto& name) { return may_have(name); });
+  return std::erase_if(names, [&](const auto& name) { return released.contains(name); }) != 0;
 }
 
 Reservations::Holder Reservations::holder_for(const raft::MachineData& machine) {
-  Holder holder{.machine = {machine.instance, machine.address}, .is_partial = machine.summary->is_partial()};
+  Holder holder{
+      .instance = machine.instance, .address = machine.address, .is_partial = machine.summary->is_partial()};
   for (const raft::SummarizedFile& file : machine.summary->files()) holder.names.push_back(file.name);
   std::ranges::sort(holder.names);
   return holder;
 }
 
-void Reservations::changed() {
-  std::erase_if(holders_, [](const Holder& each) { return each.names.empty() && !each.is_partial; });
-  version_++;
+Reservations::Holder* Reservations::find(uint64_t instance) {
+  const auto found = std::ranges::find(holders_, instance, &Holder::instance);
+  return found == holders_.end() ? nullptr : &*found;
+}
+
+SharedBytes Reservations::encode() {
+  if (is_empty()) return nullptr;
+  return std::make_shared<const Bytes>(offer());
+}
+
+Result<std::vector<Reservations::Holder>> Reservations::decode(ByteView encoded) {
+  const Status malformed(Code::kCorrupt, "malformed list of reserved database names received");
+  std::vector<Holder> holders;
+  if (!encoded.empty() && !read_fields(encoded, holders)) return malformed;
+  if (holders.empty() || !holders.back().is_empty()) return holders;
+
+  const Bytes stamps(holders.back().address.begin(), holders.back().address.end());
+  holders.pop_back();
+  FieldReader reader(stamps);
+  for (Holder& holder : holders) reader(holder.stamp);
+  if (!reader.is_valid()) return malformed;
+  return holders;
 }
 
 void Reservations::replace(const std::vector<raft::MachineData>& machines) {
@@ -68,46 +88,54 @@ void Reservations::replace(const std::vector<raft::MachineData>& machines) {
   std::vector<Holder> holders;
   for (const raft::MachineData& machine : machines) {
     Holder& holder = holders.emplace_back(holder_for(machine));
+    holder.stamp.is_amended = false;
     for (const auto& [name, instance] : comparison.decided) {
       if (instance == machine.instance) holder.names.push_back(name);
     }
     std::ranges::sort(holder.names);
   }
+  std::erase_if(holders, std::mem_fn(&Holder::is_empty));
 
   const MutexLock lock(mutex_);
   holders_ = std::move(holders);
-  changed();
+  version_++;
 }
 
 Status Reservations::replace(const SharedBytes& encoded) {
-  std::vector<Holder> holders;
-  if (encoded != nullptr && !read_fields(*encoded, holders))
-    return {Code::kCorrupt, "malformed list of reserved database names received"};
+  DQLITE_TRY_VALUE(std::vector<Holder> holders, decode(encoded == nullptr ? ByteView() : *encoded));
 
   const MutexLock lock(mutex_);
   holders_ = std::move(holders);
-  changed();
+  version_++;
   return Status::ok();
 }
 
-void Reservations::add(const raft::MachineData& machine) {
-  Holder added = holder_for(machine);
+Reservations::Holder& Reservations::add(const raft::MachineData& machine, raft::Index last_drop) {
+  if (find(machine.instance) == nullptr) holders_.push_back({machine.instance, machine.address});
+  Holder& holder = *find(machine.instance);
+  holder.stamp.last_drop = std::max(holder.stamp.last_drop, last_drop);
+  holder.ended.clear();
+  if (holder.unite(holder_for(machine))) round_++;
+  version_++;
+  return holder;
+}
+
+void Reservations::announce(const raft::NodeStatus& status, const raft::SharedSummary& files,
+                            raft::Index last_drop) {
   const MutexLock lock(mutex_);
-  const auto known =
-      std::ranges::find(holders_, machine.instance, [](const Holder& each) { return each.machine.instance; });
-  if (known == holders_.end()) {
-    holders_.push_back(std::move(added));
-    return changed();
-  }
+  self_ = status.identity.instance;
+  has_announced_ = true;
+  round_++;
 
-  if (known->is_partial && !added.is_partial) known->names.clear();
-  std::vector<std::string> all;
-  std::ranges::set_union(known->names, added.names, std::back_inserter(all));
-  if (all == known->names && known->is_partial == added.is_partial) return;
+  Holder& own = add({self_, status.address, files}, last_drop);
+  own.has_joined = true;
+  const uint64_t previous = std::max(own.stamp.edition, status.identity.boot_counter << kEditionBitsPerBoot);
+  own.stamp = {previous + 1, false, last_drop, status.commit_index};
+}
 
-  known->names = std::move(all);
-  known->is_partial = added.is_partial;
-  changed();
+void Reservations::amend(const raft::MachineData& machine, raft::Index last_drop) {
+  const MutexLock lock(mutex_);
+  add(machine, last_drop).stamp.is_amended = true;
 }
 
 uint64_t Reservations::version() {
@@ -117,26 +145,22 @@ uint64_t Reservations::version() {
 
 bool Reservations::is_empty() {
   const MutexLock lock(mutex_);
-  return holders_.empty();
-}
-
-bool Reservations::has_holder(uint64_t instance) {
-  const MutexLock lock(mutex_);
-  return std::ranges::any_of(holders_,
-                             [instance](const Holder& each) { return each.machine.instance == instance; });
+  return std::ranges::all_of(holders_, &Holder::is_empty);
 }
 
 bool Reservations::is_partial(uint64_t instance) {
   const MutexLock lock(mutex_);
-  return std::ranges::any_of(holders_, [instance](const Holder& each) {
-    return each.machine.instance == instance && each.is_partial;
-  });
+  const Holder* holder = find(instance);
+  return holder != nullptr && holder->is_partial;
 }
 
-std::vector<std::string> Reservations::names() {
+std::vector<std::string> Reservations::names(uint64_t instance) {
   const MutexLock lock(mutex_);
   std::vector<std::string> all;
-  for (const Holder& holder : holders_) all.insert(all.end(), holder.names.begin(), holder.names.end());
+  for (const Holder& holder : holders_) {
+    if (instance == 0 || instance == holder.instance)
+      all.insert(all.end(), holder.names.begin(), holder.names.end());
+  }
   return all;
 }
 
@@ -146,65 +170,203 @@ std::vector<Reservations::Machine> Reservations::holders_of(const std::string& n
   for (const Holder& holder : holders_) {
     const auto [first, end] = std::equal_range(holder.names.begin(), holder.names.end(), name);
     const bool is_decided = end - first > 1;
-    if (is_decided) return {holder.machine};
-
-    const bool may_have_it = holder.is_partial && !holder.absent.contains(name);
-    if (may_have_it || first != end) machines.push_back(holder.machine);
+    if (is_decided) return {holder.machine()};
+    if (holder.may_have(name)) machines.push_back(holder.machine());
   }
   return machines;
 }
 
-void Reservations::release(const std::string& name, uint64_t instance) {
+std::optional<Reservations::Machine> Reservations::own_reservation(const std::string& name) {
   const MutexLock lock(mutex_);
-  size_t released = 0;
-  for (Holder& holder : holders_) {
-    if (holder.machine.instance != instance) continue;
-    released += std::erase(holder.names, name);
-    if (holder.absent.size() >= kMaxAbsentNames) holder.absent.clear();
-    if (holder.is_partial) holder.absent.insert(name);
-  }
-  if (released != 0) changed();
+  const Holder* own = find(self_);
+  if (own == nullptr || !own->may_have(name)) return std::nullopt;
+  return own->machine();
+}
+
+void Reservations::release(const std::string& name, const Machine& machine) {
+  const MutexLock lock(mutex_);
+  Holder* holder = find(machine.instance);
+  if (holder != nullptr && holder->stamp.edition == machine.edition && holder->release({name})) version_++;
 }
 
 // `is_replicated` takes other locks, so it is called without the mutex.
-void Reservations::release_names(const std::function<bool(const std::string&)>& is_replicated) {
-  std::vector<std::string> ended = names();
-  std::erase_if(ended, std::not_fn(is_replicated));
-  if (ended.empty()) return;
-  std::ranges::sort(ended);
+void Reservations::release_names(const std::function<bool(const std::string&)>& is_replicated,
+                                 raft::Index applied) {
+  std::set<std::string> replicated;
+  std::ranges::copy_if(names(), std::inserter(replicated, replicated.end()), is_replicated);
 
   const MutexLock lock(mutex_);
-  for (Holder& holder : holders_)
-    std::erase_if(holder.names,
-                  [&ended](const auto& name) { return std::ranges::binary_search(ended, name); });
-  changed();
+  for (Holder& holder : holders_) {
+    if (holder.stamp.last_drop <= applied && holder.release(replicated)) version_++;
+  }
 }
 
-void Reservations::follow_members(const std::vector<raft::MemberStatus>& members) {
+void Reservations::release_dropped(const std::string& name, raft::Index drop) {
+  const MutexLock lock(mutex_);
+  for (Holder& holder : holders_) {
+    if (drop <= holder.stamp.last_drop || !holder.release({name})) continue;
+    version_++;
+    round_++;
+  }
+}
+
+bool Reservations::remove_holders(const std::function<bool(const Holder&)>& has_left) {
+  for (const Holder& holder : holders_) {
+    if (has_left(holder)) removed_[holder.instance] = holder.stamp.edition;
+  }
+  if (std::erase_if(holders_, has_left) == 0) return false;
+
+  version_++;
+  return true;
+}
+
+void Reservations::follow_members(const raft::NodeStatus& status) {
   std::set<uint64_t> instances;
   std::set<std::string> addresses;
-  for (const raft::MemberStatus& each : members) {
+  for (const raft::MemberStatus& each : status.members) {
     instances.insert(each.member.instance);
     addresses.insert(each.member.address);
   }
+  if (!instances.contains(status.identity.instance)) return;
 
   const MutexLock lock(mutex_);
-  size_t changes = std::erase_if(holders_, [&](const Holder& each) {
-    return !instances.contains(each.machine.instance) &&
-           (each.has_joined || addresses.contains(each.machine.address));
+  self_ = status.identity.instance;
+  std::erase_if(removed_, [&](const auto& each) { return instances.contains(each.first); });
+  remove_holders([&](const Holder& each) {
+    // A forced recovery can leave the leader with a lower index.
+    const bool lags =
+        status.commit_index < each.stamp.member_at && status.node_state != raft::NodeState::kLeader;
+    return !lags && !instances.contains(each.instance) &&
+           (each.has_joined || addresses.contains(each.address));
   });
+
   for (Holder& holder : holders_) {
-    if (instances.contains(holder.machine.instance) && !std::exchange(holder.has_joined, true)) changes++;
+    if (!instances.contains(holder.instance) || std::exchange(holder.has_joined, true)) continue;
+    holder.stamp.member_at = status.commit_index;
+    version_++;
   }
-  if (changes != 0) changed();
 }
 
 bool Reservations::release_missing_machines() {
   const MutexLock lock(mutex_);
-  if (std::erase_if(holders_, [](const Holder& each) { return !each.has_joined; }) == 0) return false;
+  return remove_holders([](const Holder& each) { return !each.has_joined && !each.is_empty(); });
+}
 
-  changed();
-  return true;
+// --- the exchange between members ---
+
+uint64_t Reservations::digest() {
+  const MutexLock lock(mutex_);
+  uint64_t sum = 0;
+  for (const Holder& holder : holders_) sum += codec::checksum(write_fields(holder, holder.stamp.edition));
+  return sum;
+}
+
+Bytes Reservations::offer(std::optional<uint64_t> known_digest) {
+  if (known_digest && *known_digest == digest()) return {};
+
+  const MutexLock lock(mutex_);
+  Bytes stamps;
+  FieldWriter writer(stamps);
+  for (const Holder& holder : holders_) writer(holder.stamp);
+
+  Bytes lists = write_fields(static_cast<uint32_t>(holders_.size() + 1));
+  FieldWriter appender(lists);
+  for (const Holder& holder : holders_) appender(holder);
+  appender(Holder{.address = {stamps.begin(), stamps.end()}, .has_joined = true});
+  return lists;
+}
+
+Status Reservations::merge(ByteView offered) {
+  DQLITE_TRY_VALUE(std::vector<Holder> holders, decode(offered));
+
+  const MutexLock lock(mutex_);
+  for (Holder& holder : holders) merge_holder(std::move(holder));
+  return Status::ok();
+}
+
+void Reservations::merge_holder(Holder other) {
+  const auto removed = removed_.find(other.instance);
+  if (removed != removed_.end() && other.stamp.edition <= removed->second) return;
+
+  Holder* known = find(other.instance);
+  if (known == nullptr) {
+    holders_.push_back(std::move(other));
+  } else if (other.stamp.edition <= known->stamp.edition) {
+    known->has_joined |= other.has_joined;
+    known->stamp.member_at = std::max(known->stamp.member_at, other.stamp.member_at);
+    if (other.stamp.edition == known->stamp.edition && known->reconcile(std::move(other))) version_++;
+    return;
+  } else if (other.instance == self_ && has_announced_) {
+    known->stamp.edition = other.stamp.edition + 1;  // a restored directory has an earlier boot counter
+  } else {
+    *known = std::move(other);
+  }
+  version_++;
+  round_++;
+}
+
+std::vector<raft::MachineData> Reservations::notices() {
+  const MutexLock lock(mutex_);
+  std::vector<raft::MachineData> machines;
+  for (const Holder& holder : holders_) {
+    const bool is_joining = !holder.has_joined && holder.stamp.is_amended;
+    if (holder.instance != self_ && !is_joining) continue;
+
+    std::vector<raft::SummarizedFile> files;
+    files.reserve(holder.names.size());
+    for (const std::string& name : holder.names) files.push_back({name});
+    raft::SharedSummary summary = raft::DataSummary::of(std::move(files));
+    if (holder.is_partial)
+      summary = raft::DataSummary::decode(std::make_shared<const Bytes>(
+          write_fields(true, std::vector<raft::SummarizedFile>(), raft::DataRequests())));
+    machines.push_back({holder.instance, holder.address, summary});
+  }
+  return machines;
+}
+
+uint64_t Reservations::round() {
+  const MutexLock lock(mutex_);
+  return round_;
+}
+
+void Reservations::suspect_stale() {
+  const MutexLock lock(mutex_);
+  round_++;
+}
+
+// A member that has restarted may not have saved what it was told. Members without a vote learn from the voters.
+std::vector<raft::MemberStatus> Reservations::uninformed(const raft::NodeStatus& status) {
+  const auto votes = [](const raft::MemberStatus& each) {
+    return each.member.role == raft::MemberRole::kVoter;
+  };
+  const bool is_voter =
+      std::ranges::any_of(status.members, [&](const auto& each) { return each.is_self && votes(each); });
+
+  const MutexLock lock(mutex_);
+  std::vector<raft::MemberStatus> due;
+  if (holders_.empty()) return due;
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.is_self || each.member.role == raft::MemberRole::kSpare || (!is_voter && !votes(each))) continue;
+    const auto last = informed_.find(each.member.instance);
+    if (last == informed_.end() || last->second != std::pair(each.boot_counter, round_)) due.push_back(each);
+  }
+  return due;
+}
+
+void Reservations::note_informed(const raft::MemberStatus& peer, uint64_t round) {
+  const MutexLock lock(mutex_);
+  informed_[peer.member.instance] = {peer.boot_counter, round};
+}
+
+bool Reservations::has_majority(const raft::NodeStatus& status, const std::set<raft::NodeId>& answered) {
+  size_t voters = 0;
+  size_t heard = 0;
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.member.role != raft::MemberRole::kVoter) continue;
+    voters++;
+    if (each.is_self || answered.contains(each.member.id)) heard++;
+  }
+  return voters == 0 || heard > voters / 2;
 }
 
 }  // namespace dqlite::extension

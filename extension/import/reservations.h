@@ -1,12 +1,17 @@
-// The names under which machines had plain files with data at the founding (raft/bootstrap/local_data.h), or at a later
-// start or adoption (holder_notices.h).
+// The names under which machines, the holders, have plain files with data: one member's copy, and the rules by which members
+// agree on them. The Raft log cannot hold them, because older members must be able to read it.
 //
-// A reservation ends when the cluster has the database, when the file is gone, or when its machine has left the cluster. Each
-// member finds that out by itself, and keeps the rest in the node file `reserved`. The Raft log cannot hold them, because older
-// members must be able to read it. The body of the file, and of JoinReply::reservations, is the list of the holders.
+// 1. The founder makes the first edition of each holder's list (raft/bootstrap/local_data.h), and the holder makes all others.
+// 2. A reservation ends when the cluster has or drops the database, when the file is gone, or when the holder has left.
+// 3. A newer edition replaces an older one. Two copies of one edition are intersected, so a stale copy brings no name back.
+// 4. A list that another node has amended, or an older version has stored, may lack names. Its copies are united instead.
+// 5. A member passes additions on to all members, and asks a majority of the voters before it takes a name for unused.
+//
+// The node file `reserved`, JoinReply::reservations and an exchange have the list of the holders. Its last element has no names,
+// so older versions discard it, and has the `Stamp` of each holder in the place of an address.
 // A holder lists a name twice if the founding has decided for its file. The other holders then count only if that file is lost.
 //
-// Any thread. Only `load` and `save` block on the disk.
+// Any thread. Has no I/O and no clock; reservation_sync.h drives it, and tests/sim/reservations_test.cc simulates it.
 #pragma once
 
 #include <functional>
@@ -24,62 +29,103 @@ class Reservations {
   struct Machine {
     uint64_t instance = 0;
     std::string address;
+    uint64_t edition = 0;  // of its list
   };
 
-  explicit Reservations(std::string node_directory) : node_directory_(std::move(node_directory)) {}
-
-  Status load();
-  // Does nothing if nothing has changed.
-  Status save();
   // Returns null if there are no reservations.
   [[nodiscard]] SharedBytes encode();
-
   void replace(const std::vector<raft::MachineData>& machines);
   Status replace(const SharedBytes& encoded);
-  // Adds files that the founding did not cover. A complete list replaces a partial one.
-  void add(const raft::MachineData& machine);
+  // These two add files that the founding did not cover: those of this member, and those of a machine that is not a member yet
+  // or runs an older version. A complete list replaces a partial one. `last_drop` is the newest drop that was applied here.
+  void announce(const raft::NodeStatus& status, const raft::SharedSummary& files, raft::Index last_drop);
+  void amend(const raft::MachineData& machine, raft::Index last_drop);
 
   // Returns a number that grows with each change.
   [[nodiscard]] uint64_t version();
   [[nodiscard]] bool is_empty();
-  [[nodiscard]] bool has_holder(uint64_t instance);
   // True if the machine had too many files to list, so that every name is reserved for it.
   [[nodiscard]] bool is_partial(uint64_t instance);
-  [[nodiscard]] std::vector<std::string> names();
+  // Returns the names of one holder, or by default of all.
+  [[nodiscard]] std::vector<std::string> names(uint64_t instance = 0);
   // Returns the machines whose file may become the database. If there are several, their files must be compared.
   [[nodiscard]] std::vector<Machine> holders_of(const std::string& name);
+  // Returns this member, if the name is reserved for it.
+  [[nodiscard]] std::optional<Machine> own_reservation(const std::string& name);
 
-  // Called when that machine has no such file.
-  void release(const std::string& name, uint64_t instance);
-  void release_names(const std::function<bool(const std::string& name)>& is_replicated);
+  // Called when that machine has no such file. `machine` must have been looked up before the file.
+  void release(const std::string& name, const Machine& machine);
+  // `applied` must have been read before the call.
+  void release_names(const std::function<bool(const std::string& name)>& is_replicated,
+                     raft::Index applied = UINT64_MAX);
+  void release_dropped(const std::string& name, raft::Index drop);
   // Releases the names of machines that were removed or replaced.
-  void follow_members(const std::vector<raft::MemberStatus>& members);
+  void follow_members(const raft::NodeStatus& status);
   // Releases the names of machines that have never joined. Returns true if there were any.
   bool release_missing_machines();
 
+  // --- the exchange between members ---
+  [[nodiscard]] uint64_t digest();
+  // Returns the lists, including the empty ones, or nothing if they have this digest.
+  [[nodiscard]] Bytes offer(std::optional<uint64_t> known_digest = {});
+  Status merge(ByteView offered);
+  // Returns the lists that this member must give to members of older versions.
+  [[nodiscard]] std::vector<raft::MachineData> notices();
+  // Returns a number that grows whenever all members are due for an exchange. Must be read before `offer`.
+  [[nodiscard]] uint64_t round();
+  // Called if this member may have missed the end of a reservation.
+  void suspect_stale();
+  [[nodiscard]] std::vector<raft::MemberStatus> uninformed(const raft::NodeStatus& status);
+  void note_informed(const raft::MemberStatus& peer, uint64_t round);
+  // True if this member and those that have answered are a majority of the voters.
+  static bool has_majority(const raft::NodeStatus& status, const std::set<raft::NodeId>& answered);
+
  private:
+  struct Stamp {
+    uint64_t edition = 0;
+    bool is_amended = true;
+    // These two keep a lagging member from applying the past to a newer list.
+    raft::Index last_drop = 0;  // the list is newer than this drop
+    raft::Index member_at = 0;  // the holder was a member at this commit index
+    static void fields(auto& m, auto& each) { each(m.edition, m.is_amended, m.last_drop, m.member_at); }
+  };
   struct Holder {
-    Machine machine;
+    uint64_t instance = 0;
+    std::string address{};
     bool has_joined = false;
     bool is_partial = false;           // true if it may have any name
     std::vector<std::string> names{};  // sorted
-    std::set<std::string> absent{};    // names that a partial holder lacks; not stored
+    Stamp stamp{};
+    std::set<std::string> ended{};  // released names; not stored
     static void fields(auto& m, auto& each) {
-      each(m.machine.instance, m.machine.address, m.has_joined, m.is_partial, m.names);
+      each(m.instance, m.address, m.has_joined, m.is_partial, m.names);
     }
+
+    [[nodiscard]] Machine machine() const { return {instance, address, stamp.edition}; }
+    [[nodiscard]] bool is_empty() const { return names.empty() && !is_partial; }
+    [[nodiscard]] bool may_have(const std::string& name) const;
+    // These three return true if the list has changed.
+    bool unite(const Holder& other);
+    bool reconcile(Holder copy);
+    bool release(const std::set<std::string>& released);
   };
 
   static Holder holder_for(const raft::MachineData& machine);
-  void changed() DQLITE_REQUIRES(mutex_);
-
-  const std::string node_directory_;
-  Mutex saving_;  // held over disk calls; taken before `mutex_`
-  uint64_t saved_version_ DQLITE_GUARDED_BY(saving_) = 0;
-  bool has_file_ DQLITE_GUARDED_BY(saving_) = false;
+  static Result<std::vector<Holder>> decode(ByteView encoded);
+  Holder* find(uint64_t instance) DQLITE_REQUIRES(mutex_);
+  Holder& add(const raft::MachineData& machine, raft::Index last_drop) DQLITE_REQUIRES(mutex_);
+  void merge_holder(Holder other) DQLITE_REQUIRES(mutex_);
+  bool remove_holders(const std::function<bool(const Holder&)>& has_left) DQLITE_REQUIRES(mutex_);
 
   Mutex mutex_;
-  std::vector<Holder> holders_ DQLITE_GUARDED_BY(mutex_);
+  std::vector<Holder> holders_ DQLITE_GUARDED_BY(mutex_);  // an empty list stays, for rule 3
+  uint64_t self_ DQLITE_GUARDED_BY(mutex_) = 0;
+  bool has_announced_ DQLITE_GUARDED_BY(mutex_) = false;
   uint64_t version_ DQLITE_GUARDED_BY(mutex_) = 0;
+  uint64_t round_ DQLITE_GUARDED_BY(mutex_) = 0;
+  // By instance: the last edition of a removed holder; the boot counter of a member and the round at its last exchange.
+  std::map<uint64_t, uint64_t> removed_ DQLITE_GUARDED_BY(mutex_);
+  std::map<uint64_t, std::pair<uint64_t, uint64_t>> informed_ DQLITE_GUARDED_BY(mutex_);
 };
 
 }  // namespace dqlite::extension

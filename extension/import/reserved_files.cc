@@ -6,14 +6,15 @@
 #include "codec/base/quoting.h"
 #include "codec/command.h"
 #include "codec/fields.h"
-#include "extension/import/holder_notices.h"
 
 namespace dqlite::extension {
 namespace {
 
 constexpr uint16_t kReservedFileTag = 0x4652;
 constexpr uint16_t kFileStateTag = 0x5346;
-constexpr std::chrono::seconds kHolderSilence{2};
+constexpr std::chrono::seconds kHolderSilence = ReservationSync::kSilence;
+// A longer entry is no drop, and is not decoded twice.
+constexpr size_t kMaxDropBytes = 32;
 // Pause after a failure, in addition to the time that the attempt took, because it may have read a whole file.
 constexpr std::chrono::milliseconds kReservedFileRetry{250};
 
@@ -71,6 +72,27 @@ bool ReservedFiles::is_replicated(const std::string& name) {
   return database->is_quarantined() || database->committed().mark.page_count != 0;
 }
 
+Status ReservedFiles::learn(raft::Node& node, Deadline deadline) {
+  Status learned = sync_.learn(node, deadline);
+  if (!reservations_.is_empty()) wake_();
+  return learned;
+}
+
+void ReservedFiles::note_entry(raft::Index index, ByteView payload) {
+  if (payload.size() > kMaxDropBytes || reservations_.is_empty()) return;
+  const Result<codec::Command> command = codec::decode(payload);
+  const auto* drop = command.is_ok() ? std::get_if<codec::DropDatabase>(&*command) : nullptr;
+  if (drop == nullptr) return;
+
+  if (const vfs::SharedDatabase database = databases_.find_id(drop->database))
+    reservations_.release_dropped(database->name(), index);
+  wake_();
+}
+
+void ReservedFiles::release_missing_files(uint64_t self) {
+  for (const std::string& name : reservations_.names(self)) own_progress(name);
+}
+
 Status ReservedFiles::check(const std::string& name) {
   const std::vector<Reservations::Machine> holders = reservations_.holders_of(name);
   if (holders.empty() || is_replicated(name)) return Status::ok();
@@ -86,9 +108,12 @@ bool ReservedFiles::has_just_failed(const std::string& name) {
 // The caller has the write lock of the database. So if a holder is committing, this is its transaction.
 Status ReservedFiles::check_creation(raft::Node& node, const std::string& name, Deadline deadline) {
   Status refusal;
-  while (refusal.is_ok()) {
+  for (bool has_learned = false; refusal.is_ok();) {
     const std::vector<Reservations::Machine> holders = reservations_.holders_of(name);
-    if (holders.empty()) break;
+    if (holders.empty()) {
+      if (std::exchange(has_learned, true)) break;
+      DQLITE_TRY(learn(node, deadline));
+    }
 
     int remaining = static_cast<int>(holders.size());
     for (const Reservations::Machine& holder : holders) {
@@ -121,7 +146,9 @@ Status ReservedFiles::request(const std::string& name, bool is_own_file) {
 }
 
 // The checks follow the order of the steps of an adoption (vfs/sqlite/adopter.h), so that they cannot miss the file.
+// Ends this member's reservation if there is none.
 ReservedFiles::Progress ReservedFiles::own_progress(const std::string& name) {
+  const std::optional<Reservations::Machine> self = reservations_.own_reservation(name);
   const std::string path = databases_.paths().directory + "/" + name;
   const bool has_file = may_have_content(databases_.files(), path);
   const bool has_candidate = vfs::check_adoptable_name(name).is_ok() &&
@@ -130,7 +157,10 @@ ReservedFiles::Progress ReservedFiles::own_progress(const std::string& name) {
   vfs::Adopter* adopter = adopter_;
   if (adopter != nullptr && adopter->is_committing(name)) return Progress::kCommitting;
   if (is_replicated(name)) return Progress::kReplicated;
-  return has_file || has_candidate ? Progress::kPlain : Progress::kNoFile;
+  if (has_file || has_candidate) return Progress::kPlain;
+
+  if (self) reservations_.release(name, *self);
+  return Progress::kNoFile;
 }
 
 // Returns the path of the file that an adoption would read.
@@ -162,14 +192,14 @@ ReservedFiles::FileState ReservedFiles::own_state(const std::string& name) {
 
 bool ReservedFiles::is_question(ByteView question) {
   const uint16_t tag = codec::Reader(question).u16();
-  return tag == kReservedFileTag || tag == kFileStateTag || HolderNotices::is_notice(question);
+  return tag == kReservedFileTag || tag == kFileStateTag || ReservationSync::is_question(question);
 }
 
 Result<Bytes> ReservedFiles::answer(ByteView question) {
-  if (HolderNotices::is_notice(question)) {
-    DQLITE_TRY(HolderNotices::receive(question, reservations_));
-    wake_();
-    return Bytes();
+  if (ReservationSync::is_question(question)) {
+    Result<Bytes> lists = sync_.answer(question, databases_.catalog().last_drop().index);
+    if (!reservations_.is_empty()) wake_();
+    return lists;
   }
 
   uint16_t tag = 0;
@@ -187,15 +217,21 @@ Result<Bytes> ReservedFiles::answer(ByteView question) {
   return write_fields(progress);
 }
 
-// Ends the reservation if the holder has no file.
+// Ends the reservation if the holder has no file, or has been removed.
 Result<ReservedFiles::Progress> ReservedFiles::ask(raft::Node& node, const Reservations::Machine& holder,
                                                    const std::string& name, Deadline deadline) {
   const bool is_self = holder.instance == node.recent_status().identity.instance;
+  if (!is_self && !node.replays_history()) reservations_.follow_members(node.status());
+  if (std::ranges::count(reservations_.holders_of(name), holder.instance, &Reservations::Machine::instance) ==
+      0)
+    return Progress::kNoFile;
+
   Result<Progress> progress =
       is_self ? own_progress(name)
               : inquire_of_holder<Progress>(node, holder, write_fields(kReservedFileTag, name), deadline);
 
-  if (progress.is_ok() && *progress == Progress::kNoFile) reservations_.release(name, holder.instance);
+  if (progress.is_ok() && *progress == Progress::kNoFile) reservations_.release(name, holder);
+  if (progress.status().code() == Code::kTimeout) reservations_.suspect_stale();
   return progress;
 }
 
@@ -230,7 +266,7 @@ Result<bool> ReservedFiles::compare(raft::Node& node, const std::string& name,
                                      ", unless dqlite-ctl found on " + status.address +
                                      " chooses the file there; " + file.status().message());
 
-    if (file->progress == Progress::kNoFile) reservations_.release(name, other.instance);
+    if (file->progress == Progress::kNoFile) reservations_.release(name, other);
     if (file->progress != Progress::kPlain) return false;
     add(other, *file);
   }
@@ -257,7 +293,6 @@ Status ReservedFiles::serve(raft::Node& node, const std::string& name, bool is_o
   const uint64_t self = node.recent_status().identity.instance;
   const Progress progress = own_progress(name);
   if (progress == Progress::kCommitting || progress == Progress::kReplicated) return Status::ok();
-  if (progress == Progress::kNoFile) reservations_.release(name, self);
 
   std::vector<Reservations::Machine> others = reservations_.holders_of(name);
   is_own_file |= std::erase_if(others, [self](const auto& each) { return each.instance == self; }) != 0;

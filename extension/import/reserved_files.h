@@ -14,7 +14,7 @@
 #include <string>
 
 #include "extension/import/file_checksums.h"
-#include "extension/import/reservations.h"
+#include "extension/import/reservation_sync.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/sqlite/adopter.h"
 
@@ -23,8 +23,9 @@ namespace dqlite::extension {
 class ReservedFiles {
  public:
   // `wake` must lead to a call of `serve_requests`. The references must outlive this object.
-  ReservedFiles(vfs::DatabaseSet& databases, Reservations& reservations, std::function<void()> wake)
-      : databases_(databases), reservations_(reservations), wake_(std::move(wake)) {}
+  ReservedFiles(vfs::DatabaseSet& databases, Reservations& reservations, ReservationSync& sync,
+                std::function<void()> wake)
+      : databases_(databases), reservations_(reservations), sync_(sync), wake_(std::move(wake)) {}
 
   // Called once, before `serve_requests` and `choose_own_files`. `may_call_sqlite` is true if a thread of the node may.
   void begin(vfs::Adopter& adopter, int timeout_ms, bool may_call_sqlite);
@@ -38,6 +39,12 @@ class ReservedFiles {
   Status check_creation(raft::Node& node, const std::string& name, Deadline deadline);
   // True if the cluster has pages under this name, or this node has lost them.
   [[nodiscard]] bool is_replicated(const std::string& name);
+  // Asks a majority of the voters for their reservations.
+  Status learn(raft::Node& node, Deadline deadline);
+  // Ends the reservations of a database if this entry drops it. Called before the entry is applied.
+  void note_entry(raft::Index index, ByteView payload);
+  // Ends this member's reservations whose files are gone.
+  void release_missing_files(uint64_t self);
 
   static bool is_question(ByteView question);
   Result<Bytes> answer(ByteView question);
@@ -83,6 +90,7 @@ class ReservedFiles {
 
   vfs::DatabaseSet& databases_;
   Reservations& reservations_;
+  ReservationSync& sync_;
   const std::function<void()> wake_;
   int timeout_ms_ = 0;  // these two are written before `adopter_`
   bool may_call_sqlite_ = false;

@@ -667,8 +667,17 @@ mutation("a cluster is founded although an opened file differs", FOUNDING, "comp
          sim_group="FoundingSimulation")
 mutation("different files are adopted at their first use", "extension/import/reserved_files.cc", "if (comparison.conflict.empty()) return true;",
          "if (!machines.empty()) return true;", process_test="test_size_does_not_decide_between_unselected_files")
-mutation("reserved names are forgotten with the process", "extension/import/reservations.cc", "  holders_ = std::move(*stored);\n", "",
-         process_test="test_a_name_stays_reserved_while_its_machine_is_down")
+mutation("reserved names are forgotten with the process", "extension/import/reservation_sync.cc",
+         "  DQLITE_TRY(reservations_.merge(copies.front().body));\n", "", process_test="test_a_reservation_survives_a_restart_of_all_members")
+RESERVATIONS = "extension/import/reservations.cc"
+mutation("a returning leader creates a database before it has learned the reservations", RESERVATIONS,
+         "heard > voters / 2", "heard > 0", sim_group="ReservationSimulation")
+mutation("a reservation outlasts the drop of its database", RESERVATIONS,
+         "drop <= holder.stamp.last_drop ||", "drop != 0 ||", sim_group="ReservationSimulation")
+mutation("a replayed drop ends a newer reservation", RESERVATIONS,
+         "drop <= holder.stamp.last_drop ||", "drop == 0 ||", sim_group="ReservationSimulation")
+mutation("a stale list keeps an ended reservation", RESERVATIONS,
+         "stamp.is_amended |= copy.stamp.is_amended;", "stamp.is_amended = true;", sim_group="ReservationSimulation")
 
 # --- the plan of a start ---
 PLAN = "extension/start/start_plan.cc"

@@ -82,3 +82,32 @@ class MixedFoundingTest(ExistingDataTest):
 
         wait_until((self.directory / "n3/dqlite-node/reserved").exists, "the reservation")
         self.assertEqual(["old"], self.programs["n3"].insist(application, "n3/users.db"))
+
+    def test_members_of_the_previous_release_give_and_receive_later_reservations(self):
+        self.release = PREVIOUS
+        self.launch_all(older=["n2", "n3"])
+        self.expect_rows([])
+        for holder, reader, launch in (("n1", "n2", lambda name: self.launch(name, database="")), ("n2", "n1", self.launch_older)):
+            wait_until(lambda: not list(self.directory.glob("n?/dqlite-node/reserved*")), "the end of the reservations")
+            self.programs[holder].kill()
+            self.make(f"{holder}/{holder}.db", holder)
+            launch(holder)
+            self.programs[holder].outcome()
+
+            wait_until((self.directory / reader / "dqlite-node/reserved").exists, "the reservation")
+            self.assertEqual([holder], self.programs[reader].insist(application, f"{reader}/{holder}.db", also=RESERVED))
+        self.assertEqual([], self.programs["n1"].insist(application, "n1/new.db"))
+
+    def test_the_previous_release_reads_the_stored_reservations(self):
+        self.release = PREVIOUS
+        self.make("n1/users.db", "old")
+        self.launch_all(older=[])
+        self.expect_rows([])
+        for program in self.programs.values():
+            program.kill()
+        for name in ("n2", "n3"):
+            self.launch_older(name)
+        self.expect_rows([], ["n2", "n3"])
+
+        reader = self.programs["n2"].enter("file:n2/users.db?vfs=dqlite&timeout=100", 0)
+        self.assertIn(RESERVED, reader.fails("SELECT * FROM t")[1])

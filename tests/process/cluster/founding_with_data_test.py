@@ -292,7 +292,7 @@ class UnopenedFilesTest(ExistingDataTest):
 
         self.programs["n1"].kill()
         second.insist("SELECT dqlite_remove(?)", self.addresses["n1"])
-        self.assertEqual([], second.insist(application, "n2/lost.db", also=RESERVED))
+        self.assertEqual([], second.insist(application, "n2/lost.db"))
 
     def test_a_founder_without_a_list_reserves_its_files(self):
         self.make("n1/app.db", "app")
