@@ -56,6 +56,7 @@ Status ReplicatedDatabases::apply(const raft::Entry& entry, std::optional<raft::
   if (entry.kind == raft::EntryKind::kCommand) {
     ByteView payload = entry.payload ? ByteView(*entry.payload) : ByteView();
     if (codec::changes_databases(payload)) newest_change_.store(entry.index, std::memory_order_relaxed);
+    if (reserved_files_ != nullptr) reserved_files_->note_entry(entry.index, payload);
     DQLITE_TRY(databases_.applier().apply(entry.index, entry.term, payload, own));
   }
   databases_.applier().applied(entry.index, entry.term);

@@ -49,3 +49,78 @@ class LateReservationsTest(ExistingDataTest):
 
         self.programs["n1"].kill()
         self.assertEqual([], self.programs["n2"].insist(application, "n2/new.db"))
+
+
+class RunningClusterTest(ExistingDataTest):
+    def setUp(self):
+        super().setUp()
+        self.cluster.form()
+        self.nodes = self.cluster.nodes
+
+    def is_reserved_on(self, name):
+        return (self.directory / name / "dqlite-node/reserved").exists()
+
+    def announce_tenant(self, *listeners):
+        self.nodes["n1"].exit()
+        self.make("n1/tenant.db", "old")
+        self.cluster.start("n1", prefix=["env", f"DQLITE_DATABASE={self.directory}/n1/"])
+        wait_until(lambda: all(map(self.is_reserved_on, listeners)), "the reservation")
+
+    def open_tenant(self, name):
+        return self.idle().enter(f"file:{name}/tenant.db?vfs=dqlite&timeout=60s")
+
+    def check_reserved(self, name):
+        self.nodes[name].insist("DELETE FROM t")
+        program = self.idle().enter(f"file:{name}/tenant.db?vfs=dqlite&timeout=500", 0)
+        wait_until(lambda: "still a plain file" in program.fails("CREATE TABLE t(x)")[1], "the cause")
+        self.assertIn("still a plain file", program.fails("SELECT * FROM sqlite_master")[1])
+
+    def test_a_member_that_missed_an_announcement_and_then_leads_creates_no_empty_database(self):
+        self.nodes["n3"].exit()
+        self.announce_tenant("n2")
+        self.nodes["n1"].kill()
+        self.cluster.start("n3")
+        self.nodes["n2"].insist("SELECT dqlite_transfer(?)", self.addresses["n3"])
+        self.check_reserved("n3")
+
+        self.cluster.start("n1")
+        self.assertEqual(["old"], self.open_tenant("n3").rows())
+        self.assertEqual([], self.files_aside())
+
+    def test_a_member_that_was_only_unreachable_learns_from_a_member_other_than_the_holder(self):
+        self.nodes["n3"].stop()
+        self.announce_tenant("n2")
+        self.nodes["n1"].kill()
+        self.nodes["n3"].resume()
+        self.check_reserved("n3")
+
+    def test_a_reservation_survives_a_restart_of_all_members(self):
+        self.announce_tenant("n2", "n3")
+        for node in self.nodes.values():
+            node.kill()
+        self.cluster.start("n2", "n3")
+        self.check_reserved("n2")
+
+    def test_a_drop_ends_the_reservation_on_a_member_that_missed_the_import(self):
+        self.announce_tenant("n2", "n3")
+        self.nodes["n3"].exit()
+        program = self.open_tenant("n1")
+        program.insist("SELECT dqlite_drop('tenant.db')")
+        program.exit()
+        self.nodes["n1"].kill()
+
+        self.cluster.start("n3")
+        wait_until(lambda: not self.is_reserved_on("n2") and not self.is_reserved_on("n3"), "the end of the reservation")
+        self.nodes["n3"].insist("DELETE FROM t")
+        self.open_tenant("n3").insist("CREATE TABLE t(x)")
+
+    def test_two_machines_can_bring_a_dropped_database_again(self):
+        for _ in range(2):
+            self.make("n1/tenant.db", "n1")
+            self.open_tenant("n1").insist("SELECT dqlite_drop('tenant.db')")
+        for name in ("n1", "n2"):
+            self.nodes[name].insist("DELETE FROM t")  # the member has then applied the drop
+            self.make(f"{name}/tenant.db", name)
+
+        for name in ("n2", "n1"):
+            self.assertEqual(["n2"], self.open_tenant(name).rows())
