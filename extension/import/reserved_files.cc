@@ -6,6 +6,7 @@
 #include "codec/base/quoting.h"
 #include "codec/command.h"
 #include "codec/fields.h"
+#include "extension/health/node_condition.h"
 
 namespace dqlite::extension {
 namespace {
@@ -97,6 +98,18 @@ Status ReservedFiles::check(const std::string& name) {
   const std::vector<Reservations::Machine> holders = reservations_.holders_of(name);
   if (holders.empty() || is_replicated(name)) return Status::ok();
   return not_replicated_yet(name, holders.front(), request(name, false));
+}
+
+Status ReservedFiles::check_arriving(const std::string& name, const raft::NodeStatus& status) {
+  for (const Reservations::Machine& holder : reservations_.holders_of(name)) {
+    const auto member = std::ranges::find(status.members, holder.instance,
+                                          [](const auto& each) { return each.member.instance; });
+    if (member == status.members.end() || is_silent(*member)) return Status::ok();
+  }
+
+  Status reserved = check(name);
+  if (reserved.is_ok() || !request(name, false).is_ok()) return Status::ok();
+  return reserved;
 }
 
 bool ReservedFiles::has_just_failed(const std::string& name) {

@@ -32,6 +32,8 @@ class ReservedFiles {
 
   // Returns kBusy, with the cause, and requests the adoption, if the name is reserved. Never waits.
   Status check(const std::string& name);
+  // Like `check`, but returns ok if waiting would not help, because a holder is absent or its last attempt has failed.
+  Status check_arriving(const std::string& name, const raft::NodeStatus& status);
   // True if the last request for this name has failed, and is not yet due for a retry.
   [[nodiscard]] bool has_just_failed(const std::string& name);
   // Called on the leader before it creates a database, because a member of an older version calls no `check`. Fails for a
