@@ -31,8 +31,20 @@ codec::LockView view_of(const HeldLock& holder, const Configuration& configurati
           .takeover_ms = holder.takeover_ms};
 }
 
+// A member may have joined before the founder creates this object.
+LockArbiter::LockArbiter(Deadline elected_at, const Configuration& configuration) : elected_at_(elected_at) {
+  const bool is_new = configuration.voter_count() == 1 && configuration.feature_level < kFeatureLevelLocks;
+  if (is_new || configuration.members.size() == 1) postpone_first_start();
+}
+
+void LockArbiter::postpone_first_start() {
+  first_start_ = FirstStart{};
+}
+
 // A holder's period begins when this leader first sees it, which is after the election and after the grant.
 void LockArbiter::observe(const Configuration& configuration, Deadline now) {
+  if (first_start_ && now >= first_start_->began_at.value_or(now) + kFirstStartTime) first_start_.reset();
+
   for (const HeldLock& held : configuration.locks) {
     Lock& lock = locks_[held.name];
     if (lock.holder == held) continue;
@@ -84,8 +96,11 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
                                 " names of --single in use"};
   }
 
+  if (first_start_ && !first_start_->began_at && request.is_ready) first_start_->began_at = now;
+
   Lock& lock = locks_[request.name];
   if (is_from_holder(request, lock.holder)) {
+    if (first_start_) first_start_->granted.insert(request.name);
     // A node that stays unready after the grant must not keep the program from running elsewhere.
     if (has_started || request.is_ready) lock.tenure.renewed_at = now;
     lock.tenure.is_running |= has_started;
@@ -139,15 +154,31 @@ Status LockArbiter::switch_over(const codec::LockRequest& request, const Configu
   return Status::ok();
 }
 
-std::vector<const LockArbiter::Waiter*> LockArbiter::queue_of(const Lock& lock) {
+// Returns 0 if no member is preferred.
+NodeId LockArbiter::first_holder_for(const codec::LockRequest& claim) const {
+  if (!first_start_ || first_start_->granted.contains(claim.name)) return 0;
+  return claim.successor;
+}
+
+bool LockArbiter::awaits_first_holder(const Lock& lock, const codec::LockRequest& next, Deadline now) const {
+  const NodeId first = first_holder_for(next);
+  if (!first_start_ || first == 0 || first == next.member) return false;
+  if (now < first_start_->began_at.value_or(now) + kFirstClaimTime) return true;
+
+  return std::ranges::any_of(queue_of(lock),
+                             [first](const Waiter* waiter) { return waiter->request.member == first; });
+}
+
+std::vector<const LockArbiter::Waiter*> LockArbiter::queue_of(const Lock& lock) const {
   std::vector<const Waiter*> queue;
   for (const auto& [claim, waiter] : lock.waiters) {
     if (!waiter.has_left) queue.push_back(&waiter);
   }
 
-  std::ranges::stable_sort(queue, {}, [&lock](const Waiter* waiter) {
+  std::ranges::stable_sort(queue, {}, [&](const Waiter* waiter) {
     const codec::LockRequest& request = waiter->request;
-    return std::tuple(!request.is_ready, request.member != lock.successor, request.member == lock.last_member,
+    return std::tuple(!request.is_ready, request.member != lock.successor,
+                      request.member != first_holder_for(request), request.member == lock.last_member,
                       request.weight, waiter->waits_since);
   });
   return queue;
@@ -165,7 +196,8 @@ std::optional<HeldLock> LockArbiter::next_change(const Configuration& configurat
     const std::vector<const Waiter*> queue = queue_of(lock);
     if (!queue.empty() && queue.front()->request.is_ready && !is_gathering(now)) {
       const codec::LockRequest& next = queue.front()->request;
-      return HeldLock{name, {0, next.fence.claim}, next.member, next.takeover_ms, next.unix_time_ms};
+      if (!awaits_first_holder(lock, next, now))
+        return HeldLock{name, {0, next.fence.claim}, next.member, next.takeover_ms, next.unix_time_ms};
     }
     if (lock.holder) return HeldLock{name};
   }

@@ -2,10 +2,14 @@
 //
 // Pure: the caller brings the time and the newest configuration, and appends the changes. Nothing here changes until the
 // configuration shows a change, so a change that the core refuses is simply proposed again.
+//
+// In the *first start* of a cluster, each lock goes first to the member that has brought the data, because only that machine has
+// the program's other files. The claims name this member in `successor`. The first start begins with the first ready claim.
 #pragma once
 
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -23,8 +27,16 @@ class LockArbiter {
   static constexpr auto kWaiterTimeout = 5 * codec::kClaimInterval;
   // A new leader grants nothing for this long, because it has not heard all waiters yet.
   static constexpr auto kGatherTime = 2 * codec::kClaimInterval;
+  // How long the first start waits for a claim of that member, which may have no launcher for the lock.
+  static constexpr std::chrono::seconds kFirstClaimTime{5};
+  // The length of the first start, and so the limit of the wait for such a launcher whose node is not ready.
+  static constexpr std::chrono::seconds kFirstStartTime{30};
 
-  explicit LockArbiter(Deadline elected_at) : elected_at_(elected_at) {}
+  // `configuration` is that of the election.
+  LockArbiter(Deadline elected_at, const Configuration& configuration);
+
+  // Called repeatedly while a new cluster waits for its voters. The founder's launcher cannot claim until then.
+  void postpone_first_start();
 
   // Returns kBusy if the request may succeed in a moment.
   Status handle(const codec::LockRequest& request, const Configuration& configuration, Deadline now);
@@ -54,15 +66,24 @@ class LockArbiter {
     std::map<uint64_t, Waiter> waiters;  // by claim
   };
 
+  struct FirstStart {
+    std::optional<Deadline> began_at;
+    std::set<std::string> granted;  // the names of the locks that have had their first holder
+  };
+
   void observe(const Configuration& configuration, Deadline now);
   Status claim(const codec::LockRequest& request, Deadline now);
   void release(const codec::LockRequest& request, Deadline now);
   Status switch_over(const codec::LockRequest& request, const Configuration& configuration, Deadline now);
-  [[nodiscard]] static std::vector<const Waiter*> queue_of(const Lock& lock);
+  [[nodiscard]] std::vector<const Waiter*> queue_of(const Lock& lock) const;
+  [[nodiscard]] NodeId first_holder_for(const codec::LockRequest& claim) const;
+  [[nodiscard]] bool awaits_first_holder(const Lock& lock, const codec::LockRequest& next,
+                                         Deadline now) const;
   [[nodiscard]] bool is_gathering(Deadline now) const { return now < elected_at_ + kGatherTime; }
 
   const Deadline elected_at_;
   std::map<std::string, Lock> locks_;
+  std::optional<FirstStart> first_start_;  // unset in an established cluster
 };
 
 // Returns what the configuration alone says about a lock.

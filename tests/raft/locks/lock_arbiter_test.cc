@@ -19,7 +19,22 @@ TEST_GROUP(LockArbiter) {
     now += LockArbiter::kGatherTime;
   }
   void elect() {
-    arbiter = std::make_unique<LockArbiter>(now);
+    arbiter = std::make_unique<LockArbiter>(now, configuration);
+  }
+  // Elects member 1 before the others have joined.
+  void found() {
+    arbiter = std::make_unique<LockArbiter>(now, Configuration{{configuration.members.front()}});
+    now += LockArbiter::kGatherTime;
+  }
+  static Request with_data_from_1(Request claim) {
+    claim.successor = 1;
+    return claim;
+  }
+  // Sends the claims after `pause`, and returns the holder.
+  NodeId settle_after(Clock::duration pause, std::initializer_list<Request> claims) {
+    now += pause;
+    for (const Request& claim : claims) accept(with_data_from_1(claim));
+    return settle();
   }
   void pass(int milliseconds) {
     now += std::chrono::milliseconds(milliseconds);
@@ -84,6 +99,56 @@ TEST_GROUP(LockArbiter) {
     STRCMP_EQUAL(expected, addresses.c_str());
   }
 };
+
+// --- the first start ---
+
+TEST(LockArbiter, member_with_the_data_is_first_despite_its_weight_and_a_late_claim) {
+  found();
+  LONGS_EQUAL(0, settle_after({}, {claim_of(2, 9000)}));
+  LONGS_EQUAL(1, settle_after(LockArbiter::kFirstClaimTime / 2, {claim_of(2, 9000), claim_of(1, 0, 5)}));
+}
+
+TEST(LockArbiter, member_with_the_data_does_not_block_a_lock_that_it_does_not_claim) {
+  found();
+  Request other_lock = unready(claim_of(1));
+  other_lock.name = "other";
+  LONGS_EQUAL(0, settle_after({}, {claim_of(2), other_lock}));
+  LONGS_EQUAL(2, settle_after(LockArbiter::kFirstClaimTime, {claim_of(2), other_lock}));
+}
+
+TEST(LockArbiter, unready_member_with_the_data_is_awaited_for_a_limited_time) {
+  found();
+  LONGS_EQUAL(0, settle_after({}, {claim_of(2)}));
+  LONGS_EQUAL(0, settle_after(LockArbiter::kFirstClaimTime, {claim_of(2), unready(claim_of(1))}));
+  LONGS_EQUAL(2, settle_after(LockArbiter::kFirstStartTime, {claim_of(2), unready(claim_of(1))}));
+}
+
+TEST(LockArbiter, first_start_outlasts_a_long_copy_and_a_restart_of_the_founder) {
+  for (int round = 0; round < 3; round++) {
+    arbiter->postpone_first_start();
+    LONGS_EQUAL(0, settle_after(LockArbiter::kFirstStartTime, {claim_of(2)}));
+  }
+  LONGS_EQUAL(1, settle_after({}, {claim_of(1)}));
+}
+
+TEST(LockArbiter, member_with_the_data_is_preferred_only_once) {
+  found();
+  accept(release_of(start_on(1)));
+  Request next_run = claim_of(1);
+  next_run.fence.claim = 7;
+  LONGS_EQUAL(2, settle_after({}, {next_run, claim_of(2)}));
+}
+
+TEST(LockArbiter, weight_decides_in_a_new_cluster_without_data) {
+  found();
+  accept(claim_of(1, 0, 5));
+  accept(claim_of(2));
+  LONGS_EQUAL(2, settle());
+}
+
+TEST(LockArbiter, weight_decides_in_an_established_cluster) {
+  LONGS_EQUAL(2, settle_after({}, {claim_of(1, 0, 5), claim_of(2)}));
+}
 
 // --- the order of waiters ---
 
