@@ -39,6 +39,11 @@ void LockServer::handle(net::ConnectionId from, const net::LockCall& call) {
   });
 }
 
+void LockServer::tick(bool awaits_voters) {
+  if (follow_leadership() && awaits_voters) arbiter_->postpone_first_start();
+  advance();
+}
+
 // Returns true if it has appended a change. The core refuses while another change is under way.
 bool LockServer::advance() {
   if (!follow_leadership()) return false;

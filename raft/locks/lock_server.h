@@ -31,7 +31,8 @@ class LockServer {
 
   // `from` is 0 for this node itself. The answer may come before this returns.
   void handle(net::ConnectionId from, const net::LockCall& call);
-  void tick() { advance(); }
+  // `awaits_voters` is true while this node has founded a cluster that cannot commit transactions yet.
+  void tick(bool awaits_voters);
   // Called at the end of each iteration. Returns true if the core has new output.
   bool answer_confirmed();
 

@@ -265,7 +265,7 @@ void MemberRuntime::tick() {
   forwarder_.try_waiting();
   member_client_.tick();
   state_queries_.tick();
-  lock_server_.tick();
+  lock_server_.tick(services_.shared.fitness.load() == Fitness::kWaiting);
   if (!removed_) lock_client_.tick();
   role_manager_.tick(replacement_.expects_joiner());
   replacement_.tick();
