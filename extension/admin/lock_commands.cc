@@ -17,6 +17,7 @@ using codec::LockView;
 
 // Without a leader, the table shows the holders that this node knows.
 constexpr std::chrono::milliseconds kLockListTimeout{500};
+constexpr raft::NodeId kFoundingMember = 1;
 
 // --- a launcher's request ---
 
@@ -33,14 +34,42 @@ bool is_ready_for_program(LocalNode& node, const std::string& database) {
   return database.empty() || node.existing_data().reserved_files().check(database).is_ok();
 }
 
-// Programs look at the size of the file to decide whether to create their tables.
+// Returns the member that has brought the data, or 0. A machine with data founds the cluster (raft/bootstrap/founding.h).
+raft::NodeId origin_of_data(LocalNode& node) {
+  const bool has_data = node.databases().has_data() || !node.existing_data().reserved_names().is_empty();
+  const bool is_member = std::ranges::count(node.consensus().recent_status().members, kFoundingMember,
+                                            [](const auto& each) { return each.member.id; }) != 0;
+  return has_data && is_member ? kFoundingMember : 0;
+}
+
+// A program that lists its directory would miss the databases that are still plain files on other machines.
+Status request_remote_files(LocalNode& node) {
+  const raft::NodeStatus status = node.consensus().recent_status();
+  Reservations& reservations = node.existing_data().reserved_names();
+  Status outcome;
+  for (const std::string& name : reservations.names()) {
+    if (std::ranges::count(reservations.holders_of(name), status.identity.instance,
+                           &Reservations::Machine::instance) != 0)
+      continue;
+
+    Status arrived = node.existing_data().reserved_files().check_arriving(name, status);
+    if (outcome.is_ok()) outcome = std::move(arrived);
+  }
+  return outcome;
+}
+
+// Programs look at the size of a file to decide whether to create their tables. `database` is empty for a directory.
 raft::Index catch_up_with_grant(LocalNode& node, const LockView& lock, const std::string& database,
                                 Deadline deadline) {
   node.consensus().expect_entry(lock.fence.epoch);
   if (!node.consensus().wait_applied(lock.fence.epoch, deadline).is_ok()) return 0;
 
-  node.databases().checkpointer().update_file(database, vfs::FileUpdate::kFirstContent,
-                                              deadline - Clock::now());
+  for (const vfs::SharedDatabase& each : node.databases().databases()) {
+    const bool is_selected = database.empty() || each->name() == database;
+    if (!is_selected || each->committed().file_page_count != 0) continue;
+    node.databases().checkpointer().update_file(each->name(), vfs::FileUpdate::kFirstContent,
+                                                deadline - Clock::now());
+  }
   return Clock::now() < deadline ? node.consensus().status().applied_index : 0;
 }
 
@@ -51,6 +80,7 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
   if (waits) {
     DQLITE_TRY(become_member(node, deadline));
     DQLITE_TRY(consensus.raise_feature_level(raft::kFeatureLevelLocks, deadline).in("cannot use --single"));
+    request.successor = origin_of_data(node);
   } else if (!request.fence.is_set() && consensus.recent_status().feature_level < raft::kFeatureLevelLocks) {
     return Status::ok();  // no claim has reached a leader
   }
@@ -61,8 +91,10 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
   DQLITE_TRY_VALUE(const std::vector<LockView> locks, consensus.ask_locks(request, deadline));
   answer.lock = codec::lock_named(locks, request.name);
   answer.own_address = consensus.recent_status().address;
-  if (waits && answer.lock.fence.claim == request.fence.claim)
-    answer.applied_index = catch_up_with_grant(node, answer.lock, database, deadline);
+  if (!waits || answer.lock.fence.claim != request.fence.claim) return Status::ok();
+
+  if (database.empty()) DQLITE_TRY(request_remote_files(node));
+  answer.applied_index = catch_up_with_grant(node, answer.lock, database, deadline);
   return Status::ok();
 }
 
