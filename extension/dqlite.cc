@@ -17,6 +17,7 @@
 #include "extension/sql/ctl_functions.h"
 #include "extension/sql/query_table.h"
 #include "extension/sql/sql_functions.h"
+#include "extension/sql/start_wait.h"
 #include "extension/sql/tables.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/open_request.h"
@@ -161,6 +162,7 @@ int load(sqlite3* handle, char** error_message, const sqlite3_api_routines* api)
   const bool was_named = vfs::environment_names_databases();
   if (const Status read = vfs::read_environment(); !read)
     return refuse_connection(error_message, read.message());
+  install_start_wait();
   // This comes first, because other threads open replicated databases as soon as the default VFS is registered.
   int rc = sqlite3_auto_extension(reinterpret_cast<void (*)()>(connection_opened));
   if (rc != SQLITE_OK) return failed(error_message, "cannot register dqlite as an automatic extension", rc);

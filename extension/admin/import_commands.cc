@@ -63,6 +63,16 @@ bool may_await_voters(const raft::NodeStatus& status, int64_t machines) {
   return status.node_state != raft::NodeState::kLeader && wanted > 2 && voters < wanted;
 }
 
+// A file that cannot be adopted delays only a first start. In a running cluster, its statements keep their timeouts.
+Status check_first_data(LocalNode& node, const std::string& name, bool was_member) {
+  DQLITE_TRY(node.databases().has_state());
+  if (name.empty()) return Status::ok();
+
+  ReservedFiles& files = node.existing_data().reserved_files();
+  if (was_member) return files.check_arriving(name, node.consensus().recent_status());
+  return files.check(name);
+}
+
 Result<SqlRows> describe_start_obstacle(LocalNode& node, const CommandCall& call) {
   const HealthFacts facts = node.health_facts();
   const raft::NodeState state = facts.status.node_state;
@@ -70,13 +80,17 @@ Result<SqlRows> describe_start_obstacle(LocalNode& node, const CommandCall& call
   if (state == raft::NodeState::kJoining && !facts.status.warning.empty())
     return one_value(facts.status.warning);
 
-  const auto* was_member = value_at<int64_t>(call.arguments, 1);
-  if (was_member != nullptr && *was_member == 1 &&
-      node.formation().admit(FormationDriver::Kind::kCommit).cause.is_ok())
-    return SqlRows{};
-
   if (node.consensus().is_spare()) return SqlRows{};
+
+  const auto* member_flag = value_at<int64_t>(call.arguments, 1);
+  const bool was_member = member_flag != nullptr && *member_flag == 1;
+  const auto* name = value_at<std::string>(call.arguments, 2);
+  const Status data = name == nullptr ? Status::ok() : check_first_data(node, *name, was_member);
+  const bool may_commit = node.formation().admit(FormationDriver::Kind::kCommit).cause.is_ok();
+  if (was_member && data.is_ok() && may_commit) return SqlRows{};
+
   if (const Health health = assess_health(facts); !health.is_ready) return one_value(health.summary);
+  if (!data.is_ok()) return one_value(data.message());
 
   const auto* machines = value_at<int64_t>(call.arguments, 0);
   if (machines != nullptr && may_await_voters(facts.status, *machines)) return one_value(std::string());

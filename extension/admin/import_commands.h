@@ -14,6 +14,7 @@ extern const AdminCommand kImportProgressCommand;
 // Returns why the node is not ready, or no row if it is ready or if waiting would not help. Takes the number of machines
 // in `join`, and 1 if the node was a member before its start. A follower that is ready, but
 // has fewer voters than those should provide, returns an empty text.
+// An optional third argument names a database, or is empty. The lack of its first data is then an obstacle for a member, too.
 extern const AdminCommand kStartObstacleCommand;
 // Returns vfs::unreplicated_text after a complete search, or no row if all selected files are replicated.
 extern const AdminCommand kUnreplicatedCommand;

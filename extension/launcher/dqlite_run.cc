@@ -55,6 +55,7 @@ constexpr const char* kHelp =
     "\n"
     "Without a program, only the node runs, until SIGTERM. A new node without --join then creates a cluster.\n"
     "With --serve, the node runs for as long as the program does, whether or not the program opens the database.\n"
+    "If it is new and has --join, the program's queries wait until it has the cluster's data.\n"
     "With --import, all existing databases are replicated first. Otherwise each is replicated when it is opened.\n"
     "With --archive, a restore precedes the program, and the last transactions are archived however the program ends.\n"
     "\n"
@@ -132,11 +133,13 @@ Status start_node_processes(const Options& options, const std::string& extension
   if (!options.serves && !archives) return Status::ok();
 
   const std::string directory = node_directory_of(options);
+  const bool joins = !vfs::settings_in(environ)["join"].empty();
   const launcher::NodeTask task{.database = options.database,
                                 .directory = directory,
                                 .extension = extension,
                                 .serves = options.serves,
-                                .may_be_script = launcher::may_run_shell(options.program)};
+                                .may_be_script = launcher::may_run_shell(options.program),
+                                .delays_statements = options.serves && joins};
   if (options.serves) {
     DQLITE_TRY(launcher::start_supervisor(task, Status::ok));
     launcher::note_archive_compared(directory);

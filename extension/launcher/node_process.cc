@@ -71,8 +71,11 @@ bool awaits_adoption() {
 }
 
 void open_database(void* library, const std::string& database, NodeUse use,
-                   const std::shared_ptr<BackgroundOpen>& outcome) {
+                   const std::shared_ptr<BackgroundOpen>& outcome,
+                   const std::function<void(NodeProgress)>& report) {
   maybe_import(library, database);
+  const bool awaits_readiness = use == NodeUse::kBesideProgram && loaded_planner() != nullptr;
+  const bool was_member = awaits_readiness && loaded_planner()->is_member();
 
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
   const std::filesystem::path path = vfs::without_links(database);
@@ -87,6 +90,9 @@ void open_database(void* library, const std::string& database, NodeUse use,
                : start_directory(library, handle, directory, founds && !awaits_adoption() ? "found" : ""))) {
     std::cerr << "dqlite-run: the node of " + base::one_line(database) + " is running\n";
     ::eventfd_write(outcome->done, 1);
+    if (awaits_readiness) loaded_planner()->await_readiness(was_member);
+    if (use == NodeUse::kBesideProgram) report(NodeProgress::kReady);
+
     // If another process runs the node, this one is next. The signals stay blocked.
     if (is_file) run_sql(library, handle, "SELECT dqlite_serve()");
     return;
@@ -122,7 +128,7 @@ Status serve(const std::string& database, const std::string& extension, NodeUse 
 
   DQLITE_TRY_VALUE(void* const library, load_system_sqlite(extension));
   bool watches_files = use != NodeUse::kClaims && may_program_precede_open(database);
-  std::thread(open_database, library, database, use, open).detach();
+  std::thread(open_database, library, database, use, open, report).detach();
 
   const Deadline quick_end = Clock::now() + kQuickOpenTime;
   pollfd watched[] = {{until, POLLIN, 0}, {open->done, POLLIN, 0}};

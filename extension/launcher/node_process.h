@@ -11,11 +11,13 @@ namespace dqlite::launcher {
 enum class NodeProgress : char {
   kWaiting = 1,  // the open has not returned, but the program may start
   kRunning,
+  kReady,  // the statements of the program need not wait any longer; may overtake kRunning
 };
 
 // Starts the node of `database`, a file or a directory, and waits for SIGTERM, SIGINT, SIGQUIT or SIGHUP.
 Status run_node(const std::string& database, const std::string& extension);
 // Starts the node without founding a cluster, and waits until the descriptor `until` is readable.
+// `report` is called from two threads.
 Status run_node_beside_program(const std::string& database, const std::string& extension, int until,
                                const std::function<void(NodeProgress)>& report);
 // Does the same for --single. It creates no database file, and reports only kRunning.

@@ -16,6 +16,7 @@
 #include "codec/base/name_list.h"
 #include "extension/process/host_watcher.h"
 #include "extension/sharing/generation_file.h"
+#include "extension/sql/start_wait.h"
 #include "extension/start/node_start.h"
 #include "extension/start/remembered_parameters.h"
 #include "extension/start/start_inspection.h"
@@ -123,6 +124,8 @@ class OpenPlan {
     const std::vector<vfs::UnreplicatedFile> files = vfs::find_unreplicated_files(selection);
     return files.empty() ? "" : files.front().name;
   }
+
+  [[nodiscard]] const vfs::Path& path() const { return path_; }
 
  private:
   void say(const std::string& line) const { print_(line.c_str()); }
@@ -333,7 +336,25 @@ bool has_file_to_adopt() {
   }
 }
 
-constexpr OpenPlanner kOpenPlanner{plan_open, plan_first_step, has_file_to_adopt};
+bool is_member() {
+  try {
+    return extension::is_stored_member(OpenPlan(false, nullptr).path().directory);
+  } catch (const std::exception&) {
+    return true;
+  }
+}
+
+void await_readiness(bool was_member) {
+  try {
+    const vfs::Path path = OpenPlan(false, nullptr).path();
+    (void)extension::await_first_readiness(path.directory, was_member,
+                                           path.name == vfs::kNodeOnly ? "" : path.name);
+  } catch (const std::exception&) {
+    // After any failure, the program's own statements report the cause.
+  }
+}
+
+constexpr OpenPlanner kOpenPlanner{plan_open, plan_first_step, has_file_to_adopt, is_member, await_readiness};
 
 [[gnu::constructor]] void offer_planner() {
   if (void* take = ::dlsym(RTLD_DEFAULT, "dqlite_run_take_start_planner"))

@@ -18,6 +18,9 @@ struct OpenPlanner {
   FirstStep (*first_step)(Print* print);
   // True if the selected directory has a database with which an open could found the cluster, without copying it.
   bool (*has_file_to_adopt)();
+  // These two call extension/sql/start_wait.h for --serve: the first before the node starts, and the second while it runs.
+  bool (*is_member)();
+  void (*await_readiness)(bool was_member);
 };
 
 }  // namespace dqlite::launcher

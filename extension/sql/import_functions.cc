@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <thread>
 #include <utility>
 
 #include "codec/base/log_queue.h"
@@ -14,21 +13,14 @@
 #include "extension/process/node_registry.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/interrupt_probe.h"
-#include "raft/log/identity.h"
+#include "extension/sql/start_wait.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/path_values.h"
-#include "vfs/options/settings.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
 namespace dqlite::extension {
 namespace {
-
-constexpr std::chrono::milliseconds kReadinessPoll{50};
-// The steps of an ordinary start take less time, and are not reported.
-constexpr std::chrono::seconds kReadinessReportPause{5};
-// Must be longer than a leader takes to tell its followers that it cannot commit.
-constexpr std::chrono::seconds kLeaderReportDelay{8};
 
 using PrintLine = void (*)(const std::string&);
 
@@ -113,41 +105,11 @@ Status import_selected_files(const std::string& directory) {
   return Status::ok();
 }
 
-Status await_first_readiness(const std::string& directory, bool was_member) {
-  const std::string join = vfs::settings_in(environ)["join"];
-  if (join.empty()) return Status::ok();
-  const int64_t machines = std::ranges::count(join, ',') + 1;
-
-  DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(directory));
-  Deadline next_report = Clock::now() + kReadinessReportPause;
-  Deadline unready_at = Clock::now();
-  std::string previous;
-  std::string reported;
-  for (;; std::this_thread::sleep_for(kReadinessPoll)) {
-    const Result<SqlRows> rows =
-        run_command_on(*opened.node, kStartObstacleCommand,
-                       {SqlRow{machines, int64_t{was_member ? 1 : 0}}, opened.timeout_ms});
-    const Code code = rows.status().code();
-    if (code == Code::kUnknown || code == Code::kTimeout) continue;  // the host is changing
-    if (!rows.is_ok() || rows->empty()) return rows.status();
-
-    const std::string obstacle = text_at(rows->front(), 0);
-    if (!obstacle.empty()) unready_at = Clock::now();
-    if (Clock::now() >= unready_at + kLeaderReportDelay) return Status::ok();
-    if (std::exchange(previous, obstacle) != obstacle) next_report = Clock::now() + kReadinessReportPause;
-    if (obstacle.empty() || obstacle == reported || Clock::now() < next_report) continue;
-
-    vfs::report_warning_to_launcher("--import waits until the node is ready: " + obstacle);
-    reported = obstacle;
-  }
-}
-
 }  // namespace
 
 Status import_at_start(const std::string& directory) {
   const vfs::Path node = vfs::locate_with_environment(vfs::resolved_path(directory) / vfs::kNodeOnly);
-  const auto stored = raft::IdentityFile::inspect(raft::posix_disk(), node.directory + "/dqlite-node");
-  const bool was_member = stored.is_ok() && (*stored)->identity().node_id != 0;
+  const bool was_member = is_stored_member(node.directory);
 
   Status imported = import_selected_files(node.directory);
   DQLITE_TRY(await_first_readiness(directory, was_member));

@@ -13,6 +13,7 @@
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
+#include "vfs/sqlite/start_wait.h"
 #include "vfs/sqlite/unchecked_commit.h"
 
 namespace dqlite::vfs {
@@ -404,6 +405,7 @@ int Connection::acquire_write() {
   // checkpoint. SQLITE_BUSY would call the busy handler, which has waited already.
   if (checkpoint_.is_locked) return checkpoint_now() == SQLITE_OK ? SQLITE_OK : SQLITE_BUSY_TIMEOUT;
   if (write_.holds_write()) return SQLITE_OK;
+  if (start_wait != nullptr) start_wait->before_write(access_);
   access_.node->app_threads().called();
   write_.drop_lease();
   if (Status writable = lock_.begin_request(); !writable) return lock_.refuse(writable);

@@ -5,6 +5,7 @@
 
 #include "codec/page.h"
 #include "vfs/sqlite/error_codes.h"
+#include "vfs/sqlite/start_wait.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -22,6 +23,11 @@ bool reads_databases(const char* sql) {
   return reads && sqlite3_strlike("%dqlite\\_%", sql, '\\') != 0;
 }
 
+// True if a running statement would be refused, either now or when it asks for WRITE.
+bool uses_databases(sqlite3_stmt* statement) {
+  return reads_databases(sqlite3_sql(statement)) || sqlite3_stmt_readonly(statement) == 0;
+}
+
 }  // namespace
 
 // Returns true if the node has its data, and otherwise hides the database. A connection that waits has read nothing, so
@@ -37,7 +43,15 @@ bool JoiningSchema::check_state() {
 
 int JoiningSchema::lock_read() {
   if (check_state()) return SQLITE_OK;
-  if (sqlite3_stmt* statement = next_running(handle_.get())) {
+
+  sqlite3_stmt* statement = next_running(handle_.get());
+  const bool needs_data = statement != nullptr ? uses_databases(statement) : seen_ == Seen::kChanged;
+  if (needs_data && start_wait != nullptr) {
+    start_wait->before_read(access_, [this] { return !check_state(); });
+    if (check_state()) return SQLITE_OK;
+  }
+
+  if (statement != nullptr) {
     const char* sql = sqlite3_sql(statement);
     // A running statement was prepared after all, so SQLite has accepted the schema that it was shown. ATTACH
     // reads the schema itself.

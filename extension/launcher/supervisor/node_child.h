@@ -21,6 +21,8 @@ struct NodeTask {
       false;  // true under --single: the process also passes lock requests to the node (claim_relay.h)
   // True if the program may be or become a shell, whose commands need the signals to the process group.
   bool may_be_script = false;
+  // True if the statements of the program wait for the first start of the node (extension/sql/start_wait.h).
+  bool delays_statements = false;
 };
 
 // Sends the values of NodeProgress to `socket`. Starts the node after `pause`. Prints the cause of a failure.

@@ -1,5 +1,6 @@
 #include "extension/launcher/supervisor/node_keeper.h"
 
+#include <fcntl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -28,6 +29,7 @@ std::string describe_node_exit(pid_t node, int status) {
 NodeKeeper::NodeKeeper(NodeTask task, WatchedProgram program) : task_(std::move(task)), program_(program) {}
 
 void NodeKeeper::start() {
+  if (task_.delays_statements) take_start_lock();
   spawn({});
 }
 
@@ -44,6 +46,7 @@ void NodeKeeper::read_reports() {
 
     may_start_program_ = true;
     if (report.front() == static_cast<uint8_t>(NodeProgress::kRunning)) running_since_ = Clock::now();
+    if (report.front() == static_cast<uint8_t>(NodeProgress::kReady)) release_start_lock();
     if (report.front() == kClaimTag && std::exchange(is_claim_open_, false))
       answer_ = decode_claim_answer(report);
   }
@@ -110,6 +113,20 @@ void NodeKeeper::flush_if_needed() {
   task_.serves = false;
   spawn({});
   send_byte(socket_);
+}
+
+// Each launcher on a machine locks its own byte. After a failure, writes keep their timeouts.
+void NodeKeeper::take_start_lock() {
+  struct flock lock {};
+  lock.l_type = F_RDLCK;
+  lock.l_start = program_.pid;
+  lock.l_len = 1;
+  start_lock_ = ::open(task_.directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (start_lock_ >= 0) ::fcntl(start_lock_, F_OFD_SETLK, &lock);
+}
+
+void NodeKeeper::release_start_lock() {
+  if (start_lock_ >= 0) ::close(std::exchange(start_lock_, -1));
 }
 
 void NodeKeeper::close_socket() {

@@ -43,6 +43,8 @@ class NodeKeeper {
   void restart(const std::string& failure);
   void flush_if_needed();
   void close_socket();
+  void take_start_lock();
+  void release_start_lock();
 
   NodeTask task_;
   WatchedProgram program_;
@@ -50,6 +52,7 @@ class NodeKeeper {
 
   pid_t pid_ = 0;
   int socket_ = -1;
+  int start_lock_ = -1;  // see extension/sql/start_wait.h
   std::optional<Clock::time_point> running_since_;
   bool may_start_program_ = false;
   bool has_failed_ = false;

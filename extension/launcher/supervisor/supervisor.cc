@@ -13,6 +13,7 @@
 #include "extension/launcher/supervisor/process_setup.h"
 #include "extension/launcher/supervisor/service_program.h"
 #include "extension/launcher/supervisor/supervisor_loop.h"
+#include "extension/sql/start_wait.h"
 
 namespace dqlite::launcher {
 namespace {
@@ -82,6 +83,8 @@ Status start_supervisor(const NodeTask& task, const std::function<Status()>& pre
 
   send_byte(gate);
   if (receive_byte(gate) == 0) return program_not_started();
+
+  if (task.delays_statements) ::setenv(extension::kStartLockVariable, std::to_string(::getpid()).c_str(), 1);
   return Status::ok();
 }
 

@@ -1,0 +1,153 @@
+#include "extension/sql/start_wait.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <csignal>
+#include <cstdlib>
+#include <list>
+#include <thread>
+
+#include "extension/admin/import_commands.h"
+#include "extension/process/signal_watch.h"
+#include "extension/sql/connection_node.h"
+#include "raft/log/identity.h"
+#include "vfs/options/environment.h"
+#include "vfs/options/settings.h"
+#include "vfs/os/launcher.h"
+#include "vfs/sqlite/sqlite_vfs.h"
+#include "vfs/sqlite/start_wait.h"
+
+namespace dqlite::extension {
+namespace {
+
+constexpr std::chrono::milliseconds kReadinessPoll{50};
+// The steps of an ordinary start take less time, and are not reported.
+constexpr std::chrono::seconds kReadinessReportPause{5};
+// Must be longer than a leader takes to tell its followers that it cannot commit.
+constexpr std::chrono::seconds kLeaderReportDelay{8};
+constexpr int kObstacleTimeoutMs = 5000;
+constexpr const char* kStartLockSetting = "run_start";
+
+// True once a signal has ended a wait. The busy handler would otherwise begin the next one.
+thread_local bool is_start_wait_cancelled = false;
+// True once the start lock was found free, because it is never taken again.
+thread_local bool has_start_ended = false;
+
+void poll_while(const std::function<bool()>& waits) {
+  while (waits()) std::this_thread::sleep_for(kReadinessPoll);
+}
+
+// --- the program ---
+
+// Returns 0 for a node that is not the launcher's.
+off_t start_lock_offset(const std::string& directory) {
+  return std::strtol(vfs::environment_of(directory)[kStartLockSetting].c_str(), nullptr, 10);
+}
+
+bool is_start_locked(const std::string& directory) {
+  if (has_start_ended) return false;
+
+  struct flock lock {};
+  lock.l_type = F_WRLCK;
+  lock.l_start = start_lock_offset(directory);
+  lock.l_len = 1;
+  if (lock.l_start == 0) return false;
+
+  const int descriptor = ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (descriptor < 0) return false;
+  has_start_ended = ::fcntl(descriptor, F_OFD_GETLK, &lock) != 0 || lock.l_type == F_UNLCK;
+  ::close(descriptor);
+  return !has_start_ended;
+}
+
+// An interpreter's signal handler only sets a flag, so the program could not be stopped while a statement waits.
+void delay_statement(const std::function<bool()>& waits) {
+  if (is_start_wait_cancelled || !waits()) return;
+
+  std::list<SignalWatch> signals;
+  for (const int number : {SIGINT, SIGTERM}) {
+    if (!SignalWatch::has_default_action(number)) signals.emplace_back(number);
+  }
+  poll_while([&] {
+    is_start_wait_cancelled = std::ranges::any_of(signals, &SignalWatch::has_arrived);
+    return !is_start_wait_cancelled && waits();
+  });
+}
+
+// A file in a selected directory is adopted at its first use, which may come after the node is ready.
+bool is_database_arriving(const vfs::DatabaseAccess& access) {
+  if (start_lock_offset(access.node->directory()) == 0) return false;
+
+  const SqlRow arguments{int64_t{0}, int64_t{1}, access.write->name()};
+  const Result<SqlRows> rows =
+      run_command_on(*access.node, kStartObstacleCommand, {arguments, kObstacleTimeoutMs});
+  return rows.is_ok() && !rows->empty();
+}
+
+void delay_read(const vfs::DatabaseAccess& access, const std::function<bool()>& is_hidden) {
+  delay_statement([&] {
+    return is_hidden() && (is_start_locked(access.node->directory()) || is_database_arriving(access));
+  });
+}
+
+void delay_write(const vfs::DatabaseAccess& access) {
+  delay_statement([&] { return is_start_locked(access.node->directory()); });
+}
+
+constexpr vfs::StartWait kStartWait{delay_read, delay_write};
+
+}  // namespace
+
+void install_start_wait() {
+  if (vfs::start_wait == nullptr && vfs::environment_variables().contains(kStartLockSetting))
+    vfs::start_wait = &kStartWait;
+}
+
+// --- the launcher ---
+
+bool is_stored_member(const std::string& directory) {
+  const auto stored = raft::IdentityFile::inspect(raft::posix_disk(), directory + "/dqlite-node");
+  return stored.is_ok() && (*stored)->identity().node_id != 0;
+}
+
+Status await_first_readiness(const std::string& directory, bool was_member,
+                             const std::optional<std::string>& served) {
+  const std::string join = vfs::settings_in(environ)["join"];
+  if (join.empty()) return Status::ok();
+
+  const int64_t machines = std::ranges::count(join, ',') + 1;
+  SqlRow arguments{machines, int64_t{was_member ? 1 : 0}};
+  if (served) arguments.emplace_back(*served);
+  const std::string subject = served ? "the program's queries wait" : "--import waits";
+
+  Deadline next_report = Clock::now() + kReadinessReportPause;
+  DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(directory));
+  Deadline unready_at = Clock::now();
+  std::string reported;
+  Status outcome;
+  poll_while([&] {
+    const Result<SqlRows> rows =
+        run_command_on(*opened.node, kStartObstacleCommand, {arguments, opened.timeout_ms});
+    outcome = rows.status();
+    if (outcome.code() == Code::kUnknown || outcome.code() == Code::kTimeout)
+      return true;  // the host is changing
+    if (!rows.is_ok() || rows->empty()) return false;
+
+    const std::string obstacle = text_at(rows->front(), 0);
+    if (obstacle.empty()) return Clock::now() < unready_at + kLeaderReportDelay;
+
+    unready_at = Clock::now();
+    if (served) arguments[1] = int64_t{0};  // a member with an obstacle has not finished its first start
+    if (obstacle != reported && unready_at >= next_report) {
+      vfs::report_warning_to_launcher(subject + " until the node is ready: " + obstacle);
+      reported = obstacle;
+      next_report = unready_at + kReadinessReportPause;
+    }
+    return true;
+  });
+  return outcome;
+}
+
+}  // namespace dqlite::extension
