@@ -51,7 +51,7 @@ spec:
           startupProbe:  # asks the application, so that a pod is not ready before that has started
             httpGet: {path: /up, port: web}
             periodSeconds: 2
-            failureThreshold: 150
+            failureThreshold: 1800  # a new pod must copy the data within this time
           livenessProbe:  # a pod without a leader receives no requests, but is not restarted
             httpGet: {path: /health, port: status}
             timeoutSeconds: 5

@@ -21,6 +21,10 @@ def run(sql: str, *values: str) -> list[tuple]:
         return database.execute(sql, values).fetchall()
 
 
+# Like most applications, this one reads its database when it starts. On a new machine, that waits until the data has arrived.
+run("SELECT count(*) FROM sqlite_master")
+
+
 def answer(method: str, path: str, body: str) -> tuple[str, str]:
     if path == "/up":
         return "200 OK", ""
