@@ -1,6 +1,7 @@
 """The manual's command for a first start, with gunicorn and the example, which reads its database when it starts."""
 
 import itertools
+import re
 import signal
 import subprocess
 import unittest
@@ -13,6 +14,7 @@ RECIPE, = blocks("migrate.md", "From one server to three")
 # The example's busy timeout is Python's five seconds. A worker must outlive that, or it would never get "database is locked".
 SHORT_TIMEOUTS = "DQLITE_TIMEOUT=1s GUNICORN_CMD_ARGS='--timeout 9'"
 CREATE = "sqlite3 /var/lib/app/app.db \"CREATE TABLE note AS SELECT 1 AS id, 'old' AS text; CREATE TABLE ballast AS SELECT randomblob(2e7)\""
+REPORTS = ["dqlite-ctl status --database /var/lib/app/app.db", "curl -s http://{}:9001/"]
 
 
 class RecipeTest(unittest.TestCase):
@@ -63,6 +65,14 @@ class FirstStartTest(NetworkMachinesTest):
         self.expect_output(machine, "WORKER TIMEOUT")
         self.expect_output(machine, "the program's queries wait")
 
+    def expect_progress_without_advice(self):
+        for machine, command in itertools.product(self.machines, REPORTS):
+            def report_with_progress():
+                report = machine.attempt(command.format(machine.address) + " 2>&1").stdout
+                return re.search(r"copying, \d+ of \d+ MB", report) and report
+            report = wait_until(report_with_progress, f"progress in {command} on {machine.address}")
+            self.assertNotRegex(report, r"refused|another node|dqlite-ctl \w")
+
     def test_each_order(self):
         """The empty machines differ only in their address, and the next test starts the server first."""
         orders = [(self.second, self.server, self.third), (self.third, self.second, self.server)]
@@ -85,6 +95,7 @@ class FirstStartTest(NetworkMachinesTest):
         self.slow_down(self.third)
         self.start(self.third)
         self.outlast_timeouts(self.third)
+        self.expect_progress_without_advice()
         self.shape(self.third, "delete")
         self.expect_service()
 
@@ -96,5 +107,6 @@ class FirstStartTest(NetworkMachinesTest):
         self.slow_down(self.third)
         self.start(self.third)
         self.outlast_timeouts(self.third)
+        self.expect_progress_without_advice()
         self.shape(self.third, "delete")
         self.expect_service()
