@@ -124,3 +124,10 @@ class RunningClusterTest(ExistingDataTest):
 
         for name in ("n2", "n1"):
             self.assertEqual(["n2"], self.open_tenant(name).rows())
+
+    def test_the_open_of_a_file_ends_while_the_other_holder_of_its_name_is_down(self):
+        self.announce_tenant("n2", "n3")
+        self.nodes["n1"].kill()
+        self.make("n2/tenant.db", "other")
+        self.assertIn("still a plain file", self.idle().fails(child.enter, "file:n2/tenant.db?vfs=dqlite&timeout=500")[1])
+        self.assertEqual([], self.files_aside())

@@ -160,6 +160,16 @@ class AdoptionTest(ScratchTest):
         other.kill()
         check("alone.db", sound, "&timeout=300", "cannot adopt")
 
+    def test_a_corrupt_first_file_of_a_single_node_opens_with_a_warning(self):
+        program = Program(self, "n1")
+        make(program.directory / "app.db", "lost", 50, "CREATE TABLE sound AS SELECT 'kept' AS x").close()
+        with open(program.directory / "app.db", "r+b") as file:
+            file.seek(4 * 4096)
+            file.write(b"x" * 4096)
+
+        self.assertEqual("kept", program.value("app.db", "SELECT x FROM sound", "&timeout=60s"))
+        self.assertRegex(program.warning(), "app.db is corrupt.*integrity check")
+
     def test_an_adoption_that_is_killed_is_completed_by_the_next_open(self):
         leader, follower, other = self.form()
         make(follower.directory / "large.db", "large", LARGE_ROWS).close()
