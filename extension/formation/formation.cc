@@ -49,6 +49,7 @@ Formation::Formation(const Start& start, Checks& checks)
       has_adopted_(start.plan.completes_adoption),
       takes_over_(start.takes_over),
       has_address_(start.has_address),
+      must_join_(start.plan.must_join),
       archive_{.location = start.plan.archive, .was_interrupted = start.plan.continues_restore},
       machines_(start.awaited_machines) {
   if (start.plan.action == StartPlan::Action::kResume) {
@@ -57,11 +58,11 @@ Formation::Formation(const Start& start, Checks& checks)
     archive_.wanted = start.plan.restore;
   }
 
-  if (!is_member() && !start.target.empty()) {
-    if (start.has_address) seen_.state = NodeState::kJoining;
+  if (!is_member() && !start.target.empty() && start.has_address) {
+    seen_.state = NodeState::kJoining;
     list_ = start.target;
     machines_ = machines_for(list_);
-    must_join_ = knows_join_ = true;
+    knows_join_ = true;
   } else if ((is_member() || has_adopted_) && !start.join.empty()) {
     list_ = start.join;
     if (machines_ != 0 && list_.size() > 1) machines_ = list_.size();
@@ -108,7 +109,7 @@ Phase Formation::phase() const {
 // --- events ---
 
 Effect Formation::handle(const Request& request, Deadline now) {
-  if (request.kind == Request::Kind::kJoin && request.is_parameter && !has_adopted_) must_join_ = true;
+  if (request.kind == Request::Kind::kJoin && request.is_parameter) must_join_ = true;
   if (request.kind == Request::Kind::kCheckJoin && !knows_join_) begin_check(request.targets);
 
   Verdict verdict = admit(request);

@@ -59,6 +59,10 @@ class Formation {
   [[nodiscard]] RestoreRequest restore() const;
   [[nodiscard]] bool is_downloading() const { return archive_.activity == Activity::kDownloading; }
   [[nodiscard]] raft::Index restored_index() const;
+  // True if the founding for this request reads whole databases, which takes longer than any timeout.
+  [[nodiscard]] bool installs_data(const Request& request) const {
+    return request.has_offers || restored_index() != 0;
+  }
   [[nodiscard]] std::string notice(Deadline now) const;
 
  private:
@@ -124,7 +128,7 @@ class Formation {
 
   // Joining.
   std::vector<std::string> list_;
-  bool must_join_ = false;
+  bool must_join_;
   int joins_ = 0;  // running effects
   Status join_failure_;
 

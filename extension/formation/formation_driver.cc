@@ -207,7 +207,7 @@ std::optional<Status> FormationDriver::perform_all(Request& request, Deadline& d
     const formation::Effect effect = step(request);
     if (effect.kind == kNone) return std::nullopt;
 
-    if (effect.kind == kFound && formation_.restored_index() != 0) deadline = Deadline::max();
+    if (effect.kind == kFound && formation_.installs_data(request)) deadline = Deadline::max();
     Status result = perform(effect, request, deadline);
     if (effect.ends_request(result)) return result;
     if (deadline != Deadline::max()) deadline += Clock::now() - began;

@@ -46,6 +46,7 @@ struct Request {
   StartFacts::File file = StartFacts::File::kEmpty;  // under that name
   Status reservation{};                              // an error while another machine's file comes first
   bool is_parameter = false;                         // true if `targets` are from `join=`
+  bool has_offers = false;                           // true if kFound adopts existing files
   bool has_shared_names = false;                     // true if kForce may be a choice between files
   Deadline began{};                                  // earlier answers do not count
   bool is_late = false;                              // true if the caller's timeout has expired

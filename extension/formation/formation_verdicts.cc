@@ -29,7 +29,8 @@ Verdict Formation::admit(const Request& request) const {
     case Request::Kind::kCommit:
       return admit_commit();
     case Request::Kind::kMembership:
-      return is_member() ? Verdict() : wait_for(why_no_member());
+      if (is_member()) return {};
+      return {is_to_join() && !has_failed_join() ? kWait : kRefuse, {Code::kNoQuorum, why_no_member()}};
     case Request::Kind::kRestore:
       return admit_restore(request);
     case Request::Kind::kOpen:
@@ -166,7 +167,7 @@ Verdict Formation::admit_file(const Request& request) const {
 // This is the only place that lets a node found a cluster by itself.
 Verdict Formation::admit_founding(const Request& request) const {
   if (is_founding_)
-    return {restored_index() == 0 ? kWait : kAwaitWork, {Code::kTimeout, "this node is creating a cluster"}};
+    return {installs_data(request) ? kAwaitWork : kWait, {Code::kTimeout, "this node is creating a cluster"}};
   if (is_member()) return {};
   if (has_adopted_) return run_first({.kind = Effect::Kind::kFound, .machines = machines_, .resumes = true});
 

@@ -115,27 +115,27 @@ void FirstFiles::offer(const std::vector<vfs::UnreplicatedFile>& files, bool may
     // The Raft log makes a copy, which two names of one file need, and which gives a candidate its name.
     const bool needs_copy =
         has_hard_links(file.path) || file.path != databases_.paths().directory + "/" + file.name;
-    if (!needs_copy || is_alone) offer_one(file, may_call_sqlite, is_alone);
+    if (is_alone ? accepted_names().empty() : !needs_copy) offer_one(file, may_call_sqlite, is_alone);
   }
 }
 
 void FirstFiles::offer_one(const vfs::UnreplicatedFile& file, bool may_call_sqlite, bool is_alone) {
   const std::vector<vfs::FileInfo> version = version_of_file(databases_.files(), file.path);
-  {
+  if (!is_alone) {
     const MutexLock lock(mutex_);
     const auto known = offers_.find(file.name);
-    const bool is_unchanged =
-        !is_alone && known != offers_.end() && !known->second.is_alone && known->second.version == version;
+    const bool is_unchanged = known != offers_.end() && known->second.version == version;
     if (is_unchanged && failure_class(known->second.outcome.code()) != FailureClass::kTemporary) return;
   }
 
-  Status outcome = check(file, may_call_sqlite, is_alone);
-  Offer offer{version_of_file(databases_.files(), file.path), std::move(outcome), is_alone};
+  Offer offer{.is_alone = is_alone};
+  offer.outcome = check(file, may_call_sqlite, offer);
+  offer.version = version_of_file(databases_.files(), file.path);
   const MutexLock lock(mutex_);
   offers_[file.name] = std::move(offer);
 }
 
-Status FirstFiles::check(const vfs::UnreplicatedFile& file, bool may_call_sqlite, bool is_alone) {
+Status FirstFiles::check(const vfs::UnreplicatedFile& file, bool may_call_sqlite, Offer& offer) {
   if (!codec::is_database_name(file.name))
     return {Code::kRefused, std::string("invalid name: ") + codec::kDatabaseNameRule};
   DQLITE_TRY(vfs::check_not_mounted(file.path));
@@ -148,8 +148,9 @@ Status FirstFiles::check(const vfs::UnreplicatedFile& file, bool may_call_sqlite
   }
 
   Status damage;
-  DQLITE_TRY(vfs::open_checked_file(databases_, file.name, may_call_sqlite, damage));
-  if (damage.is_ok() || !is_alone) return damage;
+  DQLITE_TRY_VALUE(auto locked, vfs::open_checked_file(databases_, file.name, may_call_sqlite, damage));
+  if (offer.is_alone) offer.locked = std::move(locked);
+  if (damage.is_ok() || !offer.is_alone) return damage;
 
   const std::string text = file.path + " is corrupt, and is replicated as it is: " + damage.message();
   base::queue_log(text);
@@ -190,18 +191,10 @@ bool FirstFiles::is_importing() {
 Status FirstFiles::found(int timeout_ms) {
   if (accepted_names().empty()) return Status::ok();
 
-  formation::Request request{.kind = FormationDriver::Kind::kFound};
+  formation::Request request{.kind = FormationDriver::Kind::kFound, .has_offers = true};
   if (!is_importing()) request.file = StartFacts::File::kUnrecorded;
 
-  const std::chrono::milliseconds timeout(timeout_ms);
-  Status founded = formation_.run(request, Clock::now() + timeout);
-  if (founded.code() == Code::kTimeout) {
-    // Waits for the installation.
-    working_.lock();
-    working_.unlock();
-    return formation_.run(request, Clock::now() + timeout);
-  }
-
+  const Status founded = formation_.run(request, Clock::now() + std::chrono::milliseconds(timeout_ms));
   const bool is_hidden =
       formation_.admit(FormationDriver::Kind::kRead).kind != formation::Verdict::Kind::kProceed;
   return !founded.is_ok() && is_hidden ? with_advice_for_files(founded) : founded;
@@ -213,11 +206,17 @@ Status FirstFiles::found_for(const vfs::OpenRequest& request, int timeout_ms) {
   // A name in a subdirectory must follow the entry that raises the feature level.
   const std::string& name = request.path.name;
   const std::string path = databases_.paths().directory + "/" + name;
-  if (!is_importing() && vfs::is_occupied(databases_.files(), path) && !codec::is_in_subdirectory(name)) {
-    offer({{.name = name, .path = path}}, request.may_call_sqlite, {}, true);
-    DQLITE_TRY(refusal_of(name).in("cannot adopt " + name));
-  }
-  return found(timeout_ms);
+  if (!vfs::is_occupied(databases_.files(), path) || codec::is_in_subdirectory(name))
+    return found(timeout_ms);
+
+  offer({{.name = name, .path = path}}, request.may_call_sqlite, {}, true);
+  Status founded = refusal_of(name).in("cannot adopt " + name);
+  if (founded.is_ok() || is_importing()) founded = found(timeout_ms);
+
+  // The offer holds only for this open.
+  const MutexLock lock(mutex_);
+  std::erase_if(offers_, [&](const auto& each) { return each.first == name && each.second.is_alone; });
+  return founded;
 }
 
 std::string FirstFiles::warning() {
@@ -287,6 +286,7 @@ Status FirstFiles::adopt_all(const std::vector<std::string>& names) {
 }
 
 Status FirstFiles::adopt(const std::string& name, uint64_t id) {
+  if (const MutexLock lock(mutex_); offers_.contains(name)) offers_[name].locked.reset();
   if (const vfs::SharedDatabase known = databases_.find_name(name)) {
     if (known->id() != 0) return Status::ok();
     known->close_unrecorded();

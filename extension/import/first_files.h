@@ -67,10 +67,11 @@ class FirstFiles : public raft::FirstState {
 
  private:
   struct Offer {
-    std::vector<vfs::FileInfo> version;  // of the file and its -wal, after the check
-    Status outcome;
+    std::vector<vfs::FileInfo> version{};  // of the file and its -wal, after the check
+    Status outcome{};
     // True if an open founds a cluster of one with the file. Plain SQLite would open it even if it is corrupt.
     bool is_alone = false;
+    std::unique_ptr<vfs::DatabaseFile> locked{};  // keeps other programs from such a file until step 4
   };
 
   [[nodiscard]] bool has_cluster();
@@ -79,7 +80,7 @@ class FirstFiles : public raft::FirstState {
   [[nodiscard]] std::vector<std::string> chosen_names();
   void offer_one(const vfs::UnreplicatedFile& file, bool may_call_sqlite, bool is_alone)
       DQLITE_REQUIRES(working_);
-  Status check(const vfs::UnreplicatedFile& file, bool may_call_sqlite, bool is_alone)
+  Status check(const vfs::UnreplicatedFile& file, bool may_call_sqlite, Offer& offer)
       DQLITE_REQUIRES(working_);
   Status adopt_all(const std::vector<std::string>& names);
   Status adopt(const std::string& name, uint64_t id) DQLITE_REQUIRES(working_);

@@ -146,9 +146,9 @@ Result<RememberedParameters> LocalNode::take_parameters(const PreparedStart& sta
   remembered.repair(file);
 
   DQLITE_TRY(security_.reconcile(remembered));
-  DQLITE_TRY_VALUE(addresses_, choose_addresses(parameters, file.identity().listen, remembered));
+  DQLITE_TRY_VALUE(addresses_, choose_addresses(parameters, start.listened, remembered));
   if (!addresses_.http_port.empty()) DQLITE_TRY(hooks_.listen_for_http(addresses_.http_port));
-  listen_ = listen_address(parameters, file.identity().listen);
+  listen_ = listen_address(parameters, start.listened);
   if (const std::string& target = file.identity().join_target; start.plan.begins_join())
     DQLITE_TRY(check_join(target, listen_, target == addresses_.advertise));
 
@@ -157,6 +157,7 @@ Result<RememberedParameters> LocalNode::take_parameters(const PreparedStart& sta
   client_limits_.clients = parameters.clients.value_or(client_limits_.clients);
   client_limits_.idle_ms = parameters.idle_ms.value_or(client_limits_.idle_ms);
   is_meant_to_join_ = parameters.join.has_value();
+  remembered.set(kMustJoinParameter, start.plan.must_join ? "1" : "");
   remember_archive(start.plan.archive, remembered);
   archiving_member_.load(remembered, parameters.archive.has_value());
   if (parameters.on_delete) remembered.set("on_delete", parameters.on_delete == "drop" ? "drop" : "");

@@ -75,10 +75,15 @@ Status become_new_node(const StartInspection& inspection, PreparedStart& start) 
   return Status::ok();
 }
 
+// The node stores its address last, and only then may a later start continue the join (StartFacts::join_target).
 Status store_join_target(PreparedStart& start) {
-  if (start.identity == nullptr || !start.plan.join_target) return Status::ok();
+  if (start.identity == nullptr) return Status::ok();
 
   raft::Identity identity = start.identity->identity();
+  start.listened = identity.listen;
+  if (!start.plan.join_target) return Status::ok();
+
+  if (start.plan.begins_join()) identity.listen.clear();
   identity.join_target = *start.plan.join_target;
   return start.identity->save(identity).in(kCannotStoreJoin);
 }
@@ -158,7 +163,7 @@ Result<PreparedStart> prepare_start(const vfs::NodePaths& paths, const StartCall
 
   if (parameters.subdirectories == true)
     DQLITE_TRY(vfs::mark_subdirectories(vfs::posix_files(), paths.directory, true));
-  const bool has_address = !listen_address(parameters, start.identity->identity().listen).empty();
+  const bool has_address = !listen_address(parameters, start.listened).empty();
   note_nested_node(paths.directory, start.plan.creates_node, has_address);
   return start;
 }

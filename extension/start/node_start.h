@@ -20,6 +20,7 @@ struct PreparedStart {
   std::unique_ptr<raft::IdentityFile> identity{};  // holds the lock; null if another process has it
   StartCaller caller{};
   StartPlan plan{};
+  std::string listened{};              // the stored address before this start
   std::optional<Download> download{};  // the files of an undone restore, for the next one
 };
 

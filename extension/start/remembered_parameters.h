@@ -28,6 +28,8 @@ namespace dqlite::extension {
 
 // The name under which `archive=` is remembered.
 constexpr const char* kArchiveParameter = "archive";
+// The name of StartPlan::must_join. The consensus forgets the target of a join that was refused.
+constexpr const char* kMustJoinParameter = "must_join";
 
 class RememberedParameters {
  public:

@@ -47,6 +47,7 @@ Status inspect_node_files(StartInspection& inspection) {
 
   DQLITE_TRY_VALUE(const RememberedParameters remembered, RememberedParameters::read(node_directory));
   facts.archive = remembered.value(kArchiveParameter);
+  facts.must_join = !remembered.value(kMustJoinParameter).empty();
   facts.drops_deleted = remembered.value("on_delete") == "drop";
 
   DescentFile descent(node_directory);

@@ -292,11 +292,12 @@ class StartPlanner {
     }
     if (parameters_.join) return plan_join(*parameters_.join, listen);
     if (facts_.node == Node::kJoining) return decide(Action::kJoin, ", and continue to join its cluster");
-    if (!facts_.join_target.empty()) {
-      // An open without an address, such as that of a scheduled job, relies on the parameters of the start that has failed.
-      if (listen.empty()) return decide(Action::kAwaitJoin, ", and wait until its failed join is repeated");
-      plan_.join_target = "";
-    }
+
+    // An open without an address, such as that of a scheduled job, relies on the parameters of the start that has failed.
+    plan_.must_join = (facts_.must_join || !facts_.join_target.empty()) && !parameters_.listen;
+    if (plan_.must_join) return decide(Action::kAwaitJoin, ", and wait until its failed join is repeated");
+    if (!facts_.join_target.empty()) plan_.join_target = "";
+
     if (parameters_.is_standby)
       return decide(Action::kAwaitJoin,
                     ", and wait for a join, because a read replica never founds a cluster");
@@ -335,6 +336,7 @@ class StartPlanner {
     const Status possible = check_join(list, listen, list == listen);
     if (!is_for(Kind::kLauncher) && !is_in_use()) DQLITE_TRY(possible);
     if (possible.is_ok() && facts_.node != Node::kJoining) plan_.join_target = list;
+    plan_.must_join = true;
 
     std::string description = ", and join the cluster of " + list;
     if (targets.size() > 1) description += ", or found it with these machines if none of them is a member";

@@ -83,6 +83,7 @@ struct StartFacts {
   std::string listen{};
   // Without `listen`, the start that has stored it has failed. No request has left then, and the node is still new.
   std::string join_target{};
+  bool must_join = false;
   std::string archive{};
   bool drops_deleted = false;
   RestoreRequest unfinished_restore{};
@@ -137,7 +138,8 @@ struct StartPlan {
   std::optional<std::string> join_target{};
   RestoreRequest restore{};
   archive::Descent::Duty duty = archive::Descent::Duty::kNone;  // of the node's next cluster
-  bool creates_node = false;                                    // true if `dqlite-node` does not exist yet
+  bool must_join = false;           // true if the node founds a cluster by itself only by an order
+  bool creates_node = false;        // true if `dqlite-node` does not exist yet
   bool renews_instance = false;     // true if a copy that belongs to no cluster becomes a node of its own
   bool completes_adoption = false;  // true if the cluster is founded at once
   bool continues_restore = false;   // true if an earlier start has begun a download

@@ -654,7 +654,9 @@ formation_mutation("a request overtakes the join of the first open", START_PLAN,
 formation_mutation("any failed open with join= lets the node found a cluster", FORMATION,
                    "if (code == Code::kUnknown) must_join_ = true;", "must_join_ = false;")
 formation_mutation("a second process founds a cluster after a failed start", START_PLAN,
-                   "if (listen.empty()) return decide(Action::kAwaitJoin", "if (false) return decide(Action::kAwaitJoin")
+                   "(facts_.must_join || !facts_.join_target.empty())", "facts_.must_join")
+formation_mutation("a second process founds a cluster after a refused join", START_PLAN,
+                   "(facts_.must_join || !facts_.join_target.empty())", "!facts_.join_target.empty()")
 formation_mutation("a write founds a cluster after a failed join", VERDICTS,
                    "if (is_to_join()) return {kRefuse", "if (is_to_join() && !has_failed_join()) return {kRefuse")
 formation_mutation("the founder of a list does not ask the archive", VERDICTS,

@@ -63,3 +63,6 @@ class UnsavedJoinTest(ScratchTest):
         node, port = self.idle(), free_port()
         self.assertIn("own address", node.run(read_schema, f"file:app.db?vfs=dqlite&timeout=60s&listen=127.0.0.1:{port}&join=localhost:{port}"))
         self.assertRegex(self.idle().run(read_schema, "file:app.db?vfs=dqlite"), JOINING + ".*own address")
+
+        node.kill()
+        self.assertIn("an open with join= has failed", self.idle().run(read_schema, "file:app.db?vfs=dqlite&timeout=60s"))

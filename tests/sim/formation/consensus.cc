@@ -39,10 +39,7 @@ void World::join(Machine& machine, const Done& done) {
 
   process.failure = {};
   if (is_new && !std::exchange(process.is_saving_target, true)) {
-    const Job save = [&machine] {
-      machine.target = machine.join;
-      machine.must_join = true;
-    };
+    const Job save = [&machine] { machine.target = machine.join; };
     store(machine, save, [this, &machine, &process](const Status& saved) {
       process.is_saving_target = false;
       process.failure = saved;
@@ -105,9 +102,9 @@ void World::end_round(Machine& machine) {
 // The refusal of a single address makes the node new again.
 void World::enter(Machine& machine, Machine& member) {
   later(machine, 200, [this, &machine, &member] {
-    if (!has_list_ && is_fault(8)) {
+    if (!has_list_ && machine.process->is_first_join && is_fault(4)) {
       machine.target.clear();
-      machine.must_join = false;
+      machine.was_refused = true;
       machine.process->state = NodeState::kNew;
       machine.process->failure = {Code::kRefused, "the address is in use"};
       return;

@@ -74,10 +74,11 @@ void World::keep_running(Machine& machine) {
   vfs::OpenParameters parameters;
   if (data_ >= Data::kEmptyArchive) parameters.archive = "/store";
   if (data_ == Data::kRestoredArchive) parameters.restore = "latest";
-  if (machine.must_join && is_fault(2)) return start(machine, parameters);
+  if (machine.was_started_with_join && is_fault(2)) return start(machine, parameters);
 
   parameters.listen = machine.address;
-  if (!machine.join.empty() && (machine.must_join || !is_fault(2))) parameters.join = machine.join;
+  if (!machine.join.empty() && (machine.was_started_with_join || !is_fault(2)))
+    parameters.join = machine.join;
   start(machine, parameters);
 }
 
@@ -86,6 +87,7 @@ void World::start(Machine& machine, const vfs::OpenParameters& parameters) {
   StartFacts facts{.node = StartFacts::Node::kNew,
                    .listen = machine.listen,
                    .join_target = machine.target,
+                   .must_join = machine.must_join,
                    .members = StartFacts::Members::kSeveral};
   if (!machine.target.empty() && !machine.listen.empty()) facts.node = StartFacts::Node::kJoining;
   if (machine.cluster != nullptr) facts.node = StartFacts::Node::kMember;
@@ -93,7 +95,11 @@ void World::start(Machine& machine, const vfs::OpenParameters& parameters) {
   if (!plan.is_ok() || is_fault(8)) return;
 
   machine.target = plan->join_target.value_or(machine.target);
-  machine.must_join |= parameters.join.has_value();
+  if (plan->begins_join()) machine.listen.clear();
+  if (parameters.join) {
+    machine.was_started_with_join = true;
+    machine.was_refused = false;
+  }
   const auto process =
       std::make_shared<Process>(Start{.plan = *plan,
                                       .voters = 3,
@@ -102,12 +108,14 @@ void World::start(Machine& machine, const vfs::OpenParameters& parameters) {
                                       .target = addresses_in(machine.target),
                                       .has_address = parameters.listen || !machine.listen.empty()});
   if (is_fault(8)) return;
+  machine.must_join = plan->must_join;
   machine.awaited = process->formation.awaited_machines();
   if (is_fault(8)) return;
   machine.listen = parameters.listen.value_or(machine.listen);
 
   machine.process = process;
-  process->must_join = machine.must_join;
+  process->must_join = machine.was_started_with_join;
+  process->is_first_join = facts.node == StartFacts::Node::kNew;
   if (machine.cluster != nullptr) become_member(machine);
   if (!machine.target.empty() && !machine.listen.empty()) begin_asking(machine);
   tick(machine);
@@ -262,7 +270,8 @@ void World::perform(Machine& machine, const Effect& effect, const Request& reque
     case Effect::Kind::kJoin:
       return join(machine, end);
     case Effect::Kind::kFound:
-      require(!process.is_saving_target && !machine.must_join, "no founding overtakes a join");
+      require(!process.is_saving_target && (!machine.was_started_with_join || machine.was_refused),
+              "no founding overtakes a join");
       require(!process.must_join || request.kind == Kind::kForce || was_ordered_,
               "a node that is to join never founds by itself");
       process.failure = {};

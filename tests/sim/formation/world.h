@@ -50,6 +50,7 @@ class World {
     std::unique_ptr<raft::Founding> founding;
     raft::NodeState state = raft::NodeState::kNew;
     bool must_join = false;  // what the user means, whatever Formation knows
+    bool is_first_join = true;
     bool is_saving_target = false;
     bool is_founding = false;
     bool has_data = false;  // true if the cluster's state has arrived
@@ -62,6 +63,8 @@ class World {
     std::string join;  // of its application
     std::shared_ptr<Process> process;
     int commits = 0;
+    bool was_started_with_join = false;
+    bool was_refused = false;
     // Its disk.
     uint64_t instance = 0;
     bool has_file = false;
