@@ -189,6 +189,10 @@ bool is_one_machine(const std::vector<Address>& addresses) {
   return list.size() == 1 || (list.size() == 2 && is_ipv6(list[0]) != is_ipv6(list[1]));
 }
 
+bool has_only_ipv6(const std::vector<Address>& addresses) {
+  return !addresses.empty() && std::ranges::all_of(addresses, is_ipv6, &Address::host);
+}
+
 std::string text(const std::vector<Address>& addresses) {
   std::string all;
   for (const Address& address : addresses) all += (all.empty() ? "" : ",") + address.text();

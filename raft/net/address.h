@@ -71,6 +71,9 @@ std::vector<Address> as_list(std::vector<Address> addresses);
 // True if the numeric addresses of a name may be those of one machine: one at most for each version of IP.
 bool is_one_machine(const std::vector<Address>& addresses);
 
+// True if there are addresses, and all are numeric addresses of IPv6.
+bool has_only_ipv6(const std::vector<Address>& addresses);
+
 // Text that `parse_address_list` reads, such as "db1:9001,db2:9001". Equal lists have equal texts.
 std::string text(const std::vector<Address>& addresses);
 

@@ -69,6 +69,7 @@ Connection* Connection::connect(Context& context, ConnectionOwner& owner, const 
   connection->peer_text_ = address.text();
   sockaddr_storage numeric;
   if (numeric_socket_address(address, numeric)) {
+    if (numeric.ss_family == AF_INET6) context.has_ipv6_peer = true;
     connection->begin_connect(reinterpret_cast<const sockaddr*>(&numeric));
   } else {
     connection->resolve(address, choice);
@@ -107,7 +108,13 @@ void Connection::resolve(const Address& address, unsigned choice) {
     if (closing_) return release();
     if (failure.is_ok()) {
       unsigned count = 0;
-      for (const addrinfo* each = found; each != nullptr; each = each->ai_next) count++;
+      bool has_ipv4 = false;
+      for (const addrinfo* each = found; each != nullptr; each = each->ai_next) {
+        count++;
+        if (each->ai_family == AF_INET) has_ipv4 = true;
+      }
+      if (!has_ipv4) context_.has_ipv6_peer = true;
+
       const addrinfo* chosen = found;
       for (unsigned skip = choice % count; skip > 0; skip--) chosen = chosen->ai_next;
       begin_connect(chosen->ai_addr);

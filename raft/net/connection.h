@@ -34,6 +34,7 @@ struct Context {
   base::Descriptors descriptors;
   MtuProbes mtu_probes{descriptors};  // the transport ticks them
   tls::Security security;
+  bool has_ipv6_peer = false;          // true once this node has dialled a host that has no IPv4 address
   std::vector<Connection*> unflushed;  // connections with frames that wait for `flush_all`
   std::vector<char> read_buffer = std::vector<char>(256 << 10);
 

@@ -10,6 +10,8 @@
 #include <thread>
 #include <utility>
 
+#include "codec/base/log_queue.h"
+
 namespace dqlite::raft::net {
 
 namespace {
@@ -49,11 +51,12 @@ bool has_run_out(int error) {
 
 }  // namespace
 
-int open_listening_socket(const sockaddr_storage& address, int backlog) {
+int open_listening_socket(const sockaddr_storage& address, int backlog, bool is_ipv6_only) {
   const int descriptor = ::socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (descriptor < 0) return -1;
   const int on = 1;  // connections of an earlier process may linger at the port
   if (::setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
+      (!is_ipv6_only || ::setsockopt(descriptor, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on)) == 0) &&
       ::bind(descriptor, reinterpret_cast<const sockaddr*>(&address), size_of(address)) == 0 &&
       ::listen(descriptor, backlog) == 0)
     return descriptor;
@@ -80,8 +83,20 @@ Status Listener::open(const Address& address, const sockaddr_storage& socket_add
   return status;
 }
 
-Status Listener::bind_and_listen(const Address& address, const sockaddr_storage& socket_address) {
-  const int descriptor = open_listening_socket(socket_address, kBacklog);
+Status Listener::open_ipv6(uint16_t port) {
+  const Address address{"::", port};
+  sockaddr_storage wildcard{};
+  numeric_socket_address(address, wildcard);
+  DQLITE_TRY(bind_and_listen(address, wildcard, true));
+
+  Status polling = begin_polling();
+  if (!polling.is_ok()) close();
+  return polling;
+}
+
+Status Listener::bind_and_listen(const Address& address, const sockaddr_storage& socket_address,
+                                 bool is_ipv6_only) {
+  const int descriptor = open_listening_socket(socket_address, kBacklog, is_ipv6_only);
   if (descriptor < 0) return cannot_listen(address, errno);
   descriptor_ = descriptor;
   context_.descriptors.add(descriptor_);
@@ -133,6 +148,44 @@ void Listener::close() {
   if (descriptor_ < 0) return;
   context_.descriptors.remove(descriptor_);
   ::close(std::exchange(descriptor_, -1));
+}
+
+Ipv6Listener::Ipv6Listener(Context& context, Listener::Arrived arrived)
+    : context_(context),
+      listener_(context, std::move(arrived)),
+      lookup_([this](const Result<Addresses>& found) {
+        advertises_ipv6_ = found.is_ok() && has_only_ipv6(*found);
+      }) {}
+
+void Ipv6Listener::begin(uint16_t port, const Address& advertised) {
+  sockaddr_storage numeric{};
+  if (!numeric_socket_address(advertised, numeric)) {
+    pending_port_ = port;
+    unresolved_name_ = advertised;
+  } else if (numeric.ss_family == AF_INET6) {
+    pending_port_ = port;
+    advertises_ipv6_ = true;
+    tick();
+  }
+}
+
+void Ipv6Listener::tick() {
+  listener_.tick();
+  if (pending_port_ == 0) return;
+  if (unresolved_name_ && lookup_.begin(context_.loop, *unresolved_name_).is_ok()) unresolved_name_.reset();
+  if (!advertises_ipv6_ && !context_.has_ipv6_peer) return;
+
+  const Status opened = listener_.open_ipv6(pending_port_);
+  if (opened.is_ok()) {
+    pending_port_ = 0;
+  } else if (!std::exchange(has_logged_failure_, true)) {
+    base::queue_log(opened.message());
+  }
+}
+
+void Ipv6Listener::close() {
+  pending_port_ = 0;
+  listener_.close();
 }
 
 }  // namespace dqlite::raft::net

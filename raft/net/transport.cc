@@ -37,6 +37,7 @@ Status Transport::listen(const Address& address, const sockaddr_storage& socket_
 
 void Transport::close() {
   listener_.close();
+  ipv6_listener_.close();
   close_except_http();
 }
 
@@ -325,6 +326,7 @@ void Transport::reply(ConnectionId to, const LockReply& reply) {
 void Transport::tick() {
   forgotten_.clear();
   listener_.tick();
+  ipv6_listener_.tick();
   limits_.begin_tick();
   const uint64_t now = uv_now(context_.loop);
   std::vector<Inbound*> inbound;

@@ -31,6 +31,8 @@ class Transport final : public Network, private PeerLinkDelegate, private Inboun
   // Binds and listens. Returns kBusy, with a message, if the address is in use. `bound` gets the port that
   // was chosen for port 0.
   Status listen(const Address& address, const sockaddr_storage& socket_address, Address& bound);
+  // Called after `listen` on 0.0.0.0. See Ipv6Listener.
+  void allow_ipv6(uint16_t port, const Address& advertised) { ipv6_listener_.begin(port, advertised); }
   // Stops listening and closes every connection. Nothing is sent or received afterwards.
   void close();
   // Closes every connection, but continues to listen: a request of HTTP still reaches the delegate, and any
@@ -110,6 +112,7 @@ class Transport final : public Network, private PeerLinkDelegate, private Inboun
   Context& context_;
   TransportDelegate& delegate_;
   Listener listener_{context_, [this](int descriptor) { accept_one(descriptor); }};
+  Ipv6Listener ipv6_listener_{context_, [this](int descriptor) { accept_one(descriptor); }};
   bool closed_ = false;  // for members and clients; the listener may be open for HTTP
   ConnectionId next_id_ = 1;
   std::map<ConnectionId, std::unique_ptr<Inbound>> inbound_;

@@ -294,6 +294,7 @@ Status RealNode::listen() {
   }
   if (!listening) return listening;
   if (advertised->port == 0) advertised->port = bound.port;
+  if (bound.host == "0.0.0.0") driver_.transport().allow_ipv6(bound.port, *advertised);
   listening_on_ = bound.text();
   driver_.set_address(advertised->text());
   return Status::ok();
