@@ -29,6 +29,13 @@ Connection& of(uv_handle_t* handle) {
   return *static_cast<Connection*>(handle->data);
 }
 
+std::optional<sockaddr_in> first_ipv4_address(const addrinfo* found) {
+  for (const addrinfo* each = found; each != nullptr; each = each->ai_next) {
+    if (each->ai_family == AF_INET) return *reinterpret_cast<const sockaddr_in*>(each->ai_addr);
+  }
+  return std::nullopt;
+}
+
 void drop_front(std::vector<uv_buf_t>& buffers, size_t bytes) {
   auto first = buffers.begin();
   while (first != buffers.end() && bytes >= first->len) bytes -= (first++)->len;
@@ -108,15 +115,13 @@ void Connection::resolve(const Address& address, unsigned choice) {
     if (closing_) return release();
     if (failure.is_ok()) {
       unsigned count = 0;
-      bool has_ipv4 = false;
-      for (const addrinfo* each = found; each != nullptr; each = each->ai_next) {
-        count++;
-        if (each->ai_family == AF_INET) has_ipv4 = true;
-      }
-      if (!has_ipv4) context_.has_ipv6_peer = true;
-
+      for (const addrinfo* each = found; each != nullptr; each = each->ai_next) count++;
       const addrinfo* chosen = found;
       for (unsigned skip = choice % count; skip > 0; skip--) chosen = chosen->ai_next;
+      if (chosen->ai_family == AF_INET6) {
+        ipv4_fallback_ = first_ipv4_address(found);
+        if (!ipv4_fallback_) context_.has_ipv6_peer = true;
+      }
       begin_connect(chosen->ai_addr);
     } else if (unlisted_localhost(address, localhost)) {
       begin_connect(reinterpret_cast<const sockaddr*>(&localhost));
@@ -140,6 +145,11 @@ void Connection::begin_connect(const sockaddr* address) {
   const auto connected = [](uv_connect_t* request, int code) {
     Connection& connection = *static_cast<Connection*>(request->data);
     if (connection.closing_) return;
+    const std::optional<sockaddr_in> fallback = std::exchange(connection.ipv4_fallback_, std::nullopt);
+    if (code != 0 && fallback) {
+      std::memcpy(&connection.socket_address_, &*fallback, sizeof(*fallback));
+      return connection.reconnect();
+    }
     if (code != 0) {
       connection.fail({Code::kIo, "cannot connect to " + connection.peer_text_ + ": " + uv_strerror(code)});
       return;
@@ -359,7 +369,7 @@ void Connection::close() {
   pending_.clear();
   if (descriptor_ >= 0) context_.descriptors.remove(descriptor_);
   const auto closed = [](uv_handle_t* handle) { of(handle).release(); };
-  // A handle that is closing for `reconnect_in_plain_text` is released there.
+  // A handle that is closing for `reconnect` is released there.
   auto* handle = reinterpret_cast<uv_handle_t*>(&handle_);
   if (uv_is_closing(handle) == 0) uv_close(handle, closed);
   if (has_close_timer_) uv_close(reinterpret_cast<uv_handle_t*>(&timeout_), closed);
@@ -419,12 +429,16 @@ void Connection::fail_handshake(const Status& why) {
   if (owner != nullptr) owner->on_closed(*this, why);
 }
 
-// The owner notices nothing: its frames continue to wait, for the next socket.
 void Connection::reconnect_in_plain_text() {
   channel_.reset();
   offers_tls_ = false;
   is_open_ = false;
   received_bytes_ = 0;
+  reconnect();
+}
+
+// The owner notices nothing: its frames continue to wait, for the next socket.
+void Connection::reconnect() {
   context_.descriptors.remove(std::exchange(descriptor_, -1));
   uv_close(reinterpret_cast<uv_handle_t*>(&handle_), [](uv_handle_t* handle) {
     auto& connection = *static_cast<Connection*>(handle->data);

@@ -12,6 +12,7 @@
 #include <uv.h>
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -110,6 +111,7 @@ class Connection {
 
   void resolve(const Address& address, unsigned choice);
   void begin_connect(const sockaddr* address);
+  void reconnect();
   void begin_reading();
   size_t read_size(size_t most);
   void received(ByteView bytes);
@@ -162,6 +164,8 @@ class Connection {
   std::string peer_text_;
   Address remote_address_;
   sockaddr_storage socket_address_{};  // of `remote_address_`
+  // Tried if an IPv6 address of the name fails, because a node that listens on 0.0.0.0 may accept only IPv4.
+  std::optional<sockaddr_in> ipv4_fallback_;
 };
 
 // True if a connection has failed although the other end runs and can be reached.
