@@ -22,6 +22,7 @@
 #include "raft/core/role_policy.h"
 #include "raft/log/identity.h"
 #include "raft/net/client_arrival.h"
+#include "raft/net/copy_progress.h"
 #include "raft/net/reachability.h"
 #include "raft/state_machine.h"
 #include "raft/tls/keyring.h"
@@ -140,6 +141,7 @@ struct MemberStatus {
   bool has_leader = false;        // true if it has told this node last that it leads or hears a leader
   bool misses_large_packets = false;  // true if only small packets of this node reach it
   std::optional<bool> has_archive{};  // unset if this node has not heard, or the member is older
+  net::CopyProgress copy{};
 };
 
 // What the only member of a cluster has found at the addresses of Node::set_discovery_addresses.
@@ -213,6 +215,7 @@ struct NodeStatus {
   ReplicaSettings replica{};  // of this node
   ListedNodes listed_nodes{};
   std::vector<LockStatus> locks{};
+  net::CopyProgress copy{};  // of this node, which may be missing from `members` meanwhile
 };
 
 // Result of a change of the members.

@@ -27,7 +27,9 @@ enum HealthColumn : uint8_t {
   kDatabases,
   kIsReplica,
   kAdvice,
-  kIsCurrent,  // only in the node's own row, and shown only by dqlite_ctl_health
+  kIsCurrent,     // only in the node's own row, and shown only by dqlite_ctl_health
+  kCopyProgress,  // these two are shown only by dqlite_ctl_health
+  kCopyObstacle,
   kHealthColumnCount,
 };
 
@@ -105,6 +107,11 @@ SqlRow row_from_status(const raft::NodeStatus& status, const raft::MemberStatus&
       add_problem(row, std::string(is_replica ? "a replica" : "a member") +
                            " that is removed automatically after " +
                            std::to_string(member.replica.remove_after_ms / 1000) + " s of silence");
+  } else if (member.copy.is_copying) {
+    row[kIsReady] = flag(false);
+    row[kCopyProgress] = copy_text(member.copy);
+    row[kCopyObstacle] = text_or_null(member.copy.obstacle);
+    add_problem(row, member.copy.obstacle);
   }
   return row;
 }
@@ -113,10 +120,11 @@ SqlRow row_from_status(const raft::NodeStatus& status, const raft::MemberStatus&
 SqlRows own_view(LocalNode& node, const HealthFacts& facts) {
   const Health health = assess_health(facts);
   SqlRows rows;
-  for (const raft::MemberStatus& member : facts.status.members)
+  for (const raft::MemberStatus& member : known_members(facts.status))
     rows.push_back(row_from_status(facts.status, member));
   const auto found = std::ranges::find_if(rows, describes_sender);
   SqlRow& own = found != rows.end() ? *found : rows.emplace_back(kHealthColumnCount);
+  own[kMemberId] = number_if(facts.status.identity.node_id != 0, facts.status.identity.node_id);
   own[kMemberAddress] = facts.status.address;
   own[kMemberState] = state_name(facts.status.node_state);
   own[kVersion] = DQLITE_VERSION;
@@ -129,7 +137,7 @@ SqlRows own_view(LocalNode& node, const HealthFacts& facts) {
     if (each.is_warning && !each.is_about_other_member) add_problem(own, advice_text(each, health.context));
   }
   std::vector<Advice> advice = health.advice;
-  const bool awaits_join = node.formation().get(&Formation::is_to_join);
+  const bool awaits_join = facts.status.copy.is_copying || node.formation().get(&Formation::is_to_join);
   if (std::optional<Advice> unreplicated = awaits_join ? std::nullopt : node.file_survey().advice())
     advice.push_back(std::move(*unreplicated));
   own[kAdvice] = advice_json(advice, facts.directory);
@@ -162,10 +170,23 @@ void take_leader_view(SqlRows& rows, SqlRows view) {
     SqlRow* known = find_member(rows, listed[kMemberId]);
     if (known == nullptr) known = &rows.emplace_back(listed);
     for (const HealthColumn column : {kMemberRole, kLag}) (*known)[column] = listed[column];
+    // Only the leader knows that a member with an older version is copying.
+    if ((*known)[kCopyProgress] == SqlValue() && (*known)[kIsReady] != flag(true))
+      (*known)[kCopyProgress] = listed[kCopyProgress];
   }
   std::erase_if(rows, [&view](const SqlRow& row) {
     return !describes_sender(row) && find_member(view, row[kMemberId]) == nullptr;
   });
+}
+
+// True if the node that has sent `own` is not `member`: it is a replacement, or a member of another cluster with the same id.
+bool is_other_node(const SqlRow& member, const SqlRow& own) {
+  if (text_at(member, kMemberState) == "refused") return true;
+  if (own[kMemberId] != SqlValue()) return own[kMemberId] != member[kMemberId];
+
+  // A member before version 0.20.0 reports no id during its first copy.
+  const std::string state = text_at(own, kMemberState);
+  return state != "follower" && state != "leaderless";
 }
 
 // Completes the row of `member` with its own report. Returns its view if it is the leader, and otherwise no rows.
@@ -173,7 +194,11 @@ SqlRows ask_member(LocalNode& node, SqlRow& member, const Cancel& is_cancelled) 
   if (describes_sender(member)) return {};
   Result<SqlRows> view = view_of_member(node, member, is_cancelled);
   if (!view) {
-    if (member[kSilentMs] != SqlValue()) return {};
+    // A copy may saturate the link, so that the request times out although the member responds to Raft.
+    const bool is_busy = member[kCopyProgress] != SqlValue() && view.status().code() == Code::kTimeout;
+    if (member[kSilentMs] != SqlValue() || is_busy) return {};
+
+    member[kCopyProgress] = member[kCopyObstacle] = SqlValue();
     member[kMemberState] = "unreachable";
     member[kIsReady] = flag(false);
     add_problem(member, view.status().message());
@@ -181,15 +206,20 @@ SqlRows ask_member(LocalNode& node, SqlRow& member, const Cancel& is_cancelled) 
   }
   const auto own = std::ranges::find_if(*view, describes_sender);
   if (own == view->end()) return {};
-  // Another node may have this address: a replacement, or a member of another cluster with the same id.
-  if ((*own)[kMemberId] != member[kMemberId] || text_at(member, kMemberState) == "refused") {
-    member[kMemberState] = text_at(*own, kMemberState) == "joining" ? "joining" : "refused";
+  if (is_other_node(member, *own)) {
+    const bool is_joining = text_at(*own, kMemberState) == "joining";
+    member[kMemberState] = is_joining ? "joining" : "refused";
     member[kIsReady] = flag(false);
-    if (member[kProblem] == SqlValue()) member[kProblem] = "another node is running at this member's address";
+    if (member[kProblem] == SqlValue())
+      member[kProblem] = is_joining ? "a new node is joining at this member's address"
+                                    : "another node is running at this member's address";
     return {};
   }
   for (const HealthColumn column : {kMemberState, kVersion, kIsReady, kDatabases, kAdvice})
     member[column] = (*own)[column];
+  if ((*own)[kCopyProgress] != SqlValue() || (*own)[kIsReady] == flag(true)) {
+    for (const HealthColumn column : {kCopyProgress, kCopyObstacle}) member[column] = (*own)[column];
+  }
   if ((*own)[kProblem] != SqlValue()) member[kProblem] = (*own)[kProblem];
   return text_at(*own, kMemberState) == "leader" ? std::move(*view) : SqlRows{};
 }

@@ -19,6 +19,31 @@ bool has_member_in_state(const Table& health, const std::string& state) {
   return false;
 }
 
+bool is_copying(const Table& health, size_t row) {
+  return health.at(row, "copy_progress").type != Cell::Type::kNull &&
+         health.at(row, "state").text != "unreachable" &&
+         health.at(row, "silent_ms").type == Cell::Type::kNull;
+}
+
+// True if the members' answers together show that a command is not needed. The member that advises it may be cut off, or may
+// run an older version, which knows nothing of the copies of others.
+bool is_needless(const Table& health, const std::string& command) {
+  if (command == "recover") return has_member_in_state(health, "leader");
+
+  bool has_progress = false;
+  int working_members = 0;
+  for (size_t row = 0; row < health.rows.size(); row++) {
+    if (health.at(row, "is_replica").text == "1" || health.at(row, "copy_obstacle").type != Cell::Type::kNull)
+      continue;
+
+    const std::string state = health.at(row, "state").text;
+    if (is_copying(health, row)) has_progress = true;
+    if (state == "leader" || state == "follower" || state == "running") working_members++;
+  }
+  if (command == "found") return has_progress && working_members >= 3;
+  return has_progress && command.starts_with("role ");
+}
+
 // A spare is never ready. Nothing is known of a member whose `is_ready` is NULL, except that it runs.
 Result<bool> judge_health(Target& target, const Table& health) {
   for (size_t row = 0; row < health.rows.size(); row++) {
@@ -40,6 +65,7 @@ Table status_table(const Table& health) {
     Cell state = health.at(row, "state");
     if (state.text == "silent")
       state.text += " for " + std::to_string(std::stoll(health.at(row, "silent_ms").text) / 1000) + " s";
+    if (is_copying(health, row)) state = health.at(row, "copy_progress");
     table.rows.push_back({health.at(row, "id"), health.at(row, "address"), health.at(row, "role"), state,
                           health.at(row, "lag"), health.at(row, "version")});
   }
@@ -97,8 +123,7 @@ Result<std::vector<std::string>> advice_of(const Invocation& invocation, const T
           {health.at(row, "advice").text}));
   std::vector<std::string> texts;
   for (size_t i = 0; i < items.rows.size(); i++) {
-    // A member that is cut off, or older, may not know of the leader.
-    if (items.at(i, "command").text == "recover" && has_member_in_state(health, "leader")) continue;
+    if (is_needless(health, items.at(i, "command").text)) continue;
 
     const std::string directory = items.at(i, "directory").text;
     extension::CommandContext context =

@@ -143,8 +143,8 @@ Result<Table> Target::query_health(const std::string& sql) {
 
 Result<Table> Target::health() {
   return query_health(
-      "SELECT id, address, role, state, lag, version, is_self, is_ready, silent_ms, problem, is_replica, advice "
-      "FROM dqlite_ctl_health(?, ?) ORDER BY id");
+      "SELECT id, address, role, state, lag, version, is_self, is_ready, silent_ms, problem, is_replica, advice, "
+      "copy_progress, copy_obstacle FROM dqlite_ctl_health(?, ?) ORDER BY id");
 }
 
 Result<Table> Target::locks() {

@@ -30,6 +30,26 @@ bool can_change_members(const HealthFacts& facts) {
          status.departure.empty() && facts.missing_voters.empty() && has_responding_majority(status);
 }
 
+// True if the member votes, or can get a vote without help from an operator. A refusal counts only as silence, because a
+// new member refuses the leader until it has stored its membership.
+bool is_candidate(const MemberStatus& member) {
+  if (is_silent(member) || member.misses_large_packets || !member.copy.obstacle.empty()) return false;
+  if (is_voter(member)) return true;
+  return member.member.role == MemberRole::kStandby && !member.member.pinned && !member.replica.is_standby;
+}
+
+// True if the leader will add voters by itself. Unless only two are wanted, a second voter comes together with a third.
+bool expects_more_voters(const raft::NodeStatus& status) {
+  const auto candidates = std::ranges::count_if(status.members, is_candidate);
+  return candidates >= std::min<int64_t>(3, status.identity.voters) &&
+         candidates > std::ranges::count_if(status.members, is_voter);
+}
+
+bool has_copying_candidate(const raft::NodeStatus& status) {
+  return std::ranges::any_of(
+      status.members, [](const MemberStatus& each) { return each.copy.is_copying && is_candidate(each); });
+}
+
 std::string role_command(const std::string& address, const char* role) {
   return "role " + shell_word(address) + " " + role;
 }
@@ -62,6 +82,8 @@ void advise_on_members(const HealthFacts& facts, AdviceList& all) {
   const raft::NodeStatus& status = facts.status;
   if (!takes_part(status) || status.node_state == raft::NodeState::kLeaderless || !status.departure.empty())
     return;
+  if (status.copy.is_copying) return;  // its list of members is from the past
+
   for (const MemberStatus& member : status.members) {
     if (member.is_self || (member.is_leader && is_silent(member))) continue;
     if (member.is_refused) {
@@ -132,6 +154,8 @@ void advise_on_founding(const HealthFacts& facts, AdviceList& all) {
   }
 
   if (!facts.status.lacks_founders && facts.missing_voters.empty()) return;
+  if (expects_more_voters(facts.status)) return;
+
   all.push_back(
       {.text = "if the missing machines have no data, the cluster can begin without them; for that, run",
        .command = "found",
@@ -151,13 +175,16 @@ void advise_on_only_member(const HealthFacts& facts, AdviceList& all) {
   }
 }
 
-// A follower does not know whether its new cluster is still waiting for voters, but such a cluster has no data.
+// A follower does not know whether its new cluster is still waiting for voters, but such a cluster has no data, or its
+// leader says that it cannot commit.
 void advise_on_only_voter(const HealthFacts& facts, AdviceList& all) {
   const raft::NodeStatus& status = facts.status;
   if (!can_change_members(facts) || !facts.is_caught_up || facts.is_empty ||
       std::ranges::count_if(status.members, is_voter) != 1 || is_only_member(status) ||
       status.identity.voters == 1)
     return;
+  if (status.is_leader_unfit || expects_more_voters(status) || has_copying_candidate(status)) return;
+
   const bool has_replicas =
       std::ranges::any_of(status.members, [](const MemberStatus& each) { return each.replica.is_standby; });
   Advice advice{"commits are on one disk when they are acknowledged: only " + status.leader_address +
@@ -165,7 +192,8 @@ void advise_on_only_voter(const HealthFacts& facts, AdviceList& all) {
                 (has_replicas ? "without role=standby " : "") +
                 "until three vote, or set voters=1 to accept this"};
   const auto second = std::ranges::find_if(status.members, [](const MemberStatus& each) {
-    return each.member.role == MemberRole::kStandby && !each.replica.is_standby && !is_silent(each);
+    return each.member.role == MemberRole::kStandby && !each.replica.is_standby && !is_silent(each) &&
+           !each.copy.is_copying;
   });
   if (second != status.members.end()) {
     advice.text += ". For two voters, of which both must be up for any write, run";
@@ -178,6 +206,8 @@ void advise_on_own_role(const raft::NodeStatus& status, AdviceList& all) {
   const MemberStatus* self = own_member(status);
   if (!takes_part(status) || self == nullptr || !raft::is_becoming_replica(self->member, status.replica))
     return;
+  if (status.copy.is_copying || has_copying_candidate(status)) return;
+
   const std::string cause = "role=standby is not in effect yet: ";
   if (!is_voter(*self)) {
     return all.push_back({cause + "a leader that runs an older version ignores it; if this persists, run",

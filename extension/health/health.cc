@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "codec/base/megabytes.h"
 #include "extension/health/advisor.h"
 #include "extension/health/node_condition.h"
 
@@ -56,11 +55,8 @@ std::string normal_obstacle(const HealthFacts& facts) {
   if (!takes_part(status)) return condition_of(status);
   if (status.node_state == NodeState::kLeaderless)
     return facts.is_caught_up && !lacks_leader(status) ? "" : condition_of(status);
-  if (status.snapshot_size == 0) return facts.is_caught_up ? "" : "this node is catching up";
-
-  return "this node is catching up from a snapshot: " +
-         std::to_string(status.snapshot_received / base::kBytesPerMb) + " MB of " +
-         base::megabytes_text(status.snapshot_size) + " matched or fetched";
+  if (status.copy.is_copying) return "this node is catching up: " + copy_text(status.copy);
+  return facts.is_caught_up && status.snapshot_size == 0 ? "" : "this node is catching up";
 }
 
 // Returns a condition that is worth telling although it needs no attention, or an empty text.
@@ -81,7 +77,8 @@ std::string delay_of(const raft::NodeStatus& status) {
     return "no write to the Raft log has finished for " + whole_seconds(status.log_stall_ms) +
            "; check this node's disk";
   }
-  const bool has_other_cause = status.node_state == NodeState::kLeaderless || status.snapshot_size != 0;
+  const bool has_other_cause =
+      status.node_state == NodeState::kLeaderless || status.snapshot_size != 0 || status.copy.is_copying;
   if (status.behind_ms < kLongestDelayMs || has_other_cause) return "";
   return "this node is lagging: transactions have been waiting for " + whole_seconds(status.behind_ms) +
          " to be applied here; if this persists, check the members' disks and the network between them";
@@ -161,7 +158,8 @@ Health assess_health(const HealthFacts& facts) {
   add_findings(faults, {transient_fault(facts.missing_voters)});
   add_faults(faults, facts.problems);
   if (takes_part(status)) {
-    add_faults(faults, {serves_the_rest ? "" : status.corruption, status.log_full, delay_of(status)});
+    add_faults(faults, {serves_the_rest ? "" : status.corruption, status.log_full, status.copy.obstacle,
+                        delay_of(status)});
     add_findings(faults, {transient_fault(unreachable_leader(status))});
   }
   const std::string write_fault = takes_part(status) ? leader_obstacle(facts) : "";

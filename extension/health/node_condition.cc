@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "codec/base/megabytes.h"
 #include "raft/net/mtu_probes.h"
 
 namespace dqlite::extension {
@@ -42,6 +43,35 @@ const raft::MemberStatus* own_member(const raft::NodeStatus& status) {
   return self == status.members.end() ? nullptr : &*self;
 }
 
+std::vector<raft::MemberStatus> known_members(const raft::NodeStatus& status) {
+  std::vector<raft::MemberStatus> members = status.members;
+  if (!status.copy.is_copying) return members;
+
+  if (status.leader != 0 && std::ranges::none_of(members, &raft::MemberStatus::is_leader)) {
+    raft::MemberStatus& leader = members.emplace_back();
+    leader.member = {status.leader, 0, status.leader_address, raft::MemberRole::kVoter};
+    leader.is_leader = true;
+    leader.endpoint = status.leader_endpoint;
+  }
+  if (own_member(status) == nullptr) {
+    raft::MemberStatus& self = members.emplace_back();
+    self.member = {status.identity.node_id, 0, status.address, raft::MemberRole::kStandby};
+    self.is_self = true;
+    self.copy = status.copy;
+  }
+  return members;
+}
+
+std::string copy_text(const raft::net::CopyProgress& copy) {
+  if (!copy.is_copying) return "";
+  // A snapshot begins with a small header, which has the real size.
+  if (std::max(copy.done_bytes, copy.total_bytes) < base::kBytesPerMb) return "copying";
+
+  const std::string done = "copying, " + std::to_string(copy.done_bytes / base::kBytesPerMb);
+  if (copy.total_bytes == 0) return done + " MB";
+  return done + " of " + base::megabytes_text(copy.total_bytes);
+}
+
 bool is_only_member(const raft::NodeStatus& status) {
   return status.members.size() == 1 && status.members.front().is_self;
 }
@@ -71,7 +101,7 @@ bool may_be_archiving(const raft::MemberStatus& member) {
 }
 
 std::string endpoint_for(const raft::NodeStatus& status, const std::string& address) {
-  for (const raft::MemberStatus& each : status.members) {
+  for (const raft::MemberStatus& each : known_members(status)) {
     if (each.member.address == address && !each.endpoint.empty()) return each.endpoint;
   }
   return address;

@@ -12,6 +12,10 @@ namespace dqlite::extension {
 const char* state_name(raft::NodeState node_state);
 // Returns null on a node that is no member.
 const raft::MemberStatus* own_member(const raft::NodeStatus& status);
+// Returns the members, with this node and its leader even if a copy has not yet brought the entries that added them.
+std::vector<raft::MemberStatus> known_members(const raft::NodeStatus& status);
+// Returns a text such as "copying, 6 of 39 MB", or an empty text if the member is not copying.
+std::string copy_text(const raft::net::CopyProgress& copy);
 // False if the one listed member is another node, as while this node joins or rejoins it.
 bool is_only_member(const raft::NodeStatus& status);
 bool is_spare(const raft::NodeStatus& status);

@@ -86,6 +86,9 @@ std::string progress_html(const raft::NodeStatus& status, const raft::MemberStat
   if (is_silent(member))
     return "<strong>silent for " + std::to_string(member.silent_ms / 1000) + "&nbsp;s</strong>";
   if (member.is_leader) return "<b>leader</b>";
+  if (!member.copy.obstacle.empty())
+    return copy_text(member.copy) + "<br><strong>" + escaped(member.copy.obstacle) + "</strong>";
+  if (member.copy.is_copying) return copy_text(member.copy);
   if (member.member.role == raft::MemberRole::kSpare) return "stores no data";
   if (member.is_removed) return "removed";
   if (status.node_state == NodeState::kRemoved) return "<small>unknown</small>";
@@ -95,9 +98,10 @@ std::string progress_html(const raft::NodeStatus& status, const raft::MemberStat
 }
 
 std::string members_html(const raft::NodeStatus& status) {
-  if (status.members.empty()) return "";
+  const std::vector<raft::MemberStatus> members = known_members(status);
+  if (members.empty()) return "";
   std::string html = "<h2>Members</h2><table><tr><th>Address<th>ID<th>Role<th>State\n";
-  for (const raft::MemberStatus& member : status.members) {
+  for (const raft::MemberStatus& member : members) {
     html += "<tr><td>" + escaped(member.member.address) + (member.is_self ? "<small>this node</small>" : "");
     if (!member.failure_domain.value_or("").empty())
       html += "<small>" + escaped(member.failure_domain.value_or("")) + "</small>";

@@ -247,8 +247,9 @@ struct HealthTable : ReadOnlyTable {
   HealthTable(sqlite3* connection, void*) : ReadOnlyTable(connection) {}
 
   int declare() const {
-    const std::string declaration = std::string(kHealthHead) + (kIsForCtl ? "timeout_ms HIDDEN, " : "") +
-                                    kHealthTail + (kIsForCtl ? ", is_current INTEGER)" : ")");
+    const std::string declaration =
+        std::string(kHealthHead) + (kIsForCtl ? "timeout_ms HIDDEN, " : "") + kHealthTail +
+        (kIsForCtl ? ", is_current INTEGER, copy_progress TEXT, copy_obstacle TEXT)" : ")");
     if (int rc = sqlite3_declare_vtab(handle, declaration.c_str()); rc != SQLITE_OK) return rc;
     return sqlite3_vtab_config(handle, SQLITE_VTAB_DIRECTONLY);
   }

@@ -89,6 +89,7 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
                       .takes_yielded_votes = true,
                       .readmits = true,
                       .takes_endpoints = true,
+                      .takes_copy_reports = true,
                       .has_archive = has_archive_};
     hello.release = DQLITE_VERSION;
   }

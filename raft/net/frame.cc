@@ -17,8 +17,7 @@ bool is_between(uint16_t type, FrameType first, FrameType last) {
 }
 
 bool is_known(uint16_t type) {
-  return is_between(type, FrameType::kHello, FrameType::kEndpointReport) ||
-         is_between(type, FrameType::kRaft, FrameType::kLockReply) ||
+  return is_between(type, FrameType::kHello, FrameType::kLockReply) ||
          is_between(type, FrameType::kFoundingRequest, FrameType::kFoundingReply);
 }
 

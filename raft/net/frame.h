@@ -54,6 +54,7 @@ enum class FrameType : uint16_t {
   kMemberReply = 12,
   kBootReport = 13,
   kEndpointReport = 14,  // only for a receiver with PeerFeatures::takes_endpoints
+  kCopyReport = 15,      // only for a receiver with PeerFeatures::takes_copy_reports
   kRaft = 16,            // a raft::Message
   kInquiry = 17,
   kInquiryReply = 18,

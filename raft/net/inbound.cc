@@ -190,6 +190,14 @@ void Inbound::handle_member_frame(const Frame& frame) {
       if (!report.is_ok()) return refuse(report.status());
       return owner_.learn_endpoints(*report);
     }
+    case FrameType::kCopyReport: {
+      const Result<CopyReport> report = decode<CopyReport>(frame.body);
+      if (!report.is_ok()) return refuse(report.status());
+      const std::optional<CopyProgress> reply =
+          delegate_.handle_copy_report(hello_.node_id, report->progress);
+      if (reply) send(encode(CopyReport{*reply}));
+      return;
+    }
     case FrameType::kReceiving:
       return delegate_.handle_heard(hello_.node_id);
     default:

@@ -41,6 +41,8 @@ class Network {
   virtual bool send_boot_report(NodeId peer, const BootReport& report) = 0;
   // Sends the report if there is a connection. It decides nothing, so a simulation may drop it.
   virtual void send_lag_report(NodeId /*peer*/, const LagReport& /*report*/) {}
+  // Sends the report to all peers that read it. A simulation may drop it, too.
+  virtual void broadcast(const CopyReport& /*report*/) {}
   // True if a connection from this very start of a member is open, and something arrived on it within the
   // last few seconds.
   [[nodiscard]] virtual bool hears(uint64_t instance, uint64_t boot_nonce) const = 0;

@@ -184,7 +184,7 @@ void PeerLink::handle_hello_answer(const Frame& frame) {
   Result<HelloAck> ack = decode_hello_ack(frame.body);
   Status checked = ack ? delegate_.check_ack(peer_, ack->hello) : ack.status();
   if (!checked) return lose(checked.in(address_.text()));
-  takes_endpoints_ = ack->hello.features.takes_endpoints;
+  features_ = ack->hello.features;
   become_ready();
 }
 

@@ -56,8 +56,8 @@ class PeerLink final : private ConnectionOwner {
 
   [[nodiscard]] const Address& address() const { return address_; }
   [[nodiscard]] bool has_name() const;
-  // True if the connected member reads an EndpointReport.
-  [[nodiscard]] bool takes_endpoints() const { return takes_endpoints_; }
+  // Returns what the connected member supports.
+  [[nodiscard]] const PeerFeatures& features() const { return features_; }
   // True if the newest pong of the member says that it has a leader.
   [[nodiscard]] bool has_leader() const { return has_leader_; }
   [[nodiscard]] bool drops_large_packets() const {
@@ -109,7 +109,7 @@ class PeerLink final : private ConnectionOwner {
   Address reported_at_;            // where another member reaches it
   std::deque<Address> fallbacks_;  // each gets one attempt before `address_` is dialled again
   bool dials_address_ = true;      // true if the newest attempt took `address_`
-  bool takes_endpoints_ = false;
+  PeerFeatures features_;
   bool has_leader_ = false;
   Status lookup_failure_;
   State state_ = State::kIdle;

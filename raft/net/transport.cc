@@ -232,7 +232,7 @@ bool Transport::send_boot_report(NodeId peer, const BootReport& report) {
   if (closed_ || link == links_.end() || !link->second->is_ready() || !link->second->send(encode(report)))
     return false;
 
-  if (link->second->takes_endpoints()) report_endpoints(*link->second);
+  if (link->second->features().takes_endpoints) report_endpoints(*link->second);
   return true;
 }
 
@@ -256,6 +256,12 @@ void Transport::learn_endpoints(const EndpointReport& report) {
 void Transport::send_lag_report(NodeId peer, const LagReport& report) {
   const auto link = links_.find(peer);
   if (!closed_ && link != links_.end() && link->second->is_ready()) link->second->send(encode(report));
+}
+
+void Transport::broadcast(const CopyReport& report) {
+  for (const auto& [peer, link] : links_) {
+    if (link->is_ready() && link->features().takes_copy_reports) link->send(encode(report));
+  }
 }
 
 bool Transport::answers(NodeId peer) const {
@@ -371,6 +377,9 @@ void Transport::link_frame(NodeId peer, const Frame& frame) {
   if (frame.type == FrameType::kPong) {
     if (const std::optional<LagReply> reply = decode_lag_reply(frame.body))
       delegate_.handle_lag_reply(peer, *reply);
+  } else if (frame.type == FrameType::kCopyReport) {
+    const Result<CopyReport> reply = decode<CopyReport>(frame.body);
+    if (reply.is_ok()) delegate_.handle_copy_reply(reply->progress);
   } else if (Result<Reply> reply = decode_any<Reply>(frame)) {
     delegate_.handle_reply(peer, std::move(*reply));
   }

@@ -54,6 +54,7 @@ class Transport final : public Network, private PeerLinkDelegate, private Inboun
   void wake(NodeId peer) override;
   bool send_boot_report(NodeId peer, const BootReport& report) override;
   void send_lag_report(NodeId peer, const LagReport& report) override;
+  void broadcast(const CopyReport& report) override;
   [[nodiscard]] bool hears(uint64_t instance, uint64_t boot_nonce) const override;
   [[nodiscard]] bool answers(NodeId peer) const override;
   [[nodiscard]] bool is_outbound_only() const override;

@@ -28,6 +28,11 @@ class TransportDelegate {
     return std::nullopt;
   }
   virtual void handle_lag_reply(NodeId /*from*/, const LagReply& /*reply*/) {}
+  // Returns the answer, if there is one.
+  virtual std::optional<CopyProgress> handle_copy_report(NodeId /*from*/, const CopyProgress& /*report*/) {
+    return std::nullopt;
+  }
+  virtual void handle_copy_reply(const CopyProgress& /*reply*/) {}
   // Returns Pong::has_leader.
   virtual bool has_leader() { return false; }
   // A question about founding a cluster, from a node that has none. Members do not answer: their hello has

@@ -17,6 +17,7 @@ constexpr uint64_t kFeatureFormerEnd = 128;
 constexpr uint64_t kFeatureEndpoints = 256;
 constexpr uint64_t kFeatureArchive = 512;
 constexpr uint64_t kFeatureNoArchive = 1024;
+constexpr uint64_t kFeatureCopyReports = 2048;
 
 void peer_record_fields(auto& m, auto& each) {
   each(m.term, m.last, m.committed.entry, m.committed.in, m.promised.term, m.promised.index);
@@ -37,6 +38,7 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
                (hello.features.fetches_snapshots ? kFeatureFetchesSnapshots : 0) |
                (hello.features.takes_yielded_votes ? kFeatureYieldedVotes : 0) |
                (hello.features.takes_endpoints ? kFeatureEndpoints : 0) |
+               (hello.features.takes_copy_reports ? kFeatureCopyReports : 0) |
                (hello.features.has_archive == true ? kFeatureArchive : 0) |
                (hello.features.has_archive == false ? kFeatureNoArchive : 0) |
                (hello.peer_record->knows_former_end ? kFeatureFormerEnd : 0) |
@@ -69,6 +71,7 @@ Result<Hello> read_hello(ByteView body, const char* name) {
     hello.features.fetches_snapshots = (features & kFeatureFetchesSnapshots) != 0;
     hello.features.takes_yielded_votes = (features & kFeatureYieldedVotes) != 0;
     hello.features.takes_endpoints = (features & kFeatureEndpoints) != 0;
+    hello.features.takes_copy_reports = (features & kFeatureCopyReports) != 0;
     if ((features & (kFeatureArchive | kFeatureNoArchive)) != 0)
       hello.features.has_archive = (features & kFeatureArchive) != 0;
     hello.peer_record->takes_entries_back = (features & kFeatureTakesEntriesBack) != 0;

@@ -19,6 +19,7 @@
 #include "raft/core/message.h"
 #include "raft/core/peer_record.h"
 #include "raft/log/identity.h"
+#include "raft/net/copy_progress.h"
 #include "raft/net/frame.h"
 
 namespace dqlite::raft::net {
@@ -39,6 +40,7 @@ struct PeerFeatures {
   bool takes_yielded_votes = false;      // it knows MemberAction::kYieldVote
   bool readmits = false;                 // it reads JoinRequest::former_id
   bool takes_endpoints = false;          // it reads EndpointReport
+  bool takes_copy_reports = false;       // it reads CopyReport
   std::optional<bool> has_archive{};     // see NodeOptions; unset if its version does not tell
 };
 
@@ -47,7 +49,8 @@ struct PeerFeatures {
 // if there is none; u64 features (1: `grants_leases`, 2: `takes_entries_back` of the peer record,
 // 4: `takes_partial_snapshots`, 8: `knows_replicas`, 16: `fetches_snapshots`, 32: `takes_yielded_votes`,
 // 64: `readmits`, 128: `knows_former_end` of the peer record, 256: `takes_endpoints`, 512: `has_archive` is true,
-// 1024: it is false); and `url` and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
+// 1024: it is false, 2048: `takes_copy_reports`);
+// and `url` and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
 // is 1 and nothing follows, and a node with role=standby or remove_after= adds `replica`. Older versions end before the
 // peer record, the features, the release or the level, and ignore the rest.
 // Without a peer record, at most 15 bytes may follow `fields`.
@@ -283,6 +286,15 @@ struct EndpointReport {
   };
   std::vector<Endpoint> endpoints;
   static void fields(auto& m, auto& each) { each(m.endpoints); }
+};
+
+// What a copying member tells the others, for their status alone. The leader answers with its own measure of a copy from the
+// Raft log, because only it knows the total, and its LagReport waits behind the entries.
+struct CopyReport {
+  static constexpr FrameType kType = FrameType::kCopyReport;
+  static constexpr const char* kName = "copy report";
+  CopyProgress progress;
+  static void fields(auto& m, auto& each) { each(m.progress); }
 };
 
 // A question to the state machine of a member. It is repeated under the same id until it is answered.

@@ -348,6 +348,14 @@ void Driver::handle_lag_reply(NodeId from, const net::LagReply& reply) {
   if (member()) member_->handle_lag_reply(from, reply);
 }
 
+std::optional<net::CopyProgress> Driver::handle_copy_report(NodeId from, const net::CopyProgress& report) {
+  return member() ? member_->handle_copy_report(from, report) : std::nullopt;
+}
+
+void Driver::handle_copy_reply(const net::CopyProgress& reply) {
+  if (member()) member_->handle_copy_reply(reply);
+}
+
 void Driver::handle_link_lost(NodeId peer) {
   if (member()) member_->link_lost(peer);
 }

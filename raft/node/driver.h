@@ -131,6 +131,8 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void handle_boot_report(NodeId from, const net::BootReport& report) override;
   std::optional<net::LagReply> handle_lag_report(NodeId from, const net::LagReport& report) override;
   void handle_lag_reply(NodeId from, const net::LagReply& reply) override;
+  std::optional<net::CopyProgress> handle_copy_report(NodeId from, const net::CopyProgress& report) override;
+  void handle_copy_reply(const net::CopyProgress& reply) override;
   bool has_leader() override;
   void handle_link_lost(NodeId peer) override;
   bool takes_clients() override { return parts_.options.client_arrived != nullptr; }

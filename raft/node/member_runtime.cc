@@ -276,6 +276,7 @@ void MemberRuntime::tick() {
   if (!removed_ && links_.check_for_removal()) become_excluded();
   if (space_.tick()) compactor_.ask();
   watch_progress();
+  watch_copy();
   give_way();
   leader_changes_.tick();
   links_.tick(replicas_.records());

@@ -66,7 +66,10 @@ class MemberRuntime {
 
   // --- from the network ---
   void step(const Message& message);
-  void heard_from(NodeId peer) { core_.heard_from(peer); }
+  void heard_from(NodeId peer) {
+    core_.heard_from(peer);
+    copies_.note_activity();
+  }
   void link_lost(NodeId peer);
   void handle_request(net::ConnectionId from, net::Request request);
   void handle_reply(NodeId from, net::Reply reply);
@@ -155,6 +158,8 @@ class MemberRuntime {
   [[nodiscard]] std::optional<Status> link_to(const std::string& address) const;
   std::optional<net::LagReply> handle_lag_report(NodeId from, const net::LagReport& report);
   void handle_lag_reply(NodeId from, const net::LagReply& reply);
+  std::optional<net::CopyProgress> handle_copy_report(NodeId from, const net::CopyProgress& report);
+  void handle_copy_reply(const net::CopyProgress& reply) { copies_.set_log_size(reply.total_bytes); }
   [[nodiscard]] bool hears_leader() const;
   // Fills in the part of the status that only the loop knows.
   void fill(NodeStatus& status) const;
@@ -195,6 +200,9 @@ class MemberRuntime {
   [[nodiscard]] bool has_followers() const;
   void update_shared_state();
   void tell_lags();
+  void watch_copy();
+  [[nodiscard]] CopyMonitor::Sample copy_sample() const;
+  [[nodiscard]] net::CopyProgress copy_of(const PeerStatus& peer) const;
   [[nodiscard]] std::optional<net::LagReport> lag_report() const;
   [[nodiscard]] bool is_ready_to_lead() const;
   [[nodiscard]] std::optional<uint64_t> lag_of(const PeerStatus& peer) const;
@@ -233,6 +241,7 @@ class MemberRuntime {
   CatchUp catch_up_{core_, services_.shared};
   FirstSync first_sync_{core_, services_.shared};
   LagReports lags_{services_.options.election_ticks};
+  CopyMonitor copies_{services_.options.election_ticks};
   LeaderChanges leader_changes_{services_.options.election_ticks};
 
   std::deque<Outstanding> outstanding_;  // handed to the log writer

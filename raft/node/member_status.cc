@@ -19,6 +19,10 @@ constexpr int kLagHoldsTicks = 8 * kLagReportTicks;
 // lead may be behind. Shorter ones would exclude distant or busy members.
 constexpr int kReplyHolds = 2;
 constexpr int kLongestLagToLead = 2;
+// Times in shortest election timeouts for which a CopyReport holds, and after which an idle copy counts as stalled.
+// Shorter ones would mistake a slow link for a fault.
+constexpr int kCopyReportHolds = 10;
+constexpr int kCopyStalledAfter = 60;
 
 uint64_t microseconds_of(Deadline time) {
   return static_cast<uint64_t>(time.time_since_epoch() / std::chrono::microseconds(1));
@@ -141,6 +145,48 @@ std::optional<LagReports::Reply> LagReports::reply_of(NodeId id) const {
   return found == replies_.end() ? std::nullopt : std::optional(found->second);
 }
 
+// --- CopyMonitor ---
+
+bool CopyMonitor::tick(Sample sample) {
+  for (auto& [id, report] : reports_) report.age_ticks++;
+  std::erase_if(reports_, [this](const auto& each) {
+    return each.second.age_ticks > kCopyReportHolds * election_ticks_;
+  });
+
+  net::CopyProgress& next = sample.progress;
+  if (!next.is_copying) {
+    own_ = {};
+    log_size_ = 0;
+    idle_ticks_ = 0;
+    return std::exchange(copying_ticks_, 0) != 0;
+  }
+
+  if (sample.is_from_log) {
+    if (log_size_ != 0) next.total_bytes = std::max(log_size_, next.done_bytes);
+  } else if (!next.obstacle.empty() && next.total_bytes < own().total_bytes) {
+    // The size of a snapshot is unknown between two attempts.
+    next.done_bytes = own().done_bytes;
+    next.total_bytes = own().total_bytes;
+  }
+
+  const bool is_installing = !sample.is_from_log && next.done_bytes == next.total_bytes;
+  if (is_installing || next.done_bytes != own().done_bytes || sample.applied != own_.applied) idle_ticks_ = 0;
+  if (idle_ticks_ < kCopyStalledAfter * election_ticks_) {
+    idle_ticks_++;
+  } else if (next.obstacle.empty()) {
+    next.obstacle =
+        "the copy has stalled; check the disks of this member and the leader, and the network between them";
+  }
+
+  own_ = std::move(sample);
+  return copying_ticks_++ % kLagReportTicks == 0;
+}
+
+net::CopyProgress CopyMonitor::report_of(NodeId id) const {
+  const auto found = reports_.find(id);
+  return found == reports_.end() ? net::CopyProgress() : found->second.progress;
+}
+
 // --- LeaderChanges ---
 
 void LeaderChanges::saw_leader(Term term) {
@@ -259,6 +305,51 @@ std::optional<uint64_t> MemberRuntime::lag_of(const PeerStatus& peer) const {
   return report->bytes + std::min(unapplied, kBeyondLog - report->bytes);
 }
 
+void MemberRuntime::watch_copy() {
+  if (copies_.tick(copy_sample())) services_.network.broadcast(net::CopyReport{copies_.own()});
+}
+
+CopyMonitor::Sample MemberRuntime::copy_sample() const {
+  const SharedNodeState& shared = services_.shared;
+  const Index applied = shared.applied.load();
+  const bool needs_snapshot = receiver_.is_receiving() || !receiver_.trouble().empty();
+  const bool replays_history = applied < shared.admitted_at.load();
+  if (node_state() != NodeState::kFollower || !(needs_snapshot || replays_history)) return {};
+
+  net::CopyProgress progress{.is_copying = true, .obstacle = receiver_.trouble()};
+  if (progress.obstacle.empty()) progress.obstacle = space_.is_full() ? space_.trouble() : shared.warning();
+  if (needs_snapshot) {
+    std::tie(progress.done_bytes, progress.total_bytes) = receiver_.progress();
+  } else {
+    progress.done_bytes = log_->bytes_between(log_->start().last.index, core_.durable_index());
+  }
+  return {progress, !needs_snapshot, applied};
+}
+
+std::optional<net::CopyProgress> MemberRuntime::handle_copy_report(NodeId from,
+                                                                   const net::CopyProgress& report) {
+  copies_.add_report(from, report);
+  for (const PeerStatus& peer : core_.peers()) {
+    if (peer.member.id != from) continue;
+
+    // A member's acknowledgements and reports share a connection, so the lag is as old as the report.
+    const uint64_t lag = lag_of(peer).value_or(kBeyondLog);
+    if (lag != kBeyondLog) return net::CopyProgress{true, report.done_bytes, report.done_bytes + lag};
+  }
+  return std::nullopt;
+}
+
+net::CopyProgress MemberRuntime::copy_of(const PeerStatus& peer) const {
+  const NodeId id = peer.member.id;
+  if (!services_.network.answers(id)) return {};
+
+  // An older version sends no report, but its leader sees that it lacks the entry that added it.
+  net::CopyProgress progress = copies_.report_of(id);
+  if (core_.role() == Role::kLeader && peer.member.role == MemberRole::kStandby && peer.match < id)
+    progress.is_copying = true;
+  return progress;
+}
+
 std::optional<Status> MemberRuntime::link_to(const std::string& address) const {
   for (const Member& member : core_.configuration().members) {
     if (services_.handshake.address_of(member) == address) return services_.network.link_refusal(member.id);
@@ -326,6 +417,8 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.corruption = corruption_;
   status.log_full = space_.is_full() ? space_.trouble() : "";
   std::tie(status.snapshot_received, status.snapshot_size) = receiver_.progress();
+  // The monitor is up to a tick behind, and a node must be ready as soon as its join returns.
+  if (copy_sample().progress.is_copying) status.copy = copies_.own();
   if (!removed_) status.locks = lock_client_.status();
   status.members.clear();
   for (const PeerStatus& peer : core_.peers()) {
@@ -355,6 +448,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
                                    : silence_.silent_ticks(peer.member.id) * tick_ms;
     member.silent_ms = member.is_self || removed_ ? 0 : static_cast<int64_t>(silent_ms);
     member.lag_bytes = lag_of(peer);
+    member.copy = member.is_self ? status.copy : copy_of(peer);
     if (const std::optional<LagReports::Reply> reply = lags_.reply_of(peer.member.id)) {
       member.round_trip = reply->round_trip;
       member.is_ready_to_lead = reply->is_ready_to_lead && peer.member.role == MemberRole::kVoter &&

@@ -94,6 +94,40 @@ class LagReports {
   std::unordered_map<NodeId, Reply> replies_;
 };
 
+// Follows this member's copy of the cluster's data, and keeps the reports of other members until they expire. Pure.
+class CopyMonitor {
+ public:
+  struct Sample {
+    net::CopyProgress progress{};
+    bool is_from_log = false;  // true if no snapshot is needed; the total then comes from `set_log_size`
+    Index applied = 0;
+  };
+
+  explicit CopyMonitor(int election_ticks) : election_ticks_(election_ticks) {}
+
+  // Returns true if `own` must be reported to the other members now.
+  bool tick(Sample sample);
+  // Called when a part of a large entry has arrived.
+  void note_activity() { idle_ticks_ = 0; }
+  void set_log_size(uint64_t bytes) { log_size_ = bytes; }
+  void add_report(NodeId from, const net::CopyProgress& report) { reports_[from] = {report}; }
+  [[nodiscard]] const net::CopyProgress& own() const { return own_.progress; }
+  [[nodiscard]] net::CopyProgress report_of(NodeId id) const;
+
+ private:
+  struct Report {
+    net::CopyProgress progress;
+    int age_ticks = 0;
+  };
+
+  const int election_ticks_;
+  Sample own_;
+  uint64_t log_size_ = 0;
+  int idle_ticks_ = 0;
+  uint64_t copying_ticks_ = 0;
+  std::unordered_map<NodeId, Report> reports_;
+};
+
 // Counts the changes of the leader, and tells a transfer of leadership from a failover. Pure.
 class LeaderChanges {
  public:

@@ -172,6 +172,22 @@ TEST(Health, the_only_member_of_a_join_list_is_told_of_its_one_disk_without_a_wa
   STRCMP_CONTAINS("commits are on one disk", health.advice.at(0).text.c_str());
 }
 
+TEST(Health, found_is_advised_only_if_a_machine_is_missing_or_its_copy_has_stalled) {
+  HealthFacts facts = healthy_member(kLeader);
+  facts.missing_voters = "waiting for voters";
+  auto& members = facts.status.members;
+  members[1].member.role = members[2].member.role = MemberRole::kStandby;
+  members[1].copy.is_copying = true;
+  CHECK_EQUAL("", assess_health(facts).advice.back().command);
+
+  members[1].copy.obstacle = "the copy has stalled";
+  CHECK_EQUAL("found", assess_health(facts).advice.back().command);
+
+  members[1].copy.obstacle.clear();
+  members.pop_back();
+  CHECK_EQUAL("found", assess_health(facts).advice.back().command);
+}
+
 TEST(Health, recovery_is_not_advised_while_a_responding_member_has_a_leader) {
   HealthFacts facts = healthy_member(kLeaderless);
   facts.status.leaderless_ms = 9000;

@@ -99,6 +99,8 @@ std::vector<Sample> all_samples() {
                      [](ByteView b) { return decode<MemberReply>(b).status(); }});
   samples.push_back({body_of(encode(BootReport{{{5, 6, 7, true, "a:1"}, {8, 9, 0, false}}})),
                      [](ByteView b) { return decode<BootReport>(b).status(); }});
+  samples.push_back({body_of(encode(CopyReport{{true, 6, 39, "disk full"}})),
+                     [](ByteView b) { return decode<CopyReport>(b).status(); }});
   samples.push_back({body_of(encode(EndpointReport{{{5, "10.0.0.1"}, {8, "::1"}}})),
                      [](ByteView b) { return decode<EndpointReport>(b).status(); }});
   samples.push_back(

@@ -90,3 +90,38 @@ TEST(LeaderChanges, an_election_after_the_target_has_led_is_no_transfer) {
   changes.set_leading(true);
   CHECK_FALSE(status().leads_by_transfer);
 }
+
+TEST_GROUP(CopyMonitor) {
+  CopyMonitor copies{10};
+
+  // Returns true if the copy has an obstacle after these ticks.
+  bool is_stalled_after(int ticks, uint64_t done_bytes) {
+    for (int i = 0; i < ticks; i++) copies.tick({.progress = {true, done_bytes, 39}});
+    return !copies.own().obstacle.empty();
+  }
+};
+
+TEST(CopyMonitor, a_copy_stalls_unless_bytes_arrive_or_it_is_being_installed) {
+  CHECK_FALSE(is_stalled_after(600, 6));
+  CHECK(is_stalled_after(1, 6));
+  CHECK_FALSE(is_stalled_after(600, 7));
+  copies.note_activity();
+  CHECK_FALSE(is_stalled_after(600, 7));
+  CHECK_FALSE(is_stalled_after(2000, 39));
+}
+
+TEST(CopyMonitor, a_failed_attempt_keeps_its_size_and_the_end_is_reported_once) {
+  CHECK(copies.tick({.progress = {true, 6, 39}}));
+  copies.tick({.progress = {true, 0, 0, "disk full"}});
+  CHECK_EQUAL(39, copies.own().total_bytes);
+  CHECK(copies.tick({}));
+  CHECK_FALSE(copies.tick({}));
+}
+
+TEST(CopyMonitor, the_report_of_another_member_expires) {
+  copies.add_report(2, {true, 6, 39});
+  for (int i = 0; i < 100; i++) copies.tick({});
+  CHECK(copies.report_of(2).is_copying);
+  copies.tick({});
+  CHECK_FALSE(copies.report_of(2).is_copying);
+}
