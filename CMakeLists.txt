@@ -43,11 +43,25 @@ include(packaging/static/libraries.cmake)  # the targets uv, lz4, expat, openssl
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash>=0.8)
 pkg_check_modules(SQLITE REQUIRED IMPORTED_TARGET sqlite3>=3.35)  # only tests link it
 
+# dqlite_find_sources(VARIABLE DIRECTORY): the C++ sources of a directory, and of its subdirectories that have no build file.
+function(dqlite_find_sources variable directory)
+  file(GLOB sources CONFIGURE_DEPENDS ${directory}/*.cc)
+  file(GLOB entries CONFIGURE_DEPENDS ${directory}/*)
+  foreach(entry IN LISTS entries)
+    if(IS_DIRECTORY ${entry} AND NOT EXISTS ${entry}/CMakeLists.txt)
+      file(GLOB_RECURSE nested CONFIGURE_DEPENDS ${entry}/*.cc)
+      list(APPEND sources ${nested})
+    endif()
+  endforeach()
+  list(SORT sources)
+  set(${variable} ${sources} PARENT_SCOPE)
+endfunction()
+
 # dqlite_module(NAME FOLDER TYPE [LIBRARY...]): a module as a STATIC or OBJECT library. It may include only the modules that it links,
 # which tests/lib/layers.py checks.
 function(dqlite_module name folder type)
-  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/${folder}/*.cc)
-  list(FILTER sources EXCLUDE REGEX "/${folder}/(base/|launcher/|ctl/|operator_new\\.cc|small_footprint\\.cc)")
+  dqlite_find_sources(sources ${CMAKE_SOURCE_DIR}/${folder})
+  list(FILTER sources EXCLUDE REGEX "/${folder}/(base/|operator_new\\.cc|small_footprint\\.cc)")
   set(cold_sources ${sources})
   foreach(directory IN LISTS DQLITE_COLD_DIRECTORIES)
     list(FILTER sources EXCLUDE REGEX "/${directory}/[^/]*$")
@@ -117,64 +131,12 @@ if(CMAKE_INSTALL_PREFIX_INITIALIZED_TO_DEFAULT)
 endif()
 include(GNUInstallDirs)
 
-# dqlite-run and the small library that it has loaded into programs.
-file(GLOB preload_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/launcher/*.c)
-add_library(dqlite_preload MODULE ${preload_sources})
-set_target_properties(dqlite_preload PROPERTIES PREFIX "" SUFFIX ".so" OUTPUT_NAME dqlite-preload
-  LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR} UNITY_BUILD OFF)
-# -O2: dlopen() is left by a jump. ISO C does not know what dlsym() returns for functions.
-target_compile_options(dqlite_preload PRIVATE -O2 -Wno-pedantic)
-target_compile_definitions(dqlite_preload PRIVATE _GNU_SOURCE)
-set_source_files_properties(extension/launcher/sqlite_library.c PROPERTIES COMPILE_OPTIONS -Wno-pedantic)
-target_include_directories(dqlite_preload PRIVATE ${CMAKE_SOURCE_DIR} ${SQLITE_INCLUDE_DIRS})
-if(NOT DQLITE_SANITIZE)
-  dqlite_runs_on_old_glibc(dqlite_preload DQLITE_DL_ALONE)
-endif()
-
-# The C sources that the commands share with that library.
-set(shared_c_sources elf_file.c image.c program_file.c reachability.c sqlite_library.c sqlite_search.c)
-list(TRANSFORM shared_c_sources PREPEND extension/launcher/)
-add_library(launcher_c STATIC ${shared_c_sources})
-set_target_properties(launcher_c PROPERTIES UNITY_BUILD OFF)
-target_compile_definitions(launcher_c PRIVATE _GNU_SOURCE)
-target_include_directories(launcher_c PRIVATE ${CMAKE_SOURCE_DIR} ${SQLITE_INCLUDE_DIRS})
-
-# dqlite_command(NAME SOURCE...): a program that loads SQLite and the extension at run time.
-function(dqlite_command name)
-  add_executable(${name} ${ARGN})
-  target_link_libraries(${name} PRIVATE base launcher_c cxx_runtime Threads::Threads ${CMAKE_DL_LIBS})
-  target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR} ${SQLITE_INCLUDE_DIRS})
-  target_compile_definitions(${name} PRIVATE DQLITE_VERSION="${PROJECT_VERSION}"
-    DQLITE_LIBRARY_FOLDER="${CMAKE_INSTALL_LIBDIR}")
-  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  dqlite_cold(${name})
-  if(NOT DQLITE_SANITIZE)
-    target_link_options(${name} PRIVATE -Wl,--gc-sections)
-    dqlite_runs_on_old_glibc(${name} DQLITE_PROGRAM)
-  endif()
-endfunction()
-
-file(GLOB_RECURSE launcher_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/launcher/*.cc)
-list(FILTER launcher_sources EXCLUDE REGEX "/open_plan\\.cc$")
-dqlite_command(dqlite-run ${launcher_sources} extension/archive/store/settings.cc extension/archive/utc_time.cc
-  vfs/options/similar_names.cc)
-# The part of `dqlite-run --check` that runs in the extension.
-add_library(open_plan OBJECT extension/launcher/open_plan.cc)
-target_link_libraries(open_plan PRIVATE vfs raft)
-dqlite_cold(open_plan)
+add_subdirectory(extension/launcher)
+add_subdirectory(extension/ctl)
 target_link_libraries(dqlite PRIVATE open_plan)
-# The extension finds these functions of dqlite-run by their names. The linker for musl has no option that exports only some.
-file(CONFIGURE OUTPUT dqlite-run.exports CONTENT "{ dqlite_run_report; dqlite_run_take_start_planner; };\n")
-set(run_exports LINKER:--dynamic-list=${CMAKE_CURRENT_BINARY_DIR}/dqlite-run.exports)
-include(CheckLinkerFlag)
-check_linker_flag(C ${run_exports} DQLITE_HAS_DYNAMIC_LIST)
-target_link_options(dqlite-run PRIVATE $<IF:$<BOOL:${DQLITE_HAS_DYNAMIC_LIST}>,${run_exports},-rdynamic>)
-file(GLOB ctl_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/extension/ctl/*.cc)
-dqlite_command(dqlite-ctl ${ctl_sources} extension/launcher/command_line.cc extension/launcher/installed_files.cc
-  extension/archive/utc_time.cc vfs/options/similar_names.cc)
 
 include(packaging/hardening.cmake)
-dqlite_harden_targets()
+dqlite_harden_targets(${CMAKE_SOURCE_DIR})
 include(packaging/packages.cmake)
 
 include(CTest)

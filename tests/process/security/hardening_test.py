@@ -30,6 +30,7 @@ class HardeningTest(unittest.TestCase):
     def test_each_source_is_compiled_with_the_stack_protector(self):
         """The symbols of a binary do not show this, because Debian's static libraries bring the same ones."""
         self.require_optimised_build()
-        commands = [each["command"] for each in json.loads((BUILD / "compile_commands.json").read_text()) if " -o CMakeFiles/" in each["command"]]
-        self.assertNotEqual([], commands)
+        commands = [each["command"] for each in json.loads((BUILD / "compile_commands.json").read_text()) if " -o tests/" not in each["command"]]
+        for target in ("dqlite", "dqlite_preload", "dqlite-run", "dqlite-ctl", "command_support"):
+            self.assertIn(f"CMakeFiles/{target}.dir/", " ".join(commands))
         self.assertEqual([], [command for command in commands if "-fstack-protector-strong" not in command])
