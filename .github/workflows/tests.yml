@@ -39,13 +39,21 @@ jobs:
       matrix:
         step: [address, apps-single, bare-12, bare-13, corpus, docker, kubernetes, languages, mixed-long, old-tests, packages, servers, toolchain, versions, vm-power, vm-systemd, workflow]
     runs-on: ubuntu-24.04
-    container: {image: 'debian:12', options: --init --privileged --shm-size 4g --cgroupns host}
+    container: {image: 'debian:12', options: '--init --privileged --shm-size 4g --cgroupns host --volume /lib/modules:/lib/modules:ro'}
     timeout-minutes: 90
     steps:
       - run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
         with: {fetch-depth: 0}
       - uses: ./.github/actions/prepare
+      - name: Let iptables see the traffic between pods
+        if: matrix.step == 'kubernetes'
+        run: apt-get install -y -q --no-install-recommends kmod && modprobe br_netfilter
+      - name: Allow unprivileged user namespaces, which Ubuntu restricts
+        if: matrix.step == 'apps-single'
+        run: |
+          setting=/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+          [ ! -e $setting ] || echo 0 >$setting
       - run: tests/run.sh --release --only ${{ matrix.step }}
       - name: Fail if the step was skipped
         run: awk '{ exit ($3 == 0) }' build/test-logs/${{ matrix.step }}.result
