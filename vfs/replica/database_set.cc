@@ -224,6 +224,12 @@ SharedDatabase DatabaseSet::add(const std::string& name, std::unique_ptr<Databas
   auto database = std::make_shared<Database>(name, std::move(file), limits_, timings_, checks_);
   watch(*database);
   if (!quarantine_reason.empty()) database->quarantine(quarantine_reason);
+
+  // A file that returns to a running node may be ahead of the Raft log, and readers find it as soon as it is listed.
+  const bool has_returned = replicator_ != nullptr && database->id() != 0 && quarantine_reason.empty();
+  if (has_returned && catalog_.size() > 1)
+    withheld_.withhold(*database, last_shared_entry(database->committed().file->record()));
+
   if (const SharedDatabase replaced = find_name(name)) replaced->report_to(nullptr);
   catalog_.add(database);
   return database;

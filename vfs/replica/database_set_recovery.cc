@@ -138,9 +138,7 @@ Result<std::string> DatabaseSet::reopen(Database& unusable, Members members) {
         file->path() +
             " is back, but lacks transactions that are in the Raft log; restart the node to apply them");
   }
-  const uint64_t shared_entry = last_shared_entry(file->record());
   const SharedDatabase database = add_inspected(std::move(file), served.message());
-  if (served.is_ok() && catalog_.size() > 1) withheld_.withhold(*database, shared_entry);
   database->skip_entry(skipped);
   request_copy(*database);
   return warning;

@@ -1,6 +1,8 @@
 // One file of a follower has a transaction that its other database lacks.
 #include "vfs/replica/withheld_databases.h"
 
+#include <filesystem>
+
 #include "tests/vfs/replica/tenants.h"
 #include "tests/vfs/sharing/machines.h"
 
@@ -51,6 +53,26 @@ TEST(Withheld, C5_a_file_with_part_of_a_transaction_is_not_read_before_the_log_h
   second.busy_timeout(kLongMs);
   LONGS_EQUAL(2, second.number(kOther));
   LONGS_EQUAL(2, Session(follower).number(kCounter));
+}
+
+TEST(Withheld, C5_a_file_that_returns_after_the_start_waits_for_a_shared_entry) {
+  raise_both();
+  const uint64_t shared = host.node().database().committed().mark.index;
+  follower.replicator().wait_idle();
+  DatabaseSet::flush(follower.node().database("second.db"));
+  follower.kill();
+
+  const std::string path = follower.directory() + "/second.db";
+  std::filesystem::rename(path, path + ".away");
+  const auto leave_unusable = [](DatabaseSet&, const std::vector<SharedDatabase>&) { return Status::ok(); };
+  TestNode node(follower.directory(), {}, {}, posix_files(), 0, test_timings(), leave_unusable);
+  node.databases().repairer().stop();
+  std::filesystem::rename(path + ".away", path);
+  CHECK(node.databases().reopen(*node.databases().find_name("second.db"), Members::kAlone).is_ok());
+
+  CHECK(node.database("second.db").readability().code() == Code::kBusy);
+  node.databases().withheld().applied(shared);
+  CHECK(node.database("second.db").readability().is_ok());
 }
 
 TEST(Withheld, a_newer_file_is_read_if_its_newer_transactions_changed_no_other_database) {
