@@ -72,9 +72,14 @@ Status PageTransfer::fetch_and_measure(const std::vector<Source>& sources, uint6
   const SpaceEstimate after = estimate_space(fetched.is_ok() ? install_bytes_ : needed_bytes);
   if (!after.is_short()) return fetched;
 
-  // If an earlier attempt has staged most pages, this one has no ratio for them.
-  const uint64_t staged_bytes = needed_bytes - install_bytes_;
-  if (fetched.is_ok() && staged_bytes > install_bytes_ / 4) {
+  if (fetched.is_ok()) {
+    // If an earlier attempt has staged most pages, this one has no ratio for them. The next one measures all of them.
+    const uint64_t staged_bytes = needed_bytes - install_bytes_;
+    if (staged_bytes <= install_bytes_ / 4) {
+      for (const Source& source : sources) databases_.staging().remove(source.copy->target().database);
+      return shortage(after);
+    }
+
     const uint64_t taken_bytes = before.free_bytes - std::min(before.free_bytes, after.free_bytes);
     const double ratio = static_cast<double>(taken_bytes) / static_cast<double>(staged_bytes);
     if (ratio * static_cast<double>(install_bytes_) < static_cast<double>(after.free_bytes)) return fetched;

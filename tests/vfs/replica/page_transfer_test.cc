@@ -294,6 +294,35 @@ TEST(PageTransfer, pages_that_do_not_compress_are_not_installed_without_the_spac
   CHECK(sent() < kBytes / 50);
 }
 
+TEST(PageTransfer, pages_of_an_earlier_attempt_are_not_assumed_to_compress) {
+  transfer();
+  Sql(sender).run("UPDATE t SET x = randomblob(900)");
+  forget_counts();
+  files.compression = 1;
+  files.free = kBytes * 3 / 2;
+  CHECK(fetch_snapshot(*receiver, sender).code() == Code::kFull);
+
+  restart();
+  CHECK(fetch_snapshot(*receiver, sender).code() == Code::kFull);
+  CHECK_FALSE(receiver->database().is_quarantined());
+}
+
+TEST(PageTransfer, pages_that_compress_are_installed_after_a_late_interruption) {
+  transfer();
+  Sql(sender).run("UPDATE t SET x = randomblob(900)");
+  forget_counts();
+  files.compression = 10;
+  files.free = kBytes / 2;
+  receiver->cluster().at_answer([this](const Question&, Result<Bytes>& answer) {
+    if (sent() > kBytes * 9 / 10) answer = Status(Code::kTimeout, "the link is down");
+  });
+  CHECK(fetch_snapshot(*receiver, sender).code() == Code::kTimeout);
+
+  restart();
+  CHECK(fetch_snapshot(*receiver, sender).code() == Code::kFull);
+  transfer();
+}
+
 TEST(PageTransfer, a_wrong_answer_of_any_kind_changes_nothing) {
   for (const Question& spoiled : std::initializer_list<Question>{PageHashes{}, ExportedPages{}}) {
     for (const bool is_cut : {false, true}) {
