@@ -738,7 +738,7 @@ mutation("a member's page hashes need not add up", TRANSFER, "if (source.copy->h
 mutation("a transfer begins without the space for it", TRANSFER, "  DQLITE_TRY(check_space(needed_bytes));\n", "")
 mutation("fetched pages are installed without a sync", STAGED, "discard_after(file_->sync());", "Status::ok();")
 mutation("a fetched page need not have its hash", STAGED, "== hashes_[number - 1]) continue;", "!= 0) continue;")
-mutation("an interrupted transfer begins again", STAGED, "  DQLITE_TRY(copy.find_staged_pages(is_cancelled));\n", "")
+mutation("an interrupted transfer begins again", STAGED, "  if (!copy.is_identical_) DQLITE_TRY(copy.find_staged_pages(is_cancelled));\n", "")
 mutation("a transfer trusts the page sums of an overwritten file", STAGED,
          "    if (copy.has_read_local_) DQLITE_TRY(copy.find_corrupt_pages(local, is_cancelled));\n", "")
 mutation("a restore keeps the schema cookie of its file", "vfs/access/page_restore.cc",

@@ -191,10 +191,10 @@ Status PageTransfer::fetch_pages(const Source& source) {
   for (uint32_t i = 0; i < copy.target().page_count; i++) {
     if (!copy.is_missing(i + 1)) continue;
 
-    if (copy.is_zeros(i + 1)) {
-      if (observer_(missing_bytes_)) return interrupted();
-      DQLITE_TRY(copy.store_zeros(i + 1));
+    DQLITE_TRY_VALUE(const bool is_stored, copy.store_if_known(i + 1));
+    if (is_stored) {
       *missing_bytes_ -= page_size;
+      if (observer_(missing_bytes_)) return interrupted();
       continue;
     }
     numbers.push_back(i + 1);

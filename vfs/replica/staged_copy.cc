@@ -27,7 +27,7 @@ Bytes zeros_marker(uint32_t page_size) {
 
 Result<StagedCopy> StagedCopy::open(DatabaseSet& databases, const CheckpointRecord& target,
                                     const Cancel& is_cancelled) {
-  StagedCopy copy(databases.files(), databases.staging().path_of(target.database));
+  StagedCopy copy(databases.files(), databases.strays(), databases.staging().path_of(target.database));
   DQLITE_TRY(copy.retarget(target));
 
   const SharedDatabase database = databases.find_id(target.database);
@@ -45,11 +45,18 @@ Result<StagedCopy> StagedCopy::open(DatabaseSet& databases, const CheckpointReco
   copy.replaces_file_ =
       copy.local_page_count_ == 0 && (named == nullptr || !named->versions().file().is_open_elsewhere());
 
-  DQLITE_TRY(copy.find_staged_pages(is_cancelled));
+  if (copy.local_page_count_ == 0 && !copy.is_lost_)
+    copy.find_plain_copy(databases.paths().directory + "/" + target.name, is_cancelled);
+  if (!copy.is_identical_) DQLITE_TRY(copy.find_staged_pages(is_cancelled));
   return copy;
 }
 
 Status StagedCopy::retarget(const CheckpointRecord& target) {
+  if (is_identical_ && (target.checksum != target_.checksum || target.page_count != target_.page_count)) {
+    is_identical_ = false;
+    std::ranges::fill(hashes_, 0);
+  }
+
   if (has_file_ && target.page_count != target_.page_count) {
     DQLITE_TRY(open_file());
     DQLITE_TRY(file_->truncate(pages_bytes(target)));
@@ -96,6 +103,17 @@ Status StagedCopy::find_corrupt_pages(DatabaseFile& local, const Cancel& is_canc
   // An older copy of the same database may differ in page 1 only by its stamp, which no hash covers.
   if (last_page != 0 && local.state() == FileState::kOverwritten) set_place(1, Place::kMissing);
   return Status::ok();
+}
+
+void StagedCopy::find_plain_copy(const std::string& path, const Cancel& is_cancelled) {
+  plain_ = PlainCopy::find(*files_, path, target_.page_size);
+  if (!plain_ || !replaces_file_) return;
+
+  std::optional<std::vector<uint64_t>> hashes = plain_->hashes_if_identical(target_, is_cancelled);
+  if (!hashes) return;
+
+  hashes_ = std::move(*hashes);
+  is_identical_ = true;
 }
 
 Status StagedCopy::find_staged_pages(const Cancel& is_cancelled) {
@@ -180,9 +198,20 @@ Status StagedCopy::store(uint32_t first_page, ByteView pages) {
   return write(first_page, pages);
 }
 
-Status StagedCopy::store_zeros(uint32_t page_number) {
-  return write(page_number,
-               local_page_count_ == 0 ? Bytes(target_.page_size) : zeros_marker(target_.page_size));
+Result<bool> StagedCopy::store_if_known(uint32_t page_number) {
+  if (is_zeros(page_number)) {
+    DQLITE_TRY(write(page_number,
+                     local_page_count_ == 0 ? Bytes(target_.page_size) : zeros_marker(target_.page_size)));
+    return true;
+  }
+  if (!plain_) return false;
+
+  Bytes page(target_.page_size);
+  if (!plain_->read(page_number, page) || codec::page_hash(page_number, page) != hashes_[page_number - 1])
+    return false;
+
+  DQLITE_TRY(write(page_number, page));
+  return true;
 }
 
 Status StagedCopy::open_file() {
@@ -239,6 +268,8 @@ uint64_t StagedCopy::install_bytes() const {
 }
 
 Status StagedCopy::install(Database& database, Deadline deadline) {
+  if (is_identical_) return install_identical(database, deadline);
+
   if (local_page_count_ != 0 && !has_read_local_) {
     // The local pages were not read, and another program may have overwritten them meanwhile.
     DQLITE_TRY(database.availability());
@@ -260,6 +291,25 @@ Status StagedCopy::install(Database& database, Deadline deadline) {
   Status replaced = database.replace_state(target_, changes, deadline);
   file_.reset();
   return replaced;
+}
+
+// The creation of the database has made the plain file its candidate. That is compared again, because it was not locked.
+Status StagedCopy::install_identical(Database& database, Deadline deadline) {
+  if (strays_->release_candidate(target_.name, target_).is_ok()) {
+    Status taken =
+        database.take(target_, candidate_path(database.versions().file().path()), hashes_, deadline);
+    if (taken.code() != Code::kUnsupported) return taken;
+  }
+
+  PageChanges changes{.source = [this](uint32_t number, std::span<uint8_t> out) {
+    if (plain_ && plain_->read(number, out)) return Status::ok();
+    return Status(Code::kCorrupt,
+                  "cannot read page " + std::to_string(number) + " of the plain file " + target_.name);
+  }};
+  for (uint32_t i = 0; i < target_.page_count; i++) {
+    if (!is_zeros(i + 1)) changes.add(i + 1, hashes_[i]);
+  }
+  return database.replace_state(target_, changes, deadline);
 }
 
 Status StagedCopy::read_staged(uint32_t page_number, std::span<uint8_t> out) {

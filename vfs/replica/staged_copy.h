@@ -7,20 +7,27 @@
 // The staged file has no index and no checksums, and is synced only when it is complete. `open` hashes whatever it
 // finds there, and a transfer compares these hashes with the sender's. A torn or outdated page is thus fetched again.
 //
+// A database without pages may have a user's plain file in its place (plain_copy.h). If that file is identical to the
+// target, nothing is staged, and it becomes the database's file. Otherwise it stays unchanged, and its equal pages are
+// copied into the staged file.
+//
 // One thread at a time, which holds the lock of the staging area.
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
 
 #include "codec/base/worker.h"
 #include "vfs/database/database.h"
+#include "vfs/replica/plain_copy.h"
 
 namespace dqlite::vfs {
 
 class DatabaseSet;
+class StrayFiles;
 
 class StagedCopy {
  public:
@@ -51,7 +58,8 @@ class StagedCopy {
   [[nodiscard]] bool is_zeros(uint32_t page_number) const { return hashes_[page_number - 1] == 0; }
   // Stores consecutive missing pages. kCorrupt: one of them does not have its expected hash.
   Status store(uint32_t first_page, ByteView pages);
-  Status store_zeros(uint32_t page_number);
+  // Stores a missing page that needs no other member, because it is zeros or the plain file has it. Returns false otherwise.
+  Result<bool> store_if_known(uint32_t page_number);
   // Makes the staged pages durable, except for the name of their file, and closes that file.
   Status sync();
 
@@ -66,22 +74,29 @@ class StagedCopy {
  private:
   enum class Place : uint8_t { kLocal, kStaged, kMissing };
 
-  StagedCopy(Files& files, std::string path) : files_(&files), path_(std::move(path)) {}
+  StagedCopy(Files& files, StrayFiles& strays, std::string path)
+      : files_(&files), strays_(&strays), path_(std::move(path)) {}
 
   void set_place(uint32_t page_number, Place place);
   Status find_corrupt_pages(DatabaseFile& local, const Cancel& is_cancelled);
+  void find_plain_copy(const std::string& path, const Cancel& is_cancelled);
   Status find_staged_pages(const Cancel& is_cancelled);
   void note_staged(uint32_t page_number, std::span<uint8_t> page);
   Status open_file();
   Status write(uint32_t first_page, ByteView pages);
   Status discard_after(Status failure);
+  Status install_identical(Database& database, Deadline deadline);
   Status read_staged(uint32_t page_number, std::span<uint8_t> out);
 
   Files* files_;
+  StrayFiles* strays_;
   std::string path_;
   std::shared_ptr<DataFile> file_;  // open only while it is used, because a node may have many databases
   bool has_file_ = false;
   uint64_t unflushed_bytes_ = 0;
+
+  std::optional<PlainCopy> plain_;
+  bool is_identical_ = false;  // true if `plain_` has all pages of the target, which then count as local
 
   CheckpointRecord target_;
   uint32_t local_page_count_ = 0;  // 0 if the local file is empty or lost

@@ -76,6 +76,11 @@ bool is_link(Files& files, const std::string& path) {
   return mode && S_ISLNK(*mode);
 }
 
+bool has_other_names(const std::string& path) {
+  struct stat found {};
+  return ::stat(path.c_str(), &found) == 0 && found.st_nlink > 1;
+}
+
 Status StrayFiles::load() {
   std::set<std::string> prefixes;
   for (const SharedDatabase& database : catalog_.list().databases) {
@@ -242,6 +247,29 @@ void StrayFiles::dispose_of_candidate(const std::string& name, Result<std::uniqu
   if (same.is_ok()) same->reset();  // releases its locks
   if (!is_removed) move_candidate_aside(name);
   guard_open_files();
+}
+
+Status StrayFiles::release_candidate(const std::string& name, const CheckpointRecord& state) {
+  const std::string path = directory_ + "/" + name;
+  const std::string candidate = candidate_path(path);
+  const MutexLock moving(moving_);
+
+  // A program that had the file open could write between the end of the comparison's locks and the caller's.
+  DQLITE_TRY_VALUE(const std::shared_ptr<DataFile> file, files_.open_database(candidate, false));
+  guard_open_files();
+  if (std::ranges::count(open_files_, file) != 0 || has_other_names(candidate))
+    return {Code::kBusy, "it has another user or name"};
+
+  CommitMark mark;
+  mark.page_count = state.page_count;
+  mark.checksum = state.checksum;
+  DQLITE_TRY_VALUE(const std::unique_ptr<DatabaseFile> same, open_if_same(name, mark));
+  if (same->is_open_elsewhere()) return {Code::kBusy, "it has another user"};
+
+  // DatabaseFile::take passes the owner and the mode of the empty file on.
+  DQLITE_TRY(files_.copy_owner(candidate, path));
+  for (const char* suffix : kSideFiles) DQLITE_TRY(files_.remove(candidate + suffix));
+  return Status::ok();
 }
 
 void StrayFiles::move_candidate_aside(const std::string& name) {

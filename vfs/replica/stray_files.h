@@ -40,6 +40,8 @@ Status check_adoptable_name(const std::string& name);
 bool is_occupied(Files& files, const std::string& path);
 // True if `path` is a symbolic link.
 bool is_link(Files& files, const std::string& path);
+// True if the file has more than one hard link.
+bool has_other_names(const std::string& path);
 
 class StrayFiles {
  public:
@@ -61,6 +63,9 @@ class StrayFiles {
   void dispose_of_candidates();
   // Does the same, but returns only when a large candidate of this database is gone, too.
   void await_disposal(const std::string& name);
+  // Lets the caller make the candidate the database's own file. Fails, and leaves it unchanged, unless it has the pages of
+  // `state`, no other name and no other user. Reads the whole file.
+  Status release_candidate(const std::string& name, const CheckpointRecord& state);
   // Cancels a comparison, and waits for the end of the thread. The next start compares the candidate again.
   void stop() { worker_.join(); }
   // Moves the candidate of a database aside, so that no open adopts it after a drop. Durable on return.

@@ -2,11 +2,14 @@
 
 #include "vfs/replica/page_transfer.h"
 
+#include <sys/stat.h>
+
 #include <atomic>
 #include <filesystem>
 #include <memory>
 #include <thread>
 
+#include "codec/page.h"
 #include "tests/lib/fault_file_system.h"
 #include "tests/lib/sanitizers.h"
 #include "tests/vfs/forwarding_files.h"
@@ -146,6 +149,12 @@ TEST_GROUP(PageTransfer) {
   }
   [[nodiscard]] uint64_t sent() const {
     return receiver->cluster().answer_bytes;
+  }
+  // Returns the path of the copy.
+  std::string copy_plain_file() {
+    std::string path = receiver->directory() + "/app.db";
+    std::filesystem::copy_file(sender.directory() + "/app.db", path);
+    return path;
   }
   void fail_after_half() const {
     receiver->cluster().at_answer([this](const Question&, Result<Bytes>& answer) {
@@ -432,6 +441,78 @@ TEST(PageTransfer, a_file_that_is_overwritten_during_the_fetch_is_replaced_whole
   CHECK(file_content(sender.directory() + "/app.db") == file_content(path));
 }
 
+TEST(PageTransfer, an_identical_plain_file_becomes_the_database_without_pages_or_space) {
+  const std::string path = copy_plain_file();
+  Sql(path).run("PRAGMA journal_mode = WAL");
+  CHECK(::chmod(path.c_str(), 0640) == 0);
+  const uint64_t inode = files.path_info(path)->inode;
+  files.free = kBytes / 50;
+  transfer();
+
+  CHECK(sent() < kTransferPageSize);
+  CHECK(files.written < kBytes / 50);
+  CHECK_EQUAL(inode, files.path_info(path)->inode);
+  LONGS_EQUAL(0640, *files.mode_at(path) & 0777);
+  LONGS_EQUAL(2, files.list(receiver->directory())->size());
+  LONGS_EQUAL(SQLITE_BUSY, Sql(stock_uri(*receiver)).attempt("DELETE FROM t"));
+  restart();
+  check_same_databases(sender, *receiver);
+}
+
+TEST(PageTransfer, a_similar_plain_file_gives_its_equal_pages_and_is_kept) {
+  const std::string path = copy_plain_file();
+  Sql(path).run("UPDATE t SET x = randomblob(900) WHERE id % 100 = 0");
+  const std::string content = file_content(path);
+  transfer();
+  CHECK(sent() < kBytes / 50);
+  CHECK(content == file_content(path + ".aside-1"));
+}
+
+TEST(PageTransfer, an_identical_plain_file_with_a_wal_is_kept) {
+  const std::string path = copy_plain_file();
+  {
+    Sql plain(path);
+    sqlite3_db_config(plain.handle(), SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
+    plain.run("PRAGMA journal_mode = WAL; INSERT INTO t(x) VALUES(1)");
+  }
+  transfer();
+  CHECK(sent() < kBytes / 50);
+  STRCMP_EQUAL("3001", Sql(path + ".aside-1").value("SELECT count(*) FROM t").c_str());
+}
+
+TEST(PageTransfer, an_identical_plain_file_with_another_name_is_copied) {
+  const std::string path = copy_plain_file();
+  std::filesystem::create_hard_link(path, path + ".bak");
+  transfer();
+  CHECK(sent() < kBytes / 50);
+  CHECK_FALSE(std::filesystem::equivalent(path, path + ".bak"));
+}
+
+TEST(PageTransfer, an_identical_plain_file_that_is_opened_during_the_fetch_is_copied) {
+  const std::string path = copy_plain_file();
+  const uint64_t inode = files.path_info(path)->inode;
+  std::optional<Sql> plain;
+  check_succeeded(fetch_snapshot(*receiver, sender, [&] { plain.emplace(path); }));
+  check_same_databases(sender, *receiver);
+  CHECK(sent() < kTransferPageSize);
+  CHECK(inode != files.path_info(path)->inode);
+}
+
+TEST(PageTransfer, a_plain_file_that_changes_during_the_fetch_is_kept) {
+  const std::string path = copy_plain_file();
+  std::string content;
+  check_succeeded(fetch_snapshot(*receiver, sender, [&] {
+    Sql(path).run("UPDATE t SET x = randomblob(900) WHERE id = 7");
+    content = file_content(path);
+  }));
+
+  wait_until_available(*receiver);
+  receiver->databases().strays().await_disposal("app.db");
+  check_same_databases(sender, *receiver);
+  CHECK(sent() < kBytes / 50);
+  CHECK(content == file_content(path + ".aside-1"));
+}
+
 // The receiver has two databases in an old state, and lacks the third.
 TEST_GROUP(PageTransferFaults) {
   TemporaryDirectory sender_directory;
@@ -488,6 +569,46 @@ TEST(PageTransferFaults, a_crash_at_any_call_leaves_the_old_or_the_new_state) {
       }
       loses_power ? disk->power_loss(FaultDisk::Survival::kRandom, call) : disk->kill();
       check_restart(*disk);
+    }
+  }
+  CHECK(call > 100);
+}
+
+TEST(PageTransferFaults, a_crash_at_any_call_takes_an_identical_plain_file_and_keeps_a_different_one) {
+  sender.checkpoint();
+  const auto copy_of = [this](const std::string& name) {
+    const std::string content = file_content(sender.directory() + "/" + name);
+    Bytes copy(content.begin(), content.end());
+    codec::stamp_page1(copy, 1);
+    return copy;
+  };
+  Bytes different = copy_of("second.db");
+  different.back() ^= 1;
+  const std::string directory = receiver_directory.path();
+
+  uint64_t call = 1;
+  for (bool has_crashed = true; has_crashed; call += kTransferCallStep) {
+    for (const bool loses_power : {true, false}) {
+      FaultDisk disk(call);
+      disk.put(directory + "/app.db", copy_of("app.db"));
+      disk.put(directory + "/second.db", different);
+      disk.sync_all();
+      {
+        FaultFiles files(disk);
+        const std::unique_ptr<TestNode> receiver = start_receiver(directory, files);
+        disk.crash_at(call);
+        (void)fetch_snapshot(*receiver, sender);
+        has_crashed = disk.is_off();
+      }
+      loses_power ? disk.power_loss(FaultDisk::Survival::kRandom, call) : disk.kill();
+
+      FaultFiles files(disk);
+      const std::unique_ptr<TestNode> receiver = start_receiver(directory, files);
+      if (!receiver->databases().has_data()) check_succeeded(fetch_snapshot(*receiver, sender));
+      check_same_databases(sender, *receiver);
+      CHECK(receiver->cluster().answer_bytes < 12 * kTransferPageSize);
+      CHECK(disk.content_if_any(directory + "/second.db.aside-1") == different);
+      for (const std::string& path : disk.files()) CHECK_FALSE(path.starts_with(directory + "/app.db."));
     }
   }
   CHECK(call > 100);
