@@ -207,6 +207,21 @@ Result<SqlRows> locate_archive(LocalNode& node, const CommandCall&) {
                         node.consensus().status().identity.cluster_id.text()}};
 }
 
+Result<SqlRows> probe_archive(LocalNode& node, const CommandCall& call) {
+  if (node.archiver() == nullptr) return SqlRows{};
+  DQLITE_TRY_VALUE(
+      const std::unique_ptr<archive::ObjectStore> objects,
+      archive::ObjectStore::open(node.archiver()->location(), archive::ObjectStore::kBriefRetries));
+
+  const auto is_late = [deadline = call.deadline()] { return Clock::now() >= deadline; };
+  const auto ignore = [](const std::string&, uint64_t) { return Status::ok(); };
+  // No object has this prefix.
+  const Status listed =
+      objects->store().list("0/", "", ignore, [&] { return is_late() || call.is_cancelled(); });
+  if (listed.is_ok() || (listed.code() != Code::kTimeout && !is_late())) return SqlRows{};
+  return one_value(objects->store().description());
+}
+
 Result<SqlRows> flush_applied(LocalNode& node, const CommandCall&) {
   const bool has_data =
       node.consensus().node_state() > raft::NodeState::kJoining && !node.consensus().is_spare();
@@ -263,6 +278,7 @@ const AdminCommand kSecurityCommand = {"security", describe_security};
 const AdminCommand kRoleCommand = {"dqlite_role", set_role, AdminCommand::Effect::kOnce};
 
 const AdminCommand kArchiveLocationCommand = {"archive", locate_archive};
+const AdminCommand kArchiveProbeCommand = {"archive_probe", probe_archive};
 const AdminCommand kArchiveNowCommand = {"dqlite_archive_now",
                                          archive_applied<archive::Archiver::Order::kCheck>};
 const AdminCommand kArchiveBaseCommand = {"dqlite_archive_base",

@@ -35,6 +35,8 @@ Result<raft::MemberAnswer> transfer_between_transactions(LocalNode& node, const 
 // Returns the value of `archive=`, and the store that it stands for in the host; NULL if the settings are invalid. The
 // third column is the ID of the cluster.
 extern const AdminCommand kArchiveLocationCommand;
+// Returns the description of the archive's store if that does not answer within the timeout, and otherwise no row.
+extern const AdminCommand kArchiveProbeCommand;
 // Returns a position once all that the node has applied is in the store.
 extern const AdminCommand kArchiveNowCommand;
 // The same, after the node has also written a base, or has abandoned all other histories.

@@ -46,7 +46,8 @@ const AdminCommand* find_command(const std::string& name) {
                                       &kUnreplicatedCommand,  &kIsLostCommand,
                                       &kDropLostCommand,      &kStartObstacleCommand,
                                       &kClaimCommand,         &kFenceCommand,
-                                      &kLocksCommand,         &kSwitchoverCommand}) {
+                                      &kLocksCommand,         &kSwitchoverCommand,
+                                      &kArchiveProbeCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;
