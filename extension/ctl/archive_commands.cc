@@ -129,6 +129,14 @@ Status order_archive(const Invocation& invocation, const std::string& function, 
                                 "' needs a running node; give --database, and not --archive"};
   DQLITE_TRY(invocation.target.query_any_database("SELECT 1"));
   const Progress progress(activity, [&invocation] { invocation.target.interrupt(); });
+
+  // The upload may take any time, so only the first answer has the timeout. An older node does not know this request.
+  const Result<Table> silent = invocation.target.call("archive_probe", "store");
+  DQLITE_TRY(check_not_stopped());
+  if (silent.is_ok() && silent->at(0, "store").type != Cell::Type::kNull)
+    return {Code::kTimeout, "timed out waiting for the archive: " + silent->at(0, "store").text +
+                                " is not responding; check the store, or wait longer with --timeout"};
+
   DQLITE_TRY_VALUE(const Table result,
                    invocation.target.connection().query("SELECT " + function + "() AS position"));
   invocation.report(result, outcome + result.at(0, "position").text);

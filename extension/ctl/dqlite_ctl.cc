@@ -54,8 +54,15 @@ Status run_subcommand(const Subcommand& subcommand, const launcher::CommandLine&
                    Target::open(*location, timeout_ms, subcommand.node == Subcommand::Node::kLocalOrOwn));
   catch_stop_signals();
   Status outcome = subcommand.run({target, line, std::move(arguments)});
-  if (subcommand.run == run_sql) return outcome;  // an error of the operator's SQL must keep the names in it
-  return {outcome.code(), in_command_words(outcome.message(), target.location().options()), outcome.reason()};
+
+  // An error of the operator's SQL must keep the names in it.
+  if (subcommand.run != run_sql)
+    outcome = {outcome.code(), in_command_words(outcome.message(), target.location().options()),
+               outcome.reason()};
+
+  const bool expects_unready_node = subcommand.run == recover_cluster || subcommand.run == wait_until_ready;
+  if (expects_unready_node) return outcome;
+  return target.with_cause(std::move(outcome));
 }
 
 Status run(const std::vector<std::string>& arguments) {

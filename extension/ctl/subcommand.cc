@@ -86,7 +86,7 @@ constexpr Subcommand kSubcommands[] = {
          "Shows what would be kept and what may be lost, and asks for confirmation. Stop the application here first.\n"
          "Keep other surviving machines running: the command refuses if one of them has newer data.\n"
          "The other machines can rejoin only with empty directories. The command starts the node\n"
-         "if it is not running. It waits as long as the node's own timeout says.",
+         "if it is not running. Without --timeout, the node's own timeout applies.",
      .example = "--database /var/lib/app/app.db",
      .run = recover_cluster},
     {.name = "databases",

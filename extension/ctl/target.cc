@@ -16,6 +16,7 @@
 #include "extension/node/json_text.h"
 #include "extension/sql/ctl_functions.h"
 #include "vfs/options/amounts.h"
+#include "vfs/options/ctl_timeout.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/os/database_path.h"
 #include "vfs/os/scratch_directory.h"
@@ -23,7 +24,6 @@
 namespace dqlite::ctl {
 namespace {
 
-constexpr int kDefaultTimeoutMs = 10000;
 // With less, a busy machine could fail the first contact with a local node, or hide the outcome of a change on the leader.
 constexpr int kShortestContactMs = 2000;
 constexpr int kShortestAnswerMs = 15000;
@@ -40,8 +40,7 @@ bool is_kept_setting(const std::string& name, const std::string& value) {
       .has_value();
 }
 
-// A process that may run the node gets no timeout, because a node remembers the parameters of the process that starts it.
-void prepare_environment(bool may_host, int contact_ms) {
+void prepare_environment(bool may_host, std::optional<int> timeout_ms) {
   std::vector<std::string> names;
   for (char** variable = environ; *variable != nullptr; variable++) {
     const std::string text = *variable;
@@ -51,9 +50,13 @@ void prepare_environment(bool may_host, int contact_ms) {
   }
   for (const std::string& name : names) ::unsetenv(name.c_str());
   ::setenv(extension::kCtlVariable, "1", 1);
-  if (may_host) return;
-  ::setenv("DQLITE_MAY_HOST", "0", 1);
-  ::setenv("DQLITE_TIMEOUT", std::to_string(contact_ms).c_str(), 1);
+  if (!may_host) ::setenv("DQLITE_MAY_HOST", "0", 1);
+
+  const std::string contact_ms =
+      std::to_string(std::max(timeout_ms.value_or(vfs::kDefaultCtlTimeoutMs), kShortestContactMs));
+  ::setenv(vfs::kCtlTimeoutVariable, timeout_ms ? contact_ms.c_str() : "0", 1);
+  // The default of `recover` is the node's own timeout.
+  if (timeout_ms || !may_host) ::setenv("DQLITE_TIMEOUT", contact_ms.c_str(), 1);
 }
 
 // Returns the directory for temporary files if none of the usual ones is writable. /dev/shm is small in a container.
@@ -76,19 +79,26 @@ bool is_exact_name(const std::string& listed_name) {
   return listed_name.find("\xef\xbf\xbd") == std::string::npos;
 }
 
+// True if `message` already gives `cause`. Only the end is compared, because an error and the health introduce a cause differently.
+bool has_end_of(const std::string& message, const std::string& cause) {
+  constexpr size_t kComparedBytes = 60;
+  return message.find(cause.substr(cause.size() - std::min(cause.size(), kComparedBytes))) !=
+         std::string::npos;
+}
+
 }  // namespace
 
 Result<Target> Target::open(Location location, std::optional<int> timeout_ms, bool may_host) {
   // With --node, the local disk is examined only if it is needed, because it may hang.
   if (vfs::scratch_directory("").empty()) vfs::provide_scratch_directory(scratch_fallback(location));
-  prepare_environment(may_host, std::max(timeout_ms.value_or(kDefaultTimeoutMs), kShortestContactMs));
+  prepare_environment(may_host, timeout_ms);
   DQLITE_TRY(load_sqlite());
   DQLITE_TRY_VALUE(SqlConnection memory, SqlConnection::open(":memory:"));
   return Target(std::move(location), timeout_ms, may_host, std::move(memory));
 }
 
 int Target::wait_ms() const {
-  return timeout_ms_.value_or(kDefaultTimeoutMs);
+  return timeout_ms_.value_or(vfs::kDefaultCtlTimeoutMs);
 }
 
 // The parameter is always there, so that a `?` in the name is not taken for the beginning of one.
@@ -102,7 +112,7 @@ Status Target::attach_to_node() {
   DQLITE_TRY(check_directory(location_));
   if (!may_host_) DQLITE_TRY(check_running(memory_, location_));
   Status attached = join_local_node(memory_, location_);
-  is_attached_ = attached.is_ok();
+  is_attached_ = is_responding_ = attached.is_ok();
   if (!attached && !may_host_) DQLITE_TRY(check_running(memory_, location_));
   return attached;
 }
@@ -114,7 +124,7 @@ Result<bool> Target::is_node_stopped() {
 
 Status Target::start_stopped_node() {
   may_host_ = true;
-  prepare_environment(may_host_, 0);
+  prepare_environment(may_host_, wait_ms());
   DQLITE_TRY(load_sqlite());  // the extension reads the variables whenever it is loaded
   DQLITE_TRY(attach_to_node().in("cannot start the stopped node"));
 
@@ -128,11 +138,14 @@ Status Target::start_stopped_node() {
               "; start the application on a majority of the voters, or wait longer with --timeout"};
 }
 
-Result<Table> Target::query_health(const std::string& sql) {
-  const Deadline deadline = Clock::now() + std::chrono::milliseconds(wait_ms());
+Result<Table> Target::query_health(const std::string& sql, int limit_ms) {
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(limit_ms);
   const auto ask = [&](int64_t timeout_ms) {
-    return memory_.query(sql, {location_.is_local() ? location_.directory.string() : remote_name(""),
-                               std::to_string(timeout_ms)});
+    Result<Table> answer = memory_.query(
+        sql,
+        {location_.is_local() ? location_.directory.string() : remote_name(""), std::to_string(timeout_ms)});
+    is_responding_ = answer.is_ok();
+    return answer;
   };
   if (!location_.is_local()) return ask_first_member(memory_, location_, deadline, ask);
   DQLITE_TRY(attach_to_node());
@@ -177,6 +190,33 @@ Result<std::string> Target::problem_unless(const std::string& condition) {
                    "WHERE is_self AND (NOT " +
                    condition + " OR (state = 'new' AND problem IS NOT NULL))"));
   return reason.at(0, "reason").text;
+}
+
+Status Target::with_cause(Status failure) {
+  const bool needs_cause =
+      !failure.is_ok() && failure.code() != Code::kInvalid && failure.reason() != Reason::kUnexplained;
+  if (!needs_cause || !is_responding_ || stop_signal() != 0) return failure;
+
+  const Result<Table> health = query_health(
+      "SELECT address, iif(is_self AND NOT is_ready, problem, NULL) AS problem, "
+      "(SELECT json_extract(value, '$.text') FROM json_each(advice) WHERE json_extract(value, '$.command') = 'import') AS plain "
+      "FROM dqlite_ctl_health(?, ?)",
+      kShortestContactMs);
+  if (!health.is_ok()) return failure;
+
+  std::string lines = failure.message();
+  for (size_t row = 0; row < health->rows.size(); row++) {
+    const std::string problem = in_command_words(health->at(row, "problem").text, location_.options());
+    if (!has_end_of(lines, problem))
+      lines.append(1, kNextLine).append("the node is not ready: ").append(problem);
+
+    const std::string plain = health->at(row, "plain").text;
+    if (failure.code() != Code::kNotFound || plain.empty()) continue;
+    lines.append(1, kNextLine).append(plain).append(" on ");
+    const std::string address = health->at(row, "address").text;
+    lines.append(address.empty() ? "this machine" : address).append(": dqlite-ctl import");
+  }
+  return {failure.code(), lines, failure.reason()};
 }
 
 Result<std::vector<std::string>> Target::database_names() {
@@ -307,7 +347,7 @@ Status Target::open_chosen(bool is_new) {
   if (Status attached = attach_to_node(); !attached && attached.code() != Code::kUnsupported) return attached;
 
   std::string uri = file_uri(location_.directory / location_.database) + "?vfs=dqlite";
-  if (!may_host_) uri += "&timeout=" + std::to_string(wait_ms());
+  uri += "&timeout=" + std::to_string(wait_ms());
   if (!limits_transactions_) uri += "&max_transaction=" + std::to_string(vfs::kHighestTransactionMb);
 
   DQLITE_TRY_VALUE(SqlConnection opened, SqlConnection::open(uri, is_new));

@@ -39,6 +39,9 @@ class Target {
   Result<std::string> why_not_ready();
   // Returns an empty text if the node would serve a read of current data, even if writes are blocked.
   Result<std::string> why_stale();
+  // Returns `failure` with a line for what may have caused it: the node is not ready, or a missing database is still a plain
+  // file. Asks only a node that has answered before, and only briefly.
+  Status with_cause(Status failure);
   // Returns the names of the databases that were ever written on any member, those of this node first.
   Result<std::vector<std::string>> database_names();
   // True if the node is ready, and has no database that was ever written.
@@ -89,7 +92,10 @@ class Target {
   // Applies to later calls, unless `--timeout` was given.
   void set_default_timeout(int timeout_ms) { timeout_ms_ = timeout_ms_.value_or(timeout_ms); }
   // Makes the running statement fail. Any thread.
-  void interrupt() { connection().interrupt(); }
+  void interrupt() {
+    memory_.interrupt();
+    if (database_) database_->interrupt();
+  }
 
  private:
   Target(Location location, std::optional<int> timeout_ms, bool may_host, SqlConnection memory)
@@ -99,7 +105,8 @@ class Target {
         memory_(std::move(memory)) {}
 
   Status attach_to_node();
-  Result<Table> query_health(const std::string& sql);
+  Result<Table> query_health(const std::string& sql) { return query_health(sql, wait_ms()); }
+  Result<Table> query_health(const std::string& sql, int limit_ms);
   Result<std::string> problem_unless(const std::string& condition);
   Status choose_database(Database which);
   Status check_name(Database which, bool& is_new);
@@ -115,6 +122,7 @@ class Target {
   std::optional<int> timeout_ms_;
   bool may_host_;
   bool is_attached_ = false;
+  bool is_responding_ = false;  // true if the node has answered the last attachment or request for its health
   bool limits_transactions_ = true;
   SqlConnection memory_;
   std::optional<SqlConnection> database_;

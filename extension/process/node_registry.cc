@@ -32,6 +32,7 @@
 #include "raft/log/directory_lock.h"
 #include "raft/log/identity.h"
 #include "vfs/file/directory_tree.h"
+#include "vfs/options/ctl_timeout.h"
 #include "vfs/os/launcher.h"
 #include "vfs/replica/node_permissions.h"
 
@@ -160,6 +161,7 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
       brings_file_to_cluster(request))
     watch_interrupt();
 
+  const Deadline deadline = vfs::kCtlTimeout ? Clock::now() + vfs::kCtlTimeout->duration : Deadline::max();
   std::set<std::string> reported;
   bool is_first_loss = true;  // the host may end before it has said that the open waits
   for (Backoff backoff;; backoff.pause(Deadline::max())) {
@@ -174,6 +176,8 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
     const std::string cause = opened.status().message();
     if (interrupt && interrupt->has_arrived())
       return Status(Code::kBusy, "the open of " + request.path.name + " was interrupted by SIGINT: " + cause);
+    if (Clock::now() >= deadline)
+      return Status(Code::kBusy, "timed out opening " + request.path.name + ": " + cause);
 
     watch_interrupt();
     if (!lacks_host && reported.insert(cause).second) vfs::report_warning_to_launcher(cause);
@@ -331,9 +335,13 @@ Result<NodeServer*> NodeRegistry::start(NodeEntry& entry, const vfs::OpenParamet
     HostWatcher* watcher = entry.watcher();
     return watcher == nullptr || watcher->backoff().allows(cause, Clock::now());
   };
+
+  // A node remembers its parameters, and the timeout of dqlite-ctl is not meant for the application.
+  vfs::OpenParameters of_node = parameters;
+  if (vfs::kCtlTimeout) of_node.timeout_ms.reset();
   DQLITE_TRY_VALUE(
       std::unique_ptr<NodeServer> started,
-      NodeServer::open(entry.directory(), parameters, caller,
+      NodeServer::open(entry.directory(), of_node, caller,
                        {may_resign, std::bind_front(&NodeRegistry::resign, this, std::ref(entry))}));
   if (started == nullptr) return nullptr;
   base::fill_reserve();

@@ -6,6 +6,7 @@
 #include "codec/sharing.h"
 #include "extension/gateway/gateway.h"
 #include "extension/sharing/remote_call.h"
+#include "vfs/options/ctl_timeout.h"
 
 namespace dqlite::extension {
 namespace {
@@ -23,9 +24,11 @@ struct OpenCall {
   uint32_t is_standby = 0;
   std::vector<int32_t> remove_after_ms{};
   codec::Fence fence{};
+  uint32_t only_attaches =
+      0;  // 1 if the guest must not wait for the start of the node, because it reports on it
   static void fields(auto& m, auto& each) {
     each(m.name, m.create, m.parameter_error, m.listen, m.join, m.timeout_ms, m.tls, m.is_read_only,
-         m.is_standby, m.remove_after_ms, m.fence);
+         m.is_standby, m.remove_after_ms, m.fence, m.only_attaches);
   }
 };
 
@@ -80,6 +83,7 @@ Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest&
   if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));
   if (parameters.tls) call.tls.push_back(*parameters.tls);
   call.fence = request.fence;
+  call.only_attaches = vfs::kCtlTimeout && call.name == vfs::kNodeOnly ? 1 : 0;
   call.is_read_only = request.is_read_only ? 1 : 0;
   call.is_standby = parameters.is_standby ? 1 : 0;
   if (parameters.remove_after_ms) call.remove_after_ms.push_back(*parameters.remove_after_ms);
@@ -113,7 +117,7 @@ Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
   if (!call.remove_after_ms.empty()) request.parameters.remove_after_ms = call.remove_after_ms.front();
   request.may_call_sqlite = Gateway::may_call_sqlite();
   Status status = node.check_parameters(request.parameters, vfs::Origin::kGuest);
-  if (status) status = node.opener().open(request, call.create != 0);
+  if (status && call.only_attaches == 0) status = node.opener().open(request, call.create != 0);
   if (!status) return status;
 
   HostSettings answer = settings_of(node);

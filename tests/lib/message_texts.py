@@ -15,6 +15,7 @@ ALLOWED = {
     "codec/base/status.h": (1, "the protocols have no field for the reason"),
     # Suppression of repeated text
     "extension/admin/health_rows.cc": (1, "lists a problem once"),
+    "extension/ctl/target.cc": (1, "appends a cause unless the message has it"),
     "extension/health/health.cc": (1, "lists a problem once"),
     "extension/health/node_condition.cc": (2, "appends a cause unless the message has it"),
     "extension/node/node_monitor.cc": (1, "logs a warning once, although its amounts change"),

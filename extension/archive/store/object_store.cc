@@ -18,6 +18,7 @@
 #include "extension/archive/store/variable_names.h"
 #include "extension/archive/store/whole_file.h"
 #include "raft/tls/symmetric.h"
+#include "vfs/options/ctl_timeout.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/path_values.h"
 
@@ -75,6 +76,18 @@ bool has_saved_variables(const std::string& location, vfs::Settings variables) {
          (is_named_by("archive") || is_named_by("restore_from"));
 }
 
+// Without `--timeout`, dqlite-ctl retries as long as an application once the store has answered, so that a brief outage
+// does not end a long restore.
+S3Store::Times request_times(std::chrono::milliseconds retry_time) {
+  S3Store::Times times{.retry_time = retry_time};
+  if (!vfs::kCtlTimeout) return times;
+
+  times.timeout = std::min(times.timeout, vfs::kCtlTimeout->duration);
+  times.limit = vfs::kCtlTimeout->duration;
+  times.always_limits = vfs::kCtlTimeout->is_given;
+  return times;
+}
+
 }  // namespace
 
 Result<std::unique_ptr<ObjectStore>> ObjectStore::open(const std::string& location,
@@ -104,7 +117,7 @@ Result<std::unique_ptr<ObjectStore>> ObjectStore::open(const std::string& locati
                                  ? complete_from_saved(*settings, variables, ::secure_getenv)
                                  : complete_settings(*settings, ::secure_getenv);
     DQLITE_TRY(completed.in(context));
-    store = S3Store::open(*settings, {.retry_time = retry_time});
+    store = S3Store::open(*settings, request_times(retry_time));
   }
   if (!store) return store.status().in(context);
   auto opened = std::make_unique<ObjectStore>(std::move(*settings), std::move(*store));

@@ -51,7 +51,7 @@ Result<std::unique_ptr<Store>> S3Store::open(const Settings& settings, const Tim
 S3Store::S3Store(Settings settings, Bucket bucket, const Times& times)
     : settings_(std::move(settings)),
       bucket_(std::move(bucket)),
-      retry_time_(times.retry_time),
+      times_(times),
       credentials_(settings_),
       client_(bucket_.url, settings_, times.timeout) {}
 
@@ -115,19 +115,21 @@ Result<Bytes> S3Store::send(const char* action, const std::string& name, const S
 }
 
 Result<Bytes> S3Store::send_with_retries(const S3Request& request, const Cancel& is_cancelled) {
+  const Deadline limit = times_.limit ? Clock::now() + *times_.limit : Deadline::max();
   Deadline retry_until;
   bool has_renewed = false;
   for (int retry = 0; !is_cancelled(); retry++) {
     Cause cause = Cause::kPermanent;
     Result<Bytes> body = send_once(request, cause, is_cancelled);
-    if (retry == 0) retry_until = Clock::now() + retry_time_;
+    if (retry == 0) retry_until = Clock::now() + times_.retry_time;
     const bool is_early = retry < kBriefRetryCount;
     const bool has_time = Clock::now() < retry_until;
     const bool retries = (cause == Cause::kTemporary && (is_early || has_time)) ||
                          (cause == Cause::kTimeout && has_time) ||
                          (cause == Cause::kUnreachable && (is_early || (has_time && has_answered_))) ||
                          (cause == Cause::kRejectedKey && !std::exchange(has_renewed, true));
-    if (!retries) return body;
+    const bool is_late = Clock::now() >= limit && (times_.always_limits || !has_answered_);
+    if (!retries || is_late) return body;
     for (const Deadline end = Clock::now() + retry_pause(retry); Clock::now() < end && !is_cancelled();)
       std::this_thread::sleep_for(std::min<Clock::duration>(end - Clock::now(), kRetryCancelCheck));
   }

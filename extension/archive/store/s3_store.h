@@ -9,6 +9,7 @@
 #include <chrono>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "codec/base/worker.h"
@@ -25,6 +26,9 @@ class S3Store final : public Store {
   struct Times {
     std::chrono::milliseconds retry_time{0};  // from the first failure of a request
     std::chrono::milliseconds timeout = std::chrono::seconds(30);
+    // If set, no request to a server that has never answered is retried later than this after its first attempt began.
+    std::optional<std::chrono::milliseconds> limit{};
+    bool always_limits = false;  // true if `limit` also applies after an answer
   };
 
   // `settings` are complete. Sends no request.
@@ -52,7 +56,7 @@ class S3Store final : public Store {
 
   const Settings settings_;
   const Bucket bucket_;
-  const std::chrono::milliseconds retry_time_;
+  const Times times_;
   CredentialProvider credentials_;
   HttpClient client_;
   std::atomic<bool> has_answered_{false};
