@@ -81,15 +81,14 @@ Verdict Formation::admit_commit() const {
   if (phase() != Phase::kAwaitingVoters) return {};
   return wait_for(
       "waiting for voters: the new cluster cannot commit until it has " + std::to_string(required_voters()) +
-      " voters, as required by join=; a machine votes once it has copied the data, unless it has role=standby; "
-      "if this persists, check that all machines are running");
+      " voters, as required by join=; a machine votes once it has copied the data, unless it has role=standby");
 }
 
 // Returns an empty text if the first write may found a cluster.
 std::string Formation::why_no_member() const {
   if (phase() == Phase::kJoining) {
     if (checks_files_) return "this node is checking its existing databases";
-    return seen_.obstacle.empty() ? "waiting for the nodes in join=" : seen_.obstacle;
+    return seen_.obstacle.empty() ? "the nodes in join= have not answered yet" : seen_.obstacle;
   }
 
   if (phase() != Phase::kSavingTarget) return archive_obstacle();
@@ -183,6 +182,7 @@ Verdict Formation::admit_founding(const Request& request) const {
 
   if (!adopts_beside_archive(request)) {
     Verdict answer = ask_archive(archive_.answered_at >= request.began);
+    if (is_open && is_downloading()) answer.kind = kAwaitWork;
     if (answer.kind != kProceed || (is_open && restored_index() == 0)) return answer;
   }
   return after_storing(is_order ? 0 : 1, Effect::Kind::kFound);
@@ -225,7 +225,7 @@ Verdict Formation::admit_first_state(const Request& request) const {
 // Proceeds if the archive is empty, or its databases are here.
 Verdict Formation::ask_archive(bool has_answer) const {
   if (!uses_archive() || archive_.activity == Activity::kDownloaded) return {};
-  if (is_downloading()) return {kAwaitWork, {Code::kBusy, archive_.progress}};
+  if (is_downloading()) return {kWait, {Code::kBusy, archive_.progress}};
 
   const Status last = archive_.answer.outcome.status();
   if (has_answer) return {last.is_ok() ? kProceed : kRefuse, last};

@@ -1,7 +1,5 @@
 #include "extension/import/first_files.h"
 
-#include <sys/stat.h>
-
 #include <algorithm>
 #include <utility>
 
@@ -43,12 +41,7 @@ std::vector<vfs::FileInfo> version_of_file(vfs::Files& files, const std::string&
   return version;
 }
 
-bool has_hard_links(const std::string& path) {
-  struct stat found {};
-  return ::stat(path.c_str(), &found) == 0 && found.st_nlink > 1;
-}
-
-// The refusals of FoundingRestore are worded for a node without files.
+// The refusals about the archive are worded for a node without files.
 Status with_advice_for_files(const Status& refusal) {
   return {refusal.code(),
           refusal.message() + "; with restore=none, the cluster begins with this node's existing files"};
@@ -114,7 +107,7 @@ void FirstFiles::offer(const std::vector<vfs::UnreplicatedFile>& files, bool may
     progress_.set("checked", done++, files.size());
     // The Raft log makes a copy, which two names of one file need, and which gives a candidate its name.
     const bool needs_copy =
-        has_hard_links(file.path) || file.path != databases_.paths().directory + "/" + file.name;
+        vfs::has_other_names(file.path) || file.path != databases_.paths().directory + "/" + file.name;
     if (is_alone ? accepted_names().empty() : !needs_copy) offer_one(file, may_call_sqlite, is_alone);
   }
 }

@@ -56,7 +56,7 @@ list(REMOVE_ITEM run_sources open_plan.cc ${support_sources})
 dqlite_command(dqlite-run ${run_sources} ${CMAKE_SOURCE_DIR}/extension/archive/store/settings.cc)
 
 # The extension finds these functions of dqlite-run by their names. The linker for musl has no option that exports only some.
-file(CONFIGURE OUTPUT dqlite-run.exports CONTENT "{ dqlite_run_report; dqlite_run_take_start_planner; };\n")
+file(CONFIGURE OUTPUT dqlite-run.exports CONTENT "{ dqlite_run_report; dqlite_run_take_planner_v3; };\n")
 set(run_exports LINKER:--dynamic-list=${CMAKE_CURRENT_BINARY_DIR}/dqlite-run.exports)
 include(CheckLinkerFlag)
 check_linker_flag(C ${run_exports} DQLITE_HAS_DYNAMIC_LIST)

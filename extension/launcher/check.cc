@@ -90,7 +90,7 @@ bool print_open_plan(const std::string& extension, bool has_program) {
 
 }  // namespace dqlite::launcher
 
-extern "C" [[gnu::visibility("default")]] void dqlite_run_take_start_planner(
+extern "C" [[gnu::visibility("default")]] void dqlite_run_take_planner_v3(
     const dqlite::launcher::OpenPlanner* planner) {
   dqlite::launcher::planner = planner;
 }

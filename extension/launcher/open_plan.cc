@@ -357,7 +357,7 @@ void await_readiness(bool was_member) {
 constexpr OpenPlanner kOpenPlanner{plan_open, plan_first_step, has_file_to_adopt, is_member, await_readiness};
 
 [[gnu::constructor]] void offer_planner() {
-  if (void* take = ::dlsym(RTLD_DEFAULT, "dqlite_run_take_start_planner"))
+  if (void* take = ::dlsym(RTLD_DEFAULT, "dqlite_run_take_planner_v3"))
     reinterpret_cast<void (*)(const OpenPlanner*)>(take)(&kOpenPlanner);
   (void)::dlerror();
 }

@@ -2,7 +2,7 @@
 // or starting a node. No other machine is asked, except the archive's store.
 //
 // open_plan.cc is part of dqlite.so, which exports only its entry point. When that library is loaded into dqlite-run, it passes
-// the planner to dqlite_run_take_start_planner().
+// the planner to dqlite_run_take_planner_v3(). That name changes with OpenPlanner, so that different versions ignore each other.
 #pragma once
 
 namespace dqlite::launcher {

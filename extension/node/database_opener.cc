@@ -64,7 +64,7 @@ Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
 
   DQLITE_TRY(make_restore_final());
-  DQLITE_TRY(prepare_file(request.path.name));
+  DQLITE_TRY(prepare_file(request.path.name, deadline_for(request.parameters)));
   DQLITE_TRY(adopt(request, timeout_ms));
   return vfs::open_on_node(databases_, request, create, timeout_ms, prepare);
 }
@@ -142,8 +142,7 @@ Status DatabaseOpener::await_other_files(const vfs::OpenRequest& request, Deadli
 }
 
 // The replay of the Raft log, or another member, may be about to provide the record of this database.
-Status DatabaseOpener::await_record(const std::string& name) {
-  const Deadline end = node_.deadline();
+Status DatabaseOpener::await_record(const std::string& name, Deadline end) {
   for (Backoff backoff;;) {
     const vfs::SharedDatabase database = databases_.find_name(name);
     if (database != nullptr && database->id() != 0) {
@@ -164,8 +163,8 @@ Status DatabaseOpener::await_record(const std::string& name) {
   }
 }
 
-Status DatabaseOpener::prepare_file(const std::string& name) {
-  DQLITE_TRY(await_record(name));
+Status DatabaseOpener::prepare_file(const std::string& name, Deadline deadline) {
+  DQLITE_TRY(await_record(name, deadline));
   if (deleted_files_) deleted_files_->before_open(name);
   const vfs::SharedDatabase database = databases_.find_name(name);
   if (database == nullptr || !is_unusable(database->versions().file().state())) return Status::ok();
@@ -199,7 +198,7 @@ void DatabaseOpener::drop_deleted_at_exit(Deadline deadline) {
 
 Status DatabaseOpener::database_opened(vfs::Database& database, const vfs::OpenParameters& parameters) {
   Status found = find_cluster(parameters);
-  const Deadline end = node_.deadline();
+  const Deadline end = deadline_for(parameters);
   for (Backoff backoff; database.is_quarantined() && databases_.repairer().fetches_first_copy(database) &&
                         backoff.pause(end);) {
   }

@@ -49,8 +49,8 @@ class DatabaseOpener {
   Status await_other_files(const vfs::OpenRequest& request, Deadline deadline);
   Status make_restore_final();
   // Deals with a file that was deleted, or that was unusable at the start, before its database is opened.
-  Status prepare_file(const std::string& name);
-  Status await_record(const std::string& name);
+  Status prepare_file(const std::string& name, Deadline deadline);
+  Status await_record(const std::string& name, Deadline end);
   Status database_opened(vfs::Database& database, const vfs::OpenParameters& parameters);
   // Joins the cluster of `join`, or tells a member where to find the others.
   // Without `warns`, the caller reports a join that has not finished.

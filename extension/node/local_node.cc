@@ -319,6 +319,7 @@ void LocalNode::note_parameter_error(const std::string& error) {
 // A part of the node reports a condition with one line here: see HealthFacts for the lists.
 HealthFacts LocalNode::health_facts() {
   HealthFacts facts;
+  facts.why_no_member = formation_->admit(FormationDriver::Kind::kMembership).cause.message();
   facts.status = consensus_->status();
   facts.directory = directory();
   facts.is_caught_up =
@@ -328,8 +329,6 @@ HealthFacts LocalNode::health_facts() {
   facts.expired_certificate = security_.expiry();
   facts.storage_faults.push_back(databases_->applier().apply_waits_for());
   facts.problems.push_back(why_unreachable(facts.status));
-  if (facts.status.node_state == raft::NodeState::kNew)
-    facts.problems.push_back(formation_->admit(FormationDriver::Kind::kMembership).cause.message());
   if (const std::string cause = lease_server_->refusals().cause(Clock::now()); !cause.empty())
     facts.storage_faults.push_back(
         "the host process cannot serve other processes and needs higher resource limits: " + cause);

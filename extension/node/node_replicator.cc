@@ -59,7 +59,7 @@ vfs::NodeState NodeReplicator::node_state() {
   return vfs::NodeState::kFailed;
 }
 
-Status NodeReplicator::bootstrap(bool, Deadline deadline) {
+Status NodeReplicator::bootstrap(Deadline deadline) {
   return node() == nullptr ? not_open_yet() : formation_->found(deadline);
 }
 

@@ -26,7 +26,7 @@ class NodeReplicator : public vfs::Replicator {
   }
 
   vfs::NodeState node_state() override;
-  Status bootstrap(bool adopted, Deadline deadline) override;
+  Status bootstrap(Deadline deadline) override;
   Status allow_subdirectories(Deadline deadline) override;
   void propose(vfs::ReplicatedProposal proposal) override;
   Status check_fence(const codec::Fence& fence) override;

@@ -193,7 +193,7 @@ NodeState FakeReplicator::node_state() {
   return NodeState::kLeaderless;
 }
 
-Status FakeReplicator::bootstrap(bool adopted, Deadline) {
+Status FakeReplicator::found(bool adopted) {
   if (adopted) {
     std::lock_guard lock(mutex_);
     log_.push_back({1, nullptr});  // entry (1, 1), which is in no real log

@@ -38,7 +38,8 @@ class FakeReplicator : public Replicator {
 
   // --- Replicator ---
   NodeState node_state() override;
-  Status bootstrap(bool adopted, Deadline deadline) override;
+  Status bootstrap(Deadline) override { return found(false); }
+  Status found(bool adopted);
   void propose(ReplicatedProposal proposal) override;
   void expect_entry(uint64_t index) override;
   Status confirm_leadership(uint64_t term, Deadline deadline) override;

@@ -87,7 +87,7 @@ TestNode::TestNode(std::string directory, std::vector<LogEntry> log, const Trans
     const Status adopted = databases_->adopt(name);
     database->close_unrecorded();
     DQLITE_TRY(adopted);
-    return replicator_->bootstrap(true, std::chrono::steady_clock::now() + kTestTimeout);
+    return replicator_->found(true);
   });
   TestProvider::instance().add(this);
 }

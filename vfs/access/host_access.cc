@@ -207,7 +207,7 @@ Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHan
   const std::chrono::milliseconds timeout(timeout_ms);
   const Deadline begin = Clock::now();
   if (databases_.replicator().node_state() == NodeState::kNew) {
-    Status status = databases_.replicator().bootstrap(false, begin + timeout);
+    Status status = databases_.replicator().bootstrap(begin + timeout);
     // kNotLeader: another cluster misses a member at this node's address. It would not help to try again.
     if (!status)
       return status.code() == Code::kNotLeader ? status : Status(Code::kNoQuorum, status.message());

@@ -67,8 +67,8 @@ class Replicator {
   virtual ~Replicator() = default;
 
   [[nodiscard]] virtual NodeState node_state() = 0;  // cheap
-  // Makes a new node a cluster of one. `adopted`: an existing database file becomes its first state [B8].
-  virtual Status bootstrap(bool adopted, Deadline deadline) = 0;
+  // Makes a new node a cluster of one.
+  virtual Status bootstrap(Deadline deadline) = 0;
   // Raises the cluster's feature level, so that a database may be created in a subdirectory. kRefused names the members
   // that run an older version.
   virtual Status allow_subdirectories(Deadline /*deadline*/) { return Status::ok(); }

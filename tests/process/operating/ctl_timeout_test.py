@@ -50,8 +50,8 @@ class CtlTimeoutTest(ExistingDataTest):
         self.addCleanup(kill_group, process)
         return process
 
-    def start_program(self, name, *options, database="app.db", timeout="1h"):
-        return self.spawn(RUN, "--database", f"{name}/{database}", "--listen", self.addresses[name], "--timeout", timeout, *options,
+    def start_program(self, name, *options, database="app.db"):
+        return self.spawn(RUN, "--database", f"{name}/{database}", "--listen", self.addresses[name], "--timeout", "1h", *options,
                           "--", "sqlite3", "-cmd", "SELECT * FROM t", f"{name}/app.db")
 
     def start_ctl(self, command, *options):
@@ -146,9 +146,10 @@ class CtlTimeoutTest(ExistingDataTest):
     def test_a_new_node_whose_archive_does_not_answer(self):
         store = self.start_store()
         store.fault = "hang"
-        program = self.start_program("n1", "--archive", "archive.conf", timeout="2s")
-        self.await_status("n1", "archive.*timed out")
-        self.check("n1", "archive.*timed out")
+        program = self.start_program("n1", "--archive", "archive.conf")
+        cause = "archive.*(to answer|timed out)"
+        self.await_status("n1", cause)
+        self.check("n1", cause)
         self.check_as_host(program, "n1", "archive.*timed out")
 
     def test_a_member_whose_archive_does_not_answer(self):
@@ -170,6 +171,9 @@ class CtlTimeoutTest(ExistingDataTest):
         program = self.start_program("n2", "--archive", "archive.conf", "--restore", "latest")
         self.await_status("n2", "restoring its databases")
         self.check("n2", "restoring its databases", remote=False)  # the node does not listen yet
+        self.make("n2/other.db", "other")
+        orders = ["found --yes", "import"]
+        self.check("n2", "restoring its databases", orders, database="other.db", remote=False, must_fail=orders)
         self.check_as_host(program, "n2", f"{store.url}.* timed out", [RESTORE])
 
     def test_a_node_does_not_remember_the_timeout_of_the_command(self):

@@ -22,7 +22,7 @@ namespace {
 class RecordingReplicator : public Replicator {
  public:
   NodeState node_state() override { return NodeState::kLeader; }
-  Status bootstrap(bool, Deadline) override { return Status::ok(); }
+  Status bootstrap(Deadline) override { return Status::ok(); }
   void propose(ReplicatedProposal proposal) override {
     std::lock_guard lock(mutex_);
     proposals_.push_back(std::move(proposal));
