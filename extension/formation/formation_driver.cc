@@ -294,6 +294,8 @@ Status FormationDriver::block_on(raft::Node& node, const formation::Effect& effe
       if (effect.resumes) parts_.databases.applier().applied(1, 1);
       return node.bootstrap(effect.resumes, deadline);
     case kJoin:
+      if (request.is_parameter && node.node_state() == raft::NodeState::kNew)
+        DQLITE_TRY(parts_.writer.store(kMustJoinParameter, "1").in(kCannotStoreJoin));
       return join_and_find_leader(node, request.targets, deadline);
     case kForce:
       return node.found_without_missing(deadline);

@@ -76,20 +76,21 @@ Status become_new_node(const StartInspection& inspection, PreparedStart& start) 
 }
 
 // The node stores its address last, and only then may a later start continue the join (StartFacts::join_target).
-Status store_join_target(PreparedStart& start) {
+Status store_join_target(const vfs::OpenParameters& parameters, PreparedStart& start) {
   if (start.identity == nullptr) return Status::ok();
 
   raft::Identity identity = start.identity->identity();
   start.listened = identity.listen;
   if (!start.plan.join_target) return Status::ok();
 
-  if (start.plan.begins_join()) identity.listen.clear();
+  if (start.plan.begins_join() && parameters.listen) identity.listen.clear();
   identity.join_target = *start.plan.join_target;
   return start.identity->save(identity).in(kCannotStoreJoin);
 }
 
 // Does the part of the plan that precedes the opening of the databases. Founding needs a running node.
-Status carry_out(const StartInspection& inspection, PreparedStart& start) {
+Status carry_out(const StartInspection& inspection, const vfs::OpenParameters& parameters,
+                 PreparedStart& start) {
   const StartPlan& plan = start.plan;
   base::log_event(base::Level::kInfo, "start planned",
                   {{"plan", plan.description}, {"node", inspection.paths.directory}});
@@ -101,14 +102,14 @@ Status carry_out(const StartInspection& inspection, PreparedStart& start) {
 
   if (plan.undo != StartPlan::Undo::kNone) {
     DQLITE_TRY(become_new_node(inspection, start));
-    return store_join_target(start);
+    return store_join_target(parameters, start);
   }
 
   if (inspection.facts.provisional != StartFacts::Provisional::kNone)
     DQLITE_TRY(remove_provisional_mark(inspection.paths.node_directory));
   if (plan.renews_instance) DQLITE_TRY(renew_instance(*start.identity));
   if (plan.duty == archive::Descent::Duty::kCloseFormer) DQLITE_TRY(detach_from_original(inspection, start));
-  return store_join_target(start);
+  return store_join_target(parameters, start);
 }
 
 Result<StartInspection> inspect_and_plan(const vfs::NodePaths& paths, const vfs::OpenParameters& parameters,
@@ -158,7 +159,7 @@ Result<PreparedStart> prepare_start(const vfs::NodePaths& paths, const StartCall
     DQLITE_TRY_VALUE(*inspection, inspect_and_plan(paths, parameters, start));
   }
 
-  DQLITE_TRY(carry_out(*inspection, start));
+  DQLITE_TRY(carry_out(*inspection, parameters, start));
   if (start.identity == nullptr) return start;
 
   if (parameters.subdirectories == true)

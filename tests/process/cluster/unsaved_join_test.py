@@ -66,3 +66,10 @@ class UnsavedJoinTest(ScratchTest):
 
         node.kill()
         self.assertIn("an open with join= has failed", self.idle().run(read_schema, "file:app.db?vfs=dqlite&timeout=60s"))
+
+    def test_refused_join_of_a_later_open_founds_nothing(self):
+        port = free_port()
+        node = self.idle().enter(f"file:app.db?vfs=dqlite&timeout=60s&listen=127.0.0.1:{port}")
+        self.assertIn("own address", node.run(read_schema, f"file:app.db?vfs=dqlite&join=localhost:{port}"))
+        node.kill()
+        self.assertIn("an open with join= has failed", self.idle().run(read_schema, "file:app.db?vfs=dqlite"))
