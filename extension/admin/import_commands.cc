@@ -4,6 +4,7 @@
 
 #include "codec/command.h"
 #include "extension/health/health.h"
+#include "extension/health/node_condition.h"
 #include "extension/import/pending_import.h"
 #include "extension/node/file_import.h"
 
@@ -85,6 +86,9 @@ Result<SqlRows> describe_start_obstacle(LocalNode& node, const CommandCall& call
   const auto* member_flag = value_at<int64_t>(call.arguments, 1);
   const bool was_member = member_flag != nullptr && *member_flag == 1;
   const auto* name = value_at<std::string>(call.arguments, 2);
+  // Only an operator can end this, so statements keep their timeouts.
+  if (name != nullptr && !other_cluster_warning(facts.status).empty()) return SqlRows{};
+
   const Status data = name == nullptr ? Status::ok() : check_first_data(node, *name, was_member);
   const bool may_commit = node.formation().admit(FormationDriver::Kind::kCommit).cause.is_ok();
   if (was_member && data.is_ok() && may_commit) return SqlRows{};

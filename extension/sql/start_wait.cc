@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <csignal>
 #include <cstdlib>
 #include <list>
@@ -30,8 +31,8 @@ constexpr std::chrono::seconds kLeaderReportDelay{8};
 constexpr int kObstacleTimeoutMs = 5000;
 constexpr const char* kStartLockSetting = "run_start";
 
-// True once a signal has ended a wait. The busy handler would otherwise begin the next one.
-thread_local bool is_start_wait_cancelled = false;
+// True once a signal has ended a wait. The busy handler, or another thread, would otherwise begin the next one.
+constinit std::atomic<bool> is_start_wait_cancelled{false};
 // True once the start lock was found free, because it is never taken again.
 thread_local bool has_start_ended = false;
 
@@ -67,11 +68,11 @@ void delay_statement(const std::function<bool()>& waits) {
   if (is_start_wait_cancelled || !waits()) return;
 
   std::list<SignalWatch> signals;
-  for (const int number : {SIGINT, SIGTERM}) {
+  for (const int number : {SIGINT, SIGQUIT, SIGTERM}) {
     if (!SignalWatch::has_default_action(number)) signals.emplace_back(number);
   }
   poll_while([&] {
-    is_start_wait_cancelled = std::ranges::any_of(signals, &SignalWatch::has_arrived);
+    if (std::ranges::any_of(signals, &SignalWatch::has_arrived)) is_start_wait_cancelled = true;
     return !is_start_wait_cancelled && waits();
   });
 }

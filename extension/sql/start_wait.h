@@ -1,5 +1,5 @@
 // The waits of dqlite-run, and of its program, for the first start of a node with `join`. They have no time limit, and the node
-// says what is in the way (kStartObstacleCommand). Application threads.
+// names the obstacle (kStartObstacleCommand). Application threads.
 //
 // With --import, the start of the program waits. With --serve, only its statements do, so that a program that does not need its
 // database still starts. Until the node is first ready, the supervisor holds the *start lock*: a read lock on one byte of the
@@ -19,7 +19,7 @@ constexpr const char* kStartLockVariable = "DQLITE_RUN_START";
 // True if the stored identity of the node is that of a member.
 bool is_stored_member(const std::string& directory);
 
-// Starts the node, waits until it is ready, and prints what is in the way. Does nothing without `join` in the environment. A
+// Starts the node, waits until it is ready, and prints the obstacle. Does nothing without `join` in the environment. A
 // restarted member of a complete cluster does not wait. `served` is the database of --serve, or empty for a directory; it is
 // unset for --import.
 Status await_first_readiness(const std::string& directory, bool was_member,

@@ -23,8 +23,18 @@ def read(path):
     return execute(path, "SELECT x FROM t")
 
 
+def write(path):
+    return execute(path, "CREATE TABLE IF NOT EXISTS t(x)", "INSERT INTO t SELECT 'new' EXCEPT SELECT x FROM t", "SELECT x FROM t")
+
+
 def migrate(path):
-    return execute(path, "CREATE TABLE IF NOT EXISTS t(x)", "INSERT INTO t VALUES('new')", "SELECT x FROM t")
+    """Retries only in a complete cluster, where a busy machine may cause an election."""
+    while True:
+        try:
+            return write(path)
+        except sqlite3.OperationalError:
+            if execute(path, "SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") != [3]:
+                raise
 
 
 def state(path):
@@ -84,6 +94,11 @@ class FirstDataTest(ExistingDataTest):
         self.programs["n3"].kill()
         self.assertEqual(sqlite3.SQLITE_BUSY, program.fails(read, "n1/other.db")[0] & 0xff)
 
+    def test_write_keeps_its_timeout_if_join_leads_to_another_cluster(self):
+        self.cluster.node("n1").insist("CREATE TABLE t(x)")
+        subprocess.run([RUN, "--database", "n2/app.db", "--", "sqlite3", "n2/app.db", "CREATE TABLE t(x)"], cwd=self.directory, check=True)
+        self.assertEqual(sqlite3.SQLITE_BUSY, self.launch("n2", "--serve", runs=write).outcome()[0] & 0xff)
+
     def test_later_outage_keeps_the_timeouts(self):
         program = self.launch("n1", "--serve", runs=migrate)
         for name in NODES[1:]:
@@ -94,4 +109,4 @@ class FirstDataTest(ExistingDataTest):
 
         self.assertNotEqual(0, program.run(exit_status, "sqlite3", "n1/app.db", "DELETE FROM t"))
         program.exit()
-        self.assertNotEqual(0, self.launch("n1", "--serve", runs=migrate).outcome()[0])
+        self.assertNotEqual(0, self.launch("n1", "--serve", runs=write).outcome()[0])
