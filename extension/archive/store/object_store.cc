@@ -82,7 +82,7 @@ S3Store::Times request_times(std::chrono::milliseconds retry_time) {
   S3Store::Times times{.retry_time = retry_time};
   if (!vfs::kCtlTimeout) return times;
 
-  times.timeout = std::min(times.timeout, vfs::kCtlTimeout->duration);
+  if (vfs::kCtlTimeout->is_given) times.timeout = std::min(times.timeout, vfs::kCtlTimeout->duration);
   times.limit = vfs::kCtlTimeout->duration;
   times.always_limits = vfs::kCtlTimeout->is_given;
   return times;
