@@ -43,8 +43,6 @@ void LockArbiter::postpone_first_start() {
 
 // A holder's period begins when this leader first sees it, which is after the election and after the grant.
 void LockArbiter::observe(const Configuration& configuration, Deadline now) {
-  if (first_start_ && now >= first_start_->began_at.value_or(now) + kFirstStartTime) first_start_.reset();
-
   for (const HeldLock& held : configuration.locks) {
     Lock& lock = locks_[held.name];
     if (lock.holder == held) continue;
@@ -96,11 +94,14 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
                                 " names of --single in use"};
   }
 
-  if (first_start_ && !first_start_->began_at && request.is_ready) first_start_->began_at = now;
+  if (first_start_ && request.is_ready) {
+    const Deadline began = first_start_->began_at.try_emplace(request.name, now).first->second;
+    if (now >= began + kFirstStartTime) first_start_->ended.insert(request.name);
+  }
 
   Lock& lock = locks_[request.name];
   if (is_from_holder(request, lock.holder)) {
-    if (first_start_) first_start_->granted.insert(request.name);
+    if (first_start_) first_start_->ended.insert(request.name);
     // A node that stays unready after the grant must not keep the program from running elsewhere.
     if (has_started || request.is_ready) lock.tenure.renewed_at = now;
     lock.tenure.is_running |= has_started;
@@ -156,14 +157,16 @@ Status LockArbiter::switch_over(const codec::LockRequest& request, const Configu
 
 // Returns 0 if no member is preferred.
 NodeId LockArbiter::first_holder_for(const codec::LockRequest& claim) const {
-  if (!first_start_ || first_start_->granted.contains(claim.name)) return 0;
+  if (!first_start_ || first_start_->ended.contains(claim.name)) return 0;
   return claim.successor;
 }
 
 bool LockArbiter::awaits_first_holder(const Lock& lock, const codec::LockRequest& next, Deadline now) const {
   const NodeId first = first_holder_for(next);
   if (!first_start_ || first == 0 || first == next.member) return false;
-  if (now < first_start_->began_at.value_or(now) + kFirstClaimTime) return true;
+
+  const auto began = first_start_->began_at.find(next.name);
+  if (began == first_start_->began_at.end() || now < began->second + kFirstClaimTime) return true;
 
   return std::ranges::any_of(queue_of(lock),
                              [first](const Waiter* waiter) { return waiter->request.member == first; });

@@ -4,7 +4,7 @@
 // configuration shows a change, so a change that the core refuses is simply proposed again.
 //
 // In the *first start* of a cluster, each lock goes first to the member that has brought the data, because only that machine has
-// the program's other files. The claims name this member in `successor`. The first start begins with the first ready claim.
+// the program's other files. The claims name this member in `successor`. For each lock, the first start begins with its first ready claim.
 #pragma once
 
 #include <map>
@@ -27,9 +27,9 @@ class LockArbiter {
   static constexpr auto kWaiterTimeout = 5 * codec::kClaimInterval;
   // A new leader grants nothing for this long, because it has not heard all waiters yet.
   static constexpr auto kGatherTime = 2 * codec::kClaimInterval;
-  // How long the first start waits for a claim of that member, which may have no launcher for the lock.
+  // How long the first start waits for a claim of the member with the data, which may have no launcher for the lock.
   static constexpr std::chrono::seconds kFirstClaimTime{5};
-  // The length of the first start, and so the limit of the wait for such a launcher whose node is not ready.
+  // The length of the first start, and so the limit of the wait for that member's launcher while its node is not ready.
   static constexpr std::chrono::seconds kFirstStartTime{30};
 
   // `configuration` is that of the election.
@@ -67,8 +67,8 @@ class LockArbiter {
   };
 
   struct FirstStart {
-    std::optional<Deadline> began_at;
-    std::set<std::string> granted;  // the names of the locks that have had their first holder
+    std::map<std::string, Deadline> began_at;  // by the name of the lock
+    std::set<std::string> ended;  // the locks that have had a holder, or have waited for kFirstStartTime
   };
 
   void observe(const Configuration& configuration, Deadline now);

@@ -116,6 +116,15 @@ TEST(LockArbiter, member_with_the_data_does_not_block_a_lock_that_it_does_not_cl
   LONGS_EQUAL(2, settle_after(LockArbiter::kFirstClaimTime, {claim_of(2), other_lock}));
 }
 
+TEST(LockArbiter, earlier_use_of_another_lock_does_not_end_the_first_start) {
+  found();
+  Request migration = claim_of(3);
+  migration.name = "migrate";
+  accept(migration);
+  LONGS_EQUAL(0, settle_after(2 * LockArbiter::kFirstStartTime, {claim_of(2)}));
+  LONGS_EQUAL(1, settle_after({}, {claim_of(1, 0, 5)}));
+}
+
 TEST(LockArbiter, unready_member_with_the_data_is_awaited_for_a_limited_time) {
   found();
   LONGS_EQUAL(0, settle_after({}, {claim_of(2)}));
