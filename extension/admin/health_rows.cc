@@ -137,7 +137,7 @@ SqlRows own_view(LocalNode& node, const HealthFacts& facts) {
     if (each.is_warning && !each.is_about_other_member) add_problem(own, advice_text(each, health.context));
   }
   std::vector<Advice> advice = health.advice;
-  const bool awaits_join = facts.status.copy.is_copying || node.formation().get(&Formation::is_to_join);
+  const bool awaits_join = facts.status.copy.is_copying || node.formation().get(&Formation::is_join_pending);
   if (std::optional<Advice> unreplicated = awaits_join ? std::nullopt : node.file_survey().advice())
     advice.push_back(std::move(*unreplicated));
   own[kAdvice] = advice_json(advice, facts.directory);

@@ -113,7 +113,7 @@ Effect Formation::handle(const Request& request, Deadline now) {
   if (request.kind == Request::Kind::kCheckJoin && !knows_join_) begin_check(request.targets);
 
   Verdict verdict = admit(request);
-  if (request.is_late && verdict.kind == Verdict::Kind::kWait && phase() == Phase::kCheckingArchive) {
+  if (request.has_timed_out && verdict.kind == Verdict::Kind::kWait && phase() == Phase::kCheckingArchive) {
     archive_.answer.outcome = archive_unanswered(asked_location(), "timed out");
     archive_.silent_since = std::min(archive_.silent_since, now);
   }
@@ -255,7 +255,7 @@ void Formation::note(ArchiveAnswered& answered, Deadline now) {
 
 // --- committing ---
 
-// A list alone does not stop a cluster that was complete, or was founded by an order, because the mistake is on the other machine.
+// A list alone does not stop a cluster that was complete, or was founded by dqlite_found(), because the mistake is on the other machine.
 void Formation::begin_check(const std::vector<std::string>& join) {
   knows_join_ = true;
   checks_listed_ = machines_ != 0 || join.size() == 1;

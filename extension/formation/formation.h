@@ -1,7 +1,7 @@
 // Decides how a node becomes a member of a cluster, and what a request may do until then. It has no thread, clock or I/O:
 // formation_driver.h acts for it, and tests/sim/formation checks these rules.
 //
-//   1. A node that is to join shows no database, and founds a cluster by itself only by an order.
+//   1. A node that is to join shows no database, and founds a separate cluster only through dqlite_found().
 //   2. No empty cluster is founded or shown while the archive may have data.
 //   3. A founder commits nothing until as many members vote as its list calls for, because the loss of one disk would lose the
 //      transaction. That number is stored before the founding, so the rule holds over a restart.
@@ -44,12 +44,12 @@ class Formation {
   // Returns the term in which the databases may commit, or 0. Until then writers wait as they do during an election.
   [[nodiscard]] raft::Term commit_term() const { return commit_term_; }
   [[nodiscard]] bool leads() const { return term_ != 0; }
-  // Returns the size of the founder's list. It is 1 without a list, because a later start may have one, and 0 for good once
-  // enough members have voted, or after an order.
+  // Returns the size of the founder's list. It is 1 without a list, because a later start may have one, and 0 permanently once
+  // enough members have voted, or after dqlite_found().
   [[nodiscard]] size_t awaited_machines() const { return machines_; }
   // True if the files of a machine that joins must still be compared with the founder's.
   [[nodiscard]] bool is_forming() const { return machines_ != 0 || do_files_differ_; }
-  [[nodiscard]] bool is_to_join() const {
+  [[nodiscard]] bool is_join_pending() const {
     return phase() == Phase::kSavingTarget || phase() == Phase::kJoining;
   }
   // True if the file was opened before the cluster could commit, and is not adopted yet.
@@ -95,7 +95,7 @@ class Formation {
   [[nodiscard]] Verdict admit_first_state(const Request& request) const;
   [[nodiscard]] Verdict ask_archive(bool has_answer) const;
   [[nodiscard]] Verdict after_storing(size_t machines, Effect::Kind kind) const;
-  [[nodiscard]] std::string why_no_member() const;
+  [[nodiscard]] std::string membership_obstacle() const;
   [[nodiscard]] std::string archive_obstacle() const;
 
   // formation.cc
@@ -124,7 +124,7 @@ class Formation {
   const bool has_address_;
   Observed seen_;
   bool is_stopping_ = false;
-  Effect storing_;  // one write at a time
+  Effect storing_;  // the one running effect that stores
 
   // Joining.
   std::vector<std::string> list_;
@@ -145,7 +145,7 @@ class Formation {
   // Committing.
   size_t machines_;
   size_t stored_machines_ = 0;
-  bool is_released_ = false;  // true if an order has ended rules 3 and 4
+  bool is_released_ = false;  // true if dqlite_found() or a recovery has ended rules 3 and 4
   bool do_files_differ_ = false;
   bool knows_join_ = false;  // true if this process has used or checked `join=`
   bool checks_listed_ = false;

@@ -74,7 +74,7 @@ void FormationDriver::begin(raft::Node& node) {
     const MutexLock lock(mutex_);
     node_ = &node;
   }
-  catch_up();
+  run_background_effects();
 }
 
 void FormationDriver::cancel() {
@@ -132,7 +132,7 @@ void FormationDriver::leadership_lost() {
 void FormationDriver::tick() {
   if (raft::Node* node = known_node(); node != nullptr && !is_serving_)
     (void)node->status();  // refreshes the members
-  catch_up();
+  run_background_effects();
 }
 
 raft::Node* FormationDriver::known_node() {
@@ -141,7 +141,7 @@ raft::Node* FormationDriver::known_node() {
 }
 
 // Runs what no caller waits for, and tells the databases whether they may commit.
-void FormationDriver::catch_up() {
+void FormationDriver::run_background_effects() {
   {
     const MutexLock lock(mutex_);
     if (node_ == nullptr) return;
@@ -175,7 +175,7 @@ std::string FormationDriver::commit_obstacle() {
 Status FormationDriver::run(Request request, Deadline deadline, const Update& update) {
   request.began = Clock::now();
   const formation::Verdict verdict = repeat(request, deadline, update);
-  catch_up();
+  run_background_effects();
   if (verdict.kind != formation::Verdict::Kind::kProceed) return verdict.cause;
 
   if (!verdict.cause.is_ok()) vfs::report_warning_to_launcher(verdict.cause.message());
@@ -203,7 +203,7 @@ std::optional<Status> FormationDriver::perform_all(Request& request, Deadline& d
   using enum formation::Effect::Kind;
   for (;;) {
     const Deadline began = Clock::now();
-    request.is_late = began >= deadline;
+    request.has_timed_out = began >= deadline;
     const formation::Effect effect = step(request);
     if (effect.kind == kNone) return std::nullopt;
 
@@ -304,7 +304,7 @@ Status FormationDriver::block_on(raft::Node& node, const formation::Effect& effe
   }
 }
 
-// The previous thread has released the mutex for the last time, so the join is short.
+// The previous thread has released the mutex for the last time, so it ends at once.
 void FormationDriver::ask_archive(const formation::Effect& effect) {
   const auto attempt = [this](const formation::Effect& asked, const std::string& name) {
     const auto report = [this](std::string text) { note(formation::RestoreProgressed{std::move(text)}); };

@@ -88,7 +88,7 @@ class FormationDriver : public raft::FirstState {
   Status block_on(raft::Node& node, const formation::Effect& effect, const Request& request,
                   Deadline deadline) const;
   void ask_archive(const formation::Effect& effect) DQLITE_REQUIRES(mutex_);
-  void catch_up();
+  void run_background_effects();
 
   const Parts parts_;
   std::atomic<bool> is_serving_{false};

@@ -49,7 +49,7 @@ struct Request {
   bool has_offers = false;                           // true if kFound adopts existing files
   bool has_shared_names = false;                     // true if kForce may be a choice between files
   Deadline began{};                                  // earlier answers do not count
-  bool is_late = false;                              // true if the caller's timeout has expired
+  bool has_timed_out = false;                        // true if the caller's timeout has expired
 };
 
 // The caller that gets an effect runs it, and reports Ended. For kAskArchive it only starts the work.
@@ -82,7 +82,7 @@ struct Verdict {
   enum class Kind : uint8_t {
     kProceed,
     kWait,
-    kAwaitWork,  // like kWait, but for this node's own download or write, which an application's timeout does not limit
+    kAwaitWork,  // like kWait, but for this node's own download or disk, which an application's timeout does not limit
     kRefuse,
   };
 
@@ -91,7 +91,7 @@ struct Verdict {
   Effect effect{};  // what `step` would begin
 
   [[nodiscard]] bool delays(const Request& request) const {
-    return kind == Kind::kAwaitWork || (kind == Kind::kWait && !request.is_late);
+    return kind == Kind::kAwaitWork || (kind == Kind::kWait && !request.has_timed_out);
   }
 };
 

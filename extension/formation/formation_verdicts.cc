@@ -30,7 +30,8 @@ Verdict Formation::admit(const Request& request) const {
       return admit_commit();
     case Request::Kind::kMembership:
       if (is_member()) return {};
-      return {is_to_join() && !has_failed_join() ? kWait : kRefuse, {Code::kNoQuorum, why_no_member()}};
+      return {is_join_pending() && !has_failed_join() ? kWait : kRefuse,
+              {Code::kNoQuorum, membership_obstacle()}};
     case Request::Kind::kRestore:
       return admit_restore(request);
     case Request::Kind::kOpen:
@@ -38,7 +39,7 @@ Verdict Formation::admit(const Request& request) const {
     case Request::Kind::kOpenFile:
       return admit_file(request);
     case Request::Kind::kFound:
-      if (is_to_join()) return {kRefuse, {Code::kNoQuorum, why_no_member()}};
+      if (is_join_pending()) return {kRefuse, {Code::kNoQuorum, membership_obstacle()}};
       return admit_founding(request);
     case Request::Kind::kJoin:
       return admit_join(request);
@@ -60,7 +61,7 @@ Verdict Formation::admit(const Request& request) const {
 // If the store denies access, reads proceed, so that a write fails at once.
 Verdict Formation::admit_read() const {
   std::string joining = "this node is joining a cluster and has not received its data yet";
-  if (is_to_join()) return wait_for(joining + ": " + why_no_member());
+  if (is_join_pending()) return wait_for(joining + ": " + membership_obstacle());
   if (seen_.replays_history) {
     if (seen_.state >= raft::NodeState::kRemoved) joining += ": " + seen_.obstacle;
     return wait_for(joining);
@@ -85,7 +86,7 @@ Verdict Formation::admit_commit() const {
 }
 
 // Returns an empty text if the first write may found a cluster.
-std::string Formation::why_no_member() const {
+std::string Formation::membership_obstacle() const {
   if (phase() == Phase::kJoining) {
     if (checks_files_) return "this node is checking its existing databases";
     return seen_.obstacle.empty() ? "the nodes in join= have not answered yet" : seen_.obstacle;
@@ -96,7 +97,7 @@ std::string Formation::why_no_member() const {
 
   const std::string cause = join_failure_.is_ok() ? "" : ": " + join_failure_.message();
   return "an open with join= has failed" + cause +
-         "; repeat it or, to create a separate cluster, run dqlite-ctl found";
+         "; retry that open or, to create a separate cluster, run dqlite-ctl found";
 }
 
 bool Formation::has_failed_join() const {
@@ -130,7 +131,7 @@ Verdict Formation::admit_restore(const Request& request) const {
 }
 
 Verdict Formation::admit_open(const Request& request) const {
-  if (is_member() || is_to_join() || !uses_archive()) return {};
+  if (is_member() || is_join_pending() || !uses_archive()) return {};
   return archive_.wanted.at.empty() ? admit_empty_open(request) : admit_founding(request);
 }
 
@@ -139,7 +140,7 @@ Verdict Formation::admit_open(const Request& request) const {
 Verdict Formation::admit_empty_open(const Request& request) const {
   if (archive_.was_empty || adopts_beside_archive(request)) return {};
 
-  const bool is_silent = archive_.silent_since < (request.is_late ? Deadline::max() : request.began);
+  const bool is_silent = archive_.silent_since < (request.has_timed_out ? Deadline::max() : request.began);
   Verdict answer = ask_archive(archive_.answered_at >= request.began);
   if (is_silent) answer = {kRefuse, archive_.answer.outcome.status()};
   if (answer.kind != kRefuse) return answer;
@@ -154,8 +155,8 @@ Verdict Formation::admit_empty_open(const Request& request) const {
 // A node that cannot commit at all leaves the error to the adoption.
 Verdict Formation::admit_file(const Request& request) const {
   if (seen_.state >= raft::NodeState::kRemoved || seen_.is_spare) return {};
-  if (has_failed_join()) return {kRefuse, {Code::kRefused, why_no_member()}};
-  if (is_to_join()) return wait_for(why_no_member());
+  if (has_failed_join()) return {kRefuse, {Code::kRefused, membership_obstacle()}};
+  if (is_join_pending()) return wait_for(membership_obstacle());
   if (seen_.replays_history) return wait_for("waiting for the cluster's databases to arrive");
   if (Verdict commit = admit_commit(); commit.kind != kProceed) return commit;
   return request.reservation.is_ok() ? Verdict() : Verdict{kWait, request.reservation};
@@ -170,9 +171,9 @@ Verdict Formation::admit_founding(const Request& request) const {
   if (is_member()) return {};
   if (has_adopted_) return run_first({.kind = Effect::Kind::kFound, .machines = machines_, .resumes = true});
 
-  const bool is_order = request.kind == Request::Kind::kForce;
+  const bool is_forced = request.kind == Request::Kind::kForce;
   const bool is_open = request.kind == Request::Kind::kOpen;
-  if (!is_order) {
+  if (!is_forced) {
     // A claim may arrive during the download. The node is then to join that cluster, so an open succeeds.
     if (address_checked_at_ < std::max(request.began, archive_.answered_at))
       return run_first({.kind = Effect::Kind::kCheckAddress});
@@ -185,7 +186,7 @@ Verdict Formation::admit_founding(const Request& request) const {
     if (is_open && is_downloading()) answer.kind = kAwaitWork;
     if (answer.kind != kProceed || (is_open && restored_index() == 0)) return answer;
   }
-  return after_storing(is_order ? 0 : 1, Effect::Kind::kFound);
+  return after_storing(is_forced ? 0 : 1, Effect::Kind::kFound);
 }
 
 // The consensus answers for a member, and refuses a join that follows a founding.
@@ -199,8 +200,8 @@ Verdict Formation::admit_join(const Request& request) const {
 
 Verdict Formation::admit_force(const Request& request) const {
   if (is_member()) {
-    const bool awaits_order = admit_commit().kind != kProceed || machines_ > 1 || do_files_differ_;
-    if (awaits_order) return after_storing(0, Effect::Kind::kAllowCommits);
+    const bool awaits_force = admit_commit().kind != kProceed || machines_ > 1 || do_files_differ_;
+    if (awaits_force) return after_storing(0, Effect::Kind::kAllowCommits);
     return run_first({.kind = Effect::Kind::kForce});
   }
 
@@ -239,7 +240,7 @@ Verdict Formation::ask_archive(bool has_answer) const {
   return verdict;
 }
 
-// The caller of a write that has ended repeats its request before any other event, so two callers cannot alternate.
+// The caller whose effect has stored the number repeats its request before any other event, so two callers cannot alternate.
 Verdict Formation::after_storing(size_t machines, Effect::Kind kind) const {
   if (storing_.kind != Effect::Kind::kNone) return run_first({});
   return run_first(

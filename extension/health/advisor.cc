@@ -82,7 +82,7 @@ void advise_on_members(const HealthFacts& facts, AdviceList& all) {
   const raft::NodeStatus& status = facts.status;
   if (!takes_part(status) || status.node_state == raft::NodeState::kLeaderless || !status.departure.empty())
     return;
-  if (status.copy.is_copying) return;  // its list of members is from the past
+  if (status.copy.is_copying) return;  // its list of members is stale
 
   for (const MemberStatus& member : status.members) {
     if (member.is_self || (member.is_leader && is_silent(member))) continue;

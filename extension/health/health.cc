@@ -49,7 +49,7 @@ std::string normal_obstacle(const HealthFacts& facts) {
   const raft::NodeStatus& status = facts.status;
   if (status.node_state == NodeState::kNew) return status.replica.is_standby ? condition_of(status) : "";
   if (status.node_state == NodeState::kJoining)
-    return "this node is joining a cluster: " + facts.why_no_member;
+    return "this node is joining a cluster: " + facts.membership_obstacle;
   if (!takes_part(status)) return condition_of(status);
   if (status.node_state == NodeState::kLeaderless)
     return facts.is_caught_up && !lacks_leader(status) ? "" : condition_of(status);
@@ -154,7 +154,7 @@ Health assess_health(const HealthFacts& facts) {
   if (!serves_the_rest) add_faults(faults, facts.database_faults);
   const bool is_unfit = !faults.empty() || !facts.expired_certificate.empty();
   add_findings(faults, {transient_fault(facts.missing_voters)});
-  if (status.node_state == NodeState::kNew) add_faults(faults, {facts.why_no_member});
+  if (status.node_state == NodeState::kNew) add_faults(faults, {facts.membership_obstacle});
   add_faults(faults, facts.problems);
   if (takes_part(status)) {
     add_faults(faults, {serves_the_rest ? "" : status.corruption, status.log_full, status.copy.obstacle,

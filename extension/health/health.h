@@ -23,7 +23,7 @@ struct HealthFacts {
   // Says that this node's certificate has expired. Open connections continue, but no new one can be made.
   std::string expired_certificate;
   // The cause that opens and writes get, too. Empty on a member, and if the first write may found a cluster.
-  std::string why_no_member;
+  std::string membership_obstacle;
   // Says that this node leads a new cluster, and commits nothing until more members vote.
   std::string missing_voters;
   // Reasons why this node could commit no transaction as the leader, whichever member it came from. They are

@@ -80,7 +80,7 @@ void FirstFiles::offer_for(const vfs::OpenRequest& request) {
 
   const std::string& directory = databases_.paths().directory;
   const std::string& name = request.path.name;
-  const bool is_joining = request.parameters.join || formation_.get(&Formation::is_to_join);
+  const bool is_joining = request.parameters.join || formation_.get(&Formation::is_join_pending);
   mutex_.lock();
   const bool offers_all = std::exchange(must_offer_all_, false);
   mutex_.unlock();
@@ -194,7 +194,7 @@ Status FirstFiles::found(int timeout_ms) {
 }
 
 Status FirstFiles::found_for(const vfs::OpenRequest& request, int timeout_ms) {
-  if (has_cluster() || request.is_import || formation_.get(&Formation::is_to_join)) return Status::ok();
+  if (has_cluster() || request.is_import || formation_.get(&Formation::is_join_pending)) return Status::ok();
 
   // A name in a subdirectory must follow the entry that raises the feature level.
   const std::string& name = request.path.name;

@@ -82,7 +82,8 @@ class FileImport {
     node_.first_files().offer(files, order_.may_call_sqlite, order_.is_cancelled);
     if (is_cancelled()) return interrupted();
 
-    if (!node_.formation().get(&Formation::is_to_join)) return node_.first_files().found(order_.timeout_ms);
+    if (!node_.formation().get(&Formation::is_join_pending))
+      return node_.first_files().found(order_.timeout_ms);
 
     const Deadline end = order_.waits_for_cluster ? Deadline::max() : deadline();
     const auto check_cancel = [this](formation::Request&) {

@@ -319,7 +319,7 @@ void LocalNode::note_parameter_error(const std::string& error) {
 // A part of the node reports a condition with one line here: see HealthFacts for the lists.
 HealthFacts LocalNode::health_facts() {
   HealthFacts facts;
-  facts.why_no_member = formation_->admit(FormationDriver::Kind::kMembership).cause.message();
+  facts.membership_obstacle = formation_->admit(FormationDriver::Kind::kMembership).cause.message();
   facts.status = consensus_->status();
   facts.directory = directory();
   facts.is_caught_up =

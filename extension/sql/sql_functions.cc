@@ -310,7 +310,7 @@ Status start(sqlite3_context*, Arguments arguments) {
   if (action.empty() || server == nullptr) return Status::ok();
   LocalNode& node = server->node();
   if (action == "restore") return node.opener().mark_restore_provisional();
-  if (node.formation().get(&Formation::is_to_join)) return Status::ok();
+  if (node.formation().get(&Formation::is_join_pending)) return Status::ok();
   return node.formation().found(Clock::now() + std::chrono::milliseconds(opened.timeout_ms));
 }
 

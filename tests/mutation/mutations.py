@@ -649,7 +649,7 @@ def formation_mutation(name, file, *texts):
 formation_mutation("a new cluster commits before its voters have joined", FORMATION, "phase() == Phase::kServing ? term_ : 0", "term_")
 formation_mutation("an order overtakes the saving of the join target", VERDICTS, "  if (joins_ > 0) return run_first({});\n", "")
 formation_mutation("an empty database is shown before the join target is saved", VERDICTS,
-                   "if (is_to_join()) return wait_for(joining", "if (phase() == Phase::kJoining) return wait_for(joining")
+                   "if (is_join_pending()) return wait_for(joining", "if (phase() == Phase::kJoining) return wait_for(joining")
 formation_mutation("a request overtakes the join of the first open", START_PLAN, "plan_.join_target = list;", "plan_.join_target.reset();")
 formation_mutation("any failed open with join= lets the node found a cluster", FORMATION,
                    "if (code == Code::kUnknown) must_join_ = true;", "must_join_ = false;")
@@ -658,9 +658,9 @@ formation_mutation("a second process founds a cluster after a failed start", STA
 formation_mutation("a second process founds a cluster after a refused join", START_PLAN,
                    "(facts_.must_join || !facts_.join_target.empty())", "!facts_.join_target.empty()")
 formation_mutation("a write founds a cluster after a failed join", VERDICTS,
-                   "if (is_to_join()) return {kRefuse", "if (is_to_join() && !has_failed_join()) return {kRefuse")
+                   "if (is_join_pending()) return {kRefuse", "if (is_join_pending() && !has_failed_join()) return {kRefuse")
 formation_mutation("the founder of a list does not ask the archive", VERDICTS,
-                   "ask_archive(request.began < archive_.valid_until)", "ask_archive(!request.is_late)")
+                   "ask_archive(request.began < archive_.valid_until)", "ask_archive(!request.has_timed_out)")
 mutation("an empty cluster is founded beside an archive with data", "extension/start/start_plan.cc",
          "return *has_data ? plan_beside_data()", "return *has_data && !plan_.restore.at.empty() ? plan_beside_data()",
          process_test="test_no_way_of_founding_creates_an_empty_cluster")

@@ -110,7 +110,7 @@ TEST(Formation, only_the_first_open_waits_for_a_silent_archive) {
   start_new("/store");
   CHECK(prepare({.kind = Kind::kOpen}) == Effect::Kind::kAskArchive);
   CHECK(node->admit({.kind = Kind::kOpen, .began = now}).kind == Verdict::Kind::kWait);
-  step(Request{.kind = Kind::kOpen, .is_late = true});
+  step(Request{.kind = Kind::kOpen, .has_timed_out = true});
 
   CHECK(node->admit({.kind = Kind::kOpen, .began = now + std::chrono::seconds(1)}).kind ==
         Verdict::Kind::kProceed);

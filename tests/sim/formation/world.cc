@@ -236,7 +236,7 @@ void World::request(Machine& machine, Request request, const Done& done) {
 
 void World::repeat(Machine& machine, Request request, const Done& done) {
   observe(machine);
-  request.is_late = now() >= request.began + std::chrono::milliseconds(kTimeoutMs);
+  request.has_timed_out = now() >= request.began + std::chrono::milliseconds(kTimeoutMs);
   if (const Effect effect = step(machine, request); effect.kind != Effect::Kind::kNone) {
     return perform(machine, effect, request, [this, &machine, effect, request, done](const Status& result) {
       effect.ends_request(result) ? done(result) : repeat(machine, request, done);
