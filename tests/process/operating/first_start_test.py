@@ -1,14 +1,12 @@
 """The manual's command for a first start, with gunicorn and the example, which reads its database when it starts."""
 
 import itertools
-import re
 import signal
-import subprocess
 import unittest
 
 from manual import blocks
-from network_machines import PATH, NetworkMachinesTest
 from processes import IS_LONG, wait_until
+from slow_copies import SlowCopyTest
 
 RECIPE, = blocks("migrate.md", "From one server to three")
 # The example's busy timeout is Python's five seconds. A worker must outlive that, or it would never get "database is locked".
@@ -22,7 +20,7 @@ class RecipeTest(unittest.TestCase):
         self.assertEqual([RECIPE], blocks("../README.md", "Your application on three machines"))
 
 
-class FirstStartTest(NetworkMachinesTest):
+class FirstStartTest(SlowCopyTest):
     def setUp(self):
         super().setUp()
         self.server, self.second, self.third = self.machines = [self.machine(number) for number in (1, 2, 3)]
@@ -53,25 +51,14 @@ class FirstStartTest(NetworkMachinesTest):
         for machine in self.machines:
             machine.wait_for("curl -f -m 10 http://127.0.0.1:8000/", "1 old\n")
 
-    def slow_down(self, machine):
-        """Makes a copy to the machine take minutes."""
-        self.shape(machine, "add", "tbf", "rate", "1mbit", "burst", "16kb", "latency", "100ms")
-
-    def shape(self, machine, action, *words):
-        port = f"port{self.machines.index(machine) + 1}"
-        subprocess.run(["nsenter", "-t", str(self.switch.pid), "--net", "tc", "qdisc", action, "dev", port, "root", *words], env={"PATH": PATH}, check=True)
-
     def outlast_timeouts(self, machine):
         self.expect_output(machine, "WORKER TIMEOUT")
         self.expect_output(machine, "the program's queries wait")
 
     def expect_progress_without_advice(self):
         for machine, command in itertools.product(self.machines, REPORTS):
-            def report_with_progress():
-                report = machine.attempt(command.format(machine.address) + " 2>&1").stdout
-                return re.search(r"copying, \d+ of \d+ MB", report) and report
-            report = wait_until(report_with_progress, f"progress in {command} on {machine.address}")
-            self.assertNotRegex(report, r"refused|another node|dqlite-ctl \w")
+            self.expect(lambda each: each.attempt(command.format(each.address) + " 2>&1").stdout, machine, r"copying, \d+ of \d+ MB",
+                        without=r"refused|another node|dqlite-ctl \w")
 
     def test_each_order(self):
         """The empty machines differ only in their address, and the next test starts the server first."""

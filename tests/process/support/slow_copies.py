@@ -28,7 +28,7 @@ class SlowCopyTest(NetworkMachinesTest):
             self.skipTest(f"cannot limit the rate of a link: {done.stderr}")
 
     def slow_down(self, machine):
-        self.shape(machine, "add", "tbf", "rate", "3mbit", "burst", "2mb", "limit", "100kb")
+        self.shape(machine, "add", "tbf", "rate", "1mbit", "burst", "2mb", "limit", "100kb")
 
     def launch(self, machine, join=""):
         machine.start(f"build/dqlite-run --database /srv/app.db --listen {machine.address} {join and '--join ' + join}")

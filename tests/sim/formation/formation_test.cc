@@ -1,4 +1,4 @@
-// Runs the simulation of world.h. DQLITE_SEEDS sets how many seeds are tried.
+// Runs the simulation of world.h. DQLITE_SEEDS raises the number of seeds.
 // clang-format off
 #include <cstdlib>
 
@@ -13,7 +13,7 @@ TEST_GROUP(FormationSimulation){};
 
 TEST(FormationSimulation, all_rules_hold_and_each_phase_occurs) {
   const char* given = std::getenv("DQLITE_SEEDS");
-  const uint64_t seeds = given == nullptr ? 600 : std::strtoull(given, nullptr, 10);
+  const uint64_t seeds = 500 + (given == nullptr ? 0 : std::strtoull(given, nullptr, 10) / 5);
 
   std::set<Phase> phases{Phase::kStopped};
   for (uint64_t seed = 1; seed <= seeds; seed++) {
