@@ -37,7 +37,9 @@ Clock::duration pause_after(const Status& failure, Clock::duration duration) {
   return std::clamp<Clock::duration>(20 * duration, std::chrono::seconds(1), std::chrono::seconds(30));
 }
 
-Status PageTransfer::run(const std::vector<Source>& sources) {
+Status PageTransfer::run(uint64_t member, const std::vector<Source>& sources) {
+  member_ = member;
+  missing_bytes_.reset();
   const bool is_older = std::ranges::any_of(sources, &Source::is_of_older_member);
   window_requests_ = is_older ? kOlderMemberWindowRequests : kWindowRequests;
 
@@ -70,19 +72,21 @@ Status PageTransfer::fetch_and_measure(const std::vector<Source>& sources, uint6
   if (!fetched.is_ok() && fetched.code() != Code::kFull) return fetched;
 
   const SpaceEstimate after = estimate_space(fetched.is_ok() ? install_bytes_ : needed_bytes);
+  const uint64_t staged_bytes = needed_bytes - install_bytes_;
+  if (staged_bytes > install_bytes_ / 4) {
+    const uint64_t taken_bytes = before.free_bytes - std::min(before.free_bytes, after.free_bytes);
+    compression_ratio_ = static_cast<double>(taken_bytes) / static_cast<double>(staged_bytes);
+  }
   if (!after.is_short()) return fetched;
 
   if (fetched.is_ok()) {
-    // If an earlier attempt has staged most pages, this one has no ratio for them. The next one measures all of them.
-    const uint64_t staged_bytes = needed_bytes - install_bytes_;
-    if (staged_bytes <= install_bytes_ / 4) {
+    // An interrupted transfer has staged most pages. The next one measures all of them.
+    if (!compression_ratio_) {
       for (const Source& source : sources) databases_.staging().remove(source.copy->target().database);
       return shortage(after);
     }
-
-    const uint64_t taken_bytes = before.free_bytes - std::min(before.free_bytes, after.free_bytes);
-    const double ratio = static_cast<double>(taken_bytes) / static_cast<double>(staged_bytes);
-    if (ratio * static_cast<double>(install_bytes_) < static_cast<double>(after.free_bytes)) return fetched;
+    if (*compression_ratio_ * static_cast<double>(install_bytes_) < static_cast<double>(after.free_bytes))
+      return fetched;
   }
   databases_.staging().space_check().note_failure(after);
   return shortage(after);
@@ -156,6 +160,7 @@ Status PageTransfer::compare_pages(const Source& source, const std::vector<uint3
 uint64_t PageTransfer::plan_space(const std::vector<Source>& sources) {
   uint64_t staged_bytes = 0;
   missing_bytes_ = 0;
+  install_bytes_ = 0;
   for (const Source& source : sources) {
     *missing_bytes_ += uint64_t{source.copy->missing_pages()} * source.copy->target().page_size;
     staged_bytes += source.copy->missing_disk_bytes();

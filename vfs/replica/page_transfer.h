@@ -37,12 +37,12 @@ class PageTransfer {
   // unset until the hashes have been compared.
   using Observer = std::function<bool(std::optional<uint64_t> missing_bytes)>;
 
-  PageTransfer(DatabaseSet& databases, uint64_t member, Observer observer)
-      : databases_(databases), member_(member), observer_(std::move(observer)) {}
+  PageTransfer(DatabaseSet& databases, Observer observer)
+      : databases_(databases), observer_(std::move(observer)) {}
 
   // Completes the copies. After a failure they must be opened again. kFull: the disk lacks the space for the pages
-  // and their installation.
-  Status run(const std::vector<Source>& sources);
+  // and their installation. After a success it may be called again, when the same copies have newer targets.
+  Status run(uint64_t member, const std::vector<Source>& sources);
 
  private:
   using Handler = std::function<Status(ByteView answer)>;
@@ -72,12 +72,13 @@ class PageTransfer {
   Status finish_all();
 
   DatabaseSet& databases_;
-  const uint64_t member_;
   const Observer observer_;
+  uint64_t member_ = 0;
   std::deque<Request> window_;
   size_t window_requests_ = 0;
   std::optional<uint64_t> missing_bytes_;
   uint64_t install_bytes_ = 0;
+  std::optional<double> compression_ratio_;  // the disk space that a staged byte takes
 };
 
 // Waits for an answer, as long as `is_cancelled` allows.

@@ -97,8 +97,7 @@ Status Resync::fetch(const Offer& offer) {
   const CheckpointRecord& state = offer.exported.state;
   DQLITE_TRY(copy_->retarget(state));
   for (uint32_t i = 0; offer.hashes && i < state.page_count; i++) copy_->expect(i + 1, (*offer.hashes)[i]);
-  return PageTransfer(databases_, offer.member, observer_)
-      .run({{&*copy_, offer.exported.export_id, offer.hashes.has_value()}});
+  return transfer_.run(offer.member, {{&*copy_, offer.exported.export_id, offer.hashes.has_value()}});
 }
 
 Status Resync::install() {

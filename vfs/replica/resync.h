@@ -53,6 +53,7 @@ class Resync {
   const PageTransfer::Observer observer_;
   const Cancel is_cancelled_{[this] { return observer_(std::nullopt); }};
   std::optional<StagedCopy> copy_;
+  PageTransfer transfer_{databases_, observer_};
 };
 
 }  // namespace dqlite::vfs

@@ -99,11 +99,11 @@ Status SnapshotFetcher::fetch(SnapshotFetch& work, const Cancel& is_cancelled) {
     sources.push_back({&added, work.header.first_export + i});
   }
 
-  PageTransfer transfer(databases_, work.member, [&](std::optional<uint64_t> missing_bytes) {
+  PageTransfer transfer(databases_, [&](std::optional<uint64_t> missing_bytes) {
     if (missing_bytes) work.held_bytes = work.total_bytes - *missing_bytes;
     return is_cancelled();
   });
-  DQLITE_TRY(transfer.run(sources));
+  DQLITE_TRY(transfer.run(work.member, sources));
 
   work.held_bytes = work.total_bytes;
   return Status::ok();

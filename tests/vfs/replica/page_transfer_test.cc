@@ -332,6 +332,29 @@ TEST(PageTransfer, pages_that_compress_are_installed_after_a_late_interruption) 
   transfer();
 }
 
+TEST(PageTransfer, pages_that_compress_are_installed_by_a_repair_that_needs_a_second_state) {
+  transfer();
+  receiver->databases().repairer().stop();
+  receiver->database().quarantine("it differs");
+  Sql(sender).run("UPDATE t SET x = randomblob(900)");
+  receiver->database().skip_entry(sender.database().committed().mark.index);
+  forget_counts();
+  files.compression = 10;
+  files.free = kBytes / 2;
+
+  bool has_changed = false;
+  receiver->cluster().at_answer([&](const Question& question, Result<Bytes>&) {
+    if (!std::holds_alternative<ExportedPages>(question) || std::exchange(has_changed, true)) return;
+    add_page_rows(sender, "app.db", 1);
+    receiver->database().skip_entry(sender.database().committed().mark.index);
+  });
+
+  const auto never_cancels = [](std::optional<uint64_t>) { return false; };
+  check_succeeded(
+      Resync(receiver->databases(), receiver->database(), {.was_served = false}, never_cancels).run());
+  check_same_databases(sender, *receiver);
+}
+
 TEST(PageTransfer, a_wrong_answer_of_any_kind_changes_nothing) {
   for (const Question& spoiled : std::initializer_list<Question>{PageHashes{}, ExportedPages{}}) {
     for (const bool is_cut : {false, true}) {
