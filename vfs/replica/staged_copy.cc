@@ -7,6 +7,7 @@
 #include "codec/checksum.h"
 #include "codec/page.h"
 #include "vfs/file/file_lock.h"
+#include "vfs/os/database_path.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/replica/snapshot_header.h"
 
@@ -45,7 +46,8 @@ Result<StagedCopy> StagedCopy::open(DatabaseSet& databases, const CheckpointReco
   copy.replaces_file_ =
       copy.local_page_count_ == 0 && (named == nullptr || !named->versions().file().is_open_elsewhere());
 
-  if (copy.local_page_count_ == 0 && !copy.is_lost_)
+  const bool replaces_dropped = database == nullptr && named != nullptr && named->id() != 0;
+  if (copy.local_page_count_ == 0 && !copy.is_lost_ && !replaces_dropped)
     copy.find_plain_copy(databases.paths().directory + "/" + target.name, is_cancelled);
   if (!copy.is_identical_) DQLITE_TRY(copy.find_staged_pages(is_cancelled));
   return copy;
@@ -295,11 +297,20 @@ Status StagedCopy::install(Database& database, Deadline deadline) {
 
 // The creation of the database has made the plain file its candidate. That is compared again, because it was not locked.
 Status StagedCopy::install_identical(Database& database, Deadline deadline) {
-  if (strays_->release_candidate(target_.name, target_).is_ok()) {
+  const Deadline began = Clock::now();
+  const Status released = strays_->release_candidate(target_.name, target_);
+  deadline += Clock::now() - began;  // it limits only the wait for locks
+  if (released.is_ok()) {
     Status taken =
         database.take(target_, candidate_path(database.versions().file().path()), hashes_, deadline);
     if (taken.code() != Code::kUnsupported) return taken;
   }
+
+  // The transfer has planned no space for a copy.
+  const std::string directory = split_path(path_).directory;
+  const SpaceEstimate space(pages_bytes(target_) + install_bytes(), files_->free_bytes(directory));
+  if (space.is_short() && !files_->may_compress(directory))
+    return space.shortage(directory, "copying the plain file " + target_.name);
 
   PageChanges changes{.source = [this](uint32_t number, std::span<uint8_t> out) {
     if (plain_ && plain_->read(number, out)) return Status::ok();

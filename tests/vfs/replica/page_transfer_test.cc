@@ -521,6 +521,18 @@ TEST(PageTransfer, an_identical_plain_file_that_is_opened_during_the_fetch_is_co
   CHECK(inode != files.path_info(path)->inode);
 }
 
+TEST(PageTransfer, an_identical_plain_file_is_not_copied_without_the_space) {
+  const std::string path = copy_plain_file();
+  files.free = kBytes / 2;
+  check_succeeded(
+      fetch_snapshot(*receiver, sender, [&] { std::filesystem::create_hard_link(path, path + ".bak"); }));
+  CHECK(files.written < kBytes / 50);
+
+  files.free = UINT64_MAX;
+  wait_until_available(*receiver);
+  check_same_databases(sender, *receiver);
+}
+
 TEST(PageTransfer, a_plain_file_that_changes_during_the_fetch_is_kept) {
   const std::string path = copy_plain_file();
   std::string content;
