@@ -225,8 +225,10 @@ Status ExistingData::admit_files(const Introduction& other) {
     return compared;
   }
 
-  const raft::MachineData holder{other.instance, other.address, raft::DataSummary::of(other.files)};
-  reservations_.amend(holder, last_drop());
+  // The thread would release a replicated name, so that each request would add it again and begin another round.
+  std::vector<raft::SummarizedFile> files = other.files;
+  std::erase_if(files, [this](const auto& file) { return reserved_files_.is_replicated(file.name); });
+  reservations_.amend({other.instance, other.address, raft::DataSummary::of(std::move(files))}, last_drop());
   const uint64_t round = reservations_.round();
   wake();
 
