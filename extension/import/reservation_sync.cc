@@ -34,7 +34,7 @@ Status ReservationSync::load() {
   if (copies.empty()) return Status::ok();
 
   const MutexLock saving(saving_);
-  DQLITE_TRY(reservations_.merge(copies.front().body));
+  DQLITE_TRY(reservations_.replace(std::make_shared<const Bytes>(copies.front().body)));
   has_file_ = true;
   if (!reservations_.is_empty()) saved_version_ = reservations_.version();
   return Status::ok();

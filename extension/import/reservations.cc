@@ -290,6 +290,8 @@ void Reservations::merge_holder(Holder other) {
 
   Holder* known = find(other.instance);
   if (known == nullptr) {
+    // A member gets the founder's lists when it joins, so it has released this one, perhaps before a restart.
+    if (!other.has_joined && !other.stamp.is_amended) return;
     holders_.push_back(std::move(other));
   } else if (other.stamp.edition <= known->stamp.edition) {
     known->has_joined |= other.has_joined;

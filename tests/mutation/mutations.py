@@ -689,7 +689,8 @@ mutation("a cluster is founded although an opened file differs", FOUNDING, "comp
 mutation("different files are adopted at their first use", "extension/import/reserved_files.cc", "if (comparison.conflict.empty()) return true;",
          "if (!machines.empty()) return true;", process_test="test_size_does_not_decide_between_unselected_files")
 mutation("reserved names are forgotten with the process", "extension/import/reservation_sync.cc",
-         "  DQLITE_TRY(reservations_.merge(copies.front().body));\n", "", process_test="test_a_reservation_survives_a_restart_of_all_members")
+         "  DQLITE_TRY(reservations_.replace(std::make_shared<const Bytes>(copies.front().body)));\n", "",
+         process_test="test_a_reservation_survives_a_restart_of_all_members")
 RESERVATIONS = "extension/import/reservations.cc"
 mutation("a returning leader creates a database before it has learned the reservations", RESERVATIONS,
          "heard > voters / 2", "heard > 0", sim_group="ReservationSimulation")

@@ -189,7 +189,7 @@ class ReservationWorld {
     if (host.is_running() || host.removed_at != UINT64_MAX) return;
     host.boots++;
     host.lists = std::make_unique<Reservations>();
-    if (host.stored != nullptr) merge(host, *host.stored);
+    require(host.lists->replace(host.stored).is_ok(), "a stored list is malformed");
     host.lists->follow_members(status_of(host));
     if (one_in(2)) return;  // its files are selected by name
 

@@ -76,10 +76,14 @@ TEST(Reservations, a_removed_holder_stays_removed_but_a_lagging_member_removes_n
 
 TEST(Reservations, a_machine_that_was_given_up_counts_again_when_it_announces) {
   other.replace({{1, "1", file("a")}});
-  tell(other, holder);
+  CHECK(holder.replace(other.encode()).is_ok());
   CHECK(other.release_missing_machines());
   tell(holder, other);
   CHECK(other.is_empty());
+
+  Reservations restarted;
+  tell(holder, restarted);
+  CHECK(restarted.is_empty());
 
   announce("a");
   CHECK_FALSE(other.is_empty());
