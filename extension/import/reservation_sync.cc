@@ -71,7 +71,7 @@ void ReservationSync::spread(raft::Node& node, bool only_voters) {
   std::vector<std::unique_ptr<raft::PendingAnswer>> answers(peers.size());
   for (size_t i = 0; i < peers.size(); i++) answers[i] = node.inquire(peers[i].member.id, question, kSilence);
 
-  const Deadline deadline = Clock::now() + kReservationExchangeTimeout;
+  const Deadline deadline = Clock::now() + (only_voters ? kSilence : kReservationExchangeTimeout);
   for (size_t i = 0; i < peers.size(); i++) {
     const std::optional<Result<Bytes>> reply = answers[i]->wait(deadline);
     if (!is_members_reply(reply)) continue;

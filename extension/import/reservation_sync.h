@@ -21,7 +21,7 @@ class ReservationSync {
   // Does nothing if nothing has changed.
   Status save();
 
-  // Gives the lists to the responding members that lack them, and merges theirs.
+  // Gives the lists to the responding members that lack them, and merges theirs. With `only_voters`, waits at most kSilence.
   void spread(raft::Node& node, bool only_voters);
   // Merges the lists of a majority of the voters.
   Status learn(raft::Node& node, Deadline deadline);

@@ -256,9 +256,12 @@ bool Reservations::release_missing_machines() {
 
 uint64_t Reservations::digest() {
   const MutexLock lock(mutex_);
-  uint64_t sum = 0;
-  for (const Holder& holder : holders_) sum += codec::checksum(write_fields(holder, holder.stamp.edition));
-  return sum;
+  if (std::exchange(digest_version_, version_) == version_) return digest_;
+
+  digest_ = 0;
+  for (const Holder& holder : holders_)
+    digest_ += codec::checksum(write_fields(holder, holder.stamp.edition));
+  return digest_;
 }
 
 Bytes Reservations::offer(std::optional<uint64_t> known_digest) {
@@ -294,7 +297,7 @@ void Reservations::merge_holder(Holder other) {
     if (!other.has_joined && !other.stamp.is_amended) return;
     holders_.push_back(std::move(other));
   } else if (other.stamp.edition <= known->stamp.edition) {
-    known->has_joined |= other.has_joined;
+    if (other.has_joined && !std::exchange(known->has_joined, true)) version_++;
     known->stamp.member_at = std::max(known->stamp.member_at, other.stamp.member_at);
     if (other.stamp.edition == known->stamp.edition && known->reconcile(std::move(other))) version_++;
     return;

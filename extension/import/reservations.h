@@ -122,6 +122,8 @@ class Reservations {
   uint64_t self_ DQLITE_GUARDED_BY(mutex_) = 0;
   bool has_announced_ DQLITE_GUARDED_BY(mutex_) = false;
   uint64_t version_ DQLITE_GUARDED_BY(mutex_) = 0;
+  uint64_t digest_ DQLITE_GUARDED_BY(mutex_) = 0;  // of the lists at `digest_version_`
+  uint64_t digest_version_ DQLITE_GUARDED_BY(mutex_) = 0;
   uint64_t round_ DQLITE_GUARDED_BY(mutex_) = 0;
   // By instance: the last edition of a removed holder; the boot counter of a member and the round at its last exchange.
   std::map<uint64_t, uint64_t> removed_ DQLITE_GUARDED_BY(mutex_);

@@ -31,13 +31,19 @@ Status not_replicated_yet(const std::string& name, const Reservations::Machine& 
                            (cause.is_ok() ? "retry when that machine has adopted it" : cause.message())};
 }
 
+const raft::MemberStatus* member_of_holder(const raft::NodeStatus& status,
+                                           const Reservations::Machine& holder) {
+  const auto member = std::ranges::find(status.members, holder.instance,
+                                        [](const auto& each) { return each.member.instance; });
+  return member == status.members.end() ? nullptr : &*member;
+}
+
 template <typename Answer>
 Result<Answer> inquire_of_holder(raft::Node& node, const Reservations::Machine& holder, Bytes question,
                                  Deadline deadline) {
   const raft::NodeStatus status = node.recent_status();
-  const auto member = std::ranges::find(status.members, holder.instance,
-                                        [](const auto& each) { return each.member.instance; });
-  if (member == status.members.end()) {
+  const raft::MemberStatus* member = member_of_holder(status, holder);
+  if (member == nullptr) {
     return Status(
         Code::kNoQuorum,
         "start that machine or, to continue without its files, run dqlite-ctl found on each member");
@@ -102,9 +108,8 @@ Status ReservedFiles::check(const std::string& name) {
 
 Status ReservedFiles::check_arriving(const std::string& name, const raft::NodeStatus& status) {
   for (const Reservations::Machine& holder : reservations_.holders_of(name)) {
-    const auto member = std::ranges::find(status.members, holder.instance,
-                                          [](const auto& each) { return each.member.instance; });
-    if (member == status.members.end() || is_silent(*member)) return Status::ok();
+    const raft::MemberStatus* member = member_of_holder(status, holder);
+    if (member == nullptr || is_silent(*member)) return Status::ok();
   }
 
   Status reserved = check(name);
@@ -233,8 +238,11 @@ Result<Bytes> ReservedFiles::answer(ByteView question) {
 // Ends the reservation if the holder has no file, or has been removed.
 Result<ReservedFiles::Progress> ReservedFiles::ask(raft::Node& node, const Reservations::Machine& holder,
                                                    const std::string& name, Deadline deadline) {
-  const bool is_self = holder.instance == node.recent_status().identity.instance;
-  if (!is_self && !node.replays_history()) reservations_.follow_members(node.status());
+  // The caller may have a write lock, so only the absence of a holder is confirmed with the loop.
+  const raft::NodeStatus status = node.recent_status();
+  const bool is_self = holder.instance == status.identity.instance;
+  if (member_of_holder(status, holder) == nullptr && !node.replays_history())
+    reservations_.follow_members(node.status());
   if (std::ranges::count(reservations_.holders_of(name), holder.instance, &Reservations::Machine::instance) ==
       0)
     return Progress::kNoFile;
