@@ -5,7 +5,7 @@
 #include "codec/command.h"
 #include "extension/health/health.h"
 #include "extension/health/node_condition.h"
-#include "extension/import/pending_import.h"
+#include "extension/import/file_survey.h"
 #include "extension/node/file_import.h"
 
 namespace dqlite::extension {

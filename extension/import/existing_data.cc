@@ -44,14 +44,11 @@ ExistingData::ExistingData(vfs::DatabaseSet& databases, FormationDriver& formati
 void ExistingData::begin(const Parts& parts, bool awaits_open) {
   reserved_files_.begin(*parts.adopter, parts.timeout_ms, parts.may_call_sqlite);
   if (parts.node->recent_status().members.size() > 1) {
-    set(&Flags::are_reservations_complete, true);
+    set(&Shared::are_reservations_complete, true);
     expect_announcement();
   }
-  {
-    const MutexLock lock(mutex_);
-    parts_ = parts;
-    if (!awaits_open) guess_.emplace();
-  }
+  set(&Shared::parts, parts);
+  if (!awaits_open) set(&Shared::guess, Bytes());
   if (!reservations_.is_empty()) wake();
 }
 
@@ -61,12 +58,12 @@ void ExistingData::note_open(const vfs::OpenRequest& request, bool may_begin) {
 
   Bytes guess = describe_guess(request);
   const MutexLock lock(mutex_);
-  if (!guess_ && may_begin) guess_ = std::move(guess);
+  if (!shared_.guess && may_begin) shared_.guess = std::move(guess);
 }
 
 void ExistingData::note_members_open(const vfs::OpenRequest& request) {
   const std::string& name = request.path.name;
-  const Parts parts = known_parts();
+  const Parts parts = shared().parts;
   if (name == vfs::kNodeOnly || parts.node == nullptr || reserved_files_.is_replicated(name)) return;
 
   // Without a majority the open goes on, like any stale read. The leader asks again before it creates the database.
@@ -84,7 +81,7 @@ void ExistingData::note_members_open(const vfs::OpenRequest& request) {
 
 // Returns false if the name needs no further reservation.
 bool ExistingData::announce_name(const std::string& name) {
-  const raft::NodeStatus status = known_parts().node->recent_status();
+  const raft::NodeStatus status = shared().parts.node->recent_status();
   if (reservations_.own_reservation(name) || reservations_.is_partial(status.identity.instance)) return false;
 
   reservations_.announce(status, raft::DataSummary::of({{name}}), last_drop());
@@ -94,13 +91,13 @@ bool ExistingData::announce_name(const std::string& name) {
 
 // A distant replica would delay each file of an import, so the thread informs it later.
 void ExistingData::reserve_for_adoption(const std::string& name) {
-  raft::Node* node = known_parts().node;
+  raft::Node* node = shared().parts.node;
   if (node == nullptr || node->recent_status().members.size() < 2) return;
   if (announce_name(name)) sync_.spread(*node, /*only_voters=*/true);
 }
 
 bool ExistingData::release_missing_machines() {
-  const raft::NodeStatus status = known_parts().node->status();
+  const raft::NodeStatus status = shared().parts.node->status();
   if (own_member(status) == nullptr) return false;
 
   reservations_.follow_members(status);
@@ -110,10 +107,10 @@ bool ExistingData::release_missing_machines() {
 // --- the consensus ---
 
 raft::SharedSummary ExistingData::summary() {
-  if (!known_guess()) return nullptr;
+  if (!shared().guess) return nullptr;
 
   raft::SharedSummary known = survey_.summary();
-  set(&Flags::is_summary_wanted, true);
+  set(&Shared::is_summary_wanted, true);
   if (known == nullptr) wake();
   return is_search_incomplete() ? nullptr : known;
 }
@@ -134,13 +131,8 @@ void ExistingData::report_unreadable_directory() {
   vfs::report_warning_to_launcher(failure + effect);
 }
 
-std::optional<Bytes> ExistingData::known_guess() {
-  const MutexLock lock(mutex_);
-  return guess_;
-}
-
 void ExistingData::note_comparison(const raft::DataComparison& comparison) {
-  set(&Flags::has_shared_names, !comparison.shared_names.empty());
+  set(&Shared::has_shared_names, !comparison.shared_names.empty());
   survey_.request_checksums(comparison.shared_names);
 
   const MutexLock lock(mutex_);
@@ -170,14 +162,14 @@ bool ExistingData::add_files(Introduction& own) {
   }
   survey_.request_checksums(without_checksum);
 
-  const raft::NodeStatus status = known_parts().node->recent_status();
+  const raft::NodeStatus status = shared().parts.node->recent_status();
   own.instance = status.identity.instance;
   own.address = status.address;
   return without_checksum.empty();
 }
 
 std::optional<Bytes> ExistingData::introduction(bool was_left_out) {
-  std::optional<Bytes> guess = known_guess();
+  std::optional<Bytes> guess = shared().guess;
   if (!guess) return std::nullopt;
 
   Introduction own{std::move(*guess)};
@@ -187,7 +179,7 @@ std::optional<Bytes> ExistingData::introduction(bool was_left_out) {
 
 // This founder has run without its list, so it may have no database, or only the empty tables of a migration.
 Status ExistingData::compare_files(const Introduction& other) {
-  const raft::Node* node = known_parts().node;
+  const raft::Node* node = shared().parts.node;
   const std::string founder = node == nullptr ? "the founder" : node->recent_status().address;
   const auto needs_choice = [](const std::string& difference) {
     return Status(
@@ -232,15 +224,14 @@ Status ExistingData::admit_files(const Introduction& other) {
   const uint64_t round = reservations_.round();
   wake();
 
-  const MutexLock lock(mutex_);
-  if (spread_round_ < round)
+  if (shared().spread_round < round)
     return {Code::kBusy, "the members are still reserving the names of this machine's databases"};
   return Status::ok();
 }
 
 Status ExistingData::admit(ByteView introduced) {
-  if (!flags().are_reservations_complete) {
-    set(&Flags::must_announce, true);
+  if (!shared().are_reservations_complete) {
+    set(&Shared::must_announce, true);
     wake();
     return {Code::kBusy, "the member is still searching its directory for existing databases"};
   }
@@ -262,15 +253,15 @@ Status ExistingData::admit(ByteView introduced) {
 
 Status ExistingData::reserve(const std::vector<raft::MachineData>& machines) {
   reservations_.replace(machines);
-  set(&Flags::are_reservations_complete, true);
+  set(&Shared::are_reservations_complete, true);
   return sync_.save();
 }
 
 Status ExistingData::receive_reservations(const SharedBytes& encoded) {
   survey_.cancel();
-  set(&Flags::was_refused, false);
+  set(&Shared::was_refused, false);
   DQLITE_TRY(reservations_.replace(encoded));
-  set(&Flags::are_reservations_complete, true);
+  set(&Shared::are_reservations_complete, true);
   expect_announcement();
   if (encoded != nullptr) wake();
   return sync_.save();
@@ -289,23 +280,8 @@ void ExistingData::stop() {
   worker_.join();
 }
 
-ExistingData::Parts ExistingData::known_parts() {
-  const MutexLock lock(mutex_);
-  return parts_;
-}
-
-ExistingData::Flags ExistingData::flags() const {
-  const MutexLock lock(mutex_);
-  return flags_;
-}
-
-void ExistingData::set(bool Flags::*flag, bool value) {
-  const MutexLock lock(mutex_);
-  flags_.*flag = value;
-}
-
 Deadline ExistingData::work() {
-  const Parts parts = known_parts();
+  const Parts parts = shared().parts;
   if (parts.node == nullptr) return Clock::now() + kSurveyPause;
 
   raft::Node& node = *parts.node;
@@ -314,7 +290,7 @@ Deadline ExistingData::work() {
   if (state > raft::NodeState::kRemoved || !databases_.check_directory().is_ok())
     return base::Worker::kWhenWoken;
   if (state <= raft::NodeState::kJoining)
-    return flags().is_summary_wanted ? survey(parts) : Clock::now() + kReservationUpdatePause;
+    return shared().is_summary_wanted ? survey(parts) : Clock::now() + kReservationUpdatePause;
 
   (void)sync_.save();  // the next steps may be slow; a failure is handled below
   update_reservations(node);
@@ -322,16 +298,13 @@ Deadline ExistingData::work() {
   // The leader accepts an adoption only from a holder that it knows.
   const uint64_t round = reservations_.round();
   sync_.spread(node, /*only_voters=*/false);
-  {
-    const MutexLock lock(mutex_);
-    spread_round_ = round;
-  }
+  set(&Shared::spread_round, round);
   reserved_files_.serve_requests(node, [this] { return worker_.is_stopping(); });
 
   const bool is_saved = sync_.save().is_ok();
-  if (flags().must_announce && !node.is_spare()) return Clock::now() + kSurveyPause;
+  if (shared().must_announce && !node.is_spare()) return Clock::now() + kSurveyPause;
   const bool is_idle = reservations_.is_empty() && reservations_.uninformed(node.recent_status()).empty();
-  if (is_saved && is_idle && !flags().must_announce) return base::Worker::kWhenWoken;
+  if (is_saved && is_idle && !shared().must_announce) return base::Worker::kWhenWoken;
   return Clock::now() + kReservationUpdatePause;
 }
 
@@ -352,9 +325,9 @@ void ExistingData::update_reservations(raft::Node& node) {
   if (own_member(status) == nullptr) return;
   reservations_.follow_members(status);
 
-  if (!flags().must_announce && Clock::now() < next_update_) return;
+  if (!shared().must_announce && Clock::now() < next_update_) return;
   next_update_ = Clock::now() + kReservationUpdatePause;
-  if (flags().must_announce && !node.is_spare()) announce_own_files(status);
+  if (shared().must_announce && !node.is_spare()) announce_own_files(status);
 
   // A snapshot does not tell which names were dropped.
   const raft::Index drop = last_drop();
@@ -371,14 +344,14 @@ void ExistingData::update_reservations(raft::Node& node) {
 
 // A file that is selected by its name is adopted by its open.
 void ExistingData::expect_announcement() {
-  set(&Flags::must_announce,
+  set(&Shared::must_announce,
       vfs::selection_of(databases_.paths().directory).scope != vfs::Selection::Scope::kNames);
-  if (flags().must_announce) wake();
+  if (shared().must_announce) wake();
 }
 
 // The founding has not covered this machine if it has joined later, or if an older version was the founder.
 void ExistingData::announce_own_files(const raft::NodeStatus& status) {
-  const bool is_founder = !flags().are_reservations_complete;
+  const bool is_founder = !shared().are_reservations_complete;
   if (!reservations_.is_partial(status.identity.instance)) {
     DataSurvey& survey = is_founder ? survey_ : remaining_;
     survey.refresh();
@@ -390,8 +363,8 @@ void ExistingData::announce_own_files(const raft::NodeStatus& status) {
   }
   if (!sync_.save().is_ok() && is_founder) return;
 
-  set(&Flags::are_reservations_complete, true);
-  set(&Flags::must_announce, false);
+  set(&Shared::are_reservations_complete, true);
+  set(&Shared::must_announce, false);
 }
 
 // Ends the reservation of every name, as soon as adoptions have left few enough files to list.

@@ -45,9 +45,9 @@ class ExistingData : public raft::LocalData {
   // Ends a member's wait for the files of machines that have never joined. Returns true if there were any.
   bool release_missing_machines();
   // True if the cluster has refused this node because of its directory (guessed_directory.h).
-  [[nodiscard]] bool was_refused() const { return flags().was_refused; }
+  [[nodiscard]] bool was_refused() const { return shared().was_refused; }
   // True if another new machine has a file with the name of a selected one, so that a user may have to choose.
-  [[nodiscard]] bool has_shared_names() const { return flags().has_shared_names; }
+  [[nodiscard]] bool has_shared_names() const { return shared().has_shared_names; }
   // True if several new machines have this name, and their files are neither chosen nor known to be equal.
   [[nodiscard]] bool is_undecided(const std::string& name);
   [[nodiscard]] Reservations& reserved_names() { return reservations_; }
@@ -56,7 +56,7 @@ class ExistingData : public raft::LocalData {
   raft::SharedSummary summary() override;
   void note_comparison(const raft::DataComparison& comparison) override;
   std::optional<Bytes> introduction(bool was_left_out) override;
-  void not_admitted() override { set(&Flags::was_refused, true); }
+  void not_admitted() override { set(&Shared::was_refused, true); }
   Status admit(ByteView introduced) override;
   SharedBytes reservations() override { return reservations_.encode(); }
   Status reserve(const std::vector<raft::MachineData>& machines) override;
@@ -64,7 +64,10 @@ class ExistingData : public raft::LocalData {
 
  private:
   struct Introduction;
-  struct Flags {
+  struct Shared {
+    Parts parts;
+    std::optional<Bytes> guess;  // see guessed_directory.h; unset before the first open
+    uint64_t spread_round = 0;   // the last that was offered to all members
     bool was_refused = false;
     bool has_shared_names = false;
     bool is_summary_wanted = false;
@@ -73,10 +76,17 @@ class ExistingData : public raft::LocalData {
     bool are_reservations_complete = false;
   };
 
-  [[nodiscard]] Flags flags() const;
-  void set(bool Flags::*flag, bool value);
+  [[nodiscard]] Shared shared() const {
+    const MutexLock lock(mutex_);
+    return shared_;
+  }
+  template <typename Field, typename Value>
+  void set(Field Shared::*field, const Value& value) {
+    const MutexLock lock(mutex_);
+    shared_.*field = value;
+  }
+
   [[nodiscard]] raft::Index last_drop() { return databases_.catalog().last_drop().index; }
-  [[nodiscard]] std::optional<Bytes> known_guess();
   [[nodiscard]] bool is_search_incomplete();
   void report_unreadable_directory();
   bool add_files(Introduction& own);
@@ -85,7 +95,6 @@ class ExistingData : public raft::LocalData {
   void note_members_open(const vfs::OpenRequest& request);
   bool announce_name(const std::string& name);
   void wake();
-  [[nodiscard]] Parts known_parts();
   Deadline work();
   Deadline survey(const Parts& parts);
   void update_reservations(raft::Node& node);
@@ -108,12 +117,8 @@ class ExistingData : public raft::LocalData {
   std::string reported_failure_;
 
   mutable Mutex mutex_;
-  Flags flags_ DQLITE_GUARDED_BY(mutex_);
-  uint64_t spread_round_ DQLITE_GUARDED_BY(mutex_) = 0;  // the last that was offered to all members
-  Parts parts_ DQLITE_GUARDED_BY(mutex_);
+  Shared shared_ DQLITE_GUARDED_BY(mutex_);
   std::set<std::string> undecided_ DQLITE_GUARDED_BY(mutex_);
-  std::optional<Bytes> guess_
-      DQLITE_GUARDED_BY(mutex_);  // see guessed_directory.h; unset before the first open
   base::Worker worker_{"dqlite-existing", [this] { return work(); }};
 };
 

@@ -3,8 +3,8 @@
 #include <set>
 
 #include "codec/base/log_queue.h"
-#include "extension/import/pending_import.h"
 #include "vfs/options/open_request.h"
+#include "vfs/os/database_path.h"
 #include "vfs/os/launcher.h"
 #include "vfs/os/mount_point.h"
 
@@ -15,8 +15,32 @@ namespace {
 constexpr std::chrono::milliseconds kBriefSearchTime{500};
 // How long the thread that moves a file waits for a standard error that nobody reads.
 constexpr std::chrono::milliseconds kAsidePrintTime{250};
+constexpr const char* kPendingImportFile = "/dqlite-node/import-pending";
+
+bool is_import_pending(const std::string& directory) {
+  return vfs::posix_files().path_info(directory + kPendingImportFile).is_ok();
+}
+
+// Best effort, because only reports and `dqlite-ctl import` depend on it.
+void set_import_pending(const std::string& directory, bool is_pending) {
+  if (is_pending == is_import_pending(directory)) return;
+
+  if (is_pending) {
+    (void)vfs::posix_files().create_new(directory + kPendingImportFile);
+  } else {
+    (void)vfs::posix_files().remove(directory + kPendingImportFile);
+  }
+}
 
 }  // namespace
+
+vfs::Selection selection_with_pending(const std::string& directory) {
+  using Scope = vfs::Selection::Scope;
+  vfs::Selection selection = vfs::selection_of(directory);
+  if (selection.scope == Scope::kNames && is_import_pending(directory))
+    selection.scope = vfs::includes_subdirectories(directory) ? Scope::kSubdirectories : Scope::kDirectory;
+  return selection;
+}
 
 FileSurvey::FileSurvey(vfs::DatabaseSet& databases, bool is_start)
     : databases_(databases),

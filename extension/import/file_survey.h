@@ -15,6 +15,9 @@
 
 namespace dqlite::extension {
 
+// Returns the node's selection, extended to its directory if an earlier start has selected that and left files unreplicated.
+vfs::Selection selection_with_pending(const std::string& directory);
+
 class FileSurvey {
  public:
   // `is_start` is false if this process takes the node over from another one, which has reported the files.
