@@ -7,6 +7,7 @@ import child
 from existing_data import ExistingDataTest, application
 from nodes import NODES
 from processes import wait_until
+from retries import RESERVED
 
 
 def table_names(path):
@@ -71,6 +72,7 @@ class RunningClusterTest(ExistingDataTest):
 
     def check_reserved(self, name):
         self.nodes[name].insist("DELETE FROM t")
+        wait_until(lambda: self.is_reserved_on(name), "the reservation")
         program = self.idle().enter(f"file:{name}/tenant.db?vfs=dqlite&timeout=500", 0)
         wait_until(lambda: "still a plain file" in program.fails("CREATE TABLE t(x)")[1], "the cause")
         self.assertIn("still a plain file", program.fails("SELECT * FROM sqlite_master")[1])
@@ -112,7 +114,7 @@ class RunningClusterTest(ExistingDataTest):
         self.cluster.start("n3")
         wait_until(lambda: not self.is_reserved_on("n2") and not self.is_reserved_on("n3"), "the end of the reservation")
         self.nodes["n3"].insist("DELETE FROM t")
-        self.open_tenant("n3").insist("CREATE TABLE t(x)")
+        self.open_tenant("n3").insist("CREATE TABLE t(x)", also=RESERVED)
 
     def test_two_machines_can_bring_a_dropped_database_again(self):
         for _ in range(2):
@@ -123,6 +125,7 @@ class RunningClusterTest(ExistingDataTest):
             self.make(f"{name}/tenant.db", name)
 
         for name in ("n2", "n1"):
+            self.nodes[name].insist("DELETE FROM t")  # n1 has then applied the adoption
             self.assertEqual(["n2"], self.open_tenant(name).rows())
 
     def test_the_open_of_a_file_ends_while_the_other_holder_of_its_name_is_down(self):
