@@ -183,7 +183,8 @@ void Formation::note(Event& event, Deadline now) {
     checks_files_ = !checked->has_ended;
   } else if (const auto* opened = std::get_if<FileOpened>(&event)) {
     const bool will_join = opened->has_join && !is_member();
-    if (will_join || admit_file({}).kind == Verdict::Kind::kWait) early_files_.insert(opened->name);
+    if (will_join || opened->is_undecided || admit_file({}).kind == Verdict::Kind::kWait)
+      early_files_.insert(opened->name);
   } else if (const auto* adopted = std::get_if<FileAdopted>(&event)) {
     early_files_.erase(adopted->name);
   } else if (std::holds_alternative<FilesDiffer>(event)) {

@@ -52,7 +52,7 @@ class Formation {
   [[nodiscard]] bool is_join_pending() const {
     return phase() == Phase::kSavingTarget || phase() == Phase::kJoining;
   }
-  // True if the file was opened before the cluster could commit, and is not adopted yet.
+  // True if the file was opened before the cluster could commit, or awaits a choice from the founding, and is not adopted yet.
   [[nodiscard]] bool is_early_file(const std::string& name) const { return early_files_.contains(name); }
 
   // Returns the request, with the location that it reads.

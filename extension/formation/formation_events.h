@@ -132,6 +132,7 @@ struct FilesChecked {
 struct FileOpened {
   std::string name;
   bool has_join;
+  bool is_undecided = false;  // true if the founding has reserved the name, and several machines have a file
 };
 struct FileAdopted {
   std::string name;

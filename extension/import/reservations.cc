@@ -27,6 +27,7 @@ bool Reservations::Holder::unite(const Holder& other) {
   if (all == names && is_partial == other.is_partial) return false;
 
   names = std::move(all);
+  stamp.is_from_founding = false;
   is_partial = other.is_partial;
   return true;
 }
@@ -88,7 +89,7 @@ void Reservations::replace(const std::vector<raft::MachineData>& machines) {
   std::vector<Holder> holders;
   for (const raft::MachineData& machine : machines) {
     Holder& holder = holders.emplace_back(holder_for(machine));
-    holder.stamp.is_amended = false;
+    holder.stamp = {.is_amended = false, .is_from_founding = true};
     for (const auto& [name, instance] : comparison.decided) {
       if (instance == machine.instance) holder.names.push_back(name);
     }
@@ -130,7 +131,7 @@ void Reservations::announce(const raft::NodeStatus& status, const raft::SharedSu
   Holder& own = add({self_, status.address, files}, last_drop);
   own.has_joined = true;
   const uint64_t previous = std::max(own.stamp.edition, status.identity.boot_counter << kEditionBitsPerBoot);
-  own.stamp = {previous + 1, false, last_drop, status.commit_index};
+  own.stamp = {previous + 1, false, last_drop, status.commit_index, own.stamp.is_from_founding};
 }
 
 void Reservations::amend(const raft::MachineData& machine, raft::Index last_drop) {

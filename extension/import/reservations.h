@@ -29,7 +29,8 @@ class Reservations {
   struct Machine {
     uint64_t instance = 0;
     std::string address;
-    uint64_t edition = 0;  // of its list
+    uint64_t edition = 0;           // of its list
+    bool is_from_founding = false;  // true if that list has gained no name since the founding
   };
 
   // Returns null if there are no reservations.
@@ -87,7 +88,10 @@ class Reservations {
     // These two keep a lagging member from applying the past to a newer list.
     raft::Index last_drop = 0;  // the list is newer than this drop
     raft::Index member_at = 0;  // the holder was a member at this commit index
-    static void fields(auto& m, auto& each) { each(m.edition, m.is_amended, m.last_drop, m.member_at); }
+    bool is_from_founding = false;
+    static void fields(auto& m, auto& each) {
+      each(m.edition, m.is_amended, m.last_drop, m.member_at, m.is_from_founding);
+    }
   };
   struct Holder {
     uint64_t instance = 0;
@@ -101,7 +105,9 @@ class Reservations {
       each(m.instance, m.address, m.has_joined, m.is_partial, m.names);
     }
 
-    [[nodiscard]] Machine machine() const { return {instance, address, stamp.edition}; }
+    [[nodiscard]] Machine machine() const {
+      return {instance, address, stamp.edition, stamp.is_from_founding};
+    }
     [[nodiscard]] bool is_empty() const { return names.empty() && !is_partial; }
     [[nodiscard]] bool may_have(const std::string& name) const;
     // These three return true if the list has changed.

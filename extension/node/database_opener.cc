@@ -101,8 +101,13 @@ Status DatabaseOpener::prepare_new_node(const vfs::OpenRequest& request) {
 Status DatabaseOpener::adopt(const vfs::OpenRequest& request, int timeout_ms) {
   const std::string& name = request.path.name;
   const bool has_file = adopter_.is_needed(name);
-  if (has_file && !request.is_import)
-    formation_.note(formation::FileOpened{name, request.parameters.join.has_value()});
+  if (has_file && !request.is_import) {
+    const std::vector<Reservations::Machine> holders =
+        node_.existing_data().reserved_names().holders_of(name);
+    const bool is_undecided =
+        holders.size() > 1 && std::ranges::any_of(holders, &Reservations::Machine::is_from_founding);
+    formation_.note(formation::FileOpened{name, request.parameters.join.has_value(), is_undecided});
+  }
   const bool is_early = !request.is_import && formation_.get(&Formation::is_early_file, name);
   if (!has_file && !is_early) return Status::ok();
 

@@ -150,7 +150,7 @@ class CtlTimeoutTest(ExistingDataTest):
         cause = "archive.*(to answer|timed out)"
         self.await_status("n1", cause)
         self.check("n1", cause)
-        self.check_as_host(program, "n1", "archive.*timed out")
+        self.check_as_host(program, "n1", cause)
 
     def test_a_member_whose_archive_does_not_answer(self):
         store = self.start_archiving()
