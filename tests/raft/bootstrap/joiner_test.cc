@@ -121,14 +121,12 @@ TEST(Joiner, concurrent_callers_found_one_cluster_and_a_join_is_refused_meanwhil
   CHECK(member && member->node_id != 0 && member->cluster_id == file->identity().cluster_id);
 }
 
-TEST(Joiner, founding_is_refused_only_after_the_join_is_visible) {
+TEST(Joiner, founding_is_refused_while_the_target_is_saved) {
   join({target->address});
-  const StatusCompletion founding = bootstrap();
-  FAILS_WITH(Code::kTimeout, "no answer", answer_of(founding));
+  FAILS_WITH(Code::kRefused, "has started to join", answer_of(bootstrap()));
 
   run_reader();
   CHECK(shared.node_state.load() == NodeState::kJoining);
-  FAILS_WITH(Code::kRefused, "join the cluster at 127.0.0.1:", answer_of(founding));
 }
 
 TEST(Joiner, a_founding_that_fails_at_its_first_step_leaves_the_node_new) {
