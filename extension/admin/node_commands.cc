@@ -207,7 +207,7 @@ Result<SqlRows> locate_archive(LocalNode& node, const CommandCall&) {
                         node.consensus().status().identity.cluster_id.text()}};
 }
 
-Result<SqlRows> probe_archive(LocalNode& node, const CommandCall& call) {
+Result<SqlRows> check_store_answers(LocalNode& node, const CommandCall& call) {
   if (node.archiver() == nullptr) return SqlRows{};
   DQLITE_TRY_VALUE(
       const std::unique_ptr<archive::ObjectStore> objects,
@@ -278,7 +278,7 @@ const AdminCommand kSecurityCommand = {"security", describe_security};
 const AdminCommand kRoleCommand = {"dqlite_role", set_role, AdminCommand::Effect::kOnce};
 
 const AdminCommand kArchiveLocationCommand = {"archive", locate_archive};
-const AdminCommand kArchiveProbeCommand = {"archive_probe", probe_archive};
+const AdminCommand kArchiveProbeCommand = {"archive_probe", check_store_answers};
 const AdminCommand kArchiveNowCommand = {"dqlite_archive_now",
                                          archive_applied<archive::Archiver::Order::kCheck>};
 const AdminCommand kArchiveBaseCommand = {"dqlite_archive_base",
