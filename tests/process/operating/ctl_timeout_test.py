@@ -50,8 +50,8 @@ class CtlTimeoutTest(ExistingDataTest):
         self.addCleanup(kill_group, process)
         return process
 
-    def start_program(self, name, *options, database="app.db"):
-        return self.spawn(RUN, "--database", f"{name}/{database}", "--listen", self.addresses[name], "--timeout", "1h", *options,
+    def start_program(self, name, *options, database="app.db", timeout="1h"):
+        return self.spawn(RUN, "--database", f"{name}/{database}", "--listen", self.addresses[name], "--timeout", timeout, *options,
                           "--", "sqlite3", "-cmd", "SELECT * FROM t", f"{name}/app.db")
 
     def start_ctl(self, command, *options):
@@ -146,7 +146,7 @@ class CtlTimeoutTest(ExistingDataTest):
     def test_a_new_node_whose_archive_does_not_answer(self):
         store = self.start_store()
         store.fault = "hang"
-        program = self.start_program("n1", "--archive", "archive.conf")
+        program = self.start_program("n1", "--archive", "archive.conf", timeout="2s")  # it also limits the flush after the kill
         cause = "archive.*(to answer|timed out)"
         self.await_status("n1", cause)
         self.check("n1", cause)
