@@ -291,7 +291,7 @@ class StartPlanner {
       return decide(Action::kAdopt, ", and found a cluster with the databases that it has adopted");
     }
     if (parameters_.join) return plan_join(*parameters_.join, listen);
-    if (facts_.node == Node::kJoining) return decide(Action::kJoin, ", and continue to join its cluster");
+    if (facts_.node == Node::kJoining) return continue_join();
 
     // An open without an address, such as that of a scheduled job, relies on the parameters of the start that has failed.
     plan_.must_join = (facts_.must_join || !facts_.join_target.empty()) && !parameters_.listen;
@@ -328,6 +328,16 @@ class StartPlanner {
     if (plan_.restore.at.empty()) plan_.restore = facts_.unfinished_restore;
     if (plan_.restore.at == "none" && !plan_.archive.empty()) plan_.duty = Duty::kClose;
     return Status::ok();
+  }
+
+  Status continue_join() {
+    if (parameters_.listen && !is_in_use()) {
+      plan_.warning =
+          "this node continues to join " + facts_.join_target +
+          ", although this start has no join=; if that join was a mistake, stop the node, and move " +
+          node_directory() + " away";
+    }
+    return decide(Action::kJoin, ", and continue to join its cluster");
   }
 
   Status plan_join(const std::string& typed, const std::string& listen) {

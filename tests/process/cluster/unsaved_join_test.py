@@ -1,9 +1,11 @@
 """A node that is opened with join= shows no empty database, even if it cannot save that address in time."""
 
 import sqlite3
+import subprocess
 
 import child
 from archiving import compiled
+from launching import RUN
 from processes import C_SOURCES, ScratchTest, free_port
 
 JOINING = "has not received its data yet"
@@ -73,3 +75,12 @@ class UnsavedJoinTest(ScratchTest):
         self.assertIn("own address", node.run(read_schema, f"file:app.db?vfs=dqlite&join=localhost:{port}"))
         node.kill()
         self.assertIn("an open with join= has failed", self.idle().run(read_schema, "file:app.db?vfs=dqlite"))
+
+    def test_start_without_join_names_the_remembered_target(self):
+        def errors_of(*options):
+            command = [RUN, "--database", "app.db", "--listen", f"127.0.0.1:{free_port()}", "--timeout", "1s", *options, "--", "sqlite3", "app.db", "SELECT 1"]
+            return subprocess.run(command, cwd=self.directory, capture_output=True, text=True).stderr
+
+        target = f"127.0.0.1:{free_port()}"
+        errors_of("--join", target)
+        self.assertRegex(errors_of(), f"continues to join {target}.*move")
