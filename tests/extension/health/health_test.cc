@@ -178,27 +178,27 @@ TEST(Health, found_is_advised_only_if_a_machine_is_missing_or_its_copy_has_stall
   auto& members = facts.status.members;
   members[1].member.role = members[2].member.role = MemberRole::kStandby;
   members[1].copy.is_copying = true;
-  CHECK_EQUAL("", assess_health(facts).advice.back().command);
+  CHECK_EQUAL(std::string(""), assess_health(facts).advice.back().command);
 
   members[1].copy.obstacle = "the copy has stalled";
-  CHECK_EQUAL("found", assess_health(facts).advice.back().command);
+  CHECK_EQUAL(std::string("found"), assess_health(facts).advice.back().command);
 
   members[1].copy.obstacle.clear();
   members.pop_back();
-  CHECK_EQUAL("found", assess_health(facts).advice.back().command);
+  CHECK_EQUAL(std::string("found"), assess_health(facts).advice.back().command);
 }
 
 TEST(Health, recovery_is_not_advised_while_a_responding_member_has_a_leader) {
   HealthFacts facts = healthy_member(kLeaderless);
   facts.status.leaderless_ms = 9000;
   facts.status.lacks_entries = true;
-  CHECK_EQUAL("recover", assess_health(facts).advice.back().command);
+  CHECK_EQUAL(std::string("recover"), assess_health(facts).advice.back().command);
   facts.status.members[1].has_leader = true;
-  CHECK_EQUAL("", assess_health(facts).advice.back().command);
+  CHECK_EQUAL(std::string(""), assess_health(facts).advice.back().command);
   facts.status.members[1].silent_ms = 2000;
-  CHECK_EQUAL("recover", assess_health(facts).advice.back().command);
+  CHECK_EQUAL(std::string("recover"), assess_health(facts).advice.back().command);
   facts.status.members[1].misses_large_packets = true;
-  CHECK_EQUAL("", assess_health(facts).advice.back().command);
+  CHECK_EQUAL(std::string(""), assess_health(facts).advice.back().command);
 }
 
 TEST(Health, member_without_archive_is_a_warning_only_if_no_member_may_be_archiving) {
