@@ -122,6 +122,7 @@ Status await_first_readiness(const std::string& directory, bool was_member,
   SqlRow arguments{machines, int64_t{was_member ? 1 : 0}};
   if (served) arguments.emplace_back(*served);
   const std::string subject = served ? "the program's queries wait" : "--import waits";
+  const auto report = served ? vfs::report_progress_to_launcher : vfs::report_warning_to_launcher;
 
   Deadline next_report = Clock::now() + kReadinessReportPause;
   DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(directory));
@@ -142,7 +143,7 @@ Status await_first_readiness(const std::string& directory, bool was_member,
     unready_at = Clock::now();
     if (served) arguments[1] = int64_t{0};  // a member with an obstacle has not finished its first start
     if (obstacle != reported && unready_at >= next_report) {
-      vfs::report_warning_to_launcher(subject + " until the node is ready: " + obstacle);
+      report(subject + " until the node is ready: " + obstacle);
       reported = obstacle;
       next_report = unready_at + kReadinessReportPause;
     }

@@ -66,6 +66,7 @@ class FirstDataTest(ExistingDataTest):
         self.launch("n1", "--serve", runs=read)
         self.launch("n2", "--serve", runs=migrate)
         self.expect_error_output("n2", WAITS)
+        self.assertNotIn("warning: " + WAITS, self.errors("n2"))
 
         self.launch("n3", "--serve", runs=str)
         self.expect_rows(["old", "new"], ["n2"])
