@@ -49,7 +49,8 @@ void ExistingData::begin(const Parts& parts, bool awaits_open) {
   }
   set(&Shared::parts, parts);
   if (!awaits_open) set(&Shared::guess, Bytes());
-  if (!reservations_.is_empty()) wake();
+  // An exchange may have emptied the stored lists already, which must then be saved.
+  if (reservations_.version() != 0) wake();
 }
 
 void ExistingData::note_open(const vfs::OpenRequest& request, bool may_begin) {
@@ -301,9 +302,10 @@ Deadline ExistingData::work() {
   set(&Shared::spread_round, round);
   reserved_files_.serve_requests(node, [this] { return worker_.is_stopping(); });
 
+  // This precedes the save, because the end of a reservation does not wake the thread.
+  const bool is_idle = reservations_.is_empty() && reservations_.uninformed(node.recent_status()).empty();
   const bool is_saved = sync_.save().is_ok();
   if (shared().must_announce && !node.is_spare()) return Clock::now() + kSurveyPause;
-  const bool is_idle = reservations_.is_empty() && reservations_.uninformed(node.recent_status()).empty();
   if (is_saved && is_idle && !shared().must_announce) return base::Worker::kWhenWoken;
   return Clock::now() + kReservationUpdatePause;
 }
