@@ -78,8 +78,8 @@ Result<SqlRows> describe_start_obstacle(LocalNode& node, const CommandCall& call
   const HealthFacts facts = node.health_facts();
   const raft::NodeState state = facts.status.node_state;
   if (state == raft::NodeState::kNew || state >= raft::NodeState::kRemoved) return SqlRows{};
-  if (state == raft::NodeState::kJoining && !facts.status.warning.empty())
-    return one_value(facts.status.warning);
+  if (state == raft::NodeState::kJoining && !facts.membership_obstacle.empty())
+    return one_value(facts.membership_obstacle);
 
   if (node.consensus().is_spare()) return SqlRows{};
 

@@ -30,8 +30,10 @@ Result<SqlRows> find_route(LocalNode& node, const CommandCall&) {
     case raft::NodeState::kNew:
       return SqlRows{SqlRow{kRouteNew}};
     case raft::NodeState::kJoining:
-      return Status(Code::kNoQuorum, "this node is joining the cluster at " + status.identity.join_target +
-                                         " and does not know the leader yet");
+      return Status(Code::kNoQuorum,
+                    "this node is joining the cluster at " + status.identity.join_target +
+                        " and does not know the leader yet: " +
+                        node.formation().admit(FormationDriver::Kind::kMembership).cause.message());
     case raft::NodeState::kRemoved:
       return Status(Code::kNotLeader, status.warning);
     case raft::NodeState::kPoisoned:

@@ -17,7 +17,6 @@ using codec::LockView;
 
 // Without a leader, the table shows the holders that this node knows.
 constexpr std::chrono::milliseconds kLockListTimeout{500};
-constexpr raft::NodeId kFoundingMember = 1;
 
 // --- a launcher's request ---
 
@@ -37,9 +36,9 @@ bool is_ready_for_program(LocalNode& node, const std::string& database) {
 // Returns the member that has brought the data, or 0. A machine with data founds the cluster (raft/bootstrap/founding.h).
 raft::NodeId origin_of_data(LocalNode& node) {
   const bool has_data = node.databases().has_data() || !node.existing_data().reserved_names().is_empty();
-  const bool is_member = std::ranges::count(node.consensus().recent_status().members, kFoundingMember,
+  const bool is_member = std::ranges::count(node.consensus().recent_status().members, formation::kFounderId,
                                             [](const auto& each) { return each.member.id; }) != 0;
-  return has_data && is_member ? kFoundingMember : 0;
+  return has_data && is_member ? formation::kFounderId : 0;
 }
 
 // A program that lists its directory would miss the databases that are still plain files on other machines.

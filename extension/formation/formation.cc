@@ -9,7 +9,6 @@ namespace {
 
 using raft::NodeState;
 
-constexpr raft::NodeId kFounderId = 1;
 // Must be longer than the pause between two rounds of a list's founder, which would otherwise miss the answer.
 constexpr std::chrono::seconds kAnswerLifetime{2};
 // After a failed download the founder of a list pauses this many times as long, because a store may charge for it.
@@ -257,7 +256,7 @@ void Formation::note(ArchiveAnswered& answered, Deadline now) {
 // --- committing ---
 
 // A list alone does not stop a cluster that was complete, or was founded by dqlite_found(), because the mistake is on the other machine.
-void Formation::begin_check(const std::vector<std::string>& join) {
+void Formation::begin_check(const raft::net::Addresses& join) {
   knows_join_ = true;
   checks_listed_ = machines_ != 0 || join.size() == 1;
 }
@@ -284,7 +283,7 @@ bool Formation::may_be_second_cluster() const {
 }
 
 // A node with one address founds a cluster only if that is the name of a service with `voters` machines.
-size_t Formation::machines_for(const std::vector<std::string>& targets) const {
+size_t Formation::machines_for(const raft::net::Addresses& targets) const {
   return targets.size() > 1 ? targets.size() : voters_;
 }
 
@@ -292,7 +291,7 @@ size_t Formation::machines_for(const std::vector<std::string>& targets) const {
 size_t Formation::required_voters() const {
   size_t machines = machines_;
   for (const std::string& replica : seen_.replicas) {
-    if (machines > 0 && std::ranges::count(list_, replica) != 0) machines--;
+    if (machines > 0 && std::ranges::count(list_, replica, &raft::net::Address::text) != 0) machines--;
   }
 
   const size_t wanted = std::min(machines, voters_);

@@ -55,6 +55,17 @@ class Formation {
   // True if the file was opened before the cluster could commit, or awaits a choice from the founding, and is not adopted yet.
   [[nodiscard]] bool is_early_file(const std::string& name) const { return early_files_.contains(name); }
 
+  // What most opens and statements need to know. It fits into one atomic variable.
+  struct alignas(4) Summary {
+    bool is_serving;
+    bool has_checked_join;  // true if kCheckJoin has nothing to do
+    bool has_early_files;
+  };
+  [[nodiscard]] Summary summary() const {
+    return {phase() == Phase::kServing, knows_join_ && (!checks_listed_ || seen_.has_asked_listed),
+            !early_files_.empty()};
+  }
+
   // Returns the request, with the location that it reads.
   [[nodiscard]] RestoreRequest restore() const;
   [[nodiscard]] bool is_downloading() const { return archive_.activity == Activity::kDownloading; }
@@ -105,7 +116,7 @@ class Formation {
   void note(ArchiveAnswered& answered, Deadline now);
   void note(Event& event, Deadline now);
   void begin(const Effect& effect, const Request& request, Deadline now);
-  void begin_check(const std::vector<std::string>& join);
+  void begin_check(const raft::net::Addresses& join);
   void settle();
 
   [[nodiscard]] bool is_member() const { return seen_.state > raft::NodeState::kJoining; }
@@ -114,7 +125,7 @@ class Formation {
   [[nodiscard]] const std::string& asked_location() const;
   [[nodiscard]] bool adopts_beside_archive(const Request& request) const;
   [[nodiscard]] bool may_be_second_cluster() const;
-  [[nodiscard]] size_t machines_for(const std::vector<std::string>& targets) const;
+  [[nodiscard]] size_t machines_for(const raft::net::Addresses& targets) const;
   [[nodiscard]] size_t required_voters() const;
 
   Checks& checks_;
@@ -127,7 +138,7 @@ class Formation {
   Effect storing_;  // the one running effect that stores
 
   // Joining.
-  std::vector<std::string> list_;
+  raft::net::Addresses list_;
   bool must_join_;
   int joins_ = 0;  // running effects
   Status join_failure_;

@@ -6,7 +6,6 @@
 #include "codec/base/thread.h"
 #include "extension/health/node_condition.h"
 #include "extension/start/start_inspection.h"
-#include "raft/net/address.h"
 #include "vfs/os/launcher.h"
 
 namespace dqlite::extension {
@@ -35,10 +34,8 @@ formation::Observed observation_of(const raft::Node& node) {
 }
 
 // A spare is never told of a leader, so it does not wait for one.
-Status join_and_find_leader(raft::Node& node, const std::vector<std::string>& targets, Deadline deadline) {
-  std::string list;
-  for (const std::string& target : targets) list += (list.empty() ? "" : ",") + target;
-  DQLITE_TRY(node.join(list, deadline));
+Status join_and_find_leader(raft::Node& node, const raft::net::Addresses& targets, Deadline deadline) {
+  DQLITE_TRY(node.join(raft::net::text(targets), deadline));
 
   const raft::NodeStatus status = node.status();
   if (status.leader != 0 || is_spare(status)) return Status::ok();
@@ -58,12 +55,9 @@ std::string awaited_machines_text(size_t machines) {
   return machines == 0 ? "" : std::to_string(machines);
 }
 
-std::vector<std::string> addresses_in(const std::string& list) {
-  std::vector<std::string> texts;
-  if (const Result<raft::net::Addresses> parsed = raft::net::parse_address_list(list); parsed.is_ok()) {
-    for (const raft::net::Address& address : *parsed) texts.push_back(address.text());
-  }
-  return texts;
+raft::net::Addresses addresses_in(const std::string& list) {
+  Result<raft::net::Addresses> parsed = raft::net::parse_address_list(list);
+  return parsed.is_ok() ? std::move(*parsed) : raft::net::Addresses();
 }
 
 FormationDriver::FormationDriver(Parts parts, const formation::Start& start)
@@ -97,7 +91,7 @@ void FormationDriver::stop() {
 
 formation::Effect FormationDriver::step(formation::Event event) {
   formation::Effect effect = formation_.step(std::move(event), Clock::now());
-  is_serving_ = formation_.phase() == formation::Phase::kServing;
+  summary_ = formation_.summary();
   return effect;
 }
 
@@ -130,7 +124,7 @@ void FormationDriver::leadership_lost() {
 }
 
 void FormationDriver::tick() {
-  if (raft::Node* node = known_node(); node != nullptr && !is_serving_)
+  if (raft::Node* node = known_node(); node != nullptr && !is_serving())
     (void)node->status();  // refreshes the members
   run_background_effects();
 }
@@ -168,34 +162,34 @@ formation::Verdict FormationDriver::admit(Kind kind) {
 }
 
 std::string FormationDriver::commit_obstacle() {
-  if (is_serving_ || !get(&Formation::leads)) return {};
+  if (is_serving() || !get(&Formation::leads)) return {};
   return admit(Kind::kCommit).cause.message();
 }
 
 Status FormationDriver::run(Request request, Deadline deadline, const Update& update) {
   request.began = Clock::now();
-  const formation::Verdict verdict = repeat(request, deadline, update);
+  Status result = repeat(request, deadline, update);
   run_background_effects();
-  if (verdict.kind != formation::Verdict::Kind::kProceed) return verdict.cause;
-
-  if (!verdict.cause.is_ok()) vfs::report_warning_to_launcher(verdict.cause.message());
-  return Status::ok();
+  return result;
 }
 
-formation::Verdict FormationDriver::repeat(Request& request, Deadline deadline, const Update& update) {
-  using enum formation::Verdict::Kind;
+Status FormationDriver::repeat(Request& request, Deadline deadline, const Update& update) {
+  formation::Verdict verdict;
   for (;;) {
-    if (Status updated = update ? update(request) : Status::ok(); !updated.is_ok())
-      return {kRefuse, std::move(updated)};
+    if (update) DQLITE_TRY(update(request));
 
     const MutexLock lock(mutex_);
     observe();
-    if (std::optional<Status> result = perform_all(request, deadline)) return {kRefuse, std::move(*result)};
+    if (std::optional<Status> result = perform_all(request, deadline)) return std::move(*result);
 
-    formation::Verdict verdict = formation_.admit(request);
-    if (!verdict.delays(request)) return verdict;
+    verdict = formation_.admit(request);
+    if (!verdict.delays(request)) break;
     (void)changed_.wait_until(mutex_, Clock::now() + kObservationInterval);
   }
+
+  if (verdict.kind != formation::Verdict::Kind::kProceed) return verdict.cause;
+  if (!verdict.cause.is_ok()) vfs::report_warning_to_launcher(verdict.cause.message());
+  return Status::ok();
 }
 
 // Returns the result of the request if an effect has ended it. The preparations do not count against `deadline`.
@@ -225,7 +219,7 @@ Status FormationDriver::join(const std::string& typed, Deadline deadline, bool i
       check_join(list, parts_.listen, is_own_address && status.node_state <= raft::NodeState::kJoining));
   if (status.node_state == raft::NodeState::kNew) DQLITE_TRY(check_reachable(list, parts_.listen, deadline));
 
-  return run({.kind = Kind::kJoin, .targets = addresses_in(list), .is_parameter = is_parameter}, deadline);
+  return run({.kind = Kind::kJoin, .targets = *targets, .is_parameter = is_parameter}, deadline);
 }
 
 Status FormationDriver::take_restore(const vfs::OpenRequest& open) {

@@ -55,7 +55,8 @@ class FormationDriver : public raft::FirstState {
 
   // These never wait.
   [[nodiscard]] formation::Verdict admit(Kind kind);
-  [[nodiscard]] bool is_serving() const { return is_serving_; }
+  [[nodiscard]] bool is_serving() const { return summary().is_serving; }
+  [[nodiscard]] Formation::Summary summary() const { return summary_; }
   // Returns why this node leads and does not commit, or an empty text.
   [[nodiscard]] std::string commit_obstacle();
   void note(formation::Event event);
@@ -63,7 +64,7 @@ class FormationDriver : public raft::FirstState {
   template <typename Query, typename... Arguments>
   [[nodiscard]] auto get(Query query, const Arguments&... arguments) {
     const MutexLock lock(mutex_);
-    if (!is_serving_) observe();
+    if (!is_serving()) observe();
     return std::invoke(query, formation_, arguments...);
   }
 
@@ -81,7 +82,7 @@ class FormationDriver : public raft::FirstState {
   formation::Effect step(formation::Event event) DQLITE_REQUIRES(mutex_);
   void observe() DQLITE_REQUIRES(mutex_);
   [[nodiscard]] raft::Node* known_node();
-  formation::Verdict repeat(Request& request, Deadline deadline, const Update& update);
+  Status repeat(Request& request, Deadline deadline, const Update& update);
   std::optional<Status> perform_all(Request& request, Deadline& deadline) DQLITE_REQUIRES(mutex_);
   Status perform(const formation::Effect& effect, const Request& request, Deadline deadline)
       DQLITE_REQUIRES(mutex_);
@@ -91,7 +92,7 @@ class FormationDriver : public raft::FirstState {
   void run_background_effects();
 
   const Parts parts_;
-  std::atomic<bool> is_serving_{false};
+  std::atomic<Formation::Summary> summary_{};
   Mutex mutex_;  // never held over a disk or network call; taken after LogApplier::applying
   Condition changed_;
   Formation formation_ DQLITE_GUARDED_BY(mutex_);
@@ -105,6 +106,6 @@ class FormationDriver : public raft::FirstState {
 constexpr const char* kAwaitedMachines = "awaited_machines";
 std::string awaited_machines_text(size_t machines);
 // Returns no addresses if the list is empty or invalid.
-std::vector<std::string> addresses_in(const std::string& list);
+raft::net::Addresses addresses_in(const std::string& list);
 
 }  // namespace dqlite::extension

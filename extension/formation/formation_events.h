@@ -6,18 +6,21 @@
 #include <vector>
 
 #include "extension/start/start_plan.h"
+#include "raft/net/address.h"
 #include "raft/node.h"
 
 namespace dqlite::extension::formation {
+
+constexpr raft::NodeId kFounderId = 1;
 
 // What the node's directory and its parameters say at the start.
 struct Start {
   StartPlan plan{};
   size_t voters = 0;
-  size_t awaited_machines = 0;        // as stored; see Formation::awaited_machines
-  std::vector<std::string> join{};    // the addresses in `join=`
-  std::vector<std::string> target{};  // those of the stored join target
-  raft::Index downloaded = 0;         // see ArchiveAnswered::outcome
+  size_t awaited_machines = 0;    // as stored; see Formation::awaited_machines
+  raft::net::Addresses join{};    // the addresses in `join=`
+  raft::net::Addresses target{};  // those of the stored join target
+  raft::Index downloaded = 0;     // see ArchiveAnswered::outcome
   bool has_address = true;
   bool takes_over = false;  // true if connections are open already
 };
@@ -40,7 +43,7 @@ struct Request {
   };
 
   Kind kind = Kind::kRead;
-  std::vector<std::string> targets{};
+  raft::net::Addresses targets{};
   RestoreRequest restore{};
   std::string name{};                                // of the database; empty if only the node is opened
   StartFacts::File file = StartFacts::File::kEmpty;  // under that name

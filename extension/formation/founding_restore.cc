@@ -28,7 +28,7 @@ Result<raft::Index> FoundingRestore::begin(const PreparedStart& start) {
   if (is_member) return raft::Index{0};
 
   caller_ = start.caller;
-  DQLITE_TRY(plan.restore.at.empty() ? descent_.store({}) : store_duty(plan.restore));
+  DQLITE_TRY(descent_.store({.duty = plan.duty, .time = archive::utc_now()}));
   return start.download ? files_.reuse(*start.download) : 0;
 }
 

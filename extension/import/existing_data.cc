@@ -64,7 +64,7 @@ void ExistingData::note_open(const vfs::OpenRequest& request, bool may_begin) {
 
 void ExistingData::note_members_open(const vfs::OpenRequest& request) {
   const std::string& name = request.path.name;
-  const Parts parts = shared().parts;
+  const Parts parts = get(&Shared::parts);
   if (name == vfs::kNodeOnly || parts.node == nullptr || reserved_files_.is_replicated(name)) return;
 
   // Without a majority the open goes on, like any stale read. The leader asks again before it creates the database.
@@ -82,7 +82,7 @@ void ExistingData::note_members_open(const vfs::OpenRequest& request) {
 
 // Returns false if the name needs no further reservation.
 bool ExistingData::announce_name(const std::string& name) {
-  const raft::NodeStatus status = shared().parts.node->recent_status();
+  const raft::NodeStatus status = get(&Shared::parts).node->recent_status();
   if (reservations_.own_reservation(name) || reservations_.is_partial(status.identity.instance)) return false;
 
   reservations_.announce(status, raft::DataSummary::of({{name}}), last_drop());
@@ -92,13 +92,13 @@ bool ExistingData::announce_name(const std::string& name) {
 
 // A distant replica would delay each file of an import, so the thread informs it later.
 void ExistingData::reserve_for_adoption(const std::string& name) {
-  raft::Node* node = shared().parts.node;
+  raft::Node* node = get(&Shared::parts).node;
   if (node == nullptr || node->recent_status().members.size() < 2) return;
   if (announce_name(name)) sync_.spread(*node, /*only_voters=*/true);
 }
 
 bool ExistingData::release_missing_machines() {
-  const raft::NodeStatus status = shared().parts.node->status();
+  const raft::NodeStatus status = get(&Shared::parts).node->status();
   if (own_member(status) == nullptr) return false;
 
   reservations_.follow_members(status);
@@ -108,7 +108,7 @@ bool ExistingData::release_missing_machines() {
 // --- the consensus ---
 
 raft::SharedSummary ExistingData::summary() {
-  if (!shared().guess) return nullptr;
+  if (!get(&Shared::guess)) return nullptr;
 
   raft::SharedSummary known = survey_.summary();
   set(&Shared::is_summary_wanted, true);
@@ -163,14 +163,14 @@ bool ExistingData::add_files(Introduction& own) {
   }
   survey_.request_checksums(without_checksum);
 
-  const raft::NodeStatus status = shared().parts.node->recent_status();
+  const raft::NodeStatus status = get(&Shared::parts).node->recent_status();
   own.instance = status.identity.instance;
   own.address = status.address;
   return without_checksum.empty();
 }
 
 std::optional<Bytes> ExistingData::introduction(bool was_left_out) {
-  std::optional<Bytes> guess = shared().guess;
+  std::optional<Bytes> guess = get(&Shared::guess);
   if (!guess) return std::nullopt;
 
   Introduction own{std::move(*guess)};
@@ -180,7 +180,7 @@ std::optional<Bytes> ExistingData::introduction(bool was_left_out) {
 
 // This founder has run without its list, so it may have no database, or only the empty tables of a migration.
 Status ExistingData::compare_files(const Introduction& other) {
-  const raft::Node* node = shared().parts.node;
+  const raft::Node* node = get(&Shared::parts).node;
   const std::string founder = node == nullptr ? "the founder" : node->recent_status().address;
   const auto needs_choice = [](const std::string& difference) {
     return Status(
@@ -225,13 +225,13 @@ Status ExistingData::admit_files(const Introduction& other) {
   const uint64_t round = reservations_.round();
   wake();
 
-  if (shared().spread_round < round)
+  if (get(&Shared::spread_round) < round)
     return {Code::kBusy, "the members are still reserving the names of this machine's databases"};
   return Status::ok();
 }
 
 Status ExistingData::admit(ByteView introduced) {
-  if (!shared().are_reservations_complete) {
+  if (!get(&Shared::are_reservations_complete)) {
     set(&Shared::must_announce, true);
     wake();
     return {Code::kBusy, "the member is still searching its directory for existing databases"};
@@ -282,7 +282,7 @@ void ExistingData::stop() {
 }
 
 Deadline ExistingData::work() {
-  const Parts parts = shared().parts;
+  const Parts parts = get(&Shared::parts);
   if (parts.node == nullptr) return Clock::now() + kSurveyPause;
 
   raft::Node& node = *parts.node;
@@ -291,7 +291,7 @@ Deadline ExistingData::work() {
   if (state > raft::NodeState::kRemoved || !databases_.check_directory().is_ok())
     return base::Worker::kWhenWoken;
   if (state <= raft::NodeState::kJoining)
-    return shared().is_summary_wanted ? survey(parts) : Clock::now() + kReservationUpdatePause;
+    return get(&Shared::is_summary_wanted) ? survey(parts) : Clock::now() + kReservationUpdatePause;
 
   (void)sync_.save();  // the next steps may be slow; a failure is handled below
   update_reservations(node);
@@ -305,8 +305,8 @@ Deadline ExistingData::work() {
   // This precedes the save, because the end of a reservation does not wake the thread.
   const bool is_idle = reservations_.is_empty() && reservations_.uninformed(node.recent_status()).empty();
   const bool is_saved = sync_.save().is_ok();
-  if (shared().must_announce && !node.is_spare()) return Clock::now() + kSurveyPause;
-  if (is_saved && is_idle && !shared().must_announce) return base::Worker::kWhenWoken;
+  if (get(&Shared::must_announce) && !node.is_spare()) return Clock::now() + kSurveyPause;
+  if (is_saved && is_idle && !get(&Shared::must_announce)) return base::Worker::kWhenWoken;
   return Clock::now() + kReservationUpdatePause;
 }
 
@@ -327,9 +327,9 @@ void ExistingData::update_reservations(raft::Node& node) {
   if (own_member(status) == nullptr) return;
   reservations_.follow_members(status);
 
-  if (!shared().must_announce && Clock::now() < next_update_) return;
+  if (!get(&Shared::must_announce) && Clock::now() < next_update_) return;
   next_update_ = Clock::now() + kReservationUpdatePause;
-  if (shared().must_announce && !node.is_spare()) announce_own_files(status);
+  if (get(&Shared::must_announce) && !node.is_spare()) announce_own_files(status);
 
   // A snapshot does not tell which names were dropped.
   const raft::Index drop = last_drop();
@@ -348,12 +348,12 @@ void ExistingData::update_reservations(raft::Node& node) {
 void ExistingData::expect_announcement() {
   set(&Shared::must_announce,
       vfs::selection_of(databases_.paths().directory).scope != vfs::Selection::Scope::kNames);
-  if (shared().must_announce) wake();
+  if (get(&Shared::must_announce)) wake();
 }
 
 // The founding has not covered this machine if it has joined later, or if an older version was the founder.
 void ExistingData::announce_own_files(const raft::NodeStatus& status) {
-  const bool is_founder = !shared().are_reservations_complete;
+  const bool is_founder = !get(&Shared::are_reservations_complete);
   if (!reservations_.is_partial(status.identity.instance)) {
     DataSurvey& survey = is_founder ? survey_ : remaining_;
     survey.refresh();

@@ -45,9 +45,9 @@ class ExistingData : public raft::LocalData {
   // Ends a member's wait for the files of machines that have never joined. Returns true if there were any.
   bool release_missing_machines();
   // True if the cluster has refused this node because of its directory (guessed_directory.h).
-  [[nodiscard]] bool was_refused() const { return shared().was_refused; }
+  [[nodiscard]] bool was_refused() const { return get(&Shared::was_refused); }
   // True if another new machine has a file with the name of a selected one, so that a user may have to choose.
-  [[nodiscard]] bool has_shared_names() const { return shared().has_shared_names; }
+  [[nodiscard]] bool has_shared_names() const { return get(&Shared::has_shared_names); }
   // True if several new machines have this name, and their files are neither chosen nor known to be equal.
   [[nodiscard]] bool is_undecided(const std::string& name);
   [[nodiscard]] Reservations& reserved_names() { return reservations_; }
@@ -76,9 +76,10 @@ class ExistingData : public raft::LocalData {
     bool are_reservations_complete = false;
   };
 
-  [[nodiscard]] Shared shared() const {
+  template <typename Field>
+  [[nodiscard]] Field get(Field Shared::*field) const {
     const MutexLock lock(mutex_);
-    return shared_;
+    return shared_.*field;
   }
   template <typename Field, typename Value>
   void set(Field Shared::*field, const Value& value) {

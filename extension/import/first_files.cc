@@ -23,6 +23,13 @@ struct FirstFileList {
   static void fields(auto& m, auto& each) { each(m.cluster, m.names); }
 };
 
+// No cluster is founded while this object exists.
+struct FileCheck {
+  explicit FileCheck(FormationDriver& owner) : driver(owner) { driver.note(formation::FilesChecked{false}); }
+  ~FileCheck() { driver.note(formation::FilesChecked{true}); }
+  FormationDriver& driver;
+};
+
 // True if the Raft log has only its first entry. An older version, which ignores the list, may have run the node since.
 bool has_never_run(const std::string& node_directory, const raft::Identity& identity, raft::Index start) {
   raft::NodeOptions options;
@@ -91,16 +98,11 @@ void FirstFiles::offer_for(const vfs::OpenRequest& request) {
 }
 
 void FirstFiles::offer(const std::vector<vfs::UnreplicatedFile>& files, bool may_call_sqlite,
-                       const Cancel& is_cancelled, bool is_alone) {
+                       const Cancel& is_cancelled) {
   if (files.empty()) return;
 
   const MutexLock working(working_);
-  formation_.note(formation::FilesChecked{false});
-  struct Offering {
-    ~Offering() { driver.note(formation::FilesChecked{true}); }
-    FormationDriver& driver;
-  } const offering{formation_};
-
+  const FileCheck file_check(formation_);
   size_t done = 0;
   for (const vfs::UnreplicatedFile& file : files) {
     if (has_cluster() || is_cancelled_ || is_cancelled()) return;
@@ -108,20 +110,26 @@ void FirstFiles::offer(const std::vector<vfs::UnreplicatedFile>& files, bool may
     // The Raft log makes a copy, which two names of one file need, and which gives a candidate its name.
     const bool needs_copy =
         vfs::has_other_names(file.path) || file.path != databases_.paths().directory + "/" + file.name;
-    if (is_alone ? accepted_names().empty() : !needs_copy) offer_one(file, may_call_sqlite, is_alone);
+    if (!needs_copy && !is_checked(file)) add_offer(file, may_call_sqlite, {});
   }
 }
 
-void FirstFiles::offer_one(const vfs::UnreplicatedFile& file, bool may_call_sqlite, bool is_alone) {
-  const std::vector<vfs::FileInfo> version = version_of_file(databases_.files(), file.path);
-  if (!is_alone) {
-    const MutexLock lock(mutex_);
-    const auto known = offers_.find(file.name);
-    const bool is_unchanged = known != offers_.end() && known->second.version == version;
-    if (is_unchanged && failure_class(known->second.outcome.code()) != FailureClass::kTemporary) return;
-  }
+void FirstFiles::offer_alone(const vfs::UnreplicatedFile& file, bool may_call_sqlite) {
+  const MutexLock working(working_);
+  const FileCheck file_check(formation_);
+  if (!has_cluster() && !is_cancelled_ && accepted_names().empty())
+    add_offer(file, may_call_sqlite, {.is_alone = true});
+}
 
-  Offer offer{.is_alone = is_alone};
+bool FirstFiles::is_checked(const vfs::UnreplicatedFile& file) {
+  const std::vector<vfs::FileInfo> version = version_of_file(databases_.files(), file.path);
+  const MutexLock lock(mutex_);
+  const auto known = offers_.find(file.name);
+  const bool is_unchanged = known != offers_.end() && known->second.version == version;
+  return is_unchanged && failure_class(known->second.outcome.code()) != FailureClass::kTemporary;
+}
+
+void FirstFiles::add_offer(const vfs::UnreplicatedFile& file, bool may_call_sqlite, Offer offer) {
   offer.outcome = check(file, may_call_sqlite, offer);
   offer.version = version_of_file(databases_.files(), file.path);
   const MutexLock lock(mutex_);
@@ -202,7 +210,7 @@ Status FirstFiles::found_for(const vfs::OpenRequest& request, int timeout_ms) {
   if (!vfs::is_occupied(databases_.files(), path) || codec::is_in_subdirectory(name))
     return found(timeout_ms);
 
-  offer({{.name = name, .path = path}}, request.may_call_sqlite, {}, true);
+  offer_alone({.name = name, .path = path}, request.may_call_sqlite);
   Status founded = refusal_of(name).in("cannot adopt " + name);
   if (founded.is_ok() || is_importing()) founded = found(timeout_ms);
 

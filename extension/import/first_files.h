@@ -42,9 +42,9 @@ class FirstFiles : public raft::FirstState {
   }
   // Offers the file of an open with join=, or all selected files after --import. Does nothing on a member.
   void offer_for(const vfs::OpenRequest& request);
-  // A file that is unchanged since its last offer is not read again. `is_alone`: see Offer.
+  // A file that is unchanged since its last offer is not read again.
   void offer(const std::vector<vfs::UnreplicatedFile>& files, bool may_call_sqlite,
-             const Cancel& is_cancelled = {}, bool is_alone = false);
+             const Cancel& is_cancelled = {});
   // Returns why the file was refused when it was last offered; otherwise ok.
   [[nodiscard]] Status refusal_of(const std::string& name);
   // True if this process has offered a file, so the node began without a cluster.
@@ -78,7 +78,9 @@ class FirstFiles : public raft::FirstState {
   [[nodiscard]] bool is_importing();
   [[nodiscard]] std::vector<std::string> accepted_names();
   [[nodiscard]] std::vector<std::string> chosen_names();
-  void offer_one(const vfs::UnreplicatedFile& file, bool may_call_sqlite, bool is_alone)
+  [[nodiscard]] bool is_checked(const vfs::UnreplicatedFile& file);
+  void offer_alone(const vfs::UnreplicatedFile& file, bool may_call_sqlite);
+  void add_offer(const vfs::UnreplicatedFile& file, bool may_call_sqlite, Offer offer)
       DQLITE_REQUIRES(working_);
   Status check(const vfs::UnreplicatedFile& file, bool may_call_sqlite, Offer& offer)
       DQLITE_REQUIRES(working_);

@@ -108,7 +108,8 @@ Status DatabaseOpener::adopt(const vfs::OpenRequest& request, int timeout_ms) {
         holders.size() > 1 && std::ranges::any_of(holders, &Reservations::Machine::is_from_founding);
     formation_.note(formation::FileOpened{name, request.parameters.join.has_value(), is_undecided});
   }
-  const bool is_early = !request.is_import && formation_.get(&Formation::is_early_file, name);
+  const bool is_early = !request.is_import && formation_.summary().has_early_files &&
+                        formation_.get(&Formation::is_early_file, name);
   if (!has_file && !is_early) return Status::ok();
 
   DQLITE_TRY(find_cluster(request.parameters, false));
@@ -223,9 +224,10 @@ Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters, bool 
   // A replica may be removed before it knows any member.
   if (has_joined || node_.is_standby()) consensus_.set_discovery_addresses(*parameters.join);
   if (has_joined) {
-    (void)formation_.run(
-        {.kind = FormationDriver::Kind::kCheckJoin, .targets = addresses_in(*parameters.join)},
-        deadline_for(parameters));
+    if (!formation_.summary().has_checked_join)
+      (void)formation_.run(
+          {.kind = FormationDriver::Kind::kCheckJoin, .targets = addresses_in(*parameters.join)},
+          deadline_for(parameters));
     if (warns && !formation_.is_serving()) report_other_cluster();
     return Status::ok();
   }

@@ -34,7 +34,7 @@ constexpr const char* kStartLockSetting = "run_start";
 // True once a signal has ended a wait. The busy handler, or another thread, would otherwise begin the next one.
 constinit std::atomic<bool> is_start_wait_cancelled{false};
 // True once the start lock was found free, because it is never taken again.
-thread_local bool has_start_ended = false;
+constinit std::atomic<bool> has_start_ended{false};
 
 void poll_while(const std::function<bool()>& waits) {
   while (waits()) std::this_thread::sleep_for(kReadinessPoll);
@@ -58,7 +58,7 @@ bool is_start_locked(const std::string& directory) {
 
   const int descriptor = ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (descriptor < 0) return false;
-  has_start_ended = ::fcntl(descriptor, F_OFD_GETLK, &lock) != 0 || lock.l_type == F_UNLCK;
+  if (::fcntl(descriptor, F_OFD_GETLK, &lock) != 0 || lock.l_type == F_UNLCK) has_start_ended = true;
   ::close(descriptor);
   return !has_start_ended;
 }

@@ -9,7 +9,7 @@ TEST_GROUP(Formation) {
   using Kind = Request::Kind;
   using State = raft::NodeState;
 
-  const std::vector<std::string> list{"a:1", "b:1", "c:1"};
+  const raft::net::Addresses list{{"a", 1}, {"b", 1}, {"c", 1}};
   Checks checks;
   std::optional<Formation> node;
   Deadline now{};
@@ -75,7 +75,7 @@ TEST(Formation, a_listed_replica_is_not_awaited_as_a_voter) {
 }
 
 TEST(Formation, the_only_member_commits_nothing_while_join_leads_to_another_cluster) {
-  node.emplace(Start{.voters = 3, .join = {"b:1"}}, checks);
+  node.emplace(Start{.voters = 3, .join = {{"b", 1}}}, checks);
   lead({.voters = 1, .is_alone = true});
   LONGS_EQUAL(0, node->commit_term());
   lead({.voters = 1, .is_alone = true, .has_asked_listed = true});
