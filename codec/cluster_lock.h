@@ -63,6 +63,11 @@ struct LockRequest {
   uint64_t member = 0;
   uint64_t weight = 0;
 
+  // Versions up to 0.20 do not know these, so they are not in `fields`.
+  bool is_stopping = false;       // true in a renewal after the program was asked to stop
+  bool has_finished = false;      // true in a release after the program has exited by itself
+  std::string forward_problem{};  // why the launcher cannot pass connections on; may be empty
+
   static void fields(auto& m, auto& each) {
     each(m.action, m.name, m.fence, m.successor, m.takeover_ms, m.waited_ms, m.unix_time_ms, m.forward,
          m.is_ready, m.member, m.weight);
@@ -94,6 +99,10 @@ struct LockView {
   uint64_t successor = 0;         // of the switchover
   std::vector<Waiter> waiters{};  // in the order in which they would get the lock
 
+  // Versions up to 0.20 do not know these, so they are not in `fields`.
+  bool is_stopping = false;       // as in the holder's last renewal
+  std::string forward_problem{};  // of the holder, or else of the first waiter that has one
+
   [[nodiscard]] size_t ready_waiters() const {
     return static_cast<size_t>(std::ranges::count(waiters, true, &Waiter::is_ready));
   }
@@ -116,6 +125,7 @@ struct LockAnswer {
   bool is_ready = false;  // as in the request
   uint64_t applied_index = 0;
   std::string own_address{};
+  std::string holder_endpoint{};  // where this node reaches the holder's node; empty from versions up to 0.20
   static void fields(auto& m, auto& each) {
     each(m.status, m.lock, m.is_ready, m.applied_index, m.own_address);
   }

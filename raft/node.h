@@ -151,6 +151,12 @@ struct ListedNodes {
   std::string detail{};  // why nobody answers, or who belongs to which cluster
 };
 
+// The steps of a clean stop (raft/membership/leaving.h).
+enum class LeaveStep : uint8_t {
+  kServe,     // until the other members can do without this one, it serves them as before
+  kHandOver,  // it serves no more writes, and transfers leadership
+};
+
 // A lock of `dqlite-run --single` that is held, or that somebody waits for.
 struct LockStatus {
   codec::LockView view;
@@ -172,7 +178,7 @@ struct NodeStatus {
   bool has_synced = false;       // true once it has applied all that the cluster had committed at its start
   bool is_handing_over = false;  // an election is under way, or was just now, at the leader's wish
   bool leads_by_transfer = false;  // this node leads, and was elected at the wish of the previous leader
-  bool may_yield_vote = false;     // true if a standby should get this member's vote when it exits
+  std::string stop_obstacle{};     // what a clean stop waits for; may be empty
   Index commit_index = 0;
   Index applied_index = 0;
   Index durable_index = 0;
@@ -280,6 +286,9 @@ class Node {
   // be started again first. Without `force` nothing is changed. The text says what was done, or would be:
   // what is kept, and what may be lost. It includes `damage`, which has sentences about the unusable databases.
   virtual Result<std::string> recover(bool force, Deadline deadline, const std::string& damage = "") = 0;
+  // Begins or continues a step of a clean stop, which cannot be undone. Returns kBusy with the cause if the step has not ended
+  // at `until`.
+  virtual Status prepare_stop(LeaveStep step, Deadline until) = 0;
   // Hands leadership and the vote over, and ends the threads as far as the deadline allows. Safe at
   // process exit and from inside a statement: never joins a thread past the deadline.
   virtual void stop(Deadline deadline) = 0;

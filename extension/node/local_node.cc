@@ -46,6 +46,10 @@ auto parameters_of(auto& identity) {
                   identity.failure_domain, identity.weight);
 }
 
+std::string stop_notice(const std::string& obstacle) {
+  return obstacle.empty() ? "" : "this node is waiting to stop: " + obstacle;
+}
+
 }  // namespace
 
 Result<bool> LocalNode::start(const vfs::OpenParameters& parameters, StartCaller caller) {
@@ -347,6 +351,7 @@ HealthFacts LocalNode::health_facts() {
   for (std::string& stray : databases_->strays().warnings()) facts.warnings.push_back(std::move(stray));
   facts.warnings.push_back(formation_->get(&Formation::notice, Clock::now()));
   facts.warnings.push_back(first_files_->warning());
+  facts.warnings.push_back(stop_notice(facts.status.stop_obstacle));
   if (archive_) {
     archive::ArchiveState archived = archiver()->state();
     std::ranges::move(archived.warnings, std::back_inserter(facts.warnings));
@@ -480,7 +485,20 @@ void LocalNode::stop_for_successor(Deadline deadline) {
   databases_->checkpointer().end();
 }
 
-void LocalNode::stop_as_last(Deadline deadline) {
+Clock::duration LocalNode::await_cluster(raft::LeaveStep step) {
+  constexpr std::chrono::milliseconds kReportInterval{1500};
+  const Deadline began = Clock::now();
+  for (std::string reported;;) {
+    const Status prepared = consensus_->prepare_stop(step, Clock::now() + kReportInterval);
+    if (prepared.code() != Code::kBusy) return Clock::now() - began;
+    if (std::exchange(reported, prepared.message()) == prepared.message()) continue;
+
+    base::queue_log(stop_notice(reported), base::Level::kInfo);
+    vfs::report_progress_to_launcher(stop_notice(reported));
+  }
+}
+
+Clock::duration LocalNode::stop_as_last(Deadline deadline) {
   monitor_.report_rollback(directory(), consensus_->status());  // a short program ends before a health check
   remember_archiving_member();
   opener_->drop_deleted_at_exit(deadline);
@@ -489,11 +507,13 @@ void LocalNode::stop_as_last(Deadline deadline) {
   // Entries that are not applied in time are in the log.
   if (inherits_guests_) (void)consensus_->wait_caught_up(applied);
   (void)consensus_->wait_applied(consensus_->status().commit_index, applied);
-  consensus_->stop(stopped);
+  const Clock::duration waited = await_cluster(raft::LeaveStep::kHandOver);
+  consensus_->leave(stopped + waited);
   databases_->failed(shut_down_status());
-  Status checkpointed = databases_->checkpoint_locally(deadline);
+  Status checkpointed = databases_->checkpoint_locally(deadline + waited);
   if (!checkpointed) base::queue_log(checkpointed.message());
   databases_->checkpointer().end();
+  return waited;
 }
 
 bool LocalNode::release_locks(Deadline deadline) {

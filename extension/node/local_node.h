@@ -141,10 +141,12 @@ class LocalNode {
   void end_archive(const ArchiveFlush& flush, bool has_successor);
   // A node stops in three steps. First `begin_stop`, which returns false if it was called before.
   bool begin_stop();
+  // Waits until the other members allow the end of this step. Returns how long that took, which counts against no deadline.
+  Clock::duration await_cluster(raft::LeaveStep step);
   // Then one of these two stops the consensus, and fails all waiting calls. The last process also hands leadership
-  // over, and moves committed transactions into the database files.
+  // over, and moves committed transactions into the database files. It returns the result of `await_cluster`.
   void stop_for_successor(Deadline deadline);
-  void stop_as_last(Deadline deadline);
+  Clock::duration stop_as_last(Deadline deadline);
   // Last, the files and the directory are unlocked when no thread of the node can write any more [G29]. Returns false,
   // and keeps the locks, if a thread still runs at `deadline`.
   bool release_locks(Deadline deadline);

@@ -134,45 +134,53 @@ Clock::duration NodeServer::stop(Deadline deadline) {
   LocalNode::ArchiveFlush flush;
   if (!node_.is_stopped()) node_.flush_archive(flush);
   if (!node_.begin_stop()) return flush.waited;
-  stop_sharing(deadline + flush.waited);
+  Clock::duration waited = stop_sharing(deadline + flush.waited);
   // The list of guests is read after the listener is closed: see HostWatcher::is_left_to_this_process.
-  // Without its directory the node makes no checkpoint, because the paths of its files may be another node's.
-  if (!node_.has_original_directory() || has_guests(node_.node_directory(), Rank::kUnable)) {
+  if (!is_last_process()) {
     node_.end_archive(flush, true);
-    node_.stop_for_successor(deadline + flush.waited);
+    node_.stop_for_successor(deadline + flush.waited + waited);
   } else {
-    stop_as_last(deadline, flush);
+    waited += stop_as_last(deadline + waited, flush);
   }
-  deadline += flush.waited;
+  deadline += flush.waited + waited;
   http_.stop();  // its port is free before the directory is
   release_locks(deadline);
   // The gateway stops last, so that it can name another member to clients for as long as possible.
   gateway_.stop(deadline);
-  return flush.waited;
+  return flush.waited + waited;
+}
+
+// Without its directory the node makes no checkpoint, because the paths of its files may be another node's.
+bool NodeServer::is_last_process() {
+  return node_.has_original_directory() && !has_guests(node_.node_directory(), Rank::kUnable);
 }
 
 // The second flush archives what was committed since the first began. The write locks keep other threads of this process
 // from committing more.
-void NodeServer::stop_as_last(Deadline deadline, LocalNode::ArchiveFlush& flush) {
+Clock::duration NodeServer::stop_as_last(Deadline deadline, LocalNode::ArchiveFlush& flush) {
   std::list<vfs::LeasedLock> locks;
   if (flush.outcome && flush.outcome->is_ok() && node_.access().leads_here())
     (void)node_.lease_server().hold_write_locks(locks, part_of_time(deadline + flush.waited, 1, 8));
   node_.flush_archive(flush);
   node_.end_archive(flush, false);
   GuestListener::remove(node_.node_directory());
-  node_.stop_as_last(deadline + flush.waited);
+  return node_.stop_as_last(deadline + flush.waited);
 }
 
 // The links are closed before the consensus stops, so that no guest mistakes that for the answer to its request.
-void NodeServer::stop_sharing(Deadline deadline) {
+Clock::duration NodeServer::stop_sharing(Deadline deadline) {
   const Deadline linger = std::min(Clock::now() + kLinger, part_of_time(deadline, 1, 4));
   for (Backoff backoff;
        node_.has_original_directory() && has_guests(node_.node_directory()) && backoff.pause(linger);) {
   }
   gateway_.end_service(part_of_time(deadline, 1, 8));
-  node_.lease_server().leave(part_of_time(deadline, 1, 2));
+
+  const Clock::duration waited =
+      is_last_process() ? node_.await_cluster(raft::LeaveStep::kServe) : Clock::duration();
+  node_.lease_server().leave(part_of_time(deadline + waited, 1, 2));
   guest_listener_.reset();
   node_.lease_server().close(Clock::now());
+  return waited;
 }
 
 // A disk call may hang beyond `deadline`, so another thread waits for the node's threads.

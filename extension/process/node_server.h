@@ -43,7 +43,7 @@ class NodeServer {
 
   // Stops the node in this process by `deadline`: lets transactions of other processes finish, stops the
   // consensus, unlocks the directory, and sends clients to other members. Does nothing when called again.
-  // The wait for the archive postpones `deadline`. Returns the length of that wait.
+  // The waits for the archive and for the other members postpone `deadline`. Returns their length.
   Clock::duration stop(Deadline deadline);
   // True if `stop` has succeeded, and no thread that it or a resignation has started uses this object any more.
   [[nodiscard]] bool has_ended() const { return is_released_ && !is_resigning_; }
@@ -60,8 +60,9 @@ class NodeServer {
   void connection_arrived(raft::net::ClientArrival arrival);
   void each_second();
   void consider_resigning() noexcept;
-  void stop_sharing(Deadline deadline);
-  void stop_as_last(Deadline deadline, LocalNode::ArchiveFlush& flush);
+  [[nodiscard]] bool is_last_process();
+  Clock::duration stop_sharing(Deadline deadline);
+  Clock::duration stop_as_last(Deadline deadline, LocalNode::ArchiveFlush& flush);
   void release_locks(Deadline deadline);
 
   const Resigner resigner_;

@@ -273,6 +273,15 @@ void Core::set_weight(NodeId peer, uint64_t weight) {
     found->second.weight = weight;
 }
 
+void Core::set_leaving(NodeId peer, bool is_leaving) {
+  if (const auto found = state_->peers.find(peer); found != state_->peers.end())
+    found->second.is_stopping = is_leaving;
+}
+
+NodeId Core::best_successor() const {
+  return state_->best_successor();
+}
+
 Status Core::bootstrap(uint64_t instance, const std::string& address, uint32_t feature_level) {
   return state_->bootstrap(instance, address, feature_level);
 }

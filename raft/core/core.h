@@ -256,6 +256,10 @@ class Core {
   void transfer(NodeId target);
   // Leader only, for its term: among up-to-date voters, a transfer without a target prefers the lowest weight.
   void set_weight(NodeId peer, uint64_t weight);
+  // Leader only, for its term: a member that is leaving is not promoted, and is the last choice for a transfer.
+  void set_leaving(NodeId peer, bool is_leaving);
+  // Leader only: returns the voter that a transfer without a target would choose, or 0.
+  [[nodiscard]] NodeId best_successor() const;
   // Appends the first entry of a cluster: a configuration of this node alone, committed like any entry.
   // Refused unless the log is empty, and begins at 0 or after an adopted state without configuration.
   Status bootstrap(uint64_t instance, const std::string& address,

@@ -300,7 +300,8 @@ void Core::State::note_catch_up(Progress& peer) {
 
 bool Core::State::is_caught_up(NodeId id) const {
   const auto peer = peers.find(id);
-  return peer != peers.end() && peer->second.caught_up && is_in_contact(peer->second);
+  return peer != peers.end() && peer->second.caught_up && !peer->second.is_stopping &&
+         is_in_contact(peer->second);
 }
 
 void Core::State::maybe_promote() {

@@ -36,7 +36,7 @@ class Inflights {
 
 // A follower that was removed or made a spare by the entry `last`. It gets no later entry, and no higher
 // commit index.
-struct Leaving {
+struct Removal {
   Index last = 0;
   uint64_t since = 0;  // in ticks
 };
@@ -56,13 +56,14 @@ struct Progress {
   Index commit_told = 0;             // the highest commit index that the follower can know
   bool active = false;               // heard from since the last check-quorum
   std::optional<uint64_t> heard_at;  // tick of the last contact
-  std::optional<Leaving> leaving;    // set when it is no member any more; kept until it knows
+  std::optional<Removal> leaving;    // set when it is no member any more; kept until it knows
   uint64_t round_told = 0;           // the newest ReadIndex round that a message to it carried
   uint64_t acknowledged_round = 0;
   // Catch-up rounds (dissertation 4.2.1): the index that ends the round, and the tick at which it began.
   Index catch_up_target = 0;
   uint64_t catch_up_began = 0;
   bool caught_up = false;
+  bool is_stopping = false;  // see Core::set_leaving
   bool cannot_lead = false;  // as it reports itself
   int failed_transfers = 0;  // how often it did not take leadership over when asked
   uint64_t weight = 0;       // see Core::set_weight

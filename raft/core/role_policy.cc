@@ -31,6 +31,7 @@ class RolePolicy {
     if (!stays_majority(0, 0)) return std::nullopt;
     if (auto change = make_replica()) return change;
     if (auto change = demote_second()) return change;
+    if (const std::vector<VoteMove> pending = moves(); !pending.empty()) return next_move(pending);
     if (living_voters() < targets_.voters) {
       if (auto change = more_voters()) return change;
       return voters() > targets_.voters ? demote_silent() : std::nullopt;
@@ -45,10 +46,31 @@ class RolePolicy {
     return level_standbys();
   }
 
+  [[nodiscard]] std::vector<VoteMove> moves() const {
+    std::vector<const MemberHealth*> yielding = yielding_voters();
+    std::vector<VoteMove> surplus;
+    while (!yielding.empty() && voters() - surplus.size() > targets_.voters) {
+      // The leader comes last, because it must first transfer leadership.
+      const auto voter = yielding.begin() + (yielding.size() > 1 && yielding.front()->is_leader ? 1 : 0);
+      surplus.push_back({(*voter)->member.id, 0});
+      yielding.erase(voter);
+    }
+
+    std::vector<VoteMove> replaced = match_successors(yielding);
+    const size_t staying = count(
+        [](const MemberHealth& each) { return has_role(each, MemberRole::kVoter) && each.is_staying(); });
+    if (2 * (staying + replaced.size()) <= voters() - surplus.size()) return surplus;
+
+    replaced.insert(replaced.begin(), surplus.begin(), surplus.end());
+    return replaced;
+  }
+
  private:
   using Cost = std::tuple<bool, size_t, uint64_t>;
 
-  [[nodiscard]] bool is_steady(const MemberHealth& each) const { return each.steady_ms >= targets_.grace_ms; }
+  [[nodiscard]] bool is_steady(const MemberHealth& each) const {
+    return each.steady_ms >= targets_.grace_ms && !each.is_leaving;
+  }
   [[nodiscard]] bool is_silent(const MemberHealth& each) const {
     return !each.is_leader && each.silent_ms >= targets_.grace_ms;
   }
@@ -73,8 +95,8 @@ class RolePolicy {
   [[nodiscard]] size_t other_voters_in_domain_of(const MemberHealth& one) const {
     if (one.failure_domain.empty()) return 0;
     return count([&](const MemberHealth& each) {
-      return has_role(each, MemberRole::kVoter) && !is_silent(each) && each.member.id != one.member.id &&
-             each.failure_domain == one.failure_domain;
+      return has_role(each, MemberRole::kVoter) && !is_silent(each) && !each.is_leaving &&
+             each.member.id != one.member.id && each.failure_domain == one.failure_domain;
     });
   }
   // Lower is better.
@@ -100,6 +122,52 @@ class RolePolicy {
       if (is_worse) worst = &each;
     }
     return worst;
+  }
+
+  // Returns first the voters that accept the most successors.
+  [[nodiscard]] std::vector<const MemberHealth*> yielding_voters() const {
+    std::vector<const MemberHealth*> yielding;
+    for (const MemberHealth& each : members_) {
+      if (each.is_leaving && has_role(each, MemberRole::kVoter) && !each.member.pinned && voters() > 1)
+        yielding.push_back(&each);
+    }
+
+    std::ranges::sort(yielding, std::greater(), [](const MemberHealth* each) {
+      return std::tuple(max_successor_weight(each->weight, each->replica), each->is_leader, each->member.id);
+    });
+    return yielding;
+  }
+  // The voter that accepts the fewest successors chooses first.
+  [[nodiscard]] std::vector<VoteMove> match_successors(
+      const std::vector<const MemberHealth*>& yielding) const {
+    std::vector<VoteMove> matched;
+    for (size_t left = yielding.size(); left > 0; left--) {
+      const MemberHealth& voter = *yielding[left - 1];
+      const Which is_free = [&](const MemberHealth& each) {
+        return has_role(each, MemberRole::kStandby) && each.is_staying() && !each.member.pinned &&
+               each.weight <= max_successor_weight(voter.weight, voter.replica) &&
+               std::ranges::count(matched, each.member.id, &VoteMove::to) == 0;
+      };
+
+      const MemberHealth* best =
+          best_of([&](const MemberHealth& each) { return is_free(each) && may_gain_vote(each); });
+      if (best == nullptr) best = best_of(is_free);
+      if (best != nullptr) matched.insert(matched.begin(), {voter.member.id, best->member.id});
+    }
+    return matched;
+  }
+  [[nodiscard]] std::optional<RoleChange> next_move(const std::vector<VoteMove>& pending) const {
+    const auto named = [this](NodeId id) -> const MemberHealth& {
+      return *std::ranges::find(members_, id, [](const MemberHealth& each) { return each.member.id; });
+    };
+
+    for (const VoteMove& move : pending) {
+      if (named(move.from).is_leader) continue;
+      if (move.to == 0 && stays_majority(-1, named(move.from).answers))
+        return RoleChange{move.from, MemberRole::kStandby};
+      if (move.to != 0 && may_gain_vote(named(move.to))) return RoleChange{move.to, MemberRole::kVoter};
+    }
+    return std::nullopt;
   }
 
   [[nodiscard]] std::optional<RoleChange> make_replica() const {
@@ -180,6 +248,14 @@ class RolePolicy {
 };
 
 }  // namespace
+
+uint64_t max_successor_weight(uint64_t weight, const ReplicaSettings& settings) {
+  return settings.remove_after_ms == 0 && !settings.is_standby ? weight : UINT64_MAX;
+}
+
+std::vector<VoteMove> vote_moves(const std::vector<MemberHealth>& members, const RoleTargets& targets) {
+  return RolePolicy(members, targets).moves();
+}
 
 bool has_unwanted_second_voter(const std::vector<Member>& members, const RoleTargets& targets) {
   return members.size() == 2 && targets.voters > 2 && std::ranges::all_of(members, [](const Member& member) {

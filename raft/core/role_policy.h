@@ -17,6 +17,8 @@
 //      standby becomes a voter
 //   7. too many standbys: the worst one becomes a spare; too few: the best spare becomes a standby
 //
+// While votes are to move away from leaving members, `vote_moves` replaces rules 3 to 7.
+//
 // Best: without role=standby, then from the failure domain with the fewest other voters, then of the lowest weight,
 // then of the lowest id, which does not count for rule 6. Worst: a member that is not steady, then the opposite of
 // best. A role that was given by hand (Member::pinned) stays, except by rule 4.
@@ -51,6 +53,11 @@ struct MemberHealth {
   uint64_t weight = 0;
   ReplicaSettings replica{};
   bool has_trouble = false;  // it has reported lately that it could not lead
+  bool is_leaving = false;
+  bool may_be_running =
+      true;  // false if its connection is closed, or it has not answered for several election timeouts
+
+  [[nodiscard]] bool is_staying() const { return may_be_running && !is_leaving; }
 };
 
 struct RoleChange {
@@ -58,6 +65,20 @@ struct RoleChange {
   MemberRole role = MemberRole::kVoter;
   bool operator==(const RoleChange&) const = default;
 };
+
+struct VoteMove {
+  NodeId from = 0;
+  NodeId to = 0;  // 0 if there are more voters than wanted already
+  bool operator==(const VoteMove&) const = default;
+};
+
+// Returns the highest weight of a standby that may take the vote of a leaving member. A member without remove_after is
+// expected back, and must then find the votes where its operator wants them.
+uint64_t max_successor_weight(uint64_t weight, const ReplicaSettings& settings);
+
+// Returns the votes that should move from leaving members to standbys that stay, in that order. The only vote and a vote that was
+// given by hand do not move. No standby is promoted unless the members that stay will then have a majority.
+std::vector<VoteMove> vote_moves(const std::vector<MemberHealth>& members, const RoleTargets& targets);
 
 // True if rule 2 applies to these members, which do not include the replicas.
 bool has_unwanted_second_voter(const std::vector<Member>& members, const RoleTargets& targets);

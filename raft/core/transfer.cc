@@ -65,6 +65,7 @@ void Core::State::end_transfer(const Status& status) {
 // asked less often, or it would be asked for ever.
 NodeId Core::State::best_successor() const {
   const auto is_better = [this](const Progress& one, const Progress& other) {
+    if (one.is_stopping != other.is_stopping) return other.is_stopping;
     if (one.failed_transfers != other.failed_transfers) return one.failed_transfers < other.failed_transfers;
     if (one.weight != other.weight && one.match >= commit && other.match >= commit)
       return one.weight < other.weight;

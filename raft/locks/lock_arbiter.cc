@@ -180,7 +180,7 @@ std::vector<const LockArbiter::Waiter*> LockArbiter::queue_of(const Lock& lock) 
 
   std::ranges::stable_sort(queue, {}, [&](const Waiter* waiter) {
     const codec::LockRequest& request = waiter->request;
-    return std::tuple(!request.is_ready, request.member != lock.successor,
+    return std::tuple(!request.is_ready, leaving_.contains(request.member), request.member != lock.successor,
                       request.member != first_holder_for(request), request.member == lock.last_member,
                       request.weight, waiter->waits_since);
   });

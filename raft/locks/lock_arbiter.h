@@ -37,6 +37,8 @@ class LockArbiter {
 
   // Called repeatedly while a new cluster waits for its voters. The founder's launcher cannot claim until then.
   void postpone_first_start();
+  // The launchers of these members get a lock only if no other launcher is ready.
+  void set_leaving(std::set<NodeId> members) { leaving_ = std::move(members); }
 
   // Returns kBusy if the request may succeed in a moment.
   Status handle(const codec::LockRequest& request, const Configuration& configuration, Deadline now);
@@ -83,6 +85,7 @@ class LockArbiter {
 
   const Deadline elected_at_;
   std::map<std::string, Lock> locks_;
+  std::set<NodeId> leaving_;
   std::optional<FirstStart> first_start_;  // unset in an established cluster
 };
 

@@ -10,6 +10,8 @@ namespace {
 // A member without a launcher asks this often, for its status.
 constexpr std::chrono::seconds kLockRefreshInterval{1};
 constexpr std::chrono::seconds kLockViewLifetime{3};
+// Must outlast the flush of the archive, which comes between the end of a job and the stop of its node.
+constexpr std::chrono::seconds kFinishedJobLifetime{15};
 
 Status lock_call_timed_out(const Status& last_refusal) {
   if (last_refusal.code() == Code::kBusy) return last_refusal;
@@ -30,6 +32,7 @@ void LockClient::begin(codec::LockRequest request, Deadline deadline, LocksCompl
   const auto run = local_runs_.find(request.name);
   const bool is_release = request.action == codec::LockRequest::Action::kRelease;
   if (is_release && run != local_runs_.end() && run->second.fence == request.fence) local_runs_.erase(run);
+  if (is_release && request.has_finished) finished_at_[request.name] = loop_.now();
 
   const uint64_t id = next_id_++;
   calls_[id] = {std::move(request), loop_.now(), deadline, std::move(completion)};
@@ -86,6 +89,7 @@ void LockClient::handle_link_lost(NodeId peer) {
 void LockClient::tick() {
   const Deadline now = loop_.now();
   std::erase_if(local_runs_, [now](const auto& each) { return now >= each.second.until; });
+  std::erase_if(finished_at_, [now](const auto& each) { return now >= each.second + kFinishedJobLifetime; });
   std::erase_if(calls_, [now](const auto& each) {
     const Call& call = each.second;
     if (now >= call.deadline) call.completion->complete(lock_call_timed_out(call.last_refusal));
@@ -104,13 +108,23 @@ void LockClient::maybe_refresh() {
   const Index configuration = core_.committed_configuration_index();
   const bool is_recent = viewed_at_ && loop_.now() < *viewed_at_ + kLockRefreshInterval;
   if (std::exchange(viewed_configuration_, configuration) == configuration && is_recent) return;
+  refresh();
+}
 
-  begin({}, loop_.now() + kLockRefreshInterval, std::make_shared<LocksCompletion::element_type>());
+void LockClient::refresh() {
+  if (calls_.empty())
+    begin({}, loop_.now() + kLockRefreshInterval, std::make_shared<LocksCompletion::element_type>());
 }
 
 void LockClient::fail_all(const Status& reason) {
   for (const auto& [id, call] : std::exchange(calls_, {})) call.completion->complete(reason);
   local_runs_.clear();
+}
+
+std::set<std::string> LockClient::finished_jobs() const {
+  std::set<std::string> names;
+  for (const auto& [name, time] : finished_at_) names.insert(name);
+  return names;
 }
 
 std::vector<LockStatus> LockClient::status() const {

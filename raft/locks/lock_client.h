@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <vector>
 
 #include "raft/core/core.h"
@@ -33,9 +34,13 @@ class LockClient {
   void handle_reply(const net::LockReply& reply);
   void handle_link_lost(NodeId peer);
   void tick();
+  // Asks the leader for its view, unless a request is open.
+  void refresh();
   void fail_all(const Status& reason);
 
   [[nodiscard]] std::vector<LockStatus> status() const;
+  // Returns the locks whose programs have just exited by themselves on this machine.
+  [[nodiscard]] std::set<std::string> finished_jobs() const;
 
  private:
   struct Call {
@@ -66,7 +71,8 @@ class LockClient {
   std::vector<codec::LockView> views_;  // of the newest reply
   std::optional<Deadline> viewed_at_;
   Index viewed_configuration_ = 0;
-  std::map<std::string, LocalRun> local_runs_;  // by name
+  std::map<std::string, LocalRun> local_runs_;   // by name
+  std::map<std::string, Deadline> finished_at_;  // by name
 };
 
 }  // namespace dqlite::raft

@@ -33,6 +33,9 @@ class LockServer {
   void handle(net::ConnectionId from, const net::LockCall& call);
   // `awaits_voters` is true while this node has founded a cluster that cannot commit transactions yet.
   void tick(bool awaits_voters);
+  void set_leaving(std::set<NodeId> members) {
+    if (arbiter_) arbiter_->set_leaving(std::move(members));
+  }
   // Called at the end of each iteration. Returns true if the core has new output.
   bool answer_confirmed();
 

@@ -90,6 +90,7 @@ net::Hello HandshakePolicy::make_hello(NodeId to) const {
                       .readmits = true,
                       .takes_endpoints = true,
                       .takes_copy_reports = true,
+                      .knows_leaving = true,
                       .has_archive = has_archive_};
     hello.release = DQLITE_VERSION;
   }

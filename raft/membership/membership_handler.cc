@@ -206,7 +206,7 @@ void MembershipHandler::change(const Asker& asker, NodeId id, const MemberChange
 }
 
 void MembershipHandler::yield_vote(const Asker& asker, NodeId id) {
-  const Status yielded = roles_.yield_vote(id);
+  const Status yielded = roles_.judge_leaving(id);
   if (!yielded.is_ok()) return refuse(asker, yielded);
   succeed(asker, core_.committed_configuration_index());
 }

@@ -6,11 +6,13 @@
 
 #include <functional>
 #include <map>
+#include <set>
 
 #include "raft/core/core.h"
 #include "raft/core/role_policy.h"
 #include "raft/membership/handshake_policy.h"
 #include "raft/membership/replicas.h"
+#include "raft/net/network.h"
 #include "raft/node.h"
 
 namespace dqlite::raft {
@@ -18,9 +20,10 @@ namespace dqlite::raft {
 class RoleManager {
  public:
   // `has_trouble`: see MemberHealth.
-  RoleManager(Core& core, const HandshakePolicy& handshake, const NodeOptions& options,
-              const Replicas& replicas, std::function<bool(NodeId)> has_trouble)
+  RoleManager(Core& core, const net::Network& network, const HandshakePolicy& handshake,
+              const NodeOptions& options, const Replicas& replicas, std::function<bool(NodeId)> has_trouble)
       : core_(core),
+        network_(network),
         handshake_(handshake),
         options_(options),
         replicas_(replicas),
@@ -29,19 +32,42 @@ class RoleManager {
   // `expects_joiner`: a member was just removed to make room for a new node. A second voter keeps its
   // vote then, so that COMMITs stay on two disks while that node catches up.
   void tick(bool expects_joiner);
-  // True if this node should ask the leader for `yield_vote` before it exits.
+  // Called in each iteration, so that the votes of leaving members move without a tick between the changes.
+  void advance();
+
+  // --- members that stop (leaving.h) ---
+  // Takes a member's notice. Returns kBusy while it must stay for a move of votes, kRefused if the members that stay will have no
+  // majority without it, and otherwise ok.
+  Status judge_leaving(NodeId id);
+  [[nodiscard]] std::set<NodeId> leaving_members() const;
+  [[nodiscard]] bool is_staying(NodeId id) const;
+  // True if a voter that may be staying has not answered this new leader yet.
+  [[nodiscard]] bool expects_successor() const;
+  // These two also work on a follower. The first is true if a leaving voter of any weight might be replaced.
+  [[nodiscard]] bool has_spare_votes() const;
   [[nodiscard]] bool may_yield_own_vote() const;
-  // Treats a voter that is about to exit as silent until its next start, so that the policy replaces it without a grace
-  // period. Returns ok when that is committed, kBusy until then, and kRefused if no standby can take the vote.
-  Status yield_vote(NodeId id);
+
   // Time for which a member has not answered this leader; 0 if this node does not lead.
   [[nodiscard]] uint64_t silent_ms(NodeId id) const;
 
  private:
+  struct Notice {
+    uint64_t boot_counter = 0;
+    uint64_t first_ms = 0;
+    uint64_t last_ms = 0;
+    bool is_waiting = false;  // true if the last answer was kBusy
+  };
+
+  bool follow_leadership();
+  void change_next_role(const std::vector<MemberHealth>& members);
+  [[nodiscard]] bool awaits_moves(NodeId id, const std::vector<MemberHealth>& members) const;
+  [[nodiscard]] bool may_be_running(const PeerStatus& peer) const;
+  [[nodiscard]] std::vector<MemberHealth> describe_all();
   [[nodiscard]] MemberHealth describe(const PeerStatus& peer);
   [[nodiscard]] uint64_t silent_ms(const PeerStatus& peer) const;
 
   Core& core_;
+  const net::Network& network_;
   const HandshakePolicy& handshake_;
   const NodeOptions& options_;
   const Replicas& replicas_;
@@ -51,7 +77,8 @@ class RoleManager {
   Term term_ = 0;
   uint64_t elected_ms_ = 0;
   std::map<NodeId, uint64_t> answers_since_;  // members that answer, and since when
-  std::map<NodeId, uint64_t> exiting_;        // the boot counters of the starts that have yielded their votes
+  std::map<NodeId, Notice> leaving_;
+  uint64_t moves_from_ms_ = 0;
 };
 
 }  // namespace dqlite::raft

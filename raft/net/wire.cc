@@ -18,6 +18,7 @@ constexpr uint64_t kFeatureEndpoints = 256;
 constexpr uint64_t kFeatureArchive = 512;
 constexpr uint64_t kFeatureNoArchive = 1024;
 constexpr uint64_t kFeatureCopyReports = 2048;
+constexpr uint64_t kFeatureLeaving = 4096;
 
 void peer_record_fields(auto& m, auto& each) {
   each(m.term, m.last, m.committed.entry, m.committed.in, m.promised.term, m.promised.index);
@@ -39,6 +40,7 @@ Bytes hello_frame(FrameType type, const Hello& hello) {
                (hello.features.takes_yielded_votes ? kFeatureYieldedVotes : 0) |
                (hello.features.takes_endpoints ? kFeatureEndpoints : 0) |
                (hello.features.takes_copy_reports ? kFeatureCopyReports : 0) |
+               (hello.features.knows_leaving ? kFeatureLeaving : 0) |
                (hello.features.has_archive == true ? kFeatureArchive : 0) |
                (hello.features.has_archive == false ? kFeatureNoArchive : 0) |
                (hello.peer_record->knows_former_end ? kFeatureFormerEnd : 0) |
@@ -72,6 +74,7 @@ Result<Hello> read_hello(ByteView body, const char* name) {
     hello.features.takes_yielded_votes = (features & kFeatureYieldedVotes) != 0;
     hello.features.takes_endpoints = (features & kFeatureEndpoints) != 0;
     hello.features.takes_copy_reports = (features & kFeatureCopyReports) != 0;
+    hello.features.knows_leaving = (features & kFeatureLeaving) != 0;
     if ((features & (kFeatureArchive | kFeatureNoArchive)) != 0)
       hello.features.has_archive = (features & kFeatureArchive) != 0;
     hello.peer_record->takes_entries_back = (features & kFeatureTakesEntriesBack) != 0;

@@ -41,6 +41,7 @@ struct PeerFeatures {
   bool readmits = false;                 // it reads JoinRequest::former_id
   bool takes_endpoints = false;          // it reads EndpointReport
   bool takes_copy_reports = false;       // it reads CopyReport
+  bool knows_leaving = false;            // it takes kYieldVote from any member (raft/membership/leaving.h)
   std::optional<bool> has_archive{};     // see NodeOptions; unset if its version does not tell
 };
 
@@ -49,7 +50,7 @@ struct PeerFeatures {
 // if there is none; u64 features (1: `grants_leases`, 2: `takes_entries_back` of the peer record,
 // 4: `takes_partial_snapshots`, 8: `knows_replicas`, 16: `fetches_snapshots`, 32: `takes_yielded_votes`,
 // 64: `readmits`, 128: `knows_former_end` of the peer record, 256: `takes_endpoints`, 512: `has_archive` is true,
-// 1024: it is false, 2048: `takes_copy_reports`);
+// 1024: it is false, 2048: `takes_copy_reports`, 4096: `knows_leaving`);
 // and `url` and `release`, unless both are empty and nothing follows. Every node ends with u32 `feature_level`, unless it
 // is 1 and nothing follows, and a node with role=standby or remove_after= adds `replica`. Older versions end before the
 // peer record, the features, the release or the level, and ignore the rest.

@@ -75,7 +75,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
                     [this](NodeId id) { return membership_handler_.check_majority_without(id); },
                     services.options.roles.grace_ms, static_cast<uint64_t>(services.options.tick_ms)}),
       handler_(core_, services.network, identity.cluster_id, &replacement_),
-      role_manager_(core_, services.handshake, services.options, replicas_,
+      role_manager_(core_, services.network, services.handshake, services.options, replicas_,
                     [this](NodeId id) {
                       const std::optional<LagReports::Reply> reply = lags_.reply_of(id);
                       return reply && !reply->is_ready_to_lead;
@@ -86,7 +86,9 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
       member_client_(
           core_, services.network, services.loop,
           [this](const net::MemberRequest& request) { membership_handler_.handle(0, request); },
-          [this](const Member& member, const MemberChange& change) { return check_support(member, change); },
+          [this](const Member& member, const MemberChange& change) {
+            return levels_.check(member, change.feature_level);
+          },
           [this](const Member& member) { return services_.handshake.address_of(member); }),
       quorum_probe_(core_, services.network, services.handshake, services.options.election_ticks),
       state_queries_(identity.node_id, services.network, services.loop, services.state_machine,
@@ -172,11 +174,16 @@ void MemberRuntime::handle_join(net::ConnectionId from, const net::JoinRequest& 
 void MemberRuntime::handle_reply(NodeId from, net::Reply reply) {
   std::visit(Overloaded{
                  [&](net::ForwardReply& forward) { forwarder_.handle_reply(from, forward); },
-                 [&](net::MemberReply& change) { member_client_.handle_reply(from, change); },
+                 [&](net::MemberReply& change) { handle_member_reply(from, change); },
                  [&](net::InquiryReply& inquiry) { state_queries_.handle_reply(from, std::move(inquiry)); },
                  [&](net::LockReply& locks) { lock_client_.handle_reply(locks); },
              },
              reply);
+}
+
+void MemberRuntime::handle_member_reply(NodeId from, const net::MemberReply& reply) {
+  if (leaving_ && reply.request_id == Leaving::kRequestId) return leaving_->handle_reply(from, reply.status);
+  member_client_.handle_reply(from, reply);
 }
 
 void MemberRuntime::propose(Proposal proposal) {
@@ -236,25 +243,16 @@ void MemberRuntime::begin_read(std::function<void(const Status&, Index)> done) {
   core_.read(id, 0);
 }
 
-void MemberRuntime::transfer_leadership(StatusCompletion completion) {
-  if (core_.role() != Role::kLeader || core_.configuration().voter_count() < 2) {
-    return completion->complete(Status::ok());
-  }
-  transfers_.push_back(std::move(completion));
-  core_.transfer(0);
-}
+void MemberRuntime::prepare_stop(LeaveStep step, Deadline until, StatusCompletion completion) {
+  if (is_removed() || is_excluded_) return completion->complete(Status::ok());
 
-Status MemberRuntime::check_support(const Member& member, const MemberChange& change) {
-  if (change.action != MemberAction::kYieldVote) return levels_.check(member, change.feature_level);
-  if (services_.handshake.features_of(member.id).takes_yielded_votes) return Status::ok();
-
-  const Code code = member.id == core_.leader() ? Code::kRefused : Code::kBusy;
-  return {code, text(member) + " may run a version that does not replace an exiting voter"};
-}
-
-void MemberRuntime::yield_vote(Deadline deadline, MemberCompletion completion) {
-  if (!role_manager_.may_yield_own_vote()) return completion->complete(MemberAnswer());
-  change_members({MemberAction::kYieldVote, core_.self(), ""}, deadline, std::move(completion));
+  const std::chrono::milliseconds election_timeout(services_.options.election_ticks *
+                                                   services_.options.tick_ms);
+  if (!leaving_)
+    leaving_.emplace(Leaving::Parts{core_, services_.network, services_.loop, services_.handshake,
+                                    role_manager_, lock_client_, election_timeout});
+  leaving_->await(step, until, std::move(completion));
+  if (!leaving_->may_lead()) core_.set_may_campaign(false);
 }
 
 void MemberRuntime::tick() {
@@ -268,6 +266,7 @@ void MemberRuntime::tick() {
   lock_server_.tick(services_.shared.fitness.load() == Fitness::kWaiting);
   if (!removed_) lock_client_.tick();
   role_manager_.tick(replacement_.expects_joiner());
+  if (leaving_) leaving_->tick();
   replacement_.tick();
   replicas_.tick();
   quorum_probe_.tick();
@@ -345,12 +344,12 @@ void MemberRuntime::iterate() {
   applies_.tell_core();
   if (!removed_ && first_sync_.begin_read())
     begin_read([this](const Status& status, Index index) { first_sync_.end_read(status, index); });
-  do {
-    for (Output output = core_.take(); !output.empty(); output = core_.take()) {
-      if (output.poisoned) return services_.poison(*output.poisoned);
-      process(output);
-    }
-  } while (lock_server_.answer_confirmed());
+  if (!process_outputs()) return;
+
+  role_manager_.advance();
+  if (leaving_) leaving_->advance();
+  if ((leaving_ || !role_manager_.leaving_members().empty()) && !process_outputs()) return;
+
   // `process` has only queued the messages. The log writer is woken first: that is quicker than a send.
   if (leads_others()) services_.writer.wake();
   space_.iteration_ended();
@@ -361,6 +360,21 @@ void MemberRuntime::iterate() {
   update_shared_state();
   // Followers learn of the commit soon. Mostly the next transaction carries it before.
   if (core_.has_commit_to_tell()) services_.loop.call_soon(kLazyMs);
+}
+
+// Returns false if this member has failed.
+bool MemberRuntime::process_outputs() {
+  lock_server_.set_leaving(role_manager_.leaving_members());
+  do {
+    for (Output output = core_.take(); !output.empty(); output = core_.take()) {
+      if (output.poisoned) {
+        services_.poison(*output.poisoned);
+        return false;
+      }
+      process(output);
+    }
+  } while (lock_server_.answer_confirmed());
+  return true;
 }
 
 // True for a leader of several members: its loop takes in their answers while the log is written. The loop of
@@ -407,8 +421,7 @@ void MemberRuntime::process(Output& output) {
   if (output.transfer) {
     if (*output.transfer) leader_changes_.handed_over();
     services_.shared.node_state.store(node_state());  // before anybody is told that another member leads
-    for (const StatusCompletion& waiter : transfers_) waiter->complete(*output.transfer);
-    transfers_.clear();
+    if (leaving_) leaving_->transfer_ended();
     membership_handler_.transfer_ended(*output.transfer);
     if (output.transfer->code() == Code::kRefused) fitness_.hand_over_refused();
   }
@@ -480,7 +493,8 @@ void MemberRuntime::set_corruption(const std::string& reason) {
 }
 
 void MemberRuntime::give_way() {
-  core_.set_may_campaign(!removed_ && !is_excluded_ && departures_.may_campaign() && fitness_.may_campaign());
+  const bool takes_part = !removed_ && !is_excluded_ && (!leaving_ || leaving_->may_lead());
+  core_.set_may_campaign(takes_part && departures_.may_campaign() && fitness_.may_campaign());
   if (departures_.is_fenced()) core_.resign();
   if (core_.role() == Role::kLeader && fitness_.begin_hand_over()) membership_handler_.hand_over();
 }
@@ -592,10 +606,9 @@ void MemberRuntime::fail_all(const Status& reason) {
   compactor_.fail_all(reason);
   proposer_.forget_waiting();
   for (const auto& [id, answer] : reads_) answer(reason, 0);
-  for (const StatusCompletion& waiter : transfers_) waiter->complete(reason);
+  if (leaving_) leaving_->fail_all(reason);
   for (const StatusCompletion& waiter : leading_waiters_) waiter->complete(reason);
   reads_.clear();
-  transfers_.clear();
   leading_waiters_.clear();
 }
 

@@ -15,6 +15,7 @@
 #include "raft/membership/feature_levels.h"
 #include "raft/membership/handshake_policy.h"
 #include "raft/membership/join_handler.h"
+#include "raft/membership/leaving.h"
 #include "raft/membership/member_client.h"
 #include "raft/membership/membership_handler.h"
 #include "raft/membership/peer_links.h"
@@ -92,11 +93,8 @@ class MemberRuntime {
   // Completed with an index: a state machine that has applied it holds all that was committed anywhere before
   // this call.
   void read_index(const IndexCompletion& completion);
-  // Completed with ok if there is nothing to hand over.
-  void transfer_leadership(StatusCompletion completion);
-  // Asks the leader to give this follower's vote to a standby, because this node is about to exit, perhaps for good. A vote
-  // that an operator has assigned stays. Completed with ok if there is nothing to hand over.
-  void yield_vote(Deadline deadline, MemberCompletion completion);
+  // See Leaving::await.
+  void prepare_stop(LeaveStep step, Deadline until, StatusCompletion completion);
   // Completed when this node leads and the no-op of its term is applied.
   void when_leading(StatusCompletion completion) { leading_waiters_.push_back(std::move(completion)); }
   void durable_point_moved() { compactor_.ask(); }
@@ -173,7 +171,8 @@ class MemberRuntime {
   void handle_join(net::ConnectionId from, const net::JoinRequest& request);
   void confirm_term(Term term, std::function<void(const Status&)> done);
   void begin_read(std::function<void(const Status&, Index)> done);
-  Status check_support(const Member& member, const MemberChange& change);
+  void handle_member_reply(NodeId from, const net::MemberReply& reply);
+  bool process_outputs();
   void drop_links();
   void tell_core_persisted();
   void process(Output& output);
@@ -243,6 +242,7 @@ class MemberRuntime {
   LagReports lags_{services_.options.election_ticks};
   CopyMonitor copies_{services_.options.election_ticks};
   LeaderChanges leader_changes_{services_.options.election_ticks};
+  std::optional<Leaving> leaving_;  // set once this member is stopping
 
   std::deque<Outstanding> outstanding_;  // handed to the log writer
   std::string damage_;                   // message about the damaged log, while the vote is suspended
@@ -256,7 +256,6 @@ class MemberRuntime {
   Index noop_ = 0;                       // first entry of the term that this node leads
   uint64_t next_read_ = 1;
   std::unordered_map<uint64_t, std::function<void(const Status&, Index)>> reads_;
-  std::vector<StatusCompletion> transfers_;
   std::vector<StatusCompletion> leading_waiters_;
 };
 

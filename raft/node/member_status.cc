@@ -275,8 +275,8 @@ std::optional<net::LagReply> MemberRuntime::handle_lag_report(NodeId from, const
 bool MemberRuntime::is_ready_to_lead() const {
   const Member* self = core_.configuration().find(core_.self());
   if (self != nullptr && is_becoming_replica(*self, services_.options.replica)) return false;
-  return !removed_ && services_.shared.caught_up.load() && !fitness_.is_blocked() && !slow_disk_.is_slow() &&
-         own_trouble().empty() &&
+  return !removed_ && !leaving_ && services_.shared.caught_up.load() && !fitness_.is_blocked() &&
+         !slow_disk_.is_slow() && own_trouble().empty() &&
          std::cmp_less(progress_.behind_ticks(), kLongestLagToLead * services_.options.election_ticks);
 }
 
@@ -408,7 +408,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.is_leader_unfit = lag_report().value_or(net::LagReport{}).is_leader_unfit;
   status.has_slow_disk = slow_disk_.is_slow();
   leader_changes_.fill(status);
-  status.may_yield_vote = role_manager_.may_yield_own_vote();
+  status.stop_obstacle = leaving_ ? leaving_->obstacle() : "";
   status.warning = own_trouble();
   status.departure = removed_ ? "" : departures_.warning();
   status.lacks_entries = !damage_.empty() || (!removed_ && !peer_records_.trouble().empty());

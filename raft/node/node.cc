@@ -106,6 +106,11 @@ class RealNode final : public Node {
   Result<MemberAnswer> change_members(const MemberChange& change, Deadline deadline) override;
   Status raise_feature_level(uint32_t level, Deadline deadline) override;
   Result<std::string> recover(bool force, Deadline deadline, const std::string& damage) override;
+  Status prepare_stop(LeaveStep step, Deadline until) override {
+    return call_on_loop<Status>(&MemberRuntime::prepare_stop, step, until)
+        ->wait(until + kGrace)
+        .value_or(timed_out("the node to prepare its stop"));
+  }
   void stop(Deadline deadline) override;
   bool leave(Deadline deadline) override;
   void release_directory() override;
@@ -191,7 +196,6 @@ class RealNode final : public Node {
   Status start_threads();
   Status show_as_failed();
   Result<std::string> recover_failed(bool force, const std::string& damage);
-  void hand_over(Deadline deadline);
   bool wait_for_threads(Deadline deadline);
 
   // Calls `method` of the driver or of the member on the loop thread, with `arguments` and a new completion,
@@ -456,7 +460,9 @@ Result<std::string> RealNode::recover_failed(bool force, const std::string& dama
 
 void RealNode::stop(Deadline deadline) {
   if (!stopping_.exchange(true)) {
-    hand_over(deadline);
+    const Deadline until = part_of_time(deadline, 3, 4);  // the rest is for the disk
+    if (Clock::now() < until)
+      (void)call_on_loop<Status>(&MemberRuntime::prepare_stop, LeaveStep::kHandOver, until)->wait(until);
     driver_.loop().post([this] { driver_.shut_down(); });
   }
   wait_for_threads(deadline);
@@ -486,21 +492,6 @@ bool RealNode::wait_for_threads(Deadline deadline) {
   if (!driver_.wait_log_closed(deadline)) return false;
   threads_ended_.store(true);
   return true;
-}
-
-// If this fails, the other members elect a leader, and replace the voter after the grace period.
-void RealNode::hand_over(Deadline deadline) {
-  if (Clock::now() >= deadline) return;
-
-  const Deadline until = part_of_time(deadline, 3, 4);  // the rest is for the disk
-  // The last guest of a machine starts the node only to stop it, and so has not heard the other members yet.
-  const NodeStatus last = recent_status();
-  if (last.may_yield_vote && (!last.has_synced || last.leader == 0)) (void)read_index(until);
-
-  if (node_state() == NodeState::kLeader)
-    (void)call_on_loop<Status>(&MemberRuntime::transfer_leadership)->wait(until);
-  if (node_state() == NodeState::kFollower)
-    (void)call_on_loop<Result<MemberAnswer>>(&MemberRuntime::yield_vote, until)->wait(until);
 }
 
 // --- proposals ---

@@ -481,12 +481,30 @@ void SimProcess::enter(const net::JoinReply& reply) {
   peers_[reply.leader] = asked_;
 }
 
-// --- orderly end; what RealNode::stop does ---
+// --- orderly end; what NodeServer::stop does ---
 
 void SimProcess::stop_in_order() {
   if (!member_ || poisoned_) return shut_down();
-  hand_over();
-  schedule(3 * kSecond, [this] { shut_down(); });
+  begin_leave_step(LeaveStep::kServe);
+}
+
+void SimProcess::begin_leave_step(LeaveStep step) {
+  leave_step_ = step;
+  leave_step_ended_ = std::make_shared<Completion<Status>>();
+  post([this, step, ended = leave_step_ended_] {
+    if (!poisoned_) member_->prepare_stop(step, Deadline::max(), ended);
+  });
+}
+
+// The application's thread takes some time between the steps.
+void SimProcess::continue_stop() {
+  if (leave_step_ended_ == nullptr || !leave_step_ended_->wait(Deadline::min())) return;
+
+  leave_step_ended_.reset();
+  schedule(host_.latency(5 * kMillisecond), [this] {
+    if (leave_step_ == LeaveStep::kHandOver || poisoned_) return shut_down();
+    begin_leave_step(LeaveStep::kHandOver);
+  });
 }
 
 void SimProcess::shut_down() {

@@ -118,6 +118,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   [[nodiscard]] Log& log() const { return *log_; }
   [[nodiscard]] const SimStateMachine& state_machine() const { return state_machine_; }
   [[nodiscard]] const SharedNodeState& shared() const { return shared_; }
+  [[nodiscard]] bool serves_writes() const { return leave_step_ == LeaveStep::kServe; }
   [[nodiscard]] bool is_poisoned() const { return poisoned_.has_value(); }
   [[nodiscard]] const Status& fault() const { return *poisoned_; }
   [[nodiscard]] SimStateMachine& state_machine() { return state_machine_; }
@@ -178,6 +179,8 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   void observe();
   void observe_commits();
   void check_replay();
+  void begin_leave_step(LeaveStep step);
+  void continue_stop();
   void wait_for_writer();
 
   static constexpr Index kNoIndex = UINT64_MAX;
@@ -206,9 +209,10 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   std::list<LockQuestion> lock_questions_;
   MemberCompletion subdirectory_level_;
   std::vector<Read> reads_;
-  std::vector<StatusCompletion> transfers_;
+  std::vector<MemberCompletion> transfers_;
   std::vector<MemberCompletion> changes_;
-  MemberCompletion yielded_vote_;
+  LeaveStep leave_step_ = LeaveStep::kServe;
+  StatusCompletion leave_step_ended_;  // null unless a step is under way
 
   // --- what was observed ---
   std::map<Index, Term> logged_;

@@ -132,11 +132,11 @@ void SimProcess::confirm_leadership() {
 }
 
 void SimProcess::hand_over() {
-  if (!member_ || poisoned_) return;
-  auto completion = std::make_shared<Completion<Status>>();
-  if (leads()) transfers_.push_back(completion);
+  if (!leads()) return;
+  const auto completion = transfers_.emplace_back(std::make_shared<MemberCompletion::element_type>());
   post([this, completion] {
-    if (!poisoned_) member_->transfer_leadership(completion);
+    if (leads())
+      member_->change_members({MemberAction::kTransfer, 0, ""}, now() + std::chrono::seconds(1), completion);
   });
 }
 
@@ -325,7 +325,7 @@ void SimProcess::settle_questions() {
     }
     return true;
   });
-  std::erase_if(transfers_, [this](const StatusCompletion& transfer) {
+  std::erase_if(transfers_, [this](const MemberCompletion& transfer) {
     const auto answer = answer_of(transfer);
     if (answer && *answer) host_.world.counters[Count::kTransfers]++;
     return answer.has_value();
@@ -335,14 +335,7 @@ void SimProcess::settle_questions() {
     if (answer && *answer) host_.world.counters[Count::kMemberChanges]++;
     return answer.has_value();
   });
-  if (is_shutting_down_ || !host_.is_stopping()) return;
-  if (!transfers_.empty() || leads()) return;
-
-  if (yielded_vote_ == nullptr) {
-    yielded_vote_ = std::make_shared<MemberCompletion::element_type>();
-    member_->yield_vote(now() + std::chrono::seconds(1), yielded_vote_);
-  }
-  if (answer_of(yielded_vote_)) shut_down();
+  continue_stop();
 }
 
 // --- observation ---
