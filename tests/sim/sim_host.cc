@@ -188,7 +188,7 @@ void SimHost::end(End how, bool in_the_middle) {
     const auto survival = static_cast<FaultDisk::Survival>(random.below(3));
     disk.power_loss(survival, random.next());
   }
-  world.network.detach(*process_, has_successor_);
+  world.network.detach(*process_, is_stopping_ && how == End::kKill);
   if (std::exchange(has_successor_, false)) world.timeline.after(kOpening, [this] { start(); });
   process_->state_machine().die();
   ended_.push_back(std::move(process_));

@@ -40,6 +40,7 @@ class SimLauncher {
   // Returns the fence of the newest run, which may have ended.
   [[nodiscard]] const codec::Fence& fence() const { return newest_fence_; }
   [[nodiscard]] bool awaits_answer() const { return open_request_ != 0; }
+  [[nodiscard]] bool has_exited() const { return !claimant_; }
 
   LauncherPlan plan;
 

@@ -1,4 +1,4 @@
-"""An orchestrator replaces the machines one by one, with no command but start, a wait for /ready, and SIGTERM."""
+"""An orchestrator replaces the machines, one by one or all at once, with no command but start, a wait for /ready, and SIGTERM."""
 
 import os
 import shutil
@@ -11,6 +11,7 @@ from processes import ScratchTest, free_port, wait_until
 from web import fetch
 
 REPLACEMENTS = 20 if os.environ.get("DQLITE_RELEASE") else 4
+DEPLOYMENTS = 20 if os.environ.get("DQLITE_RELEASE") else 2
 
 
 class Machine:
@@ -48,12 +49,16 @@ class Machine:
         self.is_leaving.set()
         self.writer.join()
 
-    def destroy(self):
-        self.stop_writing()
-        self.application.end()
-        self.node.terminate()
-        self.node.wait()
-        shutil.rmtree(self.directory)
+
+def destroy(*machines):
+    for machine in machines:
+        machine.stop_writing()
+        machine.application.end()
+    for machine in machines:
+        machine.node.terminate()
+    for machine in machines:
+        machine.node.wait()
+        shutil.rmtree(machine.directory)
 
 
 class RollingReplacementTest(ScratchTest):
@@ -66,8 +71,21 @@ class RollingReplacementTest(ScratchTest):
         for oldest in range(REPLACEMENTS):
             machines.append(Machine(self, addresses[oldest + 3], addresses[oldest:oldest + 4]))
             machines[-1].serve()
-            machines[oldest].destroy()
+            destroy(machines[oldest])
+        self.check_writes(machines, addresses)
 
+    def test_blue_green_deployments(self):
+        addresses, machines = [], []
+        for _ in range(1 + DEPLOYMENTS):
+            old = machines[-3:]
+            addresses += [f"127.0.0.1:{free_port()}" for _ in range(3)]
+            machines += [Machine(self, address, addresses[-6:]) for address in addresses[-3:]]
+            for machine in machines[-3:]:
+                machine.serve()
+            destroy(*old)
+        self.check_writes(machines, addresses)
+
+    def check_writes(self, machines, addresses):
         for machine in machines[-3:]:
             machine.stop_writing()
         self.assertEqual([], [failure for machine in machines for failure in machine.failures])
@@ -75,6 +93,6 @@ class RollingReplacementTest(ScratchTest):
         last = machines[-1].application
         last.sql("DELETE FROM t WHERE x IS NULL")  # a write sees all earlier commits
         self.assertEqual(sorted(value for machine in machines for value in machine.acknowledged), sorted(last.rows()))
-        members = "SELECT address, role FROM dqlite_cluster ORDER BY id"
-        wait_until(lambda: last.query(members) == [(address, "voter") for address in addresses[-3:]], "three members", TIMEOUT_S)
-        print(f"({REPLACEMENTS} replacements, {len(last.rows())} writes)")
+        members = "SELECT address, role FROM dqlite_cluster ORDER BY address"
+        wait_until(lambda: last.query(members) == [(address, "voter") for address in sorted(addresses[-3:])], "three members", TIMEOUT_S)
+        print(f"({len(machines) - 3} replacements, {len(last.rows())} writes)")

@@ -1,0 +1,68 @@
+"""All machines under --single stop together. The nodes that the majority needs wait for the program."""
+
+import os
+import random
+import sys
+
+from nodes import NODES
+from single import SingleTest
+from supervising import until
+
+ROUNDS = 20 if os.environ.get("DQLITE_RELEASE") else 2
+# Writes until SIGTERM, and saves its state when the test creates the file `save`.
+SERVER = """
+import os, signal, sqlite3, sys, time
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+db = sqlite3.connect(sys.argv[1], timeout=60, isolation_level=None)
+db.executescript("CREATE TABLE IF NOT EXISTS load(x); CREATE TABLE IF NOT EXISTS saved(x)")
+print("found", *db.execute("SELECT count(*) FROM saved").fetchone(), "saves", file=sys.stderr, flush=True)
+while not signal.sigtimedwait([signal.SIGTERM], 0.01):
+    db.execute("INSERT INTO load VALUES(1)")
+while not os.path.exists("save"):
+    time.sleep(0.01)
+db.execute("INSERT INTO saved VALUES(1)")
+os.remove("save")
+"""
+WAITS = "waiting to stop: a program under --single"
+
+
+class FullStopTest(SingleTest):
+    TAKEOVER = "1h"  # a start that waited for the lock to expire would time out
+
+    def start_all(self, number):
+        for name in random.Random(number).sample(NODES, len(NODES)):
+            (self.directory / f"{name}.err").write_text("")
+            self.launch(name, program=[sys.executable, "-c", SERVER, f"{name}/app.db"])
+
+        active = self.run_number(number + 1).launcher
+        self.expect_error_output(active, f"found {number} saves")
+        self.wait_for_waiters(active, 2)
+        return active
+
+    def await_waiting_node(self):
+        return until(lambda: [name for name in NODES if WAITS in self.errors(name)], "a node to wait for the program")
+
+    def test_program_saves_its_state_and_returns_to_its_machine(self):
+        active = self.start_all(0)
+        for number in range(1, ROUNDS + 1):
+            for launcher in self.launchers.values():
+                launcher.process.terminate()
+            self.await_waiting_node()
+            (self.directory / "save").touch()
+
+            statuses = {name: launcher.process.wait() for name, launcher in self.launchers.items()}
+            self.assertEqual(0, statuses[active], self.errors(active))
+            self.assertEqual(active, self.start_all(number))
+
+    def test_job_runs_on_each_of_three_new_machines(self):
+        self.launch_all()
+        for number in 1, 2:
+            self.launchers[self.run_number(number).launcher].process.stdin.close()
+
+        last = self.run_number(3).launcher
+        waiting = self.await_waiting_node()[-1]
+        self.assertIn(WAITS, str(self.rows(waiting, "SELECT value FROM dqlite_status WHERE name = 'warning'")))
+        self.assertIsNotNone(self.rows(last, "CREATE TABLE migrated(x)"))
+
+        self.launchers[last].process.stdin.close()
+        self.assertEqual([0, 0, 0], [launcher.process.wait() for launcher in self.launchers.values()])
