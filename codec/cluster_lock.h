@@ -1,5 +1,8 @@
 // The requests and replies about the locks of `dqlite-run --single` (raft/locks/README.md). They travel from a launcher through
 // its node to the leader. `fields` gives the order of the bytes (codec/fields.h). Plain data.
+//
+// The *details* are fields at the end of a message that versions up to 0.20 would refuse. A request has them only if its receiver
+// knows them, and a reply only if its request had them.
 #pragma once
 
 #include <algorithm>
@@ -21,6 +24,8 @@ inline constexpr const char* kLockNameRule = "a name has 1 to 64 letters, digits
 inline constexpr std::chrono::milliseconds kClaimInterval{200};
 inline constexpr uint32_t kMinTakeoverMs = 1000;
 inline constexpr uint32_t kMaxTakeoverMs = 3600 * 1000;
+// A longer text is cut off, because each reply repeats it for each lock.
+inline constexpr size_t kMaxForwardProblemBytes = 500;
 
 inline bool is_lock_name(std::string_view name) {
   constexpr size_t kMaxLength = 64;
@@ -38,6 +43,21 @@ inline std::chrono::milliseconds time_to_stop(uint32_t takeover_ms) {
 inline std::chrono::milliseconds time_to_kill(uint32_t takeover_ms) {
   return std::chrono::milliseconds(takeover_ms / 10 * 9);
 }
+
+// True if the details of `message` come next. A reader sets `has_details` if bytes are left.
+bool details_follow(auto& message, auto& each) {
+  if constexpr (requires { each.remaining(); }) message.has_details = each.remaining() != 0;
+  return message.has_details;
+}
+
+// The newest run of a lock's program that a node knows (raft/locks/lock_history.h).
+struct LastRun {
+  uint64_t member = 0;  // 0 if none is known
+  uint64_t epoch = 0;
+  bool comes_last = false;    // true if the program has exited by itself, or was moved
+  bool is_witnessed = false;  // true if the node has not restarted since
+  static void fields(auto& m, auto& each) { each(m.member, m.epoch, m.comes_last, m.is_witnessed); }
+};
 
 struct LockRequest {
   enum class Action : uint8_t {
@@ -63,14 +83,22 @@ struct LockRequest {
   uint64_t member = 0;
   uint64_t weight = 0;
 
-  // Versions up to 0.20 do not know these, so they are not in `fields`.
+  bool has_details = false;
   bool is_stopping = false;       // true in a renewal after the program was asked to stop
   bool has_finished = false;      // true in a release after the program has exited by itself
   std::string forward_problem{};  // why the launcher cannot pass connections on; may be empty
+  bool was_moved = false;         // true in a release after a switchover, ordered or automatic
+  bool obeys_force = false;       // true if the launcher knows LockView::is_forced
+  bool is_forced = false;         // true in a switchover that kills the program
+  LastRun last_run{};             // set by the node
 
   static void fields(auto& m, auto& each) {
     each(m.action, m.name, m.fence, m.successor, m.takeover_ms, m.waited_ms, m.unix_time_ms, m.forward,
          m.is_ready, m.member, m.weight);
+    if (details_follow(m, each))
+      each(m.is_stopping, m.has_finished, m.forward_problem, m.was_moved, m.obeys_force, m.is_forced,
+           m.last_run);
+
     each.require(m.action >= Action::kList && m.action <= Action::kSwitchover);
     each.require(m.action == Action::kList || is_lock_name(m.name));
     each.require(m.action != Action::kClaim ||
@@ -99,9 +127,10 @@ struct LockView {
   uint64_t successor = 0;         // of the switchover
   std::vector<Waiter> waiters{};  // in the order in which they would get the lock
 
-  // Versions up to 0.20 do not know these, so they are not in `fields`.
+  // The details.
   bool is_stopping = false;       // as in the holder's last renewal
   std::string forward_problem{};  // of the holder, or else of the first waiter that has one
+  bool is_forced = false;         // true if the holder will kill its program for the switchover
 
   [[nodiscard]] size_t ready_waiters() const {
     return static_cast<size_t>(std::ranges::count(waiters, true, &Waiter::is_ready));
@@ -110,6 +139,7 @@ struct LockView {
     each(m.name, m.fence, m.member, m.address, m.since_unix_ms, m.takeover_ms, m.is_running, m.forward,
          m.is_switching, m.successor, m.waiters);
   }
+  static void details(auto& m, auto& each) { each(m.is_stopping, m.forward_problem, m.is_forced); }
 };
 
 // Returns a free lock if `locks` has none of that name.
@@ -125,9 +155,17 @@ struct LockAnswer {
   bool is_ready = false;  // as in the request
   uint64_t applied_index = 0;
   std::string own_address{};
-  std::string holder_endpoint{};  // where this node reaches the holder's node; empty from versions up to 0.20
+
+  bool has_details = false;
+  // The numeric address at which this node is connected to the holder's node, or else `lock.address`.
+  std::string holder_endpoint{};
+
   static void fields(auto& m, auto& each) {
     each(m.status, m.lock, m.is_ready, m.applied_index, m.own_address);
+    if (!details_follow(m, each)) return;
+
+    LockView::details(m.lock, each);
+    each(m.holder_endpoint);
   }
 };
 

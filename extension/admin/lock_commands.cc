@@ -89,7 +89,9 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
 
   DQLITE_TRY_VALUE(const std::vector<LockView> locks, consensus.ask_locks(request, deadline));
   answer.lock = codec::lock_named(locks, request.name);
-  answer.own_address = consensus.recent_status().address;
+  const raft::NodeStatus status = consensus.recent_status();
+  answer.own_address = status.address;
+  answer.holder_endpoint = endpoint_for(status, answer.lock.address);
   if (!waits || answer.lock.fence.claim != request.fence.claim) return Status::ok();
 
   if (database.empty()) DQLITE_TRY(request_remote_files(node));
@@ -98,12 +100,12 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
 }
 
 Result<SqlRows> answer_launcher(LocalNode& node, const CommandCall& call) {
-  const std::string encoded = text_at(call.arguments, 0);
+  const std::string encoded = text_at(call.arguments, call.arguments.size() > 2 ? 2 : 0);
   LockRequest request;
   if (!read_fields(Bytes(encoded.begin(), encoded.end()), request))
     return Status(Code::kInvalid, "malformed lock request: dqlite-run and the node have different versions");
 
-  codec::LockAnswer answer;
+  codec::LockAnswer answer{.has_details = request.has_details};
   const Status asked = ask_for_launcher(node, request, text_at(call.arguments, 1), call.deadline(), answer);
   answer.status = with_refusal(asked, node.consensus());
 

@@ -6,8 +6,8 @@
 
 namespace dqlite::extension {
 
-// Takes an encoded codec::LockRequest of a launcher, and the name of its database, which may be empty. Returns an encoded
-// codec::LockAnswer.
+// Takes an encoded codec::LockRequest of a launcher without its details, the name of its database, which may be empty, and the
+// whole request, which versions up to 0.20 neither send nor read. Returns an encoded codec::LockAnswer.
 extern const AdminCommand kClaimCommand;
 // Fails with kNotCommitted if this node knows that the fence of the call is out of date.
 extern const AdminCommand kFenceCommand;

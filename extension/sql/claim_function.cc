@@ -19,13 +19,24 @@ std::string bytes_of_value(sqlite3_value* value) {
   return bytes == nullptr ? "" : std::string(bytes, static_cast<size_t>(sqlite3_value_bytes(value)));
 }
 
+// Returns a malformed request unchanged.
+std::string without_details(const std::string& encoded) {
+  codec::LockRequest request;
+  if (!read_fields(Bytes(encoded.begin(), encoded.end()), request)) return encoded;
+
+  request.has_details = false;
+  const Bytes bytes = write_fields(request);
+  return {bytes.begin(), bytes.end()};
+}
+
 Result<SqlRows> run_claim(sqlite3_value** values) {
   const std::string directory = bytes_of_value(values[0]);
   const std::shared_ptr<vfs::NodeAccess> node = node_registry().find(directory);
   if (node == nullptr) return Status(Code::kRefused, "the node of " + directory + " has stopped");
 
+  const std::string request = bytes_of_value(values[3]);
   return run_command_on(*node, kClaimCommand,
-                        {.arguments = {bytes_of_value(values[3]), bytes_of_value(values[1])},
+                        {.arguments = {without_details(request), bytes_of_value(values[1]), request},
                          .timeout_ms = sqlite3_value_int(values[2])});
 }
 

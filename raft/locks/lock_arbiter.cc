@@ -106,6 +106,8 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
     if (has_started || request.is_ready) lock.tenure.renewed_at = now;
     lock.tenure.is_running |= has_started;
     if (has_started) lock.tenure.forward = request.forward;
+    lock.tenure.forward_problem = request.forward_problem;
+    lock.tenure.is_stopping |= request.is_stopping;
     return Status::ok();
   }
   if (has_started) return Status::ok();  // the reply shows that the lock is lost
@@ -216,6 +218,8 @@ std::vector<codec::LockView> LockArbiter::views(const Configuration& configurati
       view = view_of(*lock.holder, configuration);
       view.is_running = lock.tenure.is_running;
       view.forward = lock.tenure.forward;
+      view.forward_problem = lock.tenure.forward_problem;
+      view.is_stopping = lock.tenure.is_stopping;
       view.is_switching = lock.tenure.is_switching;
       view.successor = lock.successor;
     }
@@ -223,6 +227,7 @@ std::vector<codec::LockView> LockArbiter::views(const Configuration& configurati
     for (const Waiter* waiter : queue_of(lock)) {
       const codec::LockRequest& request = waiter->request;
       view.waiters.push_back({request.member, address_in(configuration, request.member), request.is_ready});
+      if (view.forward_problem.empty()) view.forward_problem = request.forward_problem;
     }
     if (lock.holder || !view.waiters.empty()) views.push_back(std::move(view));
   }

@@ -57,6 +57,8 @@ class LockArbiter {
     Deadline renewed_at{};
     bool is_running = false;
     std::string forward{};
+    std::string forward_problem{};
+    bool is_stopping = false;
     bool is_switching = false;
     bool is_released = false;
   };

@@ -1,5 +1,6 @@
 #include "raft/locks/lock_client.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "raft/locks/lock_arbiter.h"
@@ -20,6 +21,13 @@ Status lock_call_timed_out(const Status& last_refusal) {
       "no leader has answered: a majority of the cluster's voters (a quorum) must be running and reachable"};
 }
 
+// Never cuts inside a UTF-8 sequence.
+void limit_forward_problem(std::string& text) {
+  size_t size = std::min(text.size(), codec::kMaxForwardProblemBytes);
+  while (size > 0 && (static_cast<uint8_t>(text[size]) & 0xc0) == 0x80) size--;
+  text.resize(size);
+}
+
 }  // namespace
 
 void LockClient::begin(codec::LockRequest request, Deadline deadline, LocksCompletion completion) {
@@ -29,6 +37,7 @@ void LockClient::begin(codec::LockRequest request, Deadline deadline, LocksCompl
         Status(Code::kBusy, "this node has not reached the feature level of locks yet"));
 
   request.member = core_.self();
+  limit_forward_problem(request.forward_problem);
   const auto run = local_runs_.find(request.name);
   const bool is_release = request.action == codec::LockRequest::Action::kRelease;
   if (is_release && run != local_runs_.end() && run->second.fence == request.fence) local_runs_.erase(run);
@@ -43,6 +52,8 @@ void LockClient::send(uint64_t id) {
   Call& call = calls_.at(id);
   const NodeId leader = core_.leader();
   if (leader == 0 || (call.asked == leader && call.asked_in == core_.term())) return;
+
+  call.request.has_details = handshake_.features_of(leader).knows_leaving;
   if (leader != core_.self() && !network_.send_lock_call(leader, {id, call.request})) return;
 
   call.asked = leader;
@@ -77,7 +88,8 @@ void LockClient::remember(const Call& call, const std::vector<codec::LockView>& 
   const codec::LockRequest& request = call.request;
   const bool is_renewal = request.action == codec::LockRequest::Action::kClaim && request.fence.is_set();
   if (is_renewal && codec::lock_named(locks, request.name).fence == request.fence)
-    local_runs_[request.name] = {request.fence, call.began_at + codec::time_to_stop(request.takeover_ms)};
+    local_runs_[request.name] = {request.fence, call.began_at + codec::time_to_stop(request.takeover_ms),
+                                 request.is_stopping};
 }
 
 void LockClient::handle_link_lost(NodeId peer) {
@@ -139,6 +151,7 @@ std::vector<LockStatus> LockClient::status() const {
   for (LockStatus& lock : locks) {
     const auto run = local_runs_.find(lock.view.name);
     lock.is_active_here = run != local_runs_.end() && run->second.fence == lock.view.fence;
+    if (lock.is_active_here) lock.view.is_stopping |= run->second.is_stopping;
   }
   return locks;
 }

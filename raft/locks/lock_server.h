@@ -43,6 +43,7 @@ class LockServer {
   struct Pending {
     net::ConnectionId from = 0;
     uint64_t id = 0;
+    bool wants_details = false;
     bool is_confirmed = false;
   };
 

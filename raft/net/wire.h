@@ -335,7 +335,12 @@ struct LockReply {
   uint64_t id = 0;
   Status status;
   std::vector<codec::LockView> locks{};
-  static void fields(auto& m, auto& each) { each(m.id, StatusCode(m.status), m.locks, StatusText(m.status)); }
+  bool has_details = false;  // see codec/cluster_lock.h
+  static void fields(auto& m, auto& each) {
+    each(m.id, StatusCode(m.status), m.locks, StatusText(m.status));
+    if (!codec::details_follow(m, each)) return;
+    for (auto& lock : m.locks) codec::LockView::details(lock, each);
+  }
 };
 
 Bytes encode(const Hello& hello);

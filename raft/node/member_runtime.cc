@@ -98,7 +98,7 @@ MemberRuntime::MemberRuntime(const MemberServices& services, const Identity& ide
           [this](std::function<void(const Status&)> done) { confirm_term(core_.term(), std::move(done)); },
           [this](const net::LockReply& reply) { lock_client_.handle_reply(reply); }),
       lock_client_(
-          core_, services.network, services.loop,
+          core_, services.network, services.loop, services.handshake,
           [this](const net::LockCall& call) { lock_server_.handle(0, call); }, identity.boot_nonce),
       space_(files.log, services.writer, services.options),
       peer_records_(

@@ -32,6 +32,7 @@ void SimLauncher::stop() {
   is_stopping_ = true;
   schedule(0, [this] {
     claimant_->withdraw(now());
+    claimant_->program_stopping(now());
     end_program(plan.shutdown_time);
   });
 }
@@ -157,7 +158,12 @@ void SimLauncher::end_program(Micros delay) {
     if (!std::exchange(program->is_alive, false)) return;
     world_.trace.note(host_.number(), "program ends", program->fence.epoch);
     world_.locks.ended(program->fence);
-    if (program == program_) schedule(kLocalDelay, [this] { claimant_->program_ended(now()); });
+    if (program != program_) return;
+
+    schedule(kLocalDelay, [this] {
+      claimant_->program_exited(now());
+      claimant_->program_ended(now());
+    });
   });
 }
 

@@ -49,8 +49,21 @@ Claimant::Action Claimant::handle(Event event, Deadline now) {
   if (next.state == State::kReleasing && state_ != State::kReleasing) begin_release(now);
 
   state_ = next.state;
-  has_ended_program_ |= next.action == Action::kTerminateProgram || next.action == Action::kKillProgram;
+  if (next.action == Action::kTerminateProgram || next.action == Action::kKillProgram) {
+    has_ended_program_ = true;
+    program_stopping(now);
+  }
   return next.action;
+}
+
+// The renewal is due at once, because members that are leaving wait only briefly for it.
+void Claimant::program_stopping(Deadline now) {
+  if (has_program() && !std::exchange(claim_.is_stopping, true)) next_request_at_ = now;
+}
+
+void Claimant::program_exited(Deadline now) {
+  has_finished_ |= has_program() && !claim_.is_stopping;
+  program_stopping(now);
 }
 
 void Claimant::begin_release(Deadline now) {
@@ -79,6 +92,8 @@ std::optional<codec::LockRequest> Claimant::take_request(Deadline now) {
   request.action =
       is_release_open_ ? codec::LockRequest::Action::kRelease : codec::LockRequest::Action::kClaim;
   request.waited_ms = static_cast<uint64_t>((now - waits_since_) / std::chrono::milliseconds(1));
+  request.has_details = true;
+  request.has_finished = is_release_open_ && has_finished_;
   return request;
 }
 

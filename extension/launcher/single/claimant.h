@@ -50,6 +50,10 @@ class Claimant {
   Action handle_answer(const codec::LockAnswer& answer, Deadline now);
   // Gives up the wait. Has no effect after the program has started.
   void withdraw(Deadline now) { (void)handle(Event::kWithdrawn, now); }
+  // Called when somebody else has asked the program to stop.
+  void program_stopping(Deadline now);
+  // Called when the program has exited. Its other processes may still run.
+  void program_exited(Deadline now);
   // Called when the program and all its processes have ended.
   void program_ended(Deadline now) { (void)handle(Event::kProgramEnded, now); }
 
@@ -76,6 +80,7 @@ class Claimant {
   const Deadline waits_since_;
   State state_ = State::kWaiting;
   bool has_ended_program_ = false;
+  bool has_finished_ = false;  // true if the program has exited before anybody asked it to
 
   std::optional<Deadline> sent_at_;  // of the open request
   bool is_release_open_ = false;     // true if that request is a release

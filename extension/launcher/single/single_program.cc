@@ -58,7 +58,7 @@ void SingleProgram::begin_claim() {
 void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
   const int number = static_cast<int>(signal.ssi_signo);
   if (child_) {
-    must_exit_ |= ends_the_wait(signal);
+    if (ends_the_wait(signal)) begin_exit();
     return child_->handle_signal(signal);
   }
 
@@ -70,7 +70,7 @@ void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
 
   // An exit status of 0 would tell a script that the program has run.
   exit_status_ = number;  // the wait status of a process that this signal has killed
-  stop_waiting();
+  begin_exit();
 }
 
 void SingleProgram::handle_child(pid_t child, int status) {
@@ -84,6 +84,7 @@ void SingleProgram::handle_child(pid_t child, int status) {
 
   exit_status_ = status;
   must_exit_ |= !claimant_->has_ended_program();
+  claimant_->program_exited(boot_time());
 }
 
 void SingleProgram::handle_answer(const codec::LockAnswer& answer) {
@@ -107,12 +108,13 @@ void SingleProgram::fail(const std::string& message) {
 
   print_problem(LOG_ERR, message);
   if (child_) child_->end_as_failed();
-  stop_waiting();
+  begin_exit();
 }
 
-void SingleProgram::stop_waiting() {
+void SingleProgram::begin_exit() {
   must_exit_ = true;
   claimant_->withdraw(boot_time());
+  claimant_->program_stopping(boot_time());
 }
 
 // --- steps ---

@@ -37,7 +37,7 @@ class SingleProgram : public Program {
   void carry_out(Claimant::Action action);
   void start_program();
   void end_run();
-  void stop_waiting();
+  void begin_exit();
   void fail(const std::string& message);
   [[nodiscard]] bool is_waiting() const { return claimant_->state() == Claimant::State::kWaiting; }
 
