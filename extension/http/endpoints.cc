@@ -113,7 +113,11 @@ Response check_active(const raft::NodeStatus& status, const std::string& name) {
 Response Endpoints::answer(const Request& request) {
   constexpr std::string_view kActivePrefix = "/active/";
   const std::string& path = request.path;
-  if (node_.is_stopped()) return unavailable("the node is shutting down in this process");
+  if (node_.is_stopped()) {
+    const std::string obstacle = node_.consensus().status().stop_obstacle;
+    return unavailable("the node is shutting down in this process" +
+                       (obstacle.empty() ? "" : ": " + obstacle));
+  }
   refresh();
   if (path == "/leader" || path == "/primary" || path == "/read-write") return leader();
   if (path == "/replica") return check_replica(status_, health_, request.parameter("lag"));

@@ -132,7 +132,12 @@ void NodeServer::consider_resigning() noexcept {
 // killed next, as when a container ends.
 Clock::duration NodeServer::stop(Deadline deadline) {
   LocalNode::ArchiveFlush flush;
-  if (!node_.is_stopped()) node_.flush_archive(flush);
+  if (node_.is_stopped()) return {};
+
+  // The leader must know of the stop during the flush.
+  if (node_.archiver() != nullptr && is_last_process())
+    (void)node_.consensus().prepare_stop(raft::LeaveStep::kServe, Clock::now());
+  node_.flush_archive(flush);
   if (!node_.begin_stop()) return flush.waited;
   Clock::duration waited = stop_sharing(deadline + flush.waited);
   // The list of guests is read after the listener is closed: see HostWatcher::is_left_to_this_process.

@@ -6,9 +6,11 @@
 namespace dqlite::raft {
 namespace {
 
-// These two count election timeouts. With fewer, a split vote or a lost message would end the stop's wait.
-constexpr int kTimeoutsForVerdict = 8;
-constexpr int kTimeoutsForTransfer = 3;
+// In election timeouts: how long a member with duties waits for a verdict or a transfer. With less, a split vote or a lost message
+// would end the wait.
+constexpr int kRetryTimeouts = 8;
+// A guest takes over from a host that has exited within this time.
+constexpr std::chrono::seconds kHostChangeTime{2};
 // A holder that was told to stop together with this member says so within this time, also to a new leader.
 constexpr std::chrono::seconds kHolderNoticeTime{1};
 
@@ -36,7 +38,9 @@ void Leaving::tick() {
 }
 
 void Leaving::advance() {
-  if (leads() || parts_.core.leader() != told_leader_) tell_leader();
+  const bool may_have_moved =
+      verdict_ && verdict_->code() == Code::kBusy && parts_.core.commit_index() != told_at_commit_;
+  if (leads() || parts_.core.leader() != told_leader_ || may_have_moved) tell_leader();
 
   const Deadline now = parts_.loop.now();
   obstacle_ = next_obstacle();
@@ -52,6 +56,7 @@ void Leaving::tell_leader() {
   const NodeId self = parts_.core.self();
   const NodeId leader = parts_.core.leader();
   const NodeId former = std::exchange(told_leader_, leader);
+  told_at_commit_ = parts_.core.commit_index();
 
   // A follower's permission to go outlasts the leader that has given it. A leader's own does not cover its vote.
   if (former != leader && (former == self || (verdict_ && !verdict_->is_ok()))) verdict_.reset();
@@ -72,7 +77,8 @@ void Leaving::handle_reply(NodeId from, const Status& verdict) {
 
   // An older leader sets no limit to its kBusy, and does not know whom the majority needs.
   if (parts_.handshake.features_of(from).knows_leaving) return take_verdict(verdict);
-  if (code != Code::kBusy) take_verdict(Status::ok());
+  if (code != Code::kBusy) return take_verdict(Status::ok());
+  verdict_ = verdict;
 }
 
 void Leaving::take_verdict(const Status& verdict) {
@@ -99,29 +105,38 @@ bool Leaving::may_be_reachable(NodeId id) const {
   return parts_.network.link_failure(id).is_ok() && parts_.loop.now() < began_at_ + parts_.election_timeout;
 }
 
-bool Leaving::may_get_verdict() const {
-  const Clock::duration silence = parts_.loop.now() - answered_at_;
-  if (!has_duties())
-    return told_leader_ != 0 && may_be_reachable(told_leader_) && silence < parts_.election_timeout;
-
+bool Leaving::may_have_leader() const {
   const Configuration& members = parts_.core.configuration();
-  const auto reachable = std::ranges::count_if(members.members, [this](const Member& member) {
-    return member.role == MemberRole::kVoter && may_be_reachable(member.id);
-  });
-  const bool may_have_leader =
-      parts_.network.answers(told_leader_) || std::cmp_greater_equal(reachable, members.quorum());
-  return may_have_leader && silence < kTimeoutsForVerdict * parts_.election_timeout;
+  const auto reachable = [&](MemberRole role) {
+    return static_cast<size_t>(std::ranges::count_if(members.members, [&](const Member& member) {
+      return member.role == role && may_be_reachable(member.id);
+    }));
+  };
+  if (parts_.network.answers(told_leader_) || reachable(MemberRole::kVoter) >= members.quorum()) return true;
+
+  // The nodes of the other voters may be passing to their last guests too.
+  return parts_.has_just_started && parts_.loop.now() < began_at_ + kHostChangeTime &&
+         parts_.roles.may_yield_own_vote() && reachable(MemberRole::kStandby) > 0;
+}
+
+bool Leaving::may_get_verdict() const {
+  if (parts_.loop.now() >= answered_at_ + retry_time()) return false;
+  if (has_duties()) return may_have_leader();
+  return told_leader_ != 0 && may_be_reachable(told_leader_);
+}
+
+Clock::duration Leaving::retry_time() const {
+  return parts_.election_timeout * (has_duties() ? kRetryTimeouts : 1);
 }
 
 // --- the decision ---
 
 std::string Leaving::next_obstacle() {
-  const bool may_wait = parts_.loop.now() < began_at_ + kLeaveTime && may_get_verdict();
-  if (may_wait && verdict_ && verdict_->code() == Code::kBusy) return verdict_->message();
   if (step_ == LeaveStep::kHandOver && hand_over()) return "leadership is being transferred";
-  if (!may_wait) return {};
+  if (parts_.loop.now() >= began_at_ + kLeaveTime || !may_get_verdict()) return {};
 
   if (!verdict_) return "no leader has answered yet";
+  if (verdict_->code() == Code::kBusy) return verdict_->message();
   if (awaits_locks()) return "a program under --single needs this node's vote until it has exited";
   return {};
 }
@@ -129,21 +144,25 @@ std::string Leaving::next_obstacle() {
 // Returns true while a transfer is under way, which needs this member's vote.
 bool Leaving::hand_over() {
   const Deadline now = parts_.loop.now();
-  if (transfers_until_ && now >= *transfers_until_) return false;
-  if (!leads()) return successor_ != 0 && may_be_reachable(successor_);
+  const bool has_time = now < transfers_until_.value_or(Deadline::max());
+  if (!leads()) return has_time && successor_ != 0 && may_be_reachable(successor_);
 
   // A successor that is leaving too still serves the last writes of a holder.
   const auto is_suitable = [this](NodeId id) {
     return id != 0 && (parts_.roles.is_staying(id) || awaits_locks());
   };
-  if (is_suitable(successor_)) return true;
+  if (is_suitable(successor_)) return has_time;
 
   const NodeId next = parts_.core.best_successor();
-  if (!is_suitable(next) && !parts_.roles.expects_successor()) return false;
+  if (!is_suitable(next)) {
+    transfers_until_.reset();
+    return parts_.roles.has_unheard_voter();
+  }
 
-  if (!transfers_until_) transfers_until_ = now + kTimeoutsForTransfer * parts_.election_timeout;
-  if (is_suitable(next)) parts_.core.transfer(successor_ = next);
-  return true;
+  // The first attempt may take one election timeout.
+  if (!transfers_until_) transfers_until_ = now + parts_.election_timeout + retry_time();
+  if (has_time) parts_.core.transfer(successor_ = next);
+  return has_time;
 }
 
 // --- locks ---

@@ -2,7 +2,8 @@
 //
 //   1. The member tells the leader first, and repeats that with each tick. The leader then prefers other members for
 //      leadership, votes and locks, and answers whether the member may go (RoleManager::judge_leaving).
-//   2. A leader has the votes of the other leaving members moved, and then transfers leadership to a member that stays.
+//   2. A leader has the votes of the other leaving members moved, and then transfers leadership to a member that stays. Once it
+//      serves no more writes, it transfers as soon as such a member votes.
 //   3. A member that the majority needs stays until those changes are committed, until a holder that is stopping has released
 //      its lock, and until the launchers that wait for a job of this machine have had their turn.
 //   4. Nobody waits for a leader that cannot be elected, or longer than kLeaveTime.
@@ -33,6 +34,7 @@ class Leaving {
     RoleManager& roles;
     LockClient& locks;
     Clock::duration election_timeout;
+    bool has_just_started;  // true if this process has not caught up with a leader yet
   };
 
   explicit Leaving(const Parts& parts);
@@ -61,7 +63,9 @@ class Leaving {
   [[nodiscard]] bool leads() const { return parts_.core.role() == Role::kLeader; }
   [[nodiscard]] bool has_duties() const;
   [[nodiscard]] bool may_be_reachable(NodeId id) const;
+  [[nodiscard]] bool may_have_leader() const;
   [[nodiscard]] bool may_get_verdict() const;
+  [[nodiscard]] Clock::duration retry_time() const;
   [[nodiscard]] bool awaits_locks() const;
 
   const Parts parts_;
@@ -73,6 +77,7 @@ class Leaving {
   std::string obstacle_;
 
   NodeId told_leader_ = 0;
+  Index told_at_commit_ = 0;
   std::optional<Status> verdict_;
   Deadline answered_at_;
   Deadline awaits_locks_until_{};

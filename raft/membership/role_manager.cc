@@ -109,10 +109,13 @@ Status RoleManager::judge_leaving(NodeId id) {
   const std::vector<MemberHealth> members = describe_all();
   if (!has_majority(members, &MemberHealth::may_be_running)) return Status::ok();
 
-  // The new majority may be unable to elect a leader until it has stored the change that creates it.
   const bool is_needed = !has_majority(members, &MemberHealth::is_staying);
-  const bool may_wait = is_needed || is_changing_voters(core_) || now_ms_ < notice.first_ms + kOptionalWaitMs;
-  notice.is_waiting = may_wait && awaits_moves(id, members);
+  // The previous leader may have let another voter go already.
+  if (!is_needed && !configuration.locks.empty() && has_unheard_voter())
+    return {Code::kBusy, "the new leader has not heard all voters yet"};
+
+  const bool may_wait = is_needed || now_ms_ < notice.first_ms + kOptionalWaitMs;
+  notice.is_waiting = is_changing_voters(core_) || (may_wait && awaits_moves(id, members));
   if (notice.is_waiting) return {Code::kBusy, "standbys are taking the votes of the members that stop"};
 
   if (!is_needed || std::ranges::none_of(members, &MemberHealth::is_staying)) return Status::ok();
@@ -121,7 +124,6 @@ Status RoleManager::judge_leaving(NodeId id) {
 
 bool RoleManager::awaits_moves(NodeId id, const std::vector<MemberHealth>& members) const {
   const std::vector<VoteMove> moves = vote_moves(members, options_.roles);
-  if (is_changing_voters(core_)) return true;
   if (id != core_.self()) return !moves.empty();
 
   // The next leader moves this node's own vote.
@@ -145,7 +147,7 @@ bool RoleManager::is_staying(NodeId id) const {
   });
 }
 
-bool RoleManager::expects_successor() const {
+bool RoleManager::has_unheard_voter() const {
   return std::ranges::any_of(core_.peers(), [this](const PeerStatus& peer) {
     return peer.member.role == MemberRole::kVoter && peer.ticks_since_contact < 0 &&
            is_staying(peer.member.id);

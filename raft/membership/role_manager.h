@@ -42,7 +42,7 @@ class RoleManager {
   [[nodiscard]] std::set<NodeId> leaving_members() const;
   [[nodiscard]] bool is_staying(NodeId id) const;
   // True if a voter that may be staying has not answered this new leader yet.
-  [[nodiscard]] bool expects_successor() const;
+  [[nodiscard]] bool has_unheard_voter() const;
   // These two also work on a follower. The first is true if a leaving voter of any weight might be replaced.
   [[nodiscard]] bool has_spare_votes() const;
   [[nodiscard]] bool may_yield_own_vote() const;

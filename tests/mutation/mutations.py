@@ -732,6 +732,28 @@ mutation("a program starts before its node has applied the grant", CLAIMANT,
          "  if (answer.applied_index < holder.epoch) return Action::kNone;\n", "", sim_group="SimLocks")
 mutation("any release frees a lock", ARBITER, "  if (!is_from_holder(request, lock.holder)) return;\n", "", sim_group="SimLocks")
 
+# --- clean stops (raft/membership/leaving.h) ---
+LEAVING = "raft/membership/leaving.cc"
+ROLE_MANAGER = "raft/membership/role_manager.cc"
+
+
+def stop_mutation(name: str, file: str, *texts: str) -> None:
+    mutation("at a clean stop, " + name, file, *texts, sim_group="SimStops")
+
+
+stop_mutation("a leaving member gets leadership", "raft/core/transfer.cc", "one.is_stopping != other.is_stopping", "false")
+stop_mutation("a leaving member gets a vote", "raft/core/membership.cc", "!peer->second.is_stopping", "true")
+stop_mutation("a leaving member gets a lock", ARBITER, "leaving_.contains(request.member)", "false")
+stop_mutation("the leader transfers before the votes have moved", ROLE_MANAGER, "moves.size() > 1 || moves.front().from != id", "false")
+stop_mutation("a needed member does not wait for a slow move", ROLE_MANAGER, "may_wait = is_needed || ", "may_wait = ")
+stop_mutation("a vote goes to a higher weight", "raft/core/role_policy.cc", "? weight : UINT64_MAX", "? UINT64_MAX : UINT64_MAX")
+stop_mutation("votes move although all members stop", ROLE_MANAGER, "  if (now_ms_ < moves_from_ms_) return;\n", "")
+stop_mutation("votes move to a minority", "raft/core/role_policy.cc", "2 * (staying + replaced.size()) <= voters() - surplus.size()", "false")
+stop_mutation("nobody waits for a stopping holder", LEAVING, "lock.view.is_stopping || ", "")
+stop_mutation("nobody waits for the other jobs", LEAVING, " || jobs_.contains(lock.view.name)", "")
+stop_mutation("a wait has no limit", LEAVING, "parts_.loop.now() >= began_at_ + kLeaveTime || ", "")
+stop_mutation("a needed member waits although no lock is held", LEAVING, "(is_held || !jobs_.empty()) && ", "")
+
 # --- the transfer of pages ---
 TRANSFER = "vfs/replica/page_transfer.cc"
 STAGED = "vfs/replica/staged_copy.cc"

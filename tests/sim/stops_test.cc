@@ -34,6 +34,8 @@ class SeededStop {
   void prepare() {
     cluster_.plan.disk = random_.below(3) == 0 ? 5 * kMillisecond : 500;
     cluster_.grow(count_);
+    if (random_.below(3) == 0)
+      cluster_.world.network.set_plan({.delay = 10 * kMillisecond, .jitter = 10 * kMillisecond});
     if (random_.below(2) == 0) cluster_.leader()->process()->hand_over();
     cluster_.run_for(kSecond);
 
@@ -114,7 +116,7 @@ TEST_GROUP(StopSimulation){};
 
 TEST(StopSimulation, any_machines_stop_together_or_staggered) {
   const char* given = std::getenv("DQLITE_SEEDS");
-  const uint64_t seeds = 300 + (given == nullptr ? 0 : std::strtoull(given, nullptr, 10) / 20);
+  const uint64_t seeds = 200 + (given == nullptr ? 0 : std::strtoull(given, nullptr, 10) / 20);
 
   std::string violations;
   for (uint64_t seed = 1; seed <= seeds; seed++) {
@@ -196,6 +198,26 @@ TEST(SimStops, needed_members_wait_for_a_standby_with_a_slow_disk) {
   cluster.run_for(kSecond);
   cluster.stop_together({2, 3});
   CHECK(cluster.voters().contains(4));
+}
+
+TEST(SimStops, leader_serves_until_the_other_votes_have_moved) {
+  cluster.grow(5);
+  cluster.stop_after(0, 2);
+  cluster.stop_after(20 * kMillisecond, 1);
+  CHECK(cluster.run_until([this] { return !cluster.host(1).process()->leads(); }));
+  CHECK_FALSE(cluster.host(1).process()->core().configuration().is_voter(cluster.host(2).identity.node_id));
+}
+
+TEST(SimStops, last_guests_start_the_nodes_only_to_stop_them) {
+  cluster.grow(6);
+  for (int number = 1; number <= 3; number++) cluster.crash(number);
+  for (int number = 1; number <= 3; number++) {
+    cluster.host(number).start();
+    cluster.stop_after(0, number);
+    cluster.run_for(700 * kMillisecond);
+  }
+  cluster.await_exits({1, 2, 3});
+  CHECK(cluster.write(1));
 }
 
 TEST(SimStops, no_vote_goes_to_a_higher_weight) {

@@ -7,6 +7,7 @@ import sys
 from nodes import NODES
 from single import SingleTest
 from supervising import until
+from web import fetch
 
 ROUNDS = 20 if os.environ.get("DQLITE_RELEASE") else 2
 # Writes until SIGTERM, and saves its state when the test creates the file `save`.
@@ -39,15 +40,12 @@ class FullStopTest(SingleTest):
         self.wait_for_waiters(active, 2)
         return active
 
-    def await_waiting_node(self):
-        return until(lambda: [name for name in NODES if WAITS in self.errors(name)], "a node to wait for the program")
-
     def test_program_saves_its_state_and_returns_to_its_machine(self):
         active = self.start_all(0)
         for number in range(1, ROUNDS + 1):
             for launcher in self.launchers.values():
                 launcher.process.terminate()
-            self.await_waiting_node()
+            until(lambda: any(WAITS in self.errors(name) for name in NODES), "a node to wait for the program")
             (self.directory / "save").touch()
 
             statuses = {name: launcher.process.wait() for name, launcher in self.launchers.items()}
@@ -56,11 +54,13 @@ class FullStopTest(SingleTest):
 
     def test_job_runs_on_each_of_three_new_machines(self):
         self.launch_all()
-        for number in 1, 2:
-            self.launchers[self.run_number(number).launcher].process.stdin.close()
+        self.launchers[self.run_number(1).launcher].end()
+        waiting = self.run_number(2).launcher
+        self.launchers[waiting].process.stdin.close()
 
         last = self.run_number(3).launcher
-        waiting = self.await_waiting_node()[-1]
+        self.expect_error_output(waiting, WAITS)
+        self.assertIn("needs this node's vote", str(fetch(self.addresses[waiting], "/ready")))
         self.assertIn(WAITS, str(self.rows(waiting, "SELECT value FROM dqlite_status WHERE name = 'warning'")))
         self.assertIsNotNone(self.rows(last, "CREATE TABLE migrated(x)"))
 
