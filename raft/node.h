@@ -151,7 +151,7 @@ struct ListedNodes {
   std::string detail{};  // why nobody answers, or who belongs to which cluster
 };
 
-// The steps of a clean stop (raft/membership/leaving.h).
+// The steps of a clean stop (raft/node/leaving.h).
 enum class LeaveStep : uint8_t {
   kServe,     // until the other members can do without this one, it serves them as before
   kHandOver,  // it serves no more writes, and transfers leadership

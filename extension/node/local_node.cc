@@ -491,10 +491,11 @@ Clock::duration LocalNode::await_cluster(raft::LeaveStep step) {
   for (std::string reported;;) {
     const Status prepared = consensus_->prepare_stop(step, Clock::now() + kReportInterval);
     if (prepared.code() != Code::kBusy) return Clock::now() - began;
-    if (std::exchange(reported, prepared.message()) == prepared.message()) continue;
 
-    base::queue_log(stop_notice(reported), base::Level::kInfo);
-    vfs::report_progress_to_launcher(stop_notice(reported));
+    const std::string notice = stop_notice(prepared.message());
+    if (std::exchange(reported, notice) == notice) continue;
+    base::queue_log(notice, base::Level::kInfo);
+    vfs::report_progress_to_launcher(notice);
   }
 }
 

@@ -35,7 +35,7 @@ class RoleManager {
   // Called in each iteration, so that the votes of leaving members move without a tick between the changes.
   void advance();
 
-  // --- members that stop (leaving.h) ---
+  // --- members that stop (raft/node/leaving.h) ---
   // Takes a member's notice. Returns kBusy while it must stay for a move of votes, kRefused if the members that stay will have no
   // majority without it, and otherwise ok.
   Status judge_leaving(NodeId id);

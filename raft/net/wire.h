@@ -41,7 +41,7 @@ struct PeerFeatures {
   bool readmits = false;                 // it reads JoinRequest::former_id
   bool takes_endpoints = false;          // it reads EndpointReport
   bool takes_copy_reports = false;       // it reads CopyReport
-  bool knows_leaving = false;            // it takes kYieldVote from any member (raft/membership/leaving.h)
+  bool knows_leaving = false;            // it takes kYieldVote from any member (raft/node/leaving.h)
   std::optional<bool> has_archive{};     // see NodeOptions; unset if its version does not tell
 };
 

@@ -732,8 +732,8 @@ mutation("a program starts before its node has applied the grant", CLAIMANT,
          "  if (answer.applied_index < holder.epoch) return Action::kNone;\n", "", sim_group="SimLocks")
 mutation("any release frees a lock", ARBITER, "  if (!is_from_holder(request, lock.holder)) return;\n", "", sim_group="SimLocks")
 
-# --- clean stops (raft/membership/leaving.h) ---
-LEAVING = "raft/membership/leaving.cc"
+# --- clean stops (raft/node/leaving.h) ---
+LEAVING = "raft/node/leaving.cc"
 ROLE_MANAGER = "raft/membership/role_manager.cc"
 
 

@@ -1,4 +1,4 @@
-// Clean stops (raft/membership/leaving.h): a scenario for each rule, and seeded stops of any subset of the machines.
+// Clean stops (raft/node/leaving.h): a scenario for each rule, and seeded stops of any subset of the machines.
 // clang-format off
 #include <cstdlib>
 

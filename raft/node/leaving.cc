@@ -1,4 +1,4 @@
-#include "raft/membership/leaving.h"
+#include "raft/node/leaving.h"
 
 #include <algorithm>
 #include <utility>
