@@ -291,6 +291,9 @@ Result<Index> Core::add_member(uint64_t instance, const std::string& address, bo
 Result<Index> Core::change_role(NodeId id, MemberRole role, bool pinned) {
   return state_->change_role(id, role, pinned);
 }
+Result<Index> Core::share_only_vote(NodeId id) {
+  return state_->share_only_vote(id);
+}
 Result<Index> Core::change_addresses(const std::map<NodeId, std::string>& addresses) {
   return state_->change_addresses(addresses);
 }

@@ -271,6 +271,9 @@ class Core {
   // standby that is promoted when it has. Any other role stays until the next call. `pinned`: the role was
   // given by hand, so the role policy leaves it alone.
   Result<Index> change_role(NodeId id, MemberRole role, bool pinned = false);
+  // Gives a standby a vote beside the only voter, for a transfer of leadership. Neither role is pinned, so the role policy of
+  // any later leader takes one vote away. Returns kBusy, and changes nothing, unless the standby could lead now.
+  Result<Index> share_only_vote(NodeId id);
   // Makes one entry, so that members can exchange their addresses.
   Result<Index> change_addresses(const std::map<NodeId, std::string>& addresses);
   // Makes a voter a standby that is promoted again when it has caught up.

@@ -152,6 +152,7 @@ struct Core::State {
   // --- membership.cc ---
   Result<Index> add_member(uint64_t instance, const std::string& address, bool pinned);
   Result<Index> change_role(NodeId id, MemberRole wanted, bool pinned);
+  Result<Index> share_only_vote(NodeId id);
   Result<Index> change_addresses(const std::map<NodeId, std::string>& addresses);
   Result<Index> demote_until_caught_up(NodeId id);
   Result<Index> remove_member(NodeId id, const std::vector<NodeId>& replicas);

@@ -115,6 +115,25 @@ Result<Index> Core::State::change_role(NodeId id, MemberRole wanted, bool pinned
   return change_configuration(std::move(next));
 }
 
+Result<Index> Core::State::share_only_vote(NodeId id) {
+  DQLITE_TRY(may_change_membership());
+  Configuration next = configuration();
+  Member* successor = find(next, id);
+  if (successor == nullptr) return no_member(id);
+
+  const std::string failure = "cannot move the only vote: " + text(*successor);
+  if (!is_caught_up(id) || peers.at(id).cannot_lead)
+    return Status(Code::kBusy, failure + " is not ready to lead; see dqlite_status on that member");
+
+  successor->role = MemberRole::kVoter;
+  successor->promote = false;
+  for (Member& member : next.members) {
+    if (member.role == MemberRole::kVoter) member.pinned = false;
+  }
+  if (!majority_answers(next, id)) return Status(Code::kBusy, failure + " has not responded yet");
+  return change_configuration(std::move(next));
+}
+
 Result<Index> Core::State::demote_until_caught_up(NodeId id) {
   Configuration next = configuration();
   Member* member = find(next, id);
