@@ -4,6 +4,7 @@
 // outcome.
 #include <algorithm>
 #include <cctype>
+#include <cerrno>
 #include <iostream>
 #include <thread>
 
@@ -14,6 +15,7 @@
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
 #include "extension/ctl/wording.h"
+#include "extension/health/advice.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -80,6 +82,28 @@ bool has_one_voter(const Result<Table>& health) {
     if (health->at(row, "role").text == "voter") voters++;
   }
   return voters == 1;
+}
+
+// Warns if the program on `address` still depends on another machine, which has the only vote.
+void warn_of_only_vote(const Invocation& invocation, const std::string& address) {
+  const Result<Table> health = invocation.target.health();
+  if (!has_one_voter(health)) return;
+
+  extension::Advice advice;
+  for (size_t row = 0; row < health->rows.size(); row++) {
+    const std::string member = health->at(row, "address").text;
+    const bool votes = health->at(row, "role").text == "voter";
+    if (votes && member == address) return;
+    if (votes)
+      advice.text = "the only vote stays on " + member + ", so the program stops if that machine does";
+    if (member == address && !is_replica(*health, row))
+      advice.command = "transfer " + base::shell_word(address);
+  }
+  if (!advice.command.empty()) advice.text += "; to move the vote too, run";
+
+  const extension::CommandContext context{.options = own_options(invocation),
+                                          .program = base::shell_word(program_invocation_name)};
+  std::cerr << "warning: " << one_line(extension::advice_text(advice, context)) << "\n";
 }
 
 Result<Table> change_cluster(Target& target, const std::string& function, const std::string& column,
@@ -193,6 +217,7 @@ Status switch_over(const Invocation& invocation) {
 
   const std::string address = result->at(0, "address").text;
   invocation.report(*result, "the program runs on " + (address.empty() ? "this machine" : address));
+  if (!address.empty()) warn_of_only_vote(invocation, address);
   return Status::ok();
 }
 

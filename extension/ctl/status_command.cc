@@ -102,17 +102,6 @@ struct Warning {
   std::vector<std::string> members;
 };
 
-// Returns the options that choose the node as the operator has chosen it.
-std::string own_options(const Invocation& invocation) {
-  std::string options;
-  for (const char* name : {"database", "node", "tls"}) {
-    if (invocation.line.values.contains(name))
-      options +=
-          std::string(options.empty() ? "--" : " --") + name + " " + shell_word(invocation.option(name));
-  }
-  return options;
-}
-
 // Returns the texts of a member's column `advice`.
 Result<std::vector<std::string>> advice_of(const Invocation& invocation, const Table& health, size_t row) {
   DQLITE_TRY_VALUE(
@@ -170,7 +159,28 @@ Status print_warnings(const Invocation& invocation, const Table& health) {
   return Status::ok();
 }
 
+void print_failover_note(const Table& health) {
+  size_t regular_members = 0;
+  for (size_t row = 0; row < health.rows.size(); row++) {
+    if (health.at(row, "is_replica").text != "1") regular_members++;
+  }
+  if (regular_members != 2 && health.rows.size() != 2) return;
+
+  std::cout
+      << "note: two machines have no failover: writes stop while a voter is down; failover needs three voters\n";
+}
+
 }  // namespace
+
+std::string own_options(const Invocation& invocation) {
+  std::string options;
+  for (const char* name : {"database", "node", "tls"}) {
+    if (invocation.line.values.contains(name))
+      options +=
+          std::string(options.empty() ? "--" : " --") + name + " " + shell_word(invocation.option(name));
+  }
+  return options;
+}
 
 Status show_status(const Invocation& invocation) {
   Target& target = invocation.target;
@@ -189,6 +199,7 @@ Status show_status(const Invocation& invocation) {
     std::cout << aligned_text(status_table(*health));
     if (!locks.rows.empty()) std::cout << "\n" << aligned_text(lock_table(locks));
     DQLITE_TRY(print_warnings(invocation, *health));
+    print_failover_note(*health);
   }
   return is_healthy ? Status::ok() : Status::unexplained(Code::kRefused);  // the warnings have said why
 }

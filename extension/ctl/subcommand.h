@@ -95,4 +95,7 @@ void warn_of_unreplicated(Target& target);
 // sql_command.cc
 Status run_sql(const Invocation& invocation);
 
+// Returns the options that choose the node as the operator has chosen it.
+std::string own_options(const Invocation& invocation);
+
 }  // namespace dqlite::ctl

@@ -14,11 +14,22 @@ bool may_be_asked_again(Code code) {
          code == Code::kNotCommitted || code == Code::kUnknown;
 }
 
+// Returns the one member to which the only vote could move, or 0.
+NodeId only_successor(const Configuration& configuration) {
+  const auto may_vote = [](const Member& each) { return each.role == MemberRole::kStandby && !each.pinned; };
+  if (configuration.voter_count() != 1 || std::ranges::count_if(configuration.members, may_vote) != 1)
+    return 0;
+  return std::ranges::find_if(configuration.members, may_vote)->id;
+}
+
 }  // namespace
 
 void MemberClient::begin(MemberChange change, Deadline deadline, MemberCompletion completion) {
   // The id still names the member if the first request removes it and the answer is lost.
   if (change.id == 0 && !change.address.empty()) change.id = member_at(change.address);
+  // The next leader is asked to complete a move of the only vote, and must not move it back.
+  if (change.action == MemberAction::kTransfer && change.id == 0 && change.address.empty())
+    change.id = only_successor(core_.configuration());
   if (change.action == MemberAction::kRemove && change.id == core_.self()) leaving_id_ = change.id;
   const uint64_t id = next_id_++;
   Ask& begun = asks_[id];

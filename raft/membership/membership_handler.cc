@@ -92,26 +92,76 @@ void MembershipHandler::answer_committed() {
   });
 }
 
-// Does before the answer to a removal what the policy would do within a second: the caller may stop the follower
+bool MembershipHandler::wants_one_voter() const {
+  return targets_.voters == 1 || (targets_.voters > 2 && replicas_.other_members().size() == 2);
+}
+
+// Returns the other one of two voters if the role policy would leave only one, and otherwise 0.
+NodeId MembershipHandler::unwanted_second_voter() const {
+  if (core_.configuration().voter_count() != 2 || !wants_one_voter()) return 0;
+
+  NodeId other = 0;
+  for (const Member& member : core_.configuration().members) {
+    if (member.role != MemberRole::kVoter) continue;
+    if (member.pinned) return 0;
+    if (member.id != core_.self()) other = member.id;
+  }
+  return other;
+}
+
+// Does before the answer to a removal or a transfer what the policy would do within a second: the caller may stop the follower
 // next. If the core refuses, the policy tries again.
 void MembershipHandler::demote_second_voter() {
-  const std::vector<Member> members = replicas_.other_members();
-  if (core_.role() != Role::kLeader || !has_unwanted_second_voter(members, targets_)) return;
-  (void)core_.change_role(members[members[0].id == core_.self() ? 1 : 0].id, MemberRole::kStandby);
+  const NodeId second = unwanted_second_voter();
+  if (core_.role() == Role::kLeader && second != 0) (void)core_.change_role(second, MemberRole::kStandby);
 }
 
 // --- transfer ---
 
 void MembershipHandler::transfer(const Asker& asker, NodeId target) {
-  if (target == core_.self()) return succeed(asker, 0);
+  if (target == core_.self()) return finish_transfer(asker);
   if (Status refusal = check_target(target); !refusal.is_ok()) return refuse(asker, refusal);
   if (transfer_runs_ && transfer_target_ != target) {
     return refuse(asker, {Code::kBusy, "a leadership transfer is already in progress"});
   }
+
+  // The transfer begins in the same step, so that the role policy cannot take the new vote back.
+  if (target != 0 && !core_.configuration().is_voter(target)) {
+    const Result<Index> shared = core_.share_only_vote(target);
+    if (!shared) return refuse(asker, shared.status());
+  }
+
   transfer_askers_.push_back(asker);
   if (std::exchange(transfer_runs_, true)) return;
   transfer_target_ = target;
   core_.transfer(target);
+}
+
+// Answers once the target leads. The caller may turn the former leader off next, so the cluster must not need its vote.
+void MembershipHandler::finish_transfer(const Asker& asker) {
+  demote_second_voter();
+  const bool is_demoting =
+      core_.configuration().voter_count() == 1 && core_.committed_configuration().voter_count() == 2;
+  if (unwanted_second_voter() == 0 && !is_demoting) return succeed(asker, 0);
+
+  refuse(asker, {Code::kBusy,
+                 "leadership was transferred, but the former leader still votes; keep both members running"});
+}
+
+Status MembershipHandler::check_role_of_target(const Member& target) const {
+  if (target.role == MemberRole::kVoter) return Status::ok();
+
+  const bool has_only_vote = core_.configuration().voter_count() == 1;
+  const bool may_vote =
+      target.role == MemberRole::kStandby && !target.pinned && !replicas_.settings_of(target).is_standby;
+  if (has_only_vote && may_vote && wants_one_voter()) return Status::ok();
+
+  std::string remedy = "promote it first with dqlite_role(" + std::to_string(target.id) + ", 'voter')";
+  if (has_only_vote)
+    remedy += "; to leave it the only vote, continue with dqlite_role(" + std::to_string(core_.self()) +
+              ", 'standby')";
+  return {Code::kRefused,
+          text(target) + " is a " + role_name(target.role) + " and cannot become the leader; " + remedy};
 }
 
 Status MembershipHandler::check_target(NodeId target) const {
@@ -128,11 +178,7 @@ Status MembershipHandler::check_target(NodeId target) const {
             "dqlite_join(), or promote one with dqlite_role(id, 'voter')"};
   }
   const Member& member = *configuration.find(target);
-  if (member.role != MemberRole::kVoter) {
-    return {Code::kRefused, text(member) + " is a " + role_name(member.role) +
-                                " and cannot become the leader; promote it first with dqlite_role(" +
-                                std::to_string(member.id) + ", 'voter')"};
-  }
+  DQLITE_TRY(check_role_of_target(member));
   if (core_.is_in_contact(target)) return Status::ok();
   for (const PeerStatus& peer : core_.peers()) {
     if (peer.member.id != target) continue;
@@ -148,8 +194,11 @@ void MembershipHandler::transfer_ended(const Status& outcome) {
   transfer_runs_ = false;
   std::vector<Asker> askers;
   askers.swap(transfer_askers_);
+  if (!askers.empty()) demote_second_voter();
   for (const Asker& asker : askers) {
-    if (outcome) {
+    if (outcome && transfer_target_ != 0) {
+      finish_transfer(asker);
+    } else if (outcome) {
       succeed(asker, 0);
     } else if (core_.role() == Role::kLeader && outcome.code() == Code::kTimeout) {
       refuse(asker, {Code::kTimeout, outcome.message() + "; the leader is unchanged"});

@@ -4,6 +4,9 @@
 // No request waits here for a better moment. What may succeed later is refused with a temporary code, and the
 // client repeats it (raft/membership/member_client.h). A change that would leave the cluster without a living
 // majority is refused before the core sees it. Loop thread.
+//
+// A transfer from the only voter to a standby moves the vote: the standby gets a second vote, takes leadership, and demotes its
+// predecessor when the client repeats the request. After a failure in between, the role policy demotes whichever voter follows.
 #pragma once
 
 #include <functional>
@@ -63,7 +66,11 @@ class MembershipHandler {
   [[nodiscard]] Result<NodeId> resolve(const MemberChange& change) const;
 
   void transfer(const Asker& asker, NodeId target);
+  void finish_transfer(const Asker& asker);
   [[nodiscard]] Status check_target(NodeId target) const;
+  [[nodiscard]] Status check_role_of_target(const Member& target) const;
+  [[nodiscard]] bool wants_one_voter() const;
+  [[nodiscard]] NodeId unwanted_second_voter() const;
   void change(const Asker& asker, NodeId id, const MemberChange& wanted);
   void raise_feature_level(const Asker& asker, uint32_t level);
   void yield_vote(const Asker& asker, NodeId id);
