@@ -90,7 +90,7 @@ SqlRow row_from_status(const raft::NodeStatus& status, const raft::MemberStatus&
   const bool is_lag_known = status.node_state == raft::NodeState::kLeader && member.match_index != 0;
   row[kMemberId] = static_cast<int64_t>(member.member.id);
   row[kMemberAddress] = member.member.address;
-  row[kMemberRole] = role_of(member);
+  if (!status.awaits_entries) row[kMemberRole] = role_of(member);
   row[kMemberState] = member.is_leader ? "leader" : "running";
   row[kLag] =
       number_if(is_lag_known, status.commit_index - std::min(status.commit_index, member.match_index));
@@ -163,8 +163,8 @@ SqlRow* find_member(SqlRows& rows, const SqlValue& id) {
   return found == rows.end() ? nullptr : &*found;
 }
 
-// Takes the members, their roles and their lags from the leader. A spare's own list is stale.
-void take_leader_view(SqlRows& rows, SqlRows view) {
+// Takes the members, their roles and their lags from a member that knows them better. A spare's own list is stale.
+void take_view(SqlRows& rows, SqlRows view) {
   for (SqlRow& listed : view) {
     listed[kIsSelf] = flag(false);
     SqlRow* known = find_member(rows, listed[kMemberId]);
@@ -189,7 +189,19 @@ bool is_other_node(const SqlRow& member, const SqlRow& own) {
   return state != "follower" && state != "leaderless";
 }
 
-// Completes the row of `member` with its own report. Returns its view if it is the leader, and otherwise no rows.
+// True if `view` is the leader's, or has the roles that `rows` lacks because this node is behind.
+bool is_better_view(const SqlRows& view, const SqlRows& rows) {
+  const auto sender = std::ranges::find_if(view, describes_sender);
+  if (sender == view.end()) return false;
+  if (text_at(*sender, kMemberState) == "leader") return true;
+
+  const std::string role = text_at(*sender, kMemberRole);
+  const auto has_role = [](const SqlRow& row) { return row[kMemberRole] != SqlValue(); };
+  return (role == "voter" || role == "standby") && (*sender)[kCopyProgress] == SqlValue() &&
+         std::ranges::none_of(rows, has_role);
+}
+
+// Completes the row of `member` with its own report. Returns its view, or no rows if it has sent none.
 SqlRows ask_member(LocalNode& node, SqlRow& member, const Cancel& is_cancelled) {
   if (describes_sender(member)) return {};
   Result<SqlRows> view = view_of_member(node, member, is_cancelled);
@@ -221,7 +233,7 @@ SqlRows ask_member(LocalNode& node, SqlRow& member, const Cancel& is_cancelled) 
     for (const HealthColumn column : {kCopyProgress, kCopyObstacle}) member[column] = (*own)[column];
   }
   if ((*own)[kProblem] != SqlValue()) member[kProblem] = (*own)[kProblem];
-  return text_at(*own, kMemberState) == "leader" ? std::move(*view) : SqlRows{};
+  return std::move(*view);
 }
 
 Result<SqlRows> health_rows(LocalNode& node, HealthScope scope, const Cancel& is_cancelled) {
@@ -233,13 +245,13 @@ Result<SqlRows> health_rows(LocalNode& node, HealthScope scope, const Cancel& is
     const auto member = std::ranges::find_if(rows, is_next);
     if (member == rows.end()) break;
     asked.push_back((*member)[kMemberId]);
-    SqlRows leader_view = ask_member(node, *member, is_cancelled);
+    SqlRows view = ask_member(node, *member, is_cancelled);
     if (is_cancelled()) return interrupted();
     if (text_at(*member, kMemberState) == "unreachable") {
       const std::vector<Advice> advice = advise_on_unreachable(facts, text_at(*member, kMemberAddress));
       if (!advice.empty()) (*member)[kAdvice] = advice_json(advice, facts.directory);
     }
-    if (!leader_view.empty()) take_leader_view(rows, std::move(leader_view));
+    if (is_better_view(view, rows)) take_view(rows, std::move(view));
   }
   return rows;
 }

@@ -199,6 +199,8 @@ Status show_status(const Invocation& invocation) {
     std::cout << aligned_text(status_table(*health));
     if (!locks.rows.empty()) std::cout << "\n" << aligned_text(lock_table(locks));
     DQLITE_TRY(print_warnings(invocation, *health));
+    if (has_member_in_state(*health, "leaderless") && !has_member_in_state(*health, "leader"))
+      std::cout << "note: without a leader, these are the last known roles; votes may have moved since\n";
     print_failover_note(*health);
   }
   return is_healthy ? Status::ok() : Status::unexplained(Code::kRefused);  // the warnings have said why

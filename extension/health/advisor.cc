@@ -17,12 +17,6 @@ bool is_voter(const MemberStatus& member) {
   return member.member.role == MemberRole::kVoter;
 }
 
-bool has_responding_majority(const raft::NodeStatus& status) {
-  const auto responds = [](const MemberStatus& each) { return is_voter(each) && !is_silent(each); };
-  return 2 * std::ranges::count_if(status.members, responds) >
-         std::ranges::count_if(status.members, is_voter);
-}
-
 // True if the cluster can commit, as far as this node knows, and so can change its members.
 bool can_change_members(const HealthFacts& facts) {
   const raft::NodeStatus& status = facts.status;
@@ -132,8 +126,11 @@ void advise_on_recovery(const HealthFacts& facts, AdviceList& all) {
       std::ranges::any_of(status.members, &MemberStatus::is_refused))
     return;
   if (has_leader_elsewhere(status) || !mtu_obstacle(status).empty()) return;
-  if (own_member(status) == nullptr) return;  // its log has nothing to recover
-  if (!has_responding_majority(status))
+  if (own_member(status) == nullptr) return;                   // its log has nothing to recover
+  if (status.awaits_entries && !status.lacks_entries) return;  // a running member has newer data
+
+  const bool may_lack_voters = status.awaits_entries && !machines_to_start(status).empty();
+  if (!has_responding_majority(status) || may_lack_voters)
     return recover(
         "if a majority of the voters is permanently lost, make the survivor with the newest data a new cluster; for this node, run");
   if (status.lacks_entries)

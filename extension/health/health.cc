@@ -114,8 +114,11 @@ std::string unreachable_leader(const raft::NodeStatus& status) {
 
 std::string missing_leader(const raft::NodeStatus& status) {
   if (!lacks_leader(status)) return "";
-  Findings findings = {
-      {"no leader is known; check that a majority of the voters are running and can reach each other"}};
+
+  const std::string machines = machines_to_start(status);
+  Findings findings = {{"no leader is known"}};
+  if (!machines.empty()) findings.push_back({"start " + machines});
+  findings.push_back({"check that a majority of the voters are running and can reach each other"});
   for (const raft::MemberStatus& member : status.members) {
     if (member.is_refused) {
       add_faults(findings, {member.problem});
@@ -181,6 +184,7 @@ Health assess_health(const HealthFacts& facts) {
   health.summary = health.is_ready ? condition_of(status) : joined_texts(obstacles);
 
   Findings all;
+  if (status.awaits_entries) add_findings(all, {cause});  // it has the remedy
   add_findings(all, {consensus_warning(status), cause, {status.departure}});
   add_findings(all, faults);
   for (const Messages& messages : {facts.database_faults, Messages{write_fault}, facts.warnings})

@@ -96,6 +96,32 @@ bool is_silent(const raft::MemberStatus& member) {
   return member.member.role != raft::MemberRole::kSpare && member.silent_ms >= kSilentAfterMs;
 }
 
+bool has_responding_majority(const raft::NodeStatus& status) {
+  int balance = 0;
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.member.role == raft::MemberRole::kVoter) balance += is_silent(each) ? -1 : 1;
+  }
+  return balance > 0;
+}
+
+// Any standby may have taken a vote while this node was down.
+std::string machines_to_start(const raft::NodeStatus& status) {
+  const bool may_know_voters = !status.awaits_entries && !has_responding_majority(status);
+  std::string first;
+  std::string standbys;
+  for (const raft::MemberStatus& each : status.members) {
+    if (!is_silent(each) || each.is_refused || each.misses_large_packets ||
+        raft::is_replica(each.member, each.replica))
+      continue;
+
+    std::string& list = may_know_voters && each.member.role != raft::MemberRole::kVoter ? standbys : first;
+    list += (list.empty() ? "" : ", ") + each.member.address;
+  }
+
+  if (first.empty() || standbys.empty()) return first + standbys;
+  return first + " and, if that is not enough, " + standbys;
+}
+
 bool may_be_archiving(const raft::MemberStatus& member) {
   return member.has_archive != false && member.member.role != raft::MemberRole::kSpare && !is_silent(member);
 }

@@ -25,6 +25,10 @@ bool takes_part(const raft::NodeStatus& status);
 bool lacks_leader(const raft::NodeStatus& status);
 // True if a member that should answer this node has not done so for seconds.
 bool is_silent(const raft::MemberStatus& member);
+// True if most of the voters that this node knows are not silent.
+bool has_responding_majority(const raft::NodeStatus& status);
+// Returns the silent members that a node without a leader may be waiting for, as the object of "start", or an empty text.
+std::string machines_to_start(const raft::NodeStatus& status);
 // True if the member receives the Raft log, responds, and is not known to lack an archive.
 bool may_be_archiving(const raft::MemberStatus& member);
 // Returns where Raft reaches the member with this address, or else `address`.

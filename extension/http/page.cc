@@ -100,13 +100,16 @@ std::string progress_html(const raft::NodeStatus& status, const raft::MemberStat
 std::string members_html(const raft::NodeStatus& status) {
   const std::vector<raft::MemberStatus> members = known_members(status);
   if (members.empty()) return "";
-  std::string html = "<h2>Members</h2><table><tr><th>Address<th>ID<th>Role<th>State\n";
+
+  const std::string role_title = status.node_state == NodeState::kLeaderless ? "Last known role" : "Role";
+  std::string html = "<h2>Members</h2><table><tr><th>Address<th>ID<th>" + role_title + "<th>State\n";
   for (const raft::MemberStatus& member : members) {
     html += "<tr><td>" + escaped(member.member.address) + (member.is_self ? "<small>this node</small>" : "");
     if (!member.failure_domain.value_or("").empty())
       html += "<small>" + escaped(member.failure_domain.value_or("")) + "</small>";
     if (!member.url.empty()) html += "<small>" + link_or_text(member.url) + "</small>";
-    html += "<td>" + std::to_string(member.member.id) + "<td>" + role_of(member) + "<td>" +
+    const char* role = status.awaits_entries ? "<small>unknown</small>" : role_of(member);
+    html += "<td>" + std::to_string(member.member.id) + "<td>" + role + "<td>" +
             progress_html(status, member) + "\n";
   }
   return html + "</table>\n";

@@ -1,5 +1,6 @@
 #include "raft/membership/peer_records.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "raft/recovery/marker_files.h"
@@ -21,6 +22,7 @@ void PeerRecords::listen(const net::Hello& hello) {
   const auto [process, is_new] = processes_.try_emplace(hello.node_id, hello.boot_nonce);
   const bool is_new_process = is_new || process->second != hello.boot_nonce;
   process->second = hello.boot_nonce;
+  log_ends_[hello.node_id] = hello.peer_record ? hello.peer_record->last.index : 0;
   services_.levels.hello_received(hello);
   services_.replicas.learn(
       {hello.node_id, hello.instance, hello.boot_counter, hello.feature_level, hello.replica});
@@ -142,15 +144,19 @@ bool PeerRecords::awaits_entries() const {
   return !services_.network.is_outbound_only();
 }
 
+bool PeerRecords::lacks_entries() const {
+  if (!lost_.empty()) return true;
+
+  const auto has_them = [this](const auto& end) {
+    return end.second >= services_.core.heard_commit().entry.index && services_.network.answers(end.first);
+  };
+  return awaits_entries() && std::ranges::none_of(log_ends_, has_them);
+}
+
+// Any member that has stopped before the others is behind at its next start, so that is not described as a loss.
 std::string PeerRecords::trouble() const {
   if (!awaits_entries()) return lost_;
-
-  const Core& core = services_.core;
-  const Index missing = core.heard_commit().entry.index;
-  return "committed entries are missing: entry " + std::to_string(missing) +
-         " is known to be committed, but this node's Raft log ends at " + std::to_string(core.last().index) +
-         ", so this node neither becomes the leader nor votes for a node that lacks the "
-         "entry. Start a member that has the entry, and check that it can reach this node";
+  return "this node is behind the cluster, so it cannot lead and does not know the current roles; it catches up when a leader reaches it";
 }
 
 }  // namespace dqlite::raft

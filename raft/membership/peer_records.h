@@ -56,6 +56,8 @@ class PeerRecords {
   void change_cluster(const ClusterId& cluster);
   // True if this member has no leader, and lacks an entry that is known to be committed.
   [[nodiscard]] bool awaits_entries() const;
+  // True if entries were lost, or if no responding member is known to have those that this member awaits.
+  [[nodiscard]] bool lacks_entries() const;
   // Message for the status on what keeps this member from leading, or was lost before it led; empty:
   // nothing.
   [[nodiscard]] std::string trouble() const;
@@ -75,6 +77,7 @@ class PeerRecords {
   ClusterId cluster_;
   const Index committed_at_start_;
   std::map<NodeId, uint64_t> processes_;  // their boot nonces
+  std::map<NodeId, Index> log_ends_;      // as of their last hellos
   std::set<NodeId> shorter_;              // voters that came back without what was committed at the start
   std::optional<RepairMarker> restored_;  // until its marker is written
   uint64_t start_to_be_ = 0;              // boot counter to be taken; 0: it keeps its own

@@ -411,7 +411,7 @@ void MemberRuntime::fill(NodeStatus& status) const {
   status.stop_obstacle = leaving_ ? leaving_->obstacle() : "";
   status.warning = own_trouble();
   status.departure = removed_ ? "" : departures_.warning();
-  status.lacks_entries = !damage_.empty() || (!removed_ && !peer_records_.trouble().empty());
+  status.lacks_entries = !damage_.empty() || (!removed_ && peer_records_.lacks_entries());
   status.awaits_entries = peer_records_.awaits_entries() && status.warning == peer_records_.trouble();
   status.was_rolled_back = peer_records_.was_rolled_back();
   status.corruption = corruption_;

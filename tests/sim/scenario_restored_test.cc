@@ -139,7 +139,8 @@ TEST(SimRestored, A13_a_majority_that_ends_below_a_committed_entry_waits_for_who
     CHECK_FALSE(cluster.write(1, 100, 30 * kSecond));
     NodeStatus status;
     b.process()->member()->fill(status);
-    STRCMP_CONTAINS("is known to be committed, but this node's Raft log ends at", status.warning.c_str());
+    STRCMP_CONTAINS("this node is behind", status.warning.c_str());
+    CHECK(status.lacks_entries);
     cluster.restart(b);  // after a restart, too
     cluster.restart(c);
   }

@@ -201,6 +201,23 @@ TEST(Health, recovery_is_not_advised_while_a_responding_member_has_a_leader) {
   CHECK_EQUAL(std::string(""), assess_health(facts).advice.back().command);
 }
 
+TEST(Health, node_without_a_leader_names_the_machines_to_start) {
+  HealthFacts facts = healthy_member(kLeaderless);
+  auto& members = facts.status.members;
+  members.emplace_back().member = {4, 4, "d:1", MemberRole::kStandby};
+  facts.status.leaderless_ms = members[1].silent_ms = members[2].silent_ms = members[3].silent_ms = 2000;
+  STRCMP_CONTAINS("start b:1, c:1 and, if that is not enough, d:1;", assess_health(facts).summary.c_str());
+
+  members[1].silent_ms = 0;
+  facts.status.awaits_entries = true;
+  facts.status.warning = "this node is behind";
+  STRCMP_CONTAINS("start c:1, d:1;", assess_health(facts).warnings.front().c_str());
+  CHECK_EQUAL(std::string(""), assess_health(facts).advice.back().command);
+
+  facts.status.lacks_entries = true;
+  STRCMP_CONTAINS("permanently lost", assess_health(facts).advice.back().text.c_str());
+}
+
 TEST(Health, member_without_archive_is_a_warning_only_if_no_member_may_be_archiving) {
   HealthFacts facts = healthy_member(kLeader);
   facts.status.members[0].has_archive = false;
