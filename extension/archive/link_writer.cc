@@ -65,6 +65,10 @@ Status LinkWriter::inspect(ObjectStore& objects, const Lineage& lineage, const s
   if (!has_rivals_ || facts_.descent.duty != Descent::Duty::kNone) return Status::ok();
   // The cluster's first base supersedes branches of format 1.
   if (!line && std::ranges::all_of(rivals, &Tip::is_format_1)) return Status::ok();
+  // Only the founder knows the predecessors. To a follower they look like rivals until the founder's links are in the store.
+  const bool may_lack_links = !facts_.descent.origin && (!line || listing.pieces.empty());
+  if (may_lack_links && facts_.role != LogFacts::Role::kLeader) return Status::ok();
+
   const raft::ClusterId rival = rivals.back()->branch.cluster();
   warning_ =
       (rival == facts_.cluster ? "another copy of this cluster" : "cluster " + short_id(rival)) +

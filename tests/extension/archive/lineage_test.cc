@@ -142,6 +142,24 @@ TEST(ArchiveLineage, a_new_cluster_warns_within_ten_minutes_that_its_parent_has_
   CHECK_IS("right", latest(*first));
 }
 
+TEST(ArchiveLineage, follower_that_inspects_before_the_origin_is_written_warns_only_of_a_real_fork) {
+  const auto founder = start();
+  ModelCluster joined(world(), founder->log);
+  joined.log.descent = {};
+  Member& follower = joined.member(1);
+  follower.start = founder->leader().start;
+  follower.step();
+  CHECK_IS("", follower.warnings());
+  CHECK_FALSE(follower.state().has_fork);
+
+  commit(*founder);
+  commit(*first);
+  joined.log.slots = founder->log.slots;
+  world().now += 1min;
+  follower.step();
+  CHECK_HAS("cluster 00000001 has also written", follower.warnings());
+}
+
 TEST(ArchiveLineage, with_overlap_successor_the_child_wins_and_counts_what_it_discards) {
   prefer_successor();
   const auto second = start();
