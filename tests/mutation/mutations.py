@@ -179,6 +179,16 @@ mutation("a member votes before it has caught up", MEMBERSHIP,
          "!member.promote || !is_caught_up(member.id)) continue;", "!member.promote) continue;")
 mutation("the membership changes during a transfer", MEMBERSHIP, "  if (transfer) {", "  if (transfer && now == 0) {")
 
+# --- the only vote ---
+MEMBERSHIP_HANDLER = "raft/membership/membership_handler.cc"
+mutation("a transfer returns while the former leader votes", MEMBERSHIP_HANDLER, "unwanted_second_voter() == 0 && !is_demoting", "!is_demoting",
+         sim_group="SimOnlyVote")
+mutation("the only vote moves to a replica", MEMBERSHIP_HANDLER, "has_only_vote && may_vote &&", "(has_only_vote || may_vote) &&", sim_group="SimOnlyVote")
+mutation("the only vote is shared with a dead standby", MEMBERSHIP, "if (!majority_answers(next, id)) return Status(", "if (id == 0) return Status(",
+         sim_group="SimOnlyVote")
+mutation("a move of the only vote keeps a pinned role", MEMBERSHIP, "MemberRole::kVoter) member.pinned = false;", "MemberRole::kVoter) member.promote = false;",
+         sim_group="SimOnlyVote")
+
 # --- replicas, and votes that return ---
 REPLICAS = "raft/membership/replicas.cc"
 ROLE_POLICY = "raft/core/role_policy.cc"

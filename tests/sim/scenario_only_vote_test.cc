@@ -69,7 +69,8 @@ TEST(SimOnlyVote, crash_or_partition_in_the_middle_leaves_one_voter) {
     SimCluster& cluster = two.cluster;
     cluster.begin_load(50 * kMillisecond);
     two.begin_transfer(seed % 8 < 4 ? 1 : 2, 2);
-    CHECK(cluster.run_until([&] { return two.members_on(1).voter_count() == 2; }));
+    for (int step = 0; step < 50000 && two.members_on(1).voter_count() == 1; step++) cluster.run_for(100);
+    LONGS_EQUAL(2, two.members_on(1).voter_count());
     cluster.run_for(Micros{200} << (seed / 8));
 
     if (seed % 4 == 0) cluster.isolate(cluster.host(2));

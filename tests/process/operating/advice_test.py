@@ -248,6 +248,35 @@ class AdviceTest(ControllingTest):
             for lost in ("n1", "n2"):
                 self.assertEqual(1, said.count(f"{self.addresses[lost]} is not responding"), said)
 
+    def test_members_whose_votes_have_moved_name_the_machines_to_start(self):
+        self.form_cluster()
+        for name in ("n4", "n5"):
+            self.add(name).rows()
+        voters = ["n3", "n4", "n5"]
+        for name in ("n1", "n2"):
+            self.nodes.pop(name).end()
+            self.expect_member(self.nodes["n3"], name, "role", "standby")
+        for row in (2, 3):
+            self.nodes["n3"].insist(f"INSERT INTO t VALUES({row})")
+        for name in voters:
+            self.nodes.pop(name).end()
+        for name in NAMES:
+            self.open_without_leader(name)
+
+        remedy = f"no leader is known; start {self.addresses['n4']}, {self.addresses['n5']};"
+        for name in NAMES:
+            self.expect_warning(self.nodes[name], remedy)
+        for name in NAMES:
+            status = self.ctl("status", *self.here(name), code=1)
+            self.assertIn(remedy, status.split("warning:")[1])
+            for output in (status, self.page_html(name), fetch(self.pages[name], "/ready")[1]):
+                self.assertIn(remedy, output.split("recover")[0])
+                self.assertNotRegex(output, "missing|restored|backup")
+            self.assertEqual(voters, [each for each, member in self.members(*self.here(name)).items() if member["role"] == "voter"])
+        self.assertNotRegex(self.page_html("n1"), "<td>voter|recover")
+
+        self.open("n5").insist("INSERT INTO t VALUES(4)")
+
     def test_a_node_with_another_key_is_not_advised_to_create_a_cluster(self):
         self.add_two()
         put(self.directory / "n3.key", new_key())

@@ -121,6 +121,29 @@ class SingleStatusTest(SingleTest):
         for place in self.places("n1"):
             self.assertRegex(self.control("status", *place, code=1), rf"\ndefault +{self.addresses['n1']} .* unknown without a leader\n")
 
+    def test_two_machines_move_the_only_vote_as_the_switchover_advises(self):
+        del self.addresses["n3"]
+        for name in self.addresses:
+            self.launch(name, program=SLEEP)
+        self.wait_for_waiters(self.run_number(1).launcher, 1)
+        first = self.run_number(1).launcher
+        second, = set(self.addresses) - {first}
+        self.control("transfer", self.addresses[first], "--database", first, "--timeout", "60s")
+
+        for target, place in ((second, self.places(first)[0]), (first, self.places(first)[1])):
+            self.wait_for_waiters(first, 1)
+            output = self.control("switchover", self.addresses[target], *place)
+            advised = re.search(r"only vote .* run: \S+ (transfer .*)", output)[1].split()
+            self.assertEqual(f"the leader is now {self.addresses[target]}\n", self.control(*advised, "--timeout", "60s"))
+            self.assertNotIn("vote", self.control("switchover", self.addresses[target], *place))
+        until(lambda: self.ctl(second, "status").returncode == 0, "a healthy cluster")
+        self.assertIn("two machines have no failover", self.status("--database", second))
+
+        self.control("transfer", "--database", second, "--timeout", "60s")
+        os.kill(self.launchers[first].pid, signal.SIGTERM)
+        self.assertEqual(second, self.run_number(4).launcher)
+        self.assertEqual([{"address": self.addresses[second]}], self.rows(second, "SELECT address FROM dqlite_cluster WHERE role = 'voter'"))
+
     def test_a_switchover_moves_the_program(self):
         first = self.launch_all(program=SLEEP)
         second, third = (name for name in NODES if name != first)
