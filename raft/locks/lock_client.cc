@@ -86,8 +86,13 @@ void LockClient::remember(const Call& call, const std::vector<codec::LockView>& 
   viewed_at_ = loop_.now();
 
   const codec::LockRequest& request = call.request;
+  const codec::LockView lock = codec::lock_named(locks, request.name);
+  // Followers need no link to each other, but LockAnswer::holder_endpoint comes from that link.
+  const bool forwards = !request.forward.empty() && lock.is_running && lock.member != core_.self();
+  if (forwards && !network_.answers(lock.member)) network_.wake(lock.member);
+
   const bool is_renewal = request.action == codec::LockRequest::Action::kClaim && request.fence.is_set();
-  if (is_renewal && codec::lock_named(locks, request.name).fence == request.fence)
+  if (is_renewal && lock.fence == request.fence)
     local_runs_[request.name] = {request.fence, call.began_at + codec::time_to_stop(request.takeover_ms),
                                  request.is_stopping};
 }
