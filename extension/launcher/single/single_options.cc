@@ -9,15 +9,19 @@
 namespace dqlite::launcher {
 namespace {
 
-Result<uint32_t> read_takeover(const std::string& typed) {
+constexpr int kHourMs = 3600 * 1000;
+constexpr int kMaxStopTimeoutHours = 24;
+
+Result<uint32_t> read_duration(const CommandLine& line, const char* option, int max_hours) {
+  const std::string& typed = line.values.at(option);
   // A number alone would count as milliseconds, where most users mean seconds.
   const bool has_unit = typed.find_first_not_of("0123456789 ") != std::string::npos;
   const std::optional<int> milliseconds =
-      vfs::amount_of(typed, codec::kMinTakeoverMs, codec::kMaxTakeoverMs, vfs::kTimeUnits);
+      vfs::amount_of(typed, codec::kMinTakeoverMs, max_hours * kHourMs, vfs::kTimeUnits);
   if (milliseconds && has_unit) return static_cast<uint32_t>(*milliseconds);
-  return Status(Code::kInvalid,
-                "invalid --takeover '" + typed +
-                    "': expected a whole number with a unit from 1s to 1h, as in --takeover 10s");
+  return Status(Code::kInvalid, "invalid " + option_text(option) + " '" + typed +
+                                    "': expected a whole number with a unit from 1s to " +
+                                    std::to_string(max_hours) + "h, as in " + option_text(option) + " 10s");
 }
 
 // The node and the relay of --forward would take the port from each other.
@@ -85,7 +89,7 @@ Status check_single_program(const CommandLine& line) {
 Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line) {
   const bool has_name = line.values.contains("single");
   if (!has_name && !line.flags.contains("single")) {
-    for (const char* name : {"takeover", "forward", "forward_to"}) {
+    for (const char* name : {"takeover", "stop_timeout", "forward", "forward_to"}) {
       if (line.values.contains(name))
         return Status(Code::kInvalid, option_text(name) + " requires --single; add that option");
     }
@@ -99,7 +103,11 @@ Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line
                                       ", as in --single=scheduler");
   }
   if (line.values.contains("takeover")) {
-    DQLITE_TRY_VALUE(options.takeover_ms, read_takeover(line.values.at("takeover")));
+    DQLITE_TRY_VALUE(options.takeover_ms, read_duration(line, "takeover", codec::kMaxTakeoverMs / kHourMs));
+  }
+  if (line.values.contains("stop_timeout")) {
+    DQLITE_TRY_VALUE(const uint32_t timeout_ms, read_duration(line, "stop_timeout", kMaxStopTimeoutHours));
+    options.stop_timeout = std::chrono::milliseconds(timeout_ms);
   }
   if (line.values.contains("forward")) {
     DQLITE_TRY_VALUE(options.forward, read_forward(line, "forward"));

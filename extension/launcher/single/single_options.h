@@ -1,6 +1,7 @@
 // The options of dqlite-run for a program that must run once. They are no URI parameters, and are not passed on as variables.
 #pragma once
 
+#include <chrono>
 #include <optional>
 #include <string>
 
@@ -15,9 +16,11 @@ struct SingleOptions {
   uint32_t takeover_ms = 10000;
   HostAndPort forward{};     // unset without --forward
   HostAndPort forward_to{};  // unset if the program listens on `forward`
+  std::optional<std::chrono::milliseconds> stop_timeout{};
 };
 
-inline constexpr std::string_view kSingleOptionNames[] = {"single", "takeover", "forward", "forward_to"};
+inline constexpr std::string_view kSingleOptionNames[] = {"single", "takeover", "stop_timeout", "forward",
+                                                          "forward_to"};
 
 // Returns nothing without --single.
 Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line);

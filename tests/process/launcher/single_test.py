@@ -160,6 +160,8 @@ class OneMachineTest(SingleTest):
             "--single=a/b -- true": "letters, digits",
             "--single scheduler -- true": "write --single=scheduler",
             "--single --takeover 10 -- true": "--takeover 10s",
+            "--single --stop-timeout 30 -- true": "--stop-timeout 10s",
+            "--stop-timeout 30s -- true": "requires --single",
             "--single --takeover 2h -- true": "--takeover 10s",
             "--single --takeover 3600 -- true": "--takeover 10s",
             "--single --listen 127.0.0.1:9001 --forward 9001 -- true": "the node uses that port for --listen",
