@@ -3,7 +3,8 @@
 
 namespace dqlite::extension {
 
-inline constexpr const char* kLockColumns[] = {"name",  "holder",      "address", "is_self",   "since",
-                                               "epoch", "takeover_ms", "waiting", "waiting_on"};
+inline constexpr const char* kLockColumns[] = {"name",       "holder", "address",        "is_self",
+                                               "since",      "epoch",  "takeover_ms",    "waiting",
+                                               "waiting_on", "state",  "forward_problem"};
 
 }  // namespace dqlite::extension

@@ -131,6 +131,12 @@ Result<SqlRows> list_locks(LocalNode& node, const CommandCall&) {
   return rows;
 }
 
+SqlValue program_state(const LockView& lock) {
+  if (is_program_stopping(lock)) return "stopping";
+  if (lock.is_running) return "running";
+  return nullptr;
+}
+
 void append_lock_json(std::string& json, const SqlRow& row) {
   for (size_t i = 0; i < std::size(kLockColumns); i++) {
     json += i == 0 ? "{" : ", ";
@@ -159,6 +165,14 @@ Result<std::string> lock_name_in(const SqlRow& arguments) {
       Code::kInvalid,
       std::string("invalid argument to dqlite_switchover(): expected the name of a lock as text; ") +
           codec::kLockNameRule);
+}
+
+Result<bool> wants_forced_switchover(const SqlRow& arguments) {
+  if (arguments.size() < 3 || value_at<std::nullptr_t>(arguments, 2) != nullptr) return false;
+  if (text_at(arguments, 2) == "force") return true;
+  return Status(
+      Code::kInvalid,
+      "invalid argument to dqlite_switchover(): expected 'force' or NULL after the name of the lock");
 }
 
 Result<LockView> choose_lock(std::vector<LockView> locks, const std::string& name) {
@@ -191,6 +205,22 @@ Result<raft::NodeId> choose_successor(const SqlRow& arguments, const raft::NodeS
                                      "; the members are " + raft::text(members));
 }
 
+Status switchover_timed_out(const LockRequest& order, const LockView& lock) {
+  if (lock.fence != order.fence)
+    return {Code::kTimeout, "timed out: the program has stopped, and has not started on another machine yet"};
+
+  const std::string program = "timed out: the program on " + lock.address;
+  if (order.is_forced)
+    return {
+        Code::kTimeout,
+        program +
+            " is not known to have ended yet; the switchover continues when it has, or when its lock expires"};
+  return {
+      Code::kTimeout,
+      program +
+          " has not exited after SIGTERM yet; the switchover continues when it does; to kill the program, repeat the switchover with 'force'"};
+}
+
 // The order is repeated, because a new leader does not know it.
 Result<LockView> await_successor(LocalNode& node, const LockRequest& order, const CommandCall& call) {
   const Deadline deadline = call.deadline();
@@ -198,14 +228,15 @@ Result<LockView> await_successor(LocalNode& node, const LockRequest& order, cons
     DQLITE_TRY_VALUE(const std::vector<LockView> locks, node.consensus().ask_locks(order, call.deadline()));
     const LockView lock = codec::lock_named(locks, order.name);
     if (lock.fence != order.fence && lock.is_running) return lock;
+    if (order.is_forced && lock.is_running && !lock.is_forced) {
+      return Status(
+          Code::kRefused,
+          "cannot force the switchover: the leader or the holder runs a version before 0.21, so the program gets only SIGTERM; if it does not exit, kill it on " +
+              lock.address);
+    }
 
     if (call.is_cancelled()) return interrupted();
-    if (backoff.pause(deadline)) continue;
-    return Status(Code::kTimeout,
-                  lock.fence == order.fence
-                      ? "timed out: the program on " + lock.address +
-                            " has not exited after SIGTERM yet; the switchover continues when it does"
-                      : "timed out: the program has stopped, and has not started on another machine yet");
+    if (!backoff.pause(deadline)) return switchover_timed_out(order, lock);
   }
 }
 
@@ -213,6 +244,7 @@ Result<SqlRows> switch_over(LocalNode& node, const CommandCall& call) {
   raft::Node& consensus = node.consensus();
   const raft::NodeStatus status = consensus.status();
   DQLITE_TRY_VALUE(const std::string name, lock_name_in(call.arguments));
+  DQLITE_TRY_VALUE(const bool is_forced, wants_forced_switchover(call.arguments));
   DQLITE_TRY_VALUE(const raft::NodeId successor, choose_successor(call.arguments, status));
 
   std::vector<LockView> locks;
@@ -222,7 +254,8 @@ Result<SqlRows> switch_over(LocalNode& node, const CommandCall& call) {
   DQLITE_TRY_VALUE(const LockView before, choose_lock(std::move(locks), name));
   if (before.member == successor) return one_value(before.address);
 
-  const LockRequest order{LockRequest::Action::kSwitchover, before.name, before.fence, successor};
+  LockRequest order{LockRequest::Action::kSwitchover, before.name, before.fence, successor};
+  order.is_forced = is_forced;
   DQLITE_TRY_VALUE(const LockView after, await_successor(node, order, call));
   if (successor == 0 || after.member == successor) return one_value(after.address);
   return Status(Code::kRefused,
@@ -231,6 +264,11 @@ Result<SqlRows> switch_over(LocalNode& node, const CommandCall& call) {
 }
 
 }  // namespace
+
+// An older launcher does not report that it is stopping.
+bool is_program_stopping(const LockView& lock) {
+  return lock.is_stopping || lock.is_switching;
+}
 
 SqlRow lock_row(const raft::LockStatus& lock) {
   const LockView& view = lock.view;
@@ -249,7 +287,9 @@ SqlRow lock_row(const raft::LockStatus& lock) {
           number_if(is_held, view.fence.epoch),
           number_if(is_held, view.takeover_ms),
           number_if(lock.is_from_leader, view.ready_waiters()),
-          text_or_null(waiting_on)};
+          text_or_null(waiting_on),
+          program_state(view),
+          text_or_null(view.forward_problem)};
 }
 
 std::string lock_rows_json(const SqlRows& rows) {

@@ -103,7 +103,13 @@ Response check_active(const raft::NodeStatus& status, const std::string& name) {
       std::ranges::find(status.locks, name, [](const raft::LockStatus& each) { return each.view.name; });
   if (lock == status.locks.end() || !lock->view.fence.is_set())
     return unavailable("nobody holds the lock '" + name + "'");
-  if (lock->is_active_here) return {200, "active\n"};
+
+  // A stopping program may still serve, and no other machine can until it has exited.
+  const bool is_stopping = is_program_stopping(lock->view);
+  if (lock->is_active_here) return {200, is_stopping ? "stopping\n" : "active\n"};
+  if (is_stopping)
+    return unavailable("the lock '" + name + "' is held by " + lock->view.address +
+                       ", whose program is stopping");
 
   const bool runs_elsewhere = lock->view.is_running && lock->view.member != status.identity.node_id;
   return unavailable("the lock '" + name + "' is held by " + lock->view.address +

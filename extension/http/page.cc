@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "codec/base/utf8.h"
+#include "extension/admin/lock_commands.h"
 #include "extension/admin/table_rows.h"
 #include "extension/archive/archiver.h"
 #include "extension/health/node_condition.h"
@@ -120,8 +121,9 @@ std::string holder_html(const raft::LockStatus& lock) {
   if (!view.fence.is_set()) return "<strong>nobody</strong><td>&ndash;";
 
   const archive::UtcTime since{std::chrono::milliseconds(view.since_unix_ms)};
-  return escaped(view.address) + (lock.is_active_here ? "<small>runs on this machine</small>" : "") + "<td>" +
-         archive::time_text(since) + "&nbsp;UTC";
+  const char* state = is_program_stopping(view) ? " <strong>stopping</strong>" : "";
+  return escaped(view.address) + state + (lock.is_active_here ? "<small>runs on this machine</small>" : "") +
+         "<td>" + archive::time_text(since) + "&nbsp;UTC";
 }
 
 std::string waiters_html(const raft::LockStatus& lock) {
@@ -134,13 +136,18 @@ std::string waiters_html(const raft::LockStatus& lock) {
   return html;
 }
 
+std::string forward_problem_html(const codec::LockView& lock) {
+  if (lock.forward_problem.empty()) return "";
+  return "\n<tr><td><td colspan=3><strong>" + escaped(lock.forward_problem) + "</strong>";
+}
+
 std::string locks_html(const raft::NodeStatus& status) {
   if (status.locks.empty()) return "";
 
   std::string html = "<h2>Single instances</h2><table><tr><th>Lock<th>Holder<th>Since<th>Waiting\n";
   for (const raft::LockStatus& lock : status.locks)
     html += "<tr><td>" + escaped(lock.view.name) + "<td>" + holder_html(lock) + "<td>" + waiters_html(lock) +
-            "\n";
+            forward_problem_html(lock.view) + "\n";
   return html + "</table>\n";
 }
 

@@ -149,7 +149,7 @@ constexpr RowTable kTables[] = {
      rows_of_databases},
     {"dqlite_single",
      "CREATE TABLE dqlite_single(name TEXT, holder INTEGER, address TEXT, is_self INTEGER, since TEXT, epoch INTEGER, "
-     "takeover_ms INTEGER, waiting INTEGER, waiting_on TEXT)",
+     "takeover_ms INTEGER, waiting INTEGER, waiting_on TEXT, state TEXT, forward_problem TEXT)",
      rows_of_locks},
     {"dqlite_status", "CREATE TABLE dqlite_status(name TEXT, value)", rows_of_status},
     {"dqlite_verify",

@@ -108,6 +108,7 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
     if (has_started) lock.tenure.forward = request.forward;
     lock.tenure.forward_problem = request.forward_problem;
     lock.tenure.is_stopping |= request.is_stopping;
+    lock.tenure.obeys_force = request.obeys_force;
     return Status::ok();
   }
   if (has_started) return Status::ok();  // the reply shows that the lock is lost
@@ -138,7 +139,12 @@ Status LockArbiter::switch_over(const codec::LockRequest& request, const Configu
     return Status::ok();  // that run has ended already
 
   Lock& lock = found->second;
-  if (lock.tenure.is_switching && lock.successor == request.successor) return Status::ok();
+  const bool keeps_successor =
+      request.successor == lock.successor || (request.is_forced && request.successor == 0);
+  if (lock.tenure.is_switching && keeps_successor) {
+    lock.tenure.is_forced |= request.is_forced;
+    return Status::ok();
+  }
 
   const bool has_waiter = std::ranges::any_of(queue_of(lock), [&](const Waiter* waiter) {
     return waiter->request.is_ready &&
@@ -153,6 +159,7 @@ Status LockArbiter::switch_over(const codec::LockRequest& request, const Configu
   }
 
   lock.tenure.is_switching = true;
+  lock.tenure.is_forced |= request.is_forced;
   lock.successor = request.successor;
   return Status::ok();
 }
@@ -221,6 +228,7 @@ std::vector<codec::LockView> LockArbiter::views(const Configuration& configurati
       view.forward_problem = lock.tenure.forward_problem;
       view.is_stopping = lock.tenure.is_stopping;
       view.is_switching = lock.tenure.is_switching;
+      view.is_forced = lock.tenure.is_forced && lock.tenure.obeys_force;
       view.successor = lock.successor;
     }
 

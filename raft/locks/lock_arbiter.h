@@ -60,6 +60,8 @@ class LockArbiter {
     std::string forward_problem{};
     bool is_stopping = false;
     bool is_switching = false;
+    bool is_forced = false;
+    bool obeys_force = false;
     bool is_released = false;
   };
   struct Lock {

@@ -741,6 +741,7 @@ mutation("a holder counts its period from the confirmation", CLAIMANT,
 mutation("a program starts before its node has applied the grant", CLAIMANT,
          "  if (answer.applied_index < holder.epoch) return Action::kNone;\n", "", sim_group="SimLocks")
 mutation("any release frees a lock", ARBITER, "  if (!is_from_holder(request, lock.holder)) return;\n", "", sim_group="SimLocks")
+mutation("an automatic move has no limit", CLAIMANT, "is_automatic && !stop_timeout_", "false", sim_group="Claimant")
 
 # --- clean stops (raft/node/leaving.h) ---
 LEAVING = "raft/node/leaving.cc"

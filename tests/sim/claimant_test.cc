@@ -31,6 +31,21 @@ TEST_GROUP(Claimant) {
     take(sent);
     return claimant.handle_answer(answer, at(received));
   }
+  // Renews each second with `answer`. Returns the seconds from SIGTERM to SIGKILL, or -1 if there is no limit.
+  static int seconds_to_kill(const codec::LockAnswer& answer,
+                             std::optional<std::chrono::seconds> stop_timeout) {
+    Claimant holder({.name = "app", .fence = {0, kFence.claim}, .takeover_ms = 10000}, at(0), stop_timeout);
+    int terminated = 0;
+    for (int second = 0; second < 200; second++) {
+      const Deadline now = at(second * 1000);
+      if (holder.advance(now) == Action::kKillProgram) return second - terminated;
+
+      CHECK(holder.take_request(now).has_value());
+      if (holder.handle_answer(second == 0 ? held_by(kFence) : answer, now) == Action::kTerminateProgram)
+        terminated = second;
+    }
+    return -1;
+  }
   void start_program() {
     CHECK(exchange(0, held_by(kFence), 0) == Action::kStartProgram);
   }
@@ -43,11 +58,14 @@ TEST(Claimant, table_has_exactly_these_rows) {
       {{State::kRunning, Event::kSwitchover}, {State::kSwitching, Action::kTerminateProgram}},
       {{State::kRunning, Event::kExpiring}, {State::kExpiring, Action::kTerminateProgram}},
       {{State::kRunning, Event::kLost}, {State::kKilled, Action::kKillProgram}},
+      {{State::kRunning, Event::kOverdue}, {State::kKilled, Action::kKillProgram}},
       {{State::kRunning, Event::kProgramEnded}, {State::kReleasing}},
       {{State::kSwitching, Event::kExpiring}, {State::kExpiring}},
       {{State::kSwitching, Event::kLost}, {State::kKilled, Action::kKillProgram}},
+      {{State::kSwitching, Event::kOverdue}, {State::kKilled, Action::kKillProgram}},
       {{State::kSwitching, Event::kProgramEnded}, {State::kReleasing}},
       {{State::kExpiring, Event::kLost}, {State::kKilled, Action::kKillProgram}},
+      {{State::kExpiring, Event::kOverdue}, {State::kKilled, Action::kKillProgram}},
       {{State::kExpiring, Event::kProgramEnded}, {State::kReleasing}},
       {{State::kKilled, Event::kProgramEnded}, {State::kReleasing}},
       {{State::kReleasing, Event::kReleased}, {State::kDone}},
@@ -174,6 +192,44 @@ TEST(Claimant, unready_node_yields_after_a_period_and_only_to_a_ready_waiter) {
   unready.lock.waiters[0].is_ready = true;
   CHECK(exchange(16200, unready, 16200) == Action::kTerminateProgram);
   CHECK(claimant.state() == State::kSwitching);
+}
+
+TEST(Claimant, stop_timeout_limits_every_move_and_only_an_automatic_move_has_a_default) {
+  codec::LockAnswer ordered = held_by(kFence);
+  ordered.lock.is_switching = true;
+  codec::LockAnswer unready = held_by(kFence);
+  unready.is_ready = false;
+  unready.lock.waiters = {{.member = 2, .is_ready = true}};
+
+  LONGS_EQUAL(-1, seconds_to_kill(ordered, {}));
+  LONGS_EQUAL(30, seconds_to_kill(unready, {}));
+  for (const int limit : {5, 90}) {
+    LONGS_EQUAL(limit, seconds_to_kill(ordered, std::chrono::seconds(limit)));
+    LONGS_EQUAL(limit, seconds_to_kill(unready, std::chrono::seconds(limit)));
+    LONGS_EQUAL(-1, seconds_to_kill(held_by(kFence), std::chrono::seconds(limit)));
+  }
+}
+
+TEST(Claimant, stop_is_reported_at_once_and_does_not_finish_a_job) {
+  start_program();
+  exchange(0, held_by(kFence), 0);
+  claimant.program_stopping(at(10));
+  CHECK(take(10).is_stopping);
+  claimant.handle_answer(held_by(kFence), at(10));
+
+  claimant.program_exited(at(20));
+  claimant.program_ended(at(20));
+  CHECK_FALSE(take(20).has_finished);
+}
+
+TEST(Claimant, exited_program_is_stopping_until_its_processes_have_ended) {
+  start_program();
+  claimant.program_exited(at(10));
+  CHECK(take(10).is_stopping);
+  claimant.handle_answer(held_by(kFence), at(10));
+
+  claimant.program_ended(at(20));
+  CHECK(take(20).has_finished);
 }
 
 TEST(Claimant, killed_program_is_released_only_after_its_end) {

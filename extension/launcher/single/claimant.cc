@@ -25,11 +25,14 @@ Claimant::Transition Claimant::transition(State state, Event event) {
       {State::kRunning, Event::kSwitchover, {State::kSwitching, Action::kTerminateProgram}},
       {State::kRunning, Event::kExpiring, {State::kExpiring, Action::kTerminateProgram}},
       {State::kRunning, Event::kLost, {State::kKilled, Action::kKillProgram}},
+      {State::kRunning, Event::kOverdue, {State::kKilled, Action::kKillProgram}},
       {State::kRunning, Event::kProgramEnded, {State::kReleasing}},
       {State::kSwitching, Event::kExpiring, {State::kExpiring}},
       {State::kSwitching, Event::kLost, {State::kKilled, Action::kKillProgram}},
+      {State::kSwitching, Event::kOverdue, {State::kKilled, Action::kKillProgram}},
       {State::kSwitching, Event::kProgramEnded, {State::kReleasing}},
       {State::kExpiring, Event::kLost, {State::kKilled, Action::kKillProgram}},
+      {State::kExpiring, Event::kOverdue, {State::kKilled, Action::kKillProgram}},
       {State::kExpiring, Event::kProgramEnded, {State::kReleasing}},
       {State::kKilled, Event::kProgramEnded, {State::kReleasing}},
       {State::kReleasing, Event::kReleased, {State::kDone}},
@@ -41,8 +44,9 @@ Claimant::Transition Claimant::transition(State state, Event event) {
   return {state};
 }
 
-Claimant::Claimant(codec::LockRequest claim, Deadline now)
-    : claim_(std::move(claim)), waits_since_(now), next_request_at_(now) {}
+Claimant::Claimant(codec::LockRequest claim, Deadline now,
+                   std::optional<std::chrono::milliseconds> stop_timeout)
+    : claim_(std::move(claim)), waits_since_(now), stop_timeout_(stop_timeout), next_request_at_(now) {}
 
 Claimant::Action Claimant::handle(Event event, Deadline now) {
   const Transition next = transition(state_, event);
@@ -51,7 +55,9 @@ Claimant::Action Claimant::handle(Event event, Deadline now) {
   state_ = next.state;
   if (next.action == Action::kTerminateProgram || next.action == Action::kKillProgram) {
     has_ended_program_ = true;
+    was_overdue_ = event == Event::kOverdue;
     program_stopping(now);
+    limit_stop(now);
   }
   return next.action;
 }
@@ -59,6 +65,10 @@ Claimant::Action Claimant::handle(Event event, Deadline now) {
 // The renewal is due at once, because members that are leaving wait only briefly for it.
 void Claimant::program_stopping(Deadline now) {
   if (has_program() && !std::exchange(claim_.is_stopping, true)) next_request_at_ = now;
+}
+
+void Claimant::limit_stop(Deadline now) {
+  if (has_program() && stop_timeout_) overdue_at_ = std::min(overdue_at_, now + *stop_timeout_);
 }
 
 void Claimant::program_exited(Deadline now) {
@@ -74,6 +84,7 @@ void Claimant::begin_release(Deadline now) {
 Claimant::Action Claimant::advance(Deadline now) {
   if (state_ == State::kReleasing && now >= gives_up_at_) return handle(Event::kReleased, now);
   if (has_program() && now >= kill_at()) return handle(Event::kLost, now);
+  if (has_program() && now >= overdue_at_) return handle(Event::kOverdue, now);
   if (has_program() && now >= stop_at()) return handle(Event::kExpiring, now);
   return Action::kNone;
 }
@@ -93,6 +104,7 @@ std::optional<codec::LockRequest> Claimant::take_request(Deadline now) {
       is_release_open_ ? codec::LockRequest::Action::kRelease : codec::LockRequest::Action::kClaim;
   request.waited_ms = static_cast<uint64_t>((now - waits_since_) / std::chrono::milliseconds(1));
   request.has_details = true;
+  request.obeys_force = true;
   request.has_finished = is_release_open_ && has_finished_;
   return request;
 }
@@ -107,9 +119,17 @@ Claimant::Action Claimant::handle_answer(const codec::LockAnswer& answer, Deadli
   if (answer.lock.fence != claim_.fence) return handle(Event::kLost, now);
 
   if (renews()) confirmed_at_ = *sent_at;
-  if (!answer.lock.is_switching && !should_yield(answer.lock, now)) return Action::kNone;
+  return maybe_move(answer.lock, now);
+}
 
-  claim_.successor = answer.lock.successor;
+Claimant::Action Claimant::maybe_move(const codec::LockView& lock, Deadline now) {
+  const bool is_automatic = should_yield(lock, now);
+  if (!lock.is_switching && !is_automatic) return Action::kNone;
+
+  claim_.successor = lock.successor;
+  if (lock.is_forced) return handle(Event::kOverdue, now);
+
+  if (is_automatic && !stop_timeout_) overdue_at_ = std::min(overdue_at_, now + kAutomaticStopTimeout);
   return handle(Event::kSwitchover, now);
 }
 
@@ -134,8 +154,8 @@ Claimant::Action Claimant::handle_grant(const codec::LockAnswer& answer, Deadlin
 
 Deadline Claimant::next_deadline() const {
   Deadline next = sends_requests() ? next_request_at_ : Deadline::max();
-  if (renews()) next = std::min(next, stop_at());
-  if (state_ == State::kExpiring) next = std::min(next, kill_at());
+  if (renews()) next = std::min({next, stop_at(), overdue_at_});
+  if (state_ == State::kExpiring) next = std::min({next, kill_at(), overdue_at_});
   if (state_ == State::kReleasing) next = std::min(next, gives_up_at_);
   return next;
 }

@@ -27,6 +27,7 @@ class Claimant {
     kSwitchover,
     kExpiring,
     kLost,
+    kOverdue,  // the program has not stopped in time, or the switchover is forced
     kWithdrawn,
     kProgramEnded,
     kReleased
@@ -38,10 +39,14 @@ class Claimant {
     bool operator==(const Transition&) const = default;
   };
 
+  // The limit of an automatic move without --stop-timeout. No operator is there to force that move.
+  static constexpr std::chrono::seconds kAutomaticStopTimeout{30};
+
   static Transition transition(State state, Event event);
 
   // `claim` has the name, a random `fence.claim`, `takeover_ms` and `forward`.
-  Claimant(codec::LockRequest claim, Deadline now);
+  Claimant(codec::LockRequest claim, Deadline now,
+           std::optional<std::chrono::milliseconds> stop_timeout = {});
 
   // Must be called at `next_deadline`, and before the other inputs whenever time has passed.
   Action advance(Deadline now);
@@ -52,6 +57,8 @@ class Claimant {
   void withdraw(Deadline now) { (void)handle(Event::kWithdrawn, now); }
   // Called when somebody else has asked the program to stop.
   void program_stopping(Deadline now);
+  // Has a running program killed after --stop-timeout, if that is set.
+  void limit_stop(Deadline now);
   // Called when the program has exited. Its other processes may still run.
   void program_exited(Deadline now);
   // Called when the program and all its processes have ended.
@@ -61,6 +68,8 @@ class Claimant {
   [[nodiscard]] const codec::Fence& fence() const { return claim_.fence; }
   // True if this object has ended the program, so that the launcher should wait again.
   [[nodiscard]] bool has_ended_program() const { return has_ended_program_; }
+  // True if the program was killed although the lock was still held.
+  [[nodiscard]] bool was_overdue() const { return was_overdue_; }
   [[nodiscard]] Deadline next_deadline() const;
   // Returns how long the node should try to answer the open request.
   [[nodiscard]] std::chrono::milliseconds request_timeout() const;
@@ -68,6 +77,7 @@ class Claimant {
  private:
   Action handle(Event event, Deadline now);
   Action handle_grant(const codec::LockAnswer& answer, Deadline sent_at, Deadline now);
+  Action maybe_move(const codec::LockView& lock, Deadline now);
   [[nodiscard]] bool should_yield(const codec::LockView& lock, Deadline now) const;
   void begin_release(Deadline now);
   [[nodiscard]] bool has_program() const { return state_ >= State::kRunning && state_ <= State::kKilled; }
@@ -78,8 +88,10 @@ class Claimant {
 
   codec::LockRequest claim_;
   const Deadline waits_since_;
+  const std::optional<std::chrono::milliseconds> stop_timeout_;
   State state_ = State::kWaiting;
   bool has_ended_program_ = false;
+  bool was_overdue_ = false;
   bool has_finished_ = false;  // true if the program has exited before anybody asked it to
 
   std::optional<Deadline> sent_at_;  // of the open request
@@ -88,6 +100,7 @@ class Claimant {
   Deadline confirmed_at_{};  // when the last confirmed renewal was sent
   Deadline ready_at_{};      // when the node last said that it is ready
   Deadline gives_up_at_{};   // in kReleasing
+  Deadline overdue_at_ = Deadline::max();
 };
 
 }  // namespace dqlite::launcher

@@ -49,7 +49,7 @@ void SingleProgram::begin_claim() {
                                        .fence = {0, claim.is_ok() ? *claim : 0},
                                        .takeover_ms = options_.takeover_ms,
                                        .forward = forwarder_.program_address()},
-                    boot_time());
+                    boot_time(), options_.stop_timeout);
   if (!claim.is_ok()) fail(claim.status().message());
 }
 
@@ -58,7 +58,11 @@ void SingleProgram::begin_claim() {
 void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
   const int number = static_cast<int>(signal.ssi_signo);
   if (child_) {
-    if (ends_the_wait(signal)) begin_exit();
+    if (ends_the_wait(signal)) {
+      begin_exit();
+      // A healthy program may take the other signals for something else, as Java does with SIGQUIT.
+      if (number == SIGTERM || number == SIGINT) claimant_->limit_stop(boot_time());
+    }
     return child_->handle_signal(signal);
   }
 
@@ -158,7 +162,7 @@ void SingleProgram::carry_out(Claimant::Action action) {
       return report_.report_stop(claimant_->state() == Claimant::State::kSwitching);
     case Claimant::Action::kKillProgram:
       child_->kill();
-      return report_.report_kill();
+      return report_.report_kill(claimant_->was_overdue());
   }
 }
 

@@ -17,6 +17,7 @@ constexpr std::chrono::seconds kObstacleRepeatDelay{10};
 void WaitReport::note_answer(const codec::LockAnswer& answer) {
   last_failure_ = answer.status.message();
   is_node_ready_ = answer.is_ready;
+  is_forced_ = answer.lock.is_forced;
 }
 
 void WaitReport::report_wait(const codec::LockAnswer& answer, uint64_t claim) {
@@ -55,7 +56,12 @@ void WaitReport::report_stop(bool is_switchover) {
   print(LOG_WARNING, "stopping the program: cannot renew " + lock() + renewal_failure());
 }
 
-void WaitReport::report_kill() {
+void WaitReport::report_kill(bool is_overdue) {
+  if (is_overdue && is_forced_) return print(LOG_WARNING, "killed the program: the switchover was forced");
+  if (is_overdue)
+    return print(
+        LOG_WARNING,
+        "killed the program: it has not exited in time; if its shutdown needs longer, raise --stop-timeout");
   print(LOG_WARNING, "killed the program: " + lock() + " is lost or about to expire" + renewal_failure());
 }
 

@@ -21,7 +21,7 @@ class WaitReport {
   void report_wait(const codec::LockAnswer& answer, uint64_t claim);
   void report_start(uint64_t epoch);
   void report_stop(bool is_switchover);
-  void report_kill();
+  void report_kill(bool is_overdue);
 
  private:
   void report_obstacle(const std::string& obstacle);
@@ -33,6 +33,7 @@ class WaitReport {
   std::string last_line_;
   std::string last_failure_;  // empty after a confirmed answer
   bool is_node_ready_ = false;
+  bool is_forced_ = false;
   std::optional<Deadline> obstacle_due_at_;
 };
 

@@ -170,7 +170,7 @@ void ChildProgram::end_as_failed() {
 }
 
 void ChildProgram::terminate() {
-  if (end_request_ != SIGTERM) signal_program(SIGTERM);
+  if (!exited_at_ && end_request_ != SIGTERM) signal_program_and_commands(SIGTERM);
 }
 
 void ChildProgram::kill() {

@@ -34,7 +34,7 @@ class ChildProgram : public Program {
   [[nodiscard]] int witness_descriptor() const { return witness_.descriptor(); }
   [[nodiscard]] bool has_exited() const { return exited_at_.has_value(); }
 
-  // Sends SIGTERM, unless the program has got it already.
+  // Sends SIGTERM, unless the program has got it already. A shell script's commands get it too.
   void terminate();
   // Kills the program and all its processes.
   void kill();

@@ -96,6 +96,29 @@ class OneMachineTest(SingleTest):
         self.assertEqual(3, first.process.wait())
         self.assertEqual(1, len(self.runs()))
 
+    def test_stop_timeout_limits_a_switchover_and_a_stop(self):
+        program = ["sh", "-c", "trap '' TERM; touch trapped-$$; sleep 1000"]
+        for tag in ("n1", "second"):
+            self.launch("n1", "--stop-timeout", "1s", program=program, tag=tag, alone=True)
+            until((self.directory / f"trapped-{self.run_number(1).pid}").exists, "the program")
+        self.wait_for_waiters("n1", 1)
+
+        self.assertEqual(0, self.ctl("n1", "switchover").returncode)
+        self.assertIn("raise --stop-timeout", self.errors())
+        until((self.directory / f"trapped-{self.run_number(2).pid}").exists, "the successor")
+        self.launchers["second"].process.terminate()
+        self.assertEqual(-signal.SIGKILL, self.launchers["second"].process.wait())
+        self.assertEqual("n1", self.run_number(3).launcher)
+
+    def test_a_switchover_reaches_the_foreground_server_of_a_script(self):
+        self.launch("n1", program=["sh", "-c", "trap 'touch cleaned' TERM; sh -c 'touch started; exec sleep 1000'; exit"], alone=True)
+        until((self.directory / "started").exists, "the server")
+        self.launch("n1", program=IDLE, tag="second", alone=True)
+        self.wait_for_waiters("n1", 1)
+
+        self.assertEqual(0, self.ctl("n1", "switchover").returncode)
+        self.assertTrue((self.directory / "cleaned").exists())
+
     def test_a_killed_launcher_ends_its_workers_and_frees_the_lock(self):
         first = self.launch("n1", program=["sh", "-c", "sleep 1000 & echo $! >worker; wait"], takeover="1h", alone=True)
         worker = int(until(lambda: (self.directory / "worker").exists() and (self.directory / "worker").read_text(), "the worker"))

@@ -336,6 +336,20 @@ TEST(LockArbiter, view_shows_whether_the_program_has_started) {
   LONGS_EQUAL(77, view().since_unix_ms);
 }
 
+TEST(LockArbiter, view_has_the_forward_problem_of_the_holder_or_else_of_a_waiter) {
+  Request holder = start_on(1);
+  Request waiter = claim_of(2);
+  waiter.forward_problem = "waiter";
+  accept(waiter);
+  holder.forward_problem = "holder";
+  accept(holder);
+  STRCMP_EQUAL("holder", view().forward_problem.c_str());
+
+  holder.forward_problem.clear();
+  accept(holder);
+  STRCMP_EQUAL("waiter", view().forward_problem.c_str());
+}
+
 // --- switchover ---
 
 TEST(LockArbiter, switchover_prefers_the_successor_after_the_release) {
@@ -350,6 +364,23 @@ TEST(LockArbiter, switchover_prefers_the_successor_after_the_release) {
   LONGS_EQUAL(3, settle());
   CHECK(switch_over(holder, 2).is_ok());  // a repeated order does not concern the next run
   CHECK_FALSE(view().is_switching);
+}
+
+TEST(LockArbiter, force_keeps_the_successor_and_needs_a_launcher_that_obeys) {
+  Request holder = start_on(1);
+  accept(claim_of(3));
+  CHECK(switch_over(holder, 3).is_ok());
+  accept({.action = Request::Action::kSwitchover,
+          .name = "app",
+          .fence = holder.fence,
+          .member = 1,
+          .is_forced = true});
+  CHECK_FALSE(view().is_forced);
+
+  holder.obeys_force = true;
+  accept(holder);
+  CHECK(view().is_forced);
+  LONGS_EQUAL(3, view().successor);
 }
 
 TEST(LockArbiter, switchover_needs_a_ready_waiter) {
