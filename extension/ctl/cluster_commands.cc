@@ -191,6 +191,24 @@ Status with_advice_on_lock_name(Status failure, const Invocation& invocation) {
   return {failure.code(), failure.message() + "; to name a lock, write --single " + typed};
 }
 
+// Older versions refuse a third argument, so it is passed only for --force.
+static Result<Table> order_switchover(const Invocation& invocation, const std::string& lock) {
+  constexpr const char* kHint =
+      "dqlite-ctl: still waiting; if 'dqlite-ctl status' shows that the program is stopping, you can kill it by repeating this command with --force";
+  Target& target = invocation.target;
+  const bool is_forced = invocation.line.flags.contains("force");
+  const Progress quietly(
+      "", [&target] { target.interrupt(); }, {}, is_forced ? "" : kHint);
+
+  std::vector<std::string> arguments{lock};
+  if (is_forced) arguments.emplace_back("'force'");
+  if (!invocation.arguments.empty())
+    return change_member(target, "dqlite_switchover", "address", typed_member(invocation), arguments);
+
+  arguments.insert(arguments.begin(), "NULL");
+  return change_cluster(target, "dqlite_switchover", "address", arguments);
+}
+
 // The wait lasts as long as the program's shutdown, so it can be interrupted. The switchover then continues.
 Status switch_over(const Invocation& invocation) {
   Target& target = invocation.target;
@@ -204,11 +222,7 @@ Status switch_over(const Invocation& invocation) {
 
   DQLITE_TRY(target.reach_node());
   target.set_default_timeout(kDefaultWaitMs);
-  const Progress quietly("", [&target] { target.interrupt(); });
-  const Result<Table> result =
-      invocation.arguments.empty()
-          ? change_cluster(target, "dqlite_switchover", "address", {"NULL", lock})
-          : change_member(target, "dqlite_switchover", "address", typed_member(invocation), {lock});
+  const Result<Table> result = order_switchover(invocation, lock);
   if (!result && stop_signal() != 0)
     return {Code::kRefused,
             "interrupted; a switchover that has begun continues, as 'dqlite-ctl status' shows"};

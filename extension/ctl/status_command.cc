@@ -81,12 +81,23 @@ std::string waiters_text(const Table& locks, size_t row) {
 Table lock_table(const Table& locks) {
   Table table{{"LOCK", "HOLDER", "SINCE (UTC)", "WAITING"}};
   for (size_t row = 0; row < locks.rows.size(); row++) {
+    Cell holder = locks.at(row, "address");
+    if (locks.at(row, "state").text == "stopping") holder = {Cell::Type::kText, holder.text + " (stopping)"};
     table.rows.push_back({locks.at(row, "name"),
-                          locks.at(row, "address"),
+                          holder,
                           locks.at(row, "since"),
                           {Cell::Type::kText, waiters_text(locks, row)}});
   }
   return table;
+}
+
+void print_locks(const Table& locks) {
+  std::cout << "\n" << aligned_text(lock_table(locks));
+  for (size_t row = 0; row < locks.rows.size(); row++) {
+    const std::string problem = locks.at(row, "forward_problem").text;
+    if (!problem.empty())
+      std::cout << base::one_line("lock " + locks.at(row, "name").text + ": " + problem) << "\n";
+  }
 }
 
 // Returns no rows if the node cannot tell, because it is older. The members are shown in any case.
@@ -197,7 +208,7 @@ Status show_status(const Invocation& invocation) {
               << "}\n";
   } else {
     std::cout << aligned_text(status_table(*health));
-    if (!locks.rows.empty()) std::cout << "\n" << aligned_text(lock_table(locks));
+    if (!locks.rows.empty()) print_locks(locks);
     DQLITE_TRY(print_warnings(invocation, *health));
     if (has_member_in_state(*health, "leaderless") && !has_member_in_state(*health, "leader"))
       std::cout << "note: without a leader, these are the last known roles; votes may have moved since\n";

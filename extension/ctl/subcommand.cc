@@ -41,11 +41,12 @@ constexpr Subcommand kSubcommands[] = {
     {.name = "switchover",
      .arguments = "[MEMBER]",
      .most_arguments = 1,
-     .options = {"single"},
+     .options = {"single", "force"},
      .summary = "move a program under dqlite-run --single to another machine",
      .details =
          "The program gets SIGTERM, and starts on MEMBER when it has exited. MEMBER is an id or an address. Without it,\n"
-         "the first waiting launcher takes over. The switchover is refused if no launcher waits there.\n\n"
+         "the first waiting launcher takes over. The switchover is refused if no launcher waits there.\n"
+         "The program is killed after the --stop-timeout of its launcher, or at once with --force.\n\n"
          "Waits until the program has started, for 60s by default. With --node, the leader's own timeout applies\n"
          "instead, and the answer can be lost if leadership follows the program. After a timeout, a lost answer or\n"
          "Ctrl-C the switchover continues, and 'dqlite-ctl status' shows its outcome.",

@@ -63,10 +63,12 @@ bool ask(const std::string& question) {
   return stop_signal() == 0 && (answer == "y" || answer == "yes");
 }
 
-Progress::Progress(std::string activity, std::function<void()> cancel, std::function<std::string()> detail)
+Progress::Progress(std::string activity, std::function<void()> cancel, std::function<std::string()> detail,
+                   std::string hint)
     : activity_(std::move(activity)),
       cancel_(std::move(cancel)),
       detail_(std::move(detail)),
+      hint_(std::move(hint)),
       thread_([this] { run(); }) {}
 
 Progress::~Progress() {
@@ -85,12 +87,15 @@ bool Progress::continues() {
 }
 
 void Progress::run() {
+  constexpr int kHintDelaySeconds = 5;
   const bool has_terminal = ::isatty(STDERR_FILENO) == 1;
   const Clock::time_point begin = Clock::now();
   std::string shown;
   while (continues()) {
     if (stop_signal() != 0 && cancel_) cancel_();
     const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - begin).count();
+    if (!hint_.empty() && seconds >= kHintDelaySeconds)
+      std::cerr << std::string(has_terminal ? kClearLine : "") + std::exchange(hint_, "") + "\n";
     if (!has_terminal || seconds == 0 || activity_.empty()) continue;
     const std::string detail = detail_ ? detail_() : "";
     const std::string line = activity_ + (detail.empty() ? "" : ": " + detail) + " (" +

@@ -34,9 +34,9 @@ class Progress {
  public:
   // After a second, shows `activity`, the result of `detail` and the elapsed time, if standard error is a terminal.
   // After a stop signal, calls `cancel` repeatedly. Both functions are optional, and run on the other thread.
-  // An empty `activity` shows nothing.
+  // An empty `activity` shows nothing. After five seconds, `hint` is printed once, also without a terminal.
   explicit Progress(std::string activity, std::function<void()> cancel = {},
-                    std::function<std::string()> detail = {});
+                    std::function<std::string()> detail = {}, std::string hint = {});
   ~Progress();
   Progress(const Progress&) = delete;
   Progress& operator=(const Progress&) = delete;
@@ -49,6 +49,7 @@ class Progress {
   const std::string activity_;
   const std::function<void()> cancel_;
   const std::function<std::string()> detail_;
+  std::string hint_;  // emptied by the thread when it is printed
   Mutex mutex_;
   Condition finished_;
   bool is_finished_ DQLITE_GUARDED_BY(mutex_) = false;

@@ -41,6 +41,7 @@ constexpr Option kOptions[] = {
     {"limit", "NUMBER", "show only the first rows"},
     {"table", "NAME", "show only this table"},
     {"single", "NAME", "the lock, if several are held", "lock name program"},
+    {"force", "", "kill the program instead of waiting for its shutdown", "kill now"},
     {"client", "NAME", "create a key for this client", "name user"},
     {"read_only", "", "the client cannot write", "ro read"},
     {"timeout", "TIME", "how long to wait for the cluster, such as 30s or 2min", "t wait", true},
@@ -152,6 +153,10 @@ Status check_options(const Subcommand& subcommand, const launcher::CommandLine& 
   for (const Option& option : kOptions) {
     const std::string name(option.name);
     if (takes(subcommand, option) || (!line.values.contains(name) && !line.flags.contains(name))) continue;
+    if (name == "force")  // other programs use this name for --yes
+      return {Code::kInvalid, "--force is not an option of '" + std::string(subcommand.name) + "'; " +
+                                  advice_for_option(name, &subcommand)};
+
     std::vector<std::string> owners;
     for (const Subcommand& other : subcommands()) {
       if (takes(other, option)) owners.push_back("'dqlite-ctl " + std::string(other.name) + "'");

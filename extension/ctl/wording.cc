@@ -34,6 +34,7 @@ constexpr Phrase kSqlPhrases[] = {
     {"a cluster_id in dqlite_archive", "a cluster that 'dqlite-ctl archive list' shows"},
     {"check dqlite_cluster", "check 'dqlite-ctl status'"},
     {"the problem column of dqlite_cluster", "'dqlite-ctl status'"},
+    {"the switchover with 'force'", "the switchover with --force"},
     {"; name one of these locks: ", "; name one of these locks with --single: "},
     {"see dqlite_status", "see 'dqlite-ctl status'"},
     {"warning in dqlite_status", "warnings of 'dqlite-ctl status'"},

@@ -3,7 +3,7 @@
 import child
 from launching import RUN
 from processes import EXTENSION
-from single import SingleTest
+from single import SingleTest, until
 from upgrade_test import FOURTH, PREVIOUS, released
 
 
@@ -25,6 +25,22 @@ class SingleMixedTest(SingleTest):
         done = self.single("sqlite3", "n1/app.db", ".timeout 60000", "INSERT INTO t VALUES(7)")
         self.assertEqual(0, done.returncode, done.stderr)
         self.assertEqual([7], older.rows())
+
+    def test_a_program_moves_to_and_from_a_node_of_261f0b8d(self):
+        older, uri = self.with_library(released("261f0b8d"), f"n1/app.db?listen={self.addresses['n1']}")
+        older.enter(uri).sql("CREATE TABLE t(x)")
+        self.launch("n1", program=["sleep", "1000"], alone=True)
+        self.run_number(1)
+        for name in ("n2", "n3"):
+            self.launch(name, "--join", self.addresses["n1"], program=["sleep", "1000"], alone=True)
+        self.wait_for_voters("n1")
+
+        for leader in ("n1", "n3"):
+            until(lambda: self.ctl("n3", "transfer", self.addresses[leader]).returncode == 0, "the transfer")
+            for name in ("n2", "n1"):
+                self.wait_for_waiters("n3", 2)
+                self.assertIn(self.addresses[name], self.ctl("n3", "switchover", self.addresses[name]).stdout)
+        self.assertIn("cannot force", self.ctl("n3", "switchover", "--force").stderr)
 
     def test_an_older_member_is_named_and_the_cluster_can_still_be_downgraded(self):
         first = self.cluster.node("n1")

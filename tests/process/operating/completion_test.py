@@ -45,6 +45,7 @@ class CompletionTest(unittest.TestCase):
                 (("history", "--s"), "--since"),
                 (("status", "--s"), ""),
                 (("sw",), "switchover"),
+                (("switchover", "--f"), "--force"),
                 (("switchover", "--s"), "--single"),
                 (("recover", "--n"), ""),
                 (("key", "k.pem", "--r"), "--read-only"),

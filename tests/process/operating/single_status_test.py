@@ -198,11 +198,30 @@ class SingleStatusTest(SingleTest):
             waiting.terminate()
             self.assertIn("continues", waiting.communicate()[1])
         self.assertEqual(128 + signal.SIGTERM, waiting.returncode)
-        self.assertIn("has not exited after SIGTERM", self.control("switchover", "--database", "n1", "--timeout", "500ms", code=1))
+        self.assertRegex(self.control("switchover", "--database", "n1", "--timeout", "500ms", code=1), "has not exited after SIGTERM.*--force")
         self.assertEqual(200, self.get("n1", "/active")[0])
 
         (self.directory / "may-exit").touch()
         self.assertEqual("next", self.run_number(2).launcher)
+
+    def test_a_program_that_does_not_stop_is_shown_and_can_be_forced(self):
+        active = self.launch_all(program=("sh", "-c", "trap '' TERM; touch started; sleep 600"))
+        other = next(name for name in NODES if name != active)
+        until((self.directory / "started").exists, "the program")
+        until(lambda: self.lock(other).get("state") == "running", "the first renewal")
+
+        command = [CTL, "switchover", self.addresses[other], "--database", other]
+        with subprocess.Popen(command, cwd=self.directory, stderr=subprocess.PIPE, text=True) as waiting:
+            self.expect_http(active, "/active", 200, "stopping")
+            self.expect_http(other, "/active", 503, "stopping")
+            self.expect_http(other, "/", 200, "<strong>stopping")
+            for place in self.places(other):
+                until(lambda: f"{self.addresses[active]} (stopping)" in self.status(*place), "the status")
+            self.assertIn("--force", waiting.stderr.readline())
+            self.assertIn(self.addresses[other], self.control("switchover", "--force", "--database", active))
+        self.assertEqual(0, waiting.returncode)
+        self.assertIn("was forced", self.errors(active))
+        self.assertIn("did you mean --yes?", self.control("remove", "9", "--force", "--database", active, code=2))
 
     def test_the_commands_of_the_manual_and_the_units_have_valid_options(self):
         texts = [*blocks("single.md"), *(path.read_text() for path in (REPOSITORY / "examples/deploy").glob("app-*.service"))]
