@@ -20,7 +20,17 @@ bool is_from_holder(const codec::LockRequest& request, const std::optional<HeldL
   return request.fence.epoch == 0 || request.fence.epoch == holder->fence.epoch;
 }
 
+// The lowest rank gets the lock.
+std::tuple<bool, uint64_t, bool> rank_for_lock(NodeId member, uint64_t weight, const codec::LastRun& last) {
+  const bool is_previous = member == last.member;
+  return {is_previous && last.comes_last, weight, !is_previous};
+}
+
 }  // namespace
+
+bool is_later_run(const codec::LastRun& run, const codec::LastRun& other) {
+  return std::tie(run.epoch, run.comes_last) > std::tie(other.epoch, other.comes_last);
+}
 
 codec::LockView view_of(const HeldLock& holder, const Configuration& configuration) {
   return {.name = holder.name,
@@ -32,9 +42,13 @@ codec::LockView view_of(const HeldLock& holder, const Configuration& configurati
 }
 
 // A member may have joined before the founder creates this object.
-LockArbiter::LockArbiter(Deadline elected_at, const Configuration& configuration) : elected_at_(elected_at) {
+LockArbiter::LockArbiter(Deadline elected_at, const Configuration& configuration, WeightOf weight_of)
+    : elected_at_(elected_at), weight_of_(std::move(weight_of)) {
   const bool is_new = configuration.voter_count() == 1 && configuration.feature_level < kFeatureLevelLocks;
   if (is_new || configuration.members.size() == 1) postpone_first_start();
+
+  // This counts only if no node remembers a run, as after a power failure right after the first start.
+  for (const HeldLock& held : configuration.locks) locks_[held.name].last_run.member = held.member;
 }
 
 void LockArbiter::postpone_first_start() {
@@ -49,7 +63,6 @@ void LockArbiter::observe(const Configuration& configuration, Deadline now) {
 
     lock.holder = held;
     lock.tenure = {.renewed_at = now};
-    lock.last_member = held.member;
     lock.successor = 0;
     lock.waiters.erase(held.fence.claim);
   }
@@ -100,6 +113,9 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
   }
 
   Lock& lock = locks_[request.name];
+  note_run(lock, request);
+  if (request.is_ready && !lock.first_ready_at) lock.first_ready_at = now;
+
   if (is_from_holder(request, lock.holder)) {
     if (first_start_) first_start_->ended.insert(request.name);
     // A node that stays unready after the grant must not keep the program from running elsewhere.
@@ -120,11 +136,25 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
   return Status::ok();
 }
 
+void LockArbiter::note_run(Lock& lock, const codec::LockRequest& request) {
+  if (!request.fence.is_set() || !is_from_holder(request, lock.holder)) {
+    lock.is_witnessed |= request.last_run.is_witnessed;
+    if (!lock.has_run && is_later_run(request.last_run, lock.last_run)) lock.last_run = request.last_run;
+    return;
+  }
+  if (lock.tenure.is_released) return;  // a delayed renewal
+
+  const bool comes_last = request.has_finished || request.was_moved || lock.tenure.is_switching;
+  lock.last_run = {request.member, request.fence.epoch, comes_last};
+  lock.has_run = lock.is_witnessed = true;
+}
+
 void LockArbiter::release(const codec::LockRequest& request, Deadline now) {
   const auto found = locks_.find(request.name);
   if (found == locks_.end()) return;
 
   Lock& lock = found->second;
+  note_run(lock, request);
   lock.waiters[request.fence.claim] = {request, now, now, true};
   if (!is_from_holder(request, lock.holder)) return;
 
@@ -181,6 +211,27 @@ bool LockArbiter::awaits_first_holder(const Lock& lock, const codec::LockRequest
                              [first](const Waiter* waiter) { return waiter->request.member == first; });
 }
 
+// Nobody is awaited for a job that has finished, because each machine runs it in turn.
+bool LockArbiter::awaits_restart(const Lock& lock, const codec::LockRequest& next,
+                                 const Configuration& configuration, Deadline now) const {
+  const codec::LastRun& last = lock.last_run;
+  const Deadline began = lock.first_ready_at.value_or(now);
+  if (last.epoch == 0 || last.comes_last || lock.is_witnessed || began >= elected_at_ + kRestartTime)
+    return false;
+
+  const std::vector<const Waiter*> queue = queue_of(lock);
+  return std::ranges::any_of(configuration.members, [&](const Member& member) {
+    const uint64_t weight = weight_of_ ? weight_of_(member.id) : 0;
+    const bool is_preferred =
+        rank_for_lock(member.id, weight, last) < rank_for_lock(next.member, next.weight, last);
+    if (!is_preferred || member.id == next.member || leaving_.contains(member.id)) return false;
+
+    const bool has_claimed =
+        std::ranges::any_of(queue, [&](const Waiter* waiter) { return waiter->request.member == member.id; });
+    return now < began + (has_claimed ? kRestartReadyTime : kRestartClaimTime);
+  });
+}
+
 std::vector<const LockArbiter::Waiter*> LockArbiter::queue_of(const Lock& lock) const {
   std::vector<const Waiter*> queue;
   for (const auto& [claim, waiter] : lock.waiters) {
@@ -190,8 +241,8 @@ std::vector<const LockArbiter::Waiter*> LockArbiter::queue_of(const Lock& lock) 
   std::ranges::stable_sort(queue, {}, [&](const Waiter* waiter) {
     const codec::LockRequest& request = waiter->request;
     return std::tuple(!request.is_ready, leaving_.contains(request.member), request.member != lock.successor,
-                      request.member != first_holder_for(request), request.member == lock.last_member,
-                      request.weight, waiter->waits_since);
+                      request.member != first_holder_for(request),
+                      rank_for_lock(request.member, request.weight, lock.last_run), waiter->waits_since);
   });
   return queue;
 }
@@ -208,7 +259,7 @@ std::optional<HeldLock> LockArbiter::next_change(const Configuration& configurat
     const std::vector<const Waiter*> queue = queue_of(lock);
     if (!queue.empty() && queue.front()->request.is_ready && !is_gathering(now)) {
       const codec::LockRequest& next = queue.front()->request;
-      if (!awaits_first_holder(lock, next, now))
+      if (!awaits_first_holder(lock, next, now) && !awaits_restart(lock, next, configuration, now))
         return HeldLock{name, {0, next.fence.claim}, next.member, next.takeover_ms, next.unix_time_ms};
     }
     if (lock.holder) return HeldLock{name};

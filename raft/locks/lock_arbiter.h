@@ -5,8 +5,12 @@
 //
 // In the *first start* of a cluster, each lock goes first to the member that has brought the data, because only that machine has
 // the program's other files. The claims name this member in `successor`. For each lock, the first start begins with its first ready claim.
+//
+// After a *restart* of the cluster, a majority may be there before the machine that should run the program. So a lock waits briefly for
+// its previous holder and for members of a lower weight. It does not if any node has seen the program run since that node started.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -31,9 +35,18 @@ class LockArbiter {
   static constexpr std::chrono::seconds kFirstClaimTime{5};
   // The length of the first start, and so the limit of the wait for that member's launcher while its node is not ready.
   static constexpr std::chrono::seconds kFirstStartTime{30};
+  // How long a lock waits after a restart for the claim of a preferred member, and for that member's node to become ready. Both count
+  // from the first ready claim, and are an outage if that member does not return.
+  static constexpr std::chrono::seconds kRestartClaimTime{5};
+  static constexpr std::chrono::seconds kRestartReadyTime{8};
+  // A first claim that comes this long after the election is not part of a restart.
+  static constexpr std::chrono::seconds kRestartTime{60};
+
+  // Returns 0 for a member whose weight is unknown.
+  using WeightOf = std::function<uint64_t(NodeId)>;
 
   // `configuration` is that of the election.
-  LockArbiter(Deadline elected_at, const Configuration& configuration);
+  LockArbiter(Deadline elected_at, const Configuration& configuration, WeightOf weight_of = {});
 
   // Called repeatedly while a new cluster waits for its voters. The founder's launcher cannot claim until then.
   void postpone_first_start();
@@ -67,7 +80,10 @@ class LockArbiter {
   struct Lock {
     std::optional<HeldLock> holder;
     Tenure tenure;  // of `holder`
-    NodeId last_member = 0;
+    codec::LastRun last_run;
+    bool has_run = false;  // true if `last_run` comes from a holder, and not from what the waiters remember
+    bool is_witnessed = false;  // true if a node has seen any run since it started
+    std::optional<Deadline> first_ready_at;
     NodeId successor = 0;
     std::map<uint64_t, Waiter> waiters;  // by claim
   };
@@ -79,20 +95,26 @@ class LockArbiter {
 
   void observe(const Configuration& configuration, Deadline now);
   Status claim(const codec::LockRequest& request, Deadline now);
+  static void note_run(Lock& lock, const codec::LockRequest& request);
   void release(const codec::LockRequest& request, Deadline now);
   Status switch_over(const codec::LockRequest& request, const Configuration& configuration, Deadline now);
   [[nodiscard]] std::vector<const Waiter*> queue_of(const Lock& lock) const;
   [[nodiscard]] NodeId first_holder_for(const codec::LockRequest& claim) const;
   [[nodiscard]] bool awaits_first_holder(const Lock& lock, const codec::LockRequest& next,
                                          Deadline now) const;
+  [[nodiscard]] bool awaits_restart(const Lock& lock, const codec::LockRequest& next,
+                                    const Configuration& configuration, Deadline now) const;
   [[nodiscard]] bool is_gathering(Deadline now) const { return now < elected_at_ + kGatherTime; }
 
   const Deadline elected_at_;
+  const WeightOf weight_of_;
   std::map<std::string, Lock> locks_;
   std::set<NodeId> leaving_;
   std::optional<FirstStart> first_start_;  // unset in an established cluster
 };
 
+// True if `run` has begun after `other`, or tells how the same run has ended.
+bool is_later_run(const codec::LastRun& run, const codec::LastRun& other);
 // Returns what the configuration alone says about a lock.
 codec::LockView view_of(const HeldLock& holder, const Configuration& configuration);
 

@@ -18,7 +18,7 @@ bool LockServer::follow_leadership() {
 
   term_ = term;
   arbiter_.reset();
-  if (term != 0) arbiter_.emplace(loop_.now(), core_.configuration());
+  if (term != 0) arbiter_.emplace(loop_.now(), core_.configuration(), weight_of_);
   for (const auto& [ticket, pending] : std::exchange(pending_, {}))
     answer(pending.from, {pending.id, not_the_lock_server()});
   return term != 0;

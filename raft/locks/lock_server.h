@@ -22,12 +22,13 @@ class LockServer {
   using AnswerHere = std::function<void(const net::LockReply&)>;
 
   LockServer(Core& core, net::Network& network, const EventLoop& loop, Confirm confirm,
-             AnswerHere answer_here)
+             AnswerHere answer_here, LockArbiter::WeightOf weight_of)
       : core_(core),
         network_(network),
         loop_(loop),
         confirm_(std::move(confirm)),
-        answer_here_(std::move(answer_here)) {}
+        answer_here_(std::move(answer_here)),
+        weight_of_(std::move(weight_of)) {}
 
   // `from` is 0 for this node itself. The answer may come before this returns.
   void handle(net::ConnectionId from, const net::LockCall& call);
@@ -57,6 +58,7 @@ class LockServer {
   const EventLoop& loop_;
   const Confirm confirm_;
   const AnswerHere answer_here_;
+  const LockArbiter::WeightOf weight_of_;
 
   Term term_ = 0;                        // of `arbiter_`
   std::optional<LockArbiter> arbiter_;   // set while this node leads

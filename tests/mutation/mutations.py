@@ -742,6 +742,10 @@ mutation("a program starts before its node has applied the grant", CLAIMANT,
          "  if (answer.applied_index < holder.epoch) return Action::kNone;\n", "", sim_group="SimLocks")
 mutation("any release frees a lock", ARBITER, "  if (!is_from_holder(request, lock.holder)) return;\n", "", sim_group="SimLocks")
 mutation("an automatic move has no limit", CLAIMANT, "is_automatic && !stop_timeout_", "false", sim_group="Claimant")
+mutation("the previous holder always comes last", ARBITER, "is_previous && last.comes_last", "is_previous", sim_group="SimLocks")
+mutation("a restart awaits no launcher", ARBITER, " && !awaits_restart(lock, next, configuration, now)", "", sim_group="SimLocks")
+mutation("every election counts as a restart", ARBITER, " || lock.is_witnessed", "", sim_group="SimLocks")
+mutation("a grant counts as a run", "raft/locks/lock_history.cc", "if (lock.is_running)", "if (lock.fence.is_set())", sim_group="SimLocks")
 
 # --- clean stops (raft/node/leaving.h) ---
 LEAVING = "raft/node/leaving.cc"

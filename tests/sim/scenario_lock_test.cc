@@ -67,6 +67,27 @@ TEST_GROUP_BASE(SimLocks, SimScenario) {
   static LockRequest request_of(const SimLauncher& launcher, LockRequest::Action action) {
     return {action, launcher.plan.name, launcher.fence(), 0, launcher.plan.takeover_ms};
   }
+  void cut_power() {
+    for (const auto& launcher : launchers) launcher->kill(0);
+    for (const auto& [number, host] : cluster.hosts()) host->end(SimHost::End::kPowerLoss, false);
+    cluster.run_for(kSecond);
+  }
+  void stop_all() {
+    for (const auto& launcher : launchers) launcher->stop();
+    cluster.run_for(kSecond);
+    cut_power();
+  }
+  void boot(SimLauncher & launcher, Micros pause = 0) {
+    CHECK(launcher.host().start());
+    launcher.start();
+    cluster.run_for(pause);
+  }
+  // Returns the holder, which is the first of `launchers`.
+  SimLauncher& launch_everywhere() {
+    SimLauncher& holder = holder_on(leader);
+    for (SimHost* follower : followers) waiter_on(follower);
+    return holder;
+  }
   // Returns when the leader has appended the successor's grant, which the slow disks are far from committing.
   void append_next_grant(SimLauncher & holder) {
     holder.pause();
@@ -273,6 +294,67 @@ TEST(SimLocks, exit_frees_the_lock_at_once) {
   holder.exit_program();
 
   CHECK(await_start(waiter) < 500 * kMillisecond);
+}
+
+// --- restarts ---
+
+TEST(SimLocks, program_returns_to_its_machine_in_any_order_of_starts) {
+  const SimLauncher& holder = launch_everywhere();
+  std::vector<size_t> order{0, 1, 2};
+  do {
+    stop_all();
+    for (const size_t each : order) boot(*launchers[each], 3 * kSecond);
+    CHECK(holder.runs_program());
+  } while (std::ranges::next_permutation(order).found);
+  LONGS_EQUAL(7, counters[Count::kProgramsStarted]);
+}
+
+TEST(SimLocks, program_returns_to_its_machine_after_a_power_failure) {
+  const SimLauncher& holder = launch_everywhere();
+  cut_power();
+  for (const size_t each : {2, 1, 0}) boot(*launchers[each], kSecond);
+  await_start(holder);
+}
+
+TEST(SimLocks, grant_without_a_start_does_not_make_a_previous_holder) {
+  SimLauncher& holder = launch_everywhere();
+  launchers[1]->pause();
+  holder.stop();
+  cluster.run_for(kSecond);
+  LONGS_EQUAL(followers[0]->identity.node_id, leader->process()->core().configuration().locks.at(0).member);
+
+  cut_power();
+  for (const size_t each : {2, 1, 0}) boot(*launchers[each], kSecond);
+  await_start(holder);
+}
+
+TEST(SimLocks, previous_holder_that_stays_down_is_awaited_briefly) {
+  launch_everywhere();
+  stop_all();
+  boot(*launchers[1], kSecond);
+  boot(*launchers[2]);
+  CHECK(await_start(*launchers[1]) < kPeriod - kSecond);
+}
+
+TEST(SimLocks, new_leader_does_not_await_a_launcher_that_was_just_stopped) {
+  launch_everywhere();
+  for (const auto& launcher : launchers) launcher->stop();
+  cluster.run_for(kSecond);
+  leader->process()->hand_over();
+  cluster.run_for(kSecond);
+
+  launchers[1]->start();
+  CHECK(await_start(*launchers[1]) < kSecond);
+}
+
+TEST(SimLocks, stop_of_one_launcher_after_a_restart_moves_the_program_at_once) {
+  SimLauncher& holder = launch_everywhere();
+  stop_all();
+  for (const size_t each : {1, 0}) boot(*launchers[each]);
+  await_start(holder);
+
+  holder.stop();
+  CHECK(await_start(*launchers[1]) < kSecond);
 }
 
 // --- the cluster ---

@@ -136,7 +136,8 @@ class SimHost {
   std::map<uint64_t, uint64_t> peer_boots;
   Storage storage;
   uint32_t directory_level = kFirstFeatureLevel;
-  std::string join_target;  // while it joins
+  std::string join_target;   // while it joins
+  std::string lock_history;  // LockHistory::text
 
  private:
   friend class SimProcess;

@@ -10,6 +10,7 @@
 #include <optional>
 
 #include "codec/base/clock.h"
+#include "raft/locks/lock_history.h"
 #include "raft/node/member_runtime.h"
 #include "tests/sim/sim_executor.h"
 #include "tests/sim/sim_host.h"
@@ -206,6 +207,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   std::vector<Command> commands_;
   std::vector<Drop> drops_;
   std::list<LockQuestion> lock_questions_;
+  LockHistory lock_history_{host_.lock_history};
   MemberCompletion subdirectory_level_;
   std::vector<Read> reads_;
   std::vector<MemberCompletion> transfers_;

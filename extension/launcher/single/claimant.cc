@@ -106,6 +106,7 @@ std::optional<codec::LockRequest> Claimant::take_request(Deadline now) {
   request.has_details = true;
   request.obeys_force = true;
   request.has_finished = is_release_open_ && has_finished_;
+  request.was_moved = is_release_open_ && was_moved_;
   return request;
 }
 
@@ -127,6 +128,7 @@ Claimant::Action Claimant::maybe_move(const codec::LockView& lock, Deadline now)
   if (!lock.is_switching && !is_automatic) return Action::kNone;
 
   claim_.successor = lock.successor;
+  was_moved_ = true;
   if (lock.is_forced) return handle(Event::kOverdue, now);
 
   if (is_automatic && !stop_timeout_) overdue_at_ = std::min(overdue_at_, now + kAutomaticStopTimeout);

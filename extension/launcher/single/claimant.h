@@ -91,6 +91,7 @@ class Claimant {
   const std::optional<std::chrono::milliseconds> stop_timeout_;
   State state_ = State::kWaiting;
   bool has_ended_program_ = false;
+  bool was_moved_ = false;
   bool was_overdue_ = false;
   bool has_finished_ = false;  // true if the program has exited before anybody asked it to
 

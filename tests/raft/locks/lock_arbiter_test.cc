@@ -57,6 +57,15 @@ TEST_GROUP(LockArbiter) {
     claim.action = Request::Action::kRelease;
     return claim;
   }
+  static Request finish_of(const Request& holder) {
+    Request release = release_of(holder);
+    release.has_finished = true;
+    return release;
+  }
+  static Request after_run_on(NodeId member, Request claim) {
+    claim.last_run = {member, 5};
+    return claim;
+  }
   Status handle(const Request& request) {
     return arbiter->handle(request, configuration, now);
   }
@@ -142,7 +151,7 @@ TEST(LockArbiter, first_start_outlasts_a_long_copy_and_a_restart_of_the_founder)
 
 TEST(LockArbiter, member_with_the_data_is_preferred_only_once) {
   found();
-  accept(release_of(start_on(1)));
+  accept(finish_of(start_on(1)));
   Request next_run = claim_of(1);
   next_run.fence.claim = 7;
   LONGS_EQUAL(2, settle_after({}, {next_run, claim_of(2)}));
@@ -176,15 +185,47 @@ TEST(LockArbiter, absurd_waiting_time_does_not_overflow) {
   check_queue("n2n1");
 }
 
-TEST(LockArbiter, member_that_has_just_released_comes_last) {
+TEST(LockArbiter, member_whose_program_has_exited_comes_last) {
   const Request holder = start_on(1);
   Request second_launcher = claim_of(1, 9000);
   second_launcher.fence.claim = 7;
   accept(second_launcher);
   accept(claim_of(2, 0, 5));
 
-  accept(release_of(holder));
+  accept(finish_of(holder));
+  accept(holder);  // a delayed renewal
   LONGS_EQUAL(2, settle());
+}
+
+TEST(LockArbiter, previous_holder_is_first_among_equal_weights_unless_it_was_moved) {
+  Request release = release_of(start_on(1));
+  Request second_launcher = claim_of(1, 0, 1);
+  second_launcher.fence.claim = 7;
+  for (const Request& claim : {second_launcher, claim_of(2, 9000, 1), claim_of(3)}) accept(claim);
+  check_queue("n3n1n2");
+
+  release.was_moved = true;
+  accept(release);
+  check_queue("n3n2n1");
+}
+
+TEST(LockArbiter, restart_awaits_an_unready_previous_holder_for_a_limited_time) {
+  const Request other = after_run_on(3, claim_of(2));
+  const std::chrono::seconds step{1};
+  for (int i = 0; i < LockArbiter::kRestartReadyTime / step; i++)
+    LONGS_EQUAL(0, settle_after(step, {other, unready(claim_of(3))}));
+  LONGS_EQUAL(2, settle_after(step, {other, unready(claim_of(3))}));
+}
+
+TEST(LockArbiter, restart_awaits_a_lower_weight_than_that_of_the_previous_holder) {
+  LONGS_EQUAL(0, settle_after({}, {after_run_on(2, claim_of(2, 9000, 1))}));
+  arbiter = std::make_unique<LockArbiter>(now, configuration, [](NodeId id) { return id == 3 ? 0 : 1; });
+  LONGS_EQUAL(0, settle_after(LockArbiter::kGatherTime, {after_run_on(2, claim_of(2, 9000, 1))}));
+  LONGS_EQUAL(3, settle_after({}, {claim_of(3)}));
+}
+
+TEST(LockArbiter, nobody_is_awaited_long_after_the_election) {
+  LONGS_EQUAL(2, settle_after(LockArbiter::kRestartTime, {after_run_on(3, claim_of(2))}));
 }
 
 TEST(LockArbiter, only_waiter_gets_the_lock_that_its_member_has_released) {

@@ -1,0 +1,51 @@
+#include "raft/locks/lock_history.h"
+
+#include <algorithm>
+#include <sstream>
+
+#include "raft/locks/lock_arbiter.h"
+
+namespace dqlite::raft {
+
+LockHistory::LockHistory(const std::string& stored) {
+  std::istringstream words(stored);
+  std::string name;
+  for (codec::LastRun run; words >> name >> run.member >> run.epoch >> run.comes_last;) runs_[name] = run;
+}
+
+void LockHistory::handle_request(codec::LockRequest& request, uint64_t self) {
+  if (request.fence.is_set())
+    note(request.name, {self, request.fence.epoch, request.has_finished || request.was_moved});
+
+  const auto found = runs_.find(request.name);
+  if (found != runs_.end()) request.last_run = found->second;
+}
+
+// A grant counts only if its program has started. In a stop of all machines, the lock may pass to a launcher that is exiting.
+void LockHistory::handle_view(const codec::LockView& lock) {
+  if (lock.is_running) note(lock.name, {lock.member, lock.fence.epoch, lock.is_switching});
+}
+
+// A stored epoch is not compared, because a forced recovery may have continued from a lower index.
+void LockHistory::note(const std::string& name, codec::LastRun run) {
+  run.is_witnessed = true;
+  codec::LastRun& known = runs_[name];
+  if (!known.is_witnessed || is_later_run(run, known)) known = run;
+  if (runs_.size() <= LockArbiter::kMaxLocks) return;
+
+  // Finished jobs are forgotten first, because each may have a name of its own.
+  runs_.erase(std::ranges::min_element(
+      runs_, {}, [](const auto& each) { return std::pair(!each.second.comes_last, each.second.epoch); }));
+}
+
+std::string LockHistory::text() const {
+  std::string text;
+  for (const auto& [name, run] : runs_) {
+    if (!text.empty()) text += ' ';
+    text += name + " " + std::to_string(run.member) + " " + std::to_string(run.epoch);
+    text += run.comes_last ? " 1" : " 0";
+  }
+  return text;
+}
+
+}  // namespace dqlite::raft
