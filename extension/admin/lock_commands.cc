@@ -87,9 +87,11 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
   if (request.action == LockRequest::Action::kClaim)
     answer.is_ready = request.is_ready = is_ready_for_program(node, database);
 
+  const raft::NodeStatus status = consensus.recent_status();
+  node.lock_history().handle_request(request, status.identity.node_id);
   DQLITE_TRY_VALUE(const std::vector<LockView> locks, consensus.ask_locks(request, deadline));
   answer.lock = codec::lock_named(locks, request.name);
-  const raft::NodeStatus status = consensus.recent_status();
+  node.lock_history().handle_view(answer.lock);
   answer.own_address = status.address;
   answer.holder_endpoint = endpoint_for(status, answer.lock.address);
   if (!waits || answer.lock.fence.claim != request.fence.claim) return Status::ok();

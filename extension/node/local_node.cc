@@ -164,6 +164,7 @@ Result<RememberedParameters> LocalNode::take_parameters(const PreparedStart& sta
   remembered.set(kMustJoinParameter, start.plan.must_join ? "1" : "");
   remember_archive(start.plan.archive, remembered);
   archiving_member_.load(remembered, parameters.archive.has_value());
+  lock_history_.load(remembered);
   if (parameters.on_delete) remembered.set("on_delete", parameters.on_delete == "drop" ? "drop" : "");
   if (parameters.file_delay_ms) remembered.set("file_delay", std::to_string(*parameters.file_delay_ms));
   file_delay_ms_ = remembered_file_delay_ms(remembered);
@@ -388,6 +389,7 @@ void LocalNode::check_health() {
     monitor_.report_losses(*databases_, facts);
     if (base::is_logging()) monitor_.log_warnings(*databases_, health);
     if (health.fitness == raft::Fitness::kFit) leader_balancer_->check(facts.status);
+    save_lock_history();
   } catch (const std::exception&) {
     // The next check repeats all of this.
   }
@@ -396,6 +398,10 @@ void LocalNode::check_health() {
 void LocalNode::remember_archiving_member() {
   if (!archive_ && has_original_directory())
     archiving_member_.update(consensus_->recent_status(), parameter_writer_);
+}
+
+void LocalNode::save_lock_history() {
+  if (has_original_directory()) lock_history_.save(parameter_writer_);
 }
 
 vfs::Members LocalNode::members() {
@@ -479,6 +485,7 @@ bool LocalNode::begin_stop() {
 }
 
 void LocalNode::stop_for_successor(Deadline deadline) {
+  save_lock_history();
   opener_->drop_deleted_at_exit(deadline);
   consensus_->leave(deadline);
   databases_->failed(shut_down_status());
@@ -513,6 +520,7 @@ Clock::duration LocalNode::stop_as_last(Deadline deadline) {
   databases_->failed(shut_down_status());
   Status checkpointed = databases_->checkpoint_locally(deadline + waited);
   if (!checkpointed) base::queue_log(checkpointed.message());
+  save_lock_history();
   databases_->checkpointer().end();
   return waited;
 }

@@ -25,6 +25,7 @@
 #include "extension/node/node_monitor.h"
 #include "extension/node/node_replicator.h"
 #include "extension/node/replicated_databases.h"
+#include "extension/node/stored_lock_history.h"
 #include "extension/start/node_start.h"
 #include "extension/start/remembered_parameters.h"
 #include "raft/node.h"
@@ -98,6 +99,7 @@ class LocalNode {
   [[nodiscard]] ExistingData& existing_data() { return *existing_data_; }
   // Null without archive=.
   [[nodiscard]] archive::Archiver* archiver() { return archive_ ? &archive_->archiver() : nullptr; }
+  [[nodiscard]] StoredLockHistory& lock_history() { return lock_history_; }
   [[nodiscard]] NodeMonitor& monitor() { return monitor_; }
   [[nodiscard]] ClientCounts& clients() { return clients_; }
   [[nodiscard]] const ClientLimits& client_limits() const { return client_limits_; }
@@ -167,6 +169,7 @@ class LocalNode {
   void start_access(const StartPlan& plan, const std::string& adoption_refusal);
   void log_start();
   void remember_archiving_member();
+  void save_lock_history();
   bool must_flush_archive();
   void note_parameter_error(const std::string& error);
 
@@ -198,6 +201,7 @@ class LocalNode {
   DescentFile descent_{paths_.node_directory};
   ParameterWriter parameter_writer_{paths_.node_directory};
   ArchivingMember archiving_member_;
+  StoredLockHistory lock_history_;
   std::unique_ptr<vfs::DatabaseSet> databases_;
   std::unique_ptr<FoundingRestore> founding_restore_;
   std::unique_ptr<FormationDriver> formation_;  // uses the consensus, too
