@@ -110,6 +110,8 @@ Result<SqlRows> answer_launcher(LocalNode& node, const CommandCall& call) {
   codec::LockAnswer answer{.has_details = request.has_details};
   const Status asked = ask_for_launcher(node, request, text_at(call.arguments, 1), call.deadline(), answer);
   answer.status = with_refusal(asked, node.consensus());
+  // Another process takes over from a host that stops, so the launcher must not give up.
+  if (!asked.is_ok() && node.is_stopped()) answer.status = {Code::kBusy, asked.message()};
 
   const Bytes bytes = write_fields(answer);
   return one_value(std::string(bytes.begin(), bytes.end()));

@@ -75,6 +75,10 @@ void LockClient::handle_reply(const net::LockReply& reply) {
   if (reply.status.is_ok()) {
     remember(call, reply.locks);
     call.completion->complete(reply.locks);
+  } else if (reply.status.code() == Code::kRefused &&
+             call.request.action == codec::LockRequest::Action::kClaim) {
+    // The causes can pass: other locks are released, and a member rejoins. This node itself refuses after a final removal.
+    call.completion->complete(Status(Code::kBusy, reply.status.message()));
   } else {
     call.completion->complete(reply.status);
   }

@@ -25,6 +25,7 @@ FeatureLevels::FeatureLevels(const Services& services, std::vector<AnnouncedLeve
     : services_(services), announced_(std::move(stored)) {}
 
 void FeatureLevels::hello_received(const net::Hello& hello) {
+  heard_.insert(hello.node_id);
   const AnnouncedLevel heard{hello.node_id, hello.instance, hello.boot_counter, hello.feature_level};
   if (std::find(announced_.begin(), announced_.end(), heard) != announced_.end()) return;
   std::erase_if(announced_, [&](const AnnouncedLevel& each) {
@@ -51,13 +52,16 @@ uint32_t FeatureLevels::level_of(const Member& member) const {
 Status FeatureLevels::check(const Member& member, uint32_t level) {
   const uint32_t supported = level_of(member);
   if (supported >= level) return Status::ok();
-  if (supported != 0) return refusal_for_older({member}, level);
+
+  const bool is_running = heard_.contains(member.id) && services_.network.answers(member.id);
+  if (supported != 0 && (is_running || member.id == services_.core.self()))
+    return refusal_for_older({member}, level);
+
   services_.network.wake(member.id);
-  return {Code::kBusy,
-          level_failure(level) + text(member) +
-              " is not responding, and its version is unknown; start that member, or remove it with "
-              "dqlite_remove(" +
-              std::to_string(member.id) + ")"};
+  const char* advice = supported == 0 ? "its version is unknown; start that member"
+                                      : "last ran an older version; start that member with this version";
+  return {Code::kBusy, level_failure(level) + text(member) + " is not responding, and " + advice +
+                           ", or remove it with dqlite_remove(" + std::to_string(member.id) + ")"};
 }
 
 Status FeatureLevels::check_all(uint32_t level) {

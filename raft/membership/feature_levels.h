@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -37,6 +38,7 @@ class FeatureLevels {
   void hello_received(const net::Hello& hello);
   // Returns ok if the member supports `level`, kRefused if it runs an older version, and kBusy if its version is
   // unknown. In the last case it connects to the member, so that a retry may succeed.
+  // An older member that does not respond counts as unknown, because it may be restarting after an upgrade.
   Status check(const Member& member, uint32_t level);
   // Checks all members, whatever their roles. A refusal names every member that runs an older version.
   Status check_all(uint32_t level);
@@ -47,6 +49,7 @@ class FeatureLevels {
 
   const Services services_;
   std::vector<AnnouncedLevel> announced_;
+  std::set<NodeId> heard_;  // the members whose announcement is not only a stored one
 };
 
 }  // namespace dqlite::raft

@@ -414,6 +414,30 @@ TEST(SimLocks, older_member_keeps_launchers_waiting) {
   await_start(waiter);
 }
 
+TEST(SimLocks, member_that_is_down_for_its_upgrade_causes_no_final_refusal) {
+  followers[1]->change_version(kFeatureLevelSubdirectories);
+  followers[1]->start();
+  cluster.run_for(5 * kSecond);
+  followers[1]->change_version(kFeatureLevelLocks);
+  for (SimHost* host : {leader, followers[0]}) cluster.restart(*host);
+  cluster.run_for(5 * kSecond);
+
+  const LockAnswer answer = ask(cluster.leader(), {LockRequest::Action::kClaim, "other", {0, 1}, 0, 1000});
+  CHECK(failure_class(answer.status.code()) == dqlite::FailureClass::kTemporary);
+  STRCMP_CONTAINS("last ran an older version", answer.status.message().c_str());
+}
+
+TEST(SimLocks, too_many_locks_cause_no_final_refusal) {
+  LockRequest claim{LockRequest::Action::kClaim, "", {0, 1}, 0, 600000};
+  holder_on(followers[0]);
+  for (size_t i = 1; i < LockArbiter::kMaxLocks; i++) {
+    claim.name = std::to_string(i);
+    CHECK(ask(followers[0], claim).status.is_ok());
+  }
+  claim.name = "more";
+  CHECK(ask(followers[0], claim).status.code() == dqlite::Code::kBusy);
+}
+
 TEST(SimLocks, forced_recovery_frees_the_locks) {
   SimHost& survivor = *followers[0];
   const SimLauncher& holder = holder_on(leader, {.takeover_ms = 600000, .write_interval = 0});

@@ -301,6 +301,19 @@ class ThreeMachinesTest(SingleTest):
         self.assertEqual(list(range(rounds)), program.rows())
         self.assertEqual(1, len(self.runs()))
 
+    def test_a_launcher_outlasts_the_rejoin_of_its_node(self):
+        self.launch("n1", program=IDLE, alone=True)
+        self.run_number(1)
+        options = ["--join", self.addresses["n1"], "--role", "standby", "--remove-after", "2s"]
+        away = self.launch("n2", *options, program=IDLE, alone=True)
+        self.wait_for_waiters("n1", 1)
+        away.process.terminate()
+        away.process.wait()
+        until(lambda: len(self.rows("n1", "SELECT id FROM dqlite_cluster") or []) == 1, "the removal")
+
+        self.launch("n2", *options, program=IDLE, alone=True)
+        self.wait_for_waiters("n1", 1)
+
     def test_an_idle_holder_writes_nothing(self):
         active = self.launch_all()
         status = "SELECT name, value FROM dqlite_status WHERE name IN ('last_index', 'messages_sent', 'term')"
