@@ -1,5 +1,6 @@
 #include "extension/launcher/single/single_program.h"
 
+#include <fcntl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -23,12 +24,22 @@ Deadline boot_time() {
   return Deadline(std::chrono::seconds(now.tv_sec) + std::chrono::nanoseconds(now.tv_nsec));
 }
 
-// An ignored signal, as under nohup, stays ignored. A SIGHUP from a process asks for a reload.
+// A container's stop signal comes from outside, which appears as process 0, or through its init.
+bool shares_terminal_with(pid_t sender) {
+  if (sender <= 1 || ::getsid(sender) != ::getsid(0)) return false;
+
+  const int terminal = ::open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+  if (terminal >= 0) ::close(terminal);
+  return terminal >= 0;
+}
+
+// An ignored signal, as under nohup, stays ignored.
 bool ends_the_wait(const signalfd_siginfo& signal) {
   const int number = static_cast<int>(signal.ssi_signo);
   struct sigaction action {};
   if (::sigaction(number, nullptr, &action) != 0 || action.sa_handler == SIG_IGN) return false;
-  return asks_to_end(number) || (number == SIGHUP && signal.ssi_code > 0);
+  if (signal.ssi_code > 0) return stops_launcher(number, Sender::kKernel, false);
+  return stops_launcher(number, Sender::kProcess, shares_terminal_with(static_cast<pid_t>(signal.ssi_pid)));
 }
 
 }  // namespace

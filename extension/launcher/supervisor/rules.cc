@@ -65,6 +65,14 @@ bool asks_to_end(int signal) {
   return signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
 }
 
+// SIGUSR1 and SIGUSR2 do not count, because most servers reload or reopen their logs on them.
+bool stops_launcher(int signal, Sender sender, bool shares_terminal) {
+  constexpr int kSystemdHalt = 37;  // SIGRTMIN+3 as container runtimes count it, whatever the C library
+  if (signal == SIGHUP) return sender == Sender::kKernel;  // a process asks for a reload
+  if (signal == SIGWINCH) return sender == Sender::kProcess && !shares_terminal;
+  return asks_to_end(signal) || signal == SIGPWR || signal == kSystemdHalt;
+}
+
 std::vector<ScriptCommand> commands_to_signal(int signal, std::span<const ProcessInfo> members) {
   std::vector<ScriptCommand> commands;
   if (!members.empty()) add_script_commands(signal, members, members.front(), false, commands);

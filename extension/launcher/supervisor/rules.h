@@ -26,6 +26,9 @@ enum class Route {
 Route route_signal(int signal, Sender sender);
 // True for the signals with which users and service managers end a program.
 bool asks_to_end(int signal);
+// True if a launcher under --single is to exit. This includes the stop signals of container images. `shares_terminal` is true if the
+// sender is a process on the launcher's terminal, which may relay a resize.
+bool stops_launcher(int signal, Sender sender, bool shares_terminal);
 
 // The time in which a script's trap can end its background commands. A second signal may cut a graceful shutdown short, but
 // with kLeftoverTimeout or more, a command could be killed without any signal.

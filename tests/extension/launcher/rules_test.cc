@@ -52,6 +52,17 @@ TEST(SupervisorRules, group_signal_reaches_the_commands_of_shells_but_no_workers
   CHECK(commands_to_signal(SIGTERM, {}).empty());
 }
 
+TEST(SupervisorRules, stop_signals_of_images_stop_a_launcher_but_a_resize_or_reload_does_not) {
+  for (const int signal : {SIGTERM, SIGINT, SIGQUIT, SIGWINCH, SIGPWR, 37})
+    CHECK(stops_launcher(signal, Sender::kProcess, false));
+  for (const int signal : {SIGHUP, SIGUSR1, SIGUSR2})
+    CHECK_FALSE(stops_launcher(signal, Sender::kProcess, false));
+
+  CHECK(stops_launcher(SIGHUP, Sender::kKernel, false));
+  CHECK_FALSE(stops_launcher(SIGWINCH, Sender::kKernel, false));
+  CHECK_FALSE(stops_launcher(SIGWINCH, Sender::kProcess, true));
+}
+
 TEST(SupervisorRules, terminal_signals_reach_the_group) {
   for (const int signal : {SIGINT, SIGQUIT, SIGTSTP, SIGHUP, SIGWINCH})
     CHECK(route_signal(signal, Sender::kKernel) == Route::kProgramGroup);

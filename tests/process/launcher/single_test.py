@@ -96,6 +96,18 @@ class OneMachineTest(SingleTest):
         self.assertEqual(3, first.process.wait())
         self.assertEqual(1, len(self.runs()))
 
+    def test_sigwinch_from_a_process_is_a_stop_signal(self):
+        holder = self.launch("n1", program=IDLE, alone=True)
+        self.run_number(1)
+        waiter = self.launch("n1", program=IDLE, tag="waiter", alone=True)
+        self.wait_for_waiters("n1", 1)
+
+        for number in (signal.SIGHUP, signal.SIGWINCH):
+            waiter.process.send_signal(number)
+        self.assertEqual(128 + signal.SIGWINCH, waiter.process.wait())
+        holder.process.send_signal(signal.SIGWINCH)
+        until(lambda: self.lock("n1").get("state") == "stopping", "the report of the stop")
+
     def test_stop_timeout_limits_a_switchover_and_a_stop(self):
         program = ["sh", "-c", "trap '' TERM; touch trapped-$$; sleep 1000"]
         for tag in ("n1", "second"):
