@@ -91,7 +91,9 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
   node.lock_history().handle_request(request, status.identity.node_id);
   DQLITE_TRY_VALUE(const std::vector<LockView> locks, consensus.ask_locks(request, deadline));
   answer.lock = codec::lock_named(locks, request.name);
-  node.lock_history().handle_view(answer.lock);
+  if (const std::optional<LockRequest> release = node.lock_history().handle_view(request, answer.lock))
+    (void)consensus.ask_locks(*release, deadline);  // the next claim retries
+
   answer.own_address = status.address;
   answer.holder_endpoint = endpoint_for(status, answer.lock.address);
   if (!waits || answer.lock.fence.claim != request.fence.claim) return Status::ok();

@@ -19,9 +19,10 @@ void StoredLockHistory::handle_request(codec::LockRequest& request, uint64_t sel
   history_.handle_request(request, self);
 }
 
-void StoredLockHistory::handle_view(const codec::LockView& lock) {
+std::optional<codec::LockRequest> StoredLockHistory::handle_view(const codec::LockRequest& request,
+                                                                 const codec::LockView& lock) {
   const MutexLock guard(mutex_);
-  history_.handle_view(lock);
+  return history_.handle_view(request, lock);
 }
 
 void StoredLockHistory::save(ParameterWriter& writer) {

@@ -14,7 +14,8 @@ class StoredLockHistory {
   void load(const RememberedParameters& remembered);
   // See raft::LockHistory for these two.
   void handle_request(codec::LockRequest& request, uint64_t self);
-  void handle_view(const codec::LockView& lock);
+  std::optional<codec::LockRequest> handle_view(const codec::LockRequest& request,
+                                                const codec::LockView& lock);
   // Stores the history if it has changed. After a failure, the next call retries.
   void save(ParameterWriter& writer);
 

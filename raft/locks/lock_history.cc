@@ -9,11 +9,22 @@ namespace dqlite::raft {
 
 LockHistory::LockHistory(const std::string& stored) {
   std::istringstream words(stored);
-  std::string name;
-  for (codec::LastRun run; words >> name >> run.member >> run.epoch >> run.comes_last;) runs_[name] = run;
+  for (std::string name; words >> name;) {
+    if (name == "!") {
+      if (uint64_t claim = 0; words >> claim) unconfirmed_releases_.push_back(claim);
+    } else if (codec::LastRun run; words >> run.member >> run.epoch >> run.comes_last) {
+      runs_[name] = run;
+    }
+  }
 }
 
 void LockHistory::handle_request(codec::LockRequest& request, uint64_t self) {
+  if (request.action == codec::LockRequest::Action::kRelease) {
+    std::erase(unconfirmed_releases_, request.fence.claim);
+    unconfirmed_releases_.push_back(request.fence.claim);
+    if (unconfirmed_releases_.size() > LockArbiter::kMaxLocks)
+      unconfirmed_releases_.erase(unconfirmed_releases_.begin());
+  }
   if (request.fence.is_set())
     note(request.name, {self, request.fence.epoch, request.has_finished || request.was_moved});
 
@@ -22,8 +33,15 @@ void LockHistory::handle_request(codec::LockRequest& request, uint64_t self) {
 }
 
 // A grant counts only if its program has started. In a stop of all machines, the lock may pass to a launcher that is exiting.
-void LockHistory::handle_view(const codec::LockView& lock) {
+std::optional<codec::LockRequest> LockHistory::handle_view(const codec::LockRequest& request,
+                                                           const codec::LockView& lock) {
   if (lock.is_running) note(lock.name, {lock.member, lock.fence.epoch, lock.is_switching});
+  if (request.action == codec::LockRequest::Action::kRelease)
+    std::erase(unconfirmed_releases_, request.fence.claim);
+
+  if (!lock.fence.is_set() || std::ranges::count(unconfirmed_releases_, lock.fence.claim) == 0)
+    return std::nullopt;
+  return codec::LockRequest{codec::LockRequest::Action::kRelease, lock.name, {0, lock.fence.claim}};
 }
 
 // A stored epoch is not compared, because a forced recovery may have continued from a lower index.
@@ -45,6 +63,7 @@ std::string LockHistory::text() const {
     text += name + " " + std::to_string(run.member) + " " + std::to_string(run.epoch);
     text += run.comes_last ? " 1" : " 0";
   }
+  for (const uint64_t claim : unconfirmed_releases_) text += " ! " + std::to_string(claim);
   return text;
 }
 

@@ -746,6 +746,8 @@ mutation("the previous holder always comes last", ARBITER, "is_previous && last.
 mutation("a restart awaits no launcher", ARBITER, " && !awaits_restart(lock, next, configuration, now)", "", sim_group="SimLocks")
 mutation("every election counts as a restart", ARBITER, " || lock.is_witnessed", "", sim_group="SimLocks")
 mutation("a grant counts as a run", "raft/locks/lock_history.cc", "if (lock.is_running)", "if (lock.fence.is_set())", sim_group="SimLocks")
+mutation("an unconfirmed release is forgotten at a restart", "raft/locks/lock_history.cc",
+         "unconfirmed_releases_.push_back(claim);", "continue;", sim_group="SimLocks")
 
 # --- clean stops (raft/node/leaving.h) ---
 LEAVING = "raft/node/leaving.cc"

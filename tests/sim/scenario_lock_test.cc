@@ -316,6 +316,19 @@ TEST(SimLocks, program_returns_to_its_machine_after_a_power_failure) {
   await_start(holder);
 }
 
+TEST(SimLocks, release_without_a_majority_is_repeated_after_the_restart) {
+  SimLauncher& holder = launch_everywhere();
+  for (SimHost* follower : followers) follower->pause();
+  cluster.run_for(kSecond);
+  holder.stop();
+  cluster.run_for(kPeriod);
+  cut_power();
+
+  for (SimHost* follower : followers) follower->resume();
+  for (const size_t each : {2, 1, 0}) boot(*launchers[each], kSecond);
+  CHECK(await_start(holder) < 2 * kSecond);
+}
+
 TEST(SimLocks, grant_without_a_start_does_not_make_a_previous_holder) {
   SimLauncher& holder = launch_everywhere();
   launchers[1]->pause();

@@ -191,6 +191,8 @@ bool SimProcess::is_ready_for_program() const {
 void SimProcess::ask_leader(LockQuestion& question) {
   if (question.request.action != codec::LockRequest::Action::kSwitchover)
     lock_history_.handle_request(question.request, core().self());
+  host_.lock_history = lock_history_.text();
+
   question.asked = std::make_shared<LocksCompletion::element_type>();
   post([this, request = question.request, deadline = question.deadline, asked = question.asked] {
     if (!poisoned_) member_->ask_locks(request, deadline, asked);
@@ -218,7 +220,10 @@ std::optional<codec::LockAnswer> SimProcess::pursue(LockQuestion& question) {
       .lock = codec::lock_named(**locks, request.name),
       .is_ready = question.raised != nullptr ? request.is_ready : is_ready_for_program(),
       .applied_index = state_machine_.state().last.index};
-  lock_history_.handle_view(answer.lock);
+  if (const std::optional<codec::LockRequest> release = lock_history_.handle_view(request, answer.lock)) {
+    LockQuestion repeated{*release, question.deadline, {}};
+    ask_leader(repeated);
+  }
   host_.lock_history = lock_history_.text();
 
   const bool is_granted = question.raised != nullptr && answer.lock.fence.claim == request.fence.claim;

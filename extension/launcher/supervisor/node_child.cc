@@ -36,14 +36,24 @@ void wait_for_end_of_program(WatchedProgram program, int socket) {
   if (receive_byte(socket) == 0) outlast_program(program);
 }
 
+// The supervisor gives up its release if the request before it stays open for too long. The node must still remember it.
+void note_release(ClaimRelay& relay, std::optional<ClaimPacket> last) {
+  if (!last || last->request.action == codec::LockRequest::Action::kRelease) return;
+
+  last->request.action = codec::LockRequest::Action::kRelease;
+  last->timeout_ms = 1;
+  (void)relay.ask(*last);
+}
+
 // If the supervisor is killed, the lock is released in its place, so that the successor need not wait for the expiry.
 void relay_claims(const NodeTask& task, WatchedProgram program, int socket) {
   ClaimRelay relay(task.directory, task.database);
   std::optional<ClaimPacket> last;
   for (Bytes packet = receive_packet(socket); !packet.empty(); packet = receive_packet(socket)) {
-    last = decode_claim_packet(packet);
-    if (!last) return;
+    const std::optional<ClaimPacket> claim = decode_claim_packet(packet);
+    if (!claim) return note_release(relay, last);
 
+    last = claim;
     program.pid = last->program;
     send_packet(socket, relay.ask(*last));
   }

@@ -313,6 +313,17 @@ class ThreeMachinesTest(SingleTest):
         self.assertEqual(list(range(rounds)), program.rows())
         self.assertEqual(1, len(self.runs()))
 
+    def test_a_holder_that_stops_last_gets_the_lock_back_without_a_takeover(self):
+        active = self.launch_all(program=IDLE, takeover="1h")
+        order = sorted(NODES, key=active.__eq__)
+        for name in order:
+            self.launchers[name].process.terminate()
+            self.launchers[name].process.wait()
+
+        for name in order:
+            self.launch(name, program=IDLE)
+        self.assertEqual(active, self.run_number(2).launcher)
+
     def test_a_launcher_outlasts_the_rejoin_of_its_node(self):
         self.launch("n1", program=IDLE, alone=True)
         self.run_number(1)
