@@ -31,8 +31,14 @@ Status unknown_option(const std::string& option, const CommandSyntax& syntax) {
   return {Code::kInvalid, "unknown option " + option + "; the options are " + list};
 }
 
-Status add_value(const std::string& option, const std::string& value, CommandLine& line) {
+Status add_value(const std::string& option, const std::string& value, const CommandSyntax& syntax,
+                 CommandLine& line) {
   const auto [known, is_new] = line.values.emplace(name_of(option), value);
+  if (contains(syntax.repeatable, known->first)) {
+    std::vector<std::string>& list = line.lists[known->first];
+    if (std::ranges::count(list, value) == 0) list.push_back(value);
+    return Status::ok();
+  }
   if (is_new || known->second == value) return Status::ok();
 
   const bool is_list = known->first == "join" || known->first == "node";
@@ -87,7 +93,7 @@ Result<CommandLine> read_command_line(const std::vector<std::string>& arguments,
     if (!has_value && (next == arguments.end() || next->starts_with("--")))
       return Status(Code::kInvalid, option + " requires a value");
     const std::string value = has_value ? argument.substr(equals + 1) : *next++;
-    DQLITE_TRY(add_value(option, vfs::clean_value(value), line));
+    DQLITE_TRY(add_value(option, vfs::clean_value(value), syntax, line));
   }
   line.words.insert(line.words.end(), next, arguments.end());
   return line;

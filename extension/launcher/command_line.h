@@ -24,6 +24,7 @@ struct CommandSyntax {
   // Returns the advice for an unknown option, which it gets as it was typed. If unset, the advice is a list of all options,
   // which packaging/completion.bash reads.
   std::function<std::string(const std::string&)> advise{};
+  std::vector<std::string_view> repeatable{};  // those of `options` that may have several values
 };
 
 struct CommandLine {
@@ -32,11 +33,13 @@ struct CommandLine {
   bool wants_version = false;
   std::set<std::string> flags;
   std::map<std::string, std::string> values;
+  // The distinct values of each repeatable option, in order. `values` has the first.
+  std::map<std::string, std::vector<std::string>> lists;
   std::vector<std::string> words;
   std::string last_option;  // the name of the option directly before the words; empty after `--`
 };
 
-// Returns kInvalid for an unknown option, a missing value, or two different values of one option.
+// Returns kInvalid for an unknown option, a missing value, or two different values of an option that is not repeatable.
 Result<CommandLine> read_command_line(const std::vector<std::string>& arguments, const CommandSyntax& syntax);
 // Returns an option as users type it: `--read-only` for `read_only`.
 std::string option_text(std::string_view name);

@@ -235,7 +235,8 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
   CommandSyntax syntax{
       .flags = {"serve", "check", "allow_unreplicated", "subdirectories", "import", "single"},
       .options = {"database"},
-      .stops_at_first_word = true};
+      .stops_at_first_word = true,
+      .repeatable = {"forward"}};
   syntax.options.insert(syntax.options.end(), vfs::kParameterNames.begin(), vfs::kParameterNames.end());
   syntax.options.insert(syntax.options.end(), std::begin(kSingleOptionNames), std::end(kSingleOptionNames));
   syntax.advise = [&syntax](const std::string& typed) { return advice_on_option(typed, syntax); };

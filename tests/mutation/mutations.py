@@ -725,6 +725,12 @@ mutation("a takeover asks the store", PLAN, "!plan_.archive.empty() && !is_in_us
 mutation("a refusal advises deleting the databases", PLAN, "move its remaining databases away", "delete its remaining databases")
 mutation("join in the program's URI is ignored after a restore", PLAN, "may_join = parameters_.join || parameters_.listen;", "may_join = false;")
 
+# --- the routes of --forward ---
+FORWARD_ROUTE = "extension/launcher/single/forward_route.cc"
+mutation("a waiter looks the holder's name up", FORWARD_ROUTE, "  add_target_host(target, holder_endpoint_host_);\n", "")
+mutation("a port is forwarded to another service", FORWARD_ROUTE, "!has_common_port && offered", "(has_common_port || true) && offered")
+mutation("a holder frees its mapped ports", FORWARD_ROUTE, "    if (!rules_[index].shares_port()) continue;\n", "")
+
 # --- the seven rules of dqlite-run --single, in their order (raft/locks/README.md) ---
 ARBITER = "raft/locks/lock_arbiter.cc"
 CLAIMANT = "extension/launcher/single/claimant.cc"

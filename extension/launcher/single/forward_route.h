@@ -4,13 +4,14 @@
 // answer, so any other holder is newer than the launcher's own runs. Each step of a chain of launchers thus leads to a later run,
 // and there is no forwarding loop. Epochs are not compared, because a restore starts them again.
 //
-// With `--forward-to`, a launcher also forwards to its own run. It never listens on that address, so a chain ends there.
+// A launcher whose program has a separate port also forwards to its own run. It never listens on that address, so a chain ends there.
 #pragma once
 
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "codec/cluster_lock.h"
 
@@ -22,6 +23,8 @@ struct HostAndPort {
 
   [[nodiscard]] bool is_set() const { return port != 0; }
   [[nodiscard]] std::string text() const;
+  [[nodiscard]] bool is_wildcard() const;
+  [[nodiscard]] bool is_loopback() const;
   bool operator==(const HostAndPort&) const = default;
   static void fields(auto& m, auto& each) { each(m.host, m.port); }
 };
@@ -29,43 +32,92 @@ struct HostAndPort {
 // Reads PORT, :PORT, HOST:PORT or [IPv6]:PORT.
 std::optional<HostAndPort> parse_host_and_port(std::string_view text);
 
-struct ForwardRoute {
-  HostAndPort listen{};  // unset if the port must be free
-  HostAndPort target{};  // unset if new connections must be held
-  uint64_t epoch = 0;    // of the target
+// One `--forward`.
+struct ForwardRule {
+  enum class Form : uint8_t {
+    kMapped,  // [HOST:]PORT:PROGRAM_PORT: other launchers connect to the holder's relay
+    kShared,  // [HOST:]PORT: the launcher and the program take turns on one port
+    kDirect,  // with --forward-to: all launchers connect to the program
+  };
 
-  static void fields(auto& m, auto& each) { each(m.listen, m.target, m.epoch); }
+  Form form = Form::kMapped;
+  HostAndPort listen{};
+  HostAndPort program{};
+
+  [[nodiscard]] bool is_mapped() const { return form == Form::kMapped; }
+  [[nodiscard]] bool shares_port() const { return form == Form::kShared; }
 };
+
+// Reads a mapped or a shared port.
+std::optional<ForwardRule> parse_forward_rule(std::string_view text);
+
+// Returns LockRequest::forward, which tells the other launchers where to connect: [HOST]:PORT for one rule, and a list such as
+// ":8080:8000,:25" for several. A launcher up to 0.20 cannot read a list, and then connects to its own program's port there.
+std::string advertise_forward_rules(const std::vector<ForwardRule>& rules);
+
+struct ForwardTarget {
+  std::vector<std::string> hosts{};  // in the order in which they are tried
+  uint16_t port = 0;
+  bool is_local = false;      // true if it is the program on this machine
+  bool may_be_relay = false;  // true if it may accept a connection before the program does
+
+  [[nodiscard]] bool is_set() const { return !hosts.empty(); }
+  // Returns the first address. The target must be set.
+  [[nodiscard]] std::string text() const { return HostAndPort{hosts.front(), port}.text(); }
+  bool operator==(const ForwardTarget&) const = default;
+  static void fields(auto& m, auto& each) { each(m.hosts, m.port, m.is_local, m.may_be_relay); }
+};
+
+struct ForwardRoute {
+  HostAndPort listen{};              // unset if the port must be free
+  ForwardTarget target{};            // unset if new connections must be held
+  uint64_t epoch = 0;                // of the target
+  bool is_program_stopping = false;  // true if a closed target is expected
+
+  static void fields(auto& m, auto& each) { each(m.listen, m.target, m.epoch, m.is_program_stopping); }
+};
+
+struct ForwardFailure {
+  static constexpr int kUnresolved = -1;
+  static constexpr int kLoop = -2;
+
+  std::string address{};
+  int error = 0;  // one of the above, or a value of errno
+};
+
+// Returns a message with the address, the error and the remedy.
+std::string explain_forward_failure(const ForwardRule& rule, const ForwardTarget& target,
+                                    const ForwardFailure& failure);
 
 class ForwardRouter {
  public:
-  // Takes the values of `--forward` and, if it is given, `--forward-to`.
-  explicit ForwardRouter(HostAndPort address, const HostAndPort& program = {})
-      : address_(std::move(address)), program_(program.is_set() ? program : address_) {}
+  explicit ForwardRouter(std::vector<ForwardRule> rules) : rules_(std::move(rules)), routes_(rules_.size()) {}
 
-  [[nodiscard]] bool is_enabled() const { return address_.is_set(); }
-  [[nodiscard]] const HostAndPort& program_address() const { return program_; }
-  // True if the launcher and the program take turns on one port.
-  [[nodiscard]] bool shares_port() const { return program_ == address_; }
+  [[nodiscard]] const std::vector<ForwardRule>& rules() const { return rules_; }
+  // Returns one route for each rule.
+  [[nodiscard]] const std::vector<ForwardRoute>& routes() const { return routes_; }
   // True if `--forward-to` is a loopback address, which the other members cannot reach.
-  [[nodiscard]] bool is_program_unreachable(const std::string& own_address) const;
+  [[nodiscard]] bool is_program_unreachable() const;
 
-  // Returns the route after a confirmed answer. `claim` is this launcher's.
-  const ForwardRoute& follow(const codec::LockAnswer& answer, uint64_t claim);
-  // Called when the last claim that was passed to `follow` starts its program.
-  void note_program_started() { started_claim_ = claim_; }
-  // Returns where the launcher listens while it may. Unset before the first answer.
-  [[nodiscard]] const HostAndPort& listen_address() const { return listen_address_; }
+  // Updates the routes after a confirmed answer. `claim` is this launcher's.
+  void follow(const codec::LockAnswer& answer, uint64_t claim, bool is_waiting);
+  // Called when the last claim that was passed to `follow` starts its program. Routes the shared ports to that program, and
+  // returns the addresses that must become free.
+  std::vector<HostAndPort> yield_shared_ports();
 
  private:
-  [[nodiscard]] HostAndPort target_of(const codec::LockAnswer& answer) const;
+  [[nodiscard]] HostAndPort listen_address(const ForwardRule& rule) const;
+  [[nodiscard]] ForwardTarget local_target(const ForwardRule& rule) const;
+  [[nodiscard]] ForwardTarget target_of(size_t index, const codec::LockView& lock) const;
 
-  const HostAndPort address_;
-  const HostAndPort program_;
-  HostAndPort listen_address_;
-  ForwardRoute route_;
+  const std::vector<ForwardRule> rules_;
+  std::vector<ForwardRoute> routes_;
+  std::string own_host_;  // empty if the node has no address
   uint64_t claim_ = 0;
   uint64_t started_claim_ = 0;
+
+  codec::Fence holder_;
+  std::string holder_endpoint_host_;  // where the node has last reached that holder; may be empty
 };
 
 }  // namespace dqlite::launcher

@@ -5,6 +5,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <utility>
@@ -36,38 +37,57 @@ bool is_port_taken(const HostAndPort& address) {
 }  // namespace
 
 void PortForwarder::follow(const codec::LockAnswer& answer, uint64_t claim, bool is_waiting) {
-  if (!router_.is_enabled() || (router_.shares_port() && !is_waiting)) return;
+  const std::vector<ForwardRule>& rules = router_.rules();
+  if (rules.empty()) return;
+
+  read_reports(Clock::now());
+  if (!is_waiting && std::ranges::all_of(rules, &ForwardRule::shares_port)) return;
+
   if (pid_ == 0) start_relay();
-  if (router_.is_program_unreachable(answer.own_address) && !std::exchange(has_warned_of_loopback_, true)) {
+  router_.follow(answer, claim, is_waiting);
+  if (router_.is_program_unreachable() && !std::exchange(has_warned_of_loopback_, true)) {
     print_problem(
         LOG_WARNING,
-        "warning: the host of --forward-to is ignored: other members cannot reach a loopback address; let the program listen on the node's address");
+        "warning: the host of --forward-to is ignored: other members cannot reach a loopback address; replace both options with --forward " +
+            std::to_string(rules[0].listen.port) + ":" + std::to_string(rules[0].program.port));
   }
 
   // If this command is lost, the next one replaces it.
-  (void)send_command({RelayCommand::Action::kFollow, router_.follow(answer, claim)});
+  (void)send_command({RelayCommand::Action::kFollow, router_.routes()});
 }
 
 void PortForwarder::yield_port() {
-  if (!router_.shares_port() || !router_.listen_address().is_set()) return;
+  const std::vector<HostAndPort> shared = router_.yield_shared_ports();
+  if (shared.empty()) return;
 
-  router_.note_program_started();
   const Deadline deadline = Clock::now() + kYieldPortTimeout;
-  const bool has_yielded = send_command({RelayCommand::Action::kYield}) &&
-                           is_readable(socket_, static_cast<int>(kYieldPortTimeout.count())) &&
-                           receive_byte(socket_) != 0;
+  const bool has_yielded =
+      send_command({RelayCommand::Action::kYield, router_.routes()}) && read_reports(deadline);
   if (!has_yielded) kill_relay();
 
   // Another launcher on this machine frees the port only when it is notified of the grant.
-  while (is_port_taken(router_.listen_address()) && Clock::now() < deadline)
+  while (std::ranges::any_of(shared, is_port_taken) && Clock::now() < deadline)
     ::poll(nullptr, 0, kPortProbeIntervalMs);
 }
 
 void PortForwarder::stop() {
-  // The socket becomes readable when the relay exits.
-  if (send_command({RelayCommand::Action::kStop}))
-    is_readable(socket_, static_cast<int>(std::chrono::milliseconds(kRelayDrainTime).count()));
+  if (send_command({RelayCommand::Action::kStop})) read_reports(Clock::now() + kRelayDrainTime);
   kill_relay();
+}
+
+// Returns true when the relay confirms kYield, and false when it exits or the deadline passes.
+bool PortForwarder::read_reports(Deadline deadline) {
+  while (pid_ != 0) {
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now());
+    if (!is_readable(socket_, std::max(static_cast<int>(left.count()), 0))) return false;
+
+    RelayReport report;
+    if (!read_fields(receive_packet(socket_), report)) return false;
+
+    problem_ = report.problem;
+    if (report.has_yielded) return true;
+  }
+  return false;
 }
 
 bool PortForwarder::handle_exit(pid_t child, int status) {
@@ -94,7 +114,7 @@ void PortForwarder::start_relay() {
   if (forked->child == 0) {
     die_with_parent(supervisor);
     give_up_descriptors({forked->socket});
-    run_relay_process(forked->socket);
+    run_relay_process(forked->socket, router_.rules());
   }
   pid_ = forked->child;
   socket_ = forked->socket;
@@ -117,6 +137,7 @@ void PortForwarder::kill_relay() {
 
 void PortForwarder::forget_relay() {
   pid_ = 0;
+  problem_.clear();
   ::close(std::exchange(socket_, -1));
 }
 

@@ -1,12 +1,13 @@
-// The supervisor's side of `--forward`: while the launcher waits, a child process listens on the program's port, and passes
-// connections on to the machine that runs the program. forward_route.h has the decisions, and relay_process.h that process.
-// With `--forward-to`, that process has its own port, and also serves while this launcher runs the program.
+// The supervisor's side of `--forward`: a child process listens on the ports, and passes connections on to the program,
+// wherever it runs. forward_route.h has the decisions, and relay_process.h that process.
 #pragma once
 
 #include <sys/types.h>
 
 #include <string>
+#include <vector>
 
+#include "codec/base/clock.h"
 #include "codec/cluster_lock.h"
 #include "extension/launcher/single/forward_route.h"
 
@@ -16,19 +17,19 @@ struct RelayCommand;
 
 class PortForwarder {
  public:
-  // Takes the values of `--forward` and `--forward-to`. If `address` is unset, no call has an effect.
-  PortForwarder(const HostAndPort& address, const HostAndPort& program) : router_(address, program) {}
+  // Without rules, no call has an effect.
+  explicit PortForwarder(std::vector<ForwardRule> rules) : router_(std::move(rules)) {}
 
-  // Returns the address to which other launchers forward while this one runs the program, or an empty text.
-  [[nodiscard]] std::string program_address() const {
-    return router_.is_enabled() ? router_.program_address().text() : "";
-  }
+  // Returns where other launchers forward to while this one runs the program, or an empty text.
+  [[nodiscard]] std::string program_address() const { return advertise_forward_rules(router_.rules()); }
+  // Returns why connections could not be passed on at the last call of `follow`, or an empty text.
+  [[nodiscard]] const std::string& problem() const { return problem_; }
   // Returns the child process, or 0.
   [[nodiscard]] pid_t relay() const { return pid_; }
 
   // Called with each confirmed answer. Never blocks. `claim` is this launcher's.
   void follow(const codec::LockAnswer& answer, uint64_t claim, bool is_waiting);
-  // Called before the program starts. Returns when the port is free, or after a second if another process keeps it.
+  // Called before the program starts. Returns when the shared ports are free, or after a second if another process keeps one.
   // Connections that are held then go to that program.
   void yield_port();
   // Called before the launcher exits. Returns when the child process has exited.
@@ -39,12 +40,14 @@ class PortForwarder {
  private:
   void start_relay();
   [[nodiscard]] bool send_command(const RelayCommand& command) const;
+  bool read_reports(Deadline deadline);
   void kill_relay();
   void forget_relay();
 
   ForwardRouter router_;
   pid_t pid_ = 0;
   int socket_ = -1;
+  std::string problem_;
   bool has_warned_of_fork_ = false;
   bool has_warned_of_loopback_ = false;
 };

@@ -14,86 +14,86 @@ namespace dqlite::launcher {
 namespace {
 
 constexpr std::chrono::minutes kRelayHoldTimeout{2};
-// Without this limit, the kernel would repeat its SYN at ever longer intervals, and no other address would be tried.
-constexpr std::chrono::seconds kRelayConnectTimeout{4};
 // The machine of a former holder may be dead, and would then never close its connections.
 constexpr std::chrono::milliseconds kFormerHolderTimeout{3000};
+constexpr int kFormerHolderKeepAlives = 3;
 // If this were shorter, the exit of a launcher would cut off more responses that pause.
 constexpr std::chrono::seconds kPauseBetweenRequests{1};
-constexpr int kRelayKeepAliveSeconds = 60;
 // After this many system calls, the other connections have their turn.
 constexpr int kRelayCallsPerTurn = 16;
-
-void set_reset_on_close(int socket, bool resets) {
-  const linger value{resets ? 1 : 0, 0};
-  ::setsockopt(socket, SOL_SOCKET, SO_LINGER, &value, sizeof value);
-}
-
-void configure_relayed_socket(int socket) {
-  set_socket_option(socket, IPPROTO_TCP, TCP_NODELAY, 1);
-  set_socket_option(socket, SOL_SOCKET, SO_KEEPALIVE, 1);
-  set_socket_option(socket, IPPROTO_TCP, TCP_KEEPIDLE, kRelayKeepAliveSeconds);
-  set_reset_on_close(socket, true);
-}
-
-int ready_events_of(int socket) {
-  pollfd watched{socket, POLLOUT, 0};
-  ::poll(&watched, 1, 0);
-  return watched.revents;
-}
 
 }  // namespace
 
 RelayConnection::RelayConnection(int epoll, int client, Deadline now)
     : epoll_(epoll), client_(client), accepted_at_(now) {
   configure_relayed_socket(client_);
-  watch(EPOLL_CTL_ADD, client_);
+  watch(client_);
 }
 
 RelayConnection::~RelayConnection() {
+  if (is_held()) ::send(client_, "", 1, MSG_OOB | MSG_NOSIGNAL);
   ::close(client_);
-  if (program_ >= 0) ::close(program_);
 }
 
-void RelayConnection::watch(int operation, int socket) const {
-  epoll_event event{};
-  event.events = EPOLLIN | EPOLLOUT | EPOLLET;
-  event.data.fd = client_;
-  ::epoll_ctl(epoll_, operation, socket, &event);
+void RelayConnection::watch(int socket) const {
+  watch_socket(epoll_, socket, EPOLLIN | EPOLLOUT | EPOLLET, client_);
 }
 
-void RelayConnection::connect(const std::vector<TcpAddress>& addresses, Deadline now) {
-  if (now >= attempted_at_ + kRelayConnectTimeout) abandon_attempt();
-  if (program_ >= 0 || addresses.empty()) return;
+void RelayConnection::connect(OutgoingSocket attempt, bool may_be_relay) {
+  may_be_held_by_target_ = may_be_relay;
+  request_.is_repeatable = may_be_relay;
+  if (may_be_relay) set_socket_option(attempt.descriptor(), SOL_SOCKET, SO_OOBINLINE, 1);
 
-  target_ = addresses[attempts_++ % addresses.size()];
-  attempted_at_ = now;
-  program_ = ::socket(target_.storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-  if (program_ < 0) return;
-
-  configure_relayed_socket(program_);
-  if (::connect(program_, target_.get(), target_.length) != 0 && errno != EINPROGRESS)
-    return abandon_attempt();
-  source_ = TcpAddress::local_end(program_);
-  watch(EPOLL_CTL_ADD, program_);
+  watch(attempt.descriptor());
+  target_.emplace(std::move(attempt));
 }
 
-void RelayConnection::abandon_attempt() {
-  if (is_held() && program_ >= 0) ::close(std::exchange(program_, -1));
+std::optional<Deadline> RelayConnection::finish_attempt(Deadline now) {
+  if (is_established_ || !target_) return std::nullopt;
+
+  const int error = target_->connect_result(now);
+  is_established_ = error == 0;
+  if (error == 0 || error == EINPROGRESS) return std::nullopt;
+
+  const Deadline began_at = target_->began_at();
+  target_.reset();
+  return began_at;
 }
 
-void RelayConnection::finish_attempt() {
-  const int events = ready_events_of(program_);
-  if ((events & (POLLERR | POLLHUP)) != 0) return abandon_attempt();
-  is_established_ = (events & POLLOUT) != 0;
+// Returns false if the connection has ended.
+bool RelayConnection::check_first_response(int target) {
+  char byte = 0;
+  const ssize_t size = ::recv(target, &byte, 1, MSG_PEEK);
+  if (size < 0) return errno == EAGAIN;
+  if (size > 0 && ::sockatmark(target) == 1) return hold_again();
+
+  // After a change of the holder, this response comes from the successor.
+  holder_changed_at_ = Deadline::max();
+  may_be_held_by_target_ = false;
+  request_.is_repeatable = false;
+  set_socket_option(target, SOL_SOCKET, SO_OOBINLINE, 0);
+  return true;
+}
+
+// Returns false if the beginning of the request is lost.
+bool RelayConnection::hold_again() {
+  if (!request_.is_repeatable) return false;
+
+  target_.reset();
+  is_established_ = false;
+  holder_changed_at_ = Deadline::max();
+  request_.state = Flow::State::kOpen;
+  request_.begin = 0;
+  return true;
 }
 
 bool RelayConnection::handle_event(Deadline now) {
-  if (is_held() && program_ >= 0) finish_attempt();
+  const int target = target_ ? target_->descriptor() : -1;
+  if (is_established_ && may_be_held_by_target_ && !check_first_response(target)) return false;
   if (is_held()) return (ready_events_of(client_) & (POLLERR | POLLHUP)) == 0;
 
-  transfer(request_, client_, program_, response_, now);
-  transfer(response_, program_, client_, request_, now);
+  transfer(request_, client_, target, response_, now);
+  if (!may_be_held_by_target_) transfer(response_, target, client_, request_, now);
 
   // If a peer no longer reads, its last bytes are still delivered, such as the error for an upload that is too large.
   if (request_.state == Flow::State::kSourceFailed || response_.state == Flow::State::kSourceFailed)
@@ -103,7 +103,7 @@ bool RelayConnection::handle_event(Deadline now) {
 
 void RelayConnection::transfer(Flow& flow, int source, int sink, const Flow& reverse, Deadline now) {
   for (int calls = 0; flow.state == Flow::State::kOpen; calls++) {
-    if (calls == kRelayCallsPerTurn) return watch(EPOLL_CTL_MOD, flow.begin < flow.end ? sink : source);
+    if (calls == kRelayCallsPerTurn) return watch(flow.begin < flow.end ? sink : source);
 
     if (flow.begin < flow.end) {
       const ssize_t sent = ::send(sink, &flow.buffer[flow.begin], flow.end - flow.begin, MSG_NOSIGNAL);
@@ -115,12 +115,14 @@ void RelayConnection::transfer(Flow& flow, int source, int sink, const Flow& rev
       continue;
     }
 
-    const ssize_t received = ::recv(source, flow.buffer.data(), flow.buffer.size(), 0);
+    if (flow.end == flow.buffer.size()) flow.is_repeatable = false;
+    if (!flow.is_repeatable) flow.begin = flow.end = 0;
+
+    const ssize_t received = ::recv(source, &flow.buffer[flow.end], flow.buffer.size() - flow.end, 0);
     if (received < 0 && errno == EAGAIN) return;
 
     if (received > 0) {
-      flow.begin = 0;
-      flow.end = static_cast<size_t>(received);
+      flow.end += static_cast<size_t>(received);
     } else if (received < 0 || reverse.state == Flow::State::kSinkFailed) {  // a reset is reported only once
       flow.state = Flow::State::kSourceFailed;
     } else {
@@ -132,30 +134,37 @@ void RelayConnection::transfer(Flow& flow, int source, int sink, const Flow& rev
 }
 
 void RelayConnection::handle_new_holder(Deadline now) {
-  if (is_held()) {
-    attempts_ = 0;
-    return abandon_attempt();
+  if (is_held() || !target_) return target_.reset();
+  holder_changed_at_ = std::min(holder_changed_at_, now);
+
+  // A former holder passes its held connections on to its successor, so they may stay idle for as long as its machine answers.
+  const int target = target_->descriptor();
+  if (may_be_held_by_target_) {
+    set_socket_option(target, IPPROTO_TCP, TCP_KEEPINTVL, 1);
+    set_socket_option(target, IPPROTO_TCP, TCP_KEEPIDLE, 1);
+
+    // The timeout below would also end a large request that is acknowledged, but not read yet.
+    tcp_info info{};
+    socklen_t size = sizeof info;
+    if (::getsockopt(target, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 && info.tcpi_unacked == 0)
+      return set_socket_option(target, IPPROTO_TCP, TCP_KEEPCNT, kFormerHolderKeepAlives);
   }
 
   // A client that keeps sending is never idle, so bytes that are not acknowledged must end the connection, too.
-  set_socket_option(program_, IPPROTO_TCP, TCP_USER_TIMEOUT, static_cast<int>(kFormerHolderTimeout.count()));
-  holder_changed_at_ = std::min(holder_changed_at_, now);
+  set_socket_option(target, IPPROTO_TCP, TCP_USER_TIMEOUT, static_cast<int>(kFormerHolderTimeout.count()));
 }
 
 bool RelayConnection::has_timed_out(Deadline now) const {
   if (is_held()) return now >= accepted_at_ + kRelayHoldTimeout;
 
   const Deadline idle_since = std::max({holder_changed_at_, request_.active_at, response_.active_at});
+  if (may_be_held_by_target_) return now - kRelayHoldTimeout >= idle_since;
   return now - kFormerHolderTimeout >= idle_since;
 }
 
 bool RelayConnection::is_between_requests(Deadline now) const {
   const bool has_responded = response_.active_at > request_.active_at && response_.begin == response_.end;
   return has_responded && now >= response_.active_at + kPauseBetweenRequests;
-}
-
-bool RelayConnection::is_connecting(const TcpAddress& from, const TcpAddress& to) const {
-  return program_ >= 0 && source_ == from && target_ == to;
 }
 
 }  // namespace dqlite::launcher

@@ -1,12 +1,17 @@
-// One client's connection through the relay process. It is held until the program accepts it, and is not read before, so
+// One client's connection through the relay process. It is held until a target accepts it, and is not read before, so
 // any number of targets can be tried.
 //
 // A socket is closed with a reset unless the end of its stream has been passed on, also if the relay is killed. Otherwise a
 // truncated stream would look complete.
+//
+// The holder's relay accepts connections from other relays even while its program is closed, and may then have to exit. So a
+// relay *returns* a connection that it has not passed on: it sends one byte of TCP urgent data before the reset. Ordinary
+// clients do not see that byte. A relay that gets it holds the connection again, if the whole request is still in its buffer.
 #pragma once
 
 #include <array>
 #include <cstdint>
+#include <optional>
 
 #include "codec/base/clock.h"
 #include "extension/launcher/single/relay_sockets.h"
@@ -21,23 +26,22 @@ class RelayConnection {
   RelayConnection(const RelayConnection&) = delete;
   RelayConnection& operator=(const RelayConnection&) = delete;
 
-  // Begins to connect to the next of `addresses`, unless an attempt is under way.
-  void connect(const std::vector<TcpAddress>& addresses, Deadline now);
-  void abandon_attempt();
+  // Takes an attempt to reach the target. The connection must be held.
+  void connect(OutgoingSocket attempt, bool may_be_relay);
+  // Checks the attempt that is under way, if any. Returns its start if it has failed.
+  std::optional<Deadline> finish_attempt(Deadline now);
   // Returns false if the connection has ended.
   bool handle_event(Deadline now);
   void handle_new_holder(Deadline now);
 
   [[nodiscard]] bool is_held() const { return !is_established_; }
-  [[nodiscard]] bool has_failed_attempt() const { return attempts_ > 0 && program_ < 0; }
+  [[nodiscard]] bool is_connecting() const { return is_held() && target_.has_value(); }
   [[nodiscard]] bool has_timed_out(Deadline now) const;
   // True if the program has sent the last bytes, and that was a while ago.
   [[nodiscard]] bool is_between_requests(Deadline now) const;
-  // True if the attempt under way has these two ends.
-  [[nodiscard]] bool is_connecting(const TcpAddress& from, const TcpAddress& to) const;
 
  private:
-  // One direction. The source is read only when the buffer is empty.
+  // One direction. The source is read only when all of the buffer has been sent.
   struct Flow {
     enum class State : uint8_t { kOpen, kEnded, kSourceFailed, kSinkFailed };
 
@@ -45,24 +49,22 @@ class RelayConnection {
     Deadline active_at{};
     size_t begin = 0;
     size_t end = 0;
+    bool is_repeatable = false;          // true if the buffer keeps the stream from its first byte
     std::array<char, 32 * 1024> buffer;  // not initialized, so that unused pages take no memory
   };
 
-  void watch(int operation, int socket) const;
-  void finish_attempt();
+  void watch(int socket) const;
+  bool check_first_response(int target);
+  bool hold_again();
   void transfer(Flow& flow, int source, int sink, const Flow& reverse, Deadline now);
 
   const int epoll_;
   const int client_;
-  int program_ = -1;
+  std::optional<OutgoingSocket> target_;
   bool is_established_ = false;
+  bool may_be_held_by_target_ = false;  // true until a target that may be a relay has responded
   const Deadline accepted_at_;
   Deadline holder_changed_at_ = Deadline::max();
-
-  size_t attempts_ = 0;
-  Deadline attempted_at_{};
-  TcpAddress source_;  // of the last attempt
-  TcpAddress target_;
 
   Flow request_;
   Flow response_;

@@ -3,6 +3,8 @@
 
 #include <chrono>
 #include <cstdint>
+#include <string>
+#include <vector>
 
 #include "extension/launcher/single/forward_route.h"
 
@@ -15,17 +17,25 @@ inline constexpr std::chrono::seconds kRelayDrainTime{2};
 struct RelayCommand {
   enum class Action : uint8_t {
     kFollow,
-    kYield,  // closes the listener, answers with one byte, and connects to this machine's program
+    kYield,  // like kFollow, but is confirmed once the listeners of the shared ports are closed
     kStop,
   };
 
   Action action = Action::kFollow;
-  ForwardRoute route{};  // for kFollow
+  std::vector<ForwardRoute> routes{};  // one for each rule, except in kStop
 
-  static void fields(auto& m, auto& each) { each(m.action, m.route); }
+  static void fields(auto& m, auto& each) { each(m.action, m.routes); }
 };
 
-// `supervisor` is the socket on which the commands arrive. All signals must be blocked.
-[[noreturn]] void run_relay_process(int supervisor);
+// One packet from the relay, after kYield or if the problem has changed.
+struct RelayReport {
+  bool has_yielded = false;
+  std::string problem{};  // of the first port that has one
+
+  static void fields(auto& m, auto& each) { each(m.has_yielded, m.problem); }
+};
+
+// `supervisor` is the socket for both kinds of packets. All signals must be blocked.
+[[noreturn]] void run_relay_process(int supervisor, const std::vector<ForwardRule>& rules);
 
 }  // namespace dqlite::launcher

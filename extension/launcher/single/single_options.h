@@ -4,6 +4,7 @@
 #include <chrono>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "codec/base/status.h"
 #include "extension/launcher/command_line.h"
@@ -14,8 +15,7 @@ namespace dqlite::launcher {
 struct SingleOptions {
   std::string name;
   uint32_t takeover_ms = 10000;
-  HostAndPort forward{};     // unset without --forward
-  HostAndPort forward_to{};  // unset if the program listens on `forward`
+  std::vector<ForwardRule> forward{};
   std::optional<std::chrono::milliseconds> stop_timeout{};
 };
 

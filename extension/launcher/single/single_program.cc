@@ -49,7 +49,7 @@ SingleProgram::SingleProgram(SingleOptions options, NodeKeeper& node, bool may_b
       node_(node),
       may_be_script_(may_be_script),
       execute_(std::move(execute)),
-      forwarder_(options_.forward, options_.forward_to),
+      forwarder_(options_.forward),
       report_(options_.name) {
   begin_claim();
 }

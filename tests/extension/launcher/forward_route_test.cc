@@ -3,6 +3,8 @@
 
 #include <CppUTest/TestHarness.h>
 
+#include <cerrno>
+
 namespace dqlite::launcher {
 namespace {
 
@@ -20,12 +22,39 @@ codec::LockAnswer answer_with_holder(codec::Fence fence, const std::string& host
   return answer;
 }
 
+std::vector<ForwardRule> forward_rules(const std::vector<std::string>& values) {
+  std::vector<ForwardRule> rules;
+  rules.reserve(values.size());
+  for (const std::string& value : values) rules.push_back(parse_forward_rule(value).value_or(ForwardRule{}));
+  return rules;
+}
+
+// Returns the first address of each target.
+std::string forward_targets(const ForwardRouter& router) {
+  std::string text;
+  for (const ForwardRoute& route : router.routes()) {
+    if (!text.empty()) text += " ";
+    text += route.target.is_set() ? route.target.text() : "none";
+  }
+  return text;
+}
+
+// Returns the targets of a waiter with the options `own`, if the holder on `host` has the options `holders`.
+std::string targets_between(const std::vector<std::string>& own, const std::vector<std::string>& holders,
+                            const std::string& host = "b") {
+  codec::LockAnswer answer = answer_with_holder({10, kOtherClaim}, host);
+  answer.lock.forward = advertise_forward_rules(forward_rules(holders));
+  ForwardRouter router(forward_rules(own));
+  router.follow(answer, kOwnClaim, true);
+  return forward_targets(router);
+}
+
 TEST_GROUP(ForwardRoutes) {
-  ForwardRouter router{{.port = 80}};
+  ForwardRouter router{forward_rules({"80"})};
 
   std::string target_after(const codec::LockAnswer& answer, uint64_t claim = kOwnClaim) {
-    const HostAndPort target = router.follow(answer, claim).target;
-    return target.is_set() ? target.text() : "none";
+    router.follow(answer, claim, true);
+    return forward_targets(router);
   }
 };
 
@@ -42,7 +71,7 @@ TEST(ForwardRoutes, ANewLeaderDoesNotInterruptTheRoute) {
 
 TEST(ForwardRoutes, ALauncherDoesNotForwardToItsOwnFormerRun) {
   CHECK(target_after(answer_with_holder({10, kOwnClaim}, "10.0.0.1", false)) == "none");
-  router.note_program_started();
+  router.yield_shared_ports();
 
   CHECK(target_after(answer_with_holder({10, kOwnClaim}, "10.0.0.1"), kNextClaim) == "none");
   CHECK(target_after(answer_with_holder({20, kOtherClaim}, "10.0.0.2"), kNextClaim) == "10.0.0.2:80");
@@ -50,7 +79,7 @@ TEST(ForwardRoutes, ALauncherDoesNotForwardToItsOwnFormerRun) {
 
 TEST(ForwardRoutes, TheEpochsOfARestoredClusterMayBeLower) {
   CHECK(target_after(answer_with_holder({900, kOwnClaim}, "10.0.0.1", false)) == "none");
-  router.note_program_started();
+  router.yield_shared_ports();
 
   CHECK(target_after(answer_with_holder({5, kOtherClaim}, "10.0.0.2"), kNextClaim) == "10.0.0.2:80");
 }
@@ -58,18 +87,88 @@ TEST(ForwardRoutes, TheEpochsOfARestoredClusterMayBeLower) {
 TEST(ForwardRoutes, node_without_an_address_forwards_to_its_own_machine) {
   codec::LockAnswer answer = answer_with_holder({10, kOwnClaim}, "");
   answer.own_address = answer.lock.address = "";
-  ForwardRouter separate({"", 8080}, {"", 8000});
-  CHECK(separate.follow(answer, kOwnClaim).target.text() == "localhost:8000");
+  ForwardRouter separate({ForwardRule{ForwardRule::Form::kDirect, {"", 8080}, {"", 8000}}});
+  separate.follow(answer, kOwnClaim, false);
+  CHECK(forward_targets(separate) == "localhost:8000");
 
-  // Without --forward-to the program needs the port, so a second launcher cannot forward to itself.
-  CHECK_FALSE(router.follow(answer, kOtherClaim).listen.is_set());
+  // The program needs a shared port, so a second launcher cannot forward to itself.
+  router.follow(answer, kOtherClaim, true);
+  CHECK_FALSE(router.routes()[0].listen.is_set());
 }
 
 TEST(ForwardRoutes, loopback_program_is_unreachable_for_other_machines) {
-  const ForwardRouter local({"", 8080}, {"127.0.0.1", 8000});
-  CHECK(local.is_program_unreachable("10.0.0.1:9001"));
-  CHECK_FALSE(local.is_program_unreachable("127.0.0.2:9001"));
-  CHECK_FALSE(local.is_program_unreachable(""));
+  ForwardRouter local({ForwardRule{ForwardRule::Form::kDirect, {"", 8080}, {"127.0.0.1", 8000}}});
+  for (const std::string address : {"10.0.0.1:9001", "127.0.0.2:9001", ""}) {
+    local.follow({.own_address = address}, kOwnClaim, true);
+    CHECK_EQUAL(address.starts_with("10."), local.is_program_unreachable());
+  }
+}
+
+TEST(ForwardRoutes, number_before_the_last_port_makes_a_mapping) {
+  for (const ForwardRule& rule : forward_rules({"80:8000", ":80:8000", "web:80:8000", "[::1]:80:8000"}))
+    CHECK(rule.is_mapped() && rule.listen.port == 80 && rule.program.text() == ":8000");
+  for (const ForwardRule& rule : forward_rules({"80", ":80", "0:80", "10.0.0.1:80", "[::1]:80", "1a:80"}))
+    CHECK(rule.shares_port() && rule.listen.port == 80);
+  for (const char* text : {"70000:80", "80:0", "80:", "1:2:3", "80:web:8000", "::1:80", "a:1:2:3"})
+    CHECK_FALSE(parse_forward_rule(text).has_value());
+}
+
+TEST(ForwardRoutes, holder_forwards_to_its_own_machine_and_yields_only_shared_ports) {
+  ForwardRouter both(forward_rules({"80:8000", "25"}));
+  both.follow(answer_with_holder({10, kOwnClaim}, "10.0.0.1", false), kOwnClaim, true);
+  CHECK_EQUAL(1U, both.yield_shared_ports().size());
+  both.follow(answer_with_holder({10, kOwnClaim}, "10.0.0.1"), kOwnClaim, false);
+
+  CHECK(both.routes()[0].listen.is_set() && !both.routes()[1].listen.is_set());
+  CHECK(both.routes()[0].target.hosts == std::vector<std::string>({"127.0.0.1", "::1", "10.0.0.1"}));
+  CHECK(both.routes()[1].target.hosts == std::vector<std::string>{"10.0.0.1"});
+}
+
+TEST(ForwardRoutes, second_launcher_on_the_active_machine_forwards_to_the_program) {
+  CHECK(targets_between({"80:8000"}, {"80:8000"}, "10.0.0.1") == "127.0.0.1:8000");
+  CHECK(targets_between({"81:8001"}, {"80:8000"}, "10.0.0.1") == "10.0.0.1:80");
+}
+
+TEST(ForwardRoutes, ports_are_matched_with_those_of_the_holder) {
+  CHECK(targets_between({"80:8000", "25:2500"}, {"c:25:2500", "80:8000"}) == "b:80 c:25");
+  CHECK(targets_between({"80:8000"}, {"25:2500", "80:8000"}) == "b:80");
+  CHECK(targets_between({"25:2500", "80:8000"}, {"80:8000"}) == "b:2500 b:80");
+  CHECK(targets_between({"80:8000", "25:2500"}, {"80:8000", "22:2200"}) == "b:80 b:2500");
+  CHECK(targets_between({"80:8000", "25:2500"}, {"81:8001", "26:2501"}) == "b:81 b:26");
+  CHECK(targets_between({"80:8000"}, {"127.0.0.1:80:8000"}) == "b:80");
+}
+
+TEST(ForwardRoutes, launchers_may_use_different_forms) {
+  CHECK(targets_between({"80:8000"}, {"8000"}) == "b:8000");
+  CHECK(targets_between({"80:8000"}, {}) == "b:8000");
+  CHECK(targets_between({"8000"}, {"80:8000"}) == "b:80");
+  CHECK(targets_between({"8000"}, {"25:2500", "80:8000"}) == "b:80");
+
+  // Launchers up to 0.20 read an address, and must not mistake a list for one.
+  CHECK(advertise_forward_rules(forward_rules({"80:8000"})) == ":80");
+  CHECK_FALSE(parse_host_and_port(advertise_forward_rules(forward_rules({"80", "25"}))).has_value());
+}
+
+TEST(ForwardRoutes, holder_is_reached_where_the_node_has_last_reached_it) {
+  codec::LockAnswer answer = answer_with_holder({10, kOtherClaim}, "b");
+  answer.holder_endpoint = "[fd00::2]:9001";
+  CHECK(target_after(answer) == "[fd00::2]:80");
+  answer.holder_endpoint = answer.lock.address;
+  CHECK(target_after(answer) == "[fd00::2]:80");
+  CHECK(target_after(answer_with_holder({20, kNextClaim}, "c")) == "c:80");
+}
+
+TEST(ForwardRoutes, each_failure_has_its_remedy) {
+  const auto explain = [](const char* rule, const ForwardTarget& target, int error) {
+    return explain_forward_failure(forward_rules({rule})[0], target, {"b:80", error});
+  };
+  const ForwardTarget relay{.port = 80, .may_be_relay = true};
+
+  STRCMP_CONTAINS("--forward 8080:80 ", explain("80", {.port = 80}, ECONNREFUSED).c_str());
+  STRCMP_CONTAINS("listen on port 80", explain("1:80", {.port = 80, .is_local = true}, ECONNREFUSED).c_str());
+  STRCMP_CONTAINS("no other host", explain("80:8000", relay, ECONNREFUSED).c_str());
+  STRCMP_CONTAINS("open port 80 ", explain("80:8000", relay, ETIMEDOUT).c_str());
+  STRCMP_CONTAINS("name server", explain("80:8000", relay, ForwardFailure::kUnresolved).c_str());
 }
 
 }  // namespace

@@ -5,10 +5,12 @@ import os
 import pathlib
 import random
 import re
+import shlex
 import signal
 import socket
 import zlib
 
+from clusters import OWN_NETWORK
 from launching import RUN
 from nodes import NODES, TIMEOUT_S
 from processes import IS_LONG, PYTHON, SUPPORT, free_port
@@ -16,6 +18,8 @@ from single import SingleTest
 from supervising import stat_of, until
 
 MEGABYTE = 1 << 20
+LOCAL, REMOTE = 1, 2  # columns of /proc/net/tcp
+ESTABLISHED, SYN_SENT, CLOSE_WAIT = "01", "02", "08"
 
 
 def peak_memory(pid):
@@ -31,6 +35,22 @@ def read_line(connection):
 
 def read_all(connection):
     return b"".join(iter(lambda: connection.recv(MEGABYTE), b""))
+
+
+def server_command(name, host, port):
+    return shlex.join(map(str, [PYTHON, "-S", SUPPORT / "forwarded_server.py", name, host, port]))
+
+
+def has_ipv6():
+    with contextlib.suppress(OSError), socket.create_server(("::1", 0), family=socket.AF_INET6):
+        return True
+
+
+def sockets_at(endpoint, end, state):
+    """Returns the number of unread bytes for each IPv4 socket in a TCP state whose `end` is this endpoint."""
+    address = f"{socket.inet_aton(endpoint[0])[::-1].hex()}:{endpoint[1]:04x}".upper()
+    rows = {(row[1], row[2]): row for row in map(str.split, pathlib.Path("/proc/net/tcp").read_text().splitlines())}
+    return [int(row[4].split(":")[1], 16) for row in rows.values() if row[end] == address and row[3] == state]
 
 
 class ForwardTest(SingleTest):
@@ -288,10 +308,156 @@ class SecondPortTest(ForwardTest):
             self.assertIn(words, done.stderr)
 
 
+class MappedPortTest(ForwardTest):
+    def launch_programs(self, name, forwards, *servers):
+        """Each of `servers` is a name, a host and a port."""
+        script = " & ".join(server_command(*server) for server in servers)
+        self.launch(name, *(f"--forward={value}" for value in forwards), program=["sh", "-c", script])
+
+    def wait_for_holder(self):
+        active = self.run_number(1).launcher
+        self.wait_for_waiters(active, 2)
+        self.wait_for_voters(active)
+        return active, *(name for name in NODES if name != active)
+
+    def test_held_requests_reach_loopback_programs_after_a_switchover_and_an_exit(self):
+        mail = free_port()
+        self.gate.touch()
+        for name in NODES:
+            web_program, mail_program = free_port(), free_port()
+            self.endpoints[f"{name} mail"] = self.hosts[name], mail
+            forwards = [f"{self.port}:{web_program}", f"{self.hosts[name]}:{mail}:{mail_program}"]
+            self.launch_programs(name, forwards[::-1] if name == "n2" else forwards,
+                                 (name, "127.0.0.1", web_program), ("mail", "::1" if has_ipv6() else "127.0.0.1", mail_program))
+        first, second, third = self.wait_for_holder()
+
+        def wait_until_held_by(name):
+            until(lambda: all(any(sockets_at(self.endpoints[name], LOCAL, state)) for state in (ESTABLISHED, CLOSE_WAIT)), f"requests at {name}")
+
+        stream, upload = self.request(first, "echo"), self.request(third, "checksum")
+        body = random.randbytes(10000)
+        upload.sendall(body)
+        upload.shutdown(socket.SHUT_WR)
+        wait_until_held_by(first)
+
+        self.switch_over(second)
+        wait_until_held_by(second)
+        direct = self.request(second, "name")
+        self.launchers[second].process.terminate()
+        self.assertRaises(ConnectionResetError, direct.recv, 1)
+
+        last = self.run_number(3).launcher
+        self.gate.unlink()
+        self.assertEqual(last, read_line(stream))
+        self.assert_echoes(stream)
+        self.assertEqual(f"{last}\n{len(body)} {zlib.crc32(body)}".encode(), read_all(upload))
+        for name in first, third:
+            self.assertEqual([last, "mail"], [self.answering(name), self.answering(f"{name} mail")])
+
+    def test_each_launcher_has_another_form(self):
+        program = free_port()
+        self.endpoints["n2"] = self.hosts["n2"], program
+        self.launch_programs("n1", [f"{self.port}:{program}"], ("n1", "127.0.0.1", program))
+        self.launch_server("n2", str(program))
+        self.launch("n3", f"--forward={self.port}", f"--forward-to={program}", program=shlex.split(server_command("n3", self.hosts["n3"], program)))
+
+        for number, holder in enumerate(self.wait_for_holder(), 1):
+            if number > 1:
+                self.switch_over(holder)
+            self.run_number(number)
+            self.assertEqual([holder] * 3, [self.answering(name) for name in NODES])
+
+    def test_unreachable_targets_are_probed_by_one_connection_and_reported(self):
+        program, closed, filtered = free_port(), free_port(), free_port()
+        self.gate.touch()
+        for name in NODES:
+            self.launch_programs(name, [f"{self.port}:{program}", closed, filtered], (name, "127.0.0.1", program))
+        active, waiter, _ = self.wait_for_holder()
+        host = self.hosts[active]
+        self.endpoints.update(closed=(self.hosts[waiter], closed), filtered=(self.hosts[waiter], filtered))
+
+        def status():
+            return " ".join(self.ctl(waiter, "status").stdout.split())
+
+        # Like a firewall, a full backlog drops each SYN.
+        with socket.create_server((host, filtered), backlog=0) as listener, socket.create_connection((host, filtered)):
+            for name in "closed", *["filtered"] * 20:
+                self.request(name, "name")
+
+            self.expect_error_output(active, f"cannot forward to {host}:{program}: Connection refused; ")
+            self.expect_error_output(waiter, f"use --forward 8080:{closed}")
+            self.expect_error_output(waiter, f"cannot forward to {host}:{filtered}: Connection timed out; ")
+            until(lambda: len(sockets_at((host, filtered), REMOTE, SYN_SENT)) == 1, "one probe")
+            until(lambda: f"let it listen on port {program}" in status(), "the holder's problem")
+
+            self.gate.unlink()
+            until(lambda: f"{host}:{closed}: Connection refused" in status(), "the waiter's problem")
+            listener.listen(100)
+            with socket.create_server((host, closed)):
+                until(lambda: "cannot forward" not in status(), "the end of the problems")
+        self.assertEqual(2, self.errors(waiter).count("cannot forward"))
+
+    def test_probe_does_not_connect_to_itself(self):
+        if self.execute(*OWN_NETWORK, "true").returncode != 0:
+            self.skipTest("cannot create a network namespace")
+
+        # The program's port is the only source port, until the relay has tried it several times.
+        program = """if True:
+            import pathlib, socket, time
+            def attempts():
+                return int([line for line in open("/proc/net/snmp") if line.startswith("Tcp:")][1].split()[5])
+            client = socket.socket()
+            client.bind(("127.0.0.1", 7000))
+            while client.connect_ex(("127.0.0.1", 8080)) != 0:
+                time.sleep(0.02)
+            client.sendall(b"request")
+            before = attempts()
+            while attempts() < before + 4:
+                time.sleep(0.02)
+            pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("40000 41000")
+            print(socket.create_server(("127.0.0.1", 50000)).accept()[0].recv(7).decode())"""
+        done = self.execute(*OWN_NETWORK, "sh", "-ec", 'echo 50000 50000 >/proc/sys/net/ipv4/ip_local_port_range; exec "$@"', "sh",
+                            RUN, "--single", "--takeover=60s", "--forward=8080:50000", "--database=n1/app.db", "--", PYTHON, "-Sc", program)
+        self.assertEqual("request\n", done.stdout, done.stderr)
+
+    def test_wrong_forms_get_the_right_one(self):
+        cases = {
+            "80:localhost:3000": "as in --forward 80:3000",
+            "80:3000/tcp": "as in --forward 80:3000",
+            "80->3000": "as in --forward 80:3000",
+            "80 3000": "write --forward 80:3000",
+            "80:3000,25:2500": "as in --forward 80:3000 --forward 25:2500",
+            "70000:3000": "as in --forward 8080:8000",
+            "3000:3000": "as in --forward 8080:3000",
+            "80:3000 --forward 80:3001": "another --forward uses that port",
+            "80:3000 --forward 3000:80": "another --forward uses that port",
+            "80:3000 --forward-to 3000": "as in --forward 8080:8000",
+            "80:9001 --listen 127.0.0.1:9001": "the node uses that port",
+        }
+        for words, advice in cases.items():
+            done = self.execute(RUN, "--single", "--database", "n1/app.db", "--forward", *words.split(), "--", "true")
+            self.assertEqual(2, done.returncode, words)
+            self.assertIn(advice, done.stderr)
+
+
 class AddressTest(ForwardTest):
+    def test_held_ipv6_connection_reaches_an_ipv4_program(self):
+        if not has_ipv6():
+            self.skipTest("no IPv6")
+        self.launch("n1", program=["sleep", "1000"], alone=True)
+        self.run_number(1)
+        del self.addresses["n3"]
+        self.launch_server("n2", f"[::1]:{self.port}")
+        self.wait_for_waiters("n1", 1)
+
+        self.endpoints["n2"] = "::1", self.port
+        held = self.request("n2", "name")
+        self.switch_over("n2")
+        self.assertEqual("n2", read_line(held))
+
     def test_each_machine_has_its_own_address(self):
         self.endpoints = {"n1": ("127.0.0.1", free_port()), "n2": ("127.0.0.1", free_port()), "n3": ("127.0.0.21", free_port())}
-        with contextlib.suppress(OSError), socket.create_server(("::1", 0), family=socket.AF_INET6):
+        if has_ipv6():
             self.endpoints["n3"] = "::1", free_port()
         hosts = {"n1": "localhost", "n2": "localhost", "n3": self.endpoints["n3"][0].replace("::1", "[::1]")}
 
@@ -323,4 +489,4 @@ class AddressTest(ForwardTest):
             with self.subTest(value):
                 done = self.execute(RUN, "--single", f"--forward={value}", "--database", "n1/app.db", "--", "true")
                 self.assertNotEqual(0, done.returncode)
-                self.assertIn(f"invalid --forward '{value}': expected PORT or HOST:PORT, as in --forward 3000", done.stderr)
+                self.assertIn(f"invalid --forward '{value}': expected [HOST:]PORT:PROGRAM_PORT", done.stderr)
