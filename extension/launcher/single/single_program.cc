@@ -158,6 +158,7 @@ void SingleProgram::send_request() {
   if (!request) return;
 
   request->unix_time_ms = static_cast<uint64_t>(extension::archive::utc_now().time_since_epoch().count());
+  request->forward_problem = forwarder_.problem();
   node_.send_claim(*request, claimant_->request_timeout());
   if (!std::exchange(has_claimed_, true)) notify_service_manager("READY=1");
 }
