@@ -40,9 +40,6 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
-            - name: POD_IP
-              valueFrom:
-                fieldRef: {fieldPath: status.podIP}
             - {name: DQLITE_DATABASE, value: /var/lib/app/app.db}
             - {name: DQLITE_LISTEN, value: ":9001"}
             - {name: DQLITE_ADVERTISE, value: "$(POD_NAME).nodes:9001"}  # a pod keeps this name when its address changes
@@ -70,9 +67,9 @@ spec:
       containers:
         - name: notes
           image: *image
-          # Each pod forwards port 8080 to the active pod. It uses that pod's address, because its name may be cached.
-          command: [dqlite-run, --single, --may-host, "0", --forward, "8080", --forward-to, "$(POD_IP):8000", --]
-          args: [gunicorn, --workers, "4", --bind, "0.0.0.0:8000", app]
+          # Each pod forwards port 8080 to the application in the active pod.
+          command: [dqlite-run, --single, --may-host, "0", --forward, "8080:8000", --]
+          args: [gunicorn, --workers, "4", --bind, "127.0.0.1:8000", app]
           securityContext: *security
           resources: *resources
           env: *environment

@@ -36,9 +36,9 @@ def tearDownModule():
     scratch.cleanup()
 
 
-def request(machine, options=""):
+def request(machine, options="", port=8000):
     """Returns a command that calls the application. Under emulation, curl would take much longer to start."""
-    return f"busybox nsenter -n/run/netns/machine{machine} busybox wget -q -O - {options} http://127.0.0.1:8000/"
+    return f"busybox nsenter -n/run/netns/machine{machine} busybox wget -q -O - {options} http://127.0.0.1:{port}/"
 
 
 class AnyUnit:
@@ -205,7 +205,7 @@ class SingleInstanceTest(unittest.TestCase):
             printf '%s\\n' DQLITE_LISTEN=:9001 DQLITE_JOIN=10.0.0.1,10.0.0.2,10.0.0.3 >/etc/app/dqlite.env
             cp /kit/examples/deploy/app-node.service /kit/examples/deploy/app-single.service /etc/systemd/system/
             cd /etc/systemd/system
-            sed -i 's/node server.js/gunicorn --bind 0.0.0.0:8000 app/' app-single.service
+            sed -i 's/node server.js/gunicorn app/' app-single.service
             /kit/copy-unit app-node
             /kit/copy-unit app-single
             for number in 2 3; do sed -i "s/=app-node.service/=app-node$number.service/" app-single$number.service; done""")
@@ -223,8 +223,8 @@ class SingleInstanceTest(unittest.TestCase):
         vm.wait_for(f"dqlite-ctl sql {DATABASE} 'SELECT 1234 FROM dqlite_single WHERE holder AND waiting = 2' | grep 1234")
         for machine in MACHINES:
             self.notes.append(f"note-{len(self.notes)}")
-            vm.wait_for(request(machine, f"--post-data {self.notes[-1]}"))
-            self.assertEqual(self.notes, list(dict.fromkeys(vm.run(request(machine)).split()[1::2])))
+            vm.wait_for(request(machine, f"--post-data {self.notes[-1]}", port=8080))
+            self.assertEqual(self.notes, list(dict.fromkeys(vm.run(request(machine, port=8080)).split()[1::2])))
 
         groups = vm.run("for name in $(grep -lx gunicorn /proc/[0-9]*/comm); do cat ${name%comm}cgroup; done")
         active, = (unit for unit in self.launchers if f"/{unit}.service" in groups)

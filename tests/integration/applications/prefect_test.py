@@ -73,7 +73,7 @@ class Prefect(SingleInstanceTest):
     release = OLD  # for the next launcher
 
     def launch(self, machine):
-        settings = SETTINGS.replace("0.0.0.0", machine.host) + TEST_SETTINGS.format(prefix=prefix(self.release))
+        settings = SETTINGS.replace("127.0.0.1", machine.host) + TEST_SETTINGS.format(prefix=prefix(self.release))
         return machine.start(COMMAND, VARIABLES + settings)
 
     def is_serving(self, machine):
