@@ -37,7 +37,8 @@ class Buildbot(SingleInstanceTest):
     search_paths = SEARCH_PATHS  # for the next launcher
 
     def launch(self, machine):
-        return machine.start(COMMAND, VARIABLES + self.search_paths)
+        command = COMMAND.replace("--stop-timeout 20s", f"--stop-timeout {self.TIMEOUT_S}s")  # the longest build
+        return machine.start(command, VARIABLES + self.search_paths)
 
     def is_serving(self, machine):
         return machine.is_listening(9989)
