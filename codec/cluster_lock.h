@@ -85,9 +85,9 @@ struct LockRequest {
 
   bool has_details = false;
   bool is_stopping = false;       // true in a renewal after the program was asked to stop
-  bool has_finished = false;      // true in a release after the program has exited by itself
+  bool has_finished = false;      // true in a release after the program has exited by itself, with status 0
   std::string forward_problem{};  // why the launcher cannot pass connections on; may be empty
-  bool was_moved = false;         // true in a release after a switchover, ordered or automatic
+  bool comes_last = false;        // in a release; see LastRun
   bool obeys_force = false;       // true if the launcher knows LockView::is_forced
   bool is_forced = false;         // true in a switchover that kills the program
   LastRun last_run{};             // set by the node
@@ -96,7 +96,7 @@ struct LockRequest {
     each(m.action, m.name, m.fence, m.successor, m.takeover_ms, m.waited_ms, m.unix_time_ms, m.forward,
          m.is_ready, m.member, m.weight);
     if (details_follow(m, each))
-      each(m.is_stopping, m.has_finished, m.forward_problem, m.was_moved, m.obeys_force, m.is_forced,
+      each(m.is_stopping, m.has_finished, m.forward_problem, m.comes_last, m.obeys_force, m.is_forced,
            m.last_run);
 
     each.require(m.action >= Action::kList && m.action <= Action::kSwitchover);

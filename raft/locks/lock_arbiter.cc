@@ -144,7 +144,7 @@ void LockArbiter::note_run(Lock& lock, const codec::LockRequest& request) {
   }
   if (lock.tenure.is_released) return;  // a delayed renewal
 
-  const bool comes_last = request.has_finished || request.was_moved || lock.tenure.is_switching;
+  const bool comes_last = request.comes_last || lock.tenure.is_switching;
   lock.last_run = {request.member, request.fence.epoch, comes_last};
   lock.has_run = lock.is_witnessed = true;
 }

@@ -11,7 +11,7 @@ namespace {
 // A member without a launcher asks this often, for its status.
 constexpr std::chrono::seconds kLockRefreshInterval{1};
 constexpr std::chrono::seconds kLockViewLifetime{3};
-// Must outlast the flush of the archive, which comes between the end of a job and the stop of its node.
+// Must outlast the drain of forwarded connections, which comes between the end of a job and the stop of its node.
 constexpr std::chrono::seconds kFinishedJobLifetime{15};
 
 Status lock_call_timed_out(const Status& last_refusal) {

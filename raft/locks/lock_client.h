@@ -45,7 +45,7 @@ class LockClient {
   void fail_all(const Status& reason);
 
   [[nodiscard]] std::vector<LockStatus> status() const;
-  // Returns the locks whose programs have just exited by themselves on this machine.
+  // Returns the locks whose programs have just succeeded on this machine.
   [[nodiscard]] std::set<std::string> finished_jobs() const;
 
  private:

@@ -25,8 +25,7 @@ void LockHistory::handle_request(codec::LockRequest& request, uint64_t self) {
     if (unconfirmed_releases_.size() > LockArbiter::kMaxLocks)
       unconfirmed_releases_.erase(unconfirmed_releases_.begin());
   }
-  if (request.fence.is_set())
-    note(request.name, {self, request.fence.epoch, request.has_finished || request.was_moved});
+  if (request.fence.is_set()) note(request.name, {self, request.fence.epoch, request.comes_last});
 
   const auto found = runs_.find(request.name);
   if (found != runs_.end()) request.last_run = found->second;

@@ -161,8 +161,11 @@ bool Leaving::hand_over() {
 
   // The first attempt may take one election timeout.
   if (!transfers_until_) transfers_until_ = now + parts_.election_timeout + retry_time();
-  if (has_time) parts_.core.transfer(successor_ = next);
-  return has_time;
+  if (!has_time) return false;
+
+  successor_ = next;
+  parts_.core.transfer(next);
+  return true;
 }
 
 // --- locks ---

@@ -217,19 +217,29 @@ TEST(Claimant, stop_is_reported_at_once_and_does_not_finish_a_job) {
   CHECK(take(10).is_stopping);
   claimant.handle_answer(held_by(kFence), at(10));
 
-  claimant.program_exited(at(20));
+  claimant.program_exited(true, at(20));
   claimant.program_ended(at(20));
   CHECK_FALSE(take(20).has_finished);
 }
 
 TEST(Claimant, exited_program_is_stopping_until_its_processes_have_ended) {
   start_program();
-  claimant.program_exited(at(10));
+  claimant.program_exited(true, at(10));
   CHECK(take(10).is_stopping);
   claimant.handle_answer(held_by(kFence), at(10));
 
   claimant.program_ended(at(20));
   CHECK(take(20).has_finished);
+}
+
+TEST(Claimant, crashed_program_comes_last_but_is_no_finished_job) {
+  start_program();
+  claimant.program_exited(false, at(10));
+  claimant.program_ended(at(10));
+
+  const auto release = take(10);
+  CHECK(release.comes_last);
+  CHECK_FALSE(release.has_finished);
 }
 
 TEST(Claimant, killed_program_is_released_only_after_its_end) {

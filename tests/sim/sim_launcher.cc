@@ -161,7 +161,7 @@ void SimLauncher::end_program(Micros delay) {
     if (program != program_) return;
 
     schedule(kLocalDelay, [this] {
-      claimant_->program_exited(now());
+      claimant_->program_exited(true, now());
       claimant_->program_ended(now());
     });
   });

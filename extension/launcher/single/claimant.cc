@@ -71,8 +71,11 @@ void Claimant::limit_stop(Deadline now) {
   if (has_program() && stop_timeout_) overdue_at_ = std::min(overdue_at_, now + *stop_timeout_);
 }
 
-void Claimant::program_exited(Deadline now) {
-  has_finished_ |= has_program() && !claim_.is_stopping;
+void Claimant::program_exited(bool has_succeeded, Deadline now) {
+  if (!has_program() || claim_.is_stopping) return;
+
+  comes_last_ = true;
+  has_finished_ = has_succeeded;
   program_stopping(now);
 }
 
@@ -106,7 +109,7 @@ std::optional<codec::LockRequest> Claimant::take_request(Deadline now) {
   request.has_details = true;
   request.obeys_force = true;
   request.has_finished = is_release_open_ && has_finished_;
-  request.was_moved = is_release_open_ && was_moved_;
+  request.comes_last = is_release_open_ && comes_last_;
   return request;
 }
 
@@ -128,7 +131,7 @@ Claimant::Action Claimant::maybe_move(const codec::LockView& lock, Deadline now)
   if (!lock.is_switching && !is_automatic) return Action::kNone;
 
   claim_.successor = lock.successor;
-  was_moved_ = true;
+  comes_last_ = true;
   if (lock.is_forced) return handle(Event::kOverdue, now);
 
   if (is_automatic && !stop_timeout_) overdue_at_ = std::min(overdue_at_, now + kAutomaticStopTimeout);

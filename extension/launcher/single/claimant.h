@@ -60,7 +60,7 @@ class Claimant {
   // Has a running program killed after --stop-timeout, if that is set.
   void limit_stop(Deadline now);
   // Called when the program has exited. Its other processes may still run.
-  void program_exited(Deadline now);
+  void program_exited(bool has_succeeded, Deadline now);
   // Called when the program and all its processes have ended.
   void program_ended(Deadline now) { (void)handle(Event::kProgramEnded, now); }
 
@@ -91,9 +91,9 @@ class Claimant {
   const std::optional<std::chrono::milliseconds> stop_timeout_;
   State state_ = State::kWaiting;
   bool has_ended_program_ = false;
-  bool was_moved_ = false;
+  bool comes_last_ = false;
   bool was_overdue_ = false;
-  bool has_finished_ = false;  // true if the program has exited before anybody asked it to
+  bool has_finished_ = false;  // true if the program has succeeded before anybody asked it to stop
 
   std::optional<Deadline> sent_at_;  // of the open request
   bool is_release_open_ = false;     // true if that request is a release

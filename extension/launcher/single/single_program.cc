@@ -99,7 +99,7 @@ void SingleProgram::handle_child(pid_t child, int status) {
 
   exit_status_ = status;
   must_exit_ |= !claimant_->has_ended_program();
-  claimant_->program_exited(boot_time());
+  claimant_->program_exited(status == 0, boot_time());
 }
 
 void SingleProgram::handle_answer(const codec::LockAnswer& answer) {

@@ -59,7 +59,7 @@ TEST_GROUP(LockArbiter) {
   }
   static Request finish_of(const Request& holder) {
     Request release = release_of(holder);
-    release.has_finished = true;
+    release.comes_last = true;
     return release;
   }
   static Request after_run_on(NodeId member, Request claim) {
@@ -204,7 +204,7 @@ TEST(LockArbiter, previous_holder_is_first_among_equal_weights_unless_it_was_mov
   for (const Request& claim : {second_launcher, claim_of(2, 9000, 1), claim_of(3)}) accept(claim);
   check_queue("n3n1n2");
 
-  release.was_moved = true;
+  release.comes_last = true;
   accept(release);
   check_queue("n3n2n1");
 }
