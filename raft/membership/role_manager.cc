@@ -26,6 +26,10 @@ bool has_majority(const std::vector<MemberHealth>& members, auto counts) {
   return balance > 0;
 }
 
+Status still_needed() {
+  return {Code::kRefused, "no standby can take the vote"};
+}
+
 bool is_changing_voters(const Core& core) {
   return core.configuration().voter_count() != core.committed_configuration().voter_count();
 }
@@ -107,19 +111,27 @@ Status RoleManager::judge_leaving(NodeId id) {
   if (!configuration.is_voter(id) && !core_.committed_configuration().is_voter(id)) return Status::ok();
 
   const std::vector<MemberHealth> members = describe_all();
-  if (!has_majority(members, &MemberHealth::may_be_running)) return Status::ok();
+  if (!has_majority(members, &MemberHealth::may_be_running))
+    return has_staying_holder() ? still_needed() : Status::ok();
 
   const bool is_needed = !has_majority(members, &MemberHealth::is_staying);
   // The previous leader may have let another voter go already.
   if (!is_needed && !configuration.locks.empty() && has_unheard_voter())
-    return {Code::kBusy, "the new leader has not heard all voters yet"};
+    return {Code::kBusy, "the new leader has not heard from all voters yet"};
 
   const bool may_wait = is_needed || now_ms_ < notice.first_ms + kOptionalWaitMs;
   notice.is_waiting = is_changing_voters(core_) || (may_wait && awaits_moves(id, members));
   if (notice.is_waiting) return {Code::kBusy, "standbys are taking the votes of the members that stop"};
 
-  if (!is_needed || std::ranges::none_of(members, &MemberHealth::is_staying)) return Status::ok();
-  return {Code::kRefused, "no standby can take the vote"};
+  const bool is_anybody_staying =
+      has_staying_holder() || std::ranges::any_of(members, &MemberHealth::is_staying);
+  return is_needed && is_anybody_staying ? still_needed() : Status::ok();
+}
+
+bool RoleManager::has_staying_holder() const {
+  return std::ranges::any_of(core_.configuration().locks, [this](const HeldLock& lock) {
+    return lock.member != core_.self() && !leaving_.contains(lock.member);
+  });
 }
 
 bool RoleManager::awaits_moves(NodeId id, const std::vector<MemberHealth>& members) const {

@@ -43,7 +43,10 @@ class RoleManager {
   [[nodiscard]] bool is_staying(NodeId id) const;
   // True if a voter that may be staying has not answered this new leader yet.
   [[nodiscard]] bool has_unheard_voter() const;
-  // These two also work on a follower. The first is true if a leaving voter of any weight might be replaced.
+  // The next three also work on a follower. True if another member holds a lock, and is not known to be leaving. Its node may be
+  // unreachable for a moment, because it passes from a sidecar to the launcher.
+  [[nodiscard]] bool has_staying_holder() const;
+  // True if a leaving voter of any weight might be replaced.
   [[nodiscard]] bool has_spare_votes() const;
   [[nodiscard]] bool may_yield_own_vote() const;
 

@@ -114,6 +114,8 @@ bool Leaving::may_have_leader() const {
   };
   if (parts_.network.answers(told_leader_) || reachable(MemberRole::kVoter) >= members.quorum()) return true;
 
+  if (parts_.roles.has_staying_holder() && parts_.loop.now() < answered_at_ + kHostChangeTime) return true;
+
   // The nodes of the other voters may be passing to their last guests too.
   return parts_.has_just_started && parts_.loop.now() < began_at_ + kHostChangeTime &&
          parts_.roles.may_yield_own_vote() && reachable(MemberRole::kStandby) > 0;

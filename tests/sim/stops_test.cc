@@ -265,6 +265,24 @@ TEST(SimStops, majority_stays_until_the_holder_has_released) {
   LONGS_EQUAL(0, count_of(Count::kProgramsExpired));
 }
 
+TEST(SimStops, majority_stays_while_the_node_of_the_holder_changes_its_process) {
+  for (int holder = 1; holder <= 3; holder++) {
+    StopCluster machines(1);
+    machines.grow(3);
+    machines.launch(holder, {.shutdown_time = 4 * kSecond});
+    machines.stop_after(0, holder);
+    machines.stop_together({holder % 3 + 1});
+
+    machines.host(holder).end(SimHost::End::kKill, false);
+    machines.stop_after(0, (holder + 1) % 3 + 1);
+    machines.run_for(700 * kMillisecond);
+    machines.host(holder).start();
+    machines.await_exits({1, 2, 3});
+    CHECK_FALSE(machines.has_left_lock());
+    STRCMP_EQUAL("", machines.violation().c_str());
+  }
+}
+
 TEST(SimStops, wait_for_a_holder_has_a_limit) {
   cluster.grow(3);
   cluster.launch(3, {.shutdown_time = kNever}).stop();

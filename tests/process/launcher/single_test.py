@@ -320,7 +320,7 @@ class ThreeMachinesTest(SingleTest):
             self.launchers[name].process.terminate()
             self.launchers[name].process.wait()
 
-        for name in order:
+        for name in reversed(order):
             self.launch(name, program=IDLE)
         self.assertEqual(active, self.run_number(2).launcher)
 
