@@ -63,7 +63,7 @@ void ChildProgram::handle_signal(const signalfd_siginfo& signal) {
     case Route::kDrop:
       return;
     case Route::kProgram:
-      if (is_for_group) return signal_program_and_commands(number);
+      if (is_for_group) return signal_program_and_commands(number, /*reaches_all=*/true);
       return signal_program(number);
     case Route::kProgramGroup:
       return signal_group(number);
@@ -82,13 +82,13 @@ void ChildProgram::signal_program(int signal) {
 
 // The commands are listed first, so that the commands of a trap are not among them. Each shell is signaled before its commands,
 // because it would otherwise go on to its next command.
-void ChildProgram::signal_program_and_commands(int signal) {
+void ChildProgram::signal_program_and_commands(int signal, bool reaches_all) {
   const std::vector<ScriptCommand> commands = commands_to_signal(signal, group_members(pid_));
   signal_program(signal);
 
   for (const ScriptCommand& command : commands) {
     if (command.awaits_trap) {
-      delayed_signals_.push_back({command.pid, signal, Clock::now() + kTrapTimeout});
+      if (reaches_all) delayed_signals_.push_back({command.pid, signal, Clock::now() + kTrapTimeout});
     } else {
       leftovers_.send(command.pid, signal);
     }
@@ -170,7 +170,7 @@ void ChildProgram::end_as_failed() {
 }
 
 void ChildProgram::terminate() {
-  if (!exited_at_ && end_request_ != SIGTERM) signal_program_and_commands(SIGTERM);
+  if (!exited_at_ && end_request_ != SIGTERM) signal_program_and_commands(SIGTERM, /*reaches_all=*/false);
 }
 
 void ChildProgram::kill() {

@@ -34,7 +34,7 @@ class ChildProgram : public Program {
   [[nodiscard]] int witness_descriptor() const { return witness_.descriptor(); }
   [[nodiscard]] bool has_exited() const { return exited_at_.has_value(); }
 
-  // Sends SIGTERM, unless the program has got it already. A shell script's commands get it too.
+  // Sends SIGTERM, unless the program has got it already. A shell script's foreground commands get it too.
   void terminate();
   // Kills the program and all its processes.
   void kill();
@@ -58,7 +58,8 @@ class ChildProgram : public Program {
 
   [[nodiscard]] ProgramEnd describe_end() const;
   void signal_program(int signal);
-  void signal_program_and_commands(int signal);
+  // Without `reaches_all`, background commands are left to the trap of their script.
+  void signal_program_and_commands(int signal, bool reaches_all);
   void send_delayed_signals();
   void signal_group(int signal);
   void handle_stop(int signal);
