@@ -123,7 +123,7 @@ Status LockArbiter::claim(const codec::LockRequest& request, Deadline now) {
     lock.tenure.is_running |= has_started;
     if (has_started) lock.tenure.forward = request.forward;
     lock.tenure.forward_problem = request.forward_problem;
-    lock.tenure.is_stopping |= request.is_stopping;
+    lock.tenure.is_stopping = request.is_stopping;
     lock.tenure.obeys_force = request.obeys_force;
     return Status::ok();
   }

@@ -232,6 +232,16 @@ TEST(Claimant, exited_program_is_stopping_until_its_processes_have_ended) {
   CHECK(take(20).has_finished);
 }
 
+TEST(Claimant, program_that_survives_another_stop_signal_counts_as_running_again) {
+  start_program();
+  claimant.program_may_stop(at(0));
+  for (int ms = 0; ms < 30000; ms += 1000) {
+    CHECK(take(ms).is_stopping);
+    claimant.handle_answer(held_by(kFence), at(ms));
+  }
+  CHECK_FALSE(take(30000).is_stopping);
+}
+
 TEST(Claimant, crashed_program_comes_last_but_is_no_finished_job) {
   start_program();
   claimant.program_exited(false, at(10));

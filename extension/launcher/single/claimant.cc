@@ -57,26 +57,33 @@ Claimant::Action Claimant::handle(Event event, Deadline now) {
     has_ended_program_ = true;
     was_overdue_ = event == Event::kOverdue;
     program_stopping(now);
-    limit_stop(now);
   }
   return next.action;
 }
 
 // The renewal is due at once, because members that are leaving wait only briefly for it.
-void Claimant::program_stopping(Deadline now) {
-  if (has_program() && !std::exchange(claim_.is_stopping, true)) next_request_at_ = now;
+void Claimant::report_stop(Deadline until, Deadline now) {
+  if (!has_program()) return;
+
+  if (now >= stopping_until_) next_request_at_ = now;
+  stopping_until_ = std::max(stopping_until_, until);
 }
 
-void Claimant::limit_stop(Deadline now) {
+void Claimant::program_stopping(Deadline now) {
+  report_stop(Deadline::max(), now);
   if (has_program() && stop_timeout_) overdue_at_ = std::min(overdue_at_, now + *stop_timeout_);
 }
 
-void Claimant::program_exited(bool has_succeeded, Deadline now) {
-  if (!has_program() || claim_.is_stopping) return;
+void Claimant::program_may_stop(Deadline now) {
+  report_stop(now + kAutomaticStopTimeout, now);
+}
 
-  comes_last_ = true;
-  has_finished_ = has_succeeded;
-  program_stopping(now);
+void Claimant::program_exited(bool has_succeeded, Deadline now) {
+  if (has_program() && now >= stopping_until_) {
+    comes_last_ = true;
+    has_finished_ = has_succeeded;
+  }
+  report_stop(Deadline::max(), now);
 }
 
 void Claimant::begin_release(Deadline now) {
@@ -108,6 +115,7 @@ std::optional<codec::LockRequest> Claimant::take_request(Deadline now) {
   request.waited_ms = static_cast<uint64_t>((now - waits_since_) / std::chrono::milliseconds(1));
   request.has_details = true;
   request.obeys_force = true;
+  request.is_stopping = now < stopping_until_;
   request.has_finished = is_release_open_ && has_finished_;
   request.comes_last = is_release_open_ && comes_last_;
   return request;

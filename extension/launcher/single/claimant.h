@@ -55,10 +55,11 @@ class Claimant {
   Action handle_answer(const codec::LockAnswer& answer, Deadline now);
   // Gives up the wait. Has no effect after the program has started.
   void withdraw(Deadline now) { (void)handle(Event::kWithdrawn, now); }
-  // Called when somebody else has asked the program to stop.
+  // Called when somebody else has asked the program to stop. It is killed after --stop-timeout, if that is set.
   void program_stopping(Deadline now);
-  // Has a running program killed after --stop-timeout, if that is set.
-  void limit_stop(Deadline now);
+  // Called after a signal that not every program takes for that request, as Java does not with SIGQUIT. The program counts as
+  // stopping for kAutomaticStopTimeout, and is not killed.
+  void program_may_stop(Deadline now);
   // Called when the program has exited. Its other processes may still run.
   void program_exited(bool has_succeeded, Deadline now);
   // Called when the program and all its processes have ended.
@@ -79,6 +80,7 @@ class Claimant {
   Action handle_grant(const codec::LockAnswer& answer, Deadline sent_at, Deadline now);
   Action maybe_move(const codec::LockView& lock, Deadline now);
   [[nodiscard]] bool should_yield(const codec::LockView& lock, Deadline now) const;
+  void report_stop(Deadline until, Deadline now);
   void begin_release(Deadline now);
   [[nodiscard]] bool has_program() const { return state_ >= State::kRunning && state_ <= State::kKilled; }
   [[nodiscard]] bool renews() const { return state_ == State::kRunning || state_ == State::kSwitching; }
@@ -101,6 +103,7 @@ class Claimant {
   Deadline confirmed_at_{};  // when the last confirmed renewal was sent
   Deadline ready_at_{};      // when the node last said that it is ready
   Deadline gives_up_at_{};   // in kReleasing
+  Deadline stopping_until_ = Deadline::min();
   Deadline overdue_at_ = Deadline::max();
 };
 

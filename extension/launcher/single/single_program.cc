@@ -71,8 +71,7 @@ void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
   if (child_) {
     if (ends_the_wait(signal)) {
       begin_exit();
-      // A healthy program may take the other signals for something else, as Java does with SIGQUIT.
-      if (number == SIGTERM || number == SIGINT) claimant_->limit_stop(boot_time());
+      if (number == SIGTERM || number == SIGINT) claimant_->program_stopping(boot_time());
     }
     return child_->handle_signal(signal);
   }
@@ -129,7 +128,7 @@ void SingleProgram::fail(const std::string& message) {
 void SingleProgram::begin_exit() {
   must_exit_ = true;
   claimant_->withdraw(boot_time());
-  claimant_->program_stopping(boot_time());
+  claimant_->program_may_stop(boot_time());
 }
 
 // --- steps ---
