@@ -105,8 +105,8 @@ std::string remedy_for_refusal(const ForwardRule& rule, const ForwardTarget& tar
   uint16_t client_port = rule.listen.port;
   if (client_port == target.port) client_port = target.port == 8080 ? 8000 : 8080;
   return "unless the program is still starting or a firewall rejects the port, let the program listen on that address, or, if it "
-         "listens on loopback, use --forward " +
-         std::to_string(client_port) + ":" + port + " on all machines";
+         "listens on loopback, use " +
+         mapped_option(rule, client_port, target.port) + " on all machines";
 }
 
 }  // namespace
@@ -165,6 +165,12 @@ std::string advertise_forward_rules(const std::vector<ForwardRule>& rules) {
     list += rule.program.text();
   }
   return list;
+}
+
+std::string mapped_option(const ForwardRule& rule, uint16_t port, uint16_t program_port) {
+  const bool keeps_host = !rule.listen.is_wildcard() && !rule.listen.is_loopback();
+  const std::string listen = keeps_host ? HostAndPort{rule.listen.host, port}.text() : std::to_string(port);
+  return "--forward " + listen + ":" + std::to_string(program_port);
 }
 
 std::string explain_forward_failure(const ForwardRule& rule, const ForwardTarget& target,

@@ -85,6 +85,8 @@ struct ForwardFailure {
   int error = 0;  // one of the above, or a value of errno
 };
 
+// Returns the option that maps the ports, with the host of `rule`.
+std::string mapped_option(const ForwardRule& rule, uint16_t port, uint16_t program_port);
 // Returns a message with the address, the error and the remedy.
 std::string explain_forward_failure(const ForwardRule& rule, const ForwardTarget& target,
                                     const ForwardFailure& failure);
@@ -104,6 +106,10 @@ class ForwardRouter {
   // Called when the last claim that was passed to `follow` starts its program. Routes the shared ports to that program, and
   // returns the addresses that must become free.
   std::vector<HostAndPort> yield_shared_ports();
+  // Called when this launcher's program has ended. No answer may follow, if the node is cut off.
+  void expect_closed_targets() {
+    for (ForwardRoute& route : routes_) route.is_program_stopping = true;
+  }
 
  private:
   [[nodiscard]] HostAndPort listen_address(const ForwardRule& rule) const;

@@ -48,8 +48,8 @@ void PortForwarder::follow(const codec::LockAnswer& answer, uint64_t claim, bool
   if (router_.is_program_unreachable() && !std::exchange(has_warned_of_loopback_, true)) {
     print_problem(
         LOG_WARNING,
-        "warning: the host of --forward-to is ignored: other members cannot reach a loopback address; replace both options with --forward " +
-            std::to_string(rules[0].listen.port) + ":" + std::to_string(rules[0].program.port));
+        "warning: the host of --forward-to is ignored: other members cannot reach a loopback address; replace both options with " +
+            mapped_option(rules[0], rules[0].listen.port, rules[0].program.port));
   }
 
   // If this command is lost, the next one replaces it.
@@ -68,6 +68,11 @@ void PortForwarder::yield_port() {
   // Another launcher on this machine frees the port only when it is notified of the grant.
   while (std::ranges::any_of(shared, is_port_taken) && Clock::now() < deadline)
     ::poll(nullptr, 0, kPortProbeIntervalMs);
+}
+
+void PortForwarder::end_run() {
+  router_.expect_closed_targets();
+  (void)send_command({RelayCommand::Action::kFollow, router_.routes()});
 }
 
 void PortForwarder::stop() {

@@ -32,6 +32,8 @@ class PortForwarder {
   // Called before the program starts. Returns when the shared ports are free, or after a second if another process keeps one.
   // Connections that are held then go to that program.
   void yield_port();
+  // Called when the program has ended, so that its closed port is not reported.
+  void end_run();
   // Called before the launcher exits. Returns when the child process has exited.
   void stop();
   // Returns true if `child`, which has exited with `status`, was the child process.

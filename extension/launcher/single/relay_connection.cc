@@ -68,7 +68,10 @@ bool RelayConnection::check_first_response(int target) {
   if (size > 0 && ::sockatmark(target) == 1) return hold_again();
 
   // After a change of the holder, this response comes from the successor.
-  holder_changed_at_ = Deadline::max();
+  if (std::exchange(holder_changed_at_, Deadline::max()) != Deadline::max()) {
+    set_socket_option(target, IPPROTO_TCP, TCP_USER_TIMEOUT, 0);
+    configure_relayed_socket(target);
+  }
   may_be_held_by_target_ = false;
   request_.is_repeatable = false;
   set_socket_option(target, SOL_SOCKET, SO_OOBINLINE, 0);

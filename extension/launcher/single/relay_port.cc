@@ -33,7 +33,7 @@ std::string explain_listen_failure(int error, const ForwardRule& rule) {
 
 void RelayPort::follow(const ForwardRoute& route) {
   const ForwardRoute previous = std::exchange(route_, route);
-  if (route.epoch != previous.epoch) {
+  if (previous.epoch != 0 && route.epoch != previous.epoch) {
     for (auto& [client, connection] : connections_) connection.handle_new_holder(context_.now);
   }
 
@@ -103,7 +103,7 @@ void RelayPort::connect_held() {
   if (held_.empty()) {
     // The program has the port, so no further client can arrive.
     if (!listen_address_.is_set()) return target_.reset({});
-    // A probe without a client reaches the program as an empty connection, which only a mapped port documents.
+    // A probe without a client reaches the program as an empty connection. The manual allows that only for a mapped port.
     if (!rule_.is_mapped() && !target_.is_probing()) return;
   }
 

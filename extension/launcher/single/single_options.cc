@@ -11,6 +11,7 @@ namespace {
 
 constexpr int kHourMs = 3600 * 1000;
 constexpr int kMaxStopTimeoutHours = 24;
+constexpr uint16_t kDefaultNodePort = 9001;
 
 Result<uint32_t> read_duration(const CommandLine& line, const char* option, int max_hours) {
   const std::string& typed = line.values.at(option);
@@ -55,7 +56,10 @@ Status check_port_of_node(const CommandLine& line, const HostAndPort& address, c
   for (const char* name : {"listen", "http"}) {
     if (!line.values.contains(name)) continue;
 
-    const HostAndPort node = parse_host_and_port(line.values.at(name)).value_or(HostAndPort{});
+    const std::string& typed = line.values.at(name);
+    HostAndPort node = parse_host_and_port(typed).value_or(HostAndPort{});
+    if (!node.is_set() && std::string_view(name) == "listen") node = {typed, kDefaultNodePort};
+
     const bool is_other_host = !address.host.empty() && !node.host.empty() && address.host != node.host;
     if (node.port != address.port || is_other_host) continue;
     return {Code::kInvalid, invalid + "the node uses that port for " + option_text(name) +

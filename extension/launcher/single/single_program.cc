@@ -206,6 +206,7 @@ void SingleProgram::start_program() {
 void SingleProgram::end_run() {
   child_.reset();
   node_.set_program(0);
+  forwarder_.end_run();
   claimant_->program_ended(boot_time());
 }
 

@@ -432,6 +432,7 @@ class MappedPortTest(ForwardTest):
             "80:3000 --forward 80:3001": "another --forward uses that port",
             "80:3000 --forward 3000:80": "another --forward uses that port",
             "80:3000 --forward-to 3000": "as in --forward 8080:8000",
+            "9001:80 --listen 127.0.0.1": "the node uses that port",
             "80:9001 --listen 127.0.0.1:9001": "the node uses that port",
         }
         for words, advice in cases.items():
