@@ -121,11 +121,13 @@ Result<Table> change_member(Target& target, const std::string& function, const s
   if (result || literal == member || stop_signal() != 0) return result;
   const Result<Table> health = target.health();
   std::vector<std::string> addresses;
-  for (size_t row = 0; health && row < health->rows.size(); row++)
-    addresses.push_back(health->at(row, "address").text);
+  for (size_t row = 0; health && row < health->rows.size(); row++) {
+    const std::string& address = addresses.emplace_back(health->at(row, "address").text);
+    if (address == member || address == member + ":9001") return result;
+  }
   const std::string nearest =
       function == "dqlite_remove" ? mistyped_name(member, addresses) : nearest_name(member, addresses);
-  if (nearest.empty() || nearest == member || nearest == member + ":9001") return result;
+  if (nearest.empty()) return result;
   return Status(result.status().code(),
                 result.status().message() + "; did you mean " + base::shell_word(nearest) + "?");
 }
