@@ -54,8 +54,8 @@ Status FeatureLevels::check(const Member& member, uint32_t level) {
   if (supported >= level) return Status::ok();
 
   const bool is_running = heard_.contains(member.id) && services_.network.answers(member.id);
-  if (supported != 0 && (is_running || member.id == services_.core.self()))
-    return refusal_for_older({member}, level);
+  const bool may_wait = level >= kFeatureLevelLocks && !is_running && member.id != services_.core.self();
+  if (supported != 0 && !may_wait) return refusal_for_older({member}, level);
 
   services_.network.wake(member.id);
   const char* advice = supported == 0 ? "its version is unknown; start that member"

@@ -38,7 +38,8 @@ class FeatureLevels {
   void hello_received(const net::Hello& hello);
   // Returns ok if the member supports `level`, kRefused if it runs an older version, and kBusy if its version is
   // unknown. In the last case it connects to the member, so that a retry may succeed.
-  // An older member that does not respond counts as unknown, because it may be restarting after an upgrade.
+  // For a launcher, which exits on a refusal, an older member that does not respond counts as unknown, because it may be restarting
+  // after an upgrade.
   Status check(const Member& member, uint32_t level);
   // Checks all members, whatever their roles. A refusal names every member that runs an older version.
   Status check_all(uint32_t level);
