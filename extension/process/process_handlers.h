@@ -1,9 +1,9 @@
 // What a process with running nodes does at exit() [B6], and around fork() [G17, G19].
 //
 // exit() leaves the node to a guest. The last process hands leadership over and moves committed transactions
-// into the database files, within kExitTime; a last guest may first take 5 s to take over, and each archive
-// adds up to its exit_wait=. It waits for no reader, write lock or thread beyond that, so it may be called inside a
-// statement, and while other threads run.
+// into the database files, within kExitTime; a last guest may first take 5 s to take over, the other members may need
+// this node for 25 s (raft/node/leaving.h), and each archive adds up to its exit_wait=. It waits for no reader, write lock
+// or thread beyond that, so it may be called inside a statement, and while other threads run.
 //
 // If a process is killed, or exits by _exit(), the next host does this work.
 //

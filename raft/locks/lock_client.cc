@@ -77,7 +77,8 @@ void LockClient::handle_reply(const net::LockReply& reply) {
     call.completion->complete(reply.locks);
   } else if (reply.status.code() == Code::kRefused &&
              call.request.action == codec::LockRequest::Action::kClaim) {
-    // The causes can pass: other locks are released, and a member rejoins. This node itself refuses after a final removal.
+    // These causes are temporary, because other locks may be released and a member may rejoin.
+    // This node itself refuses after a final removal.
     call.completion->complete(Status(Code::kBusy, reply.status.message()));
   } else {
     call.completion->complete(reply.status);

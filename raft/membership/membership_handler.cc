@@ -158,7 +158,7 @@ Status MembershipHandler::check_role_of_target(const Member& target) const {
 
   std::string remedy = "promote it first with dqlite_role(" + std::to_string(target.id) + ", 'voter')";
   if (has_only_vote)
-    remedy += "; to leave it the only vote, continue with dqlite_role(" + std::to_string(core_.self()) +
+    remedy += "; to make it the only voter, continue with dqlite_role(" + std::to_string(core_.self()) +
               ", 'standby')";
   return {Code::kRefused,
           text(target) + " is a " + role_name(target.role) + " and cannot become the leader; " + remedy};

@@ -6,7 +6,7 @@
 // majority is refused before the core sees it. Loop thread.
 //
 // A transfer from the only voter to a standby moves the vote: the standby gets a second vote, takes leadership, and demotes its
-// predecessor when the client repeats the request. After a failure in between, the role policy demotes whichever voter follows.
+// predecessor when the client repeats the request. After a failure in between, the role policy demotes the voter that is not the leader.
 #pragma once
 
 #include <functional>

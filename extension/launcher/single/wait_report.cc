@@ -61,7 +61,7 @@ void WaitReport::report_kill(bool is_overdue) {
   if (is_overdue)
     return print(
         LOG_WARNING,
-        "killed the program: it has not exited in time; if its shutdown needs longer, raise --stop-timeout");
+        "killed the program: it did not exit in time; if its shutdown needs longer, raise --stop-timeout");
   print(LOG_WARNING, "killed the program: " + lock() + " is lost or about to expire" + renewal_failure());
 }
 
