@@ -31,7 +31,10 @@ void StopCluster::stop_after(Micros delay, int number) {
 }
 
 void StopCluster::stop_node_after_launcher(int number) {
-  if (!launchers_.contains(number) || launchers_[number]->has_exited()) return host(number).stop_in_order();
+  if (!launchers_.contains(number) || launchers_[number]->has_exited()) {
+    stopped_at_.push_back(world.timeline.now());
+    return host(number).stop_in_order();
+  }
   world.timeline.after(5 * kMillisecond, [this, number] { stop_node_after_launcher(number); });
 }
 

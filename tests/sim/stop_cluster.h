@@ -33,12 +33,17 @@ class StopCluster : public SimCluster {
   [[nodiscard]] bool has_left_lock() const { return has_left_lock_; }
   // True if a configuration has had other voters than the first three, during `await_exits`.
   [[nodiscard]] bool have_votes_moved() const { return have_votes_moved_; }
+  // Returns how many nodes began to stop more than `time` after the first, because their launchers took longer.
+  [[nodiscard]] auto late_nodes(Micros time) const {
+    return std::ranges::count_if(stopped_at_, [&](Micros each) { return each > stopped_at_.front() + time; });
+  }
 
  private:
   void stop_node_after_launcher(int number);
   void observe(SimHost& each);
 
   std::map<int, std::unique_ptr<SimLauncher>> launchers_;
+  std::vector<Micros> stopped_at_;
   EntryId newest_;
   bool has_left_lock_ = false;
   bool have_votes_moved_ = false;

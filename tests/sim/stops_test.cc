@@ -78,7 +78,8 @@ class SeededStop {
     }
     if (staying != 0 || spread_ > kTogether) return;
 
-    require(!cluster_.have_votes_moved(), "a vote has moved although all machines stop");
+    if (cluster_.late_nodes(2 * kTogether) <= 1)
+      require(!cluster_.have_votes_moved(), "a vote has moved although all machines stop");
     require(!cluster_.has_left_lock(), "the holder could not release its lock");
     require(took_ < (has_locks_ ? 5 : 2) * kSecond, "the stop of all machines is slow");
   }
