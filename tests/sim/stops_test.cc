@@ -157,10 +157,11 @@ TEST_GROUP(SimStops) {
 
 TEST(SimStops, leaving_member_gets_no_leadership) {
   cluster.grow(3);
-  announce(2);
+  const int favorite = cluster.find(cluster.host(1).process()->core().best_successor())->number();
+  announce(favorite);
   cluster.host(1).process()->hand_over();
   cluster.run_for(kSecond);
-  CHECK(cluster.leader() == &cluster.host(3));
+  LONGS_EQUAL(favorite == 2 ? 3 : 2, cluster.await_leader()->number());
 }
 
 TEST(SimStops, leaving_member_does_not_replace_a_crashed_voter) {
