@@ -202,7 +202,10 @@ void FileWatcher::stop() {
 }
 
 void FileWatcher::set_error(Status error, bool is_restoring) {
-  if (!error.is_ok() && error.message() != error_.message()) base::queue_log(error.message());
+  // A check that has overlapped a checkpoint shows no fault. The repeated check reports a real one.
+  const bool is_unconfirmed = is_restoring && error.code() == Code::kBusy;
+  if (!error.is_ok() && !is_unconfirmed && error.message() != error_.message())
+    base::queue_log(error.message());
   error_ = std::move(error);
   has_error_ = !error_.is_ok();
   is_restoring_ = is_restoring;

@@ -3,6 +3,7 @@
 
 #include <thread>
 
+#include "codec/base/log_queue.h"
 #include "tests/lib/fault_file_system.h"
 #include "tests/vfs/database_image.h"
 
@@ -81,6 +82,7 @@ TEST(FileWatcher, the_exit_restores_a_file_that_no_check_has_missed) {
 
 TEST(FileWatcher, nobody_waits_for_a_thread_that_is_changing_the_file) {
   disk.put(kPath, file_of(random_image(4, 2), 1));
+  (void)base::take_log();
   Status at_exit;
   Status checked;
   MutexLock work(watcher->file_mutex());
@@ -90,4 +92,5 @@ TEST(FileWatcher, nobody_waits_for_a_thread_that_is_changing_the_file) {
   }).join();
   CHECK_TRUE(at_exit.is_ok());
   CHECK_TRUE(checked.code() == Code::kBusy);
+  CHECK_TRUE(base::take_log().empty());
 }
