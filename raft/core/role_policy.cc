@@ -161,11 +161,20 @@ class RolePolicy {
       return *std::ranges::find(members_, id, [](const MemberHealth& each) { return each.member.id; });
     };
 
+    // A member that has not answered this leader may have left under the previous one.
+    const size_t answering = count([&](const MemberHealth& each) {
+      const bool will_vote = has_role(each, MemberRole::kVoter) ||
+                             std::ranges::count(pending, each.member.id, &VoteMove::to) != 0;
+      return will_vote && each.is_staying() && each.answers;
+    });
+    const bool may_promote = 2 * answering > std::min(voters(), targets_.voters);
+
     for (const VoteMove& move : pending) {
       if (named(move.from).is_leader) continue;
       if (move.to == 0 && stays_majority(-1, named(move.from).answers))
         return RoleChange{move.from, MemberRole::kStandby};
-      if (move.to != 0 && may_gain_vote(named(move.to))) return RoleChange{move.to, MemberRole::kVoter};
+      if (move.to != 0 && may_promote && may_gain_vote(named(move.to)))
+        return RoleChange{move.to, MemberRole::kVoter};
     }
     return std::nullopt;
   }

@@ -243,9 +243,18 @@ TEST(SimStops, no_vote_moves_if_all_stop) {
   CHECK_FALSE(cluster.have_votes_moved());
 }
 
+TEST(SimStops, new_leader_does_not_count_on_a_standby_that_has_left) {
+  cluster.grow(5);
+  cluster.stop_together({5});
+  cluster.stop_after(0, 1);
+  for (const int number : {2, 3}) cluster.stop_after(40 * kMillisecond, number);
+  cluster.await_exits({1, 2, 3});
+  CHECK_FALSE(cluster.have_votes_moved());
+}
+
 TEST(SimStops, no_vote_moves_to_a_minority) {
   cluster.grow(4);
-  cluster.stop_together({1, 2, 3});
+  CHECK(cluster.stop_together({1, 2, 3}) < kSecond);
   CHECK_FALSE(cluster.have_votes_moved());
 }
 
