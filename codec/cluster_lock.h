@@ -132,6 +132,8 @@ struct LockView {
   std::string forward_problem{};  // of the holder, or else of the first waiter that has one
   bool is_forced = false;         // true if the holder will kill its program for the switchover
 
+  // True if the holder has been asked to stop its program. An older launcher does not report `is_stopping`.
+  [[nodiscard]] bool is_program_stopping() const { return is_stopping || is_switching; }
   [[nodiscard]] size_t ready_waiters() const {
     return static_cast<size_t>(std::ranges::count(waiters, true, &Waiter::is_ready));
   }

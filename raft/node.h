@@ -289,13 +289,10 @@ class Node {
   // Begins or continues a step of a clean stop, which cannot be undone. Returns kBusy with the cause if the step has not ended
   // at `until`.
   virtual Status prepare_stop(LeaveStep step, Deadline until) = 0;
-  // Hands leadership and the vote over, and ends the threads as far as the deadline allows. Safe at
-  // process exit and from inside a statement: never joins a thread past the deadline.
-  virtual void stop(Deadline deadline) = 0;
-  // Ends the node like `stop`, for another process that continues with its directory: leadership is not handed
-  // over. True: all threads have ended, nothing is written any more, and all sockets are closed.
-  virtual bool leave(Deadline deadline) = 0;
-  // Gives up the lock on the directory, if `stop` or `leave` saw all threads end. Otherwise one of them may
+  // Ends the threads as far as the deadline allows. Without `prepare_stop`, the other members see a crash. Safe at process exit
+  // and from inside a statement. Returns true if all threads have ended, nothing is written any more, and all sockets are closed.
+  virtual bool stop(Deadline deadline) = 0;
+  // Gives up the lock on the directory, if `stop` saw all threads end. Otherwise one of them may
   // still write, and the lock stays until the process ends.
   virtual void release_directory() = 0;
 

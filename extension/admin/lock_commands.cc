@@ -138,7 +138,7 @@ Result<SqlRows> list_locks(LocalNode& node, const CommandCall&) {
 }
 
 SqlValue program_state(const LockView& lock) {
-  if (is_program_stopping(lock)) return "stopping";
+  if (lock.is_program_stopping()) return "stopping";
   if (lock.is_running) return "running";
   return nullptr;
 }
@@ -270,11 +270,6 @@ Result<SqlRows> switch_over(LocalNode& node, const CommandCall& call) {
 }
 
 }  // namespace
-
-// An older launcher does not report that it is stopping.
-bool is_program_stopping(const LockView& lock) {
-  return lock.is_stopping || lock.is_switching;
-}
 
 SqlRow lock_row(const raft::LockStatus& lock) {
   const LockView& view = lock.view;

@@ -16,8 +16,6 @@ extern const AdminCommand kLocksCommand;
 // Takes a member, the name of a lock and 'force', each of which may be NULL. Returns the address at which the program then runs.
 extern const AdminCommand kSwitchoverCommand;
 
-// True if the holder has been asked to stop its program.
-bool is_program_stopping(const codec::LockView& lock);
 // Returns a value for each of kLockColumns.
 SqlRow lock_row(const raft::LockStatus& lock);
 // Returns such rows as a JSON array of objects.

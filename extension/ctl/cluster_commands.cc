@@ -16,6 +16,7 @@
 #include "extension/ctl/terminal.h"
 #include "extension/ctl/wording.h"
 #include "extension/health/advice.h"
+#include "raft/net/address.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -123,7 +124,7 @@ Result<Table> change_member(Target& target, const std::string& function, const s
   std::vector<std::string> addresses;
   for (size_t row = 0; health && row < health->rows.size(); row++) {
     const std::string& address = addresses.emplace_back(health->at(row, "address").text);
-    if (address == member || address == member + ":9001") return result;
+    if (address == member || address == member + ":" + std::to_string(raft::net::kDefaultPort)) return result;
   }
   const std::string nearest =
       function == "dqlite_remove" ? mistyped_name(member, addresses) : nearest_name(member, addresses);

@@ -105,7 +105,7 @@ Response check_active(const raft::NodeStatus& status, const std::string& name) {
     return unavailable("nobody holds the lock '" + name + "'");
 
   // A stopping program may still serve, and no other machine can until it has exited.
-  const bool is_stopping = is_program_stopping(lock->view);
+  const bool is_stopping = lock->view.is_program_stopping();
   if (lock->is_active_here) return {200, is_stopping ? "stopping\n" : "active\n"};
   if (is_stopping)
     return unavailable("the lock '" + name + "' is held by " + lock->view.address +

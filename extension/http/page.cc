@@ -3,7 +3,6 @@
 #include <vector>
 
 #include "codec/base/utf8.h"
-#include "extension/admin/lock_commands.h"
 #include "extension/admin/table_rows.h"
 #include "extension/archive/archiver.h"
 #include "extension/health/node_condition.h"
@@ -121,7 +120,7 @@ std::string holder_html(const raft::LockStatus& lock) {
   if (!view.fence.is_set()) return "<strong>nobody</strong><td>&ndash;";
 
   const archive::UtcTime since{std::chrono::milliseconds(view.since_unix_ms)};
-  const char* state = is_program_stopping(view) ? " <strong>stopping</strong>" : "";
+  const char* state = view.is_program_stopping() ? " <strong>stopping</strong>" : "";
   return escaped(view.address) + state + (lock.is_active_here ? "<small>runs on this machine</small>" : "") +
          "<td>" + archive::time_text(since) + "&nbsp;UTC";
 }

@@ -487,7 +487,7 @@ bool LocalNode::begin_stop() {
 void LocalNode::stop_for_successor(Deadline deadline) {
   save_lock_history();
   opener_->drop_deleted_at_exit(deadline);
-  consensus_->leave(deadline);
+  consensus_->stop(deadline);
   databases_->failed(shut_down_status());
   databases_->checkpointer().end();
 }
@@ -516,7 +516,7 @@ Clock::duration LocalNode::stop_as_last(Deadline deadline) {
   if (inherits_guests_) (void)consensus_->wait_caught_up(applied);
   (void)consensus_->wait_applied(consensus_->status().commit_index, applied);
   const Clock::duration waited = await_cluster(raft::LeaveStep::kHandOver);
-  consensus_->leave(stopped + waited);
+  consensus_->stop(stopped + waited);
   databases_->failed(shut_down_status());
   Status checkpointed = databases_->checkpoint_locally(deadline + waited);
   if (!checkpointed) base::queue_log(checkpointed.message());
@@ -526,7 +526,7 @@ Clock::duration LocalNode::stop_as_last(Deadline deadline) {
 }
 
 bool LocalNode::release_locks(Deadline deadline) {
-  if (!lease_server_->close(deadline) || !consensus_->leave(deadline)) return false;
+  if (!lease_server_->close(deadline) || !consensus_->stop(deadline)) return false;
   leader_balancer_->join();
   existing_data_->stop();
   if (archive_) archiver()->join_unless_hung();

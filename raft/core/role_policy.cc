@@ -266,8 +266,12 @@ std::vector<VoteMove> vote_moves(const std::vector<MemberHealth>& members, const
   return RolePolicy(members, targets).moves();
 }
 
+bool wants_one_voter_of_two(const std::vector<Member>& members, const RoleTargets& targets) {
+  return members.size() == 2 && targets.voters > 2;
+}
+
 bool has_unwanted_second_voter(const std::vector<Member>& members, const RoleTargets& targets) {
-  return members.size() == 2 && targets.voters > 2 && std::ranges::all_of(members, [](const Member& member) {
+  return wants_one_voter_of_two(members, targets) && std::ranges::all_of(members, [](const Member& member) {
            return member.role == MemberRole::kVoter && !member.pinned;
          });
 }

@@ -80,7 +80,9 @@ uint64_t max_successor_weight(uint64_t weight, const ReplicaSettings& settings);
 // given by hand do not move. No standby is promoted unless the members that stay will then have a majority.
 std::vector<VoteMove> vote_moves(const std::vector<MemberHealth>& members, const RoleTargets& targets);
 
-// True if rule 2 applies to these members, which do not include the replicas.
+// True if rule 2 allows only one vote among these members, which do not include the replicas.
+bool wants_one_voter_of_two(const std::vector<Member>& members, const RoleTargets& targets);
+// True if rule 2 takes a vote from one of these members.
 bool has_unwanted_second_voter(const std::vector<Member>& members, const RoleTargets& targets);
 
 std::optional<RoleChange> next_role_change(const std::vector<MemberHealth>& members,

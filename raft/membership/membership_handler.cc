@@ -93,7 +93,7 @@ void MembershipHandler::answer_committed() {
 }
 
 bool MembershipHandler::wants_one_voter() const {
-  return targets_.voters == 1 || (targets_.voters > 2 && replicas_.other_members().size() == 2);
+  return targets_.voters == 1 || wants_one_voter_of_two(replicas_.other_members(), targets_);
 }
 
 // Returns the other one of two voters if the role policy would leave only one, and otherwise 0.

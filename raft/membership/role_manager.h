@@ -39,6 +39,7 @@ class RoleManager {
   // Takes a member's notice. Returns kBusy while it must stay for a move of votes, kRefused if the members that stay will have no
   // majority without it, and otherwise ok.
   Status judge_leaving(NodeId id);
+  [[nodiscard]] bool has_leaving_members() const { return !leaving_.empty(); }
   [[nodiscard]] std::set<NodeId> leaving_members() const;
   [[nodiscard]] bool is_staying(NodeId id) const;
   // True if a voter that may be staying has not answered this new leader yet.

@@ -350,7 +350,7 @@ void MemberRuntime::iterate() {
 
   role_manager_.advance();
   if (leaving_) leaving_->advance();
-  if ((leaving_ || !role_manager_.leaving_members().empty()) && !process_outputs()) return;
+  if ((leaving_ || role_manager_.has_leaving_members()) && !process_outputs()) return;
 
   // `process` has only queued the messages. The log writer is woken first: that is quicker than a send.
   if (leads_others()) services_.writer.wake();

@@ -83,10 +83,7 @@ class RealNode final : public Node {
         state_machine_(state_machine) {}
 
   // Called by tests alone: the library leaks its nodes. Waits for every thread.
-  ~RealNode() override {
-    RealNode::stop(Clock::now());
-    wait_for_threads(Deadline::max());
-  }
+  ~RealNode() override { RealNode::stop(Deadline::max()); }
 
   Status start();
 
@@ -111,8 +108,7 @@ class RealNode final : public Node {
         ->wait(until + kGrace)
         .value_or(timed_out("the node to prepare its stop"));
   }
-  void stop(Deadline deadline) override;
-  bool leave(Deadline deadline) override;
+  bool stop(Deadline deadline) override;
   void release_directory() override;
   void propose(Proposal proposal) override;
   void tell_commit() override {
@@ -458,17 +454,7 @@ Result<std::string> RealNode::recover_failed(bool force, const std::string& dama
   return text_of_report(plan, identity->cluster_id) + " " + kAtNextStart;
 }
 
-void RealNode::stop(Deadline deadline) {
-  if (!stopping_.exchange(true)) {
-    const Deadline until = part_of_time(deadline, 3, 4);  // the rest is for the disk
-    if (Clock::now() < until)
-      (void)call_on_loop<Status>(&MemberRuntime::prepare_stop, LeaveStep::kHandOver, until)->wait(until);
-    driver_.loop().post([this] { driver_.shut_down(); });
-  }
-  wait_for_threads(deadline);
-}
-
-bool RealNode::leave(Deadline deadline) {
+bool RealNode::stop(Deadline deadline) {
   if (!stopping_.exchange(true)) driver_.loop().post([this] { driver_.shut_down(); });
   return wait_for_threads(deadline);
 }

@@ -224,7 +224,7 @@ void ForwardRouter::follow(const codec::LockAnswer& answer, uint64_t claim, bool
 
     route.target = is_own && rule.is_mapped() ? local_target(rule) : target_of(index, lock);
     route.epoch = holder_.epoch;
-    route.is_program_stopping = lock.is_stopping || lock.is_switching;
+    route.is_program_stopping = lock.is_program_stopping();
   }
 }
 

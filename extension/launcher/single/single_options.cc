@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "codec/cluster_lock.h"
+#include "raft/net/address.h"
 #include "vfs/options/amounts.h"
 
 namespace dqlite::launcher {
@@ -11,7 +12,6 @@ namespace {
 
 constexpr int kHourMs = 3600 * 1000;
 constexpr int kMaxStopTimeoutHours = 24;
-constexpr uint16_t kDefaultNodePort = 9001;
 
 Result<uint32_t> read_duration(const CommandLine& line, const char* option, int max_hours) {
   const std::string& typed = line.values.at(option);
@@ -58,7 +58,7 @@ Status check_port_of_node(const CommandLine& line, const HostAndPort& address, c
 
     const std::string& typed = line.values.at(name);
     HostAndPort node = parse_host_and_port(typed).value_or(HostAndPort{});
-    if (!node.is_set() && std::string_view(name) == "listen") node = {typed, kDefaultNodePort};
+    if (!node.is_set() && std::string_view(name) == "listen") node = {typed, raft::net::kDefaultPort};
 
     const bool is_other_host = !address.host.empty() && !node.host.empty() && address.host != node.host;
     if (node.port != address.port || is_other_host) continue;

@@ -341,7 +341,7 @@ TEST(NodeRestart, a_node_that_has_left_gives_its_directory_and_address_to_the_ne
   a.found();
   write_many(a, 10);
   a.options.listen = a.address();
-  CHECK(a.node->leave(timeout()));
+  CHECK(a.node->stop(timeout()));
   FAILS_WITH(Code::kBusy, "in use", IdentityFile::open(posix_disk(), a.options.directory).status());
   a.node->release_directory();
   const std::unique_ptr<FakeStateMachine> former_state_machine = std::move(a.state_machine);
@@ -368,7 +368,7 @@ TEST(NodeRestart, G29_the_lock_stays_while_a_thread_may_still_write) {
   a.start();
   a.found();
   entered.get_future().wait();
-  const bool has_left = a.node->leave(Clock::now() + std::chrono::milliseconds(200));
+  const bool has_left = a.node->stop(Clock::now() + std::chrono::milliseconds(200));
   a.node->release_directory();
   const Status opened = IdentityFile::open(posix_disk(), a.options.directory).status();
   let_go.set_value();

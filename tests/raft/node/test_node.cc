@@ -46,7 +46,10 @@ void TestNode::start() {
 }
 
 void TestNode::stop() {
-  if (node) node->stop(timeout());
+  if (node) {
+    (void)node->prepare_stop(LeaveStep::kHandOver, timeout());
+    node->stop(timeout());
+  }
   node.reset();
 }
 
