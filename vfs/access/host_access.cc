@@ -48,6 +48,11 @@ Result<WriteGrant> HostWriter::request_grant(Deadline deadline, int timeout_ms, 
   const uint64_t term = databases_.leadership().write_term();
   if (term == 0) return request_lease(deadline, timeout_ms, need);
   cancel_lease();
+
+  // A transfer releases the write locks before the applier thread has ended the term. A transaction of that term would fail.
+  Leadership& leadership = databases_.leadership();
+  if (!leadership.await_leader(deadline) || leadership.write_term() != term)
+    return Status::unexplained(Code::kTimeout);
   return WriteGrant{term};
 }
 

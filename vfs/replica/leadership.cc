@@ -28,7 +28,8 @@ bool Leadership::wait_timed_out(std::chrono::milliseconds timeout) {
 
 bool Leadership::may_lead_soon() {
   const NodeState node_state = replicator_->node_state();
-  return write_term() == 0 && may_lead(node_state);
+  if (write_term() == 0) return may_lead(node_state);
+  return node_state == NodeState::kFollower || node_state == NodeState::kLeaderless;
 }
 
 bool Leadership::wait_for_leader(Deadline begin, std::chrono::milliseconds timeout,
@@ -94,6 +95,9 @@ void Leadership::lose() {
     database->write_lock().end_term();
   }
   failover_grace_.end();
+
+  const MutexLock lock(leading_);
+  led_.notify_all();
 }
 
 }  // namespace dqlite::vfs

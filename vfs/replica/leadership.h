@@ -53,7 +53,7 @@ class Leadership {
   void lose();
 
  private:
-  // True if nobody leads, or if this node does and may not write yet.
+  // True if nobody leads, or if the applier thread has not reached this node's last change of leadership yet.
   [[nodiscard]] bool may_lead_soon();
 
   Catalog& catalog_;
@@ -63,7 +63,7 @@ class Leadership {
   std::atomic<uint64_t> write_term_{0};
   std::atomic<uint64_t> follow_term_{0};
   uint64_t entered_term_ = 0;  // belongs to the applier thread
-  Mutex leading_;              // orders the start of a term with the waits on led_
+  Mutex leading_;              // orders the start and the end of a term with the waits on led_
   Condition led_;
   // Since when writes have waited for a leader; min: none does.
   std::atomic<Deadline> leaderless_{Deadline::min()};

@@ -520,6 +520,18 @@ TEST(Waiting, a_write_learns_at_once_that_another_node_leads_or_that_nobody_has_
   CHECK_EQUAL(kNoQuorum, sql.attempt("INSERT INTO t(x) VALUES(1)"));
 }
 
+TEST(Waiting, no_write_begins_in_a_term_that_the_consensus_has_ended) {
+  Sql sql(*node, "app.db");
+  sql.busy_timeout(0);
+  node->cluster().set_node_state(NodeState::kFollower);  // the applier thread has not reported it yet
+  LONGS_EQUAL(SQLITE_BUSY, sql.attempt("BEGIN IMMEDIATE"));
+
+  node->cluster().lose_leadership(true);
+  node->cluster().wait_idle();
+  node->cluster().gain_leadership();
+  sql.run("INSERT INTO t(x) VALUES(1)");
+}
+
 TEST(Waiting, a_second_election_does_not_extend_the_timeout_of_a_write) {
   node->cluster().lose_leadership(true);
   node->cluster().wait_idle();
