@@ -49,6 +49,7 @@ Status start_briefly(const std::string& directory, const std::string& extension,
 }
 
 Result<void*> load_with_only(const std::string& extension, std::initializer_list<std::string_view> kept) {
+  base::save_key_in_variable();
   for (const std::string_view name : vfs::kParameterNames) {
     if (std::ranges::count(kept, name) == 0) ::setenv(vfs::variable_of(name).c_str(), "", 1);
   }

@@ -14,6 +14,7 @@
 #include <string_view>
 #include <vector>
 
+#include "codec/base/key_text.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
 #include "codec/base/quoting.h"
@@ -134,6 +135,21 @@ Status read_text(const std::string& path, const std::string& advice, FileText& t
   return Status::ok();
 }
 
+Status read_variable(FileText& text) {
+  const std::string_view key = base::key_in_variable();
+  if (key.empty()) {
+    return {
+        Code::kNotFound,
+        "cannot read the key: the node takes it from the variable DQLITE_TLS, which has none in this process; set that "
+        "variable to the key, or to the path of a key file"};
+  }
+
+  std::string file = base::key_file_of(key);
+  text.bytes.assign(file.begin(), file.end());
+  OPENSSL_cleanse(file.data(), file.size());
+  return Status::ok();
+}
+
 // Returns false if the body is no base64.
 bool decode_base64(std::string_view body, FileText& decoded) {
   FileText digits;
@@ -220,7 +236,7 @@ Result<PemFile> parse_pem(const std::string& path, Bytes& text) {
 
 Result<PemFile> read_pem_file(const std::string& path, const std::string& advice) {
   FileText text;
-  DQLITE_TRY(read_text(path, advice, text));
+  DQLITE_TRY(path == base::kKeyInVariable ? read_variable(text) : read_text(path, advice, text));
   Result<PemFile> file = parse_pem(path, text.bytes);
   if (file && !file->keys.empty() && (text.mode & S_IRWXO) != 0)
     return Status(Code::kRefused, "insecure permissions: every user of this machine can access " + path +

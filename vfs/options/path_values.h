@@ -113,6 +113,11 @@ inline Status check_directory_of(const std::filesystem::path& database) {
 inline Result<std::string> key_path_of(const std::string& typed) {
   const std::string word = lower_case(typed);
   if (means_off(word)) return std::string();
+  if (typed == base::kKeyInVariable) return typed;
+  if (base::is_key_text(typed))
+    return Status(
+        Code::kInvalid,
+        "expected a path; the text of a key belongs in the variable DQLITE_TLS, which other users cannot see");
   if (typed.empty() || means_on(word) || typed.find('\n') != std::string::npos)
     return Status(Code::kInvalid, "expected the path of a key file, such as /etc/app/cluster.key, or off");
   std::error_code failure;

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <utility>
 
+#include "codec/base/key_text.h"
 #include "vfs/options/parameter_names.h"
 
 namespace dqlite::vfs {
@@ -71,6 +72,7 @@ inline Settings settings_in(const char* const* environment) {
     if (!name.starts_with(kPrefix)) continue;
     name.erase(0, kPrefix.size());
     std::string_view value = variable.substr(equals + 1);
+    if (name == "tls" && base::is_key_text(value)) value = base::kKeyInVariable;
     // The path of a database may contain " # ", so path_values.h looks at the file system first.
     if (name != "database") value = value.substr(0, std::min(value.find(" # "), value.find("\t# ")));
     (variable.substr(0, equals) == variable_of(name) ? exact : others).emplace(name, clean_value(value));
