@@ -23,6 +23,7 @@
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/node_calls.h"
+#include "extension/launcher/supervisor/service_program.h"
 #include "extension/sql/claim_function.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/settings.h"
@@ -70,6 +71,14 @@ bool awaits_adoption() {
   return loaded_planner() != nullptr && loaded_planner()->has_file_to_adopt();
 }
 
+// With Type=notify, the units that follow the node's start when they can write, also after a reboot.
+void notify_when_ready() {
+  if (std::getenv("NOTIFY_SOCKET") == nullptr) return;
+
+  if (loaded_planner() != nullptr) loaded_planner()->await_readiness(/*was_member=*/false);
+  notify_service_manager("READY=1\nSTATUS=");
+}
+
 void open_database(void* library, const std::string& database, NodeUse use,
                    const std::shared_ptr<BackgroundOpen>& outcome,
                    const std::function<void(NodeProgress)>& report) {
@@ -92,6 +101,7 @@ void open_database(void* library, const std::string& database, NodeUse use,
     ::eventfd_write(outcome->done, 1);
     if (awaits_readiness) loaded_planner()->await_readiness(was_member);
     if (use == NodeUse::kBesideProgram) report(NodeProgress::kReady);
+    if (use == NodeUse::kAlone) notify_when_ready();
 
     // If another process runs the node, this one is next. The signals stay blocked.
     if (is_file) run_sql(library, handle, "SELECT dqlite_serve()");
@@ -150,6 +160,7 @@ Status serve(const std::string& database, const std::string& extension, NodeUse 
 }  // namespace
 
 Status run_node(const std::string& database, const std::string& extension) {
+  notify_service_manager("STATUS=waiting for the cluster; see dqlite-ctl status");
   return serve(database, extension, NodeUse::kAlone, watch_ending_signals(), [](NodeProgress) {});
 }
 
