@@ -59,7 +59,8 @@ dqlite_tests(vfs vfs fault_file_system PkgConfig::SQLITE)
 set_tests_properties(raft vfs PROPERTIES COST 2)  # the longest ones begin first
 dqlite_tests(extension extension fault_file_system PkgConfig::SQLITE)
 target_sources(test_extension PRIVATE ${CMAKE_SOURCE_DIR}/extension/launcher/supervisor/rules.cc
-  ${CMAKE_SOURCE_DIR}/extension/launcher/single/forward_route.cc)
+  ${CMAKE_SOURCE_DIR}/extension/launcher/single/forward_route.cc ${CMAKE_SOURCE_DIR}/extension/ctl/setup/token.cc
+  ${CMAKE_SOURCE_DIR}/extension/ctl/setup/unit_syntax.cc)
 
 # tests/sim: the simulation of whole nodes. Its two programs share everything but tests and main functions.
 file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cc)

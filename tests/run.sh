@@ -217,6 +217,7 @@ step bare-12 release repeats "the README's commands and the packages on a bare D
 step bare-13 release repeats "the README's commands and the packages on a bare Debian 13" tests/lib/bare_machine.sh trixie
 step kubernetes release tests "the manifests on a real Kubernetes, under load" tests/integration/containers/run kubernetes
 step docker release tests "the Dockerfiles and the Compose file on a real Docker" tests/integration/containers/run docker
+step setup release tests "dqlite-ctl setup on three machines with a real systemd" tests/integration/setup/run
 step vm-systemd release tests "the units and the manual's deployment under a real systemd" tests/vm/run systemd
 step vm-power release tests "power cuts on ext4, xfs and btrfs" tests/vm/run power
 step address release repeats "unit tests with the address and undefined behavior sanitizers" address

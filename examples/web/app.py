@@ -11,7 +11,7 @@ import os
 import sqlite3
 from collections.abc import Callable, Iterable
 
-DATABASE = os.environ["DQLITE_DATABASE"]  # a plain path, which dqlite-run sets from --database
+DATABASE = os.environ.get("DQLITE_DATABASE", "/var/lib/app/app.db")  # a plain path, which dqlite-run sets from --database
 # These errors mean that nothing was written, so a retry is safe: NOT_LEADER, NO_QUORUM, NOT_COMMITTED, SQLITE_BUSY.
 WITHOUT_EFFECT = (10248, 10245, 10762, 5)
 

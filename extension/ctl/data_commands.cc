@@ -3,6 +3,7 @@
 #include <iostream>
 
 #include "codec/base/quoting.h"
+#include "extension/ctl/setup/token.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
 #include "extension/ctl/wording.h"
@@ -89,6 +90,14 @@ Status verify(const Invocation& invocation) {
 }
 
 Status create_key(const Invocation& invocation) {
+  const bool is_cluster_key =
+      !invocation.line.values.contains("client") && !invocation.line.flags.contains("read_only");
+  if (invocation.arguments[0] == "-" && is_cluster_key) {
+    DQLITE_TRY_VALUE(const std::string text, new_key_text());
+    invocation.report({{"key"}, {{{Cell::Type::kText, text}}}}, text);
+    return Status::ok();
+  }
+
   DQLITE_TRY_VALUE(const std::string path, new_file_path(invocation.arguments[0], "the key", "cluster.key"));
   const auto client = invocation.line.values.find("client");
   const bool is_read_only = invocation.line.flags.contains("read_only");

@@ -5,7 +5,9 @@
 #include <string>
 #include <vector>
 
+#include "codec/base/key_text.h"
 #include "codec/base/utf8.h"
+#include "extension/ctl/setup/setup_command.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
 #include "extension/ctl/usage.h"
@@ -50,6 +52,7 @@ Status run_subcommand(const Subcommand& subcommand, const launcher::CommandLine&
   DQLITE_TRY_VALUE(const std::optional<int> timeout_ms, read_timeout(line));
   const Result<Location> location = location_for(subcommand, line);
   if (!location) return {Code::kInvalid, location.status().message()};
+  base::save_key_in_variable();
   DQLITE_TRY_VALUE(Target target,
                    Target::open(*location, timeout_ms, subcommand.node == Subcommand::Node::kLocalOrOwn));
   catch_stop_signals();
@@ -65,7 +68,19 @@ Status run_subcommand(const Subcommand& subcommand, const launcher::CommandLine&
   return target.with_cause(std::move(outcome));
 }
 
+// This subcommand has the options of dqlite-run, and needs no node.
+Status run_setup(const std::vector<std::string>& arguments) {
+  DQLITE_TRY_VALUE(const SetupRequest request, read_setup_request(arguments));
+  if (request.wants_help) return std::cout << help_of(**find_subcommand("setup")), Status::ok();
+
+  catch_stop_signals();
+  return request.undoes ? undo_setup(request) : set_up_service(request);
+}
+
 Status run(const std::vector<std::string>& arguments) {
+  if (!arguments.empty() && arguments[0] == "setup")
+    return run_setup({arguments.begin() + 1, arguments.end()});
+
   DQLITE_TRY_VALUE(launcher::CommandLine line, read_arguments(arguments));
   if (line.wants_version) return std::cout << "dqlite-ctl " DQLITE_VERSION "\n", Status::ok();
   std::vector<std::string> words = line.words;
@@ -79,6 +94,8 @@ Status run(const std::vector<std::string>& arguments) {
   }
   DQLITE_TRY_VALUE(const Subcommand* const subcommand, find_subcommand(words[0]));
   if (line.wants_help) return std::cout << help_of(*subcommand), Status::ok();
+  if (subcommand->run == nullptr)
+    return {Code::kInvalid, "'setup' must be the first word, as in: dqlite-ctl setup SERVICE OPTION..."};
   return run_subcommand(*subcommand, line, {words.begin() + 1, words.end()});
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/base/quoting.h"
+#include "extension/ctl/setup/setup_files.h"
 #include "extension/ctl/wording.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
@@ -93,6 +94,19 @@ std::string value_in(const std::map<std::string, std::string>& values, const std
   return found == values.end() ? "" : found->second;
 }
 
+// Returns the database of the service that `dqlite-ctl setup` has set up here, or an empty text if there is none.
+Result<std::string> database_of_setup() {
+  const std::vector<Setup> setups = installed_setups();
+  if (setups.empty()) return std::string();
+  if (setups.size() == 1) return setups.front().options.value("database");
+
+  std::vector<std::string> options;
+  options.reserve(setups.size());
+  for (const Setup& setup : setups)
+    options.push_back("--database " + shell_word(setup.options.value("database")));
+  return Status(Code::kInvalid, "several services are set up on this machine; give " + listed(options, "or"));
+}
+
 // Returns the names of the directories in `parent` that have a node.
 std::vector<std::string> nodes_in(const std::filesystem::path& parent) {
   std::vector<std::string> names;
@@ -112,7 +126,7 @@ std::string Location::options(const std::string& name) const {
   if (is_local()) return "--database " + shell_word(directory.string() + suffix);
   if (addresses.empty()) return "";
   return "--node " + shell_word(addresses.front() + suffix) +
-         (key.empty() ? "" : " --tls " + shell_word(key));
+         (key.empty() || key == base::kKeyInVariable ? "" : " --tls " + shell_word(key));
 }
 
 bool looks_like_address(const std::string& word) {
@@ -151,6 +165,9 @@ Result<Location> read_location(const launcher::CommandLine& line, const vfs::Set
   if (!database.empty()) return local_location(database);
   if (!node.empty())
     return remote_location(node, value_in(line.values.contains("tls") ? line.values : variables, "tls"));
+
+  DQLITE_TRY_VALUE(const std::string set_up, has_option ? std::string() : database_of_setup());
+  if (!set_up.empty()) return local_location(set_up);
   return Status(
       Code::kInvalid,
       "no node was specified; give --database FILE on a machine of the cluster, or --node HOST:PORT "
@@ -161,9 +178,11 @@ Result<Location> read_archive_location(const launcher::CommandLine& line, const 
   if (line.values.contains("node"))
     return Status(Code::kInvalid,
                   "reading the archive does not work with --node; give --archive or --database");
-  const std::string database =
-      value_in(line.values.contains("database") ? line.values : variables, "database");
+  std::string database = value_in(line.values.contains("database") ? line.values : variables, "database");
   const std::string archive = value_in(line.values.contains("archive") ? line.values : variables, "archive");
+  if (database.empty() && archive.empty()) {
+    DQLITE_TRY_VALUE(database, database_of_setup());
+  }
   Result<Location> location = database.empty() ? Location{} : local_location(database);
   if (!location) return location;
   // Without a node, only the archive can tell whether the folders are part of the name. `./` lets it decide.

@@ -22,7 +22,8 @@ struct Location {
   [[nodiscard]] std::string options(const std::string& name = "") const;
 };
 
-// Reads `--database`, `--node` and `--tls`, or else their variables. Returns kInvalid if they name no node.
+// Reads `--database`, `--node` and `--tls`, or else their variables, or else this machine's setup.
+// Returns kInvalid if they name no node.
 Result<Location> read_location(const launcher::CommandLine& line, const vfs::Settings& variables);
 // As `read_location`, for a subcommand that takes `--archive` and not `--node`.
 Result<Location> read_archive_location(const launcher::CommandLine& line, const vfs::Settings& variables);

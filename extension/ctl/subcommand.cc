@@ -12,6 +12,32 @@ namespace {
 using Node = Subcommand::Node;
 
 constexpr Subcommand kSubcommands[] = {
+    {.name = "setup",
+     .arguments = "[SERVICE]",
+     .summary = "replicate the database of a systemd service",
+     .details =
+         "Run it as root on the machine that has the data. It creates a cluster key, and writes a unit for the node and a\n"
+         "drop-in that runs the service's commands under dqlite-run. It shows these files, and asks first.\n\n"
+         "It then prints a token with the key and the options. On each other machine, run 'dqlite-ctl setup --token'.\n"
+         "A database that the service has created there is renamed to NAME.orig. The service starts when all machines\n"
+         "are set up. Its ExecStartPre= commands, such as migrations, run on one machine at a time.\n\n"
+         "All options of dqlite-run apply. These are not in the token, and may be added to --token: --weight,\n"
+         "--failure-domain, --role, --remove-after, --advertise, --url, and a --listen or --http with a host.\n"
+         "With --tls PATH, no key is created, and you provide that path on each machine.\n\n"
+         "Repeat the command to change options. With only SERVICE, it adapts to a changed unit, and prints the token again.",
+     .example = "wiki.service --database /var/lib/wiki/wiki.db --join 10.0.0.1,10.0.0.2,10.0.0.3 --single",
+     .own_options =
+         "  --database FILE           the service's database, or a directory of databases\n"
+         "  --join HOST[:PORT],...    all machines, including this one; the default port is 9001\n"
+         "  --single                  run the service on one machine at a time\n"
+         "  --forward PORT:PROGRAM_PORT\n"
+         "                            with --single, accept the service's connections on every machine\n"
+         "  --archive LOCATION        also copy the transactions to a directory or a bucket\n"
+         "  --timeout TIME            how long the service's writes wait for the cluster, such as 30s\n"
+         "  --json                    print the token as JSON\n"
+         "  --token                   read the first machine's token from the terminal or from standard input\n"
+         "  --undo                    leave the cluster, and return to plain SQLite with all committed data\n"
+         "  --yes                     do not ask for confirmation\n"},
     {.name = "status",
      .arguments = "",
      .summary = "show the members and their problems",
@@ -199,7 +225,8 @@ constexpr Subcommand kSubcommands[] = {
      .summary = "create a cluster key, or a key for a client",
      .details =
          "FILE must not exist. A cluster key needs no node. A client key is signed with the key of the node that\n"
-         "--database names; with --read-only the client cannot write.",
+         "--database names; with --read-only the client cannot write.\n\n"
+         "With - for FILE, a cluster key is printed as one line, which DQLITE_TLS may contain instead of a path.",
      .example = "report.pem --client report --read-only --database /var/lib/app/app.db",
      .run = create_key},
     {.name = "sql",
@@ -207,9 +234,12 @@ constexpr Subcommand kSubcommands[] = {
      .most_arguments = 1,
      .summary = "run SQL and print the result",
      .details =
-         "Reads standard input if STATEMENT is missing. The statements run on one connection, with --node on the leader,\n"
-         "until one fails. A transaction that is left open is rolled back. Only the first database of a cluster can be\n"
-         "created in this way.\n\n"
+         "At a terminal and without STATEMENT, this is a shell; enter .help there. Ctrl-C cancels a statement, and\n"
+         "Ctrl-D exits and rolls back an open transaction. A write transaction blocks the other writers. With --node,\n"
+         "the leader rolls a transaction back if it is idle for 10s (the node's idle=). No history file is kept.\n\n"
+         "Otherwise it runs STATEMENT, or standard input if that is missing or -. The statements run on one connection,\n"
+         "with --node on the leader, until one fails. A transaction that is left open is rolled back. Only the first\n"
+         "database of a cluster can be created in this way.\n\n"
          "Foreign keys are enforced, except in DROP TABLE and RENAME TO, which change no rows of other tables.\n"
          "PRAGMA foreign_keys = OFF, or ON outside a transaction, overrides this for all later statements.\n\n"
          "NULL is printed as -. A blob, or a text that contains NUL, is printed in hexadecimal. --json prints one array\n"
@@ -246,8 +276,12 @@ void Invocation::report(const Table& result, const std::string& sentence) const 
 }
 
 Status Invocation::confirm(const std::string& question) const {
+  return ctl::confirm(line.flags.contains("yes"), question);
+}
+
+Status confirm(bool is_confirmed, const std::string& question) {
   DQLITE_TRY(check_not_stopped());
-  if (line.flags.contains("yes")) return Status::ok();
+  if (is_confirmed) return Status::ok();
   if (!can_ask())
     return {Code::kInvalid, "confirmation required: standard input is not a terminal; add --yes to proceed"};
   if (ask(one_line(question))) return Status::ok();

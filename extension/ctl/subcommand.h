@@ -23,7 +23,7 @@ struct Invocation {
   }
   // Prints the only row of `result` with `--json`, and otherwise `sentence`.
   void report(const Table& result, const std::string& sentence) const;
-  // Succeeds if `--yes` was given or the operator agrees. kInvalid: there is no terminal on which to ask.
+  // Asks unless `--yes` was given.
   [[nodiscard]] Status confirm(const std::string& question) const;
 };
 
@@ -45,9 +45,14 @@ struct Subcommand {
   std::string_view summary;
   std::string_view details;
   std::string_view example;
+  std::string_view
+      own_options{};  // the help for a subcommand that reads its command line itself, and has no `run`
   // A failure of kInvalid is wrong usage, for which the exit status is 2. For any other it is 1.
   Status (*run)(const Invocation& invocation) = nullptr;
 };
+
+// Succeeds if `is_confirmed` or the operator agrees. kInvalid: there is no terminal on which to ask.
+Status confirm(bool is_confirmed, const std::string& question);
 
 // Returns the path for a file that is to be created. `what` and `example` are for the message if `typed` is a directory.
 Result<std::string> new_file_path(const std::string& typed, const std::string& what,

@@ -67,6 +67,7 @@ constexpr std::pair<std::string_view, std::string_view> kOtherSubcommands[] = {
     {"init bootstrap", "did you mean 'found'?"},
     {"keygen", "did you mean 'key'?"},
     {"version", "did you mean --version?"},
+    {"install enable", "did you mean 'setup'?"},
     {"add join start", "a machine joins the cluster when its application starts; see 'dqlite-run --help'"},
 };
 
@@ -94,6 +95,8 @@ std::vector<const Option*> options_of(const Subcommand* subcommand) {
 std::string options_help(const Subcommand* subcommand) {
   constexpr size_t kOptionWidth = 28;
   std::string text = "Options:\n";
+  if (subcommand != nullptr && !subcommand->own_options.empty()) return text.append(subcommand->own_options);
+
   for (const Option* option : options_of(subcommand)) {
     const std::string form =
         "  " + option_text(option->name) + (option->value.empty() ? "" : " ") + std::string(option->value);

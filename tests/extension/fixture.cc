@@ -36,7 +36,7 @@ void load_extension() {
   sqlite3_open(":memory:", &handle);
   sqlite3_close(handle);
   sqlite3_cancel_auto_extension(entry);
-  LONGS_EQUAL(SQLITE_OK_LOAD_PERMANENTLY, sqlite3_dqlite_init(nullptr, nullptr, routines));
+  LONGS_EQUAL(SQLITE_OK, sqlite3_dqlite_init(nullptr, nullptr, routines));
 }
 
 std::string http(const std::string& address, const std::string& line) {

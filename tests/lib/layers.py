@@ -34,8 +34,8 @@ def allowed_for(folder: str) -> set[str]:
 
 
 def folder_of(name: str) -> str:
-    """The launcher's subfolders are a part of it, and `circle_in` checks its units."""
-    return name.rpartition("/")[0].removesuffix("/supervisor").removesuffix("/single")
+    """The subfolders of a command are a part of it, and `circle_in` checks the launcher's units."""
+    return name.rpartition("/")[0].removesuffix("/supervisor").removesuffix("/single").removesuffix("/setup")
 
 
 def includes(path: pathlib.Path) -> list[str]:

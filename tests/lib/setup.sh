@@ -21,7 +21,7 @@ CHECK_PACKAGES=(clang-format flake8 mypy shellcheck git)
 # Packages for builds with a sanitizer. Without the symbolizer of llvm no suppression by name matches.
 SANITIZER_PACKAGES=(clang libclang-rt-dev llvm lld)
 # Packages for the networks, file systems and filters that the tests of real processes create, and for the manual's commands.
-PROCESS_PACKAGES=(iproute2 btrfs-progs e2fsprogs xfsprogs systemd libseccomp2 python3-django gunicorn curl tini)
+PROCESS_PACKAGES=(iproute2 btrfs-progs e2fsprogs xfsprogs systemd libseccomp2 python3-django gunicorn curl tini libedit2)
 
 fail() {
   echo "$*" >&2

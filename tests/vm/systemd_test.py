@@ -1,4 +1,4 @@
-"""The example units, and the manual's "Three machines" with its archive on NFS, from the .deb under a real systemd.
+"""The example units, and the procedure of examples/deploy/README.md with its archive on NFS, from the .deb under a real systemd.
 
 All tests share one virtual machine, and the tests of a class share one cluster. Each test leaves that cluster running.
 """
@@ -15,7 +15,7 @@ from virtual_machine import SYSTEMD, VirtualMachine, package_of
 
 DATABASE = "--database /var/lib/app/app.db"
 MACHINES = (1, 2, 3)
-INSTALL, CREATE_KEY, START, MIGRATE, CHECK = blocks("deploy.md", "Three machines")
+INSTALL, CREATE_KEY, START, MIGRATE, CHECK = blocks("../examples/deploy/README.md", "Three machines with a unit of your own")
 
 
 def setUpModule():

@@ -91,8 +91,8 @@ class MachinesTest(ScratchTest):
         self.servers[machine] = self.launch(machine, command, cwd=APPLICATION, env=environment)
 
     def start_units(self):
-        """Starts on each machine what notes.service says, with the variables of docs/deploy.md."""
-        unit, steps = (EXAMPLES / "notes.service").read_text(), "".join(blocks("deploy.md", "Three machines"))
+        """Starts on each machine what notes.service says, with the variables of the README beside it."""
+        unit, steps = (EXAMPLES / "notes.service").read_text(), "".join(blocks("../examples/deploy/README.md"))
         (self.directory / "archive").mkdir()
         variables = dict(re.findall(r"^(DQLITE_\w+)=(.*)", steps, re.MULTILINE))
         for machine in MACHINES:

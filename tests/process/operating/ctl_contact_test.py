@@ -92,7 +92,7 @@ class MistakesTest(ControllingTest):
                 ("backup store --database n1/app.db", "it is a directory"),
                 ("restore --at latest --to store --database n1", "it is a directory"),
                 ("restore - --database n1", "standard input"),
-                ("key -", "standard output"),
+                ("key - --client web --database n1", "standard output"),
                 ("status --database nn1/app.db", f"did you mean --database {self.directory}/n1/app.db?"),
                 ("status --database .", f"did you mean --database {self.directory}/n1?"),
                 (f"status --node {http}", "is an HTTP port"),

@@ -36,7 +36,7 @@ class MigrateTest(NetworkMachinesTest):
         for machine in machines:
             machine.wait_for(READ, "1 old\n")
 
-        run_node, copy, replace = blocks("migrate.md", "Back to plain SQLite")
+        _, run_node, copy, replace = blocks("migrate.md", "Back to plain SQLite")
         stop(first)
         second.wait_for(WRITE)  # the machine that stays misses this commit
         stop(second)

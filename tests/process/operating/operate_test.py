@@ -15,7 +15,7 @@ class OperateTest(ControllingTest):
     def setUp(self):
         super().setUp()
         self.form()
-        self.run_commands(re.search(r"dqlite-ctl sql .*CREATE TABLE .*", "".join(blocks("deploy.md")))[0])
+        self.run_commands(re.search(r"dqlite-ctl sql .*CREATE TABLE .*", "".join(blocks("../examples/deploy/README.md")))[0])
         self.nodes["n1"].sql("INSERT INTO note(text) VALUES('kept')")
 
     def run_commands(self, commands):

@@ -1,0 +1,188 @@
+"""Real services on three machines: existing data, a killed machine, a reboot and --undo."""
+
+import os
+import pty
+import select
+import subprocess
+
+from machines import ENVIRONMENT, JOIN, TIMEOUT_S, MachinesTest
+from manual import blocks
+
+INSTALL, FIRST, OTHERS, CHECK = blocks("deploy.md", "Three machines")
+UNDO = blocks("migrate.md", "Back to plain SQLite")[0]
+
+
+def converse(machine, command, *answers):
+    """Runs a command on a terminal, and types each answer after its prompt. Returns all that the terminal has shown."""
+    ours, theirs = pty.openpty()
+    shown = b""
+    with subprocess.Popen(machine.command(command), stdin=theirs, stdout=theirs, stderr=theirs, env=ENVIRONMENT) as process:
+        os.close(theirs)
+        pending = list(answers)
+        while select.select([ours], [], [], TIMEOUT_S)[0]:
+            try:
+                shown += os.read(ours, 65536)
+            except OSError:
+                break
+            if pending and shown.endswith(pending[0][0].encode()):
+                os.write(ours, pending.pop(0)[1].encode() + b"\n")
+        os.close(ours)
+    assert process.returncode == 0, shown.decode()
+    return shown.decode().replace("\r\n", "\n")
+
+
+class ExampleTest(MachinesTest):
+    def notes(self, machine):
+        return machine.wait_for("curl -sf http://127.0.0.1:8000/").split()[1::2]
+
+    def write(self, machine, note):
+        machine.wait_for(f"curl -sf http://127.0.0.1:8000/ | grep -w {note} || curl -sf -d {note} http://127.0.0.1:8000/")
+
+    def check_no_secret(self, machine, token):
+        key = machine.run("sed -n 2p /etc/dqlite/notes.key")
+        visible = machine.journal() + machine.run("dqlite-ctl status; ps axeww; curl -s http://127.0.0.1:8008/status; systemctl cat notes dqlite-notes")
+        for secret in (key[-40:], token[-40:]):
+            self.assertNotIn(secret, visible)
+        self.assertEqual("600 www-data", machine.run("stat -c '%a %U' /etc/dqlite/notes.key"))
+
+    def test_the_manual(self):
+        first, second, third = self.boot(3)
+        for machine in self.machines:
+            machine.run(INSTALL.split("\n", 1)[1])  # the image has the packages
+        self.write(first, "old")
+        for note in ("fresh1", "fresh2"):
+            self.write(second, note)
+
+        shown = converse(first, FIRST.removeprefix("sudo "), ("[y/N] ", "y"))
+        self.assertIn(first.run("cat /etc/systemd/system/notes.service.d/zz-dqlite.conf"), shown)
+        token = shown.split()[-1]
+        self.assertNotIn(token, converse(second, OTHERS.removeprefix("sudo "), ("machine: ", token), ("[y/N] ", "y")))
+        third.run(OTHERS.strip() + " --yes --weight 1", token)
+
+        for machine in self.machines:
+            self.assertEqual(["old"], self.notes(machine))
+        self.wait_for_health()
+        checked = third.run(CHECK)
+        self.assertIn("2 hello\n", checked)
+        self.assertEqual(3, checked.count(" voter "), checked)
+        self.assertNotIn("warning", checked)
+        self.assertEqual("fresh1\nfresh2", second.run("sqlite3 /var/lib/app/app.db.orig 'SELECT text FROM note'"))
+        self.assertIn("on", second.run("""dqlite-ctl sql "SELECT value FROM dqlite_status WHERE name = 'encryption'" """).split())
+
+        for machine, command in ((first, FIRST), (first, "dqlite-ctl setup notes"), (second, "dqlite-ctl setup notes"), (second, OTHERS)):
+            before = machine.fingerprint("notes", "dqlite-notes")
+            self.assertEqual("" if command == OTHERS else token, machine.run(command, token))
+            self.assertEqual(before, machine.fingerprint("notes", "dqlite-notes"))
+            self.check_no_secret(machine, token)
+
+        first.kill()
+        self.write(second, "killed")
+        first.boot()
+        self.write(first, "returned")
+        self.reboot_all()
+        self.write(third, "rebooted")
+
+        expected = ["old", "hello", "killed", "returned", "rebooted"]
+        for machine in self.machines:
+            self.assertEqual("0", machine.show("notes", "NRestarts"))
+            machine.run(UNDO.strip() + " --yes")
+            self.assertEqual(expected, self.notes(machine))
+            self.assertEqual("", machine.run("find /etc -name '*dqlite*'; pgrep dqlite || true"))
+            self.write(machine, "plain")
+            self.assertEqual("ok\n6", machine.run("sqlite3 /var/lib/app/app.db 'PRAGMA integrity_check; SELECT count(*) FROM note'"))
+
+
+class PowerDnsTest(MachinesTest):
+    """Its unit has Type=notify, a filter of system calls and ambient capabilities."""
+
+    DATABASE = "/var/lib/powerdns/pdns.sqlite3"
+
+    def add(self, machine, name):
+        machine.wait_for(f"sudo -u pdns dqlite-run --database {self.DATABASE} -- pdnsutil replace-rrset example.org {name} A 60 192.0.2.1")
+
+    def check(self, machine, *names):
+        for name in names:
+            machine.wait_for(f"dig +short +time=1 @127.0.0.1 {name}.example.org | grep -x 192.0.2.1")
+
+    def test_existing_zone(self):
+        first, second, third = self.boot(3)
+        for machine in self.machines:
+            machine.write("/etc/powerdns/pdns.d/sqlite.conf",
+                          f"launch=gsqlite3\ngsqlite3-database={self.DATABASE}\ncache-ttl=0\nnegquery-cache-ttl=0\nsecurity-poll-suffix=\n")
+        first.run(f"""sudo -u pdns sqlite3 {self.DATABASE} '.read /usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql'
+            sudo -u pdns pdnsutil create-zone example.org
+            sudo -u pdns pdnsutil add-record example.org old A 60 192.0.2.1
+            systemctl enable --now pdns""")
+
+        self.set_up_all(f"pdns --database {self.DATABASE} --join {JOIN}")
+        for machine in self.machines:
+            self.check(machine, "old")
+            machine.wait_for("systemctl is-active pdns")
+            status = machine.run(f"cat /proc/{machine.show('pdns', 'MainPID')}/status").splitlines()
+            for line in ("Name:\tpdns_server", "Seccomp:\t2", "NoNewPrivs:\t1"):
+                self.assertIn(line, status)
+            self.assertEqual("pdns", machine.run(f"ps -o user= {machine.show('dqlite-pdns', 'MainPID')}"))
+
+        first.kill()
+        self.add(second, "killed")
+        self.check(third, "old", "killed")
+        first.boot()
+        self.check(first, "killed")
+
+        self.reboot_all()
+        self.add(third, "rebooted")
+        for machine in self.machines:
+            self.check(machine, "rebooted")
+            self.assertEqual("0", machine.show("pdns", "NRestarts"))
+        for machine in self.machines:
+            machine.run("dqlite-ctl setup --undo pdns --yes")
+            self.check(machine, "old", "killed", "rebooted")
+
+
+class VnstatTest(MachinesTest):
+    """It must run only once, creates a database at its first start, and its unit has ProtectSystem=strict."""
+
+    DATABASE = "/var/lib/vnstat/vnstat.db"
+
+    def active_machine(self, machines):
+        """Waits until the other launchers wait, and returns the only machine with the program."""
+        address = machines[0].wait_for(f"dqlite-ctl sql 'SELECT address FROM dqlite_single WHERE waiting = {len(machines) - 1}' | grep -F "
+                                       + " ".join(f"-e {machine.address}" for machine in machines))
+        active, = (machine for machine in machines if machine.address in address)
+        active.wait_for("pgrep -x vnstatd")
+        self.assertEqual([active], [machine for machine in machines if machine.attempt("pgrep -x vnstatd").returncode == 0])
+        return active
+
+    def name_interface(self, machine, alias):
+        machine.wait_for(f"sudo -u vnstat dqlite-run --database {self.DATABASE} -- vnstat -i eth0 --setalias {alias}")
+
+    def alias(self, machine):
+        return machine.run("""dqlite-ctl sql "SELECT alias FROM interface WHERE name = 'eth0'" """).split()[-1]
+
+    def test_one_instance(self):
+        first, second, third = self.boot(3)
+        for machine in self.machines:
+            machine.run("systemctl enable --now vnstat")
+            machine.wait_for("vnstat --dbiflist | grep eth0")
+        first.run("sudo -u vnstat vnstat -i eth0 --setalias old")
+
+        self.set_up_all(f"vnstat.service --database {self.DATABASE} --join {JOIN} --single --takeover 4s")
+        self.assertIs(first, self.active_machine(self.machines))
+        self.assertEqual("old", self.alias(third))
+        for machine in self.machines:
+            machine.run("systemctl reload vnstat")
+
+        self.name_interface(first, "killed")
+        first.kill()
+        self.assertEqual("killed", self.alias(self.active_machine([second, third])))
+        first.boot()
+        active = self.active_machine(self.machines)
+
+        self.reboot_all()
+        self.assertIs(active, self.active_machine(self.machines))
+        self.name_interface(third, "rebooted")
+
+        for machine in self.machines:
+            machine.run("dqlite-ctl setup --undo --yes")
+            machine.wait_for("pgrep -x vnstatd")
+            machine.wait_for("vnstat -i eth0 | grep rebooted")
