@@ -1,14 +1,20 @@
-// The entry point of the shared library, and what happens on every connection that is opened after the load.
+// The entry point of the library, and what happens on every connection that is opened after the load.
 //
 // Loading starts no thread and opens no file: the first open with vfs=dqlite does. The library stays until
 // the process exits, since nodes outlive the connection that loaded it. Loading it again, also by SQL's
 // load_extension(), only reads the environment anew (vfs/options/environment.h).
+//
+// The linker's -z nodelete keeps the library loaded. SQLITE_OK_LOAD_PERMANENTLY cannot do that, because SQLite takes
+// it for an error if the entry point was registered with sqlite3_auto_extension().
 #include <dlfcn.h>
 #include <unistd.h>
 
 #include <new>
 #include <string>
+#include <utility>
 
+#include "codec/base/fork.h"
+#include "codec/base/mutex.h"
 #include "extension/application_sqlite.h"
 #include "extension/process/node_registry.h"
 #include "extension/process/process_handlers.h"
@@ -26,6 +32,13 @@
 #include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 #include "vfs/sqlite/stock_recovery.h"
+
+extern "C" {
+__attribute__((visibility("default"))) int sqlite3_dqlite_init(sqlite3* handle, char** error_message,
+                                                               const sqlite3_api_routines* api);
+// Only libsqlite-quorum.a defines this function (packaging/link/register.c).
+__attribute__((weak, visibility("hidden"))) const sqlite3_api_routines* dqlite_linked_routines();
+}
 
 namespace dqlite::extension {
 namespace {
@@ -140,6 +153,42 @@ sqlite3_loadext_entry entry_point_in(const sqlite3_api_routines& api) {
   return reinterpret_cast<sqlite3_loadext_entry>(::dlsym(library, "sqlite3_dqlite_init"));
 }
 
+int keep_list_position(sqlite3*, char**, const sqlite3_api_routines*) {
+  return SQLITE_OK;
+}
+
+// If the entry point is an automatic extension, every open would load the library again, and read the environment
+// while other threads may change it. SQLite fills the position of a cancelled extension with the last one, which the
+// opens in progress would then skip. So the last one must be a function that does nothing.
+void cancel_automatic_entry_point() {
+  if (sqlite3_auto_extension(reinterpret_cast<void (*)()>(keep_list_position)) != SQLITE_OK) return;
+  sqlite3_cancel_auto_extension(reinterpret_cast<void (*)()>(sqlite3_dqlite_init));
+}
+
+int register_in_process(char** error_message) {
+  // Threads that open their first connections at the same time all call an automatic extension.
+  static constinit base::ProcessLocal<Mutex> registering;
+  static constinit bool was_registered = false;
+  const MutexLock lock(registering.get());
+
+  if (int rc = vfs::register_vfs(node_registry()); rc != SQLITE_OK) {
+    return failed(error_message, "cannot register the VFS", rc);
+  }
+  if (const Status read = vfs::read_environment(); !read)
+    return refuse_connection(error_message, read.message());
+  install_start_wait();
+
+  // This comes first, because other threads open replicated databases as soon as the default VFS is registered.
+  int rc = sqlite3_auto_extension(reinterpret_cast<void (*)()>(connection_opened));
+  if (rc != SQLITE_OK) return failed(error_message, "cannot register dqlite as an automatic extension", rc);
+  rc = vfs::register_default_vfs();
+  if (rc != SQLITE_OK) return failed(error_message, "cannot register the VFS for plain paths", rc);
+
+  // A second time, keep_list_position would already be in the list, and not at its end.
+  if (!std::exchange(was_registered, true)) cancel_automatic_entry_point();
+  return SQLITE_OK;
+}
+
 int load(sqlite3* handle, char** error_message, const sqlite3_api_routines* api) {
   const auto refuse = [&](const std::string& message) {
     if (error_message != nullptr) *error_message = api->mprintf("%s", message.c_str());
@@ -156,37 +205,38 @@ int load(sqlite3* handle, char** error_message, const sqlite3_api_routines* api)
   if (const std::string reason = vfs::why_no_tables(); !reason.empty())
     return refuse("dqlite requires virtual tables, but " + reason);
   install_fork_handlers();
-  if (int rc = vfs::register_vfs(node_registry()); rc != SQLITE_OK) {
-    return failed(error_message, "cannot register the VFS", rc);
-  }
+
   const bool was_named = vfs::environment_names_databases();
-  if (const Status read = vfs::read_environment(); !read)
-    return refuse_connection(error_message, read.message());
-  install_start_wait();
-  // This comes first, because other threads open replicated databases as soon as the default VFS is registered.
-  int rc = sqlite3_auto_extension(reinterpret_cast<void (*)()>(connection_opened));
-  if (rc != SQLITE_OK) return failed(error_message, "cannot register dqlite as an automatic extension", rc);
-  rc = vfs::register_default_vfs();
-  if (rc != SQLITE_OK) return failed(error_message, "cannot register the VFS for plain paths", rc);
-  if (handle == nullptr) return SQLITE_OK_LOAD_PERMANENTLY;
+  int rc = register_in_process(error_message);
+  if (rc != SQLITE_OK || handle == nullptr) return rc;
+
   rc = register_on(handle, error_message);
   if (rc == SQLITE_OK) rc = refuse_mistaken_uri(handle, error_message);
   if (rc == SQLITE_OK) rc = refuse_lost_vfs(handle, error_message);
   if (rc == SQLITE_OK && !was_named) rc = refuse_open_before_load(handle, error_message);
-  return rc == SQLITE_OK ? SQLITE_OK_LOAD_PERMANENTLY : rc;
+  return rc;
+}
+
+// True if this copy is linked into the program, and dqlite-run or the program has already loaded dqlite.so. That copy
+// stays the only one, because two would not know of each other's nodes.
+bool is_served_by_loaded_copy(const sqlite3_api_routines& api) {
+  if (dqlite_linked_routines == nullptr) return false;
+  const bool has_vfs = api.vfs_find("dqlite") != nullptr;
+  return has_vfs && sqlite3_api == nullptr;
 }
 
 }  // namespace
 }  // namespace dqlite::extension
 
-extern "C" __attribute__((visibility("default"))) int sqlite3_dqlite_init(sqlite3* handle,
-                                                                          char** error_message,
-                                                                          const sqlite3_api_routines* api) {
+int sqlite3_dqlite_init(sqlite3* handle, char** error_message, const sqlite3_api_routines* api) {
+  if (api == nullptr && dqlite_linked_routines != nullptr) api = dqlite_linked_routines();
   if (api == nullptr) return SQLITE_ERROR;  // SQLITE_OMIT_LOAD_EXTENSION: there is no function for a message
   if (const char* message = dqlite::extension::wrong_c_library()) {
     if (error_message != nullptr) *error_message = api->mprintf("%s", message);
     return SQLITE_ERROR;
   }
+  if (dqlite::extension::is_served_by_loaded_copy(*api)) return SQLITE_OK;
+
   try {
     return dqlite::extension::load(handle, error_message, api);
   } catch (const std::bad_alloc&) {
