@@ -135,6 +135,7 @@ add_subdirectory(extension/launcher)
 add_subdirectory(extension/ctl)
 target_link_libraries(dqlite PRIVATE open_plan)
 
+include(packaging/link/archive.cmake)
 include(packaging/hardening.cmake)
 dqlite_harden_targets(${CMAKE_SOURCE_DIR})
 include(packaging/packages.cmake)

@@ -101,6 +101,7 @@ packages_for() {
   fi
   build "$directory" dqlite dqlite_preload dqlite-run dqlite-ctl
   require_static "$directory"
+  [ -f "$ROOT/$directory/libsqlite-quorum.a" ] || fail "Cannot make packages: $directory lacks libsqlite-quorum.a; see $directory/link/archive.log"
   quietly cmake --install "$ROOT/$directory" --component binaries --prefix "$binaries"
   quietly cpack --config "$ROOT/$directory/CPackConfig.cmake" -B "$stage/deb"
   mv "$stage"/deb/*.deb "$stage/done"

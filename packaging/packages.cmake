@@ -1,4 +1,4 @@
-# What `cmake --install` installs, and the Debian package that `cpack` makes of it.
+# What `cmake --install` installs, and the Debian package that `cpack` makes of it. link/archive.cmake adds the library to link.
 
 # Distributions strip the binaries themselves, and keep the symbols.
 if(NOT DQLITE_SHARED_LIBS AND NOT CMAKE_BUILD_TYPE STREQUAL "Debug")

@@ -5,6 +5,7 @@
 # libuv and OpenSSL. Otherwise the shared library is used, and one line says what that costs.
 option(DQLITE_SHARED_LIBS "Link the system's shared libuv, lz4, expat and OpenSSL, for distributions" OFF)
 set(DQLITE_LINKED_DYNAMICALLY "" CACHE INTERNAL "The libraries that are not inside the extension; read by build.sh and by tests")
+set(DQLITE_ARCHIVES "")  # those that are inside it, as files or as the target libc_variables
 
 set(DQLITE_STATIC_DIR ${CMAKE_BINARY_DIR}/static)
 file(CONFIGURE OUTPUT ${DQLITE_STATIC_DIR}/trial.map CONTENT "{ global: trial; local: *; };\n")
@@ -104,6 +105,7 @@ function(dqlite_library target module cost)
       list(APPEND archives libc_variables)
     endif()
     if(links)
+      set(DQLITE_ARCHIVES ${DQLITE_ARCHIVES} ${archives} PARENT_SCOPE)
       target_include_directories(${target} INTERFACE ${${prefix}_INCLUDE_DIRS})
       target_link_libraries(${target} INTERFACE ${archives} Threads::Threads ${CMAKE_DL_LIBS})
       return()
