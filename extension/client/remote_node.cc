@@ -81,6 +81,11 @@ Result<uint64_t> RemoteNode::receive_head(codec::ResponseType expected) {
   DQLITE_TRY(read(body_, codec::kMessageHeaderSize));
   const codec::MessageHeader header = codec::read_message_header(body_);
   if (header.type == static_cast<uint8_t>(expected)) return header.body_size;
+  if (is_interrupting_ && header.type == static_cast<uint8_t>(codec::ResponseType::kEmpty)) {
+    DQLITE_TRY(read(body_, header.body_size));
+    is_interrupting_ = false;
+    return interrupted();
+  }
   if (header.type != static_cast<uint8_t>(codec::ResponseType::kFailure)) {
     return Status(Code::kCorrupt, "protocol error: " + name_ + " sent a message of type " +
                                       std::to_string(header.type) + ", expected " +
@@ -96,6 +101,15 @@ Result<uint64_t> RemoteNode::receive_head(codec::ResponseType expected) {
 Result<ByteView> RemoteNode::ask(const codec::ClientRequest& request, codec::ResponseType expected) {
   DQLITE_TRY(send(codec::encode(request)));
   return receive(expected);
+}
+
+bool RemoteNode::await_message(Deadline deadline) {
+  return stream_.has_input() || base::wait_for_socket(descriptor_.number(), POLLIN, deadline);
+}
+
+Status RemoteNode::interrupt() {
+  is_interrupting_ = true;
+  return send_request({.type = codec::RequestType::kInterrupt});
 }
 
 Result<uint64_t> RemoteNode::ask_for_parts(const codec::ClientRequest& request,

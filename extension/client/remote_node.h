@@ -41,6 +41,17 @@ class RemoteNode {
   Status receive_part(Bytes& out, uint64_t size) { return read(out, size); }
   // Receives the next message of an answer that has several.
   Result<ByteView> receive(codec::ResponseType expected);
+
+  // The next four functions let a caller interrupt a request, and still learn its outcome.
+  Status send_request(const codec::ClientRequest& request) { return send(codec::encode(request)); }
+  // True if the next message has begun to arrive before `deadline`, or if the connection has ended.
+  [[nodiscard]] bool await_message(Deadline deadline);
+  // Asks the node to cancel the request. Its confirmation follows the answer, or replaces the rest of it. `receive` returns
+  // the confirmation as `interrupted()`, and the connection stays usable.
+  Status interrupt();
+  // True from `interrupt` until the confirmation.
+  [[nodiscard]] bool is_interrupting() const { return is_interrupting_; }
+
   // Returns the code of the newest FAILURE message; 0 if there was none.
   [[nodiscard]] uint64_t failure_code() const { return failure_code_; }
 
@@ -69,6 +80,7 @@ class RemoteNode {
   Bytes body_;
   uint64_t failure_code_ = 0;
   bool has_answered_ = false;
+  bool is_interrupting_ = false;
 };
 
 }  // namespace dqlite::extension

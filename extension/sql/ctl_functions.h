@@ -17,7 +17,7 @@
 //   dqlite_ctl_health(node, ms)          the table dqlite_health, which waits `ms` for the node and then fails with
 //                                        SQLITE_BUSY; it also has the column is_current (extension/health/health.h)
 //
-// script_table.h describes the table dqlite_ctl_script, and extension/gateway/client_rights.h describes
+// script_table.h describes the tables dqlite_ctl_script and dqlite_ctl_shell, and extension/gateway/client_rights.h describes
 // dqlite_ctl_foreign_keys().
 #pragma once
 

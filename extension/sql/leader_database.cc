@@ -124,6 +124,12 @@ std::string explained(const std::string& message, bool is_script) {
 
 }  // namespace
 
+std::string explained_for_ctl(uint64_t code, const std::string& message) {
+  std::string text = explained(message, true);
+  if (code == SQLITE_AUTH) text += "; run it on a machine of the cluster, with --database";
+  return text;
+}
+
 Result<LeaderConnection> connect_to_leader_of(const std::string& member, const raft::tls::Security& security,
                                               Clock::time_point deadline, const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(RemoteNode node,
@@ -339,9 +345,8 @@ RemoteFailure LeaderDatabase::failure_of(const Status& status) {
   }
   if (is_lost && !(code == 0 && was_asked_)) return {vfs::kNoQuorum, status.message() + earlier};
   if (code == 0) return {result_code(status), status.message() + earlier};
-  std::string message = explained(status.message(), script_timeout_.has_value());
-  if (script_timeout_ && code == SQLITE_AUTH)
-    message += "; run it on a machine of the cluster, with --database";
+  std::string message =
+      script_timeout_ ? explained_for_ctl(code, status.message()) : explained(status.message(), false);
   // The protocol has no code for kStatementTail either.
   if (was_asked_ && has_several_statements(sql_) && status.message() != kStatementTail) {
     const bool was_open = may_leave_transaction(sql_) && roll_back().value_or(false);

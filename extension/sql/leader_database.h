@@ -47,6 +47,9 @@ struct RemoteFailure {
   std::string message;
 };
 
+// Returns the leader's error about a statement of dqlite-ctl, with what it means on the leader and what to do.
+std::string explained_for_ctl(uint64_t code, const std::string& message);
+
 class LeaderDatabase {
  public:
   // `script_timeout` is set for a script of dqlite-ctl (script_table.h), whose failures read like those of a local

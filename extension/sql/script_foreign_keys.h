@@ -5,8 +5,8 @@
 // the script has set PRAGMA foreign_keys outside a transaction. SQLite ignores that pragma within a transaction. There, this
 // class applies OFF itself, and ON only undoes such an OFF.
 //
-// dqlite-ctl uses this class for a local node, and the library uses it for the leader (script_table.h). One thread uses an
-// object. After a failure, the next statement must not run.
+// dqlite-ctl uses this class for a local node and in its shell, and the library uses it for a script on the leader
+// (script_table.h). One thread uses an object. If `before_statement` fails, that statement must not run.
 #pragma once
 
 #include <cstdlib>
@@ -39,8 +39,7 @@ class ScriptForeignKeys {
     words.skip_empty_statements();
     const std::string verb = words.next();
 
-    if (verb == "pragma" && words.next_name() == "foreign_keys" && (words.accept("=") || words.accept("(")))
-      return apply_pragma(means_on(words));
+    if (verb == "pragma" && accept_setting(words)) return apply_pragma(means_on(words));
 
     if (is_turned_off_ || (verb != "drop" && verb != "alter") || !words.accept("table")) return Status::ok();
     if (base::SqlWords ahead = words; ahead.accept("if") && ahead.accept("exists")) words = ahead;
@@ -49,12 +48,29 @@ class ScriptForeignKeys {
     return suspend(verb == "drop", table);
   }
 
+  // True if `sql` sets PRAGMA foreign_keys.
+  static bool is_setting(std::string_view sql) {
+    base::SqlWords words(sql);
+    words.skip_empty_statements();
+    return words.accept("pragma") && accept_setting(words);
+  }
+
+  // Called when a new connection has replaced the old one. The caller then repeats the last setting outside a transaction.
+  Status after_reconnect() {
+    resume_sql_ = nullptr;
+    return is_turned_off_ ? query_("PRAGMA foreign_keys = OFF").status() : Status::ok();
+  }
+
  private:
   enum class Switched { kWithoutViolations, kWithViolations, kNotOnOldLeader };
 
   static constexpr const char* kSelectCascades =
       "SELECT 1 FROM main.sqlite_master AS child, pragma_foreign_key_list(child.name, 'main') AS reference "
       "WHERE on_delete IN ('CASCADE', 'SET NULL', 'SET DEFAULT')";
+
+  static bool accept_setting(base::SqlWords& words) {
+    return words.next_name() == "foreign_keys" && (words.accept("=") || words.accept("("));
+  }
 
   static bool means_on(base::SqlWords words) {
     words.accept("+");
@@ -73,6 +89,8 @@ class ScriptForeignKeys {
     // turn_off_by_pragma() detects a transaction only with enforcement.
     if (std::exchange(is_turned_off_, false)) DQLITE_TRY(query_("SELECT dqlite_ctl_foreign_keys(1)"));
     DQLITE_TRY_VALUE(is_set_by_script_, turn_off_by_pragma());
+    // A shell continues even if the statement itself fails.
+    if (is_set_by_script_ && is_on) return query_("PRAGMA foreign_keys = ON").status();
     if (is_set_by_script_ || is_on) return Status::ok();
 
     DQLITE_TRY_VALUE(const Switched switched, turn_off_by_function());
@@ -105,7 +123,9 @@ class ScriptForeignKeys {
   }
 
   Status resume() {
-    return resume_sql_ == nullptr ? Status::ok() : query_(std::exchange(resume_sql_, nullptr)).status();
+    if (resume_sql_ != nullptr) DQLITE_TRY(query_(resume_sql_));
+    resume_sql_ = nullptr;
+    return Status::ok();
   }
 
   // Returns false within a transaction.

@@ -5,12 +5,15 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "extension/gateway/client_rights.h"
 #include "extension/gateway/sql_text.h"
 #include "extension/sql/leader_database.h"
+#include "extension/sql/progress_function.h"
 #include "extension/sql/read_only_table.h"
 #include "extension/sql/script_foreign_keys.h"
+#include "extension/sql/shell_connection.h"
 
 namespace dqlite::extension {
 namespace {
@@ -153,11 +156,83 @@ class ScriptCursor : public sqlite3_vtab_cursor {
   bool is_at_end_ = true;
 };
 
+struct ShellTable : ScriptTable {
+  using ScriptTable::ScriptTable;
+
+  ShellConnection leader{[this] { return !report_progress(handle, 0, 0); }};
+};
+
+class ShellCursor : public sqlite3_vtab_cursor {
+ public:
+  int filter(int, sqlite3_value** values) {
+    if (is_client_connection(table().handle)) return table().fail(SQLITE_AUTH, "not authorized");
+    const auto* action = reinterpret_cast<const char*>(sqlite3_value_text(values[0]));
+    const auto* text = reinterpret_cast<const char*>(sqlite3_value_text(values[1]));
+    if (action == nullptr || text == nullptr) return SQLITE_MISUSE;
+
+    messages_.clear();
+    next_part_ = 0;
+    const std::chrono::milliseconds timeout(sqlite3_value_int64(values[2]));
+    const std::optional<RemoteFailure> failure = act(action, text, timeout);
+    return failure ? table().fail(failure->code, failure->message) : take_message();
+  }
+
+  int next() {
+    if (++column_ < rows_.rows[row_].size()) return SQLITE_OK;
+    column_ = 0;
+    return ++row_ < rows_.rows.size() ? SQLITE_OK : take_message();
+  }
+
+  // Only the last message may have no row.
+  [[nodiscard]] bool is_at_end() const { return row_ >= rows_.rows.size(); }
+  [[nodiscard]] static sqlite3_int64 row_id() { return 0; }
+
+  int column(sqlite3_context* context, int number) const {
+    if (number == 0) sqlite3_result_int64(context, static_cast<sqlite3_int64>(column_));
+    if (number == 1) set_result(context, codec::text_value(rows_.names[column_]));
+    if (number == 2) set_result(context, rows_.rows[row_][column_]);
+    return SQLITE_OK;
+  }
+
+ private:
+  ShellTable& table() { return *static_cast<ShellTable*>(pVtab); }
+
+  std::optional<RemoteFailure> act(std::string_view action, const std::string& text,
+                                   std::chrono::milliseconds timeout) {
+    ShellConnection& leader = table().leader;
+    if (action == "connect") return leader.connect(table().handle, text, timeout);
+    if (action == "query") return leader.query(text, timeout, messages_);
+    if (action == "execute") return leader.execute(text);
+    leader.close();
+    return std::nullopt;
+  }
+
+  int take_message() {
+    rows_ = {};
+    row_ = column_ = 0;
+    if (next_part_ == messages_.size()) return SQLITE_OK;
+
+    Result<codec::ClientRows> decoded = codec::decode_rows(messages_[next_part_++]);
+    if (!decoded.is_ok()) return table().fail(SQLITE_ERROR, decoded.status().message());
+    rows_ = std::move(*decoded);
+    return SQLITE_OK;
+  }
+
+  std::vector<Bytes> messages_;
+  size_t next_part_ = 0;    // the index of the next message to decode
+  codec::ClientRows rows_;  // points into `messages_`
+  size_t row_ = 0;
+  size_t column_ = 0;
+};
+
 }  // namespace
 
 int register_script_table(sqlite3* handle) {
   static const sqlite3_module module = ReadOnlyModule<ScriptTable, ScriptCursor>::make();
-  return sqlite3_create_module_v2(handle, "dqlite_ctl_script", &module, nullptr, nullptr);
+  static const sqlite3_module shell_module = ReadOnlyModule<ShellTable, ShellCursor>::make();
+  const int rc = sqlite3_create_module_v2(handle, "dqlite_ctl_script", &module, nullptr, nullptr);
+  if (rc != SQLITE_OK) return rc;
+  return sqlite3_create_module_v2(handle, "dqlite_ctl_shell", &shell_module, nullptr, nullptr);
 }
 
 }  // namespace dqlite::extension
