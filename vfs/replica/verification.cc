@@ -10,7 +10,6 @@
 namespace dqlite::vfs {
 namespace {
 
-constexpr uint64_t kVerifiedRunBytes = 256 << 10;  // a multiple of every page size
 constexpr uint16_t kVersion1 = 1;
 // The copy may be replaced while it is read: then the new one is read.
 constexpr int kAttempts = 3;

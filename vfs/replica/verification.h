@@ -63,7 +63,9 @@ struct CopyFinding {
   }
 };
 
-// Reads a whole copy again. `is_cancelled` is asked every so many pages.
+constexpr uint64_t kVerifiedRunBytes = 256 << 10;  // a multiple of every page size
+
+// Reads a whole copy again. `is_cancelled` is asked before each run of kVerifiedRunBytes.
 CopyFinding verify_copy(Database& database, const Cancel& is_cancelled);
 
 // Compares the findings of several members. Where two of them have different checksums at the same index,

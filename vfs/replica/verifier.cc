@@ -64,13 +64,23 @@ Deadline Verifier::step() {
 
 Result<Bytes> Verifier::read_all() {
   rested_at_ = Clock::now();
-  std::vector<CopyFinding> findings;
+  read_bytes_ = 0;
+  std::vector<std::pair<SharedDatabase, uint64_t>> copies;
+  uint64_t total_bytes = 0;
   for (const SharedDatabase& database : databases_.databases()) {
+    const DatabaseView view = database->committed();
+    const uint64_t size_bytes = uint64_t{view.mark.page_count} * view.page_size;
+    copies.emplace_back(database, size_bytes);
+    total_bytes += size_bytes;
+  }
+  total_bytes_ = total_bytes;
+
+  std::vector<CopyFinding> findings;
+  for (const auto& [database, size_bytes] : copies) {
     if (database->id() == 0) continue;
-    const auto read = [&] { return verify_copy(*database, [this] { return !rest(); }); };
-    CopyFinding finding = read();
+    CopyFinding finding = read_copy(*database, size_bytes);
     // Read once more, before the whole copy is given up.
-    if (differs_somewhere(finding)) finding = read();
+    if (differs_somewhere(finding)) finding = read_copy(*database, 0);
     if (finding.status.code() == Code::kBusy && worker_.is_stopping())
       finding.status = {Code::kBusy, "the node is shutting down"};
     if (differs_somewhere(finding)) databases_.quarantine(*database, finding.status);
@@ -79,6 +89,17 @@ Result<Bytes> Verifier::read_all() {
   if (Status complete = databases_.catalog().check_complete(); !complete)
     findings.push_back({.name = "", .status = std::move(complete)});
   return encode_findings(findings);
+}
+
+// The progress grows by exactly `size_bytes`, even if the copy has changed its size or cannot be read.
+CopyFinding Verifier::read_copy(Database& database, uint64_t size_bytes) {
+  const uint64_t end = read_bytes_ + size_bytes;
+  CopyFinding finding = verify_copy(database, [this, end] {
+    read_bytes_ = std::min(end, read_bytes_ + kVerifiedRunBytes);
+    return !rest();
+  });
+  read_bytes_ = end;
+  return finding;
 }
 
 bool Verifier::rest() {

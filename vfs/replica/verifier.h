@@ -10,6 +10,7 @@
 // Any thread.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <new>
 #include <vector>
@@ -56,13 +57,20 @@ class Verifier {
   // Ends the thread after the step that it is in, and waits for that.
   void stop();
 
+  // How far the newest reading has come, and the size of all databases when it began. Both are 0 before the first reading.
+  [[nodiscard]] uint64_t read_bytes() const { return read_bytes_; }
+  [[nodiscard]] uint64_t total_bytes() const { return total_bytes_; }
+
  private:
   Deadline step();
   Result<Bytes> read_all();
+  CopyFinding read_copy(Database& database, uint64_t size_bytes);
   // Pauses a reading. Returns false if the verifier is stopping.
   bool rest();
 
   DatabaseSet& databases_;
+  std::atomic<uint64_t> read_bytes_{0};
+  std::atomic<uint64_t> total_bytes_{0};
   Mutex mutex_;
   std::vector<Answer> waiting_ DQLITE_GUARDED_BY(mutex_);
   bool is_suspicious_ DQLITE_GUARDED_BY(mutex_) = false;
