@@ -5,6 +5,7 @@
 
 #include "codec/base/quoting.h"
 #include "codec/base/sql_words.h"
+#include "extension/ctl/shell.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
 #include "extension/ctl/wording.h"
@@ -77,13 +78,23 @@ Result<std::string> statements_of(const Invocation& invocation) {
   return text.substr(0, text.find(sql) + sql.size());  // leading blank lines count in line numbers
 }
 
+Status open_for_sql(Target& target) {
+  const Status opened = target.open_database(Target::Database::kOnlyOrNew);
+  if (opened.is_ok()) return Status::ok();
+  return {opened.code(), in_command_words(opened.message(), target.location().options())};
+}
+
 }  // namespace
 
 Status run_sql(const Invocation& invocation) {
   Target& target = invocation.target;
+  if (invocation.arguments.empty() && can_ask()) {
+    DQLITE_TRY(open_for_sql(target));
+    return run_shell(invocation);
+  }
+
   DQLITE_TRY_VALUE(const std::string sql, statements_of(invocation));
-  if (const Status opened = target.open_database(Target::Database::kOnlyOrNew); !opened)
-    return {opened.code(), in_command_words(opened.message(), target.location().options())};
+  DQLITE_TRY(open_for_sql(target));
   std::string output;
   const auto take = [&](const Table& table) {
     if (!table.rows.empty())

@@ -84,6 +84,15 @@ std::string file_uri(const std::string& path) {
   return uri;
 }
 
+// A SQLite that was built with SQLITE_OMIT_COMPLETE cannot tell where a trigger ends.
+bool is_complete_sql(const std::string& sql) {
+  const auto complete = DQLITE_SQLITE(complete);
+  if (complete != nullptr) return complete(sql.c_str()) != 0;
+
+  const size_t last = sql.find_last_not_of(" \t\r\n");
+  return last != std::string::npos && sql[last] == ';';
+}
+
 Result<SqlConnection> SqlConnection::open(const std::string& uri, bool may_create) {
   sqlite3* handle = nullptr;
   const int code = DQLITE_SQLITE(open_v2)(
@@ -96,15 +105,29 @@ Result<SqlConnection> SqlConnection::open(const std::string& uri, bool may_creat
   return other ? other->failure(code) : other.status();
 }
 
-Status SqlConnection::failure(int code) {
-  const bool has_text = DQLITE_SQLITE(errcode)(handle_.get()) != SQLITE_OK;
-  std::string message = has_text ? DQLITE_SQLITE(errmsg)(handle_.get()) : DQLITE_SQLITE(errstr)(code);
-  const auto take_reason = [](void* out, int, char** values, char**) {
-    if (values[0] != nullptr) *static_cast<std::string*>(out) = values[0];
+// The VFS keeps its last text, so that may belong to an earlier failure if SQLite itself has refused, as with PRAGMA query_only.
+std::optional<std::string> SqlConnection::vfs_text() {
+  const auto take = [](void* out, int, char** values, char**) {
+    if (values[0] != nullptr) *static_cast<std::optional<std::string>*>(out) = values[0];
     return 0;
   };
-  if (may_come_from_vfs(code))
-    DQLITE_SQLITE(exec)(handle_.get(), "SELECT dqlite_last_error()", take_reason, &message, nullptr);
+  std::optional<std::string> text;
+  DQLITE_SQLITE(exec)(handle_.get(), "SELECT dqlite_last_error()", take, &text, nullptr);
+
+  const bool may_come_from_sqlite =
+      last_code_ == SQLITE_READONLY || last_code_ == SQLITE_CANTOPEN || last_code_ == SQLITE_FULL;
+  if (may_come_from_sqlite && text == last_vfs_text_ && last_code_ != last_vfs_code_) return std::nullopt;
+
+  last_vfs_text_ = text;
+  last_vfs_code_ = last_code_;
+  return text;
+}
+
+Status SqlConnection::failure(int code) {
+  const bool has_text = DQLITE_SQLITE(errcode)(handle_.get()) != SQLITE_OK;
+  last_code_ = has_text ? DQLITE_SQLITE(extended_errcode)(handle_.get()) : code;
+  std::string message = has_text ? DQLITE_SQLITE(errmsg)(handle_.get()) : DQLITE_SQLITE(errstr)(code);
+  if (may_come_from_vfs(code)) message = vfs_text().value_or(message);
   return {code == SQLITE_BUSY ? Code::kTimeout : Code::kRefused, message};
 }
 
@@ -187,6 +210,33 @@ bool SqlConnection::has_open_transaction() const {
 
 void SqlConnection::interrupt() {
   DQLITE_SQLITE(interrupt)(handle_.get());
+}
+
+// Like SQLite's own handler, this one sleeps in the VFS, which waits for the write lock there.
+void SqlConnection::set_interruptible_busy_timeout(int timeout_ms) {
+  const auto wait = [](void* state, int attempt) {
+    constexpr std::chrono::milliseconds kSlice{100};
+    BusyWait& busy = *static_cast<BusyWait*>(state);
+    const Deadline now = Clock::now();
+    if (attempt == 0) busy.deadline = now + busy.timeout;
+    if (stop_signal() != 0 || now >= busy.deadline) return 0;
+
+    sqlite3_vfs* vfs = DQLITE_SQLITE(vfs_find)("dqlite");
+    const Clock::duration slice = std::min<Clock::duration>(kSlice, busy.deadline - now);
+    vfs->xSleep(vfs, static_cast<int>(slice / std::chrono::microseconds(1)));
+    return 1;
+  };
+  busy_wait_ = std::make_unique<BusyWait>(BusyWait{std::chrono::milliseconds(timeout_ms)});
+  DQLITE_SQLITE(busy_handler)(handle_.get(), wait, busy_wait_.get());
+}
+
+void SqlConnection::set_cancel(std::function<bool()>* is_cancelled) {
+  const auto ask = [](sqlite3_context* context, int, sqlite3_value**) {
+    const auto* cancels = static_cast<std::function<bool()>*>(DQLITE_SQLITE(user_data)(context));
+    if (cancels != nullptr && (*cancels)()) DQLITE_SQLITE(result_error)(context, "interrupted", -1);
+  };
+  const auto define = DQLITE_SQLITE(create_function);
+  define(handle_.get(), "dqlite_progress", 2, SQLITE_UTF8, is_cancelled, ask, nullptr, nullptr);
 }
 
 Status SqlConnection::copy_from(SqlConnection& source, const std::function<void(int)>& report) {

@@ -6,9 +6,11 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "extension/ctl/table.h"
 
@@ -22,6 +24,9 @@ Status load_sqlite();
 
 // Returns the URI of a file, to which `?` and parameters may be appended.
 std::string file_uri(const std::string& path);
+
+// True if `sql` ends with a complete statement.
+bool is_complete_sql(const std::string& sql);
 
 class SqlConnection {
  public:
@@ -41,6 +46,12 @@ class SqlConnection {
   Status run_script(const std::string& sql, const std::function<void(const Table&)>& take);
   [[nodiscard]] bool has_open_transaction() const;
   void interrupt();
+  // Returns the extended result code of the last failure.
+  [[nodiscard]] int last_code() const { return last_code_; }
+  // As PRAGMA busy_timeout, but a stop signal ends the wait.
+  void set_interruptible_busy_timeout(int timeout_ms);
+  // Makes dqlite_progress() fail whenever `is_cancelled` returns true, until this is called with null.
+  void set_cancel(std::function<bool()>* is_cancelled);
 
   // Replaces this connection's database with that of `source`, in one transaction. Calls `report` with the
   // percentage of the pages that are copied, and with 100 before the commit. A stop signal rolls the transaction back.
@@ -48,6 +59,11 @@ class SqlConnection {
 
  private:
   using Handle = std::unique_ptr<sqlite3, int (*)(sqlite3*)>;
+
+  struct BusyWait {
+    Clock::duration timeout{};
+    Deadline deadline{};
+  };
 
   explicit SqlConnection(Handle handle) : handle_(std::move(handle)) {}
 
@@ -58,8 +74,14 @@ class SqlConnection {
                       const std::function<void(sqlite3_stmt*)>& take);
   // Returns the reason for the result code `code` of the last call. SQLITE_BUSY is kTimeout, and all others are kRefused.
   Status failure(int code);
+  // Returns what the VFS says about the last failure, if anything.
+  std::optional<std::string> vfs_text();
 
+  std::unique_ptr<BusyWait> busy_wait_;  // outlives `handle_`
   Handle handle_;
+  int last_code_ = 0;
+  int last_vfs_code_ = 0;  // of the failure that had `last_vfs_text_`
+  std::optional<std::string> last_vfs_text_;
 };
 
 }  // namespace dqlite::ctl

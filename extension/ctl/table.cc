@@ -34,6 +34,12 @@ Cell Table::at(size_t row, const std::string& column) const {
   return rows[row][static_cast<size_t>(found - columns.begin())];
 }
 
+void add_remote_value(Table& table, std::vector<Cell> value) {
+  if (value[0].text == "0") table.rows.emplace_back();
+  if (table.rows.size() == 1) table.columns.push_back(std::move(value[1].text));
+  table.rows.back().push_back(std::move(value[2]));
+}
+
 std::string size_text(uint64_t bytes) {
   if (bytes < 1024) return std::to_string(bytes) + " bytes";
   return bytes < (10 << 20) ? std::to_string(bytes >> 10) + " KB" : std::to_string(bytes >> 20) + " MB";

@@ -24,6 +24,9 @@ struct Table {
   [[nodiscard]] Cell at(size_t row, const std::string& column) const;
 };
 
+// Adds a row of dqlite_ctl_script or dqlite_ctl_shell (extension/sql/script_table.h), which is one value, to its result.
+void add_remote_value(Table& table, std::vector<Cell> value);
+
 // Returns a heading and aligned rows, or an empty text if there are no rows. NULL is printed as `-`.
 std::string aligned_text(const Table& table);
 // Returns one row as a JSON object.

@@ -86,6 +86,23 @@ bool has_end_of(const std::string& message, const std::string& cause) {
          std::string::npos;
 }
 
+// The parameter is always there, so that a `?` in the name is not taken for the beginning of one.
+std::string remote_location(const std::string& address, const std::string& database, const std::string& key) {
+  return address + (database.empty() ? "" : "/" + database) + "?tls=" + (key.empty() ? "off" : key);
+}
+
+// Runs statements on the leader of `location`, and passes the result of each to `take`.
+Status run_remotely(SqlConnection& memory, const std::string& location, const std::string& sql,
+                    int timeout_ms, const std::function<void(const Table&)>& take) {
+  Table table;
+  const auto add_value = [&](std::vector<Cell> value) {
+    if (value[0].type == Cell::Type::kNull) return take(std::exchange(table, {}));
+    add_remote_value(table, std::move(value));
+  };
+  return memory.for_each_row("SELECT number, name, value FROM dqlite_ctl_script(?, ?, ?)",
+                             {location, sql, std::to_string(timeout_ms)}, add_value);
+}
+
 }  // namespace
 
 Result<Target> Target::open(Location location, std::optional<int> timeout_ms, bool may_host) {
@@ -101,10 +118,16 @@ int Target::wait_ms() const {
   return timeout_ms_.value_or(vfs::kDefaultCtlTimeoutMs);
 }
 
-// The parameter is always there, so that a `?` in the name is not taken for the beginning of one.
+int Target::long_answer_ms() const {
+  return timeout_ms_ ? std::max(3 * *timeout_ms_, kShortestAnswerMs) : kLongAnswerMs;
+}
+
 std::string Target::remote_name(const std::string& database) const {
-  return location_.addresses.front() + (database.empty() ? "" : "/" + database) +
-         "?tls=" + (location_.key.empty() ? "off" : location_.key);
+  return remote_location(location_.addresses.front(), database, location_.key);
+}
+
+std::string Target::remote_database(const std::string& address) const {
+  return remote_location(address, location_.database, location_.key);
 }
 
 Status Target::attach_to_node() {
@@ -192,6 +215,14 @@ Result<std::string> Target::problem_unless(const std::string& condition) {
   return reason.at(0, "reason").text;
 }
 
+std::string Target::copy_progress() {
+  const Result<Table> found = query_health(
+      "SELECT iif(is_self, '', address || ' is ') || copy_progress AS text FROM dqlite_ctl_health(?, ?) "
+      "WHERE copy_progress IS NOT NULL ORDER BY is_self DESC, id",
+      kShortestContactMs);
+  return found.is_ok() ? found->at(0, "text").text : "";
+}
+
 Status Target::with_cause(Status failure) {
   const bool needs_cause =
       !failure.is_ok() && failure.code() != Code::kInvalid && failure.reason() != Reason::kUnexplained;
@@ -206,7 +237,9 @@ Status Target::with_cause(Status failure) {
 
   std::string lines = failure.message();
   for (size_t row = 0; row < health->rows.size(); row++) {
-    const std::string problem = in_command_words(health->at(row, "problem").text, location_.options());
+    // A node lists a warning of its consensus both by itself and among the reasons why it is not ready.
+    const std::string problem =
+        in_command_words(without_repeated_clauses(health->at(row, "problem").text), location_.options());
     if (!has_end_of(lines, problem))
       lines.append(1, kNextLine).append("the node is not ready: ").append(problem);
 
@@ -356,15 +389,18 @@ Status Target::open_chosen(bool is_new) {
 }
 
 Result<Table> Target::query_any_database(const std::string& sql, const std::string& activity,
-                                         Duration duration) {
+                                         Duration duration, const std::function<std::string()>& detail) {
   if (Status found = choose_database(Database::kAny); !found && !may_go_without_names(found)) return found;
   for (int attempt = 1;; attempt++) {
     const std::string chosen = location_.database;
     const Status opened = open_chosen(false);
-    const auto run = [&] { return query(sql, duration); };
-    Result<Table> result = opened ? with_progress(
-                                        activity, [this] { interrupt(); }, run)
-                                  : opened;
+    const auto run = [&] {
+      const Progress::Output output = detail ? Progress::Output::kAlsoLogs : Progress::Output::kTerminalOnly;
+      const Progress progress(
+          activity, [this] { interrupt(); }, detail, "", output);
+      return query(sql, duration);
+    };
+    Result<Table> result = opened ? run() : opened;
     if (result || stop_signal() != 0 || attempt == kMostChoices || !choose_database(Database::kAny) ||
         location_.database == chosen)
       return result;
@@ -384,15 +420,22 @@ Status Target::run_on_leader(const std::string& sql, Duration duration,
   const int answer_ms = duration == Duration::kLong && !timeout_ms_ ? kLongAnswerMs : kShortestAnswerMs;
   DQLITE_TRY(memory_.query("PRAGMA busy_timeout = " + std::to_string(answer_ms)));
   DQLITE_TRY(check_not_stopped());
-  Table table;
-  const auto add_value = [&](std::vector<Cell> value) {
-    if (value[0].type == Cell::Type::kNull) return take(std::exchange(table, {}));
-    if (value[0].text == "0") table.rows.emplace_back();
-    if (table.rows.size() == 1) table.columns.push_back(std::move(value[1].text));
-    table.rows.back().push_back(std::move(value[2]));
-  };
-  return memory_.for_each_row("SELECT number, name, value FROM dqlite_ctl_script(?, ?, ?)",
-                              {remote_name(location_.database), sql, std::to_string(wait_ms())}, add_value);
+  return run_remotely(memory_, remote_name(location_.database), sql, wait_ms(), take);
+}
+
+Result<Table> Target::query_aside(const std::string& sql) const {
+  if (location_.is_local()) {
+    const std::string uri = file_uri(location_.directory / location_.database) +
+                            "?vfs=dqlite&timeout=" + std::to_string(kShortestContactMs);
+    DQLITE_TRY_VALUE(SqlConnection database, SqlConnection::open(uri));
+    return database.query(sql);
+  }
+
+  DQLITE_TRY_VALUE(SqlConnection memory, SqlConnection::open(":memory:"));
+  Table result;
+  DQLITE_TRY(run_remotely(memory, remote_name(location_.database), sql, kShortestContactMs,
+                          [&result](const Table& table) { result = table; }));
+  return result;
 }
 
 Status Target::run_script(const std::string& sql, const std::function<void(const Table&)>& take) {

@@ -39,6 +39,8 @@ class Target {
   Result<std::string> why_not_ready();
   // Returns an empty text if the node would serve a read of current data, even if writes are blocked.
   Result<std::string> why_stale();
+  // Returns how far this node, or otherwise another member, has copied the data. Returns an empty text if none is copying.
+  std::string copy_progress();
   // Returns `failure` with a line for what may have caused it: the node is not ready, or a missing database is still a plain
   // file. Asks only a node that has answered before, and only briefly.
   Status with_cause(Status failure);
@@ -74,9 +76,12 @@ class Target {
   // Opens the chosen database although the cluster does not have it. The first write creates it.
   Status open_new_database() { return open_chosen(true); }
   // As `open_database` with kAny, followed by one statement, which is shown as `activity`. Tries another
-  // database if the chosen one is dropped meanwhile.
+  // database if the chosen one is dropped meanwhile. `detail` is as for Progress, and is also shown without a terminal.
   Result<Table> query_any_database(const std::string& sql, const std::string& activity = "",
-                                   Duration duration = Duration::kUsual);
+                                   Duration duration = Duration::kUsual,
+                                   const std::function<std::string()>& detail = {});
+  // Runs a short query on a new connection to the open database. Another thread may call this while a statement runs.
+  [[nodiscard]] Result<Table> query_aside(const std::string& sql) const;
   // Runs the operator's statements and passes the result of each to `take`. Foreign keys are enforced as
   // extension/sql/script_foreign_keys.h describes.
   Status run_script(const std::string& sql, const std::function<void(const Table&)>& take);
@@ -87,8 +92,14 @@ class Target {
   [[nodiscard]] std::string backup_source() const {
     return location_.is_local() ? "main" : remote_name(location_.database);
   }
+  // Returns the location of the chosen database for a client that begins at the member `address`.
+  [[nodiscard]] std::string remote_database(const std::string& address) const;
   [[nodiscard]] const Location& location() const { return location_; }
   [[nodiscard]] std::optional<int> timeout_ms() const { return timeout_ms_; }
+  // Returns the value of `--timeout`, or its default.
+  [[nodiscard]] int wait_ms() const;
+  // Returns how long the leader may take for a statement of the operator.
+  [[nodiscard]] int long_answer_ms() const;
   // Applies to later calls, unless `--timeout` was given.
   void set_default_timeout(int timeout_ms) { timeout_ms_ = timeout_ms_.value_or(timeout_ms); }
   // Makes the running statement fail. Any thread.
@@ -116,7 +127,6 @@ class Target {
   Status run_on_leader(const std::string& sql, Duration duration,
                        const std::function<void(const Table&)>& take);
   [[nodiscard]] std::string remote_name(const std::string& database) const;
-  [[nodiscard]] int wait_ms() const;
 
   Location location_;
   std::optional<int> timeout_ms_;

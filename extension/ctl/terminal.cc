@@ -26,7 +26,12 @@ void catch_stop_signals() {
   for (const int signal : {SIGINT, SIGTERM, SIGHUP}) {
     struct sigaction action {};
     if (::sigaction(signal, nullptr, &action) != 0 || action.sa_handler == SIG_IGN) continue;
-    action.sa_handler = [](int number) { received_signal = number; };
+    // The shell forgets a SIGINT, which therefore must not replace another signal.
+    action.sa_handler = [](int number) {
+      int none = 0;
+      if (!received_signal.compare_exchange_strong(none, number) && number != SIGINT)
+        received_signal = number;
+    };
     action.sa_flags = 0;
     ::sigaction(signal, &action, nullptr);
   }
@@ -34,6 +39,11 @@ void catch_stop_signals() {
 
 int stop_signal() {
   return received_signal;
+}
+
+void forget_interrupt() {
+  int interrupt = SIGINT;
+  received_signal.compare_exchange_strong(interrupt, 0);
 }
 
 int stopped_status() {
@@ -63,12 +73,17 @@ bool ask(const std::string& question) {
   return stop_signal() == 0 && (answer == "y" || answer == "yes");
 }
 
+void print_note(const std::string& text) {
+  std::cerr << "note: " + text + "\n";
+}
+
 Progress::Progress(std::string activity, std::function<void()> cancel, std::function<std::string()> detail,
-                   std::string hint)
+                   std::string hint, Output output)
     : activity_(std::move(activity)),
       cancel_(std::move(cancel)),
       detail_(std::move(detail)),
       hint_(std::move(hint)),
+      output_(output),
       thread_([this] { run(); }) {}
 
 Progress::~Progress() {
@@ -88,14 +103,25 @@ bool Progress::continues() {
 
 void Progress::run() {
   constexpr int kHintDelaySeconds = 5;
+  constexpr std::chrono::seconds kLogInterval{5};
   const bool has_terminal = ::isatty(STDERR_FILENO) == 1;
   const Clock::time_point begin = Clock::now();
+  Deadline next_log = begin + kLogInterval;
+  std::string logged;
   std::string shown;
   while (continues()) {
     if (stop_signal() != 0 && cancel_) cancel_();
     const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - begin).count();
     if (!hint_.empty() && seconds >= kHintDelaySeconds)
       std::cerr << std::string(has_terminal ? kClearLine : "") + std::exchange(hint_, "") + "\n";
+
+    if (!has_terminal && output_ == Output::kAlsoLogs && Clock::now() >= next_log) {
+      next_log = Clock::now() + kLogInterval;
+      const std::string detail = detail_();
+      if (!detail.empty() && std::exchange(logged, detail) != detail)
+        std::cerr << base::one_line(activity_ + ": " + detail) + "\n";
+    }
+
     if (!has_terminal || seconds == 0 || activity_.empty()) continue;
     const std::string detail = detail_ ? detail_() : "";
     const std::string line = activity_ + (detail.empty() ? "" : ": " + detail) + " (" +

@@ -1,8 +1,11 @@
-"""`dqlite-ctl sql --node` deletes no child rows with a released leader, which cannot suspend foreign keys within a transaction."""
+"""`dqlite-ctl sql` works with released members. It deletes no child rows even if the leader cannot suspend foreign keys within a transaction."""
+
+import pathlib
 
 from cluster import Cluster
 from controlling import CTL
 from launching import LaunchingTest
+from sql_shell import ENDLESS, SqlShell
 from upgrade_test import released
 
 
@@ -24,3 +27,18 @@ class ReleasedLeaderTest(LaunchingTest):
         self.output(*command, "BEGIN; DROP TABLE other; COMMIT; DROP TABLE p;"
                     "CREATE TABLE p(id INTEGER PRIMARY KEY); INSERT INTO p VALUES(1), (2); DELETE FROM p WHERE id = 1")
         self.assertEqual(["2"], cluster.run("n1", "SELECT p FROM c;"))
+
+    def test_shell_with_the_previous_release(self):
+        cluster = Cluster(self.directory)
+        self.addCleanup(cluster.end)
+        cluster.extensions["n1"] = released(pathlib.Path(__file__).with_name("commits.txt").read_text().split()[-1])
+        cluster.open("n1", f"timeout=60s&idle=10min&listen={cluster.address('n1')}")
+        cluster.run("n1", "CREATE TABLE t(x);")
+
+        for number, place in enumerate((("--node", cluster.address("n1")), ("--database", "n1/app.db"))):
+            shell = SqlShell(self.directory, *place, "--timeout", "60s")
+            self.addCleanup(shell.close)
+            self.assertIn("1 row changed", shell.enter(f"BEGIN; INSERT INTO t VALUES({number});"))
+            self.assertIn("cancelled\nthe transaction is still open", shell.cancel(f"{ENDLESS};"))
+            self.assertEqual("committed\n", shell.enter("COMMIT;"))
+        self.assertEqual(["0", "1"], cluster.run("n1", "SELECT x FROM t;"))
