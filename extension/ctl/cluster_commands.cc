@@ -145,13 +145,42 @@ Result<std::string> typed_role(const Invocation& invocation) {
                                                 : suggestion(role, roles)));
 }
 
+// Passes a text to the thread of a Progress.
+class SharedText {
+ public:
+  void set(std::string text) {
+    const MutexLock lock(mutex_);
+    text_ = std::move(text);
+  }
+  std::string get() {
+    const MutexLock lock(mutex_);
+    return text_;
+  }
+
+ private:
+  Mutex mutex_;
+  std::string text_ DQLITE_GUARDED_BY(mutex_);
+};
+
 Status poll_until_ready(Target& target, Deadline deadline) {
+  constexpr std::chrono::seconds kCopyInterval{1};
+  SharedText copy;
+  const Progress progress(
+      "waiting for the node", [&target] { target.interrupt(); }, [&copy] { return copy.get(); }, "",
+      Progress::Output::kAlsoLogs);
+
+  Deadline next_copy_check = Clock::now();
   while (stop_signal() == 0) {
     const Result<std::string> asked = target.why_not_ready();
     const std::string reason = asked ? *asked : asked.status().message();
     if (reason.empty()) return Status::ok();
     if (Clock::now() >= deadline)
       return {Code::kTimeout, "timed out waiting for the node to be ready: " + reason};
+
+    if (asked.is_ok() && Clock::now() >= next_copy_check) {
+      copy.set(target.copy_progress());
+      next_copy_check = Clock::now() + kCopyInterval;
+    }
     std::this_thread::sleep_for(kWaitInterval);
   }
   return {Code::kRefused, "interrupted"};
@@ -163,10 +192,7 @@ Status wait_until_ready(const Invocation& invocation) {
   Target& target = invocation.target;
   const Deadline deadline =
       Clock::now() + std::chrono::milliseconds(target.timeout_ms().value_or(kDefaultWaitMs));
-  Status ready = with_progress(
-      "waiting for the node", [&target] { target.interrupt(); },
-      [&] { return poll_until_ready(target, deadline); });
-  if (!ready) return ready;
+  DQLITE_TRY(poll_until_ready(target, deadline));
   invocation.report({{"ready"}, {{{Cell::Type::kNumber, "true"}}}}, "the node is ready");
   return Status::ok();
 }

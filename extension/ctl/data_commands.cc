@@ -6,6 +6,7 @@
 #include "extension/ctl/setup/token.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
+#include "extension/ctl/verify_progress.h"
 #include "extension/ctl/wording.h"
 
 namespace dqlite::ctl {
@@ -66,8 +67,8 @@ Status drop_database(const Invocation& invocation) {
 
 Status verify(const Invocation& invocation) {
   Target& target = invocation.target;
-  Result<Table> result =
-      target.query_any_database("SELECT * FROM dqlite_verify", "verifying", Duration::kLong);
+  Result<Table> result = target.query_any_database("SELECT * FROM dqlite_verify", "verifying",
+                                                   Duration::kLong, VerifyProgress(target));
   if (result.status().code() == Code::kNotFound) {
     if (const auto names = target.database_names(); names && names->empty()) result = Table{};
   }
