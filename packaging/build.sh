@@ -158,6 +158,7 @@ done
 for processor in "${musl_processors[@]}"; do
   musl_packages_for "$processor"
 done
+quietly "$PYTHON" "$ROOT/packaging/python/build_wheel.py" --portable "$stage/done"  # for macOS and Windows
 npm_package
 cat "$ROOT/LICENSE" "$ROOT/packaging/NOTICES" >"$stage/done/sqlite-quorum-$VERSION-licenses.txt"  # for the tarballs
 

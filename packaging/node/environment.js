@@ -29,7 +29,7 @@ function setOptions(options) {
     }
     process.env[variable] = value;
   }
-  if (isInTime && process.versions.bun) exportFromBun();
+  if (isInTime && process.versions.bun && process.platform === 'linux') exportFromBun();
 }
 
 module.exports = { setOptions };

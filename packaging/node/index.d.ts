@@ -46,11 +46,14 @@ export function load(db: AsynchronousLoader, options?: Options): Promise<void>;
  *
  * `options` are for drivers that do not accept URIs, and are set as environment variables. Pass them in the first call in the
  * process, on the main thread. A later call with different values throws an error.
+ *
+ * On macOS and Windows, nothing is loaded, and databases are plain files. An option or a variable that asks for a cluster or an
+ * archive throws an error there.
  */
 export function load<Result>(db: Loader<Result>, options?: Options): Result;
 
-/** Returns the URI that opens a replicated database, for drivers that accept URIs. */
+/** Returns the URI that opens a replicated database, for drivers that accept URIs. On macOS and Windows, it opens a plain file, or throws as load() does. */
 export function uri(file: string, parameters?: Parameters): string;
 
-/** The path of the extension library, for loading it by other means. */
+/** The path of the extension library, for loading it by other means. The file exists only on Linux. */
 export const path: string;

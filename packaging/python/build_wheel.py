@@ -1,8 +1,10 @@
 """Builds the wheel of sqlite-quorum: what pip needs of PEP 517, without any requirement.
 
 The wheel holds dqlite.so, dqlite-run, dqlite-ctl, their bash completion and a module that loads the library. It fits every Python 3 on this kind of processor.
+The portable wheel, for macOS and Windows, holds only the module, which opens plain files there.
 
     build_wheel.py BINARIES PROCESSOR FOLDER      packs a folder of binaries as a wheel for other machines
+    build_wheel.py --portable FOLDER              packs the portable wheel
 """
 
 import base64
@@ -20,10 +22,12 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 MODULE = ROOT / "packaging" / "python" / "sqlite_quorum"
 NAME = "sqlite_quorum"
 OLDEST_GLIBC_MINOR = 31
+# The tag `any` would let pip choose this wheel on a Linux that no other wheel fits.
+PORTABLE_PLATFORMS = "macosx_10_9_universal2.win32.win_amd64.win_arm64"
 
 
 def version() -> str:
-    found = re.search(r"project\(dqlite VERSION ([0-9.]+)", (ROOT / "CMakeLists.txt").read_text())
+    found = re.search(r"project\(dqlite VERSION ([0-9.]+)", (ROOT / "CMakeLists.txt").read_text(encoding="utf-8"))
     if found is None:
         raise SystemExit("CMakeLists.txt does not say which version this is")
     return found[1]
@@ -68,20 +72,25 @@ class Wheel:
         self._zip.close()
 
 
-def pack(binaries: pathlib.Path, platform_tag: str, folder: str) -> str:
-    """Writes the wheel into `folder`, and returns its name."""
-    info = f"{NAME}-{version()}.dist-info"
-    tag = f"py3-none-{platform_tag}"
-    name = f"{NAME}-{version()}-{tag}.whl"
-    wheel = Wheel(pathlib.Path(folder) / name)
-    for file in sorted(MODULE.iterdir()):
-        if file.is_file():
-            wheel.add(f"{NAME}/{file.name}", file.read_bytes())
+def add_binaries(wheel: Wheel, binaries: pathlib.Path) -> None:
     for file in sorted(binaries.iterdir()):
         wheel.add(f"{NAME}/{file.name}", file.read_bytes(), 0o755)
     for command in ("dqlite-run", "dqlite-ctl"):
         wheel.add(f"{NAME}-{version()}.data/data/share/bash-completion/completions/{command}", (ROOT / "packaging" / "completion.bash").read_bytes())
-    wheel.add(f"{info}/WHEEL", f"Wheel-Version: 1.0\nGenerator: {NAME}\nRoot-Is-Purelib: false\nTag: {tag}\n".encode())
+
+
+def pack(binaries: Optional[pathlib.Path], platforms: str, folder: str) -> str:
+    """Writes the wheel into `folder`, and returns its name. `platforms` are platform tags, separated by dots."""
+    info = f"{NAME}-{version()}.dist-info"
+    tags = "".join(f"Tag: py3-none-{each}\n" for each in platforms.split("."))
+    name = f"{NAME}-{version()}-py3-none-{platforms}.whl"
+    wheel = Wheel(pathlib.Path(folder) / name)
+    for file in sorted(MODULE.iterdir()):
+        if file.is_file():
+            wheel.add(f"{NAME}/{file.name}", file.read_bytes())
+    if binaries is not None:
+        add_binaries(wheel, binaries)
+    wheel.add(f"{info}/WHEEL", f"Wheel-Version: 1.0\nGenerator: {NAME}\nRoot-Is-Purelib: false\n{tags}".encode())
     wheel.add(f"{info}/LICENSE", (ROOT / "LICENSE").read_bytes())
     wheel.add(f"{info}/NOTICES", (ROOT / "packaging" / "NOTICES").read_bytes())
     for file_name, text in metadata().items():
@@ -92,6 +101,9 @@ def pack(binaries: pathlib.Path, platform_tag: str, folder: str) -> str:
 
 def build_wheel(folder: str, config_settings: Optional[Dict[str, str]] = None, metadata_directory: Optional[str] = None) -> str:
     """Builds a wheel for this machine, whatever its C library is."""
+    if sys.platform in ("darwin", "win32"):
+        return pack(None, PORTABLE_PLATFORMS, folder)
+
     with tempfile.TemporaryDirectory() as scratch:
         binaries = pathlib.Path(scratch) / "binaries"
         code = subprocess.call(["sh", str(ROOT / "packaging" / "from_source.sh"), f"{scratch}/build", str(binaries)])
@@ -104,11 +116,16 @@ def prepare_metadata_for_build_wheel(folder: str, config_settings: Optional[Dict
     info = pathlib.Path(folder) / f"{NAME}-{version()}.dist-info"
     info.mkdir()
     for file_name, text in metadata().items():
-        (info / file_name).write_text(text)
+        (info / file_name).write_bytes(text.encode())
     return info.name
 
 
-def main(binaries: str, processor: str, folder: str) -> None:
+def main(*arguments: str) -> None:
+    if arguments[0] == "--portable":
+        pack(None, PORTABLE_PLATFORMS, arguments[1])
+        return
+
+    binaries, processor, folder = arguments
     pack(pathlib.Path(binaries), platform_of(pathlib.Path(binaries), processor), folder)
 
 

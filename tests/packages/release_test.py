@@ -7,7 +7,7 @@ import subprocess
 
 from cluster import REPOSITORY
 from hardening import missing_from_compilation, missing_from_link
-from installed import PACKAGES, VERSION, InstalledTest, long_run, with_module
+from installed import PACKAGES, PORTABLE_WHEEL, VERSION, InstalledTest, long_run, with_module
 
 WITH_ARCHIVE = ["bash", "-c", 'source "$0/tests/lib/setup.sh" && source "$0/packaging/debian/archive.sh" && "$@"', REPOSITORY]
 
@@ -77,7 +77,7 @@ class ReleaseTest(InstalledTest):
         return ["qemu-aarch64", "-L", root, "-E", "LD_BIND_NOW=1"]
 
     def test_it_adds_each_package_for_each_processor_to_the_folder(self):
-        expected = {"notes.txt", f"sqlite-quorum-{VERSION}.tgz", f"sqlite-quorum-{VERSION}-licenses.txt"}
+        expected = {"notes.txt", PORTABLE_WHEEL.name, f"sqlite-quorum-{VERSION}.tgz", f"sqlite-quorum-{VERSION}-licenses.txt"}
         in_npm_package = self.output("tar", "tf", f"sqlite-quorum-{VERSION}.tgz")
         for processor, in_debian, in_node in (("x86_64", "amd64", "x64"), ("aarch64", "arm64", "arm64")):
             expected |= {f"sqlite-quorum-{VERSION}-linux-{processor}.tar.gz", f"sqlite-quorum_{VERSION}_{in_debian}.deb",

@@ -7,6 +7,9 @@
 
 If a framework opens its own connections, call `load()` and give the framework a URI such as
 `file:/var/lib/app/app.db?vfs=dqlite&listen=10.0.0.1:9001`.
+
+Replication needs Linux. On macOS and Windows, the same calls open a plain file, and raise sqlite3.OperationalError if a parameter or a
+variable asks for a cluster or an archive.
 """
 
 import contextlib
@@ -21,6 +24,8 @@ import threading
 import urllib.parse
 from typing import Any, Dict, NoReturn, Optional, Sequence, Set, Union
 
+from . import _plain
+
 __all__ = ["connect", "load", "path", "uri"]
 
 _HERE = pathlib.Path(__file__).resolve().parent
@@ -33,7 +38,7 @@ _loaded_with: Optional[Dict[str, Optional[str]]] = None  # the variables that th
 _directories: Set[str] = set()  # in which connect() has opened a database with `join`
 
 path = str(_HERE / "dqlite.so")
-"""The path of the extension library, for loading it by other means."""
+"""The path of the extension library, for loading it by other means. The file exists only on Linux."""
 
 
 def load() -> None:
@@ -43,11 +48,15 @@ def load() -> None:
     This also works in a Python whose sqlite3 module cannot load extensions, such as a default pyenv build.
     """
     global _loaded_with
+    if _plain.SYSTEM:
+        _plain.check_variables()
+        return
+
     with _lock:
         variables = {name: os.environ.get(name) for name in os.environ if "DQLITE_" in name.upper()}
         if variables == _loaded_with:
             return
-        _check_c_library()
+        _check_installed(path)
         connection = sqlite3.connect(":memory:")
         try:
             if hasattr(connection, "enable_load_extension"):
@@ -58,6 +67,13 @@ def load() -> None:
         finally:
             connection.close()
         _loaded_with = variables
+
+
+def _check_installed(file: str) -> None:
+    if not os.path.exists(file):
+        raise RuntimeError(f"{file} is missing; install the Linux wheel for this CPU architecture and C library, and do not copy "
+                           "packages from macOS or Windows")
+    _check_c_library()
 
 
 def _check_c_library() -> None:
@@ -104,11 +120,18 @@ def uri(database: Union[str, "os.PathLike[str]"], **parameters: Any) -> str:
     """Returns the URI that opens a replicated database, such as `file:/srv/app.db?vfs=dqlite&listen=db1:9001`.
 
     `parameters` are the URI parameters in docs/reference.md, such as listen, join, timeout, read and voters.
-    A parameter whose value is None is omitted.
+    A parameter whose value is None is omitted. On macOS and Windows, the URI opens a plain file.
     """
-    file = _quote(os.fsdecode(database))
+    file = _quote(_plain.with_slashes(os.fsdecode(database)))
+    if _plain.SYSTEM:
+        _plain.check_parameters(parameters)
+        _plain.check_variables()
+        _plain.check_no_node(os.fsdecode(database))
+    else:
+        parameters = {"vfs": "dqlite", **parameters}
+
     authority = "//" if file.startswith("//") else ""  # an empty one, or the first directory would be taken for a host
-    query = "&".join(f"{_quote(name)}={_quote(value)}" for name, value in {"vfs": "dqlite", **parameters}.items() if value is not None)
+    query = "&".join(f"{_quote(name)}={_quote(value)}" for name, value in parameters.items() if value is not None)
     return f"file:{authority}{file}?{query}"
 
 
@@ -141,6 +164,8 @@ def connect(database: Union[str, "os.PathLike[str]"], *, listen: Optional[str] =
     try:
         connection: sqlite3.Connection = sqlite3.connect(uri(database, listen=listen, join=join, **parameters), uri=True, **options)
     except sqlite3.OperationalError as error:
+        if _plain.SYSTEM:
+            raise
         with contextlib.closing(sqlite3.connect(":memory:")) as other:
             error.args = (other.execute("SELECT dqlite_last_error()").fetchone()[0] or str(error),)
         raise
@@ -150,13 +175,17 @@ def connect(database: Union[str, "os.PathLike[str]"], *, listen: Optional[str] =
 
 
 def _become(command: str) -> NoReturn:
+    if _plain.SYSTEM:
+        sys.exit(f"{command}: cannot run on {_plain.SYSTEM}: the command needs Linux; use a Linux container, or work on a plain file without it")
+
+    program = str(_HERE / command)
     try:
-        _check_c_library()
+        _check_installed(program)
     except RuntimeError as error:
         sys.exit(f"{command}: {error}")
+
     for ignored_by_python in (signal.SIGPIPE, signal.SIGXFSZ):  # the program would inherit that
         signal.signal(ignored_by_python, signal.SIG_DFL)
-    program = str(_HERE / command)
     os.execv(program, [program, *sys.argv[1:]])
 
 
