@@ -20,8 +20,8 @@ class NpmTest(InstalledTest):
     def test_the_recipe_of_the_manual(self):
         self.environment.update(DQLITE_DATABASE=str(self.directory / "app.db"), DQLITE_TIMEOUT="60s", LD_LIBRARY_PATH="")
         query = "SELECT value FROM dqlite_status WHERE name = 'process'"
-        recipe = code_blocks("frameworks.md", "Node.js")[0]
-        (self.directory / "recipe.mjs").write_text(f'{recipe}console.log(database.prepare("{query}").get().value)')
+        (self.directory / "database.mjs").write_text(code_blocks("frameworks.md", "Node.js")[0])
+        (self.directory / "recipe.mjs").write_text(f'import {{ write }} from "./database.mjs"; console.log((await write("{query}"))[0].value)')
         self.assertEqual("host\n", self.output(NODE, "recipe.mjs"))
 
     def test_the_api_as_commonjs(self):

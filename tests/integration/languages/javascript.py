@@ -1,13 +1,25 @@
 """Node.js and Bun for the tests of this folder, with the package sqlite-quorum in the test's directory."""
 
 import platform
+import re
 import shutil
 
 from cluster import EXTENSION, REPOSITORY
 from launching import LaunchingTest
+from manual import code_blocks
 
 RUNTIMES = REPOSITORY / "build" / "javascript"  # filled by install_javascript
 PLATFORM = "linux-arm64" if platform.machine() == "aarch64" else "linux-x64"
+
+
+def node_recipe(driver="node:sqlite"):
+    """Returns the module that docs/frameworks.md gives for Node.js, changed as that page says for another driver."""
+    recipe, other_opening, _ = code_blocks("frameworks.md", "Node.js")
+    if driver == "node:sqlite":
+        return recipe
+    name = "{ Database }" if driver == "bun:sqlite" else "Database"
+    recipe = recipe.replace("{ DatabaseSync } from 'node:sqlite'", f"{name} from '{driver}'")
+    return re.sub(r"^load\(.*\n.*\n", other_opening, recipe, flags=re.M)
 
 
 class JavaScriptRuntimes(LaunchingTest):

@@ -6,7 +6,7 @@ import subprocess
 import textwrap
 
 from cluster import EXTENSION, Cluster, wait_until
-from javascript import JavaScriptRuntimes
+from javascript import JavaScriptRuntimes, node_recipe
 from manual import add_python_module, code_blocks, section
 from processes import IS_LONG, PYTHON
 
@@ -131,17 +131,18 @@ class RecipesTest(JavaScriptRuntimes):
                                 f'func main() {{\n{recipe}if _, err := database.Exec("{INSERT}"); err != nil {{ panic(err) }}\n}}',
                    "go", "run", "-tags", "libsqlite3")
 
+    def check_node(self, recipe):
+        self.check("recipe.mjs", f'{recipe}if (writer) await write("{INSERT}")', *self.node())
+
     def test_node_sqlite(self):
-        self.check("recipe.mjs", f'{recipes("Node.js")[0]}database.exec("{INSERT}")', *self.node())
+        self.check_node(node_recipe())
 
     def test_node_sqlite_without_the_npm_package(self):
-        imports, *_, opening = recipes("Node.js")[0].splitlines(keepends=True)
-        self.check("recipe.mjs", f'{imports}{recipes(WITHOUT_PACKAGES)[1]}{opening}database.exec("{INSERT}")', *self.node())
+        self.check_node(re.sub(r"import { load }.*\n\nload.*\n", recipes(WITHOUT_PACKAGES)[1], node_recipe()))
 
     def test_better_sqlite3(self):
         self.add_module("better-sqlite3")
-        self.check("recipe.mjs", "import Database from 'better-sqlite3'\nimport { load } from 'sqlite-quorum'\n"
-                                 f'{recipes("Node.js")[1]}database.exec("{INSERT}")', *self.node())
+        self.check_node(node_recipe("better-sqlite3"))
 
     def test_the_module_sqlite3(self):
         self.add_module("sqlite3")

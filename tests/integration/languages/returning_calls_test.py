@@ -47,7 +47,9 @@ class ReturningCallsTest(JavaScriptRuntimes):
                    PYTHON, "program.py")
 
     def test_node_sqlite(self):
-        self.check_javascript(recipe("Node.js"), *self.node())
+        (self.directory / "database.mjs").write_text(recipe("Node.js"))
+        self.check("import { database, write } from './database.mjs'\n", "await write(STATEMENT)", "database.prepare(STATEMENT).get()",
+                   *self.node(), "program.mjs")
 
     def test_better_sqlite3(self):
         self.check_module("better-sqlite3")
