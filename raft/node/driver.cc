@@ -396,8 +396,11 @@ void Driver::join(const net::Addresses& targets, IndexCompletion completion) {
   discovery_.find_member(target, 0, [this, target, completion](const Status& found) {
     if (found) return completion->complete(member_->commit_index());
     completion->complete(Status(
-        Code::kRefused, "this node is already a member of cluster " + identity().cluster_id.text() +
-                            " and cannot join the cluster at " + target.text() + ": " + found.message()));
+        Code::kRefused,
+        "this node is already a member of cluster " + identity().cluster_id.text() +
+            " and cannot join the cluster at " + target.text() + ": " + found.message() +
+            "; a node's first write creates a cluster, and clusters cannot merge, so keep this "
+            "directory, open a database in an empty one, and call dqlite_join() there before any write"));
   });
 }
 

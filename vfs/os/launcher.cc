@@ -80,12 +80,16 @@ bool is_replication_claimed_elsewhere() {
   return claimant != nullptr && claimant != &replicating_copy;
 }
 
+bool has_launcher() {
+  return launcher_function("dqlite_run_report") != nullptr;
+}
+
 void report_warning_to_launcher(const std::string& message) {
   call_launcher("dqlite_run_report", message);
 }
 
 void report_progress_to_launcher(const std::string& message) {
-  if (launcher_function("dqlite_run_report") == nullptr) return;
+  if (!has_launcher()) return;
 
   static std::atomic<size_t> previous{0};
   const size_t hash = std::hash<std::string>()(message);

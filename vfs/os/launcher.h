@@ -24,6 +24,8 @@ void release_replication();
 // True if another copy has claimed replication.
 bool is_replication_claimed_elsewhere();
 
+// True if dqlite-run has started this process, so that the reports are printed.
+bool has_launcher();
 void report_warning_to_launcher(const std::string& message);
 // Omits a message that repeats the previous one.
 void report_progress_to_launcher(const std::string& message);

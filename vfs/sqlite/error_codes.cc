@@ -1,9 +1,12 @@
 #include "vfs/sqlite/error_codes.h"
 
+#include <unistd.h>
+
 #include <atomic>
 #include <cerrno>
 #include <map>
 #include <new>
+#include <string_view>
 
 #include "codec/base/event_log.h"
 #include "codec/base/fork.h"
@@ -91,7 +94,16 @@ void report_error(sqlite3* connection, int code, const std::string& message) {
 int refuse_open(const std::string& message) {
   report_error(nullptr, SQLITE_CANTOPEN, message);
   report_failed_open_to_launcher(message);
+  if (!has_launcher()) tell_shell_user(message);
+  errno = 0;  // as in report_error
   return SQLITE_CANTOPEN;
+}
+
+void tell_shell_user(const std::string& message) {
+  if (std::string_view(program_invocation_short_name) != "sqlite3") return;
+  if (::isatty(STDIN_FILENO) == 0 || ::isatty(STDERR_FILENO) == 0) return;
+
+  base::print_error(message, Clock::now() + kFlushTimeout);
 }
 
 void log_refused_open(const std::string& message) {

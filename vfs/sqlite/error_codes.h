@@ -38,6 +38,9 @@ constexpr int kDropped = SQLITE_CANTOPEN | (40 << 8);
 void report_error(sqlite3* connection, int code, const std::string& message);
 // Reports an open that is refused, and returns SQLITE_CANTOPEN.
 int refuse_open(const std::string& message);
+// Prints `message` if the process is the sqlite3 shell and reads from and writes to a terminal. The shell shows only
+// SQLite's text for a failed open, and continues with a database in memory.
+void tell_shell_user(const std::string& message);
 // Writes to the event log only. `report_error` does so for SQLITE_CANTOPEN.
 void log_refused_open(const std::string& message);
 // Returns how many failures this process has reported, by their code.

@@ -363,6 +363,9 @@ Status open_main(const char* name, sqlite3_file* file, int flags, int attempts =
   if (request.max_transaction_mb) {
     options.max_transaction_mb = static_cast<uint64_t>(*request.max_transaction_mb);
   }
+  if (!request.parameters.parameter_error.empty())
+    tell_shell_user(request.path.name +
+                    " was opened in spite of a mistake: " + request.parameters.parameter_error);
   request.parameters.parameter_error.clear();  // was logged
   request.parameters.is_parameter_error_severe = false;
   auto* opened = new Connection(file, node->owner, std::move(*access), options, std::move(request));
