@@ -68,7 +68,7 @@ Status maybe_read_barrier(const ConnectionNode& node, vfs::NodeAccess& access) {
 // Waits as a read on this connection would: after a start until the node shows what it had acknowledged
 // before, and with read=linearizable until it has applied all that is committed.
 Status wait_to_read(const ConnectionNode& node, const vfs::DatabaseAccess& database) {
-  (void)database.state->wait_timed_out();
+  (void)database.state->wait_timed_out({});
   DQLITE_TRY(database.state->has_state());
   return maybe_read_barrier(node, *database.node);
 }

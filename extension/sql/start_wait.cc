@@ -93,8 +93,8 @@ void delay_read(const vfs::DatabaseAccess& access, const std::function<bool()>& 
   });
 }
 
-void delay_write(const vfs::DatabaseAccess& access) {
-  delay_statement([&] { return is_start_locked(access.node->directory()); });
+void delay_write(const vfs::DatabaseAccess& access, const Cancel& is_cancelled) {
+  delay_statement([&] { return is_start_locked(access.node->directory()) && !is_cancelled(); });
 }
 
 constexpr vfs::StartWait kStartWait{delay_read, delay_write};

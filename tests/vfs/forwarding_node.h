@@ -30,15 +30,18 @@ class ForwardingNode : public NodeAccess {
 
   bool leads_here() override { return below_.leads_here(); }
   bool is_writable(bool may_lease) override { return below_.is_writable(may_lease); }
-  Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler) override {
-    return below_.become_writable(may_lease, timeout_ms, busy_handler);
+  Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler,
+                         const Cancel& is_cancelled = {}) override {
+    return below_.become_writable(may_lease, timeout_ms, busy_handler, is_cancelled);
   }
   void await_leader(Deadline deadline) override { below_.await_leader(deadline); }
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override {
     return below_.commit(parts, terms);
   }
 
-  Status read_barrier(Deadline deadline) override { return below_.read_barrier(deadline); }
+  Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) override {
+    return below_.read_barrier(deadline, is_cancelled);
+  }
   Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) override {
     return below_.checkpoint(deadline, busy_handler);
   }

@@ -208,7 +208,8 @@ bool HostAccess::is_writable(bool may_lease) {
   return !databases_.leadership().failover_grace().lasts(Clock::now());
 }
 
-Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler) {
+Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler,
+                                   const Cancel& is_cancelled) {
   const std::chrono::milliseconds timeout(timeout_ms);
   const Deadline begin = Clock::now();
   if (databases_.replicator().node_state() == NodeState::kNew) {
@@ -221,7 +222,8 @@ Status HostAccess::become_writable(bool may_lease, int timeout_ms, const BusyHan
   // The leader can change again while this thread waits for the end of the grace period.
   Leadership& leadership = databases_.leadership();
   for (;;) {
-    const bool may_wait_again = busy_handler && leadership.wait_for_leader(begin, timeout, busy_handler);
+    const bool may_wait_again =
+        busy_handler && leadership.wait_for_leader(begin, timeout, busy_handler, is_cancelled);
     // The grace period affects liveness only, so a write that has waited for its whole timeout goes ahead.
     if (!is_writable(may_lease) && can_write(may_lease))
       leadership.failover_grace().wait(
@@ -380,7 +382,7 @@ Status HostAccess::commit_here(std::span<CommitPart> parts, const CommitTerms& t
   return Status::ok();
 }
 
-Status HostAccess::read_barrier(Deadline deadline) {
+Status HostAccess::read_barrier(Deadline deadline, const Cancel&) {
   if (databases_.replicator().node_state() == NodeState::kNew)
     return Status::ok();  // nothing is committed yet
   return databases_.replicator().read_barrier(deadline);

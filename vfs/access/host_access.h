@@ -133,10 +133,11 @@ class HostAccess final : public NodeAccess {
   bool is_retired() override { return is_released_ && successor_ != nullptr; }
   bool leads_here() override { return databases_.leadership().write_term() != 0; }
   bool is_writable(bool may_lease) override;
-  Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler) override;
+  Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler,
+                         const Cancel& is_cancelled = {}) override;
   void await_leader(Deadline deadline) override { databases_.leadership().await_leader(deadline); }
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
-  Status read_barrier(Deadline deadline) override;
+  Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) override;
   Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) override;
   void update_file(const std::string& name, FileUpdate cause, int timeout_ms) override;
 

@@ -18,7 +18,9 @@ class LocalSnapshot final : public StateAccess {
   LocalSnapshot& operator=(const LocalSnapshot&) = delete;
 
   Status has_state() override;
-  bool wait_timed_out() override { return databases_.leadership().wait_timed_out(timeout_); }
+  bool wait_timed_out(const Cancel& is_cancelled) override {
+    return databases_.leadership().wait_timed_out(timeout_, is_cancelled);
+  }
   Status availability() override { return databases_.withheld().wait_readable(database_, timeout_); }
   DatabaseView committed() override { return database_.committed(); }
   Result<SharedPage> newest_page(uint32_t page_number) override { return database_.newest_page(page_number); }

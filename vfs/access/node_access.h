@@ -32,8 +32,10 @@ class NodeAccess {
   using BusyHandler = std::function<bool()>;
 
   virtual ~NodeAccess() { destroyed++; }
-  // The number of nodes that this process has destroyed. Whoever remembers a node without a connection compares it.
+  // Grows whenever this process destroys a node. Whoever remembers a node without a connection compares it.
   static uint64_t destroyed_count() { return destroyed; }
+  // Raises that count before a node is stopped, so that a thread which has just compared it is done at the destruction.
+  static void announce_destruction() { destroyed++; }
 
   // Returns what one connection needs of a database that the node has opened.
   Result<DatabaseAccess> access(const std::string& name, int timeout_ms) {
@@ -64,14 +66,15 @@ class NodeAccess {
   [[nodiscard]] virtual bool is_writable(bool may_lease) = 0;
   // Makes a new node a cluster of one, and with `busy_handler` waits for a leader while none is known.
   // Fails with kNotLeader, kNoQuorum or kPoisoned.
-  virtual Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler) = 0;
+  virtual Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler,
+                                 const Cancel& is_cancelled = {}) = 0;
   virtual void await_leader(Deadline deadline) = 0;
   // Commits all parts as one entry, and fills in `after`; if none has frames, confirms that what they read
   // was the newest. Releases the write locks, whatever the outcome. Codes: see Committer::commit.
   virtual Status commit(std::span<CommitPart> parts, const CommitTerms& terms) = 0;
 
-  // Returns when this node shows all that was committed anywhere before the call.
-  virtual Status read_barrier(Deadline deadline) = 0;
+  // Returns when this node shows all that was committed anywhere before the call. Only a guest can cancel.
+  virtual Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) = 0;
   // Returns when this node has carried out a checkpoint of the whole cluster.
   virtual Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) = 0;
   // See Checkpointer::update_file.

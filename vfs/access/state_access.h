@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "codec/base/clock.h"
+#include "codec/base/worker.h"
 #include "vfs/database/database.h"
 
 namespace dqlite::vfs {
@@ -21,8 +22,8 @@ class StateAccess {
   // --- before a snapshot ---
   // See DatabaseSet::has_state. Once it is ok for a database with pages, it stays so.
   virtual Status has_state() = 0;
-  virtual bool wait_timed_out() = 0;  // Leadership::wait_timed_out
-  virtual Status availability() = 0;  // WithheldDatabases::wait_readable
+  virtual bool wait_timed_out(const Cancel& is_cancelled) = 0;  // Leadership::wait_timed_out
+  virtual Status availability() = 0;                            // WithheldDatabases::wait_readable
   virtual DatabaseView committed() = 0;
   virtual Result<SharedPage> newest_page(uint32_t page_number) = 0;
   virtual WritePredictor& write_predictor() = 0;

@@ -14,16 +14,27 @@ Deadline first_of(std::atomic<Deadline>& waiting_since, Deadline now) {
   return waiting_since.compare_exchange_strong(first, now) ? now : first;
 }
 
+// Calls `wait` with short deadlines, and returns true as soon as that does. A failure before its deadline is final.
+template <typename Wait>
+bool wait_unless_cancelled(Deadline deadline, const Cancel& is_cancelled, const Wait& wait) {
+  for (;;) {
+    const Deadline step = std::min(deadline, Clock::now() + kLeaderCheckInterval);
+    if (wait(step)) return true;
+    if (step == deadline || Clock::now() < step || is_cancelled()) return false;
+  }
+}
+
 }  // namespace
 
-bool Leadership::wait_timed_out(std::chrono::milliseconds timeout) {
+bool Leadership::wait_timed_out(std::chrono::milliseconds timeout, const Cancel& is_cancelled) {
   if (replicator_->is_caught_up()) return false;
   const Deadline now = Clock::now();
   const Deadline first = first_of(first_wait_, now);
   const NodeState node_state = replicator_->node_state();
   const bool is_led = node_state == NodeState::kLeader || node_state == NodeState::kFollower;
   const Deadline deadline = (is_led ? now : first) + timeout;
-  return deadline > now && !replicator_->wait_caught_up(deadline);
+  const auto catch_up = [this](Deadline step) { return replicator_->wait_caught_up(step).is_ok(); };
+  return deadline > now && !wait_unless_cancelled(deadline, is_cancelled, catch_up);
 }
 
 bool Leadership::may_lead_soon() {
@@ -33,7 +44,7 @@ bool Leadership::may_lead_soon() {
 }
 
 bool Leadership::wait_for_leader(Deadline begin, std::chrono::milliseconds timeout,
-                                 const AppBusyHandler& busy_handler) {
+                                 const AppBusyHandler& busy_handler, const Cancel& is_cancelled) {
   if (!may_lead_soon()) {
     leaderless_.store(Deadline::min());
     return true;
@@ -43,7 +54,7 @@ bool Leadership::wait_for_leader(Deadline begin, std::chrono::milliseconds timeo
   await_leader(std::min(deadline, now + timings_.brief_wait));
   while (may_lead_soon() && Clock::now() < deadline && busy_handler()) {
   }
-  return await_leader(deadline);
+  return wait_unless_cancelled(deadline, is_cancelled, [this](Deadline step) { return await_leader(step); });
 }
 
 bool Leadership::await_leader(Deadline deadline) {

@@ -7,6 +7,7 @@
 #include <functional>
 
 #include "codec/base/mutex.h"
+#include "codec/base/worker.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/lock/failover_grace.h"
 #include "vfs/replica/catalog.h"
@@ -33,14 +34,15 @@ class Leadership {
   }
   // Lets a write wait while no leader is known, as after a restart or a failure: in its busy handler, and
   // without one here. The time counts from `begin`, or from an earlier write that waited, so those that come
-  // later learn at once that nobody leads. The result is that of `await_leader`.
-  bool wait_for_leader(Deadline begin, std::chrono::milliseconds timeout, const AppBusyHandler& busy_handler);
+  // later learn at once that nobody leads. The result is that of `await_leader`, or false if cancelled.
+  bool wait_for_leader(Deadline begin, std::chrono::milliseconds timeout, const AppBusyHandler& busy_handler,
+                       const Cancel& is_cancelled = {});
   // Waits until this node may write, or `may_lead` is false. Returns false at `deadline`, or if Raft is not running.
   bool await_leader(Deadline deadline);
   // Waits after a restart until this node knows as much as it had acknowledged before, for at most `timeout`
   // [A2]. While nobody leads, that time is granted once and not to every caller, since SQLite repeats a
-  // refused statement as long as its busy handler likes. True if there was a wait, and it timed out.
-  bool wait_timed_out(std::chrono::milliseconds timeout);
+  // refused statement as long as its busy handler likes. True if there was a wait, and it timed out or was cancelled.
+  bool wait_timed_out(std::chrono::milliseconds timeout, const Cancel& is_cancelled = {});
 
   // --- the applier thread ---
   // Called for each entry, before it is applied.

@@ -148,16 +148,19 @@ std::shared_ptr<Mapping> GuestDatabase::mapping(int timeout_ms) {
   return move_on();
 }
 
-bool GuestDatabase::wait_timed_out(int timeout_ms) {
+bool GuestDatabase::wait_timed_out(int timeout_ms, const Cancel& is_cancelled) {
   const std::shared_ptr<Mapping> known = newest();
   if (!known->may_be_behind) return false;
-  const Status status = wait_caught_up(known, timeout_ms);
+  const Status status = wait_caught_up(known, timeout_ms, is_cancelled);
   return !status && status.code() != Code::kBusy;
 }
 
-Status GuestDatabase::wait_caught_up(const std::shared_ptr<Mapping>& known, int timeout_ms) {
-  Status status =
-      node_.wait({sharing::Wait::kCaughtUp}, Clock::now() + std::chrono::milliseconds(timeout_ms)).status();
+Status GuestDatabase::wait_caught_up(const std::shared_ptr<Mapping>& known, int timeout_ms,
+                                     const Cancel& is_cancelled) {
+  const Deadline deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
+  Status status = node_.wait({sharing::Wait::kCaughtUp}, deadline, is_cancelled).status();
+  if (!status.is_ok() && is_cancelled()) return interrupted();
+
   if (status && known->is_current()) known->is_caught_up = true;
   // A host that does not answer is waited for once.
   if (known->is_caught_up || status.code() == Code::kTimeout) known->may_be_behind = false;

@@ -43,7 +43,7 @@ class GuestDatabase final : public WriteAccess {
   // Returns why the memory of a host that answers cannot be read. The old one may lack its commits.
   Status refusal();
   // See Leadership::wait_timed_out.
-  bool wait_timed_out(int timeout_ms);
+  bool wait_timed_out(int timeout_ms, const Cancel& is_cancelled);
   // Maps a new generation ahead of the connections, and frees old ones. False: there is more to do later.
   bool follow(const std::shared_ptr<ReadLink>& link);
 
@@ -62,7 +62,8 @@ class GuestDatabase final : public WriteAccess {
   void read_identity() DQLITE_REQUIRES(mutex_);
   Status renew(const std::shared_ptr<Mapping>& outdated, Deadline deadline);
   std::shared_ptr<Mapping> move_on();
-  Status wait_caught_up(const std::shared_ptr<Mapping>& known, int timeout_ms);
+  Status wait_caught_up(const std::shared_ptr<Mapping>& known, int timeout_ms,
+                        const Cancel& is_cancelled = {});
 
   GuestNode& node_;
   const std::string name_;

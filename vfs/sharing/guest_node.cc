@@ -255,7 +255,7 @@ Result<sharing::Done> GuestNode::wait(sharing::Wait request, Deadline deadline, 
   }
 }
 
-Status GuestNode::become_writable(bool, int, const BusyHandler&) {
+Status GuestNode::become_writable(bool, int, const BusyHandler&, const Cancel&) {
   if (checks_.has_failed()) return checks_.failure();
   return is_stopped_ ? guest_is_stopped() : Status::ok();
 }

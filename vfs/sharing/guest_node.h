@@ -92,11 +92,12 @@ class GuestNode final : public NodeAccess {
   NodeAccess* successor() override { return successor_; }
   bool leads_here() override { return false; }
   bool is_writable(bool) override { return !is_stopped_ && !checks_.has_failed(); }
-  Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler) override;
+  Status become_writable(bool may_lease, int timeout_ms, const BusyHandler& busy_handler,
+                         const Cancel& is_cancelled = {}) override;
   void await_leader(Deadline) override {}  // the host's LeaseSession does
   Status commit(std::span<CommitPart> parts, const CommitTerms& terms) override;
-  Status read_barrier(Deadline deadline) override {
-    return wait({sharing::Wait::kReadBarrier}, deadline).status();
+  Status read_barrier(Deadline deadline, const Cancel& is_cancelled = {}) override {
+    return wait({sharing::Wait::kReadBarrier}, deadline, is_cancelled).status();
   }
   Status checkpoint(Deadline deadline, const BusyHandler& busy_handler) override;
   void update_file(const std::string& name, FileUpdate cause, int timeout_ms) override;

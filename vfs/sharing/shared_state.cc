@@ -72,10 +72,10 @@ Status SharedState::ask_for_state() {
   return *said_of_state_;
 }
 
-bool SharedState::wait_timed_out() {
+bool SharedState::wait_timed_out(const Cancel& is_cancelled) {
   if (mapping().is_current() && !mapping().may_be_behind) return false;
   follow_host();
-  return database_->wait_timed_out(timeout_ms_);
+  return database_->wait_timed_out(timeout_ms_, is_cancelled);
 }
 
 Status SharedState::availability() {

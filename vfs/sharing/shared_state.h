@@ -19,7 +19,7 @@ class SharedState final : public StateAccess {
   SharedState(Presence node, std::shared_ptr<GuestDatabase> database, int timeout_ms);
 
   Status has_state() override;
-  bool wait_timed_out() override;
+  bool wait_timed_out(const Cancel& is_cancelled) override;
   Status availability() override;
   DatabaseView committed() override;
   Result<SharedPage> newest_page(uint32_t page_number) override;

@@ -334,7 +334,11 @@ int Connection::check_available() {
 // Waits until the node has what a new transaction has to see.
 int Connection::wait_until_current() {
   // After a restart the node has to learn that all it had acknowledged is committed [A2].
-  if (access_.state->wait_timed_out()) {
+  bool was_interrupted = false;
+  const bool has_timed_out =
+      access_.state->wait_timed_out([&] { return was_interrupted = handle_.is_interrupted(); });
+  if (was_interrupted) return handle_.fail_interrupted();
+  if (has_timed_out) {
     base::queue_log(
         "no leader found since this node started: reads may be stale, and may miss transactions that "
         "this node saw before it restarted");
@@ -390,9 +394,17 @@ int Connection::unlock_read() {
 
 // --- the WRITE lock ---
 
+// After SQLITE_BUSY, SQLite's busy handler would continue to wait in spite of an interrupt. A backup or a checkpoint
+// runs no statement, and an interrupt that it finds was meant for an earlier one.
 int Connection::lock_write() {
   try {
-    return acquire_write();
+    const int rc = acquire_write();
+    const bool would_wait = (rc & 0xff) == SQLITE_BUSY && !checkpoint_.is_locked;
+    if (!would_wait || !handle_.is_interrupted() || next_running(handle()) == nullptr) return rc;
+
+    lock_.release();
+    LockClient::expect_nothing();
+    return handle_.fail_interrupted();
   } catch (const std::exception&) {  // no memory, or no thread
     lock_.release();
     return SQLITE_NOMEM;
@@ -405,7 +417,11 @@ int Connection::acquire_write() {
   // checkpoint. SQLITE_BUSY would call the busy handler, which has waited already.
   if (checkpoint_.is_locked) return checkpoint_now() == SQLITE_OK ? SQLITE_OK : SQLITE_BUSY_TIMEOUT;
   if (write_.holds_write()) return SQLITE_OK;
-  if (start_wait != nullptr) start_wait->before_write(access_);
+  if (start_wait != nullptr) {
+    bool was_interrupted = false;
+    start_wait->before_write(access_, [&] { return was_interrupted = handle_.is_interrupted(); });
+    if (was_interrupted) return handle_.fail_interrupted();
+  }
   access_.node->app_threads().called();
   write_.drop_lease();
   if (Status writable = lock_.begin_request(); !writable) return lock_.refuse(writable);

@@ -47,7 +47,7 @@ int JoiningSchema::lock_read() {
   sqlite3_stmt* statement = next_running(handle_.get());
   const bool needs_data = statement != nullptr ? uses_databases(statement) : seen_ == Seen::kChanged;
   if (needs_data && start_wait != nullptr) {
-    start_wait->before_read(access_, [this] { return !check_state(); });
+    start_wait->before_read(access_, [this] { return !check_state() && !handle_.is_interrupted(); });
     if (check_state()) return SQLITE_OK;
   }
 
@@ -74,7 +74,7 @@ int JoiningSchema::lock_read() {
 
 // Waits for the data in the busy handler.
 int JoiningSchema::wait_for_state() {
-  while (handle_.call_busy_handler()) {
+  while (handle_.wait_in_busy_handler()) {
     if (check_state()) return SQLITE_OK;
   }
   // SQLite has forgotten the schemas that changed, and reads them again for the next statement.
@@ -83,6 +83,8 @@ int JoiningSchema::wait_for_state() {
 }
 
 int JoiningSchema::refuse() {
+  if (handle_.is_interrupted()) return handle_.fail_interrupted();
+
   const Status there = access_.state->has_state();
   return handle_.fail(
       kNoQuorum, there ? "this node has only just received its data; retry the statement" : there.message());

@@ -185,7 +185,9 @@ Result<WriteGrant> LockClient::request_grant() {
   if (!outlasts_failover_ || grant.status().code() != Code::kTimeout) return grant;
 
   const Deadline begin = Clock::now();
-  const bool has_leader = access_.node->read_barrier(begin + std::chrono::milliseconds(timeout_ms_)).is_ok();
+  const Deadline end = begin + std::chrono::milliseconds(timeout_ms_);
+  const bool has_leader =
+      access_.node->read_barrier(end, [this] { return handle_.is_interrupted(); }).is_ok();
   if (!has_leader || Clock::now() < begin + timings().first_reply) return grant;
   return access_.write->request_grant(Clock::now() + timings().grace_for_guests, timeout_ms_);
 }
@@ -203,7 +205,7 @@ LockClient::Attempt LockClient::acquire_after_reading() {
     if (grant.status().code() == Code::kTimeout && limit.deadlock() != nullptr) break;
     if (!grant || write_lock().acquire(this)) return {grant.is_ok(), std::move(grant), think_time};
     // The reservation has ended with the term.
-    if (!handle_.call_busy_handler()) break;
+    if (!handle_.wait_in_busy_handler()) break;
   }
   if (limit.deadlock() == nullptr) return {false, Status::unexplained(Code::kTimeout), think_time};
   std::string message = access_.write->why_busy();
@@ -325,12 +327,13 @@ Status LockClient::become_writable() {
   if (access_.node->is_writable(may_lease_)) return Status::ok();
   const auto wait_for_leader = [this] {
     awaited = {access_.node};
-    const bool retries = handle_.call_busy_handler();
+    const bool retries = handle_.wait_in_busy_handler();
     expect_nothing();
     return retries;
   };
   return access_.node->become_writable(may_lease_, timeout_ms_,
-                                       other_holders().empty() ? wait_for_leader : NodeAccess::BusyHandler());
+                                       other_holders().empty() ? wait_for_leader : NodeAccess::BusyHandler(),
+                                       [this] { return handle_.is_interrupted(); });
 }
 
 // Reserves the lock for a connection that was skipped, if the lock is free or becomes free in a moment.
@@ -353,7 +356,7 @@ bool LockClient::wait_for_lock(WaitLimit& limit) {
       return false;
     expect_lock();
     awaited.sleep_end = limit.sleep_end();
-    const bool retries = handle_.call_busy_handler();
+    const bool retries = handle_.wait_in_busy_handler();
     has_slept |= awaited.has_slept;
     expect_nothing();
     if (!retries) {
@@ -395,7 +398,7 @@ Result<WriteGrant> LockClient::wait_for_grant(WaitLimit& limit, Deadline end) {
       if (!access_.node->is_writable(may_lease_)) awaited = {access_.node};
       retries = grant.status().code() == Code::kTimeout && Clock::now() < end &&
                 limit.allows_wait(access_.state->committed().mark.index, Clock::now()) &&
-                handle_.call_busy_handler();
+                handle_.wait_in_busy_handler();
       credit = awaited.credit;
     }
   } catch (const std::exception&) {

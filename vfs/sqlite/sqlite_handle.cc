@@ -1,13 +1,55 @@
 #include "vfs/sqlite/sqlite_handle.h"
 
 #include <algorithm>
+#include <atomic>
 #include <cctype>
+#include <cstddef>
+#include <cstring>
+#include <memory>
 #include <utility>
 
 #include "codec/base/sql_words.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::vfs {
+namespace {
+
+constexpr ptrdiff_t kFlagNotSearched = -1;
+constexpr ptrdiff_t kFlagNotFound = -2;
+
+// Returns sqlite3_is_interrupted, which needs SQLite 3.41. The header of this build may be older, so the function is
+// found by its place in the table: SQLite only appends to that.
+auto is_interrupted_function() {
+  int (*function)(sqlite3*) = nullptr;
+  const auto* slot = reinterpret_cast<const char*>(sqlite3_api) + offsetof(sqlite3_api_routines, db_name);
+  std::memcpy(&function, slot + 2 * sizeof(function), sizeof(function));
+  return function;
+}
+
+// Returns the offset of the one `int` that sqlite3_interrupt() sets in a handle, by trying that on a private handle.
+//
+// Before 3.41, only a statement reports an interrupt. A VFS cannot prepare or run one, because that restarts the count
+// of the busy handler, so that the busy timeout would never end.
+ptrdiff_t find_interrupt_flag() {
+  sqlite3* handle = nullptr;
+  const int rc = sqlite3_open_v2(":memory:", &handle, SQLITE_OPEN_READWRITE, nullptr);
+  const auto close = [](sqlite3* opened) { sqlite3_close(opened); };
+  const std::unique_ptr<sqlite3, decltype(close)> owner(handle, close);
+  if (rc != SQLITE_OK) return rc == SQLITE_NOMEM ? kFlagNotSearched : kFlagNotFound;
+
+  const int* words = reinterpret_cast<const int*>(handle);
+  const std::vector<int> before(words, words + sqlite3_msize(handle) / sizeof(int));
+  sqlite3_interrupt(handle);
+
+  const auto [old_word, new_word] = std::mismatch(before.begin(), before.end(), words);
+  if (old_word == before.end() || *old_word != 0 || *new_word != 1) return kFlagNotFound;
+  if (!std::equal(old_word + 1, before.end(), new_word + 1)) return kFlagNotFound;
+  return (new_word - words) * static_cast<ptrdiff_t>(sizeof(int));
+}
+
+constinit std::atomic<ptrdiff_t> interrupt_flag_offset{kFlagNotSearched};
+
+}  // namespace
 
 sqlite3_stmt* next_running(sqlite3* handle, sqlite3_stmt* statement) {
   do {
@@ -71,6 +113,25 @@ bool SqliteHandle::call_busy_handler() {
   if (busy_handler_ == nullptr) return false;
   const auto call = reinterpret_cast<int (*)(void*)>(busy_handler_[0]);
   return call != nullptr && call(busy_handler_[1]) != 0;
+}
+
+bool SqliteHandle::is_interrupted() const {
+  sqlite3* handle = get();
+  if (handle == nullptr) return false;
+  if (sqlite3_libversion_number() >= 3041000) {
+    const auto function = is_interrupted_function();
+    return function != nullptr && function(handle) != 0;
+  }
+
+  if (interrupt_flag_offset == kFlagNotSearched) interrupt_flag_offset = find_interrupt_flag();
+  const ptrdiff_t offset = interrupt_flag_offset;
+  if (offset < 0) return false;
+  const auto* flag = reinterpret_cast<const int*>(reinterpret_cast<const char*>(handle) + offset);
+  return __atomic_load_n(flag, __ATOMIC_RELAXED) != 0;
+}
+
+int SqliteHandle::fail_interrupted() {
+  return fail(SQLITE_INTERRUPT, "interrupted while waiting for a leader or a lock; nothing was committed");
 }
 
 int SqliteHandle::fail(int code, const std::string& message) {

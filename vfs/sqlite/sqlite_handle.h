@@ -55,9 +55,15 @@ class SqliteHandle {
   [[nodiscard]] sqlite3_stmt* writing_statement() const;
   // Calls the application's busy handler, which sleeps for a moment. Returns false if there is none, or it gives up.
   bool call_busy_handler();
+  // Does the same, but returns false after an interrupt.
+  bool wait_in_busy_handler() { return !is_interrupted() && call_busy_handler(); }
+  // True after sqlite3_interrupt(), until SQLite begins a statement while no other runs.
+  [[nodiscard]] bool is_interrupted() const;
 
   // Keeps `message` for dqlite_last_error(), and returns `code`.
   int fail(int code, const std::string& message);
+  // The same for a wait that an interrupt has ended.
+  int fail_interrupted();
   // The same for a transaction that is not committed, with a code that makes SQLite roll it back.
   int fail_commit(const Status& status);
   // Returns SQLITE_BUSY for an ordinary wait. That is no error, and gets a message only to replace a stale one.

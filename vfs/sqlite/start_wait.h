@@ -9,10 +9,10 @@
 namespace dqlite::vfs {
 
 struct StartWait {
-  // Called before a statement uses a hidden database. `is_hidden` may change `access`.
+  // Called before a statement uses a hidden database. `is_hidden` may change `access`, and false ends the wait.
   void (*before_read)(const DatabaseAccess& access, const std::function<bool()>& is_hidden);
   // Called before each request for the write lock.
-  void (*before_write)(const DatabaseAccess& access);
+  void (*before_write)(const DatabaseAccess& access, const Cancel& is_cancelled);
 };
 
 // Null in all other programs. Set once, when the library is loaded.

@@ -4,6 +4,7 @@ import os
 import signal
 import sqlite3
 import subprocess
+import threading
 
 from existing_data import ExistingDataTest
 from launching import RUN
@@ -50,6 +51,21 @@ def read_until_sigterm(path):
         sender.kill()
 
 
+def execute_until_interrupt(path, statement):
+    connection = sqlite3.connect(path, timeout=0, isolation_level=None)
+    has_ended = threading.Event()
+
+    def interrupt():
+        while not has_ended.wait(0.3):
+            connection.interrupt()
+
+    threading.Thread(target=interrupt).start()
+    try:
+        connection.execute(statement)
+    finally:
+        has_ended.set()
+
+
 def exit_status(*command):
     return subprocess.run(command, capture_output=True).returncode
 
@@ -59,6 +75,8 @@ class FirstDataTest(ExistingDataTest):
         program = self.launch("n1", "--serve", runs=state)
         self.expect_rows(["joining"], ["n1"])
         self.assertEqual(1, program.run(exit_status, str(EXTENSION.with_name("dqlite-ctl")), "sql", "--timeout", "1s", "SELECT x FROM t"))
+        for statement in ("SELECT x FROM t", "CREATE TABLE u(x)"):
+            self.assertEqual(sqlite3.SQLITE_INTERRUPT, program.fails(execute_until_interrupt, "n1/app.db", statement)[0], statement)
         self.assertEqual(sqlite3.SQLITE_BUSY, program.fails(read_until_sigterm, "n1/app.db")[0] & 0xff)
 
     def test_read_and_write_wait_for_a_late_machine(self):
