@@ -43,7 +43,7 @@ Result<SqlRows> find_route(LocalNode& node, const CommandCall&) {
   }
   return Status(
       Code::kPoisoned,
-      "this node was shut down by dqlite_stop() or by process exit; start a new process to restart it");
+      "this node was shut down by dqlite_stop() or by process exit; to restart it, close its connections, and call dqlite_start()");
 }
 
 Result<SqlRows> found_for_first_write(LocalNode& node, const CommandCall& call) {

@@ -378,7 +378,8 @@ void LocalNode::check_health() {
     databases_->strays().check();
     databases_->exports().expire(Clock::now());
     if (has_original_directory()) databases_->dropped_copies().expire(Clock::now());
-    monitor_.check_files(*databases_);
+    // The recreation of a deleted file must not disturb the removal of the whole directory.
+    if (!is_unused() || !removal_watch_.has_changed(directory())) monitor_.check_files(*databases_);
     formation_->tick();
     remember_archiving_member();
     const HealthFacts facts = health_facts();
@@ -393,6 +394,43 @@ void LocalNode::check_health() {
   } catch (const std::exception&) {
     // The next check repeats all of this.
   }
+}
+
+void LocalNode::add_user() {
+  if (users_++ == 0 && is_private()) databases_->checkpointer().resume();
+}
+
+void LocalNode::remove_user() noexcept {
+  if (--users_ != 0 || !is_unused() || is_stopped()) return;
+
+  try {
+    // The replay after a start writes files, too.
+    (void)databases_->leadership().wait_timed_out(milliseconds(timeout_ms_));
+    databases_->checkpointer().pause(milliseconds(timeout_ms_),
+                                     [this] { return !is_unused() || is_stopped(); });
+  } catch (const std::exception&) {
+    // Memory has run out. The node continues as if it was in use.
+  }
+}
+
+bool LocalNode::is_unused() const {
+  return is_private() && users_ == 0 && lease_server_->guest_count() == 0;
+}
+
+bool LocalNode::is_idle() {
+  if (!is_private() || is_stopped() || lease_server_->guest_count() != 0 || hooks_.has_guests()) return false;
+
+  const raft::NodeState state = consensus_->node_state();
+  const bool is_alone = state == raft::NodeState::kLeader && consensus_->is_caught_up() &&
+                        is_only_member(consensus_->recent_status());
+  return (state == raft::NodeState::kNew || is_alone) && has_complete_files();
+}
+
+bool LocalNode::has_complete_files() {
+  return std::ranges::all_of(databases_->databases(), [](const vfs::SharedDatabase& database) {
+    if (database->id() == 0) return true;
+    return !database->file_lags() && database->versions().file().locate() == vfs::FileState::kInPlace;
+  });
 }
 
 void LocalNode::remember_archiving_member() {
@@ -478,6 +516,7 @@ void LocalNode::end_archive(const ArchiveFlush& flush, bool has_successor) {
 
 bool LocalNode::begin_stop() {
   if (stopped_.exchange(true)) return false;
+  databases_->checkpointer().resume();
   state_machine_->expect_stop();
   formation_->cancel();
   first_files_->cancel();
@@ -518,8 +557,12 @@ Clock::duration LocalNode::stop_as_last(Deadline deadline) {
   const Clock::duration waited = await_cluster(raft::LeaveStep::kHandOver);
   consensus_->stop(stopped + waited);
   databases_->failed(shut_down_status());
-  Status checkpointed = databases_->checkpoint_locally(deadline + waited);
-  if (!checkpointed) base::queue_log(checkpointed.message());
+  // A guest may have come, written and left since the node was found idle.
+  const auto lags = [](const vfs::SharedDatabase& database) { return database->file_lags(); };
+  if (!stops_idle_ || std::ranges::any_of(databases_->active_databases(), lags)) {
+    const Status checkpointed = databases_->checkpoint_locally(deadline + waited);
+    if (!checkpointed) base::queue_log(checkpointed.message());
+  }
   save_lock_history();
   databases_->checkpointer().end();
   return waited;

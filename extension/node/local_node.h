@@ -131,6 +131,17 @@ class LocalNode {
   // leadership transfer if another member should lead.
   void check_health();
 
+  // True if only processes of this machine can notice whether the node runs: it has no address and no archive.
+  [[nodiscard]] bool is_private() const {
+    return listen_.empty() && addresses_.http_port.empty() && !archive_;
+  }
+  // Count the users in this process, such as connections. The last user of a private node without guests waits until the
+  // node creates no more files, because the application may remove the directory next.
+  void add_user();
+  void remove_user() noexcept;
+  // True if the node is private and unused, and a stop would have nothing to write or to report.
+  [[nodiscard]] bool is_idle();
+
   // The calls of `flush_archive` in one stop share this object, and so the archive's exit_wait=.
   struct ArchiveFlush {
     Clock::duration waited{};
@@ -149,6 +160,8 @@ class LocalNode {
   // over, and moves committed transactions into the database files. It returns the result of `await_cluster`.
   void stop_for_successor(Deadline deadline);
   Clock::duration stop_as_last(Deadline deadline);
+  // Declares that the next stop is that of an idle node. It then recreates no file that is deleted meanwhile.
+  void expect_idle_stop() { stops_idle_ = true; }
   // Last, the files and the directory are unlocked when no thread of the node can write any more [G29]. Returns false,
   // and keeps the locks, if a thread still runs at `deadline`.
   bool release_locks(Deadline deadline);
@@ -171,6 +184,10 @@ class LocalNode {
   void remember_archiving_member();
   void save_lock_history();
   bool must_flush_archive();
+  // True for a private node without users and guests.
+  [[nodiscard]] bool is_unused() const;
+  // True if each database file is in its place and has all commits.
+  [[nodiscard]] bool has_complete_files();
   void note_parameter_error(const std::string& error);
 
   const vfs::NodePaths paths_;
@@ -193,6 +210,9 @@ class LocalNode {
   std::string notice_ DQLITE_GUARDED_BY(mutex_);
   std::string parameter_error_ DQLITE_GUARDED_BY(mutex_);  // of the newest URI that had one
   std::atomic<bool> stopped_{false};
+  std::atomic<bool> stops_idle_{false};
+  std::atomic<int> users_{0};
+  DirectoryWatch removal_watch_;  // belongs to the thread of `check_health`
 
   // Members in the order in which they are created; each uses those above it.
   ClientCounts clients_;

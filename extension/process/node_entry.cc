@@ -41,6 +41,8 @@ NodeEntry::~NodeEntry() {
 }
 
 NodeServer* NodeEntry::add(std::unique_ptr<NodeServer> server) {
+  // The node does not learn when the uses of a former guest end, so it counts as used from now on.
+  if (is_kept_ || has_uses()) server->node().add_user();
   return push_front(servers_, std::move(server));
 }
 
@@ -98,9 +100,35 @@ void NodeEntry::set_serving(bool is_serving) {
   serving_ += is_serving ? 1 : -1;
 }
 
+void NodeEntry::keep() {
+  if (!is_kept_.exchange(true) && server() != nullptr) server()->node().add_user();
+}
+
+bool NodeEntry::may_idle() const {
+  return !is_kept_ && !is_guest() && server() != nullptr && server()->node().is_private();
+}
+
+void NodeEntry::retire() {
+  is_retired_ = true;
+  vfs::NodeAccess::announce_destruction();
+}
+
 bool NodeEntry::has_ended() const {
   return !any_in(watcher(), [](HostWatcher& each) { return !each.has_ended(); }) &&
          !any_in(server(), [](NodeServer& each) { return !each.has_ended(); });
+}
+
+NodeUse::NodeUse(std::shared_ptr<NodeEntry> entry)
+    : entry_(std::move(entry)), server_(entry_->is_guest() ? nullptr : entry_->server()) {
+  entry_->uses_++;
+  if (server_ != nullptr) server_->node().add_user();
+}
+
+NodeUse::~NodeUse() {
+  if (server_ != nullptr) server_->node().remove_user();
+  entry_->last_use_ = Clock::now();
+  entry_->last_user_ = std::this_thread::get_id();
+  entry_->uses_--;
 }
 
 }  // namespace dqlite::extension

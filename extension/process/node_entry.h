@@ -10,6 +10,7 @@
 #include <atomic>
 #include <memory>
 #include <string>
+#include <thread>
 #include <utility>
 
 #include "codec/base/node_files.h"
@@ -53,15 +54,27 @@ class NodeEntry {
 
   // Counts those who keep the node running for its own sake. Each call with false follows one with true.
   void set_serving(bool is_serving);
-  [[nodiscard]] bool is_serving() const { return serving_ > 0; }
+  [[nodiscard]] bool is_serving() const { return serving_ > 0 && !has_left(); }
+
+  // Keeps the node running when it is unused, because it was started for its own sake.
+  void keep();
+  // True if this process runs a private node, and only for its connections.
+  [[nodiscard]] bool may_idle() const;
+
+  // These three describe the `NodeUse`s.
+  [[nodiscard]] bool has_uses() const { return uses_ > 0; }
+  [[nodiscard]] Deadline last_use() const { return last_use_; }
+  [[nodiscard]] std::thread::id last_user() const { return last_user_; }
 
   // Keeps opens from finding the entry. Called under the registry's mutex.
-  void retire() { is_retired_ = true; }
+  void retire();
   [[nodiscard]] bool is_retired() const { return is_retired_; }
   // True if the node was stopped, and none of its threads uses the entry any more.
   [[nodiscard]] bool has_ended() const;
 
  private:
+  friend class NodeUse;
+
   [[nodiscard]] std::string node_directory() const { return directory_ + "/dqlite-node"; }
 
   const std::string directory_;
@@ -69,6 +82,10 @@ class NodeEntry {
   std::atomic<HostWatcher*> watchers_{nullptr};
   std::atomic<int> serving_{0};
   std::atomic<bool> is_retired_{false};
+  std::atomic<bool> is_kept_{false};
+  std::atomic<int> uses_{0};
+  std::atomic<Deadline> last_use_{Clock::now()};
+  std::atomic<std::thread::id> last_user_{};
 
   // The next three are constant once this is set.
   std::atomic<bool> is_identified_{false};
@@ -76,6 +93,20 @@ class NodeEntry {
   std::shared_ptr<const base::OpenDirectory> opened_;
   ino_t inode_ = 0;
   ino_t parent_inode_ = 0;
+};
+
+// One use of a node, from the beginning of an open until the close. It keeps the entry alive. The destructor may wait
+// for the disk, but calls neither SQLite nor the registry (LocalNode::remove_user).
+class NodeUse {
+ public:
+  explicit NodeUse(std::shared_ptr<NodeEntry> entry);
+  ~NodeUse();
+  NodeUse(const NodeUse&) = delete;
+  NodeUse& operator=(const NodeUse&) = delete;
+
+ private:
+  const std::shared_ptr<NodeEntry> entry_;
+  NodeServer* const server_;  // null in a guest
 };
 
 }  // namespace dqlite::extension

@@ -1,5 +1,7 @@
 #include "extension/process/node_registry.h"
 
+#include <sys/resource.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <climits>
@@ -120,6 +122,36 @@ void stop_each(const std::vector<std::shared_ptr<NodeEntry>>& entries, Deadline 
 }
 
 constexpr std::chrono::seconds kSweepInterval{1};
+// So many unused nodes stay. With fewer, a program that opens a connection for each request would start them again.
+constexpr size_t kUnusedNodes = 3;
+// A program that returns to its directories in turn is recognized if it has at most so many.
+constexpr size_t kRememberedDirectories = 1024;
+// The thread that has closed a node last may be removing its directory for this long. The stop deletes the guest
+// socket, and would make that removal fail.
+constexpr std::chrono::seconds kRemovalTime{1};
+
+// Each restart lets one more node stay, until they would have half of the process's file descriptors.
+size_t unused_node_limit(size_t restarts) {
+  rlimit files{};
+  if (restarts == 0 || ::getrlimit(RLIMIT_NOFILE, &files) != 0) return kUnusedNodes;
+
+  const rlim_t affordable = files.rlim_cur / 2 / kDescriptors;
+  return std::max<size_t>(kUnusedNodes, std::min<rlim_t>(kUnusedNodes + restarts, affordable));
+}
+
+std::optional<uint64_t> instance_in(const std::string& directory) {
+  const auto stored = raft::IdentityFile::inspect(raft::posix_disk(), directory + "/dqlite-node");
+  if (!stored.is_ok()) return std::nullopt;
+  return (*stored)->identity().instance;
+}
+
+Status was_stopped(const std::string& directory) {
+  return {Code::kRefused,
+          "the node of " + directory +
+              " was shut down by dqlite_stop(); to restart it, close its connections, and call "
+              "dqlite_start(" +
+              base::sql_literal(directory) + ") on a connection to :memory:"};
+}
 
 // Called with the registry's own pointer, under its mutex.
 bool is_used(const std::shared_ptr<NodeEntry>& entry) {
@@ -186,20 +218,22 @@ Result<vfs::OpenedNode> NodeRegistry::open(const vfs::OpenRequest& request, bool
 
 Result<vfs::OpenedNode> NodeRegistry::open_once(const vfs::OpenRequest& request, bool create) {
   DQLITE_TRY_VALUE(std::string path, canonical(request.path.directory));
+  const bool is_for_node = request.path.name == vfs::kNodeOnly;
+  if (is_for_node) DQLITE_TRY(allow_restart(path));
   bool is_first = false;
   DQLITE_TRY_VALUE(const std::shared_ptr<NodeEntry> entry, enter_once(path, request, create, is_first));
   const bool is_guest = entry->is_guest();
   HostWatcher* watcher = entry->watcher();
   NodeServer* server = entry->server();
-  if (is_guest ? watcher->is_stopped() : server->node().has_left()) {
-    return Status(Code::kRefused, "the node of " + path +
-                                      " was shut down by dqlite_stop(); start a new process to restart it");
-  }
+  if (is_guest ? watcher->is_stopped() : server->node().has_left()) return was_stopped(path);
+
+  const auto use = std::make_shared<NodeUse>(entry);
+  if (is_for_node) entry->keep();
   if (request.parameters.subdirectories == true)
     DQLITE_TRY(vfs::mark_subdirectories(vfs::posix_files(), path, true));
   if (is_guest) {
     Result<vfs::OpenedNode> opened = watcher->open(request, create);
-    if (opened) opened->owner = entry;
+    if (opened) opened->owner = use;
     return opened;
   }
   if (request.parameters.may_host == false) {
@@ -217,7 +251,7 @@ Result<vfs::OpenedNode> NodeRegistry::open_once(const vfs::OpenRequest& request,
     vfs::report_warning_to_launcher(warning);
   return vfs::OpenedNode{.node = &node.access(),
                          .timeout_ms = request.parameters.timeout_ms.value_or(node.timeout_ms()),
-                         .owner = entry};
+                         .owner = use};
 }
 
 std::shared_ptr<NodeEntry> NodeRegistry::current(const std::string& canonical_directory) {
@@ -243,7 +277,7 @@ Result<std::shared_ptr<NodeEntry>> NodeRegistry::enter_once(const std::string& d
   DQLITE_TRY(free_path(directory, request.path.name));
   // The new node may need the port of a deleted one. A client of the gateway creates nothing, and must not destroy the
   // node that owns its thread.
-  if (create) sweep();
+  if (create) sweep(!base::can_open(2 * kDescriptors));
   const auto entry = std::make_shared<NodeEntry>(directory);
   if (auto known = find_or_claim(true)) return known;
   struct Opening {
@@ -264,12 +298,14 @@ Result<std::shared_ptr<NodeEntry>> NodeRegistry::enter_once(const std::string& d
   }
 
   const vfs::NodePaths paths{directory, directory + "/dqlite-node"};
+  DQLITE_TRY(check_not_stopped(directory));
   DQLITE_TRY(await_permissions(paths, request.path.name));
   const bool is_new = base::inode_at(paths.node_directory) == 0;
   Status entered = enter(*entry, request, create);
   if (entered) {
     is_first = true;
     entry->identify_directory();
+    if (!is_new) note_restart(directory);
     start_sweeper();
     return entry;
   }
@@ -408,6 +444,41 @@ NodeServer* NodeRegistry::server_of(const vfs::NodeAccess& access) {
   return server != nullptr && server->node().access().successor() == nullptr ? server : nullptr;
 }
 
+void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
+  NodeEntry& entry = entry_of(access);
+  const std::optional<uint64_t> instance = instance_in(entry.directory());
+  if (instance && !entry.is_retired() && entry.is_in_place()) {
+    const MutexLock lock(mutex_);
+    stopped_[entry.directory()] = *instance;
+  }
+  stop(entry, deadline);
+}
+
+// Retires a stopped node, so that the open which follows starts another.
+Status NodeRegistry::allow_restart(const std::string& directory) {
+  const MutexLock lock(mutex_);
+  if (is_exiting_ || !stopped_.contains(directory)) return Status::ok();
+
+  if (const std::shared_ptr<NodeEntry> entry = current(directory); entry != nullptr && entry->is_in_place()) {
+    if (entry->has_uses()) return was_stopped(directory);
+    entry->retire();
+  }
+  stopped_.erase(directory);
+  return Status::ok();
+}
+
+// The entry of a stopped node may have been destroyed by now.
+Status NodeRegistry::check_not_stopped(const std::string& directory) {
+  if (const MutexLock lock(mutex_); !stopped_.contains(directory)) return Status::ok();
+
+  const std::optional<uint64_t> instance = instance_in(directory);
+  const MutexLock lock(mutex_);
+  const auto stopped = stopped_.find(directory);
+  if (stopped != stopped_.end() && stopped->second == instance) return was_stopped(directory);
+  stopped_.erase(directory);
+  return Status::ok();
+}
+
 void NodeRegistry::stop(NodeEntry& entry, Deadline deadline) {
   const Deadline begin = Clock::now();
   const MutexLock lock(stopping_);
@@ -446,6 +517,7 @@ void NodeRegistry::stop_all(Deadline deadline) {
   Entries entries;
   {
     const MutexLock lock(mutex_, std::adopt_lock);
+    is_exiting_ = true;
     entries.assign(entries_.rbegin(), entries_.rend());
   }
   for (NodeServer* server : servers_in(entries)) server->gateway().freeze();
@@ -470,10 +542,48 @@ NodeRegistry& node_registry() {
   return registry;
 }
 
-// Ends the nodes whose directory is gone [G33].
+// Ends the nodes whose directory is gone [G33], and those that are unused.
 //
 // Such a node is first retired, so that no open finds it, and then stopped without a checkpoint. It is destroyed when
-// its last user has left and its threads have ended.
+// its last user has left and its threads have ended. An open in this process waits for the stop, and starts another
+// node. To other processes, the stop is like an exit.
+
+// Retires the nodes that are idle or stopped, except the most recent.
+void NodeRegistry::retire_unused(bool lacks_descriptors) {
+  const size_t limit = lacks_descriptors ? 0 : unused_node_limit(restarts_);
+  if (is_exiting_ || entries_.size() <= limit) return;
+
+  std::vector<NodeEntry*> unused;
+  for (const std::shared_ptr<NodeEntry>& entry : entries_) {
+    if (entry->is_retired() || is_used(entry)) continue;
+    if (entry->has_left() ? stopped_.contains(entry->directory()) : entry->may_idle())
+      unused.push_back(entry.get());
+  }
+  std::ranges::sort(unused, std::greater(), &NodeEntry::last_use);
+
+  for (size_t i = limit; i < unused.size(); i++) {
+    NodeEntry& entry = *unused[i];
+    const bool may_be_in_removal =
+        entry.last_user() != std::this_thread::get_id() && Clock::now() < entry.last_use() + kRemovalTime;
+    if (may_be_in_removal && !lacks_descriptors) continue;
+
+    if (!entry.has_left()) {
+      LocalNode& node = entry.server()->node();
+      if (!entry.is_in_place() || !node.is_idle()) continue;
+
+      base::queue_log("stopping the unused node of " + entry.directory(), base::Level::kInfo);
+      ended_idle_.push_back(entry.directory());
+      if (ended_idle_.size() > kRememberedDirectories) ended_idle_.pop_front();
+      node.expect_idle_stop();
+    }
+    entry.retire();
+  }
+}
+
+void NodeRegistry::note_restart(const std::string& directory) {
+  const MutexLock lock(mutex_);
+  if (std::erase(ended_idle_, directory) != 0) restarts_++;
+}
 
 // Returns when no node of an earlier directory at that path runs, because it would write into the new directory.
 Status NodeRegistry::free_path(const std::string& directory, const std::string& name) {
@@ -494,10 +604,11 @@ Status NodeRegistry::free_path(const std::string& directory, const std::string& 
   return Status::ok();
 }
 
-void NodeRegistry::sweep() {
+void NodeRegistry::sweep(bool lacks_descriptors) {
   Entries retired;
   {
     const MutexLock lock(mutex_);
+    retire_unused(lacks_descriptors);
     for (const std::shared_ptr<NodeEntry>& entry : entries_) {
       if (!entry->is_retired() && entry->is_deleted()) {
         if (!is_used(entry) && !entry->is_serving()) {

@@ -1,12 +1,14 @@
 // All nodes of this process, one for each directory. The first open of a database starts the node of its
-// directory, or attaches to the process that runs it. Either lasts until the process exits, or until the directory is
-// deleted and nobody uses the node; the thread `dqlite-sweep` checks that.
+// directory, or attaches to the process that runs it. Either lasts until the process exits, or until nobody uses the
+// node and it is idle, stopped or without its directory. The thread `dqlite-sweep` and each start of a node check that.
 //
 // The VFS asks for the node of a database (vfs::NodeProvider), SQL functions for that of a connection, and
 // the handlers of exit() and fork() for all of them. Any thread. The registry and the nodes that are in use are
 // leaked on purpose: threads of the application may still use them while static objects are destroyed [B6].
 #pragma once
 
+#include <deque>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -35,8 +37,9 @@ class NodeRegistry : public vfs::NodeProvider {
   NodeServer* server_of(const vfs::NodeAccess& access);
   // Returns null if this process has never been a guest of the node.
   HostWatcher* watcher_of(const vfs::NodeAccess& access) { return entry_of(access).watcher(); }
-  // Takes this process out of the node, which stops with its last process.
-  void stop(const vfs::NodeAccess& access, Deadline deadline) { stop(entry_of(access), deadline); }
+  // Takes this process out of the node, which stops with its last process. Opens of its databases fail from then on,
+  // until the node itself is opened (vfs::open_node).
+  void stop(const vfs::NodeAccess& access, Deadline deadline);
 
   // Does what `stop` does for all nodes, when the process exits. Each gets an equal share of the time that is left.
   void stop_all(Deadline deadline);
@@ -61,10 +64,16 @@ class NodeRegistry : public vfs::NodeProvider {
   void resign(NodeEntry& entry, NodeServer& server, ResignationCause cause);
   void stop(NodeEntry& entry, Deadline deadline);
 
-  // --- nodes whose directory is gone ---
+  // --- nodes that dqlite_stop() has stopped ---
+  Status allow_restart(const std::string& directory);
+  Status check_not_stopped(const std::string& directory);
+
+  // --- nodes that end ---
+  void retire_unused(bool lacks_descriptors) DQLITE_REQUIRES(mutex_);
+  void note_restart(const std::string& directory);
   Status free_path(const std::string& directory, const std::string& name);
   void start_sweeper();
-  void sweep();
+  void sweep(bool lacks_descriptors = false);
 
   // Serializes `stop`, `resign` and `stop_all`, so that the process does not exit within one.
   Mutex stopping_;
@@ -75,6 +84,12 @@ class NodeRegistry : public vfs::NodeProvider {
   std::set<std::string> opening_ DQLITE_GUARDED_BY(mutex_);
   Condition opened_;
   bool has_sweeper_ DQLITE_GUARDED_BY(mutex_) = false;
+  bool is_exiting_ DQLITE_GUARDED_BY(mutex_) = false;
+  // By directory: the instance of the node that dqlite_stop() has stopped. A new directory at that path has another.
+  std::map<std::string, uint64_t> stopped_ DQLITE_GUARDED_BY(mutex_);
+  // The last directories whose idle nodes were ended, and how many of them were opened again.
+  std::deque<std::string> ended_idle_ DQLITE_GUARDED_BY(mutex_);
+  size_t restarts_ DQLITE_GUARDED_BY(mutex_) = 0;
 };
 
 // The registry of this process.

@@ -2,8 +2,8 @@
 // Starts and stops them in the right order, and gives the node to a guest that can run it better
 // (extension/sharing/resignation.h).
 //
-// The registry creates it at the first open of a database of the directory, and destroys it only if the directory is
-// gone and it `has_ended`. Any thread.
+// The registry creates it at the first open of a database of the directory, and destroys it only if it is
+// retired and `has_ended`. Any thread.
 #pragma once
 
 #include <atomic>

@@ -31,6 +31,8 @@ constexpr std::chrono::seconds kProposalTimeout{5};
 // Under load a checkpoint is due every second. Memory that is kept for the next one is freed when there was
 // none for this time.
 constexpr std::chrono::seconds kMemoryIsKept{3};
+// A close waits for a step that pauses have prevented for this long. Otherwise short connections could starve the thread.
+constexpr milliseconds kLongestPostponement{250};
 
 bool needs_update(Database& database, FileUpdate cause) {
   const DatabaseView view = database.committed();
@@ -184,8 +186,79 @@ Result<CheckpointReport> Checkpointer::attempt(uint64_t requested, bool follows_
   return report;
 }
 
+void Checkpointer::pause(Clock::duration timeout, const Cancel& is_needed) {
+  CheckpointSchedule::Sample lagging;
+  if (flushing_pauses_ < kFlushingPauses && databases_.timings().updates_files) lagging = sample_files();
+
+  MutexLock lock(mutex_);
+  const Time now = Clock::now();
+  if (is_needed()) return;
+
+  // A step that hangs, or that fails after a wait for a reader, must not delay every close.
+  Deadline deadline =
+      std::min(now, working_since_) + (flushing_pauses_ < kFlushingPauses ? timeout : kPauseLength);
+  if (!last_failure_.is_ok()) deadline = now;
+
+  if (!lagging.empty() && now >= guests_ready()) {
+    flushing_pauses_++;
+    unflushed_.merge(lagging);
+  }
+  const Time overdue = now - kLongestPostponement;
+  if (!unflushed_.empty() || postponed_at_ <= overdue) {
+    paused_until_ = {};
+    worker_.wake();
+  }
+  while ((!unflushed_.empty() || postponed_at_ <= overdue) && !worker_.is_stopping() &&
+         done_.wait_until(mutex_, deadline)) {
+  }
+  if (is_needed()) return;
+
+  paused_until_ = Time::max();
+  while (working_since_ != Time::max() && !is_needed() && done_.wait_until(mutex_, deadline)) {
+  }
+  if (is_needed()) return end_pause();
+
+  paused_until_ = Clock::now() + kPauseLength;
+}
+
+void Checkpointer::resume() {
+  MutexLock lock(mutex_);
+  end_pause();
+}
+
+void Checkpointer::end_pause() {
+  paused_until_ = {};
+  if (postponed_at_ != Time::max()) worker_.wake();
+}
+
 Checkpointer::Time Checkpointer::step() {
   MutexLock lock(mutex_);
+  if (const Time now = Clock::now(); now < paused_until_ && unflushed_.empty()) {
+    postponed_at_ = std::min(postponed_at_, now);
+    return std::min(paused_until_, now + kPauseLength);
+  }
+
+  postponed_at_ = Time::max();
+  working_since_ = Clock::now();
+  Time next;
+  try {
+    next = work();
+  } catch (...) {
+    working_since_ = Time::max();
+    done_.notify_all();
+    throw;
+  }
+  working_since_ = Time::max();
+  done_.notify_all();
+  return next;
+}
+
+Checkpointer::Time Checkpointer::work() {
+  while (!unflushed_.empty() && !worker_.is_stopping()) {
+    update(unflushed_.extract(unflushed_.begin()).key());
+    last_attempt_ = Clock::now();
+  }
+
   const Time now = Clock::now();
   if (std::exchange(is_file_lost_, false)) {
     const MutexUnlock unlock(mutex_);
@@ -260,8 +333,11 @@ void Checkpointer::update_file(const std::string& name, FileUpdate cause, Clock:
     return;
   MutexLock lock(mutex_);
   const Time now = Clock::now();
+  const Time earliest = schedule_.next_requested();
   const Time due = schedule_.request(name, cause, now);
-  worker_.wake();
+  // A wake-up for each close would slow down a program that has a connection for each request.
+  if (due < earliest) worker_.wake();
+  end_pause();
   if (std::max(due, guests_ready()) > now) return;
   while (schedule_.is_pending(name, due) && !worker_.is_stopping() &&
          done_.wait_until(mutex_, due + timeout)) {
@@ -342,6 +418,7 @@ PendingFrames Checkpointer::checkpoint_one(const std::string& name) {
 
 Result<CheckpointReport> Checkpointer::wait(uint64_t index, Deadline deadline) {
   MutexLock lock(mutex_);
+  end_pause();
   while (report_.index < index && !worker_.is_stopping() && done_.wait_until(mutex_, deadline)) {
   }
   if (report_.index >= index) return report_;
@@ -354,7 +431,7 @@ Result<CheckpointReport> Checkpointer::wait(uint64_t index, Deadline deadline) {
 void Checkpointer::try_all(uint64_t index, Deadline deadline) {
   MutexLock lock(mutex_);
   requested_ = std::max(requested_, index);
-  retry_at_ = {};
+  retry_at_ = paused_until_ = {};
   const uint64_t next = begun_ + 1;
   worker_.wake();
   while (ended_ < next && report_.index < index && !worker_.is_stopping() &&

@@ -6,6 +6,8 @@
 //
 // It also updates single files, of this node alone: when a program is about to look at one, and when the writes to its
 // database pause. Only a checkpoint of the cluster reports a failure.
+//
+// A checkpoint creates files, so it would make the removal of the node's directory fail. `pause` keeps it from doing so.
 #pragma once
 
 #include <atomic>
@@ -37,6 +39,10 @@ class Checkpointer {
   using Time = CheckpointSchedule::Time;
 
   static constexpr std::chrono::seconds kRetryInterval{1};
+  // Must be longer than the removal of a directory takes. With more, a file would lag by more than the promised second.
+  static constexpr std::chrono::seconds kPauseLength{1};
+  // With more, a program that has a connection for each request would pay for more checkpoints.
+  static constexpr int kFlushingPauses = 4;
 
   Checkpointer(DatabaseSet& databases, Replicator& replicator);
 
@@ -62,6 +68,12 @@ class Checkpointer {
   Result<CheckpointReport> wait(uint64_t index, Deadline deadline);
   // Tries a checkpoint of every database once, also if one of them is known not to reach `index`.
   void try_all(uint64_t index, Deadline deadline);
+  // Called after the last close. Waits for the present step, and begins no other for kPauseLength. The first
+  // kFlushingPauses calls that find lagging files update them before, within `timeout`, so that nothing is left to do.
+  // `is_needed` is called under the mutex, and prevents the pause.
+  void pause(Clock::duration timeout, const Cancel& is_needed);
+  // Ends the pause, as do all calls that wait for this thread.
+  void resume();
   // Returns why the newest attempt has failed, or ok.
   [[nodiscard]] Status last_failure();
   [[nodiscard]] uint64_t completed();  // checkpoints since the start
@@ -79,6 +91,9 @@ class Checkpointer {
  private:
   // Does what is due, and returns when more will be. Throws if memory runs out; requests then stay for the next call.
   Time step();
+  // The part of `step` that a pause prevents.
+  Time work() DQLITE_REQUIRES(mutex_);
+  void end_pause() DQLITE_REQUIRES(mutex_);
   // Makes one attempt at the requested checkpoint, and records its outcome. Releases the mutex meanwhile.
   void serve_request() DQLITE_REQUIRES(mutex_);
   // Tries a checkpoint of every database once. Returns the index that all have reached.
@@ -119,7 +134,12 @@ class Checkpointer {
   PendingFrames updated_ DQLITE_GUARDED_BY(mutex_);
   Time proposed_at_ DQLITE_GUARDED_BY(mutex_){};
   bool proposed_ DQLITE_GUARDED_BY(mutex_) = false;  // a checkpoint was proposed, and is not carried out yet
-  Time last_attempt_{};                              // belongs to the thread
+  Time paused_until_ DQLITE_GUARDED_BY(mutex_){};
+  Time postponed_at_ DQLITE_GUARDED_BY(mutex_) = Time::max();  // of the first step that a pause has prevented
+  Time working_since_ DQLITE_GUARDED_BY(mutex_) = Time::max();  // max between two steps
+  std::atomic<int> flushing_pauses_{0};                         // read without the mutex, changed under it
+  CheckpointSchedule::Sample unflushed_ DQLITE_GUARDED_BY(mutex_);  // the files that `pause` waits for
+  Time last_attempt_{};                                             // belongs to the thread
   base::Worker worker_{"dqlite-ckpt", [this] { return step(); }};
 };
 
