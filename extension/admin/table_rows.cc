@@ -104,6 +104,9 @@ void add_databases(Rows& rows, vfs::DatabaseSet& databases) {
     frames += database.wal_frames;
     bytes += database.wal_bytes;
   }
+  const vfs::Verifier& verifier = databases.verifier();
+  rows.add("verification_read", number_if(verifier.total_bytes() != 0, verifier.read_bytes()));
+  rows.add("verification_size", number_if(verifier.total_bytes() != 0, verifier.total_bytes()));
   rows.number("wal_frames", frames);
   rows.number("wal_bytes", bytes);
   rows.number("checkpoint_index", databases.durable_point().index);
