@@ -17,6 +17,7 @@
 #include "extension/health/node_condition.h"
 #include "extension/node/changed_files.h"
 #include "extension/start/replica_parameters.h"
+#include "extension/start/risky_options.h"
 #include "vfs/os/descriptor_cache.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/open_mark.h"
@@ -66,7 +67,16 @@ Result<bool> LocalNode::start(const vfs::OpenParameters& parameters, StartCaller
     add_notice(warning);
     if (caller.kind != StartCaller::Kind::kTakeOver) vfs::report_warning_to_launcher(warning);
   }
+  if (caller.kind != StartCaller::Kind::kTakeOver) report_risky_options(parameters);
   return true;
+}
+
+void LocalNode::report_risky_options(const vfs::OpenParameters& parameters) {
+  const std::string plaintext_address = security_.settings().keyring ? "" : consensus_->status().listening_on;
+  for (const std::string& warning : {unprotected_address_warning(plaintext_address, parameters),
+                                     short_timeout_warning(directory(), parameters)}) {
+    if (!warning.empty()) vfs::report_warning_to_launcher(warning);
+  }
 }
 
 LocalNode::~LocalNode() {

@@ -181,6 +181,7 @@ class LocalNode {
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file, const StartPlan& plan);
   void start_access(const StartPlan& plan, const std::string& adoption_refusal);
   void log_start();
+  void report_risky_options(const vfs::OpenParameters& parameters);
   void remember_archiving_member();
   void save_lock_history();
   bool must_flush_archive();
