@@ -41,7 +41,7 @@ btrfs-progs           command:mkfs.btrfs     btrfs-progs               btrfs-pro
 e2fsprogs             command:mkfs.ext4      e2fsprogs                 e2fsprogs                   e2fsprogs
 xfsprogs              command:mkfs.xfs       xfsprogs                  xfsprogs                    xfsprogs
 systemd               command:systemctl      systemd                   systemd                     -
-libedit2              load:libedit.so.0      libedit                   libedit                     libedit
+libedit2              optional               libedit                   libedit                     libedit
 libseccomp2           load:libseccomp.so.2   libseccomp                libseccomp                  libseccomp
 python3-django        python:django          python3-django            python-django               py3-django
 gunicorn              command:gunicorn       python3-gunicorn          gunicorn                    py3-gunicorn
