@@ -429,6 +429,8 @@ bool LocalNode::is_unused() const {
 
 bool LocalNode::is_idle() {
   if (!is_private() || is_stopped() || lease_server_->guest_count() != 0 || hooks_.has_guests()) return false;
+  // Only a running node takes the deletion of a file for a drop.
+  if (databases_->on_delete() == vfs::OnDelete::kDrop) return false;
 
   const raft::NodeState state = consensus_->node_state();
   const bool is_alone = state == raft::NodeState::kLeader && consensus_->is_caught_up() &&

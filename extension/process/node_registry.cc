@@ -431,7 +431,16 @@ vfs::Path NodeRegistry::split_at_node(const std::string& path) {
 
 bool NodeRegistry::runs(const std::string& directory) {
   const std::shared_ptr<NodeEntry> entry = find_entry(directory);
-  return entry != nullptr && entry->is_in_place();
+  return entry != nullptr && entry->is_in_place() && !entry->has_left();
+}
+
+bool NodeRegistry::has_ended_node_with(const std::string& path) {
+  const vfs::Path found = vfs::split_at_nearest(path, [&](const std::string& directory) {
+    const MutexLock lock(mutex_);
+    const auto ended = ended_databases_.find(directory);
+    return ended != ended_databases_.end() && ended->second.contains(path.substr(directory.size() + 1));
+  });
+  return !found.directory.empty() && vfs::has_node(found.directory);
 }
 
 NodeEntry& NodeRegistry::entry_of(const vfs::NodeAccess& access) {
@@ -555,7 +564,7 @@ void NodeRegistry::retire_unused(bool lacks_descriptors) {
 
   std::vector<NodeEntry*> unused;
   for (const std::shared_ptr<NodeEntry>& entry : entries_) {
-    if (entry->is_retired() || is_used(entry)) continue;
+    if (entry->is_retired() || is_used(entry) || entry->is_guest() || entry->server() == nullptr) continue;
     if (entry->has_left() ? stopped_.contains(entry->directory()) : entry->may_idle())
       unused.push_back(entry.get());
   }
@@ -567,8 +576,8 @@ void NodeRegistry::retire_unused(bool lacks_descriptors) {
         entry.last_user() != std::this_thread::get_id() && Clock::now() < entry.last_use() + kRemovalTime;
     if (may_be_in_removal && !lacks_descriptors) continue;
 
+    LocalNode& node = entry.server()->node();
     if (!entry.has_left()) {
-      LocalNode& node = entry.server()->node();
       if (!entry.is_in_place() || !node.is_idle()) continue;
 
       base::queue_log("stopping the unused node of " + entry.directory(), base::Level::kInfo);
@@ -576,12 +585,16 @@ void NodeRegistry::retire_unused(bool lacks_descriptors) {
       if (ended_idle_.size() > kRememberedDirectories) ended_idle_.pop_front();
       node.expect_idle_stop();
     }
+
+    for (const vfs::SharedDatabase& database : node.databases().databases())
+      ended_databases_[entry.directory()].insert(database->name());
     entry.retire();
   }
 }
 
 void NodeRegistry::note_restart(const std::string& directory) {
   const MutexLock lock(mutex_);
+  ended_databases_.erase(directory);
   if (std::erase(ended_idle_, directory) != 0) restarts_++;
 }
 

@@ -30,6 +30,7 @@ class NodeRegistry : public vfs::NodeProvider {
   std::shared_ptr<vfs::NodeAccess> find(const std::string& directory) override;
   vfs::Path split_at_node(const std::string& path) override;
   bool runs(const std::string& directory) override;
+  bool has_ended_node_with(const std::string& path) override;
 
   // --- for a caller that keeps `access` alive, as a connection does ---
   NodeEntry& entry_of(const vfs::NodeAccess& access);
@@ -87,6 +88,8 @@ class NodeRegistry : public vfs::NodeProvider {
   bool is_exiting_ DQLITE_GUARDED_BY(mutex_) = false;
   // By directory: the instance of the node that dqlite_stop() has stopped. A new directory at that path has another.
   std::map<std::string, uint64_t> stopped_ DQLITE_GUARDED_BY(mutex_);
+  // By directory: the databases of the nodes that were ended. Their plain paths must still lead to the node.
+  std::map<std::string, std::set<std::string>> ended_databases_ DQLITE_GUARDED_BY(mutex_);
   // The last directories whose idle nodes were ended, and how many of them were opened again.
   std::deque<std::string> ended_idle_ DQLITE_GUARDED_BY(mutex_);
   size_t restarts_ DQLITE_GUARDED_BY(mutex_) = 0;

@@ -419,7 +419,9 @@ int Connection::acquire_write() {
   if (write_.holds_write()) return SQLITE_OK;
   if (start_wait != nullptr) {
     bool was_interrupted = false;
-    start_wait->before_write(access_, [&] { return was_interrupted = handle_.is_interrupted(); });
+    start_wait->before_write(access_, [&] {
+      return was_interrupted = handle_.is_interrupted() && next_running(handle()) != nullptr;
+    });
     if (was_interrupted) return handle_.fail_interrupted();
   }
   access_.node->app_threads().called();

@@ -520,6 +520,7 @@ Result<OpenedNode> open_node(const std::string& directory) {
 
 bool is_replicated_here(const char* path) {
   return belongs_to_database(path, "") ||
+         node_provider->has_ended_node_with(std::string(without_mark(path))) ||
          (base::fork_generation != 0 && ConnectionRegistry::has_inherited(locate_database(path)));
 }
 

@@ -41,6 +41,8 @@ class NodeProvider {
   virtual Path split_at_node(const std::string& path) { return locate_database(path); }
   // True if this process has opened the node that is in `directory` now, and not only an earlier one.
   virtual bool runs(const std::string& directory) { return find(directory) != nullptr; }
+  // True if `path` is a database of a node that this process has ended because it was unused.
+  virtual bool has_ended_node_with(const std::string& /*path*/) { return false; }
 };
 
 // Opens a database in the process that runs its node. `opened` joins the cluster that the URI names. A file with

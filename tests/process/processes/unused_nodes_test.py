@@ -73,6 +73,18 @@ class UnusedNodesTest(SharingTest):
         self.assertEqual([0, 1], program.run(read, "other-0"))
         program.end()
 
+    def test_attach_by_plain_path_starts_an_ended_node_again(self):
+        def attach_and_write():
+            connection = child.connect(uri_of("main"), timeout=60)
+            connection.executescript("ATTACH 'other-0/app.db' AS ended; INSERT INTO ended.t VALUES(1)")
+            return connection.execute("PRAGMA ended.journal_mode").fetchone()[0]
+
+        program = self.idle()
+        program.run(write_others)
+        wait_until(lambda: not self.runs("other-0"), "the oldest unused node to end")
+        self.assertEqual("wal", program.run(attach_and_write))
+        self.assertEqual([0, 1], program.run(read, "other-0"))
+
     def test_nodes_stay_if_the_program_returns_to_them_in_turn(self):
         program = self.idle()
         for _ in range(3):
@@ -91,12 +103,13 @@ class UnusedNodesTest(SharingTest):
         program.sql("SELECT dqlite_start('started', 'found')")
         program.run(write, "listening", 0, f"&listen=127.0.0.1:{free_port()}")
         program.run(write, "archived", 0, "&archive=archive")
+        program.run(write, "dropping", 0, "&on_delete=drop")
         program.run(write, "n1")
         guest = self.enter()
         program.run(write_others)
 
         wait_until(lambda: not self.runs("other-0"), "the oldest unused node to end")
-        self.assertEqual([], [name for name in ("started", "listening", "archived", "n1") if not self.runs(name)])
+        self.assertEqual([], [name for name in ("started", "listening", "archived", "dropping", "n1") if not self.runs(name)])
         self.assertEqual("guest", guest.status("process"))
 
     def test_a_node_that_was_taken_over_ends_too(self):
