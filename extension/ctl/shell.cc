@@ -104,6 +104,7 @@ class Shell {
 
     if (line.status().code() == Code::kInvalid) {
       report(line.status());
+      session_.fail_transaction();
     } else {
       std::cerr << "\n";
     }

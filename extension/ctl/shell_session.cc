@@ -66,6 +66,11 @@ void ShellSession::skip(const std::string& sql) {
   if (transaction_ == Transaction::kNone && kind_of(sql) == Kind::kBegin) transaction_ = Transaction::kFailed;
 }
 
+void ShellSession::fail_transaction() {
+  finish();
+  transaction_ = Transaction::kFailed;
+}
+
 bool ShellSession::finish() {
   if (std::exchange(transaction_, Transaction::kNone) != Transaction::kOpen) return false;
   link_.roll_back();

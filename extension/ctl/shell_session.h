@@ -31,6 +31,8 @@ class ShellSession {
   Result<Answer> run(const std::string& sql);
   // Called for a statement that is not run, because an earlier one of the same input has failed.
   void skip(const std::string& sql);
+  // Called when input was discarded, which may have had a BEGIN or a part of a transaction.
+  void fail_transaction();
   // Rolls an open transaction back. Returns true if there was one.
   bool finish();
 

@@ -56,6 +56,13 @@ class OneNodeTest(ShellTest):
             self.assertEqual(["i", *map(str, range(1, 9001))], rows.split())
             shell.enter("DROP TRIGGER g;")
 
+    def test_discarded_input_fails_the_transaction(self):
+        shell = self.open_shell(*self.here("n1"), **self.without_libedit())
+        shell.enter("BEGIN; INSERT INTO t VALUES(1);")
+        self.assertIn("discarded", shell.enter("INSERT INTO t VALUES('\0');"))
+        self.assertIn("not run", shell.enter("COMMIT;"))
+        self.assertEqual([], self.host.rows())
+
     def test_prompt_follows_the_transaction(self):
         for shell in self.shells():
             self.assertIn("idle=", shell.enter("BEGIN;"))
