@@ -4,6 +4,7 @@
 // reads the secret. Everywhere else, kKeyInVariable takes the place of the path, so no message or stored file can contain the key.
 #pragma once
 
+#include <atomic>
 #include <cstdlib>
 #include <string>
 #include <string_view>
@@ -20,8 +21,13 @@ inline bool is_pem_text(std::string_view text) {
   return text.find("-----BEGIN ") != std::string_view::npos;
 }
 
+// Also true for a key that has lost its beginning, for PEM in base64 and for a token of `dqlite-ctl setup`. They cannot be used,
+// but a message must not repeat them as paths.
 inline bool is_key_text(std::string_view text) {
-  return is_pem_text(text) || text.find(kKeyTextPrefix) != std::string_view::npos;
+  constexpr size_t kMinTokenSize = 100;
+  const auto has = [text](std::string_view part) { return text.find(part) != std::string_view::npos; };
+  const bool is_token = text.starts_with("dqlite1.") && text.size() >= kMinTokenSize;
+  return is_pem_text(text) || has("K2VwBCIEI") || has("LS0tLS1CRUdJTi") || is_token;
 }
 
 // Returns an empty text if the environment has no key.
@@ -31,6 +37,16 @@ inline std::string_view key_in_variable() {
     if (value != nullptr && is_key_text(value)) return value;
   }
   return {};
+}
+
+// The library's copy of the key, which is never freed. A program may clear its environment before it runs the node.
+inline constinit std::atomic<const std::string*> captured_key{nullptr};
+
+// Called when the library reads the environment.
+inline void capture_key_in_variable() {
+  const std::string_view key = key_in_variable();
+  const std::string* known = captured_key.load();
+  if (!key.empty() && (known == nullptr || *known != key)) captured_key = new std::string(key);
 }
 
 // Called before DQLITE_TLS is cleared, while the process has one thread.

@@ -214,7 +214,9 @@ void export_settings(const Options& options, const std::string& extension) {
     if (const auto found = inherited.find(std::string(name)); found != inherited.end())
       ::setenv(vfs::variable_of(name).c_str(), found->second.c_str(), 0);
   }
-  for (const auto& [name, value] : options.variables) ::setenv(name.c_str(), value.c_str(), 1);
+  for (const auto& [name, value] : options.variables) {
+    if (value != base::kKeyInVariable) ::setenv(name.c_str(), value.c_str(), 1);
+  }
   ::setenv("DQLITE_DATABASE", options.database.c_str(), 1);
   ::setenv("DQLITE_EXTENSION", extension.c_str(), 1);
   vfs::provide_scratch_directory(node_directory_of(options) + "/dqlite-node");

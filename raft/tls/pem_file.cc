@@ -136,15 +136,15 @@ Status read_text(const std::string& path, const std::string& advice, FileText& t
 }
 
 Status read_variable(FileText& text) {
-  const std::string_view key = base::key_in_variable();
-  if (key.empty()) {
+  const std::string* key = base::captured_key.load();
+  if (key == nullptr) {
     return {
         Code::kNotFound,
         "cannot read the key: the node takes it from the variable DQLITE_TLS, which has none in this process; set that "
         "variable to the key, or to the path of a key file"};
   }
 
-  std::string file = base::key_file_of(key);
+  std::string file = base::key_file_of(*key);
   text.bytes.assign(file.begin(), file.end());
   OPENSSL_cleanse(file.data(), file.size());
   return Status::ok();

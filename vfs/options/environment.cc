@@ -86,6 +86,7 @@ Path split_below(const std::filesystem::path& wanted, const std::string& path) {
 }  // namespace
 
 Status read_environment() {
+  base::capture_key_in_variable();
   auto present = std::make_unique<Environment>(present_environment());
   const bool names_database = !present->typed_database.empty();
   // The user who starts a privileged program must not choose where its data goes.

@@ -4,7 +4,7 @@ import json
 import subprocess
 
 from launching import RUN, LaunchingTest
-from processes import free_port
+from processes import PYTHON, free_port
 
 CTL = RUN.with_name("dqlite-ctl")
 STATUS = "SELECT value FROM dqlite_status WHERE name IN ('encryption', 'key') ORDER BY name"
@@ -50,12 +50,17 @@ class KeyVariableTest(LaunchingTest):
 
     def test_the_node_never_starts_without_its_key(self):
         self.query_node("sqlite3", "app.db", "CREATE TABLE t(x)", key=self.key)
-        for key, cause in (("", "DQLITE_TLS, which has none"), (self.key[:-5], "$DQLITE_TLS is truncated")):
+        for key, cause in (("", "DQLITE_TLS, which has none"), (self.key[:-5], "$DQLITE_TLS is truncated"), (self.key[1:], "contains no Ed25519 key")):
             done = self.query_node("true", key=key)
             self.assertEqual(1, done.returncode)
             self.assertIn(cause, done.stderr)
 
         self.assertEqual(0, self.attempt(CTL, "recover", "--yes", "--database", "app.db", key=self.key).returncode)
+
+    def test_a_program_may_clear_its_environment(self):
+        program = "import os, sqlite3; sqlite3.connect(':memory:'); os.environ.clear(); print(sqlite3.connect('app.db').execute(%r).fetchone())" % STATUS
+        done = self.attempt(RUN, "--database", "app.db", "--listen", self.address, "--tls", "$DQLITE_TLS", "--", PYTHON, "-c", program, key=self.key)
+        self.assertEqual("('on',)\n", done.stdout, done.stderr)
 
     def test_a_key_as_an_argument_is_refused_without_repeating_it(self):
         for command in ((RUN, "--database", "app.db"), (CTL, "status", "--node", self.address), (CTL, "setup", "app")):
