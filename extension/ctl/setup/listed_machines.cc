@@ -5,8 +5,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
+
+#include "codec/base/key_text.h"
+#include "extension/ctl/target.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -49,18 +51,37 @@ bool has_address(const launcher::HostAndPort& machine, bool (*matches)(const add
   return is_found;
 }
 
+std::string first_machine_with(const std::vector<launcher::HostAndPort>& machines,
+                               bool (*matches)(const addrinfo&)) {
+  for (const launcher::HostAndPort& machine : machines) {
+    if (has_address(machine, matches)) return machine.text();
+  }
+  return "";
+}
+
 }  // namespace
 
-bool includes_this_machine(const std::vector<launcher::HostAndPort>& machines) {
-  return std::ranges::any_of(
-      machines, [](const launcher::HostAndPort& each) { return has_address(each, is_own_address); });
+std::string own_machine(const std::vector<launcher::HostAndPort>& machines) {
+  return first_machine_with(machines, is_own_address);
 }
 
 std::string first_running_machine(const std::vector<launcher::HostAndPort>& machines) {
-  for (const launcher::HostAndPort& machine : machines) {
-    if (has_address(machine, accepts_connection)) return machine.text();
-  }
-  return "";
+  return first_machine_with(machines, accepts_connection);
+}
+
+bool cluster_has_database(const std::vector<launcher::HostAndPort>& machines, const std::string& key,
+                          const std::string& key_path) {
+  Location location{.key = key.empty() ? key_path : base::kKeyInVariable};
+  for (const launcher::HostAndPort& machine : machines) location.addresses.push_back(machine.text());
+
+  // The library copies the key when it is loaded.
+  ::setenv(base::kSavedKeyVariable, key.c_str(), 1);
+  Result<Target> target = Target::open(std::move(location), {}, false);
+  ::unsetenv(base::kSavedKeyVariable);
+  if (!target.is_ok()) return false;
+
+  const Result<std::vector<std::string>> names = target->database_names();
+  return names.is_ok() && !names->empty();
 }
 
 }  // namespace dqlite::ctl

@@ -16,6 +16,7 @@
 #include "extension/ctl/setup/trial.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
+#include "extension/ctl/wording.h"
 #include "extension/launcher/installed_files.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
@@ -57,14 +58,19 @@ class ServiceSetup {
 
  private:
   [[nodiscard]] bool joins_without_data() const { return token_ && !installed_; }
-  [[nodiscard]] bool creates_key() const {
-    return !token_ && setup_.options.needs_key() && !(installed_ && installed_->options.has("join"));
+  [[nodiscard]] bool was_in_cluster() const { return installed_ && installed_->options.has("join"); }
+  [[nodiscard]] bool begins_cluster() const {
+    return !token_ && setup_.options.has("join") && !was_in_cluster();
   }
-  [[nodiscard]] bool is_service_disabled() const { return service_.property("UnitFileState") == "disabled"; }
+  [[nodiscard]] bool is_service_disabled() const {
+    return service_.property("UnitFileState") == "disabled" && service_.triggers().empty();
+  }
 
   Status choose_options();
   [[nodiscard]] Status check_data(const ServiceData& data) const;
-  [[nodiscard]] Status check_machines() const;
+  [[nodiscard]] Status check_earlier_setup(const ServiceData& data) const;
+  Status check_first_machine();
+  [[nodiscard]] Status check_further_machine() const;
   Status choose_key();
   Status plan_files(const ServiceData& data);
   void show_plan(const ServiceData& data) const;
@@ -86,14 +92,15 @@ Status ServiceSetup::run() {
   DQLITE_TRY(check_service(service_, setup_.options));
   const ServiceData data(setup_.options);
   DQLITE_TRY(check_data(data));
-  DQLITE_TRY(check_machines());
+  if (installed_) DQLITE_TRY(check_earlier_setup(data));
+  if (begins_cluster()) DQLITE_TRY(check_first_machine());
+  if (joins_without_data()) DQLITE_TRY(check_further_machine());
   DQLITE_TRY(choose_key());
   DQLITE_TRY(plan_files(data));
 
-  const bool is_running =
-      is_unit_started(setup_.node_unit()) && !is_service_disabled() &&
-      unit_properties(setup_.node_unit())["UnitFileState"] == "enabled" &&
-      (service_.property("ActiveState") != "inactive" || !service_.property("Job").empty());
+  const bool is_running = is_unit_started(setup_.node_unit()) && !service_.is_stopped() &&
+                          !is_service_disabled() &&
+                          unit_properties(setup_.node_unit())["UnitFileState"] == "enabled";
   if (changes_.empty() && is_running) {
     std::cerr << service_.name << " is set up already; nothing was changed.\n";
     show_token();
@@ -118,23 +125,34 @@ Status ServiceSetup::run() {
 
 // --- checks ---
 
+// An option that is not given again stays, as it does in the node.
 Status ServiceSetup::choose_options() {
-  RunOptions options = request_.options;
+  if (installed_) setup_ = *installed_;
+
   if (token_) {
     RunOptions shared;
     for (const std::string& word : token_->options) shared.add_word(word);
-    options = shared.with(options);
-  } else if (options.empty() && installed_) {
-    options = installed_->options;
+    setup_.options = setup_.options.with(shared).with(setup_.options.local());
+    setup_.first_machine = token_->first_machine;
   }
-  DQLITE_TRY_VALUE(setup_.options, complete_options(options));
+  DQLITE_TRY_VALUE(setup_.options, complete_options(setup_.options.with(request_.options)));
+  return Status::ok();
+}
 
-  if (!installed_) return Status::ok();
-  setup_.kept_suffix = installed_->kept_suffix;
+Status ServiceSetup::check_earlier_setup(const ServiceData& data) const {
+  std::string obstacle;
   const std::string database = installed_->options.value("database");
-  if (database == setup_.options.value("database")) return Status::ok();
+  if (database != setup_.options.value("database")) {
+    obstacle = "it is set up for " + database;
+  } else if (token_ && !was_in_cluster()) {
+    obstacle = "it has a node with its own data, which cannot join another cluster";
+  } else if (data.has_cluster_data() && !has_drop_in(setup_)) {
+    obstacle = "its drop-in was removed, so it may have written to the plain file";
+  }
+
+  if (obstacle.empty()) return Status::ok();
   return {Code::kRefused,
-          service_.name + " is set up for " + database + "; to replicate another database, run --undo first"};
+          "cannot set up " + service_.name + ": " + obstacle + "; run 'dqlite-ctl setup --undo' first"};
 }
 
 Status ServiceSetup::check_data(const ServiceData& data) const {
@@ -159,29 +177,43 @@ Status ServiceSetup::check_data(const ServiceData& data) const {
   return data.check_other_users(setup_);
 }
 
-// These checks prevent a second cluster, and a cluster of machines that have all given up their data.
-Status ServiceSetup::check_machines() const {
+// Prevents a second cluster.
+Status ServiceSetup::check_first_machine() {
   const std::vector<launcher::HostAndPort> machines = setup_.options.machines();
-  const std::string list = setup_.options.value("join");
-  if (joins_without_data() && first_running_machine(machines).empty()) {
-    return {Code::kRefused,
-            "no machine of the cluster can be reached at " + list +
-                "; check that the first machine is running, and open the port in the firewalls"};
-  }
-  if (!creates_key()) return Status::ok();
-
   if (const std::string running = first_running_machine(machines); !running.empty()) {
-    return {Code::kRefused,
-            running +
-                " is in use already; if that machine was set up first, run 'dqlite-ctl setup --token' here; "
-                "otherwise give the addresses in --join another port"};
+    return {
+        Code::kRefused,
+        running +
+            " is in use already. If that machine has the data, run 'dqlite-ctl setup --token' here; if this one "
+            "has, run 'dqlite-ctl setup --undo' there; for another service, give the addresses another port"};
   }
-  if (machines.size() > 1 && (setup_.options.has("advertise") || includes_this_machine(machines)))
+
+  setup_.first_machine = own_machine(machines);
+  if (machines.size() > 1 && (setup_.options.has("advertise") || !setup_.first_machine.empty()))
     return Status::ok();
   return {
       Code::kInvalid,
-      "invalid --join '" + list +
+      "invalid --join '" + setup_.options.value("join") +
           "': it must list this machine and all others; if they reach this machine through NAT, add --advertise"};
+}
+
+// Prevents a cluster of machines that have all given up their data.
+Status ServiceSetup::check_further_machine() const {
+  const std::vector<launcher::HostAndPort> machines = setup_.options.machines();
+  if (first_running_machine(machines).empty()) {
+    return {Code::kRefused,
+            "no machine of the cluster can be reached at " + setup_.options.value("join") +
+                "; check that the first machine is running, and open the port in the firewalls"};
+  }
+
+  const bool is_first_machine =
+      !setup_.first_machine.empty() && own_machine(machines) == setup_.first_machine;
+  if (!is_first_machine || cluster_has_database(machines, token_->key, setup_.options.value("tls")))
+    return Status::ok();
+  return {
+      Code::kRefused,
+      "the token is this machine's own, and no other machine reports that it has the data; run 'dqlite-ctl setup --undo' on "
+      "the other machines, and begin again here without --token"};
 }
 
 Status ServiceSetup::choose_key() {
@@ -196,7 +228,7 @@ Status ServiceSetup::choose_key() {
   if (token_) key_ = token_->key;
   if (!key_.empty()) return Status::ok();
 
-  if (!creates_key())
+  if (!begins_cluster())
     return {
         Code::kRefused,
         setup_.key_path() + " is missing; run 'dqlite-ctl setup --token' with the token of another machine"};
@@ -240,6 +272,8 @@ void ServiceSetup::show_plan(const ServiceData& data) const {
 
   if (!changes_.empty())
     std::cerr << "These files will be written, and " << service_.name << " will be stopped.\n";
+  if (!changes_.empty() && !service_.companions.empty())
+    std::cerr << "These units will be restarted with it: " << listed(service_.companions, "and") << "\n";
   if (joins_without_data() && !databases.empty()) {
     std::cerr << "This machine's own data will not be used. It will be kept, with " << setup_.kept_suffix
               << " appended to the name: " << listed_databases << "\n";
@@ -263,15 +297,20 @@ Status ServiceSetup::change_files(const ServiceData& data) const {
   const bool changes_node = changes_.size() > 1 || changes_.front().path != setup_.drop_in_path();
   if (installed_ && changes_node) DQLITE_TRY(systemctl({"stop"}, {setup_.node_unit()}));
 
-  if (joins_without_data()) DQLITE_TRY(data.rename_databases(setup_.kept_suffix));
-  for (const SetupFile& file : changes_) DQLITE_TRY(install_file(file));
+  // From the drop-in on, the service cannot create another plain database. From the node's unit on, the node may start.
+  for (const SetupFile& file : changes_) {
+    if (joins_without_data() && file.path == setup_.node_unit_path())
+      DQLITE_TRY(data.rename_databases(setup_.kept_suffix));
+    DQLITE_TRY(install_file(file));
+    if (file.path == setup_.drop_in_path()) DQLITE_TRY(systemctl({"daemon-reload"}));
+  }
   return Status::ok();
 }
 
 // `enable` also makes systemd read the new files.
 Status ServiceSetup::start_units() const {
   std::vector<std::string> units{setup_.node_unit()};
-  if (is_service_disabled() && service_.triggers().empty()) units.push_back(service_.name);
+  if (is_service_disabled()) units.push_back(service_.name);
   DQLITE_TRY(systemctl({"enable"}, units));
 
   DQLITE_TRY(start_node_unit(setup_));
@@ -287,7 +326,8 @@ void ServiceSetup::show_token() const {
   std::cerr
       << "On each other machine, run 'sudo dqlite-ctl setup --token', and paste this line. Keep it secret, because it "
          "gives access to all data.\n\n";
-  const std::string token = encode_token({service_.name, setup_.options.shared().words(), key_});
+  const std::string token =
+      encode_token({service_.name, setup_.first_machine, setup_.options.shared().words(), key_});
   std::cout << (request_.wants_json ? json_object({{"token"}, {{{Cell::Type::kText, token}}}}, 0) : token)
             << "\n";
 }

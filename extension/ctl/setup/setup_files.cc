@@ -93,6 +93,10 @@ Status sync_directory_of(const std::string& path) {
   return error == 0 ? Status::ok() : file_failure("sync", directory, error);
 }
 
+bool has_drop_in(const Setup& setup) {
+  return ::access(setup.drop_in_path().c_str(), F_OK) == 0;
+}
+
 std::vector<Setup> installed_setups() {
   int ignored = 0;
   std::vector<std::string> names = base::names_in(kUnitDirectory, ignored);

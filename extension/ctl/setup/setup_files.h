@@ -27,6 +27,7 @@ Status uninstall_file(const std::string& path);
 // Makes the creation, renaming or removal of `path` durable.
 Status sync_directory_of(const std::string& path);
 
+bool has_drop_in(const Setup& setup);
 // Returns the setups in the order of their node units.
 std::vector<Setup> installed_setups();
 std::optional<Setup> installed_setup(const std::string& service);

@@ -164,6 +164,10 @@ RunOptions RunOptions::shared() const {
   });
 }
 
+RunOptions RunOptions::local() const {
+  return selected([others = shared()](const std::string& name) { return !others.has(name); });
+}
+
 std::vector<launcher::HostAndPort> RunOptions::machines() const {
   std::vector<launcher::HostAndPort> addresses;
   for (const std::string& item : parts_of(value("join"), ", ")) {

@@ -33,6 +33,7 @@ class RunOptions {
   [[nodiscard]] RunOptions for_single() const;
   // Returns those that must not differ between the machines.
   [[nodiscard]] RunOptions shared() const;
+  [[nodiscard]] RunOptions local() const;
 
   // True if the setup has to provide the cluster key.
   [[nodiscard]] bool needs_key() const { return has("join") && !has("tls"); }

@@ -99,8 +99,19 @@ void find_program(UnitCommand& command) {
   }
 }
 
-std::vector<std::string> with_triggers(const Service& service) {
-  std::vector<std::string> units = service.triggers();
+std::vector<std::string> companions_of(const Service& service) {
+  std::vector<std::string> units;
+  for (const char* relation : {"TriggeredBy", "RequiredBy", "BoundBy", "ConsistsOf"}) {
+    for (const std::string& unit : split_unit_words(service.property(relation))) {
+      if (std::ranges::count(units, unit) == 0 && !Service{unit, unit_properties(unit)}.is_stopped())
+        units.push_back(unit);
+    }
+  }
+  return units;
+}
+
+std::vector<std::string> with_companions(const Service& service) {
+  std::vector<std::string> units = service.companions;
   units.push_back(service.name);
   return units;
 }
@@ -167,6 +178,7 @@ Result<Service> load_service(const std::string& name) {
                   "cannot use " + name + ": " + cause + "; install the service, or correct the name");
   }
   service.name = service.property("Id");
+  service.companions = companions_of(service);
 
   DQLITE_TRY(add_unit_file(service.property("FragmentPath"), service));
   for (const std::string& path : split_unit_words(service.property("DropInPaths")))
@@ -180,13 +192,13 @@ Result<Service> load_service(const std::string& name) {
 }
 
 Status stop_service(const Service& service) {
-  return systemctl({"stop"}, with_triggers(service)).status();
+  return systemctl({"stop"}, with_companions(service)).status();
 }
 
 // A service that has failed too often is started only after a reset.
 Status start_service(const Service& service) {
   (void)systemctl({"reset-failed"}, {service.name});
-  return systemctl({"start", "--no-block"}, with_triggers(service)).status();
+  return systemctl({"start", "--no-block"}, with_companions(service)).status();
 }
 
 }  // namespace dqlite::ctl

@@ -54,7 +54,7 @@ std::string token_checksum(std::string_view content) {
 }  // namespace
 
 std::string encode_token(const Token& token) {
-  std::string content = token.service + "\n";
+  std::string content = token.service + "\n" + token.first_machine + "\n";
   for (const std::string& option : token.options) content += option + "\n";
   content += "\n" + token.key;
   return std::string(kTokenPrefix) + to_base64(token_checksum(content) + "\n" + content);
@@ -77,6 +77,7 @@ Result<Token> decode_token(std::string_view text) {
 
   Token token;
   std::getline(lines, token.service);
+  std::getline(lines, token.first_machine);
   for (std::string option; std::getline(lines, option) && !option.empty();) token.options.push_back(option);
   std::getline(lines, token.key, '\0');
   return token;

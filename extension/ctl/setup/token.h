@@ -13,6 +13,7 @@ namespace dqlite::ctl {
 
 struct Token {
   std::string service;
+  std::string first_machine;         // its address in --join; empty if that is unknown
   std::vector<std::string> options;  // such as "--join=a,b,c"; none is empty or has a line feed
   std::string key;                   // the content of the key file; empty if the operator provides the key
 

@@ -160,7 +160,7 @@ Status try_service(const Setup& setup, const Service& service, const Machine& ma
                                [&](std::string_view start) { return setting.name.starts_with(start); });
   });
 
-  for (const char* name : {"ExecStartPre", "ExecStart"}) {
+  for (const char* name : kCommandSettings) {
     for (const UnitCommand& command : service.commands.at(name)) {
       if (!setup.options.has("allow_unreplicated"))
         settings.push_back({"ExecStart", command.wrapped_in({machine.launcher, "--check", "--"})});

@@ -19,10 +19,6 @@ namespace {
 // A checkpoint of a large database may take this long.
 constexpr int kUndoTimeoutMs = 600000;
 
-bool has_drop_in(const Setup& setup) {
-  return ::access(setup.drop_in_path().c_str(), F_OK) == 0;
-}
-
 // An interrupted setup may have written only its first files, and then has no options.
 Result<Setup> setup_to_undo(const std::string& typed) {
   const std::vector<Setup> setups = installed_setups();
@@ -50,6 +46,10 @@ class Undo {
  private:
   [[nodiscard]] bool has_node() const { return data_ && vfs::has_node(data_->directory()); }
   [[nodiscard]] bool is_member() const { return !own_id_.empty(); }
+  // An operator stops the service on a machine that is given up, so that it does not serve a separate copy.
+  [[nodiscard]] bool restarts_service() const {
+    return service_.is_ok() && !(service_->is_stopped() && had_cluster_data_);
+  }
 
   Status examine_node();
   void show_plan() const;
@@ -73,15 +73,16 @@ Status Undo::run(bool is_confirmed) {
 
   if (service_.is_ok()) DQLITE_TRY(stop_service(*service_));
   if (const Status left = leave_cluster(); !left.is_ok()) {
-    if (service_.is_ok()) (void)start_service(*service_);
+    if (restarts_service()) (void)start_service(*service_);
     return {Code::kRefused, "cannot leave the cluster, so the service stays replicated: " +
                                 in_command_words(left.message(), "")};
   }
 
   DQLITE_TRY(stop_node());
   DQLITE_TRY(remove_files());
-  if (service_.is_ok()) DQLITE_TRY(start_service(*service_));
-  std::cerr << setup_.service << " now uses plain SQLite.\n";
+  if (restarts_service()) DQLITE_TRY(start_service(*service_));
+  std::cerr << setup_.service << " now uses plain SQLite"
+            << (restarts_service() ? "" : ", and is not running") << ".\n";
   return Status::ok();
 }
 
@@ -115,14 +116,15 @@ Status Undo::examine_node() {
 }
 
 void Undo::show_plan() const {
-  std::cerr << setup_.service << " will be restarted on plain SQLite files.\n";
+  std::cerr << setup_.service << (restarts_service() ? " will be restarted on" : " will use")
+            << " plain SQLite files.\n";
   if (is_member()) std::cerr << "They will have every transaction that the cluster has committed.\n";
   if (!is_member() && had_cluster_data_)
     std::cerr << "This machine has left the cluster already, so they lack the transactions since then.\n";
   if (is_member() && other_members_ > 0) {
     std::cerr
         << "This machine will leave the cluster, and its data will then change independently. To return to one server, "
-           "first stop the service on the other machines.\n";
+           "first stop and disable the service on the other machines.\n";
   }
 
   std::cerr << "These files will be removed:\n";

@@ -108,7 +108,8 @@ std::string node_unit_text(const Setup& setup, const Service& service, const Mac
   text += settings_text(node_settings(service, machine));
 
   text += "\n[Install]\nWantedBy=multi-user.target\n\n[" + std::string(kRecordSection) + "]\n";
-  text += settings_text({{"Service", setup.service}, {"Options", options}});
+  text += settings_text(
+      {{"Service", setup.service}, {"Options", options}, {"FirstMachine", setup.first_machine}});
   if (!setup.kept_suffix.empty()) text += settings_text({{"KeptSuffix", setup.kept_suffix}});
   return text;
 }
@@ -139,7 +140,9 @@ std::optional<Setup> setup_in(const std::string& text) {
   for (const UnitSetting& setting : settings_of_section(text, kRecordSection))
     record[setting.name] = setting.value;
 
-  Setup setup{.service = record["Service"], .kept_suffix = record["KeptSuffix"]};
+  Setup setup{.service = record["Service"],
+              .first_machine = record["FirstMachine"],
+              .kept_suffix = record["KeptSuffix"]};
   for (const std::string& word : split_unit_words(record["Options"])) setup.options.add_word(word);
   if (setup.service.empty() || !setup.options.has("database")) return std::nullopt;
   return setup;

@@ -18,6 +18,7 @@ inline constexpr const char* kDropInName = "zz-dqlite.conf";  // drop-ins apply 
 struct Setup {
   std::string service;
   RunOptions options{};
+  std::string first_machine{};  // see Token
   std::string
       kept_suffix{};  // of the databases that this machine had before it joined; empty on the first machine
 

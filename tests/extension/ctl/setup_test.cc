@@ -64,12 +64,12 @@ TEST(UnitSyntax, time_spans) {
 }
 
 TEST_GROUP(SetupToken) {
-  const Token token{"wiki.service", {"--database=/a b/\xC3\xA9.db", "--single"}, "key\nlines\n"};
+  const Token token{"wiki.service", "a:9001", {"--database=/a b/\xC3\xA9.db", "--single"}, "key\nlines\n"};
 };
 
 TEST(SetupToken, the_first_format_is_read) {
   const Result<Token> read = decode_token(
-      "dqlite1.ODg2MzgxMzUKd2lraS5zZXJ2aWNlCi0tZGF0YWJhc2U9L2EgYi/DqS5kYgotLXNpbmdsZQoKa2V5CmxpbmVzCg");
+      "dqlite1.MjQyNDg5Nzk1OAp3aWtpLnNlcnZpY2UKYTo5MDAxCi0tZGF0YWJhc2U9L2EgYi/DqS5kYgotLXNpbmdsZQoKa2V5CmxpbmVzCg");
   CHECK(read.is_ok() && *read == token);
 }
 

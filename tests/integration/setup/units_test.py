@@ -134,11 +134,34 @@ class UnitsTest(MachinesTest):
         first, second = self.boot(2)
         for machine in self.machines:
             self.install(machine)
-        second.run("dqlite-ctl setup --token --yes", first.run(f"dqlite-ctl setup {PAIR},10.0.0.3 --yes"))
+        token = first.run(f"dqlite-ctl setup {PAIR},10.0.0.3 --yes")
+        second.run("dqlite-ctl setup --token --yes", token)
         self.assertEqual("inactive", second.show("app", "ActiveState"))
+
+        first.run("dqlite-ctl setup --undo --yes")
+        self.assertIn("no other machine reports", self.refusal(first, "dqlite-ctl setup --token --yes", "app", stdin=token))
 
         second.run("dqlite-ctl setup --undo --yes")
         self.wait_for_runs(second, 2)
+
+    def test_the_first_machine_can_be_replaced_and_keeps_its_own_options(self):
+        first, second = self.boot(2)
+        for machine in self.machines:
+            self.install(machine)
+        first.write("/etc/systemd/system/proxy.service", "[Unit]\nRequires=app.service\n[Service]\nExecStart=sleep infinity\n")
+        first.run("systemctl start proxy")
+        token = self.set_up_all(PAIR)
+        self.wait_for_runs(second, 3)
+        first.wait_for("systemctl is-active proxy")
+
+        first.run("dqlite-ctl setup --undo --yes")
+        self.wait_for_runs(first, 4)
+        first.run("dqlite-ctl setup --token --yes --listen 10.0.0.1", token)
+        self.wait_for_runs(second, 4)
+        self.assertIn("nothing was changed", first.attempt("dqlite-ctl setup --token --yes", token).stderr)
+
+        first.run("systemctl revert app")
+        self.assertIn("drop-in was removed", self.refusal(first, "dqlite-ctl setup app --yes", "app"))
 
     def test_undo_needs_the_committed_data(self):
         first, second = self.boot(2)
@@ -174,7 +197,7 @@ class UnitsTest(MachinesTest):
         machine.run("mkdir /etc/systemd/system/dqlite-app.service.new")  # the last file cannot be written
         self.assertIn("repeat the command", machine.attempt(ALONE).stderr)
 
-        machine.run("systemctl daemon-reload; systemctl start app")
+        machine.run("systemctl start app")
         machine.wait_for("systemctl is-failed app")
         self.wait_for_runs(machine, 1)
 
@@ -193,4 +216,6 @@ class UnitsTest(MachinesTest):
         second.wait_for("dqlite-ctl sql 'SELECT arguments FROM run' | grep upgraded")
 
         machine.run("systemctl stop app dqlite-app; dqlite-ctl setup --undo --yes")
+        self.assertEqual("inactive", machine.show("app", "ActiveState"))
+        machine.run("systemctl start app")
         machine.wait_for(f"sqlite3 {DATABASE} 'SELECT arguments FROM run WHERE NOT is_replicated' | grep upgraded")
