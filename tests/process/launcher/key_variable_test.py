@@ -55,7 +55,9 @@ class KeyVariableTest(LaunchingTest):
             self.assertEqual(1, done.returncode)
             self.assertIn(cause, done.stderr)
 
-        self.assertEqual(0, self.attempt(CTL, "recover", "--yes", "--database", "app.db", key=self.key).returncode)
+        self.output("sqlite3", "backup.db", "CREATE TABLE restored(x)")
+        done = self.attempt(CTL, "restore", "backup.db", "--yes", "--database", "app.db", key=self.key)
+        self.assertEqual(0, done.returncode, done.stderr)
 
     def test_a_program_may_clear_its_environment(self):
         program = "import os, sqlite3; sqlite3.connect(':memory:'); os.environ.clear(); print(sqlite3.connect('app.db').execute(%r).fetchone())" % STATUS
