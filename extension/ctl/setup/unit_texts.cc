@@ -95,7 +95,7 @@ std::string node_unit_text(const Setup& setup, const Service& service, const Mac
   std::string text = file_heading(setup) + "[Unit]\n";
   text += settings_text({{"Description", "Database node of " + setup.service},
                          {"Wants", "network-online.target"},
-                         {"After", "network-online.target remote-fs.target"},
+                         {"After", "network-online.target"},
                          {"RequiresMountsFor", quote_unit_word(with_doubled(machine.directory, '%'))},
                          {"StartLimitIntervalSec", "0"}});
 
