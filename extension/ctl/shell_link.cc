@@ -49,7 +49,7 @@ class LocalLink : public ShellLink {
   void interrupt() override { connection_.interrupt(); }
 
   [[nodiscard]] const char* idle_rule() const override {
-    return "on the leader's machine that lasts until you end it; elsewhere its COMMIT may fail after 10 s without a "
+    return "on the leader's machine it stays open until you end it; elsewhere its COMMIT may fail after 10 s without a "
            "statement (the node's idle=)";
   }
 
@@ -70,21 +70,21 @@ class RemoteLink : public ShellLink {
   RemoteLink(const RemoteLink&) = delete;
   RemoteLink& operator=(const RemoteLink&) = delete;
 
-  // Asks the members in turn. The turn is short at first, so that a member that hangs costs little time.
+  // Tries the members in order. The timeout of an attempt is short at first, so that a member that hangs costs little time.
   Status connect() {
     const Deadline deadline = Clock::now() + timeout();
-    Clock::duration turn = kShortestTurn;
+    Clock::duration attempt_timeout = kShortestAttempt;
     Status failure;
     do {
       for (const std::string& member : members_) {
-        failure = connect_through(member, std::min(turn, timeout()));
+        failure = connect_through(member, std::min(attempt_timeout, timeout()));
         if (failure.is_ok()) {
           learn_members();
           return failure;
         }
         if (failure.code() != Code::kTimeout) return failure;
       }
-      turn = std::min(2 * turn, timeout());
+      attempt_timeout = std::min(2 * attempt_timeout, timeout());
       std::this_thread::sleep_for(kBetweenRounds);
     } while (Clock::now() < deadline);
     return failure.in("cannot reach the leader");
@@ -125,11 +125,11 @@ class RemoteLink : public ShellLink {
   }
 
  private:
-  static constexpr std::chrono::seconds kShortestTurn{2};
+  static constexpr std::chrono::seconds kShortestAttempt{2};
   static constexpr std::chrono::milliseconds kBetweenRounds{100};
 
   [[nodiscard]] Clock::duration timeout() const {
-    return std::max<Clock::duration>(std::chrono::milliseconds(target_.wait_ms()), kShortestTurn);
+    return std::max<Clock::duration>(std::chrono::milliseconds(target_.wait_ms()), kShortestAttempt);
   }
 
   Result<Table> call(const std::string& action, const std::string& text, Clock::duration limit = {}) {
@@ -146,10 +146,10 @@ class RemoteLink : public ShellLink {
   }
 
   // kTimeout: another attempt may succeed.
-  Status connect_through(const std::string& member, Clock::duration turn) {
-    turn_end_ = Clock::now() + turn;
+  Status connect_through(const std::string& member, Clock::duration attempt_timeout) {
+    attempt_deadline_ = Clock::now() + attempt_timeout;
     Status connected = call("connect", target_.remote_database(member), timeout()).status();
-    const bool has_timed_out = Clock::now() >= std::exchange(turn_end_, Deadline::max());
+    const bool has_timed_out = Clock::now() >= std::exchange(attempt_deadline_, Deadline::max());
 
     if (connected.is_ok()) return connected;
     if (stop_signal() != 0) return Status::unexplained(Code::kBusy);
@@ -168,8 +168,10 @@ class RemoteLink : public ShellLink {
 
   Target& target_;
   std::vector<std::string> members_;
-  Deadline turn_end_ = Deadline::max();
-  std::function<bool()> is_cancelled_ = [this] { return stop_signal() != 0 || Clock::now() >= turn_end_; };
+  Deadline attempt_deadline_ = Deadline::max();
+  std::function<bool()> is_cancelled_ = [this] {
+    return stop_signal() != 0 || Clock::now() >= attempt_deadline_;
+  };
 };
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Runs the statements of the shell, follows their transaction, and says what became of each. Main thread.
+// Runs the statements of the shell, tracks their transaction, and reports the outcome of each. Main thread.
 //
 // If a transaction fails to begin, or ends without the user's COMMIT or ROLLBACK, the statements that were meant for it must
 // not run in autocommit mode. They may have been pasted, so a message is not enough: the session refuses them until the user

@@ -21,11 +21,11 @@ constexpr Subcommand kSubcommands[] = {
          "It then prints a token with the key and the options. On each other machine, run 'dqlite-ctl setup --token'.\n"
          "A database that the service has created there is renamed to NAME.orig. The service starts when all machines\n"
          "are set up. Its ExecStartPre= commands, such as migrations, run on one machine at a time.\n\n"
-         "All options of dqlite-run apply. These are not in the token, and may be added to --token: --weight,\n"
+         "Most options of dqlite-run apply. These are not in the token, and may be added to --token: --weight,\n"
          "--failure-domain, --role, --remove-after, --advertise, --url, and a --listen or --http with a host.\n"
          "With --tls PATH, no key is created, and you provide that path on each machine.\n\n"
-         "Repeat the command to add or change options; the others stay. With only SERVICE, it adapts to a changed unit,\n"
-         "and prints the token again.",
+         "Repeat the command on each machine to add or change options; the others stay. With only SERVICE, it adapts to\n"
+         "a changed unit, and prints the token again.",
      .example = "wiki.service --database /var/lib/wiki/wiki.db --join 10.0.0.1,10.0.0.2,10.0.0.3 --single",
      .own_options =
          "  --database FILE           the service's database, or a directory of databases\n"

@@ -9,7 +9,8 @@ namespace {
 // The functions for obstacles return the cause and the remedy, or an empty text.
 
 std::string obstacle_in_commands(const Service& service) {
-  if (service.commands.at("ExecStart").empty()) return "it has no ExecStart=";
+  if (service.commands.at("ExecStart").empty())
+    return "it has no ExecStart=; name the service that runs the program";
   if (!service.overriding_file.empty())
     return service.overriding_file +
            " would override the drop-in; give that file a name that sorts before zz-";
@@ -19,7 +20,8 @@ std::string obstacle_in_commands(const Service& service) {
       if (command.has_prefix('@') || command.has_prefix('|'))
         return "dqlite-run cannot keep the prefix " + command.prefixes + " in " + setting +
                "=; remove it with 'systemctl edit'";
-      if (command.program.ends_with("dqlite-run")) return "its " + setting + "= uses dqlite-run already";
+      if (command.program.ends_with("dqlite-run"))
+        return "its " + setting + "= uses dqlite-run already; remove dqlite-run from that command";
     }
   }
   return "";

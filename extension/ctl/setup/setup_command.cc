@@ -26,7 +26,7 @@ namespace {
 
 constexpr size_t kMaxShownDatabases = 5;
 
-// A terminal does not show the token, and the rest of a token that was pasted as several lines answers no question.
+// On a terminal, echo is off, and any further pasted lines are discarded so that the next prompt does not read them.
 Result<Token> read_token() {
   std::string text;
   termios visible{};
@@ -197,7 +197,7 @@ Status ServiceSetup::check_first_machine() {
           "': it must list this machine and all others; if they reach this machine through NAT, add --advertise"};
 }
 
-// Prevents a cluster of machines that have all given up their data.
+// Requires a running machine, so that no cluster is formed only of machines that have renamed their databases.
 Status ServiceSetup::check_further_machine() const {
   const std::vector<launcher::HostAndPort> machines = setup_.options.machines();
   if (first_running_machine(machines).empty()) {

@@ -1,4 +1,4 @@
-// Asks and commands the systemd of this machine, through systemctl. Calls block.
+// Queries and controls the systemd of this machine, through systemctl. Calls block.
 #pragma once
 
 #include <map>

@@ -112,7 +112,7 @@ Status Undo::examine_node() {
   if (ready.is_ok()) return Status::ok();
   return {Code::kRefused, "cannot undo the setup, because this machine may lack committed data: " +
                               in_command_words(ready.message(), "") + kNextLine +
-                              "If the other machines are lost for good, run 'dqlite-ctl recover' first."};
+                              "If the other machines are permanently lost, run 'dqlite-ctl recover' first."};
 }
 
 void Undo::show_plan() const {
