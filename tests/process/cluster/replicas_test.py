@@ -31,7 +31,7 @@ class ReplicaTest(ControllingTest):
     def run_from_manual(self, name, command):
         self.prepare(name)
         command = re.sub(r"10\.0\.0\.(\d):9001", lambda found: self.addresses[f"n{found[1]}"], command)
-        command = command.replace("/var/lib/app", name).replace("/etc/app/cluster.key", f"{name}.key")
+        command = command.replace("/var/lib/app", name).replace("/etc/dqlite/notes.key", f"{name}.key")
         process = subprocess.Popen(["sh", "-c", f"exec {CTL.parent}/{command}"], cwd=self.directory, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.addCleanup(lambda: (process.kill(), process.wait()))
         return process
