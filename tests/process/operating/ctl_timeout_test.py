@@ -94,9 +94,9 @@ class CtlTimeoutTest(ExistingDataTest):
         wait_until(lambda: self.ctl("n1", "archive")[0] == 0, "the first base")
         return store
 
-    def test_the_table_has_every_subcommand(self):
+    def test_the_table_has_every_subcommand_that_is_given_a_node(self):
         listed = re.findall(r"^  ([a-z]+)  ", self.start_ctl("--help").communicate()[0], re.MULTILINE)
-        self.assertEqual(set(listed), {command.split()[0] for command in ALL})
+        self.assertEqual(set(listed) - {"setup"}, {command.split()[0] for command in ALL})
 
     def test_waiting_for_the_machines_of_the_list(self):
         self.make("n1/app.db", "old")

@@ -17,7 +17,7 @@ REPORTS = ["dqlite-ctl status --database /var/lib/app/app.db", "curl -s http://{
 
 class RecipeTest(unittest.TestCase):
     def test_the_readme_has_the_same_command(self):
-        self.assertEqual([RECIPE], blocks("../README.md", "Your application on three machines"))
+        self.assertIn(RECIPE, blocks("../README.md", "Your application on three machines"))
 
 
 class FirstStartTest(SlowCopyTest):

@@ -1,5 +1,6 @@
 """The commands of docs/migrate.md run as they are printed, with gunicorn and the real Litestream."""
 
+import shutil
 import unittest
 
 from manual import blocks
@@ -57,7 +58,8 @@ class MigrateTest(NetworkMachinesTest):
     def test_from_litestream(self):
         convert, serve = blocks("migrate.md", "From Litestream")
         machine = self.installed(1)
-        machine.run(f"sudo install {PROGRAMS}/litestream /usr/local/bin/; sudo chown nobody /mnt/backup")
+        shutil.copy(PROGRAMS / "litestream", machine.home)  # the machine's mounts may hide PROGRAMS
+        machine.run("sudo install ~/litestream /usr/local/bin/; sudo chown nobody /mnt/backup")
         lose_disk = "find /var/lib/app -mindepth 1 -delete"
 
         for keeps_disk in (True, False):
