@@ -155,7 +155,8 @@ Status ServiceData::check_other_users(const Setup& setup) const {
     if (file.empty() || is_process_of(process, setup.service) || is_process_of(process, setup.node_unit()))
       continue;
 
-    std::string message = file + " is in use by process " + id + " (";
+    std::string message = file;
+    message.append(" is in use by process ").append(id).append(" (");
     message.append(vfs::trimmed(read_whole_file(process + "/comm").value_or("")));
     return {
         Code::kRefused,
