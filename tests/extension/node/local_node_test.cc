@@ -137,6 +137,7 @@ TEST(LocalNode, the_first_notice_and_the_newest_parameter_error_are_warnings) {
 
 TEST(LocalNode, the_health_check_notices_that_the_directory_was_moved) {
   const std::unique_ptr<LocalNode> node = started();
+  node->add_user();  // the directory of an unused node may be removed
   CHECK(node->has_original_directory());
   std::filesystem::rename(node->node_directory(), directory.path() + "/moved");
   CHECK_FALSE(node->has_original_directory());
