@@ -78,7 +78,7 @@ std::string file_opened_by(const std::string& process, const std::set<std::strin
 }
 
 bool is_process_of(const std::string& process, const std::string& unit) {
-  const std::string groups = read_whole_file(process + "/cgroup").value_or("");
+  const std::string groups = read_text_file(process + "/cgroup").value_or("");
   return groups.find("/" + unit + "\n") != std::string::npos ||
          groups.find("/" + unit + "/") != std::string::npos;
 }
@@ -157,7 +157,7 @@ Status ServiceData::check_other_users(const Setup& setup) const {
 
     std::string message = file;
     message.append(" is in use by process ").append(id).append(" (");
-    message.append(vfs::trimmed(read_whole_file(process + "/comm").value_or("")));
+    message.append(vfs::trimmed(read_text_file(process + "/comm").value_or("")));
     return {
         Code::kRefused,
         message + "), which is not part of " + setup.service +

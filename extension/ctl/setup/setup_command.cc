@@ -219,7 +219,7 @@ Status ServiceSetup::check_further_machine() const {
 Status ServiceSetup::choose_key() {
   if (!setup_.options.needs_key()) return Status::ok();
 
-  key_ = read_whole_file(setup_.key_path()).value_or("");
+  key_ = read_text_file(setup_.key_path()).value_or("");
   if (token_ && installed_ && !key_.empty() && key_ != token_->key) {
     return {Code::kRefused,
             "the token does not have the key in " + setup_.key_path() +

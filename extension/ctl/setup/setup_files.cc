@@ -10,6 +10,7 @@
 #include <fstream>
 #include <sstream>
 
+#include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
 #include "vfs/os/database_path.h"
 
@@ -42,7 +43,7 @@ int write_new_file(const std::string& path, const SetupFile& file) {
 
 }  // namespace
 
-std::optional<std::string> read_whole_file(const std::string& path) {
+std::optional<std::string> read_text_file(const std::string& path) {
   const std::ifstream file(path);
   if (!file) return std::nullopt;
 
@@ -55,7 +56,7 @@ bool is_installed(const SetupFile& file) {
   struct stat found {};
   if (::stat(file.path.c_str(), &found) != 0 || found.st_uid != file.reader.value_or(found.st_uid))
     return false;
-  return read_whole_file(file.path) == file.content;
+  return read_text_file(file.path) == file.content;
 }
 
 Status install_file(const SetupFile& file) {
@@ -87,9 +88,8 @@ Status uninstall_file(const std::string& path) {
 
 Status sync_directory_of(const std::string& path) {
   const std::string directory = vfs::split_path(path).directory;
-  const int descriptor = ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  const int error = descriptor >= 0 && ::fsync(descriptor) == 0 ? 0 : errno;
-  if (descriptor >= 0) ::close(descriptor);
+  const auto opened = base::open_directory(directory);
+  const int error = opened != nullptr && ::fsync(opened->descriptor()) == 0 ? 0 : errno;
   return error == 0 ? Status::ok() : file_failure("sync", directory, error);
 }
 
@@ -107,7 +107,7 @@ std::vector<Setup> installed_setups() {
     if (!name.starts_with("dqlite-")) continue;
 
     std::optional<Setup> setup =
-        setup_in(read_whole_file(std::string(kUnitDirectory) + "/" + name).value_or(""));
+        setup_in(read_text_file(std::string(kUnitDirectory) + "/" + name).value_or(""));
     if (setup && setup->node_unit() == name) setups.push_back(std::move(*setup));
   }
   return setups;

@@ -78,7 +78,7 @@ Status add_unit_file(const std::string& path, Service& service) {
   const std::string file_name = std::filesystem::path(path).filename();
   if (file_name == kDropInName) return Status::ok();
 
-  const std::optional<std::string> text = read_whole_file(path);
+  const std::optional<std::string> text = read_text_file(path);
   if (!text) return {Code::kRefused, "cannot read " + path + "; run 'systemctl daemon-reload', and retry"};
 
   const bool is_later = file_name.ends_with(".conf") && file_name > kDropInName;

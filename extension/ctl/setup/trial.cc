@@ -104,7 +104,7 @@ std::string with_service_names(const std::string& value, const std::string& serv
 }
 
 std::string explain_trial_failure(const std::string& unit) {
-  std::string output = as_error_lines(read_whole_file(kTrialOutput).value_or(""));
+  std::string output = as_error_lines(read_text_file(kTrialOutput).value_or(""));
   std::map<std::string, std::string> properties = unit_properties(unit);
   if (properties["Result"] == "exit-code" && !output.empty()) return output;
 
