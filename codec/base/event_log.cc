@@ -152,16 +152,7 @@ int write_to_stream(int descriptor, std::span<const EventLine> lines) {
 }
 
 bool is_data(const std::string& path) {
-  constexpr std::string_view kHeader = "SQLite format 3";
-  if (path.find("/dqlite-node/") != std::string::npos) return true;
-  struct stat found {};
-  if (::lstat(path.c_str(), &found) != 0 || !S_ISREG(found.st_mode)) return false;
-  const int descriptor = open_file(path, O_RDONLY);
-  if (descriptor < 0) return false;
-  std::array<char, kHeader.size()> begin{};
-  (void)!::read(descriptor, begin.data(), begin.size());
-  close_file(descriptor);
-  return std::string_view(begin.data(), begin.size()) == kHeader;
+  return path.find("/dqlite-node/") != std::string::npos || has_sqlite_header(path);
 }
 
 int append_to_file(const std::string& path, std::span<const EventLine> lines) {

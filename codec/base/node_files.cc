@@ -184,6 +184,20 @@ std::string read_note(const std::string& path) {
   return {text.begin(), text.begin() + size};
 }
 
+bool has_sqlite_header(const std::string& path) {
+  constexpr std::string_view kHeader = "SQLite format 3";
+  struct stat found {};
+  if (::stat(path.c_str(), &found) != 0 || !S_ISREG(found.st_mode)) return false;
+
+  const int descriptor = open_file(path, O_RDONLY);
+  if (descriptor < 0) return false;
+
+  std::array<uint8_t, kHeader.size()> begin{};
+  read_at(descriptor, 0, begin);
+  close_file(descriptor);
+  return std::ranges::equal(begin, kHeader);
+}
+
 ino_t inode_at(const std::string& path) {
   struct stat found {};
   return ::stat(path.c_str(), &found) == 0 ? found.st_ino : 0;

@@ -43,6 +43,8 @@ auto close_unless_owned(int descriptor, const Make& make) {
 }
 // Returns the first 4 KB of a file, or an empty text after an error. Follows no link, and does not wait for a FIFO.
 std::string read_note(const std::string& path);
+// True if `path` leads to a regular file that begins like a SQLite database.
+bool has_sqlite_header(const std::string& path);
 // Returns 0 if nothing has that name.
 ino_t inode_at(const std::string& path);
 // True if the directory can be read, and has no entries. Changes the offset of the descriptor.

@@ -7,13 +7,13 @@
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
-#include <fstream>
 #include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "codec/base/name_list.h"
+#include "codec/base/node_files.h"
 #include "extension/process/host_watcher.h"
 #include "extension/sharing/generation_file.h"
 #include "extension/sql/start_wait.h"
@@ -45,14 +45,6 @@ using extension::StartPlan;
 
 constexpr std::chrono::seconds kLongestQuestion{5};  // to the resolver
 constexpr size_t kMostNamedFiles = 3;
-
-bool is_sqlite_file(const std::filesystem::path& path) {
-  constexpr std::string_view kHeader = "SQLite format 3";
-  std::string header(kHeader.size(), ' ');
-  std::error_code ignored;
-  return std::filesystem::is_regular_file(path, ignored) &&
-         std::ifstream(path).read(header.data(), std::ssize(header)) && header == kHeader;
-}
 
 std::set<std::string> recorded_databases(const std::string& node_directory) {
   std::set<std::string> names;
@@ -138,7 +130,7 @@ class OpenPlan {
     std::error_code ignored;
     for (const auto& entry : std::filesystem::directory_iterator(directory, ignored)) {
       const std::string name = entry.path().lexically_relative(path_.directory);
-      if (recorded.contains(name) || !is_sqlite_file(entry.path())) continue;
+      if (recorded.contains(name) || !base::has_sqlite_header(entry.path())) continue;
       (vfs::environment_names(entry.path()) ? adopted_ : plain).insert(name);
     }
     is_foreign_file_ = named_.has_filename() && !recorded.contains(path_.name) && adopted_.empty() &&
@@ -292,7 +284,7 @@ class OpenPlan {
       const std::string path = path_.directory + "/" + name;
       if (recorded_databases(node_directory_).contains(name)) {
         say("It would warn: " + vfs::mounted_file_warning(path));
-      } else if (name == path_.name || (vfs::environment_names(path) && is_sqlite_file(path))) {
+      } else if (name == path_.name || (vfs::environment_names(path) && base::has_sqlite_header(path))) {
         DQLITE_TRY(vfs::check_not_mounted(path));
       }
     }

@@ -8,9 +8,9 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
-#include <fstream>
 #include <set>
 
+#include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
 #include "extension/ctl/setup/setup_files.h"
 #include "vfs/options/path_values.h"
@@ -28,12 +28,6 @@ constexpr const char* kDatabaseParts[] = {"-wal", "-shm", "-journal", ""};
 bool path_exists(const std::string& path) {
   struct stat found {};
   return ::lstat(path.c_str(), &found) == 0;
-}
-
-bool has_sqlite_header(const std::string& path) {
-  constexpr std::string_view kHeader = "SQLite format 3";
-  std::string header(kHeader.size(), ' ');
-  return std::ifstream(path).read(header.data(), std::ssize(header)) && header == kHeader;
 }
 
 bool is_empty_file(const std::string& path) {
@@ -108,12 +102,13 @@ std::vector<std::string> ServiceData::files_in_scope() const {
 // SQLite creates a database as an empty file.
 std::vector<std::string> ServiceData::databases() const {
   if (selected_.has_filename() && !has_subdirectories_) {
-    if (has_sqlite_header(selected_) || is_empty_file(selected_)) return {selected_};
+    if (base::has_sqlite_header(selected_) || is_empty_file(selected_)) return {selected_};
     return {};
   }
 
   std::vector<std::string> files = files_in_scope();
-  std::erase_if(files, [](const std::string& path) { return was_kept(path) || !has_sqlite_header(path); });
+  std::erase_if(files,
+                [](const std::string& path) { return was_kept(path) || !base::has_sqlite_header(path); });
   return files;
 }
 
@@ -191,7 +186,7 @@ Status ServiceData::restore_databases(const std::string& suffix) const {
 
     const std::string path = kept.substr(0, kept.size() - suffix.size());
     const bool is_selected =
-        selected_.has_filename() && !has_subdirectories_ ? path == selected_ : has_sqlite_header(kept);
+        selected_.has_filename() && !has_subdirectories_ ? path == selected_ : base::has_sqlite_header(kept);
     const bool is_unused = !path_exists(path) || is_empty_file(path);
     if (is_selected && is_unused && !path_exists(path + "-wal")) DQLITE_TRY(rename_database(kept, path));
   }
