@@ -101,7 +101,7 @@ std::vector<std::string> ServiceData::files_in_scope() const {
 
 // SQLite creates a database as an empty file.
 std::vector<std::string> ServiceData::databases() const {
-  if (selected_.has_filename() && !has_subdirectories_) {
+  if (selects_one_file()) {
     if (base::has_sqlite_header(selected_) || is_empty_file(selected_)) return {selected_};
     return {};
   }
@@ -185,8 +185,7 @@ Status ServiceData::restore_databases(const std::string& suffix) const {
     if (!kept.ends_with(suffix)) continue;
 
     const std::string path = kept.substr(0, kept.size() - suffix.size());
-    const bool is_selected =
-        selected_.has_filename() && !has_subdirectories_ ? path == selected_ : base::has_sqlite_header(kept);
+    const bool is_selected = selects_one_file() ? path == selected_ : base::has_sqlite_header(kept);
     const bool is_unused = !path_exists(path) || is_empty_file(path);
     if (is_selected && is_unused && !path_exists(path + "-wal")) DQLITE_TRY(rename_database(kept, path));
   }

@@ -39,6 +39,7 @@ class ServiceData {
   [[nodiscard]] Result<std::string> rename_node_directory() const;
 
  private:
+  [[nodiscard]] bool selects_one_file() const { return selected_.has_filename() && !has_subdirectories_; }
   [[nodiscard]] std::vector<std::string> files_in_scope() const;
 
   const std::filesystem::path selected_;  // a directory ends with a slash
