@@ -9,22 +9,18 @@
 
 #include "codec/base/clock.h"
 #include "extension/ctl/terminal.h"
+#include "vfs/sqlite/result_codes.h"
 
 namespace dqlite::ctl {
 namespace {
-
-// The result codes of vfs/sqlite/error_codes.h, which only the library can include.
-constexpr int kNotLeaderCode = SQLITE_READONLY | (40 << 8);
-constexpr int kNoQuorumCode = SQLITE_BUSY | (40 << 8);
-constexpr int kLeadershipLostCode = SQLITE_IOERR | (41 << 8);
 
 // Gives the last failure of `connection` its code of shell_link.h.
 Status with_link_code(const Status& failure, const SqlConnection& connection) {
   const int code = connection.last_code();
   const bool has_left_queue = code == SQLITE_BUSY && stop_signal() != 0;
   if (code == SQLITE_INTERRUPT || has_left_queue) return {Code::kBusy, failure.message()};
-  if (code == kLeadershipLostCode) return {Code::kUnknown, failure.message()};
-  if (code == kNoQuorumCode) return {Code::kTimeout, failure.message()};
+  if (code == vfs::kLeadershipLost) return {Code::kUnknown, failure.message()};
+  if (code == vfs::kNoQuorum) return {Code::kTimeout, failure.message()};
   return failure;
 }
 
@@ -141,7 +137,7 @@ class RemoteLink : public ShellLink {
         [&table](std::vector<Cell> value) { add_remote_value(table, std::move(value)); });
     if (done.is_ok()) return table;
 
-    if (connection.last_code() == kNotLeaderCode) return Status(Code::kNotLeader, done.message());
+    if (connection.last_code() == vfs::kNotLeader) return Status(Code::kNotLeader, done.message());
     return with_link_code(done, connection);
   }
 
