@@ -24,7 +24,7 @@ block()
     file(REMOVE ${archive})
   else()
     add_library(linked_sqlite OBJECT ${CMAKE_CURRENT_LIST_DIR}/register.c)
-    target_include_directories(linked_sqlite PRIVATE ${SQLITE_INCLUDE_DIRS})
+    target_include_directories(linked_sqlite PRIVATE ${CMAKE_SOURCE_DIR} ${SQLITE_INCLUDE_DIRS})
     add_dependencies(dqlite linked_sqlite)
 
     # The order is that of dqlite.so. old_glibc.c is left out, because a static program has no symbol versions.

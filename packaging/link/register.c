@@ -8,9 +8,8 @@
 #include <stddef.h>
 
 #include "sqlite_quorum.h"
+#include "vfs/os/routine_slots.h"
 
-/* sqlite3_is_interrupted() came with SQLite 3.41. The header of this build may be older, so its slot is found by position. */
-enum { kIsInterruptedSlot = offsetof(sqlite3_api_routines, db_name) / sizeof(void*) + 2 };
 extern void linked_is_interrupted(void) __asm__("sqlite3_is_interrupted") __attribute__((weak));
 
 static union {

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "codec/base/sql_words.h"
+#include "vfs/os/routine_slots.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::vfs {
@@ -17,12 +18,11 @@ namespace {
 constexpr ptrdiff_t kFlagNotSearched = -1;
 constexpr ptrdiff_t kFlagNotFound = -2;
 
-// Returns sqlite3_is_interrupted, which needs SQLite 3.41. The header of this build may be older, so the function is
-// found by its place in the table: SQLite only appends to that.
+// Returns sqlite3_is_interrupted, which needs SQLite 3.41.
 auto is_interrupted_function() {
   int (*function)(sqlite3*) = nullptr;
-  const auto* slot = reinterpret_cast<const char*>(sqlite3_api) + offsetof(sqlite3_api_routines, db_name);
-  std::memcpy(&function, slot + 2 * sizeof(function), sizeof(function));
+  const auto* table = reinterpret_cast<const char*>(sqlite3_api);
+  std::memcpy(&function, table + kIsInterruptedSlot * sizeof(function), sizeof(function));
   return function;
 }
 
