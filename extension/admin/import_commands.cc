@@ -35,20 +35,6 @@ vfs::Selection selection_for(const std::string& directory, const std::string& sc
   return selection;
 }
 
-uint64_t received_log_bytes(LocalNode& node) {
-  const raft::NodeStatus status = node.consensus().status();
-  return status.log_bytes + status.log_bytes_dropped;
-}
-
-void begin_progress(LocalNode& node, const vfs::Selection& selection) {
-  uint64_t total_bytes = 0;
-  std::vector<Status> failures;  // the import reports them
-  for (const vfs::UnreplicatedFile& file : node.file_survey().search(selection, Deadline::max(), &failures))
-    total_bytes += file.size_bytes;
-
-  node.first_files().progress().begin(total_bytes, received_log_bytes(node));
-}
-
 Result<SqlRows> import_selected(LocalNode& node, const CommandCall& call) {
   const std::string name = text_at(call.arguments, 1);
   if (!name.empty()) DQLITE_TRY(check_imported_name(node, name));
@@ -59,7 +45,6 @@ Result<SqlRows> import_selected(LocalNode& node, const CommandCall& call) {
                           .may_call_sqlite = call.may_call_sqlite,
                           .waits_for_cluster = waits != nullptr && *waits == 1,
                           .is_cancelled = call.is_cancelled};
-  begin_progress(node, order.selection);
   DQLITE_TRY_VALUE(const ImportReport report, import_files(node, order));
 
   SqlRows rows = one_value(static_cast<int64_t>(report.imported));
@@ -68,7 +53,7 @@ Result<SqlRows> import_selected(LocalNode& node, const CommandCall& call) {
 }
 
 Result<SqlRows> describe_import(LocalNode& node, const CommandCall&) {
-  return one_value(node.first_files().progress().text(received_log_bytes(node)));
+  return one_value(import_progress_text(node));
 }
 
 // True if the leader may still be waiting for voters (extension/formation/formation.h).

@@ -10,6 +10,11 @@
 namespace dqlite::extension {
 namespace {
 
+uint64_t received_log_bytes(LocalNode& node) {
+  const raft::NodeStatus status = node.consensus().status();
+  return status.log_bytes + status.log_bytes_dropped;
+}
+
 class FileImport {
  public:
   FileImport(LocalNode& node, const ImportOrder& order) : node_(node), order_(order) {}
@@ -21,8 +26,12 @@ class FileImport {
         node_.file_survey().search(order_.selection, Deadline::max(), &failures);
     std::vector<std::string> former_warnings;
     former_warnings.reserve(files.size());
-    for (const vfs::UnreplicatedFile& file : files)
+    uint64_t total_bytes = 0;
+    for (const vfs::UnreplicatedFile& file : files) {
       former_warnings.push_back(node_.databases().strays().warning_about(file.name));
+      total_bytes += file.size_bytes;
+    }
+    node_.first_files().progress().begin(total_bytes, received_log_bytes(node_));
 
     const bool is_new = !files.empty() && !is_member();
     if (is_new) DQLITE_TRY(begin_cluster(files).in("cannot import the databases"));
@@ -127,6 +136,10 @@ class FileImport {
 
 Result<ImportReport> import_files(LocalNode& node, const ImportOrder& order) {
   return FileImport(node, order).run();
+}
+
+std::string import_progress_text(LocalNode& node) {
+  return node.first_files().progress().text(received_log_bytes(node));
 }
 
 }  // namespace dqlite::extension

@@ -32,5 +32,7 @@ struct ImportReport {
 
 // A problem of one file is reported, and stops no other file. A problem of the cluster ends the import with an error.
 Result<ImportReport> import_files(LocalNode& node, const ImportOrder& order);
+// Returns how far the newest import has come.
+std::string import_progress_text(LocalNode& node);
 
 }  // namespace dqlite::extension
