@@ -46,11 +46,13 @@ bool describes_sender(const SqlRow& row) {
   return row[kIsSelf] == flag(true);
 }
 
-// Appends a message to the row's problems, unless they contain it.
+// Appends a message to the row's problems, unless one of the two texts contains the other.
 void add_problem(SqlRow& row, const std::string& message) {
   const std::string known = text_at(row, kProblem);
-  if (known.find(message) == std::string::npos)
-    row[kProblem] = known.empty() ? message : known + "; " + message;
+  if (known.find(message) != std::string::npos) return;
+
+  const bool replaces_known = message.find(known) != std::string::npos;
+  row[kProblem] = replaces_known ? message : known + "; " + message;
 }
 
 // Returns the names of the databases that were ever written, as a JSON array. Unavailable ones come last, because

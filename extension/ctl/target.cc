@@ -237,9 +237,7 @@ Status Target::with_cause(Status failure) {
 
   std::string lines = failure.message();
   for (size_t row = 0; row < health->rows.size(); row++) {
-    // A node lists a warning of its consensus both by itself and among the reasons why it is not ready.
-    const std::string problem =
-        in_command_words(without_repeated_clauses(health->at(row, "problem").text), location_.options());
+    const std::string problem = in_command_words(health->at(row, "problem").text, location_.options());
     if (!has_end_of(lines, problem))
       lines.append(1, kNextLine).append("the node is not ready: ").append(problem);
 

@@ -173,26 +173,6 @@ std::vector<std::string> parts_of(std::string_view text, std::string_view separa
   return parts;
 }
 
-std::string without_repeated_clauses(std::string_view text) {
-  constexpr std::string_view kSeparator = "; ";
-  std::vector<std::string_view> seen;
-  std::string result;
-  while (!text.empty()) {
-    std::string_view clause = text.substr(0, text.find(kSeparator));
-    text.remove_prefix(std::min(text.size(), clause.size() + kSeparator.size()));
-
-    const size_t colon = clause.find(": ");
-    const bool repeats_cause =
-        colon != std::string_view::npos && std::ranges::count(seen, clause.substr(colon + 2)) != 0;
-    if (repeats_cause) clause = clause.substr(0, colon);
-    if (std::ranges::count(seen, clause) != 0) continue;
-
-    if (!seen.empty()) result += kSeparator;
-    result += seen.emplace_back(clause);
-  }
-  return result;
-}
-
 bool announces_refusal(std::string_view plan) {
   return plan.starts_with(kRefusedPlan);
 }

@@ -19,10 +19,6 @@ std::string listed(const std::vector<std::string>& names, std::string_view conju
 // Splits `text` at each of the `separators`, and omits empty parts.
 std::vector<std::string> parts_of(std::string_view text, std::string_view separators);
 
-// Returns `text`, whose clauses are separated by semicolons, with each clause once. A clause may also be repeated
-// as a cause, after a colon.
-std::string without_repeated_clauses(std::string_view text);
-
 // True if the plan of dqlite_recover() says that the recovery would be refused. A node reports that only as text.
 bool announces_refusal(std::string_view plan);
 

@@ -14,7 +14,7 @@ ALLOWED = {
     # Wire decoders
     "codec/base/status.h": (1, "the protocols have no field for the reason"),
     # Suppression of repeated text
-    "extension/admin/health_rows.cc": (1, "lists a problem once"),
+    "extension/admin/health_rows.cc": (2, "lists a problem once"),
     "extension/ctl/target.cc": (1, "appends a cause unless the message has it"),
     "extension/health/health.cc": (1, "lists a problem once"),
     "extension/health/node_condition.cc": (2, "appends a cause unless the message has it"),

@@ -48,3 +48,6 @@ class BehindTest(ControllingTest):
         error = self.ctl("sql", "SELECT * FROM missing", *self.here("n3"), code=1)
         self.assertEqual(1, error.count("this node is behind"), error)
         self.assertIn("no leader is known", error)
+
+        problem, = self.nodes["n3"].sql("SELECT problem FROM dqlite_health WHERE is_self")
+        self.assertEqual(1, problem.count("this node is behind"), problem)
