@@ -124,8 +124,6 @@ void stop_each(const std::vector<std::shared_ptr<NodeEntry>>& entries, Deadline 
 constexpr std::chrono::seconds kSweepInterval{1};
 // So many unused nodes stay. With fewer, a program that opens a connection for each request would start them again.
 constexpr size_t kUnusedNodes = 3;
-// A program that returns to its directories in turn is recognized if it has at most so many.
-constexpr size_t kRememberedDirectories = 1024;
 // The thread that has closed a node last may be removing its directory for this long. The stop deletes the guest
 // socket, and would make that removal fail.
 constexpr std::chrono::seconds kRemovalTime{1};
@@ -305,7 +303,7 @@ Result<std::shared_ptr<NodeEntry>> NodeRegistry::enter_once(const std::string& d
   if (entered) {
     is_first = true;
     entry->identify_directory();
-    if (!is_new) note_restart(directory);
+    if (const MutexLock lock(mutex_); !is_new) ended_.note_restart(directory);
     start_sweeper();
     return entry;
   }
@@ -437,8 +435,7 @@ bool NodeRegistry::runs(const std::string& directory) {
 bool NodeRegistry::has_ended_node_with(const std::string& path) {
   const vfs::Path found = vfs::split_at_nearest(path, [&](const std::string& directory) {
     const MutexLock lock(mutex_);
-    const auto ended = ended_databases_.find(directory);
-    return ended != ended_databases_.end() && ended->second.contains(path.substr(directory.size() + 1));
+    return ended_.had_database(directory, path.substr(directory.size() + 1));
   });
   return !found.directory.empty() && vfs::has_node(found.directory);
 }
@@ -458,7 +455,7 @@ void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
   const std::optional<uint64_t> instance = instance_in(entry.directory());
   if (instance && !entry.is_retired() && entry.is_in_place()) {
     const MutexLock lock(mutex_);
-    stopped_[entry.directory()] = *instance;
+    ended_.note_stop(entry.directory(), *instance);
   }
   stop(entry, deadline);
 }
@@ -466,25 +463,24 @@ void NodeRegistry::stop(const vfs::NodeAccess& access, Deadline deadline) {
 // Retires a stopped node, so that the open which follows starts another.
 Status NodeRegistry::allow_restart(const std::string& directory) {
   const MutexLock lock(mutex_);
-  if (is_exiting_ || !stopped_.contains(directory)) return Status::ok();
+  if (is_exiting_ || !ended_.stopped_instance(directory)) return Status::ok();
 
   if (const std::shared_ptr<NodeEntry> entry = current(directory); entry != nullptr && entry->is_in_place()) {
     if (entry->has_uses()) return was_stopped(directory);
     entry->retire();
   }
-  stopped_.erase(directory);
+  ended_.forget_stop(directory);
   return Status::ok();
 }
 
 // The entry of a stopped node may have been destroyed by now.
 Status NodeRegistry::check_not_stopped(const std::string& directory) {
-  if (const MutexLock lock(mutex_); !stopped_.contains(directory)) return Status::ok();
+  if (const MutexLock lock(mutex_); !ended_.stopped_instance(directory)) return Status::ok();
 
   const std::optional<uint64_t> instance = instance_in(directory);
   const MutexLock lock(mutex_);
-  const auto stopped = stopped_.find(directory);
-  if (stopped != stopped_.end() && stopped->second == instance) return was_stopped(directory);
-  stopped_.erase(directory);
+  if (instance && ended_.stopped_instance(directory) == instance) return was_stopped(directory);
+  ended_.forget_stop(directory);
   return Status::ok();
 }
 
@@ -559,13 +555,13 @@ NodeRegistry& node_registry() {
 
 // Retires the nodes that are idle or stopped, except the most recent.
 void NodeRegistry::retire_unused(bool lacks_descriptors) {
-  const size_t limit = lacks_descriptors ? 0 : unused_node_limit(restarts_);
+  const size_t limit = lacks_descriptors ? 0 : unused_node_limit(ended_.restarts());
   if (is_exiting_ || entries_.size() <= limit) return;
 
   std::vector<NodeEntry*> unused;
   for (const std::shared_ptr<NodeEntry>& entry : entries_) {
     if (entry->is_retired() || is_used(entry) || entry->is_guest() || entry->server() == nullptr) continue;
-    if (entry->has_left() ? stopped_.contains(entry->directory()) : entry->may_idle())
+    if (entry->has_left() ? ended_.stopped_instance(entry->directory()).has_value() : entry->may_idle())
       unused.push_back(entry.get());
   }
   std::ranges::sort(unused, std::greater(), &NodeEntry::last_use);
@@ -581,21 +577,14 @@ void NodeRegistry::retire_unused(bool lacks_descriptors) {
       if (!entry.is_in_place() || !node.is_idle()) continue;
 
       base::queue_log("stopping the unused node of " + entry.directory(), base::Level::kInfo);
-      ended_idle_.push_back(entry.directory());
-      if (ended_idle_.size() > kRememberedDirectories) ended_idle_.pop_front();
+      ended_.note_idle_end(entry.directory());
       node.expect_idle_stop();
     }
 
     for (const vfs::SharedDatabase& database : node.databases().databases())
-      ended_databases_[entry.directory()].insert(database->name());
+      ended_.note_database(entry.directory(), database->name());
     entry.retire();
   }
-}
-
-void NodeRegistry::note_restart(const std::string& directory) {
-  const MutexLock lock(mutex_);
-  ended_databases_.erase(directory);
-  if (std::erase(ended_idle_, directory) != 0) restarts_++;
 }
 
 // Returns when no node of an earlier directory at that path runs, because it would write into the new directory.

@@ -7,8 +7,6 @@
 // leaked on purpose: threads of the application may still use them while static objects are destroyed [B6].
 #pragma once
 
-#include <deque>
-#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -16,6 +14,7 @@
 #include <vector>
 
 #include "codec/base/mutex.h"
+#include "extension/process/ended_nodes.h"
 #include "extension/process/node_entry.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -71,7 +70,6 @@ class NodeRegistry : public vfs::NodeProvider {
 
   // --- nodes that end ---
   void retire_unused(bool lacks_descriptors) DQLITE_REQUIRES(mutex_);
-  void note_restart(const std::string& directory);
   Status free_path(const std::string& directory, const std::string& name);
   void start_sweeper();
   void sweep(bool lacks_descriptors = false);
@@ -86,13 +84,7 @@ class NodeRegistry : public vfs::NodeProvider {
   Condition opened_;
   bool has_sweeper_ DQLITE_GUARDED_BY(mutex_) = false;
   bool is_exiting_ DQLITE_GUARDED_BY(mutex_) = false;
-  // By directory: the instance of the node that dqlite_stop() has stopped. A new directory at that path has another.
-  std::map<std::string, uint64_t> stopped_ DQLITE_GUARDED_BY(mutex_);
-  // By directory: the databases of the nodes that were ended. Their plain paths must still lead to the node.
-  std::map<std::string, std::set<std::string>> ended_databases_ DQLITE_GUARDED_BY(mutex_);
-  // The last directories whose idle nodes were ended, and how many of them were opened again.
-  std::deque<std::string> ended_idle_ DQLITE_GUARDED_BY(mutex_);
-  size_t restarts_ DQLITE_GUARDED_BY(mutex_) = 0;
+  EndedNodes ended_ DQLITE_GUARDED_BY(mutex_);
 };
 
 // The registry of this process.
