@@ -1,7 +1,5 @@
 #include "raft/loop/uv_loop.h"
 
-#include <poll.h>
-#include <sched.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
@@ -117,12 +115,6 @@ void UvLoop::drive() {
 
 // Returns when an event has come. False: there is nothing left to wait for.
 bool UvLoop::wait_for_events() {
-  const Deadline began = now();
-  // The timeout is 0 if something is due, or if the kernel does not know all handles yet.
-  const bool waits = uv_backend_timeout(&loop_) != 0;
-  const Deadline end = began + busy_poll_.timeout(began);
-  // A loop that gathers has several writers, which need the processor.
-  if (waits && end > began && !gathers_ && delegate_.may_poll()) poll_until(began, end);
   // Writes first and then reads, as `wake` does with the other flag, so that at least one thread sees the
   // other.
   may_sleep_ = true;
@@ -134,19 +126,7 @@ bool UvLoop::wait_for_events() {
   }
   const bool is_running = uv_run(&loop_, is_woken ? UV_RUN_NOWAIT : UV_RUN_ONCE) != 0;
   may_sleep_ = false;
-  busy_poll_.ended(now() - began);
   return is_running;
-}
-
-void UvLoop::poll_until(Deadline began, Deadline end) {
-  pollfd events{uv_backend_fd(&loop_), POLLIN, 0};
-  for (Deadline last = began; last < end && !is_woken_;) {
-    if (::poll(&events, 1, 0) != 0) return;
-    ::sched_yield();
-    const Deadline polled = now();
-    busy_poll_.polled(last, polled);
-    last = polled;
-  }
 }
 
 void UvLoop::run_iteration() {

@@ -7,7 +7,6 @@
 // The loop thread is one of two. Between two iterations it may do the work of an executor (`attend`), which
 // saves the two wake-ups that the executor's own thread would cost an entry. If a disk takes long over that,
 // the other thread takes the loop over and is the loop thread from then on (raft/loop/loop_ownership.h).
-// Before the loop thread sleeps, it may poll for a moment (raft/loop/busy_poll.h).
 #pragma once
 
 #include <uv.h>
@@ -18,7 +17,6 @@
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
 #include "codec/base/worker.h"
-#include "raft/loop/busy_poll.h"
 #include "raft/loop/event_loop.h"
 #include "raft/loop/loop_ownership.h"
 #include "raft/net/connection.h"
@@ -34,8 +32,6 @@ class LoopDelegate {
   virtual void on_iteration_end() = 0;
   // Called when the iteration's messages are with the kernel.
   virtual void on_iteration_sent() = 0;
-  // True if the loop waits for the answers of other nodes, and no bulk work needs the processor.
-  [[nodiscard]] virtual bool may_poll() const { return false; }
   // True if jobs of `post_gathered` would achieve nothing before another event.
   [[nodiscard]] virtual bool is_gathering() const { return false; }
 };
@@ -80,7 +76,6 @@ class UvLoop final : public EventLoop {
   void run_iteration();
   IterationWork work_for_executors();
   bool wait_for_events();
-  void poll_until(Deadline began, Deadline end);
   bool queue(Job job, bool may_wait);
   void wake();
   void woken();
@@ -99,7 +94,6 @@ class UvLoop final : public EventLoop {
   net::Context context_;
   std::vector<SerialExecutor*> attended_;  // to be done at the end of this iteration
   Deadline executors_alone_until_;         // after one of them took long
-  BusyPoll busy_poll_;
   // True from the end of an iteration after which the delegate was gathering, until the jobs are taken.
   std::atomic<bool> gathers_{false};
   std::atomic<bool> is_woken_{false};  // since the jobs were taken; changes under mutex_

@@ -83,7 +83,6 @@ class Transport final : public Network, private PeerLinkDelegate, private Inboun
 
   void tick();
   [[nodiscard]] Reachability reachability() const { return reachability_.reachability(); }
-  [[nodiscard]] bool has_peers() const { return !links_.empty(); }
   [[nodiscard]] uint64_t messages_sent() const { return messages_sent_; }
 
  private:

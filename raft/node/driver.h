@@ -111,9 +111,6 @@ class Driver final : public LoopDelegate, public net::TransportDelegate {
   void on_soon() override;
   void on_iteration_end() override;
   void on_iteration_sent() override;
-  [[nodiscard]] bool may_poll() const override {
-    return transport_.has_peers() && !(member_ && member_->moves_snapshot());
-  }
   [[nodiscard]] bool is_gathering() const override { return member_ && member_->is_gathering(); }
 
   // --- net::TransportDelegate ---

@@ -81,7 +81,6 @@ class MemberRuntime {
   void tell_commit() { core_.hurry_commit(); }
   void expect_entry(Index index) { applies_.expect(index); }
   [[nodiscard]] bool is_gathering() const { return core_.is_gathering(); }
-  [[nodiscard]] bool moves_snapshot() const { return sender_.is_sending() || receiver_.is_receiving(); }
   void propose_anywhere(Proposal command, Deadline deadline, IndexCompletion completion);
   void ask_locks(codec::LockRequest request, Deadline deadline, LocksCompletion completion);
   void change_members(const MemberChange& change, Deadline deadline, MemberCompletion completion);

@@ -47,16 +47,9 @@ TEST_GROUP(UvLoop) {
       order += 's';
       at_sent();
     }
-    // The loop asks this before it polls for new messages.
-    [[nodiscard]] bool may_poll() const override {
-      was_asked = true;
-      return is_among_others;
-    }
     [[nodiscard]] bool is_gathering() const override { return gathers; }
     std::function<void()> at_sent = [] {};
     bool gathers = false;
-    bool is_among_others = false;
-    mutable bool was_asked = false;
   };
   Iterations iterations;
   UvLoop loop{iterations};
@@ -122,22 +115,6 @@ TEST(UvLoop, gathered_jobs_keep_their_order_and_run_without_another_job) {
   CHECK(loop.post_gathered([this] { loop.end(); }));
   CHECK(loop.wait_ended(timeout()));
   STRCMP_EQUAL("ababab", order.c_str());
-}
-
-TEST(UvLoop, a_loop_that_polls_misses_nothing) {
-  iterations.is_among_others = true;
-  start();
-  std::binary_semaphore ran{0};
-  for (int job = 0; job < 5000; job++) {
-    loop.post([&ran] { ran.release(); });
-    ran.acquire();
-    // The loop sometimes goes to sleep before the next job comes.
-    if (job % 500 == 0) std::this_thread::sleep_for(2 * BusyPoll::kShortWait);
-  }
-  CHECK(loop.post([this] { loop.end(); }));
-  CHECK(loop.wait_ended(timeout()));
-  LONGS_EQUAL(0, failures);
-  CHECK(iterations.was_asked);  // the loop has polled
 }
 
 TEST(UvLoop, no_wake_of_many_threads_is_lost) {
