@@ -19,6 +19,9 @@ constexpr uint64_t kLocalityRatio = 3;
 constexpr int kWaitingShare = 10;
 // Round trips that a transaction on a follower takes beyond those of a transaction on the leader.
 constexpr int kExtraRoundTrips = 2;
+// Rule 4. If two machines share one request a second at random, so many in a row reach the follower once in 18 hours.
+constexpr int kDominantChecks = 15;
+constexpr uint64_t kDominantTenths = 9;
 
 }  // namespace
 
@@ -38,9 +41,9 @@ std::optional<LeaderChoice> LeaderPolicy::next(const raft::NodeStatus& status,
       choice = {best->member, "because this node's disk is slow"};
     } else if (best->weight < self->weight) {
       choice = {best->member, "which has a lower weight"};
-    } else if (best->weight == self->weight && !is_new_leader && window_ends &&
-               gains_from_leading(best->member.id, counts, now)) {
-      choice = {best->member, "where most writes originate"};
+    } else if (best->weight == self->weight) {
+      const bool gains = !is_new_leader && window_ends && gains_from_leading(best->member.id, counts, now);
+      if (gains || is_main_writer(best->member.id)) choice = {best->member, "where most writes originate"};
     }
   }
   if (window_ends) begin_window(counts, now);
@@ -57,7 +60,11 @@ void LeaderPolicy::observe(const raft::NodeStatus& status, const vfs::CommitCoun
     term_ = status.term;
     term_began_ = now;
     begin_window(counts, now);
-    for (auto& [id, peer] : peers_) peer.ready_since.reset();
+    last_counts_ = counts;
+    for (auto& [id, peer] : peers_) {
+      peer.ready_since.reset();
+      peer.dominant_checks = 0;
+    }
   }
   for (const raft::MemberStatus& member : status.members) {
     Peer& peer = peers_[member.member.id];
@@ -65,6 +72,19 @@ void LeaderPolicy::observe(const raft::NodeStatus& status, const vfs::CommitCoun
     if (member.round_trip)
       peer.round_trip = std::min(*member.round_trip, peer.round_trip.value_or(*member.round_trip));
   }
+  count_dominant_checks(counts);
+}
+
+void LeaderPolicy::count_dominant_checks(const vfs::CommitCounts& counts) {
+  const uint64_t total = counts.total - last_counts_.total;
+  if (total == 0) return;
+
+  for (auto& [id, peer] : peers_) {
+    const uint64_t commits = counts.of_follower(id) - last_counts_.of_follower(id);
+    const bool is_dominant = 10 * commits >= kDominantTenths * total;
+    peer.dominant_checks = is_dominant ? std::min(peer.dominant_checks + 1, kDominantChecks) : 0;
+  }
+  last_counts_ = counts;
 }
 
 void LeaderPolicy::begin_window(const vfs::CommitCounts& counts, Deadline now) {
@@ -84,11 +104,17 @@ uint64_t LeaderPolicy::commits_of(raft::NodeId id, const vfs::CommitCounts& coun
   return counts.of_follower(id) - counts_before_.of_follower(id);
 }
 
-// Returns the candidate with the lowest weight, and among those the one with the most transactions.
+bool LeaderPolicy::is_main_writer(raft::NodeId id) const {
+  return peers_.at(id).dominant_checks == kDominantChecks;
+}
+
+// Returns the candidate with the lowest weight, and among those the main writer, or else the one with the most transactions.
 const raft::MemberStatus* LeaderPolicy::best_candidate(const raft::NodeStatus& status,
                                                        const vfs::CommitCounts& counts, Deadline now) const {
   const auto is_better = [&](const raft::MemberStatus& one, const raft::MemberStatus& other) {
     if (one.weight != other.weight) return one.weight < other.weight;
+    if (is_main_writer(one.member.id) != is_main_writer(other.member.id))
+      return is_main_writer(one.member.id);
     return commits_of(one.member.id, counts) > commits_of(other.member.id, counts);
   };
   const raft::MemberStatus* best = nullptr;

@@ -9,6 +9,8 @@
 //   3. this node has led for `leader_cooldown`, and the candidate of its weight with the most transactions in the last
 //      `locality_window` has waited for this node during a tenth of that time: it leads, if it has three times as many
 //      transactions as the members that would then be farther from the leader
+//   4. a candidate of this node's weight has had nine tenths of the transactions in each of the last 15 checks that saw any: it
+//      leads, at any rate of transactions. Checks are counted rather than transactions, because one request may commit many
 //
 // A member with a slow disk is no candidate.
 // Each other transfer lowers the leader's weight, or keeps it and triples the leader's own transactions. So under a steady load
@@ -49,12 +51,15 @@ class LeaderPolicy {
         round_trip;          // the shortest in this window, because load lengthens the others
     Clock::duration wait{};  // replaces `candidate_wait` after an attempt
     Deadline attempted_at;
+    int dominant_checks = 0;  // in a row, for rule 4
   };
 
   void observe(const raft::NodeStatus& status, const vfs::CommitCounts& counts, Deadline now);
+  void count_dominant_checks(const vfs::CommitCounts& counts);
   void begin_window(const vfs::CommitCounts& counts, Deadline now);
   [[nodiscard]] Clock::duration wait_of(const Peer& peer, Deadline now) const;
   [[nodiscard]] uint64_t commits_of(raft::NodeId id, const vfs::CommitCounts& counts) const;
+  [[nodiscard]] bool is_main_writer(raft::NodeId id) const;
   [[nodiscard]] const raft::MemberStatus* best_candidate(const raft::NodeStatus& status,
                                                          const vfs::CommitCounts& counts, Deadline now) const;
   [[nodiscard]] bool gains_from_leading(raft::NodeId id, const vfs::CommitCounts& counts, Deadline now) const;
@@ -64,6 +69,7 @@ class LeaderPolicy {
   Deadline term_began_;
   Deadline window_began_;
   vfs::CommitCounts counts_before_;  // when the window began
+  vfs::CommitCounts last_counts_;    // at the previous check
   std::map<raft::NodeId, Peer> peers_;
 };
 

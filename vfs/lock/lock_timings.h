@@ -135,7 +135,7 @@ struct LockTimings {
   // busy writer on a fast network.
   Duration forwarding_cost = Millis(1);
   // Leadership stays for this long after a transfer, because the former leader may be about to stop [G51]. After other
-  // elections, only a lower weight moves it sooner.
+  // elections, only a lower weight or nearly all writes move it sooner.
   Duration leader_cooldown = Millis(60000);
   // Longest time for which such a transfer waits for open transactions, and then for the new leader. It blocks all writers.
   Duration transfer_timeout = Millis(1000);

@@ -2,8 +2,11 @@
 
 #include <CppUTest/TestHarness.h>
 
+#include <algorithm>
 #include <array>
 #include <chrono>
+#include <random>
+#include <utility>
 
 using namespace dqlite;
 using namespace std::chrono_literals;
@@ -54,6 +57,26 @@ TEST_GROUP(LeaderPolicy) {
       }
     }
     return kNever;
+  }
+
+  // Returns how often leadership moves in an hour in which each request goes to a random one of the first `machines` members.
+  int moves_in_an_hour(std::mt19937 & random, size_t machines, double requests_per_second,
+                       uint64_t commits_per_request) {
+    std::poisson_distribution<int> requests(requests_per_second);
+    std::array<size_t, 3> place{0, 1, 2};  // of each machine in `rates`
+    int moves = 0;
+    for (int second = 0; second < 3600; second++) {
+      rates = {};
+      for (int left = requests(random); left > 0; left--)
+        rates[place[random() % machines]] += commits_per_request;
+      if (seconds_until_chosen(0) == kNever) continue;
+
+      moves++;
+      std::swap(*std::ranges::find(place, 0U), *std::ranges::find(place, chosen - 1));
+      status.term++;
+      status.leads_by_transfer = true;
+    }
+    return moves;
   }
 };
 
@@ -136,11 +159,66 @@ TEST(LeaderPolicy, writes_choose_among_the_lowest_weights_and_never_outweigh_the
   LONGS_EQUAL(3, chosen);
 }
 
-TEST(LeaderPolicy, G51_writes_move_nothing_within_a_minute_of_a_change_of_leader) {
+TEST(LeaderPolicy, G51_writes_move_nothing_within_a_minute_of_a_transfer) {
   rates = {0, 100, 0};
+  status.leads_by_transfer = true;
   LONGS_EQUAL(kNever, seconds_until_chosen(58));
   status.term++;
   LONGS_EQUAL(60, seconds_until_chosen());
+}
+
+TEST(LeaderPolicy, a_majority_of_the_writes_moves_nothing_within_a_minute_of_an_election) {
+  rates = {20, 100, 0};
+  LONGS_EQUAL(kNever, seconds_until_chosen(58));
+  status.term++;
+  LONGS_EQUAL(60, seconds_until_chosen());
+}
+
+TEST(LeaderPolicy, nine_tenths_of_the_writes_move_leadership_at_any_rate) {
+  rates = {2, 0, 17};
+  LONGS_EQUAL(kNever, seconds_until_chosen());
+  rates = {1, 0, 9};
+  LONGS_EQUAL(14, seconds_until_chosen());
+  LONGS_EQUAL(3, chosen);
+}
+
+TEST(LeaderPolicy, a_sole_writer_leads_after_fifteen_rare_writes) {
+  for (int write = 1; write <= 15; write++) {
+    rates = {};
+    LONGS_EQUAL(kNever, seconds_until_chosen(100));
+    rates = {0, 0, 1};
+    LONGS_EQUAL(write == 15 ? 0 : kNever, seconds_until_chosen(0));
+  }
+  LONGS_EQUAL(3, chosen);
+}
+
+TEST(LeaderPolicy, leadership_follows_a_program_that_has_moved) {
+  rates = {1000, 0, 0};
+  LONGS_EQUAL(kNever, seconds_until_chosen());
+  rates = {0, 1, 0};
+  LONGS_EQUAL(14, seconds_until_chosen());
+  LONGS_EQUAL(2, chosen);
+
+  status.term += 2;
+  LONGS_EQUAL(15, seconds_until_chosen());
+}
+
+TEST(LeaderPolicy, a_sole_writer_that_is_not_ready_does_not_lead) {
+  rates = {0, 0, 10};
+  member(3).is_ready_to_lead = false;
+  LONGS_EQUAL(kNever, seconds_until_chosen());
+}
+
+TEST(LeaderPolicy, an_hour_of_light_balanced_load_moves_leadership_at_most_twice) {
+  std::mt19937 random(1);
+  for (const size_t machines : {2, 3}) {
+    for (const double requests_per_second : {0.05, 0.3, 1.0, 5.0}) {
+      for (const uint64_t commits_per_request : {1, 5, 25}) {
+        if (requests_per_second * static_cast<double>(commits_per_request) > 10) continue;
+        CHECK(moves_in_an_hour(random, machines, requests_per_second, commits_per_request) <= 2);
+      }
+    }
+  }
 }
 
 TEST(LeaderPolicy, a_member_needs_three_times_the_writes_of_the_leader) {
@@ -152,15 +230,15 @@ TEST(LeaderPolicy, a_member_needs_three_times_the_writes_of_the_leader) {
 }
 
 TEST(LeaderPolicy, few_writes_move_leadership_only_if_they_wait_long) {
-  rates = {0, 20, 0};
+  rates = {4, 20, 0};
   LONGS_EQUAL(kNever, seconds_until_chosen());
-  rates = {0, 1, 0};
+  rates = {1, 3, 0};
   member(2).round_trip = 80ms;
   CHECK(seconds_until_chosen(20) != kNever);
 }
 
 TEST(LeaderPolicy, single_slow_round_trips_move_nothing) {
-  rates = {0, 5, 0};
+  rates = {1, 5, 0};
   for (int i = 0; i < 100; i++) {
     member(2).round_trip = i % 2 == 0 ? 1ms : 500ms;
     LONGS_EQUAL(kNever, seconds_until_chosen(2));
