@@ -245,7 +245,7 @@ struct Read {
   static constexpr Kind kKind = Kind::kRead;
   enum What : uint32_t {
     kPageNumbers,  // of the frames in (from, to], as u32
-    kFrame,        // `to`
+    kFrame,  // `to`, and at most `page` further frames, each after its number as u32; older hosts omit those
     kNewestFrame,  // of `page` in (from, to]
     kFilePage,     // `page` in version `to` of the file
   };

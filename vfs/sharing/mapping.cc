@@ -202,15 +202,25 @@ Status Mapping::page_numbers(const ReaderSlot& slot, uint64_t from, uint64_t to,
   return check_valid(slot, to);
 }
 
-Result<PageImage> Mapping::ask_frame(const ReaderSlot& slot, const sharing::Read& request, uint32_t page_size,
-                                     int timeout_ms) {
+// Returns at least one frame.
+Result<std::vector<PageImage>> Mapping::ask_frames(const ReaderSlot& slot, const sharing::Read& request,
+                                                   uint32_t page_size, int timeout_ms) {
   DQLITE_TRY_VALUE(sharing::Done done, ask(request, timeout_ms));
-  DQLITE_TRY(check_valid(slot, request.to));
-  done.bytes.resize(page_size);
-  return PageImage(static_cast<uint32_t>(done.number), std::make_shared<const Bytes>(std::move(done.bytes)));
+  if (done.bytes.size() < page_size) done.bytes.resize(page_size);
+
+  std::vector<PageImage> frames;
+  codec::Reader reader(done.bytes);
+  for (auto number = static_cast<uint32_t>(done.number);; number = reader.u32()) {
+    const ByteView page = reader.raw(page_size);
+    frames.emplace_back(number, std::make_shared<const Bytes>(page.begin(), page.end()));
+    if (reader.remaining() < sizeof(number) + page_size) break;
+  }
+
+  DQLITE_TRY(check_valid(slot, request.to + frames.size() - 1));
+  return frames;
 }
 
-Result<PageImage> Mapping::frame(const ReaderSlot& slot, uint64_t sequence, uint32_t page_size,
+Result<PageImage> Mapping::frame(FrameRun& run, const ReaderSlot& slot, uint64_t sequence, uint32_t page_size,
                                  int timeout_ms) {
   if (published_.has_content[sequence % Published::kFrames] && memory_.size() >= sizeof(Published)) {
     const uint8_t* ring_page = published_.ring_page(sequence, page_size);
@@ -221,7 +231,20 @@ Result<PageImage> Mapping::frame(const ReaderSlot& slot, uint64_t sequence, uint
       return frame;
     }
   }
-  return ask_frame(slot, {.what = sharing::Read::kFrame, .to = sequence}, page_size, timeout_ms);
+
+  const uint64_t epoch = first_epoch_ + slot.discards;
+  if (const PageImage* fetched = run.find(epoch, sequence)) return *fetched;
+
+  const uint64_t committed = std::min(slot.committed.load(), slot.sequence.load());
+  const uint64_t last = std::min(sequence + run.frames_to_follow(sequence, page_size), committed);
+  const auto following = static_cast<uint32_t>(std::max(last, sequence) - sequence);
+  DQLITE_TRY_VALUE(std::vector<PageImage> frames,
+                   ask_frames(slot, {.what = sharing::Read::kFrame, .page = following, .to = sequence},
+                              page_size, timeout_ms));
+
+  PageImage asked = frames.front();
+  if (sequence <= committed && asked.number != 0) run.assign(epoch, sequence, std::move(frames));
+  return asked;
 }
 
 Result<PageImage> Mapping::newest_frame(const ReaderSlot& slot, uint32_t page_number, uint64_t until,
@@ -232,12 +255,16 @@ Result<PageImage> Mapping::newest_frame(const ReaderSlot& slot, uint32_t page_nu
          published_.page_numbers[sequence % Published::kFrames].load(std::memory_order_relaxed) !=
              page_number)
     sequence--;
-  if (!is_in_ring(sequence, Published::kFrames))
-    return ask_frame(slot, {0, sharing::Read::kNewestFrame, page_number, backfill, until}, page_size,
-                     timeout_ms);
+  if (!is_in_ring(sequence, Published::kFrames)) {
+    DQLITE_TRY_VALUE(const std::vector<PageImage> frames,
+                     ask_frames(slot, {0, sharing::Read::kNewestFrame, page_number, backfill, until},
+                                page_size, timeout_ms));
+    return frames.front();
+  }
   DQLITE_TRY(check_valid(slot, until));
   if (sequence <= backfill) return PageImage();
-  Result<PageImage> found = frame(slot, sequence, page_size, timeout_ms);
+  FrameRun single;
+  Result<PageImage> found = frame(single, slot, sequence, page_size, timeout_ms);
   return found && found->number == 0 ? lost() : found;
 }
 

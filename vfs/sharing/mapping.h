@@ -13,6 +13,7 @@
 #include "vfs/link/link.h"
 #include "vfs/link/link_pool.h"
 #include "vfs/os/files.h"
+#include "vfs/sharing/frame_run.h"
 #include "vfs/sharing/shared_layout.h"
 #include "vfs/sharing/shared_memory.h"
 
@@ -99,7 +100,8 @@ class Mapping {
   // These read for the snapshot of `slot`: see StateAccess. kBusy: it is lost.
   Status page_numbers(const ReaderSlot& slot, uint64_t from, uint64_t to, std::vector<uint32_t>& out,
                       int timeout_ms);
-  Result<PageImage> frame(const ReaderSlot& slot, uint64_t sequence, uint32_t page_size, int timeout_ms);
+  Result<PageImage> frame(FrameRun& run, const ReaderSlot& slot, uint64_t sequence, uint32_t page_size,
+                          int timeout_ms);
   Result<PageImage> newest_frame(const ReaderSlot& slot, uint32_t page_number, uint64_t until,
                                  uint32_t page_size, int timeout_ms);
   Status read_file(const ReaderSlot& slot, uint32_t page_number, std::span<uint8_t> out, int timeout_ms);
@@ -126,8 +128,8 @@ class Mapping {
   [[nodiscard]] Status check_valid(const ReaderSlot& slot, uint64_t sequence) const;
   [[nodiscard]] Status lost() const;
   Result<sharing::Done> ask(sharing::Read request, int timeout_ms);
-  Result<PageImage> ask_frame(const ReaderSlot& slot, const sharing::Read& request, uint32_t page_size,
-                              int timeout_ms);
+  Result<std::vector<PageImage>> ask_frames(const ReaderSlot& slot, const sharing::Read& request,
+                                            uint32_t page_size, int timeout_ms);
   Status ask_file(uint64_t file_version, uint32_t page_number, std::span<uint8_t> out, int timeout_ms);
   static Result<std::shared_ptr<Mapping>> map(Dialer& host, const std::shared_ptr<ReadLink>& link,
                                               Files& files, const std::string& directory,

@@ -65,6 +65,24 @@ Result<sharing::Done> frame_answer(const PageImage& frame) {
   return done;
 }
 
+// Stops at the first frame that is missing, zeros or unreadable. The guest asks for that frame by itself.
+void append_following_frames(Database& database, const sharing::Read& request, Bytes& answer) {
+  const size_t page_size = answer.size();
+  if (page_size == 0) return;
+
+  const size_t count = std::min<size_t>(request.page, sharing::kMostPagesBytes / page_size);
+  answer.reserve(page_size + count * (sizeof(uint32_t) + page_size));
+  for (uint64_t sequence = request.to + 1; sequence <= request.to + count; sequence++) {
+    const PageImage frame = *find_frame(database, {.what = sharing::Read::kFrame, .to = sequence});
+    if (frame.size() != page_size) return;
+
+    const size_t known_size = answer.size();
+    codec::Writer(answer).u32(frame.number);
+    answer.resize(answer.size() + page_size);
+    if (!frame.read(std::span(answer).last(page_size)).is_ok()) return answer.resize(known_size);
+  }
+}
+
 struct Region {
   HeldDescriptor descriptor;
   SharedMemory memory;
@@ -369,7 +387,12 @@ Result<sharing::Done> Publisher::read(const sharing::Read& request) {
       for (const uint32_t number : numbers) codec::Writer(done.bytes).u32(number);
       return done;
     }
-    case sharing::Read::kFrame:
+    case sharing::Read::kFrame: {
+      const PageImage frame = *find_frame(database_, request);
+      DQLITE_TRY_VALUE(sharing::Done done, frame_answer(frame));
+      append_following_frames(database_, request, done.bytes);
+      return done;
+    }
     case sharing::Read::kNewestFrame:
       if (const auto frame = find_frame(database_, request)) return frame_answer(*frame);
       break;

@@ -171,6 +171,7 @@ std::optional<DatabaseView> SharedState::begin_read_ahead(Deadline deadline) {
 }
 
 void SharedState::end_read(DatabaseView&, bool comes_again) {
+  run_.clear();
   if (!comes_again) slot_->active.store(false, std::memory_order_release);
 }
 
@@ -184,7 +185,7 @@ bool SharedState::page_numbers(uint64_t from, uint64_t to, std::vector<uint32_t>
 }
 
 PageImage SharedState::frame(uint64_t sequence) {
-  Result<PageImage> frame = mapping().frame(*slot_, sequence, page_size_, timeout_ms_);
+  Result<PageImage> frame = mapping().frame(run_, *slot_, sequence, page_size_, timeout_ms_);
   return frame ? std::move(*frame) : PageImage();
 }
 

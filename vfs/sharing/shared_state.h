@@ -71,6 +71,7 @@ class SharedState final : public StateAccess {
   const int timeout_ms_;
   Mapping::Slot slot_;
   ReadAhead ahead_;
+  FrameRun run_;
   uint32_t page_size_ = 0;
   // The state whose newest commit the last snapshot was; 0: it was none, or it was not served.
   uint64_t state_number_ = 0;

@@ -12,6 +12,11 @@ using namespace dqlite::vfs;
 using namespace dqlite::vfs::test;
 
 TEST_GROUP_BASE(GuestRead, HostAndGuest) {
+  // A row fills a page.
+  static constexpr const char* kCreateLarge =
+      "CREATE TABLE large AS WITH RECURSIVE n(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM n LIMIT 1000) "
+      "SELECT id, randomblob(3900) FROM n";
+
   Session own{host};
   Session sql{guest};
 
@@ -197,7 +202,40 @@ TEST(GuestRead, frames_in_a_spill_file_are_read_by_message) {
   host.node().databases().limits().memory_bytes = 0;
   Session(guest).run(kRaiseAll);
   LONGS_EQUAL(40, sql.number(kSumOfAll));
-  CHECK(questions() >= 20);
+  CHECK(questions() > 0);
+}
+
+TEST(GuestRead, a_scan_fetches_many_spilled_frames_with_one_message) {
+  keep_frames_out_of_the_file();
+  host.node().databases().limits().memory_bytes = 0;
+  Session(guest).run(kCreateLarge);
+  LONGS_EQUAL(1000 * 1001 / 2, sql.number("SELECT sum(id) FROM large"));
+  CHECK(questions() > 10 && questions() < 100);
+  sql.check_integrity();
+}
+
+TEST(GuestRead, a_scan_works_with_an_older_host_that_sends_single_frames) {
+  keep_frames_out_of_the_file();
+  host.node().databases().limits().memory_bytes = 0;
+  Session(guest).run(kCreateLarge);
+  guest.route.alter<sharing::Read>([](sharing::Read& request) {
+    if (request.what == sharing::Read::kFrame) request.page = 0;
+  });
+  LONGS_EQUAL(1000 * 1001 / 2, sql.number("SELECT sum(id) FROM large"));
+  CHECK(questions() >= 1000);
+}
+
+TEST(GuestRead, a_run_of_frames_serves_only_the_epoch_in_which_it_was_fetched) {
+  FrameRun run;
+  run.assign(1, 10, {PageImage(5, nullptr), PageImage(6, nullptr)});
+  LONGS_EQUAL(6, run.find(1, 11)->number);
+  CHECK(run.find(2, 11) == nullptr);
+  CHECK(run.find(1, 9) == nullptr);
+  CHECK(run.find(1, 12) == nullptr);
+
+  LONGS_EQUAL(4, run.frames_to_follow(12, 4096));
+  LONGS_EQUAL(2, run.frames_to_follow(12, 65536));
+  LONGS_EQUAL(0, run.frames_to_follow(20, 4096));
 }
 
 TEST(GuestRead, a_link_that_broke_is_replaced_for_the_next_snapshot) {

@@ -93,7 +93,8 @@ TEST(Publisher, a_freed_frame_is_lost_and_not_wrong_for_a_snapshot_that_the_host
   own.run(kRaise);
   host.checkpoint();
 
-  const Result<PageImage> frame = mapping->frame(*slot, state.newest.sequence, state.page_size, kLongMs);
+  FrameRun run;
+  const Result<PageImage> frame = mapping->frame(run, *slot, state.newest.sequence, state.page_size, kLongMs);
   LONGS_EQUAL(1, questions());
   LONGS_EQUAL(0, frame->number);
 }
