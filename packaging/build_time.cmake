@@ -16,7 +16,7 @@ set(DQLITE_COLD_DIRECTORIES
   extension/health extension/start extension/formation extension/import
   extension/node extension/process extension/sharing extension/sql
   raft/bootstrap raft/locks raft/membership raft/net raft/recovery raft/tls
-  vfs/link vfs/options vfs/replica)
+  vfs/link vfs/replica)
 if(NOT DQLITE_QUICK_BUILD AND NOT DQLITE_SANITIZE)
   set(DQLITE_COLD_DIRECTORIES "")  # fewer units compile faster
 endif()

@@ -1,6 +1,7 @@
 #include "vfs/options/environment.h"
 
 #include <sys/auxv.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -73,6 +74,25 @@ bool wants_subdirectories() {
   return found != variables.end() && means_on(lower_case(found->second));
 }
 
+// Like named_database(), but its directories may be links. That is enough for is_same_directory(), and usually takes one
+// system call. Each open needs it several times.
+std::filesystem::path unresolved_database() {
+  std::filesystem::path named = known_environment.load()->database;
+  struct stat found {};
+  if (::lstat(named.c_str(), &found) != 0 || S_ISLNK(found.st_mode)) return named_database();
+
+  if (S_ISDIR(found.st_mode)) return named / "";
+  if (wants_subdirectories()) named.remove_filename();
+  return named;
+}
+
+// True if the node of `directory` has the databases that DQLITE_DATABASE names.
+bool is_named_node(const std::string& directory) {
+  if (has_node(directory) && is_same_directory(unresolved_database().parent_path(), directory)) return true;
+  return is_same_directory(locate_database(named_database().replace_filename(kNodeOnly)).directory,
+                           directory);
+}
+
 // Splits `path` at the directory `wanted`. The directory is empty if `path` is elsewhere, or has a nearer node.
 Path split_below(const std::filesystem::path& wanted, const std::string& path) {
   bool is_wanted = false;
@@ -133,7 +153,7 @@ std::filesystem::path named_database() {
 
 bool environment_names(const std::string& path) {
   if (!environment_names_databases()) return false;
-  const std::filesystem::path wanted = named_database();
+  const std::filesystem::path wanted = unresolved_database();
   const Path file = split_path(path);
   // The program may take its path from the same env file, with the same carriage return at its end.
   if (wanted.has_filename() && clean_value(wanted.filename().native()) != clean_value(file.name))
@@ -158,9 +178,7 @@ Settings environment_variables() {
 Settings environment_of(const std::string& directory) {
   const Environment* known = known_environment.load();
   if (known == nullptr) return {};
-  const bool is_meant =
-      known->database.empty() ||
-      is_same_directory(locate_database(named_database().replace_filename(kNodeOnly)).directory, directory);
+  const bool is_meant = known->database.empty() || is_named_node(directory);
   return is_meant ? known->variables : Settings();
 }
 

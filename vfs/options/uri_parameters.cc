@@ -266,6 +266,9 @@ ParameterMistake UriParameters::parameter_error_of(const Parameter& parameter) c
   const std::string& name = parameter.name;
   const std::string typed = name + "=" + parameter.value;
   const bool is_variable = variables_.contains(name);
+  // dqlite-run sets these. The search for similar names would take a tenth of each open.
+  if (is_variable && (name.starts_with("run_") || name == "extension" || name == "watched")) return {};
+
   const std::string_view swallowed = is_variable ? "" : swallowed_parameter(typed);
   if (!swallowed.empty() && !find(swallowed) && without_entity(name) != swallowed) {
     // A URL may have a query of its own.

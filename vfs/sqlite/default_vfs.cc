@@ -107,7 +107,8 @@ int resolve_by_name(sqlite3_vfs*, const char* name, int size, char* out) {
     if ((code & 0xff) != SQLITE_OK ||
         !(environment_names(out) || environment_names(name) || is_replicated_here(out)))
       return code;
-    return replicating_vfs->xFullPathname(replicating_vfs, name, size, out);
+    const int accepted = accept_full_pathname(name, size, out);
+    return accepted == SQLITE_OK ? code : accepted;
   } catch (const std::bad_alloc&) {
     return SQLITE_IOERR_NOMEM;
   }

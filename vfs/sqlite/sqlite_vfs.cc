@@ -478,11 +478,8 @@ Status check_link(const std::string& name, const std::string& target) {
 int full_pathname(sqlite3_vfs*, const char* name, int size, char* out) {
   const int code = app_vfs->xFullPathname(app_vfs, name, size, out);
   if ((code & 0xff) != SQLITE_OK) return code;  // SQLITE_OK_SYMLINK is no error
-  return guarded([&] {
-    if (const Status allowed = check_link(name, out); !allowed) return refuse_open(allowed.message());
-    mark_path(out, size);
-    return code;
-  });
+  const int accepted = accept_full_pathname(name, size, out);
+  return accepted == SQLITE_OK ? code : accepted;
 }
 
 // Calls this method of the application's VFS.
@@ -494,6 +491,14 @@ Return pass_on(sqlite3_vfs*, Arguments... arguments) {
 KeyableVfs dqlite_vfs = {};
 
 }  // namespace
+
+int accept_full_pathname(const char* name, int size, char* resolved) {
+  return guarded([&] {
+    if (const Status allowed = check_link(name, resolved); !allowed) return refuse_open(allowed.message());
+    mark_path(resolved, size);
+    return SQLITE_OK;
+  });
+}
 
 Status open_on_node(DatabaseSet& databases, const OpenRequest& request, bool create, int timeout_ms,
                     const std::function<Status(Database&)>& opened) {

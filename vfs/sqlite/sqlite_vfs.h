@@ -57,6 +57,10 @@ Result<OpenedNode> open_node(const std::string& directory);
 // the process.
 int register_vfs(NodeProvider& provider);
 
+// The part of xFullPathname that follows the resolution of `name`, for a caller that has resolved it already. `resolved` has room
+// for `size` bytes. Returns a result code of SQLite.
+int accept_full_pathname(const char* name, int size, char* resolved);
+
 // True if a node of this process has the database file `path`.
 bool is_replicated_here(const char* path);
 // True if `name`, as xOpen gets it, is the WAL of such a file.

@@ -63,6 +63,14 @@ class EnvironmentTest(LaunchingTest):
             self.assertEqual("new\n", self.launched("sqlite3", opened, STATE, database=named), named)
             self.assertTrue(self.has_node(name))
 
+    def test_a_link_that_is_made_after_the_first_open_is_followed(self):
+        for name in ("first", "second"):
+            (self.directory / name).mkdir()
+        (self.directory / "current").symlink_to("first")
+        self.assertEqual("new\nnew\n", self.shell(".open first/app.db", STATE, ".system ln -sfn second current", ".open second/app.db", STATE,
+                                                  database="current/"))
+        self.assertTrue(self.has_node("second"))
+
     def test_a_path_may_have_any_characters(self):
         for directory in ("a b'\"$x %41#:é\n", "a?vfs=dqlite&b"):
             (self.directory / directory).mkdir()
