@@ -22,6 +22,8 @@ inline constexpr const char* kLockNameRule = "a name has 1 to 64 letters, digits
 
 // A launcher repeats its claim this often. If it were longer, a successor would start later.
 inline constexpr std::chrono::milliseconds kClaimInterval{200};
+// Replaces that interval while the program runs undisturbed, to save wake-ups. Older leaders forget a waiter after a second.
+inline constexpr std::chrono::milliseconds kIdleClaimInterval{500};
 inline constexpr uint32_t kMinTakeoverMs = 1000;
 inline constexpr uint32_t kMaxTakeoverMs = 3600 * 1000;
 // A longer text is cut off, because each reply repeats it for each lock.

@@ -29,7 +29,7 @@ Status become_member(LocalNode& node, Deadline deadline) {
 
 // A program would take a database that is still a plain file on another machine for its first start.
 bool is_ready_for_program(LocalNode& node, const std::string& database) {
-  if (!assess_health(node.health_facts()).is_ready) return false;
+  if (!assess_health(node.health_facts(true)).is_ready) return false;
   return database.empty() || node.existing_data().reserved_files().check(database).is_ok();
 }
 
@@ -76,11 +76,13 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
                         codec::LockAnswer& answer) {
   raft::Node& consensus = node.consensus();
   const bool waits = request.action == LockRequest::Action::kClaim && !request.fence.is_set();
+  const bool knows_locks = consensus.recent_status().feature_level >= raft::kFeatureLevelLocks;
   if (waits) {
     DQLITE_TRY(become_member(node, deadline));
-    DQLITE_TRY(consensus.raise_feature_level(raft::kFeatureLevelLocks, deadline).in("cannot use --single"));
+    if (!knows_locks)
+      DQLITE_TRY(consensus.raise_feature_level(raft::kFeatureLevelLocks, deadline).in("cannot use --single"));
     request.successor = origin_of_data(node);
-  } else if (!request.fence.is_set() && consensus.recent_status().feature_level < raft::kFeatureLevelLocks) {
+  } else if (!request.fence.is_set() && !knows_locks) {
     return Status::ok();  // no claim has reached a leader
   }
 

@@ -332,10 +332,10 @@ void LocalNode::note_parameter_error(const std::string& error) {
 }
 
 // A part of the node reports a condition with one line here: see HealthFacts for the lists.
-HealthFacts LocalNode::health_facts() {
+HealthFacts LocalNode::health_facts(bool is_periodic) {
   HealthFacts facts;
   facts.membership_obstacle = formation_->admit(FormationDriver::Kind::kMembership).cause.message();
-  facts.status = consensus_->status();
+  facts.status = is_periodic ? consensus_->recent_status() : consensus_->status();
   facts.directory = directory();
   facts.is_caught_up =
       facts.status.has_synced && consensus_->is_caught_up() && !consensus_->replays_history();
@@ -392,7 +392,7 @@ void LocalNode::check_health() {
     if (!is_unused() || !removal_watch_.has_changed(directory())) monitor_.check_files(*databases_);
     formation_->tick();
     remember_archiving_member();
-    const HealthFacts facts = health_facts();
+    const HealthFacts facts = health_facts(true);
     const Health health = assess_health(facts);
     consensus_->set_fitness(health.fitness);
     monitor_.report_removal(facts.status);

@@ -126,7 +126,8 @@ class LocalNode {
   // Logs an event of this start. The first one stays a warning of the node.
   void add_notice(const std::string& notice);
   // Never waits for a disk or for another member.
-  [[nodiscard]] HealthFacts health_facts();
+  // With `is_periodic`, the consensus is not woken, and its status may be one tick old.
+  [[nodiscard]] HealthFacts health_facts(bool is_periodic = false);
   // Checks the node's files, tells the consensus whether the node is fit to lead, logs new warnings, and begins a
   // leadership transfer if another member should lead.
   void check_health();

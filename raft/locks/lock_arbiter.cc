@@ -43,7 +43,9 @@ codec::LockView view_of(const HeldLock& holder, const Configuration& configurati
 
 // A member may have joined before the founder creates this object.
 LockArbiter::LockArbiter(Deadline elected_at, const Configuration& configuration, WeightOf weight_of)
-    : elected_at_(elected_at), weight_of_(std::move(weight_of)) {
+    : elected_at_(elected_at),
+      gathers_until_(elected_at + (configuration.locks.empty() ? kGatherTime : kIdleGatherTime)),
+      weight_of_(std::move(weight_of)) {
   const bool is_new = configuration.voter_count() == 1 && configuration.feature_level < kFeatureLevelLocks;
   if (is_new || configuration.members.size() == 1) postpone_first_start();
 

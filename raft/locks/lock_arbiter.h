@@ -28,9 +28,11 @@ class LockArbiter {
   // Limits the size of a configuration.
   static constexpr size_t kMaxLocks = 64;
   // A waiter that is silent for longer gets no lock.
-  static constexpr auto kWaiterTimeout = 5 * codec::kClaimInterval;
+  static constexpr auto kWaiterTimeout = codec::kIdleClaimInterval + 4 * codec::kClaimInterval;
   // A new leader grants nothing for this long, because it has not heard all waiters yet.
   static constexpr auto kGatherTime = 2 * codec::kClaimInterval;
+  // Replaces that time if a lock is held at the election, because its waiters claim less often.
+  static constexpr auto kIdleGatherTime = codec::kIdleClaimInterval + codec::kClaimInterval;
   // How long the first start waits for a claim of the member with the data, which may have no launcher for the lock.
   static constexpr std::chrono::seconds kFirstClaimTime{5};
   // The length of the first start, and so the limit of the wait for that member's launcher while its node is not ready.
@@ -104,9 +106,10 @@ class LockArbiter {
                                          Deadline now) const;
   [[nodiscard]] bool awaits_restart(const Lock& lock, const codec::LockRequest& next,
                                     const Configuration& configuration, Deadline now) const;
-  [[nodiscard]] bool is_gathering(Deadline now) const { return now < elected_at_ + kGatherTime; }
+  [[nodiscard]] bool is_gathering(Deadline now) const { return now < gathers_until_; }
 
   const Deadline elected_at_;
+  const Deadline gathers_until_;
   const WeightOf weight_of_;
   std::map<std::string, Lock> locks_;
   std::set<NodeId> leaving_;

@@ -512,7 +512,7 @@ mutation("a statement requests a lease after its reservation has expired", "vfs/
 mutation("a transaction requests a lease after its reservation has expired", "vfs/sqlite/lock_client.cc",
          "&& !is_write) return grant;", "&& !is_write) {}")
 mutation("a ROLLBACK tells of rows that may never be", WRITE, "  view_.wait_until_committed();\n", "")
-mutation("a replicated database has a shared cache", "vfs/sqlite/sqlite_vfs.cc", "mark_path(out, size);", "")
+mutation("a replicated database has a shared cache", "vfs/sqlite/sqlite_vfs.cc", "mark_path(resolved, size);", "")
 mutation("an attached plain file loses its shared cache", "vfs/sqlite/sqlite_vfs.cc", "if (!is_plain || !wants_shared_cache) ", "")
 LIMIT = "vfs/lock/wait_limit.cc"
 mutation("a write gives up on a slow process", LIMIT, "return is_write || holder.held_for", "return holder.held_for")
@@ -747,6 +747,7 @@ mutation("a holder counts its period from the confirmation", CLAIMANT,
 mutation("a program starts before its node has applied the grant", CLAIMANT,
          "  if (answer.applied_index < holder.epoch) return Action::kNone;\n", "", sim_group="SimLocks")
 mutation("any release frees a lock", ARBITER, "  if (!is_from_holder(request, lock.holder)) return;\n", "", sim_group="SimLocks")
+mutation("an idle answer delays the report of a stop", CLAIMANT, " || now < stopping_until_ || ", " || ", sim_group="Claimant")
 mutation("an automatic move has no limit", CLAIMANT, "is_automatic && !stop_timeout_", "false", sim_group="Claimant")
 mutation("the previous holder always comes last", ARBITER, "is_previous && last.comes_last", "is_previous", sim_group="SimLocks")
 mutation("a restart awaits no launcher", ARBITER, " && !awaits_restart(lock, next, configuration, now)", "", sim_group="SimLocks")

@@ -4,6 +4,7 @@
 #include <CppUTest/TestHarness.h>
 
 #include <map>
+#include <vector>
 
 namespace dqlite::launcher {
 
@@ -94,6 +95,39 @@ TEST(Claimant, claims_are_spaced_and_one_is_open_at_a_time) {
   LONGS_EQUAL(200, claim.waited_ms);
   CHECK(claimant.next_deadline() == Deadline::max());
   CHECK_FALSE(claimant.take_request(at(900)).has_value());
+}
+
+TEST(Claimant, claims_are_rarer_only_while_the_program_runs_undisturbed) {
+  codec::LockAnswer idle = held_by({10, 8});
+  idle.lock.is_running = true;
+  idle.lock.takeover_ms = 10000;
+  exchange(0, idle, 5);
+  CHECK(claimant.next_deadline() == at(500));
+
+  std::vector<codec::LockAnswer> others(6, idle);
+  others[0].status = {Code::kNoQuorum, "no leader"};
+  others[1].is_ready = false;
+  others[2].lock.is_running = false;
+  others[3].lock.is_stopping = true;
+  others[4].lock.is_switching = true;
+  others[5].lock.takeover_ms = 2000;
+  int now = 500;
+  for (const codec::LockAnswer& answer : others) {
+    exchange(now, answer, now + 5);
+    now += 200;
+    CHECK(claimant.next_deadline() == at(now));
+  }
+}
+
+TEST(Claimant, a_late_idle_answer_does_not_delay_the_report_of_a_stop) {
+  codec::LockAnswer idle = held_by(kFence);
+  idle.lock.is_running = true;
+  idle.lock.takeover_ms = 10000;
+  start_program();
+  take(0);
+  claimant.program_stopping(at(2));
+  claimant.handle_answer(idle, at(5));
+  CHECK_TRUE(take(5).is_stopping);
 }
 
 TEST(Claimant, start_needs_a_confirmed_applied_grant_on_a_ready_node) {

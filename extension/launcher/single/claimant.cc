@@ -10,6 +10,8 @@ constexpr std::chrono::milliseconds kShortRequestTimeout{1000};
 // After this time a release is given up, and the lock expires instead. A holder's time outlasts an election.
 constexpr std::chrono::milliseconds kReleaseTime{3000};
 constexpr std::chrono::milliseconds kWithdrawalTime{500};
+// With a shorter takeover time, kIdleClaimInterval would leave too little of it for an election.
+constexpr uint32_t kMinIdleTakeoverMs = 5000;
 
 }  // namespace
 
@@ -127,11 +129,20 @@ Claimant::Action Claimant::handle_answer(const codec::LockAnswer& answer, Deadli
 
   if (is_release_open_) return handle(Event::kReleased, now);
   if (answer.is_ready) ready_at_ = now;
+  if (is_idle(answer, now)) next_request_at_ = *sent_at + codec::kIdleClaimInterval;
   if (state_ == State::kWaiting) return handle_grant(answer, *sent_at, now);
   if (answer.lock.fence != claim_.fence) return handle(Event::kLost, now);
 
   if (renews()) confirmed_at_ = *sent_at;
   return maybe_move(answer.lock, now);
+}
+
+// True if the lock is not expected to change hands soon.
+bool Claimant::is_idle(const codec::LockAnswer& answer, Deadline now) const {
+  if (state_ > State::kRunning || now < stopping_until_ || !answer.is_ready) return false;
+
+  const codec::LockView& lock = answer.lock;
+  return lock.is_running && !lock.is_program_stopping() && lock.takeover_ms >= kMinIdleTakeoverMs;
 }
 
 Claimant::Action Claimant::maybe_move(const codec::LockView& lock, Deadline now) {

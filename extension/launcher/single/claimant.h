@@ -80,6 +80,7 @@ class Claimant {
   Action handle_grant(const codec::LockAnswer& answer, Deadline sent_at, Deadline now);
   Action maybe_move(const codec::LockView& lock, Deadline now);
   [[nodiscard]] bool should_yield(const codec::LockView& lock, Deadline now) const;
+  [[nodiscard]] bool is_idle(const codec::LockAnswer& answer, Deadline now) const;
   void report_stop(Deadline until, Deadline now);
   void begin_release(Deadline now);
   [[nodiscard]] bool has_program() const { return state_ >= State::kRunning && state_ <= State::kKilled; }

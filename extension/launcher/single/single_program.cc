@@ -1,6 +1,7 @@
 #include "extension/launcher/single/single_program.h"
 
 #include <fcntl.h>
+#include <sys/timerfd.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -16,6 +17,10 @@
 
 namespace dqlite::launcher {
 namespace {
+
+// The interval at which the supervisor checks what no descriptor reports.
+constexpr std::chrono::milliseconds kShortWait{100};
+static_assert(codec::kIdleClaimInterval < std::chrono::seconds(1), "next_wait() sets only nanoseconds");
 
 // Unlike Clock, this clock runs while the machine is suspended.
 Deadline boot_time() {
@@ -50,7 +55,8 @@ SingleProgram::SingleProgram(SingleOptions options, NodeKeeper& node, bool may_b
       may_be_script_(may_be_script),
       execute_(std::move(execute)),
       forwarder_(options_.forward),
-      report_(options_.name) {
+      report_(options_.name),
+      timer_(::timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC)) {
   begin_claim();
 }
 
@@ -210,17 +216,23 @@ void SingleProgram::end_run() {
   claimant_->program_ended(boot_time());
 }
 
-// The wait is short, because poll() does not count the time of a suspend.
 Program::Wait SingleProgram::next_wait() const {
-  std::chrono::milliseconds wait = codec::kClaimInterval / 2;
   const Deadline now = boot_time();
   const Deadline next = claimant_->next_deadline();
 
   // A request that is overdue waits for the node, whose report ends the wait.
-  if (next > now || node_.takes_claim())
+  const bool awaits_node = next <= now && !node_.takes_claim();
+  const bool is_ending = child_ && child_->next_wait().timeout_ms >= 0;
+  std::chrono::milliseconds wait =
+      awaits_node || is_ending || timer_ < 0 ? kShortWait : codec::kIdleClaimInterval;
+  if (!awaits_node)
     wait =
         std::clamp(std::chrono::ceil<std::chrono::milliseconds>(std::min(next, now + wait) - now), {}, wait);
-  return {.timeout_ms = static_cast<int>(wait.count())};
+
+  // poll() does not count the time of a suspend, but the timer does.
+  const itimerspec expiry{{}, {0, std::chrono::nanoseconds(wait).count()}};
+  ::timerfd_settime(timer_, 0, &expiry, nullptr);
+  return {timer_, static_cast<int>(wait.count())};
 }
 
 void SingleProgram::exit_like_program() const {

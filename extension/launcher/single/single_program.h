@@ -47,6 +47,7 @@ class SingleProgram : public Program {
   const Execute execute_;
   PortForwarder forwarder_;
   WaitReport report_;
+  const int timer_;  // open until the process exits; negative if the kernel has none
 
   std::optional<Claimant> claimant_;  // always set
   bool has_claimed_ = false;          // true once a request was sent

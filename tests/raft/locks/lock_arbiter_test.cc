@@ -251,7 +251,7 @@ TEST(LockArbiter, unready_node_gets_no_lock) {
 TEST(LockArbiter, silent_or_removed_waiter_is_forgotten) {
   start_on(1);
   accept(claim_of(2));
-  pass(1000);
+  now += LockArbiter::kWaiterTimeout;
   accept(claim_of(3));
   accept(claim_of(4));
   check_queue("n2n3n4");
@@ -447,7 +447,9 @@ TEST(LockArbiter, release_tells_a_new_leader_the_successor) {
 
   accept(claim_of(2, 9000));
   accept(claim_of(3));
-  pass(400);
+  pass(699);
+  LONGS_EQUAL(0, settle());  // a waiter of a held lock may claim only now
+  pass(1);
   LONGS_EQUAL(3, settle());
 }
 
@@ -466,7 +468,8 @@ TEST(LockArbiter, number_of_names_is_limited) {
 
   accept(release_of(claim));
   settle();
-  pass(1001);
+  now += LockArbiter::kWaiterTimeout;
+  pass(1);
   accept(claim_of(2));
 }
 
