@@ -1,0 +1,99 @@
+"""The program that program.py measures. It knows nothing of the extension, and answers each line of input with one line.
+
+    program_worker.py PATH [SYNCHRONOUS]      a SQLite file
+    program_worker.py 'host=... port=...'     a PostgreSQL server
+"""
+
+import json
+import random
+import sqlite3
+import statistics
+import sys
+import time
+from collections.abc import Callable
+from typing import Any
+
+import psycopg2
+
+from cluster_cases import ROWS
+
+BULK_ROWS = 1_000_000
+BULK_LOAD = f"""WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {BULK_ROWS})
+                INSERT INTO bulk SELECT abs(random() % 1000000), hex(randomblob(45)) FROM n"""
+
+
+class Worker:
+    def __init__(self, target: str, synchronous: str = "NORMAL") -> None:
+        self._target, self._synchronous = target, synchronous
+        self._cursor = self._connect().cursor()
+        self._parameter = "?" if isinstance(self._cursor, sqlite3.Cursor) else "%s"
+        self._inserted = 0
+
+    def _connect(self) -> Any:
+        if self._target.startswith("host="):
+            server = psycopg2.connect(self._target)
+            server.autocommit = True
+            return server
+
+        file = sqlite3.connect(self._target, isolation_level=None, timeout=30)
+        file.execute(f"PRAGMA synchronous = {self._synchronous}")
+        return file
+
+    def sql(self, text: str) -> list[Any]:
+        self._cursor.execute(text)
+        return list(self._cursor.fetchall()) if self._cursor.description else []
+
+    def insert(self) -> None:
+        self._cursor.execute(f"INSERT INTO events(k, body) VALUES({self._parameter}, '{'x' * 100}')", (random.getrandbits(31),))
+        self._inserted += 1
+
+    def update_nothing(self) -> None:
+        self._cursor.execute("UPDATE accounts SET n = 1 WHERE id = -1")
+
+    def reopen(self) -> None:
+        db = self._connect()
+        db.execute("SELECT n FROM accounts WHERE id = ?", (random.randrange(ROWS),)).fetchall()
+        db.close()
+
+    def repeat(self, name: str, seconds: float) -> dict[str, float]:
+        """Runs a method at least once. Returns how often, and its median time."""
+        work: Callable[[], None] = getattr(self, name)
+        times: list[float] = []
+        end = time.perf_counter() + seconds
+        while not times or time.perf_counter() < end:
+            began = time.perf_counter()
+            work()
+            times.append(time.perf_counter() - began)
+        return {"count": len(times), "ms": 1000 * statistics.median(times)}
+
+    def repeat_without_connection(self, name: str, seconds: float) -> dict[str, float]:
+        """Like `repeat`, in a process that has no connection between its requests."""
+        self._cursor.connection.close()
+        result = self.repeat(name, seconds)
+        self._cursor = self._connect().cursor()
+        return result
+
+    def index_after_load(self) -> float:
+        """Returns the milliseconds of CREATE INDEX."""
+        self.sql("DROP TABLE IF EXISTS bulk")
+        self.sql("CREATE TABLE bulk(k INTEGER, body TEXT)")
+        self.sql(BULK_LOAD)
+
+        began = time.perf_counter()
+        self.sql("CREATE INDEX bulk_k ON bulk(k)")
+        return 1000 * (time.perf_counter() - began)
+
+    def has_all_rows(self) -> bool:
+        return bool(self.sql("SELECT count(*) FROM events")[0][0] == self._inserted)
+
+
+def main() -> None:
+    worker = Worker(*sys.argv[1:])
+    print("ready", flush=True)
+    for line in sys.stdin:
+        method, *arguments = json.loads(line)
+        print(json.dumps(getattr(worker, method)(*arguments)), flush=True)
+
+
+if __name__ == "__main__":
+    main()
