@@ -12,6 +12,7 @@
 #include <system_error>
 
 #include "codec/base/event_log.h"
+#include "codec/base/file_barrier.h"
 #include "vfs/options/open_request.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
@@ -24,8 +25,12 @@ struct Environment {
   std::string typed_database;
   std::string database;  // absolute; its links are followed at each open, since they may be made later
   Settings variables;
+  std::unique_ptr<base::FileBarrier> files;  // null without --files
 
-  bool operator==(const Environment&) const = default;
+  bool operator==(const Environment& other) const {
+    return typed_database == other.typed_database && database == other.database &&
+           variables == other.variables;
+  }
 };
 
 // None is changed or freed once it is here, so readers need no lock, which a fork() could inherit.
@@ -36,6 +41,8 @@ Environment present_environment() {
   found.variables = settings_in(environ);
   if (auto database = found.variables.extract("database"))
     found.typed_database = std::move(database.mapped());
+  if (const auto socket = found.variables.find("run_files"); socket != found.variables.end())
+    found.files = std::make_unique<base::FileBarrier>(socket->second);
   return found;
 }
 
@@ -194,6 +201,15 @@ codec::Fence fence_of(const std::string& directory) {
   if (!text || !is_same_directory(std::filesystem::path(fenced_directory).parent_path(), directory))
     return {};
   return fence;
+}
+
+Status await_files(int timeout_ms) {
+  const Environment* known = known_environment.load();
+  if (known == nullptr || known->files == nullptr) return Status::ok();
+
+  const Status stored = known->files->wait(std::chrono::milliseconds(timeout_ms));
+  return stored.is_ok() ? stored
+                        : Status(Code::kNotCommitted, "transaction not committed: " + stored.message());
 }
 
 std::string source_of(std::string_view name, bool is_variable) {

@@ -42,6 +42,9 @@ Settings environment_of(const std::string& directory);
 // Returns the fence that this process has for the node of `directory`, if any. dqlite-run --single gives it to its program as
 // DQLITE_RUN_FENCE=EPOCH:CLAIM:DIRECTORY/.
 codec::Fence fence_of(const std::string& directory);
+// Under dqlite-run --files, waits until the changes of files that the program has made are stored. Otherwise returns at once. Called
+// before a commit that has the program's fence.
+Status await_files(int timeout_ms);
 // Returns the words with which a message says where the value of a parameter comes from. dqlite-run passes its options
 // as variables, and lists them in DQLITE_RUN_OPTIONS: `--join --failure-domain`.
 std::string source_of(std::string_view name, bool is_variable);

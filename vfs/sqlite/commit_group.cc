@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "vfs/options/environment.h"
 #include "vfs/sqlite/error_codes.h"
 
 namespace dqlite::vfs {
@@ -154,7 +155,11 @@ Status CommitGroup::prepare(const std::vector<PendingWrite*>& changed) {
                                      " from an earlier transaction that failed or timed out"};
   }
   for (const PendingWrite* write : changed) DQLITE_TRY(write->verify_frames());
-  return Status::ok();
+  return await_earlier_files();
+}
+
+Status CommitGroup::await_earlier_files() const {
+  return fence_.is_set() ? await_files(timeout_ms_) : Status::ok();
 }
 
 // Proposes the parts, releases their write locks, and waits for the outcome.
@@ -182,6 +187,8 @@ int CommitGroup::confirm_leadership() {
 
 int CommitGroup::commit_early(const PlainDatabases& plain) {
   if (std::ranges::count_if(all_, [this](const PendingWrite* write) { return is_member(write); }) == 1) {
+    if (const Status stored = await_earlier_files(); !stored.is_ok()) return handle_.fail_commit(stored);
+
     // `own_` keeps its frames, because SQLite may read some of them again (walRewriteChecksums).
     CommitPart part = own_.part_with(own_.frames());
     const Status status = propose({&part, 1}, own_.name());

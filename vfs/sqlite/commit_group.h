@@ -73,6 +73,7 @@ class CommitGroup {
   [[nodiscard]] NodeAccess& node() const { return *own_.database().node; }
   [[nodiscard]] bool is_member(const PendingWrite* write) const;
   Status prepare(const std::vector<PendingWrite*>& changed);
+  [[nodiscard]] Status await_earlier_files() const;
   Status propose(std::span<CommitPart> parts, const TransactionName& named);
 
   PendingWrite& own_;

@@ -10,6 +10,7 @@
 #include "codec/big_endian.h"
 #include "codec/page.h"
 #include "vfs/database/dropped_error.h"
+#include "vfs/options/environment.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
@@ -424,6 +425,8 @@ int Connection::acquire_write() {
     });
     if (was_interrupted) return handle_.fail_interrupted();
   }
+  // The COMMIT would otherwise store a large file while it holds the lock. It also reports a failure.
+  if (fence().is_set()) (void)await_files(options_.write_timeout_ms);
   access_.node->app_threads().called();
   write_.drop_lease();
   if (Status writable = lock_.begin_request(); !writable) return lock_.refuse(writable);
