@@ -6,6 +6,7 @@
 #include "extension/admin/lock_commands.h"
 #include "extension/admin/table_rows.h"
 #include "extension/health/advisor.h"
+#include "extension/health/files_status.h"
 #include "extension/health/node_condition.h"
 #include "extension/node/json_text.h"
 
@@ -28,8 +29,9 @@ enum HealthColumn : uint8_t {
   kIsReplica,
   kAdvice,
   kIsCurrent,     // only in the node's own row, and shown only by dqlite_ctl_health
-  kCopyProgress,  // these two are shown only by dqlite_ctl_health
+  kCopyProgress,  // these three are shown only by dqlite_ctl_health
   kCopyObstacle,
+  kFiles,
   kHealthColumnCount,
 };
 
@@ -134,6 +136,7 @@ SqlRows own_view(LocalNode& node, const HealthFacts& facts) {
   own[kIsReady] = flag(health.is_ready);
   own[kIsCurrent] = flag(health.is_current);
   own[kDatabases] = written_databases(node);
+  own[kFiles] = text_or_null(files_summary(node.directory()));
   if (!health.is_ready && !is_spare(facts.status)) add_problem(own, health.summary);
   for (const Advice& each : health.advice) {
     if (each.is_warning && !each.is_about_other_member) add_problem(own, advice_text(each, health.context));
@@ -229,7 +232,7 @@ SqlRows ask_member(LocalNode& node, SqlRow& member, const Cancel& is_cancelled) 
                                     : "another node is running at this member's address";
     return {};
   }
-  for (const HealthColumn column : {kMemberState, kVersion, kIsReady, kDatabases, kAdvice})
+  for (const HealthColumn column : {kMemberState, kVersion, kIsReady, kDatabases, kAdvice, kFiles})
     member[column] = (*own)[column];
   if ((*own)[kCopyProgress] != SqlValue() || (*own)[kIsReady] == flag(true)) {
     for (const HealthColumn column : {kCopyProgress, kCopyObstacle}) member[column] = (*own)[column];

@@ -4,6 +4,7 @@
 
 #include "codec/cluster_lock.h"
 #include "codec/fields.h"
+#include "codec/file_store.h"
 #include "extension/admin/node_commands.h"
 #include "extension/archive/utc_time.h"
 #include "extension/node/json_text.h"
@@ -33,9 +34,33 @@ bool is_ready_for_program(LocalNode& node, const std::string& database) {
   return database.empty() || node.existing_data().reserved_files().check(database).is_ok();
 }
 
+bool is_written_store(const vfs::SharedDatabase& database) {
+  return database != nullptr && database->id() != 0 && codec::is_file_store(database->name());
+}
+
+// Machines without any data create the store of --files to compare their files.
+bool has_only_file_stores(LocalNode& node) {
+  std::vector<vfs::SharedDatabase> databases = node.databases().databases();
+  std::erase_if(databases, [](const vfs::SharedDatabase& each) { return each->id() == 0; });
+  return !databases.empty() && std::ranges::all_of(databases, is_written_store);
+}
+
+// Without its files, the program would run on a stale directory.
+Status check_uses_files(LocalNode& node, const std::string& lock, codec::FilesReadiness files) {
+  const std::string store = codec::file_store_name(lock);
+  if (files != codec::FilesReadiness::kUnused || !is_written_store(node.databases().find_name(store)))
+    return Status::ok();
+  return {
+      Code::kBusy,
+      "the cluster stores files for this lock, but this launcher has no --files; add that option or, to stop replicating "
+      "the files, run: dqlite-ctl drop " +
+          store};
+}
+
 // Returns the member that has brought the data, or 0. A machine with data founds the cluster (raft/bootstrap/founding.h).
 raft::NodeId origin_of_data(LocalNode& node) {
-  const bool has_data = node.databases().has_data() || !node.existing_data().reserved_names().is_empty();
+  const bool has_data = (node.databases().has_data() && !has_only_file_stores(node)) ||
+                        !node.existing_data().reserved_names().is_empty();
   const bool is_member = std::ranges::count(node.consensus().recent_status().members, formation::kFounderId,
                                             [](const auto& each) { return each.member.id; }) != 0;
   return has_data && is_member ? formation::kFounderId : 0;
@@ -72,8 +97,8 @@ raft::Index catch_up_with_grant(LocalNode& node, const LockView& lock, const std
   return Clock::now() < deadline ? node.consensus().status().applied_index : 0;
 }
 
-Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string& database, Deadline deadline,
-                        codec::LockAnswer& answer) {
+Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string& database,
+                        codec::FilesReadiness files, Deadline deadline, codec::LockAnswer& answer) {
   raft::Node& consensus = node.consensus();
   const bool waits = request.action == LockRequest::Action::kClaim && !request.fence.is_set();
   const bool knows_locks = consensus.recent_status().feature_level >= raft::kFeatureLevelLocks;
@@ -81,13 +106,15 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
     DQLITE_TRY(become_member(node, deadline));
     if (!knows_locks)
       DQLITE_TRY(consensus.raise_feature_level(raft::kFeatureLevelLocks, deadline).in("cannot use --single"));
+    DQLITE_TRY(check_uses_files(node, request.name, files));
     request.successor = origin_of_data(node);
   } else if (!request.fence.is_set() && !knows_locks) {
     return Status::ok();  // no claim has reached a leader
   }
 
   if (request.action == LockRequest::Action::kClaim)
-    answer.is_ready = request.is_ready = is_ready_for_program(node, database);
+    answer.is_ready = request.is_ready =
+        files != codec::FilesReadiness::kNotReady && is_ready_for_program(node, database);
 
   const raft::NodeStatus status = consensus.recent_status();
   node.lock_history().handle_request(request, status.identity.node_id);
@@ -112,12 +139,39 @@ Result<SqlRows> answer_launcher(LocalNode& node, const CommandCall& call) {
     return Status(Code::kInvalid, "malformed lock request: dqlite-run and the node have different versions");
 
   codec::LockAnswer answer{.has_details = request.has_details};
-  const Status asked = ask_for_launcher(node, request, text_at(call.arguments, 1), call.deadline(), answer);
+  const auto* readiness = value_at<int64_t>(call.arguments, 3);
+  const auto files = static_cast<codec::FilesReadiness>(readiness != nullptr ? *readiness : 0);
+  const Status asked =
+      ask_for_launcher(node, request, text_at(call.arguments, 1), files, call.deadline(), answer);
   answer.status = with_refusal(asked, node.consensus());
   // Another process takes over from a host that stops, so the launcher must not give up.
   if (!asked.is_ok() && node.is_stopped()) answer.status = {Code::kBusy, asked.message()};
 
   const Bytes bytes = write_fields(answer);
+  return one_value(std::string(bytes.begin(), bytes.end()));
+}
+
+Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
+  const raft::NodeStatus status = node.consensus().recent_status();
+  if (node.consensus().replays_history() || status.identity.node_id == 0)
+    return Status(Code::kBusy, "this node is catching up");
+
+  LockRequest history{.name = text_at(call.arguments, 0)};
+  node.lock_history().handle_request(history, status.identity.node_id);
+  const raft::NodeId home = history.last_run.member != 0 ? history.last_run.member : origin_of_data(node);
+
+  codec::FilesFacts facts{.member = status.identity.node_id,
+                          .home_member = home,
+                          .home_address = "member " + std::to_string(home)};
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.member.id == home) facts.home_address = each.member.address;
+    if (each.member.role != raft::MemberRole::kSpare && !raft::is_replica(each.member, each.replica))
+      facts.member_count++;
+  }
+  for (const vfs::SharedDatabase& database : node.databases().databases())
+    facts.databases.push_back(database->name());
+
+  const Bytes bytes = write_fields(facts);
   return one_value(std::string(bytes.begin(), bytes.end()));
 }
 
@@ -305,6 +359,7 @@ std::string lock_rows_json(const SqlRows& rows) {
 }
 
 const AdminCommand kClaimCommand = {"claim", answer_launcher};
+const AdminCommand kFilesFactsCommand = {"files_facts", describe_for_files};
 const AdminCommand kFenceCommand = {"check_fence", check_caller_fence};
 const AdminCommand kLocksCommand = {"dqlite_single", list_locks};
 const AdminCommand kSwitchoverCommand = {"dqlite_switchover", switch_over, AdminCommand::Effect::kOnce};

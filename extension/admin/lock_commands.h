@@ -7,8 +7,11 @@
 namespace dqlite::extension {
 
 // Takes an encoded codec::LockRequest of a launcher without its details, the name of its database, which may be empty, and the
-// whole request, which versions up to 0.20 neither send nor read. Returns an encoded codec::LockAnswer.
+// whole request, which versions up to 0.20 neither send nor read. A codec::FilesReadiness may follow.
+// Returns an encoded codec::LockAnswer.
 extern const AdminCommand kClaimCommand;
+// Takes the name of a lock, and returns encoded codec::FilesFacts.
+extern const AdminCommand kFilesFactsCommand;
 // Fails with kNotCommitted if this node knows that the fence of the call is out of date.
 extern const AdminCommand kFenceCommand;
 // Returns the rows of dqlite_single.

@@ -6,6 +6,7 @@
 #include <cstdio>
 
 #include "extension/archive/archiver.h"
+#include "extension/health/files_status.h"
 #include "extension/health/node_condition.h"
 #include "raft/core/configuration.h"
 #include "vfs/replica/verification.h"
@@ -273,6 +274,7 @@ SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Healt
   rows.number("feature_level", status.feature_level);
   add_archive(rows, node);
   rows.number("last_term", status.last_term);
+  rows.text("files", files_summary(node.directory()));
   return std::move(rows.all);
 }
 

@@ -218,16 +218,19 @@ Status show_history(const Invocation& invocation) {
   return Status::ok();
 }
 
+Result<Table> write_past_state(Target& target, const std::string& moment, const std::string& path) {
+  return query_archive(target, Target::Database::kOnly, "restoring " + one_line(path),
+                       "SELECT dqlite_restore(?3, ?4, nullif(?1, ''), nullif(?2, '')) AS json",
+                       {path, moment});
+}
+
 Status restore_moment(const Invocation& invocation) {
   const std::string path = vfs::with_home(invocation.option("to"));
   if (path.empty() || invocation.option("at").empty() || !invocation.arguments.empty())
     return {Code::kInvalid,
             "a restore from the archive writes a new file; give --at MOMENT and --to FILE, and no argument"};
   DQLITE_TRY(new_file_path(path, "the past state", "old.db"));
-  DQLITE_TRY_VALUE(const Table json,
-                   query_archive(invocation.target, Target::Database::kOnly, "restoring " + one_line(path),
-                                 "SELECT dqlite_restore(?3, ?4, nullif(?1, ''), nullif(?2, '')) AS json",
-                                 {path, invocation.option("at")}));
+  DQLITE_TRY_VALUE(const Table json, write_past_state(invocation.target, invocation.option("at"), path));
   DQLITE_TRY_VALUE(
       const Table result,
       invocation.target.connection().query(

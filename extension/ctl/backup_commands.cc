@@ -1,9 +1,11 @@
 // The subcommand that copies databases to plain SQLite files.
 #include <unistd.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <iostream>
 
+#include "codec/file_store.h"
 #include "extension/ctl/spool_file.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
@@ -15,6 +17,13 @@ namespace {
 void warn_if_stale(const Result<std::string>& why_stale) {
   if (why_stale && !why_stale->empty())
     std::cerr << "warning: the backup may lack recent transactions: " << one_line(*why_stale) << "\n";
+}
+
+void note_omitted_files(Target& target) {
+  const Result<std::vector<std::string>> names = target.database_names();
+  if (names.is_ok() && std::ranges::any_of(*names, codec::is_file_store) &&
+      !codec::is_file_store(target.location().database))
+    std::cerr << "note: this backup lacks the files of --files; 'backup --all' has them\n";
 }
 
 Status back_up_all(const Invocation& invocation) {
@@ -50,25 +59,6 @@ Status back_up_all(const Invocation& invocation) {
   return Status::ok();
 }
 
-// With a `spool`, the backup is written to that file, and `path` only describes it in messages.
-Status write_backup(Target& target, const std::string& path, const SpoolFile* spool = nullptr) {
-  const std::string activity = "writing " + (spool != nullptr ? "the backup" : one_line(path));
-  DQLITE_TRY(
-      with_progress(activity, {}, [&target] { return target.open_database(Target::Database::kOnly); }));
-  const Result<std::string> why_stale = target.why_stale();  // a node before 0.3.0 cannot tell
-  DQLITE_TRY(check_not_stopped());
-  {
-    const Progress progress(
-        activity, [&target] { target.interrupt(); },
-        [&] { return size_text(spool != nullptr ? spool->size_bytes() : size_of_file(path + ".part")); });
-    std::string sql = "SELECT dqlite_backup(?, ?)";
-    if (spool != nullptr) sql = "SELECT dqlite_ctl_backup(?, ?, " + std::to_string(spool->descriptor()) + ")";
-    DQLITE_TRY(target.connection().query(sql, {path, target.backup_source()}));
-  }
-  warn_if_stale(why_stale);
-  return Status::ok();
-}
-
 // The copy is complete and checked before its first byte is written, and a slow reader holds no snapshot of the node.
 Status back_up_to_output(const Invocation& invocation) {
   if (::isatty(STDOUT_FILENO) == 1)
@@ -91,6 +81,24 @@ Status back_up_to_output(const Invocation& invocation) {
 
 }  // namespace
 
+Status write_backup(Target& target, const std::string& path, const SpoolFile* spool) {
+  const std::string activity = "writing " + (spool != nullptr ? "the backup" : one_line(path));
+  DQLITE_TRY(
+      with_progress(activity, {}, [&target] { return target.open_database(Target::Database::kOnly); }));
+  const Result<std::string> why_stale = target.why_stale();  // a node before 0.3.0 cannot tell
+  DQLITE_TRY(check_not_stopped());
+  {
+    const Progress progress(
+        activity, [&target] { target.interrupt(); },
+        [&] { return size_text(spool != nullptr ? spool->size_bytes() : size_of_file(path + ".part")); });
+    std::string sql = "SELECT dqlite_backup(?, ?)";
+    if (spool != nullptr) sql = "SELECT dqlite_ctl_backup(?, ?, " + std::to_string(spool->descriptor()) + ")";
+    DQLITE_TRY(target.connection().query(sql, {path, target.backup_source()}));
+  }
+  warn_if_stale(why_stale);
+  return Status::ok();
+}
+
 uint64_t size_of_file(const std::string& path) {
   std::error_code failure;
   const uint64_t size = std::filesystem::file_size(path, failure);
@@ -110,6 +118,7 @@ Status back_up(const Invocation& invocation) {
   DQLITE_TRY_VALUE(const std::string path,
                    new_file_path(typed, "the backup", name.empty() ? "app.db" : name));
   DQLITE_TRY(write_backup(invocation.target, path));
+  note_omitted_files(invocation.target);
   invocation.report(file_result(path), "wrote " + path + " (" + size_text(size_of_file(path)) + ")");
   return Status::ok();
 }

@@ -36,6 +36,7 @@ Result<std::optional<int>> read_timeout(const launcher::CommandLine& line) {
 
 Result<Location> location_for(const Subcommand& subcommand, const launcher::CommandLine& line) {
   if (subcommand.node == Subcommand::Node::kOptional && !line.values.contains("client")) return Location{};
+  if (line.values.contains("backup")) return Location{};
   if (subcommand.node == Subcommand::Node::kArchive || line.values.contains("at") ||
       line.values.contains("archive"))
     return read_archive_location(line, vfs::settings_in(environ));

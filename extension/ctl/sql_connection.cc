@@ -20,13 +20,7 @@ constexpr int kPagesPerStep = 1024;
 
 void* sqlite_library = nullptr;
 
-// Returns a function of the loaded SQLite. The extension has refused a SQLite that lacks any of those used here.
-#define DQLITE_SQLITE(name)                                                                     \
-  [] {                                                                                          \
-    static const auto function =                                                                \
-        reinterpret_cast<decltype(&sqlite3_##name)>(::dlsym(sqlite_library, "sqlite3_" #name)); \
-    return function;                                                                            \
-  }()
+#define DQLITE_SQLITE(name) DQLITE_SQLITE_IN(sqlite_library, name)
 
 void append_hex(std::string& text, unsigned char byte) {
   text += {kHexDigits[byte >> 4], kHexDigits[byte & 15]};
@@ -71,17 +65,6 @@ Status load_sqlite() {
   const Result<void*> library = extension ? launcher::load_system_sqlite(*extension) : extension.status();
   if (library) sqlite_library = *library;
   return library.status();
-}
-
-std::string file_uri(const std::string& path) {
-  std::string uri = path.starts_with('/') ? "file://" : "file:";
-  for (const char c : path) {
-    const auto byte = static_cast<unsigned char>(c);
-    const bool is_plain = std::isalnum(byte) != 0 || c == '/' || c == '.';
-    uri += is_plain ? c : '%';
-    if (!is_plain) append_hex(uri, byte);
-  }
-  return uri;
 }
 
 // A SQLite that was built with SQLITE_OMIT_COMPLETE cannot tell where a trigger ends.

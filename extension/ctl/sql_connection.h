@@ -13,6 +13,7 @@
 #include "codec/base/clock.h"
 #include "codec/base/status.h"
 #include "extension/ctl/table.h"
+#include "extension/launcher/installed_files.h"
 
 struct sqlite3;
 struct sqlite3_stmt;
@@ -22,8 +23,7 @@ namespace dqlite::ctl {
 // Loads SQLite and the extension. Must succeed before a connection is opened.
 Status load_sqlite();
 
-// Returns the URI of a file, to which `?` and parameters may be appended.
-std::string file_uri(const std::string& path);
+using launcher::file_uri;
 
 // True if `sql` ends with a complete statement.
 bool is_complete_sql(const std::string& sql);

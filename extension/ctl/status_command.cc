@@ -100,6 +100,15 @@ void print_locks(const Table& locks) {
   }
 }
 
+void print_files(const Table& health) {
+  for (size_t row = 0; row < health.rows.size(); row++) {
+    const std::string files = health.at(row, "files").text;
+    const std::string address = health.at(row, "address").text;
+    if (!files.empty())
+      std::cout << base::one_line("files" + (address.empty() ? "" : " on " + address) + ", " + files) << "\n";
+  }
+}
+
 // Returns no rows if the node cannot tell, because it is older. The members are shown in any case.
 Table known_locks(Target& target) {
   const Result<Table> locks = with_progress(
@@ -209,6 +218,7 @@ Status show_status(const Invocation& invocation) {
   } else {
     std::cout << aligned_text(status_table(*health));
     if (!locks.rows.empty()) print_locks(locks);
+    print_files(*health);
     DQLITE_TRY(print_warnings(invocation, *health));
     if (has_member_in_state(*health, "leaderless") && !has_member_in_state(*health, "leader"))
       std::cout << "note: without a leader, these are the last known roles; votes may have moved since\n";

@@ -126,6 +126,20 @@ constexpr Subcommand kSubcommands[] = {
          "is ok, and otherwise 1. Scripts should use --json, because a name may contain spaces.",
      .example = "--database /var/lib/app",
      .run = list_databases},
+    {.name = "files",
+     .arguments = "[list [PATH] | extract DIRECTORY [PATH] | choose]",
+     .most_arguments = 3,
+     .options = {"single", "backup", "archive", "at"},
+     .summary = "list or extract the files of dqlite-run --files",
+     .details =
+         "  list (the default)        show the stored files, or those below PATH\n"
+         "  extract                   write them to the new DIRECTORY\n"
+         "  choose                    let the cluster store this machine's files, if it has none yet or has other --files\n"
+         "                            options; asks for confirmation\n\n"
+         "The files come from the cluster, with --backup from a backup, and with --at from a past moment of the archive.\n"
+         "With --node or --at, all of them are first copied to TMPDIR or /var/tmp.",
+     .example = "extract /tmp/uploads uploads --at 1h --database /var/lib/app",
+     .run = run_files},
     {.name = "import",
      .arguments = "[NAME]",
      .most_arguments = 1,

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "extension/ctl/spool_file.h"
 #include "extension/ctl/target.h"
 
 namespace dqlite::ctl {
@@ -77,11 +78,15 @@ Status recover_cluster(const Invocation& invocation);
 Status run_archive(const Invocation& invocation);
 Status show_history(const Invocation& invocation);
 Status restore_moment(const Invocation& invocation);
+// Returns the result of dqlite_restore() in the column `json`.
+Result<Table> write_past_state(Target& target, const std::string& moment, const std::string& path);
 
 // backup_commands.cc
 uint64_t size_of_file(const std::string& path);  // 0 if there is no such file
 Table file_result(const std::string& path);
 Status back_up(const Invocation& invocation);
+// With a `spool`, the backup is written to that file, and `path` only describes it in messages.
+Status write_backup(Target& target, const std::string& path, const SpoolFile* spool = nullptr);
 // restore_command.cc
 Status restore(const Invocation& invocation);
 
@@ -91,6 +96,9 @@ Status checkpoint(const Invocation& invocation);
 Status drop_database(const Invocation& invocation);
 Status verify(const Invocation& invocation);
 Status create_key(const Invocation& invocation);
+
+// files_command.cc
+Status run_files(const Invocation& invocation);
 
 // import_command.cc
 Status import_files(const Invocation& invocation);

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "codec/base/quoting.h"
+#include "codec/file_store.h"
 #include "extension/admin/lock_columns.h"
 #include "extension/archive/store/variable_names.h"
 #include "extension/ctl/contact.h"
@@ -180,7 +181,7 @@ Result<Table> Target::query_health(const std::string& sql, int limit_ms) {
 Result<Table> Target::health() {
   return query_health(
       "SELECT id, address, role, state, lag, version, is_self, is_ready, silent_ms, problem, is_replica, advice, "
-      "copy_progress, copy_obstacle FROM dqlite_ctl_health(?, ?) ORDER BY id");
+      "copy_progress, copy_obstacle, files FROM dqlite_ctl_health(?, ?) ORDER BY id");
 }
 
 Result<Table> Target::locks() {
@@ -315,7 +316,8 @@ Result<Table> Target::call(const std::string& function, const std::string& colum
 // --- databases ---
 
 Status Target::choose_database(Database which) {
-  DQLITE_TRY_VALUE(const std::vector<std::string> names, database_names());
+  DQLITE_TRY_VALUE(std::vector<std::string> names, database_names());
+  if (!std::ranges::all_of(names, codec::is_file_store)) std::erase_if(names, codec::is_file_store);
   const auto is_usable = [this](const std::string& name) {
     std::error_code ignored;
     return is_exact_name(name) &&

@@ -32,6 +32,7 @@ constexpr Option kOptions[] = {
      "bucket store"},
     {"all", "", "copy every database to the new DIRECTORY", "a"},
     {"at", "MOMENT", "the past state that is written", "time timestamp position"},
+    {"backup", "PATH", "read the directory of 'backup --all', without a node"},
     {"to", "FILE", "the new file for that state", "o out output"},
     {"since", "MOMENT", "an age such as 30min, 2h or 7d, a time, or a position; 1h by default",
      "from after start"},

@@ -6,6 +6,7 @@
 #include "codec/base/utf8.h"
 #include "extension/admin/table_rows.h"
 #include "extension/archive/archiver.h"
+#include "extension/health/files_status.h"
 #include "extension/health/node_condition.h"
 #include "extension/http/message.h"
 #include "extension/http/reports.h"
@@ -157,6 +158,23 @@ void write_locks(Exposition& out, const raft::NodeStatus& status) {
   }
 }
 
+void write_files(Exposition& out, const std::string& directory) {
+  const std::vector<codec::FilesStatus> all = read_files_status(directory);
+  const auto write = [&](const char* name, const char* help, auto value_of) {
+    out.family(name, Type::kGauge, help);
+    for (const codec::FilesStatus& each : all) out.sample(value_of(each), {{"name", each.lock}});
+  };
+  if (all.empty()) return;
+
+  write("files", "Number of stored files, links and directories of dqlite-run --files.",
+        [](const auto& each) { return each.count; });
+  write("files_bytes", "Size of the stored files.", [](const auto& each) { return each.bytes; });
+  write("files_lag_seconds", "Time for which this machine's files have differed from the stored ones.",
+        [](const auto& each) { return seconds_of_us(files_lag_ms(each) * 1000); });
+  out.gauge("files_aside", "1 while this machine has files that were moved aside.",
+            has_files_aside(directory) ? 1 : 0);
+}
+
 void write_commits(Exposition& out, LocalNode& node) {
   const vfs::CommitStatistics& statistics = node.access().statistics();
   out.counter("commits", "Transactions that this node has committed as the leader.",
@@ -234,6 +252,7 @@ Response metrics(LocalNode& node, const raft::NodeStatus& status, const Health& 
   write_node(out, node, status, health);
   write_members(out, status);
   write_locks(out, status);
+  write_files(out, node.directory());
   write_commits(out, node);
   write_storage(out, node, status);
   if (node.archiver() != nullptr) write_archive(out, node.archiver()->state());

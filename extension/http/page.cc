@@ -5,6 +5,7 @@
 #include "codec/base/utf8.h"
 #include "extension/admin/table_rows.h"
 #include "extension/archive/archiver.h"
+#include "extension/health/files_status.h"
 #include "extension/health/node_condition.h"
 #include "extension/http/reports.h"
 
@@ -150,6 +151,11 @@ std::string locks_html(const raft::NodeStatus& status) {
   return html + "</table>\n";
 }
 
+std::string files_html(const std::string& directory) {
+  const std::string summary = files_summary(directory);
+  return summary.empty() ? "" : "<h2>Files on this machine</h2><p>" + escaped(summary) + "</p>\n";
+}
+
 constexpr double kPlotHeight = 100;
 
 std::string short_text(double value) {
@@ -258,8 +264,9 @@ Response page(LocalNode& node, const raft::NodeStatus& status, const Health& hea
       (node.addresses().is_guessed ? " &middot; address detected automatically; set advertise= to override it"
                                    : "") +
       "</small>\n";
-  html += summary_html(status, health) + members_html(status) + locks_html(status) + commits_html(node) +
-          archive_html(node) + databases_html(node, health.context);
+  html += summary_html(status, health) + members_html(status) + locks_html(status) +
+          files_html(node.directory()) + commits_html(node) + archive_html(node) +
+          databases_html(node, health.context);
   html +=
       "<footer><small>dqlite " DQLITE_VERSION " &middot; term " + std::to_string(status.term) +
       " &middot; commit index " + std::to_string(status.commit_index) + " &middot; Raft log " +

@@ -44,6 +44,13 @@ function(dqlite_command name)
   endif()
 endfunction()
 
+# The part of --files that needs no supervisor. dqlite-ctl and the unit tests link it too.
+file(GLOB files_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} files/*.cc)
+list(REMOVE_ITEM files_sources files/files_keeper.cc files/holder_process.cc files/session.cc files/waiter_process.cc)
+add_library(replicated_files STATIC ${files_sources})
+target_link_libraries(replicated_files PUBLIC command_support codec)
+dqlite_cold(replicated_files)
+
 # --- dqlite-run ---
 
 # The part of `dqlite-run --check` that runs in the extension.
@@ -52,8 +59,9 @@ target_link_libraries(open_plan PRIVATE vfs raft)
 dqlite_cold(open_plan)
 
 file(GLOB_RECURSE run_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cc)
-list(REMOVE_ITEM run_sources open_plan.cc ${support_sources})
+list(REMOVE_ITEM run_sources open_plan.cc ${support_sources} ${files_sources})
 dqlite_command(dqlite-run ${run_sources} ${CMAKE_SOURCE_DIR}/extension/archive/store/settings.cc)
+target_link_libraries(dqlite-run PRIVATE replicated_files)
 
 # The extension finds these functions of dqlite-run by their names. The linker for musl has no option that exports only some.
 file(CONFIGURE OUTPUT dqlite-run.exports CONTENT "{ dqlite_run_report; dqlite_run_take_planner_v3; };\n")

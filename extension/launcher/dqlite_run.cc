@@ -75,6 +75,8 @@ constexpr const char* kHelp =
     "                            pass TCP connections from every machine to the program; may be repeated\n"
     "  --forward [HOST:]PORT [--forward-to [HOST:]PORT]\n"
     "                            listen only while waiting, on the program's port, unless --forward-to names another\n"
+    "  --files DIR               replicate the ordinary files in this directory too; may be repeated\n"
+    "  --files-exclude PATTERN   leave out names such as '*.log', or paths such as data/cache; may be repeated\n"
     "\n"
     "Without a program, only the node runs, until SIGTERM. A new node without --join then creates a cluster.\n"
     "\n"
@@ -204,7 +206,7 @@ int run_single(const Options& options, const std::string& extension, const std::
                                 .claims = true,
                                 .may_be_script = launcher::may_run_shell(options.program)};
   const auto execute = [&] { return become_with_preload(options, library, reach->accepts_preload != 0); };
-  return fail(1, launcher::supervise_single(task, *options.single, execute).message());
+  return fail(1, launcher::supervise_single(task, *options.single, options.files, execute).message());
 }
 
 // Variables with untidy names get their exact ones, since shells do not pass the others on.

@@ -4,6 +4,8 @@
 #include <sys/auxv.h>
 
 #include <array>
+#include <cctype>
+#include <cstdlib>
 #include <filesystem>
 
 extern "C" {
@@ -65,6 +67,24 @@ Result<void*> load_system_sqlite(const std::string& extension) {
   if (load_extension_with(routines_of_library(library), extension.c_str(), reason.data(), reason.size()) != 0)
     return library;
   return Status(Code::kRefused, reason.data());
+}
+
+std::string file_uri(const std::string& path) {
+  constexpr std::string_view kDigits = "0123456789ABCDEF";
+  std::string uri = path.starts_with('/') ? "file://" : "file:";
+  for (const char c : path) {
+    const auto byte = static_cast<unsigned char>(c);
+    const bool is_plain = std::isalnum(byte) != 0 || c == '/' || c == '.';
+    uri += is_plain ? std::string(1, c) : std::string{'%', kDigits[byte >> 4], kDigits[byte & 15]};
+  }
+  return uri;
+}
+
+// See vfs::fence_of.
+void export_fence(const std::string& directory, const codec::Fence& fence) {
+  const std::string value =
+      std::to_string(fence.epoch) + ":" + std::to_string(fence.claim) + ":" + directory + "/";
+  ::setenv("DQLITE_RUN_FENCE", value.c_str(), 1);
 }
 
 }  // namespace dqlite::launcher

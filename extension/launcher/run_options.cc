@@ -236,7 +236,7 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
       .flags = {"serve", "check", "allow_unreplicated", "subdirectories", "import", "single"},
       .options = {"database"},
       .stops_at_first_word = true,
-      .repeatable = {"forward"}};
+      .repeatable = {std::begin(kRepeatableOptionNames), std::end(kRepeatableOptionNames)}};
   syntax.options.insert(syntax.options.end(), vfs::kParameterNames.begin(), vfs::kParameterNames.end());
   syntax.options.insert(syntax.options.end(), std::begin(kSingleOptionNames), std::end(kSingleOptionNames));
   syntax.advise = [&syntax](const std::string& typed) { return advice_on_option(typed, syntax); };
@@ -273,6 +273,11 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
   if (!usable) {
     options.warnings.push_back(usable.message());
     return options;
+  }
+  if (options.single && !options.single->files.empty()) {
+    const std::string directory = vfs::locate_database(vfs::without_links(options.database)).directory;
+    DQLITE_TRY_VALUE(options.files,
+                     files::Selection::of(options.single->files, options.single->files_exclude, directory));
   }
   warn_of_values(line, inherited, options);
   if (before.empty() || before.back() != "--") warn_of_late_options(syntax, inherited, options);

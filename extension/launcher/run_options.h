@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "codec/base/status.h"
+#include "extension/launcher/files/selection.h"
 #include "extension/launcher/single/single_options.h"
 #include "vfs/options/settings.h"
 
@@ -20,6 +21,7 @@ struct Options {
   bool judges_only_program = false;  // true if the exit status of --check ignores the database
   bool allows_unreplicated = false;  // --allow-unreplicated
   std::optional<SingleOptions> single;
+  std::optional<files::Selection> files;
   std::map<std::string, std::string> variables;  // to be set: DQLITE_LISTEN, db1:9001
   std::string database;                          // absolute; empty only with --check
   std::vector<std::string> program;              // with its arguments; empty: only the node runs

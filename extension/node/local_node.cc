@@ -12,6 +12,7 @@
 #include "codec/base/fork.h"
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
+#include "extension/health/files_status.h"
 #include "extension/health/nested_nodes.h"
 #include "extension/health/network_file_system.h"
 #include "extension/health/node_condition.h"
@@ -357,6 +358,7 @@ HealthFacts LocalNode::health_facts(bool is_periodic) {
   facts.warnings.push_back(vfs::plain_write_warning(*databases_));
   facts.warnings.push_back(vfs::unchecked_commit_warning(directory()));
   std::ranges::move(nested_node_warnings(directory()), std::back_inserter(facts.warnings));
+  std::ranges::move(files_warnings(directory()), std::back_inserter(facts.warnings));
   facts.warnings.push_back(file_survey_->mount_warning());
   facts.warnings.push_back(base::event_log_trouble());
   for (std::string& stray : databases_->strays().warnings()) facts.warnings.push_back(std::move(stray));

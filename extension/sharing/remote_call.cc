@@ -47,7 +47,7 @@ const AdminCommand* find_command(const std::string& name) {
                                       &kDropLostCommand,      &kStartObstacleCommand,
                                       &kClaimCommand,         &kFenceCommand,
                                       &kLocksCommand,         &kSwitchoverCommand,
-                                      &kArchiveProbeCommand}) {
+                                      &kArchiveProbeCommand,  &kFilesFactsCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

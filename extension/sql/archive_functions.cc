@@ -12,6 +12,7 @@
 
 #include "codec/base/name_list.h"
 #include "codec/command.h"
+#include "codec/file_store.h"
 #include "extension/admin/node_commands.h"
 #include "extension/archive/drill.h"
 #include "extension/archive/expiry.h"
@@ -142,9 +143,10 @@ Result<std::string> database_to_restore(sqlite3* handle, const std::optional<std
   DQLITE_TRY(replay);
   std::vector<std::string> seen = (*replay)->names();
   DQLITE_TRY((*replay)->advance_to(plan.line.end()));
-  const std::vector<std::string> names = (*replay)->names();
+  std::vector<std::string> names = (*replay)->names();
   seen.insert(seen.end(), names.begin(), names.end());
   if (given) return name_for_path(given->substr(2), seen);
+  if (!std::ranges::all_of(names, codec::is_file_store)) std::erase_if(names, codec::is_file_store);
   if (names.size() == 1) return names.front();
   return Status(Code::kRefused,
                 "no database was named, and the archive has " + std::to_string(names.size()) +

@@ -29,23 +29,45 @@ std::string without_details(const std::string& encoded) {
   return {bytes.begin(), bytes.end()};
 }
 
-Result<SqlRows> run_claim(sqlite3_value** values) {
-  const std::string directory = bytes_of_value(values[0]);
+Result<SqlRows> run_in_directory(sqlite3_value* value, const AdminCommand& command, const CommandCall& call) {
+  const std::string directory = bytes_of_value(value);
   const std::shared_ptr<vfs::NodeAccess> node = node_registry().find(directory);
   if (node == nullptr) return Status(Code::kRefused, "the node of " + directory + " has stopped");
-
-  const std::string request = bytes_of_value(values[3]);
-  return run_command_on(*node, kClaimCommand,
-                        {.arguments = {without_details(request), bytes_of_value(values[1]), request},
-                         .timeout_ms = sqlite3_value_int(values[2])});
+  return run_command_on(*node, command, call);
 }
 
-void claim_function(sqlite3_context* context, int, sqlite3_value** values) {
+Result<SqlRows> run_claim(int count, sqlite3_value** values) {
+  const std::string request = bytes_of_value(values[3]);
+  const int64_t readiness = count > 4 ? sqlite3_value_int64(values[4]) : 0;
+  return run_in_directory(
+      values[0], kClaimCommand,
+      {.arguments = {without_details(request), bytes_of_value(values[1]), request, readiness},
+       .timeout_ms = sqlite3_value_int(values[2])});
+}
+
+void files_function(sqlite3_context* context, int, sqlite3_value** values) {
+  constexpr int kTimeoutMs = 5000;
   if (is_client_connection(sqlite3_context_db_handle(context)))
     return sqlite3_result_error(context, "not authorized", -1);
 
   try {
-    const Result<SqlRows> rows = run_claim(values);
+    const Result<SqlRows> rows = run_in_directory(
+        values[0], kFilesFactsCommand, {.arguments = {bytes_of_value(values[1])}, .timeout_ms = kTimeoutMs});
+    if (!rows.is_ok()) return sqlite3_result_error(context, rows.status().message().c_str(), -1);
+
+    const std::string facts = text_at(rows->at(0), 0);
+    sqlite3_result_blob(context, facts.data(), static_cast<int>(facts.size()), SQLITE_TRANSIENT);
+  } catch (const std::exception& error) {
+    sqlite3_result_error(context, error.what(), -1);
+  }
+}
+
+void claim_function(sqlite3_context* context, int count, sqlite3_value** values) {
+  if (is_client_connection(sqlite3_context_db_handle(context)))
+    return sqlite3_result_error(context, "not authorized", -1);
+
+  try {
+    const Result<SqlRows> rows = run_claim(count, values);
     const Bytes failure = write_fields(codec::LockAnswer{rows.status()});
     const std::string answer =
         rows.is_ok() ? text_at(rows->at(0), 0) : std::string(failure.begin(), failure.end());
@@ -59,8 +81,15 @@ void claim_function(sqlite3_context* context, int, sqlite3_value** values) {
 
 int register_claim_function(sqlite3* handle) {
   if (!kIsClaimingProcess) return SQLITE_OK;
-  return sqlite3_create_function_v2(handle, "dqlite_run_claim", 4, SQLITE_UTF8 | SQLITE_DIRECTONLY, nullptr,
-                                    claim_function, nullptr, nullptr, nullptr);
+
+  const auto define = [handle](const char* name, int count,
+                               void (*function)(sqlite3_context*, int, sqlite3_value**)) {
+    return sqlite3_create_function_v2(handle, name, count, SQLITE_UTF8 | SQLITE_DIRECTONLY, nullptr, function,
+                                      nullptr, nullptr, nullptr);
+  };
+  int code = define("dqlite_run_claim", 4, claim_function);
+  if (code == SQLITE_OK) code = define("dqlite_run_claim", 5, claim_function);
+  return code == SQLITE_OK ? define("dqlite_run_files", 2, files_function) : code;
 }
 
 }  // namespace dqlite::extension

@@ -1,9 +1,9 @@
-// The SQL function that exists only in the node process of `dqlite-run --single`. It is no public interface, because the command
-// and the library are released together.
+// The SQL functions that exist only in the child processes of `dqlite-run --single`. They are no public interface, because the command
+// and the library are released together. Each asks a node that this process has opened.
 //
-//   dqlite_run_claim(directory, database, ms, request)
-//
-// It passes an encoded codec::LockRequest to a node that this process has opened, and returns an encoded codec::LockAnswer.
+//   dqlite_run_claim(directory, database, ms, request[, readiness])    takes an encoded codec::LockRequest and a codec::FilesReadiness,
+//                                                                      and returns an encoded codec::LockAnswer
+//   dqlite_run_files(directory, lock)                                  returns encoded codec::FilesFacts
 #pragma once
 
 struct sqlite3;

@@ -16,6 +16,7 @@
 #include "extension/process/node_registry.h"
 #include "extension/sql/ctl_functions.h"
 #include "extension/sql/key_functions.h"
+#include "vfs/options/environment.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
@@ -287,6 +288,10 @@ std::optional<RemoteFailure> LeaderDatabase::run(const std::optional<std::string
   target_ = *target;
   note_text(request.text);
   if (std::optional<RemoteFailure> found = obstacle(request)) return found;
+  if (has_fence()) {
+    const Status stored = vfs::await_files(own_->connection->options().write_timeout_ms);
+    if (!stored.is_ok()) return RemoteFailure{vfs::kNotCommitted, stored.message()};
+  }
   const Clock::time_point deadline = Clock::now() + target_.timeout;
   while (true) {
     const Status status = ask(request, expected, answer, deadline);

@@ -35,7 +35,7 @@ def allowed_for(folder: str) -> set[str]:
 
 def folder_of(name: str) -> str:
     """The subfolders of a command are a part of it, and `circle_in` checks the launcher's units."""
-    return name.rpartition("/")[0].removesuffix("/supervisor").removesuffix("/single").removesuffix("/setup")
+    return name.rpartition("/")[0].removesuffix("/supervisor").removesuffix("/single").removesuffix("/setup").removesuffix("/files")
 
 
 def includes(path: pathlib.Path) -> list[str]:

@@ -28,7 +28,10 @@ bool is_one_of(const std::string& name, const auto& names) {
 }
 
 launcher::CommandSyntax setup_syntax() {
-  launcher::CommandSyntax syntax{.flags = {}, .options = {"database"}, .repeatable = {"forward"}};
+  launcher::CommandSyntax syntax{.flags = {},
+                                 .options = {"database"},
+                                 .repeatable = {std::begin(launcher::kRepeatableOptionNames),
+                                                std::end(launcher::kRepeatableOptionNames)}};
   std::ranges::copy(kSetupFlags, std::back_inserter(syntax.flags));
   std::ranges::copy(kRunFlags, std::back_inserter(syntax.flags));
   std::ranges::copy(vfs::kParameterNames, std::back_inserter(syntax.options));
@@ -57,6 +60,7 @@ Result<std::string> with_absolute_path(const std::string& name, const std::strin
   Result<std::string> path = value;
   if (name == "tls") path = vfs::key_path_of(value);
   if (name == "archive" || name == "restore_from") path = vfs::archive_location_of(value);
+  if (name == "files") path = vfs::normal_path(vfs::with_home(value));
   if (name == "log") path = vfs::log_destination_of(value);
   if (path.is_ok() && path->empty()) return std::string("off");
   return path;

@@ -62,6 +62,11 @@ class Claimant {
   void program_may_stop(Deadline now);
   // Called when the program has exited. Its other processes may still run.
   void program_exited(bool has_succeeded, Deadline now);
+  // Gives up a run that cannot continue on this machine. The launcher waits again afterwards.
+  Action abandon(Deadline now) {
+    comes_last_ = true;
+    return handle(Event::kLost, now);
+  }
   // Called when the program and all its processes have ended.
   void program_ended(Deadline now) { (void)handle(Event::kProgramEnded, now); }
 

@@ -119,7 +119,7 @@ void PortForwarder::start_relay() {
   if (forked->child == 0) {
     die_with_parent(supervisor);
     give_up_descriptors({forked->socket});
-    run_relay_process(forked->socket, router_.rules());
+    run_relay_process(forked->socket, router_.rules(), barrier_path_);
   }
   pid_ = forked->child;
   socket_ = forked->socket;

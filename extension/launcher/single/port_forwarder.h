@@ -18,7 +18,9 @@ struct RelayCommand;
 class PortForwarder {
  public:
   // Without rules, no call has an effect.
-  explicit PortForwarder(std::vector<ForwardRule> rules) : router_(std::move(rules)) {}
+  // `barrier_path` is as for run_relay_process.
+  PortForwarder(std::vector<ForwardRule> rules, std::string barrier_path)
+      : router_(std::move(rules)), barrier_path_(std::move(barrier_path)) {}
 
   // Returns where other launchers forward to while this one runs the program, or an empty text.
   [[nodiscard]] std::string program_address() const { return advertise_forward_rules(router_.rules()); }
@@ -47,6 +49,7 @@ class PortForwarder {
   void forget_relay();
 
   ForwardRouter router_;
+  const std::string barrier_path_;
   pid_t pid_ = 0;
   int socket_ = -1;
   std::string problem_;

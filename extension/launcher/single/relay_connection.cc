@@ -39,7 +39,9 @@ void RelayConnection::watch(int socket) const {
   watch_socket(epoll_, socket, EPOLLIN | EPOLLOUT | EPOLLET, client_);
 }
 
-void RelayConnection::connect(OutgoingSocket attempt, bool may_be_relay) {
+void RelayConnection::connect(OutgoingSocket attempt, bool may_be_relay,
+                              std::shared_ptr<base::FileBarrier> barrier) {
+  barrier_ = std::move(barrier);
   may_be_held_by_target_ = may_be_relay;
   request_.is_repeatable = may_be_relay;
   if (may_be_relay) set_socket_option(attempt.descriptor(), SOL_SOCKET, SO_OOBINLINE, 1);
@@ -104,6 +106,11 @@ bool RelayConnection::handle_event(Deadline now) {
   return request_.state == Flow::State::kOpen || response_.state == Flow::State::kOpen;
 }
 
+// This blocks the relay, whose other responses would have to wait for the same files.
+bool RelayConnection::may_pass_on(const Flow& flow) const {
+  return &flow != &response_ || barrier_ == nullptr || barrier_->wait(kRelayHoldTimeout).is_ok();
+}
+
 void RelayConnection::transfer(Flow& flow, int source, int sink, const Flow& reverse, Deadline now) {
   for (int calls = 0; flow.state == Flow::State::kOpen; calls++) {
     if (calls == kRelayCallsPerTurn) return watch(flow.begin < flow.end ? sink : source);
@@ -124,7 +131,9 @@ void RelayConnection::transfer(Flow& flow, int source, int sink, const Flow& rev
     const ssize_t received = ::recv(source, &flow.buffer[flow.end], flow.buffer.size() - flow.end, 0);
     if (received < 0 && errno == EAGAIN) return;
 
-    if (received > 0) {
+    if (received >= 0 && !may_pass_on(flow)) {
+      flow.state = Flow::State::kSourceFailed;
+    } else if (received > 0) {
       flow.end += static_cast<size_t>(received);
     } else if (received < 0 || reverse.state == Flow::State::kSinkFailed) {  // a reset is reported only once
       flow.state = Flow::State::kSourceFailed;

@@ -11,9 +11,11 @@
 
 #include <array>
 #include <cstdint>
+#include <memory>
 #include <optional>
 
 #include "codec/base/clock.h"
+#include "codec/base/file_barrier.h"
 #include "extension/launcher/single/relay_sockets.h"
 
 namespace dqlite::launcher {
@@ -26,8 +28,8 @@ class RelayConnection {
   RelayConnection(const RelayConnection&) = delete;
   RelayConnection& operator=(const RelayConnection&) = delete;
 
-  // Takes an attempt to reach the target. The connection must be held.
-  void connect(OutgoingSocket attempt, bool may_be_relay);
+  // Takes an attempt to reach the target. The connection must be held. Each part of a response waits for `barrier`, unless that is null.
+  void connect(OutgoingSocket attempt, bool may_be_relay, std::shared_ptr<base::FileBarrier> barrier);
   // Checks the attempt that is under way, if any. Returns its start if it has failed.
   std::optional<Deadline> finish_attempt(Deadline now);
   // Returns false if the connection has ended.
@@ -56,11 +58,13 @@ class RelayConnection {
   void watch(int socket) const;
   bool check_first_response(int target);
   bool hold_again();
+  [[nodiscard]] bool may_pass_on(const Flow& flow) const;
   void transfer(Flow& flow, int source, int sink, const Flow& reverse, Deadline now);
 
   const int epoll_;
   const int client_;
   std::optional<OutgoingSocket> target_;
+  std::shared_ptr<base::FileBarrier> barrier_;
   bool is_established_ = false;
   bool may_be_held_by_target_ = false;  // true until a target that may be a relay has responded
   const Deadline accepted_at_;

@@ -38,7 +38,11 @@ void RelayPort::follow(const ForwardRoute& route) {
   }
 
   const bool is_new_target = route.epoch != previous.epoch || route.target != previous.target;
-  if (is_new_target) target_.reset(route.target);
+  if (is_new_target) {
+    target_.reset(route.target);
+    const bool has_files = route.target.is_local && !context_.barrier_path.empty();
+    barrier_ = has_files ? std::make_shared<base::FileBarrier>(context_.barrier_path) : nullptr;
+  }
   listen_on(route.listen);
 
   if (is_new_target) {
@@ -118,7 +122,7 @@ void RelayPort::connect_held() {
     if (connection.is_connecting()) continue;
 
     if (!probe) probe.emplace(*address, context_.now);
-    connection.connect(std::move(*probe), may_be_relay);
+    connection.connect(std::move(*probe), may_be_relay, barrier_);
     probe.reset();
   }
 

@@ -15,6 +15,7 @@ namespace dqlite::launcher {
 struct RelayContext {
   int epoll = -1;
   size_t max_connections = 0;  // of each port
+  std::string barrier_path{};
   Deadline now{};
   std::vector<TcpAddress> listeners{};
 };
@@ -62,6 +63,8 @@ class RelayPort {
   std::string listen_problem_;
 
   RelayTarget target_;
+  std::shared_ptr<base::FileBarrier>
+      barrier_;  // of the target's run, if that is on this machine and has --files
   std::string target_problem_;
 
   std::map<int, RelayConnection> connections_;  // by the client's socket

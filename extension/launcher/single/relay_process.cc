@@ -35,8 +35,8 @@ size_t raise_relay_descriptor_limit(size_t ports) {
 
 class RelayLoop {
  public:
-  RelayLoop(int supervisor, int epoll, const std::vector<ForwardRule>& rules)
-      : supervisor_(supervisor), context_{epoll, raise_relay_descriptor_limit(rules.size())} {
+  RelayLoop(int supervisor, int epoll, const std::vector<ForwardRule>& rules, const std::string& barrier_path)
+      : supervisor_(supervisor), context_{epoll, raise_relay_descriptor_limit(rules.size()), barrier_path} {
     watch_socket(epoll, supervisor_, EPOLLIN, supervisor_);
     for (const ForwardRule& rule : rules) ports_.emplace_back(rule, context_);
   }
@@ -118,12 +118,13 @@ class RelayLoop {
 
 }  // namespace
 
-void run_relay_process(int supervisor, const std::vector<ForwardRule>& rules) {
+void run_relay_process(int supervisor, const std::vector<ForwardRule>& rules,
+                       const std::string& barrier_path) {
   ::prctl(PR_SET_NAME, "dqlite-forward");
   const int epoll = ::epoll_create1(EPOLL_CLOEXEC);
   if (epoll < 0) ::_exit(1);
 
-  RelayLoop(supervisor, epoll, rules).run();
+  RelayLoop(supervisor, epoll, rules, barrier_path).run();
   ::_exit(0);
 }
 

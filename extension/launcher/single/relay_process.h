@@ -35,7 +35,9 @@ struct RelayReport {
   static void fields(auto& m, auto& each) { each(m.has_yielded, m.problem); }
 };
 
-// `supervisor` is the socket for both kinds of packets. All signals must be blocked.
-[[noreturn]] void run_relay_process(int supervisor, const std::vector<ForwardRule>& rules);
+// `supervisor` is the socket for both kinds of packets. All signals must be blocked. With --files, the answers of a program on this
+// machine wait for the base::FileBarrier at `barrier_path`, which is otherwise empty.
+[[noreturn]] void run_relay_process(int supervisor, const std::vector<ForwardRule>& rules,
+                                    const std::string& barrier_path);
 
 }  // namespace dqlite::launcher

@@ -175,7 +175,7 @@ Status check_single_program(const CommandLine& line) {
 Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line) {
   const bool has_name = line.values.contains("single");
   if (!has_name && !line.flags.contains("single")) {
-    for (const char* name : {"takeover", "stop_timeout", "forward", "forward_to"}) {
+    for (const char* name : {"takeover", "stop_timeout", "forward", "forward_to", "files", "files_exclude"}) {
       if (line.values.contains(name))
         return Status(Code::kInvalid, option_text(name) + " requires --single; add that option");
     }
@@ -201,6 +201,10 @@ Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line
   if (line.values.contains("forward_to")) {
     DQLITE_TRY(apply_forward_to(line, options.forward));
   }
+  if (line.lists.contains("files")) options.files = line.lists.at("files");
+  if (line.lists.contains("files_exclude")) options.files_exclude = line.lists.at("files_exclude");
+  if (options.files.empty() && !options.files_exclude.empty())
+    return Status(Code::kInvalid, "--files-exclude requires --files; add that option");
   return std::optional(options);
 }
 
@@ -211,6 +215,8 @@ std::string describe(const SingleOptions& options) {
             std::to_string(rule.program.port);
     text += rule.shares_port() ? " while it runs elsewhere." : ", wherever it runs.";
   }
+  for (const std::string& directory : options.files)
+    text += " The files in " + directory + " would be replicated.";
   return text;
 }
 

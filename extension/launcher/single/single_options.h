@@ -17,10 +17,13 @@ struct SingleOptions {
   uint32_t takeover_ms = 10000;
   std::vector<ForwardRule> forward{};
   std::optional<std::chrono::milliseconds> stop_timeout{};
+  std::vector<std::string> files{};  // these two are as typed
+  std::vector<std::string> files_exclude{};
 };
 
-inline constexpr std::string_view kSingleOptionNames[] = {"single", "takeover", "stop_timeout", "forward",
-                                                          "forward_to"};
+inline constexpr std::string_view kSingleOptionNames[] = {"single",     "takeover", "stop_timeout", "forward",
+                                                          "forward_to", "files",    "files_exclude"};
+inline constexpr std::string_view kRepeatableOptionNames[] = {"forward", "files", "files_exclude"};
 
 // Returns nothing without --single.
 Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line);

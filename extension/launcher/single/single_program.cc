@@ -49,14 +49,16 @@ bool ends_the_wait(const signalfd_siginfo& signal) {
 
 }  // namespace
 
-SingleProgram::SingleProgram(SingleOptions options, NodeKeeper& node, bool may_be_script, Execute execute)
+SingleProgram::SingleProgram(SingleOptions options, const std::optional<files::FilesTask>& files,
+                             NodeKeeper& node, bool may_be_script, Execute execute)
     : options_(std::move(options)),
       node_(node),
       may_be_script_(may_be_script),
       execute_(std::move(execute)),
-      forwarder_(options_.forward),
+      forwarder_(options_.forward, files ? files->state_path(".socket") : ""),
       report_(options_.name),
       timer_(::timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC)) {
+  if (files) files_.emplace(*files);
   begin_claim();
 }
 
@@ -95,6 +97,7 @@ void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
 
 void SingleProgram::handle_child(pid_t child, int status) {
   if (!WIFSTOPPED(status) && forwarder_.handle_exit(child, status)) return;
+  if (files_ && files_->handle_exit(child, status)) return;
   if (!child_) return;
 
   // After a pause of this process, the program may have exited because it was fenced.
@@ -115,7 +118,8 @@ void SingleProgram::handle_answer(const codec::LockAnswer& answer) {
   report_.note_answer(answer);
   carry_out(claimant_->handle_answer(answer, boot_time()));
 
-  if (is_waiting()) report_.report_wait(answer, claim);
+  if (is_waiting()) report_.report_wait(answer, claim, files_ ? files_->obstacle() : "");
+  if (is_waiting() && files_ && answer.status.is_ok()) files_->keep_current();
   if (answer.status.is_ok()) forwarder_.follow(answer, claim, is_waiting());
 }
 
@@ -143,10 +147,13 @@ bool SingleProgram::has_ended(pid_t node) {
   carry_out(claimant_->advance(boot_time()));
   if (const std::optional<codec::LockAnswer> answer = node_.take_answer()) handle_answer(*answer);
   if (node_.has_failed()) end_as_failed();
-  if (child_ && child_->has_ended_except({node, forwarder_.relay()})) end_run();
+  if (child_ && child_->has_ended_except({node, forwarder_.relay(), files_ ? files_->pid() : 0}))
+    end_program();
+  if (files_) advance_files();
 
   const bool is_done = claimant_->state() == Claimant::State::kDone;
   if (must_exit_ && (is_done || !has_claimed_)) {
+    if (files_) files_->kill();
     forwarder_.stop();
     return true;
   }
@@ -164,7 +171,11 @@ void SingleProgram::send_request() {
 
   request->unix_time_ms = static_cast<uint64_t>(extension::archive::utc_now().time_since_epoch().count());
   request->forward_problem = forwarder_.problem();
-  node_.send_claim(*request, claimant_->request_timeout());
+
+  using Readiness = codec::FilesReadiness;
+  Readiness files = Readiness::kUnused;
+  if (files_) files = files_->obstacle().empty() ? Readiness::kReady : Readiness::kNotReady;
+  node_.send_claim(*request, claimant_->request_timeout(), files);
   if (!std::exchange(has_claimed_, true)) notify_service_manager("READY=1");
 }
 
@@ -173,14 +184,42 @@ void SingleProgram::carry_out(Claimant::Action action) {
     case Claimant::Action::kNone:
       return;
     case Claimant::Action::kStartProgram:
-      return start_program();
+      return begin_run();
     case Claimant::Action::kTerminateProgram:
-      child_->terminate();
-      return report_.report_stop(claimant_->state() == Claimant::State::kSwitching);
+      report_.report_stop(claimant_->state() == Claimant::State::kSwitching);
+      if (child_) return child_->terminate();
+      if (files_ && files_->phase() != files::FilesKeeper::Phase::kFinishing) end_run();
+      return;
     case Claimant::Action::kKillProgram:
+      if (!child_) return end_run();
       child_->kill();
       return report_.report_kill(claimant_->was_overdue());
   }
+}
+
+void SingleProgram::begin_run() {
+  is_in_run_ = true;
+  if (!files_) return start_program();
+  files_->prepare(claimant_->fence());
+}
+
+void SingleProgram::advance_files() {
+  using Phase = files::FilesKeeper::Phase;
+  const Phase before = files_->phase();
+  files_->read_reports();
+  const Phase phase = files_->phase();
+  if (!is_in_run_) return;
+
+  if (phase == Phase::kIdle && child_) {
+    if (claimant_->abandon(boot_time()) != Claimant::Action::kKillProgram) return;
+
+    child_->kill();
+    return print_problem(LOG_WARNING, "killed the program: its files can no longer be stored");
+  }
+
+  const bool has_started = before != Phase::kPreparing;
+  if (phase == Phase::kIdle || (must_exit_ && !has_started)) return end_run();
+  if (phase == Phase::kPrepared && !has_started) start_program();
 }
 
 void SingleProgram::start_program() {
@@ -196,7 +235,7 @@ void SingleProgram::start_program() {
   const pid_t child = has_lock ? ::fork() : -1;
   if (child < 0) {
     if (has_lock) fail(cannot_supervise().message());
-    return claimant_->program_ended(boot_time());
+    return end_run();
   }
 
   ::setpgid(child, child);  // in both processes, because either may run first
@@ -209,10 +248,21 @@ void SingleProgram::start_program() {
   node_.set_program(child);
 }
 
-void SingleProgram::end_run() {
+// The lock is kept until the last changes of the files are stored, unless it is lost already.
+void SingleProgram::end_program() {
   child_.reset();
   node_.set_program(0);
   forwarder_.end_run();
+
+  const bool may_store = files_ && files_->phase() == files::FilesKeeper::Phase::kPrepared &&
+                         claimant_->state() != Claimant::State::kKilled;
+  if (!may_store) return end_run();
+  files_->finish();
+}
+
+void SingleProgram::end_run() {
+  is_in_run_ = false;
+  if (files_) files_->kill();
   claimant_->program_ended(boot_time());
 }
 
@@ -232,7 +282,7 @@ Program::Wait SingleProgram::next_wait() const {
   // poll() does not count the time of a suspend, but the timer does.
   const itimerspec expiry{{}, {0, std::chrono::nanoseconds(wait).count()}};
   ::timerfd_settime(timer_, 0, &expiry, nullptr);
-  return {timer_, static_cast<int>(wait.count())};
+  return {timer_, static_cast<int>(wait.count()), files_ ? files_->descriptor() : -1};
 }
 
 void SingleProgram::exit_like_program() const {

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 
+#include "extension/launcher/files/files_keeper.h"
 #include "extension/launcher/single/claimant.h"
 #include "extension/launcher/single/port_forwarder.h"
 #include "extension/launcher/single/single_options.h"
@@ -20,7 +21,8 @@ class SingleProgram : public Program {
   // Runs the program in a forked child, and returns an exit status if that fails.
   using Execute = std::function<int(const codec::Fence&)>;
 
-  SingleProgram(SingleOptions options, NodeKeeper& node, bool may_be_script, Execute execute);
+  SingleProgram(SingleOptions options, const std::optional<files::FilesTask>& files, NodeKeeper& node,
+                bool may_be_script, Execute execute);
 
   void handle_signal(const signalfd_siginfo& signal) override;
   void handle_child(pid_t child, int status) override;
@@ -35,7 +37,10 @@ class SingleProgram : public Program {
   void send_request();
   void handle_answer(const codec::LockAnswer& answer);
   void carry_out(Claimant::Action action);
+  void begin_run();
+  void advance_files();
   void start_program();
+  void end_program();
   void end_run();
   void begin_exit();
   void fail(const std::string& message);
@@ -46,11 +51,14 @@ class SingleProgram : public Program {
   const bool may_be_script_;
   const Execute execute_;
   PortForwarder forwarder_;
+  std::optional<files::FilesKeeper> files_;
   WaitReport report_;
   const int timer_;  // open until the process exits; negative if the kernel has none
 
   std::optional<Claimant> claimant_;  // always set
   bool has_claimed_ = false;          // true once a request was sent
+  bool is_in_run_ =
+      false;  // true from the grant until the release; with --files, that is longer than `child_` exists
   std::optional<ChildProgram> child_;
 
   bool must_exit_ = false;

@@ -2,12 +2,14 @@
 
 #include <sys/prctl.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <string>
 
 #include "codec/base/standard_streams.h"
 #include "extension/launcher/first_import.h"
 #include "extension/launcher/first_restore.h"
+#include "extension/launcher/installed_files.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/single/single_program.h"
 #include "extension/launcher/supervisor/process_setup.h"
@@ -17,23 +19,30 @@
 namespace dqlite::launcher {
 namespace {
 
-void export_single_variables(const std::string& directory, const codec::Fence& fence) {
+void export_single_variables(const std::string& directory, const codec::Fence& fence,
+                             const std::optional<files::FilesTask>& files) {
   note_archive_compared(directory);
   note_import_done();
 
-  // See vfs::fence_of.
-  const std::string value =
-      std::to_string(fence.epoch) + ":" + std::to_string(fence.claim) + ":" + directory + "/";
-  ::setenv("DQLITE_RUN_FENCE", value.c_str(), 1);
+  export_fence(directory, fence);
+  if (files) ::setenv("DQLITE_RUN_FILES", files->state_path(".socket").c_str(), 1);  // see vfs::await_files
   // The node must survive when the program is killed.
   ::setenv("DQLITE_MAY_HOST", "0", 0);
   // The service goes on waiting after the program has stopped, so only the launcher notifies systemd.
   ::unsetenv("NOTIFY_SOCKET");
 }
 
+void warn_of_unguarded_answers(const SingleOptions& options) {
+  if (!options.forward.empty() && std::ranges::all_of(options.forward, &ForwardRule::is_mapped)) return;
+  print_problem(
+      LOG_INFO,
+      "only COMMITs wait for the files; to make answers wait too, pass them through --forward PORT:PROGRAM_PORT");
+}
+
 }  // namespace
 
 Status supervise_single(const NodeTask& task, const SingleOptions& options,
+                        const std::optional<files::Selection>& selection,
                         const std::function<int()>& execute) {
   base::fill_standard_streams();
   warn_if_hidden_behind_shell();
@@ -43,10 +52,16 @@ Status supervise_single(const NodeTask& task, const SingleOptions& options,
   if (signals.descriptor() < 0) return cannot_supervise();
   ::prctl(PR_SET_CHILD_SUBREAPER, 1);
 
+  std::optional<files::FilesTask> files;
+  if (selection) {
+    files = {*selection, options.name, task.directory, task.database, task.extension};
+    warn_of_unguarded_answers(options);
+  }
+
   NodeKeeper node(task, {.owns_group = true, .dies_with_supervisor = true});
-  SingleProgram program(options, node, task.may_be_script, [&](const codec::Fence& fence) {
+  SingleProgram program(options, files, node, task.may_be_script, [&](const codec::Fence& fence) {
     signals.restore();
-    export_single_variables(task.directory, fence);
+    export_single_variables(task.directory, fence, files);
     return execute();
   });
 

@@ -20,8 +20,10 @@ void WaitReport::note_answer(const codec::LockAnswer& answer) {
   is_forced_ = answer.lock.is_forced;
 }
 
-void WaitReport::report_wait(const codec::LockAnswer& answer, uint64_t claim) {
+void WaitReport::report_wait(const codec::LockAnswer& answer, uint64_t claim,
+                             const std::string& own_obstacle) {
   if (!answer.status.is_ok()) return report_obstacle(answer.status.message());
+  if (!own_obstacle.empty()) return report_obstacle(own_obstacle);
   if (!answer.is_ready) return report_obstacle("this node is not ready; see dqlite-ctl status");
 
   obstacle_due_at_.reset();

@@ -17,8 +17,8 @@ class WaitReport {
 
   // Called with each answer, before the reports that follow from it.
   void note_answer(const codec::LockAnswer& answer);
-  // Prints only what has changed. `claim` is this launcher's.
-  void report_wait(const codec::LockAnswer& answer, uint64_t claim);
+  // Prints only what has changed. `claim` is this launcher's, and `own_obstacle` is why it has not asked for the lock, if anything.
+  void report_wait(const codec::LockAnswer& answer, uint64_t claim, const std::string& own_obstacle);
   void report_start(uint64_t epoch);
   void report_stop(bool is_switchover);
   void report_kill(bool is_overdue);

@@ -63,10 +63,13 @@ Result<Bytes> ClaimRelay::call_node(const ClaimPacket& claim) {
     reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library_, "sqlite3_open"))(":memory:", &handle_);
   }
 
-  const std::optional<std::string> hex = run_sql(
-      library_, handle_,
-      "SELECT hex(dqlite_run_claim(" + base::sql_literal(directory_) + ", " + base::sql_literal(name_) +
-          ", " + std::to_string(claim.timeout_ms) + ", " + blob_literal(write_fields(claim.request)) + "))");
+  const bool has_files = claim.files != codec::FilesReadiness::kUnused;
+  const std::string files = has_files ? ", " + std::to_string(static_cast<int>(claim.files)) : "";
+  const std::optional<std::string> hex =
+      run_sql(library_, handle_,
+              "SELECT hex(dqlite_run_claim(" + base::sql_literal(directory_) + ", " +
+                  base::sql_literal(name_) + ", " + std::to_string(claim.timeout_ms) + ", " +
+                  blob_literal(write_fields(claim.request)) + files + "))");
   if (!hex)
     return Status(Code::kFull, "cannot ask the node: its process lacks memory, or has an older dqlite.so");
   return bytes_of_hex(*hex);

@@ -9,6 +9,7 @@
 
 #include "codec/bytes.h"
 #include "codec/cluster_lock.h"
+#include "codec/file_store.h"
 
 namespace dqlite::launcher {
 
@@ -19,7 +20,8 @@ struct ClaimPacket {
   int32_t program = 0;  // the process ID; 0 while no program runs
   int32_t timeout_ms = 0;
   codec::LockRequest request{};
-  static void fields(auto& m, auto& each) { each(m.program, m.timeout_ms, m.request); }
+  codec::FilesReadiness files = codec::FilesReadiness::kUnused;
+  static void fields(auto& m, auto& each) { each(m.program, m.timeout_ms, m.request, m.files); }
 };
 
 Bytes encode_claim_packet(const ClaimPacket& claim);

@@ -72,7 +72,7 @@ std::vector<ProcessInfo> Leftovers::find(const LauncherProcesses& own) const {
   }
 
   std::erase_if(*children, [&](const ProcessInfo& child) {
-    return child.pid == own.node || child.pid == own.relay ||
+    return child.pid == own.node || child.pid == own.relay || child.pid == own.files ||
            std::ranges::count(inherited_, child.pid, &ProcessInfo::pid) != 0;
   });
   return *children;

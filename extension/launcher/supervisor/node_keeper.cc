@@ -52,9 +52,11 @@ void NodeKeeper::read_reports() {
   }
 }
 
-void NodeKeeper::send_claim(const codec::LockRequest& request, std::chrono::milliseconds timeout) {
+void NodeKeeper::send_claim(const codec::LockRequest& request, std::chrono::milliseconds timeout,
+                            codec::FilesReadiness files) {
   is_claim_open_ = true;
-  send_packet(socket_, encode_claim_packet({program_.pid, static_cast<int32_t>(timeout.count()), request}));
+  send_packet(socket_,
+              encode_claim_packet({program_.pid, static_cast<int32_t>(timeout.count()), request, files}));
 }
 
 void NodeKeeper::handle_exit(int status) {

@@ -27,7 +27,8 @@ class NodeKeeper {
   // True if the node runs, and no request is open.
   [[nodiscard]] bool takes_claim() const { return running_since_ && socket_ >= 0 && !is_claim_open_; }
   // Each request gets one answer, which is a failure if the node process exits.
-  void send_claim(const codec::LockRequest& request, std::chrono::milliseconds timeout);
+  void send_claim(const codec::LockRequest& request, std::chrono::milliseconds timeout,
+                  codec::FilesReadiness files);
   std::optional<codec::LockAnswer> take_answer() { return std::exchange(answer_, std::nullopt); }
   // Names the program that the node process kills if the supervisor is killed; 0 for none.
   void set_program(pid_t program) { program_.pid = program; }

@@ -18,6 +18,7 @@ class Program {
   struct Wait {
     int descriptor = -1;
     int timeout_ms = -1;
+    int second_descriptor = -1;
   };
 
   virtual ~Program() = default;

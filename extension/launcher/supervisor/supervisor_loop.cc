@@ -47,8 +47,11 @@ class SupervisorLoop {
 
  private:
   void handle_events(Program::Wait wait) {
-    pollfd watched[] = {
-        {signals_, POLLIN, 0}, {gate_, POLLIN, 0}, {node_.socket(), POLLIN, 0}, {wait.descriptor, POLLIN, 0}};
+    pollfd watched[] = {{signals_, POLLIN, 0},
+                        {gate_, POLLIN, 0},
+                        {node_.socket(), POLLIN, 0},
+                        {wait.descriptor, POLLIN, 0},
+                        {wait.second_descriptor, POLLIN, 0}};
     ::poll(watched, std::size(watched), wait.timeout_ms);
 
     node_.read_reports();

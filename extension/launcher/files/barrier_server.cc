@@ -1,0 +1,74 @@
+#include "extension/launcher/files/barrier_server.h"
+
+#include <sys/mman.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <array>
+#include <cstring>
+
+#include "codec/base/node_files.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+// Further requests wait in the backlog, so that descriptors are left for the files.
+constexpr size_t kMaxBarrierRequests = 512;
+constexpr size_t kMaxAnswerBytes = 4000;
+
+}  // namespace
+
+Result<BarrierServer> BarrierServer::open(const std::string& path, int events) {
+  BarrierServer server;
+  server.events_ = events;
+  server.memory_ = Descriptor(static_cast<int>(::syscall(SYS_memfd_create, "dqlite-files", 0)));
+  if (!server.memory_.is_open() || ::ftruncate(server.memory_.get(), sizeof(base::BarrierState)) != 0)
+    return failed_to("create shared memory for", path);
+
+  void* const state = ::mmap(nullptr, sizeof(base::BarrierState), PROT_READ | PROT_WRITE, MAP_SHARED,
+                             server.memory_.get(), 0);
+  if (state == MAP_FAILED) return failed_to("map shared memory for", path);
+  server.state_ = new (state) std::atomic(base::BarrierState::kBusy);
+
+  ::unlink(path.c_str());
+  server.listener_ = Descriptor(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+  if (!server.listener_.is_open() || base::address_socket(server.descriptor(), path, ::bind) != 0 ||
+      ::listen(server.descriptor(), SOMAXCONN) != 0)
+    return failed_to("listen on", path);
+
+  base::settle_socket(path);
+  return server;
+}
+
+void BarrierServer::accept_requests() {
+  while (requests_.size() < kMaxBarrierRequests) {
+    Descriptor socket(::accept4(listener_.get(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
+    if (!socket.is_open()) return;
+    requests_.push_back({std::move(socket), Clock::now()});
+  }
+}
+
+void BarrierServer::answer(const Status& outcome, Deadline accepted_before) {
+  std::string packet = static_cast<char>(outcome.code()) + outcome.message().substr(0, kMaxAnswerBytes);
+  const std::array<int, 2> descriptors{events_, memory_.get()};
+  alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof descriptors)> control{};
+
+  iovec part{packet.data(), packet.size()};
+  msghdr message{};
+  message.msg_iov = &part;
+  message.msg_iovlen = 1;
+  message.msg_control = control.data();
+  message.msg_controllen = control.size();
+
+  cmsghdr* header = CMSG_FIRSTHDR(&message);
+  header->cmsg_level = SOL_SOCKET;
+  header->cmsg_type = SCM_RIGHTS;
+  header->cmsg_len = CMSG_LEN(sizeof descriptors);
+  std::memcpy(CMSG_DATA(header), descriptors.data(), sizeof descriptors);
+
+  for (; !requests_.empty() && requests_.front().accepted_at < accepted_before; requests_.pop_front())
+    ::sendmsg(requests_.front().socket.get(), &message, MSG_NOSIGNAL);
+}
+
+}  // namespace dqlite::launcher::files

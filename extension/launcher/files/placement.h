@@ -1,0 +1,31 @@
+// All that creates, changes, moves or deletes a user's file. Nothing here replaces an existing name, follows a link, or deletes
+// recursively. One thread; calls block on the disk.
+#pragma once
+
+#include <string>
+
+#include "extension/launcher/files/directory.h"
+#include "extension/launcher/files/store.h"
+
+namespace dqlite::launcher::files {
+
+// Returns a place with a new name of kTemporaryPrefix, in the same directory.
+Result<Place> temporary_beside(const Place& place);
+
+// These two write the content from `store`, sync it, and only then give it its name. The caller syncs the directory.
+Status create_entry(const Place& place, const Entry& entry, Store& store);
+// Takes a file that has the content already.
+Status adopt_file(const Place& source, const Place& place, const Entry& entry);
+
+// Only root compares and sets the owner.
+bool has_attributes(const FileInfo& file, const Entry& entry);
+Status set_attributes(const Place& place, const Entry& entry);
+
+Status rename_place(const Place& from, const Place& to);
+// Like `rename_place`, but also to another file system, and durably.
+Status move_place(const Place& from, const Place& to);
+Status delete_file(const Place& place);
+// A directory that is not empty stays, which is no error.
+Status remove_if_empty(const Place& place);
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,80 @@
+// Stores the changes of the holder's directories, and publishes only states that the directories really had. One thread.
+//
+// A *round* takes the keys that have changed so far, and reads them. If none of them has changed again by its end, the batch is the
+// state at its beginning. Otherwise the next round reads what has changed. A directory that was not watched yet may have changed
+// unseen, so a round that has scanned one counts only if nothing at all has changed.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+
+#include "codec/base/clock.h"
+#include "extension/launcher/files/applied_state.h"
+#include "extension/launcher/files/change_watch.h"
+#include "extension/launcher/files/store_writer.h"
+
+namespace dqlite::launcher::files {
+
+// A larger file is published only when it is closed. Otherwise each COMMIT during an upload would read all of it again.
+inline constexpr uint64_t kLargeFileBytes = 8 << 20;
+
+class Recorder {
+ public:
+  Recorder(Tree& tree, Store& store, StoreWriter& writer, ChangeWatch& watch, AppliedState& applied)
+      : tree_(tree), store_(store), writer_(writer), watch_(watch), applied_(applied) {}
+
+  // One of these two is called first: the directories have the stored state, or are to replace it.
+  Status begin();
+  Status begin_with_own_files();
+
+  // Takes the queued events.
+  void notice_changes() { watch_.drain(changes_); }
+  [[nodiscard]] bool has_changes() const { return !changes_.empty() || !batch_.empty() || must_publish_; }
+  // Returns when all changes before the call are published, except those of large open files. Returns kTimeout if files are still
+  // changing at `deadline`. After a failure, the next call continues.
+  Status flush(Deadline deadline);
+  // Called when the program has ended, so that no file is open any more.
+  void close_files() { changes_.keys.merge(watch_.take_written()); }
+
+  // Writes some chunks of large open files ahead, or deletes some garbage. Returns true if more of that is left.
+  Result<bool> do_background_work();
+
+  // Returns the paths of the files whose changes are not stored at once: those that are large and open, or were written while they had
+  // a second hard link.
+  [[nodiscard]] std::vector<std::string> delayed_paths() const;
+
+ private:
+  struct GrowingFile {
+    ino_t inode = 0;
+    std::vector<ChunkRef> chunks{};
+  };
+
+  Result<bool> read_round(bool wants_silence);
+  Status read_changes(Changes& taken);
+  Status check_volume(const std::set<std::string>& keys) const;
+  Status read_key(const std::string& key);
+  Result<std::optional<Entry>> read_file(const std::string& key, const Place& place);
+  Result<std::vector<ChunkRef>> likely_chunks(const std::string& key, ino_t inode);
+  Status check_size(const Place& place, uint64_t size) const;
+  Status publish();
+  Result<bool> write_ahead(const std::string& key, GrowingFile& growing);
+
+  Tree& tree_;
+  Store& store_;
+  StoreWriter& writer_;
+  ChangeWatch& watch_;
+  AppliedState& applied_;
+
+  Changes changes_;
+  Batch batch_;
+  bool must_publish_ = false;
+  std::string restless_key_;                    // the last that has changed while it was read
+  std::map<std::string, GrowingFile> growing_;  // by key
+  std::map<ino_t, std::vector<ChunkRef>>
+      grown_;  // of the files that have left `growing_` since the last publication
+  std::set<std::string> linked_;
+  bool may_have_garbage_ = true;
+};
+
+}  // namespace dqlite::launcher::files

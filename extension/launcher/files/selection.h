@@ -1,0 +1,61 @@
+// The directories of `--files`, the patterns of `--files-exclude`, and the keys that name their files on all machines.
+//
+// A key is the prefix of a directory and a path within it. The prefix is relative if the directory is the node's or below it
+// ("./", "./uploads/"), and otherwise absolute ("/srv/uploads/").
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "codec/base/status.h"
+
+namespace dqlite::launcher::files {
+
+// Begins the names of the files that are being written. They are never stored.
+inline constexpr std::string_view kTemporaryPrefix = ".dqlite-new-";
+
+struct Root {
+  std::string prefix;  // ends with a slash
+  std::string path;    // absolute
+};
+
+class Selection {
+ public:
+  // `node_directory` has no symbolic links. Returns kInvalid if the options make no sense. A directory may be missing.
+  static Result<Selection> of(const std::vector<std::string>& directories,
+                              const std::vector<std::string>& patterns, const std::string& node_directory);
+
+  [[nodiscard]] const std::vector<Root>& roots() const { return roots_; }
+  // Returns null if the key is in no directory.
+  [[nodiscard]] const Root* root_of(const std::string& key) const;
+  // False for a key that is malformed, outside the directories, excluded, or part of a node's own directory.
+  [[nodiscard]] bool contains(const std::string& key) const;
+  // Returns the options in a form that is the same on all machines if they mean the same.
+  [[nodiscard]] std::string text() const;
+
+ private:
+  struct Exclusion {
+    std::string prefix;   // of the only directory to which it applies; empty for all
+    std::string pattern;  // matches a whole path if it begins with a slash, and otherwise any name
+    auto operator<=>(const Exclusion&) const = default;
+  };
+
+  Status add_root(const std::string& typed, const std::string& node_directory);
+  Status add_exclusion(std::string pattern);
+  [[nodiscard]] bool is_excluded(const Root& root, const std::string& path) const;
+
+  std::vector<Root> roots_;
+  std::vector<Exclusion> exclusions_;
+};
+
+// True if `path` is relative, and has no NUL and no empty, `.` or `..` component.
+bool is_plain_path(std::string_view path);
+// Returns a key without its leading "./" or "/".
+std::string relative_path_of(const std::string& key);
+// Returns the prefix of the directory that contains `key`.
+inline std::string parent_prefix(const std::string& key) {
+  return key.substr(0, key.rfind('/') + 1);
+}
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,122 @@
+#include "extension/launcher/files/store.h"
+
+#include "codec/checksum.h"
+#include "codec/fields.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+constexpr int64_t kStoreFormat = 1;
+
+// `entry.content` is the target of a link, or the list of a file's ChunkRefs as in codec/fields.h. A deleted key keeps its row, with
+// mode 0, as long as its version is in `batch`. The counts of uses are apart from the chunks, so that an update rewrites no chunk.
+constexpr const char* kStoreTables = R"(
+    CREATE TABLE head(store_id, version, nonce, selection, count, bytes);
+    CREATE TABLE batch(version INTEGER PRIMARY KEY, nonce);
+    CREATE TABLE entry(key BLOB PRIMARY KEY, version, mode, owner, owner_group, mtime_ns, size, content);
+    CREATE INDEX entry_by_version ON entry(version);
+    CREATE INDEX deleted_entry ON entry(version) WHERE mode = 0;
+    CREATE TABLE chunk(id INTEGER PRIMARY KEY, data);
+    CREATE TABLE chunk_use(id INTEGER PRIMARY KEY, checksum, uses);
+    CREATE INDEX chunk_by_checksum ON chunk_use(checksum);
+    CREATE INDEX unused_chunk ON chunk_use(id) WHERE uses = 0;
+    CREATE TABLE offer(member INTEGER PRIMARY KEY, digest);
+    PRAGMA user_version = 1)";
+
+// Takes a row of `entry`. One with malformed content is not `is_valid`.
+std::optional<Entry> entry_in(const SqlRow& row) {
+  Entry entry{static_cast<uint32_t>(row.number(2)), row.text(3), row.text(4), row.number(5)};
+  if (entry.mode == 0) return std::nullopt;
+
+  if (entry.is_link()) entry.target = row.text(7);
+  if (entry.is_file()) entry.size = row.bits(6);
+  if (entry.is_file() && !read_fields(row.bytes(7), entry.chunks)) entry.chunks.clear();
+  return entry;
+}
+
+std::function<void(const SqlRow&)> passing_entries_to(const Store::TakeEntry& take) {
+  return [&take](const SqlRow& row) { take(row.text(0), entry_in(row)); };
+}
+
+}  // namespace
+
+Bytes content_of(const Entry& entry) {
+  return entry.is_file() ? write_fields(entry.chunks) : Bytes(entry.target.begin(), entry.target.end());
+}
+
+Status Store::create_tables() {
+  DQLITE_TRY_VALUE(const int64_t format, database_.number("PRAGMA user_version"));
+  return format == 0 ? database_.run_script(kStoreTables) : Status::ok();
+}
+
+Result<std::optional<Head>> Store::head() {
+  std::optional<Head> head;
+  DQLITE_TRY_VALUE(const int64_t format, database_.number("PRAGMA user_version"));
+  if (format == 0) return head;
+  if (format != kStoreFormat)
+    return Status(Code::kUnsupported, "the stored files have format " + std::to_string(format) +
+                                          "; upgrade dqlite on this machine");
+
+  DQLITE_TRY(database_.run("SELECT * FROM head", {}, [&head](const SqlRow& row) {
+    head = Head{{row.bits(0), row.number(1), row.bits(2)}, row.text(3), row.bits(4), row.bits(5)};
+  }));
+  return head;
+}
+
+Result<Store::Ancestry> Store::ancestry_of(const Position& position, const Head& head) {
+  if (position.store_id != head.position.store_id || position.version > head.position.version)
+    return Ancestry::kUnrelated;
+
+  Ancestry ancestry = Ancestry::kOld;
+  DQLITE_TRY(
+      database_.run("SELECT nonce FROM batch WHERE version = ?", {position.version}, [&](const SqlRow& row) {
+        ancestry = row.bits(0) == position.nonce ? Ancestry::kRecent : Ancestry::kUnrelated;
+      }));
+  return ancestry;
+}
+
+Result<std::optional<Entry>> Store::find(const std::string& key) {
+  std::optional<Entry> entry;
+  DQLITE_TRY(database_.run("SELECT * FROM entry WHERE key = ?", {key},
+                           [&entry](const SqlRow& row) { entry = entry_in(row); }));
+  return entry;
+}
+
+Status Store::list(const std::string& prefix, const TakeEntry& take) {
+  // '0' follows '/', with which or with a dot each valid key begins.
+  const std::string end = prefix.substr(0, prefix.size() - (prefix.empty() ? 0 : 1)) + "0";
+  return database_.run("SELECT * FROM entry WHERE key >= ? AND key < ? AND mode != 0 ORDER BY key",
+                       {prefix, end}, passing_entries_to(take));
+}
+
+Status Store::changes_since(int64_t version, const TakeEntry& take) {
+  return database_.run("SELECT * FROM entry WHERE version > ?", {version}, passing_entries_to(take));
+}
+
+Result<Bytes> Store::read_chunk(const ChunkRef& chunk) {
+  Bytes data;
+  DQLITE_TRY(database_.run("SELECT data FROM chunk WHERE id = ?", {chunk.id}, [&data](const SqlRow& row) {
+    const ByteView stored = row.bytes(0);
+    data.assign(stored.begin(), stored.end());
+  }));
+
+  if (!data.empty() && codec::checksum(data) == chunk.checksum) return data;
+  return Status(Code::kCorrupt, "chunk " + std::to_string(chunk.id) +
+                                    " is missing or was changed; restore the stored files from a backup");
+}
+
+Status Store::offer(uint64_t member, uint64_t digest) {
+  return database_.write([&] {
+    DQLITE_TRY(create_tables());
+    return database_.run("REPLACE INTO offer VALUES(?, ?)", {member, digest});
+  });
+}
+
+Result<Offers> Store::offers() {
+  Offers offers;
+  DQLITE_TRY(database_.run("SELECT * FROM offer", {},
+                           [&offers](const SqlRow& row) { offers[row.bits(0)] = row.bits(1); }));
+  return offers;
+}
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,69 @@
+// Reads the database that stores the files. store.cc has its format. One thread.
+//
+// The content is untrusted input, because any client that may write can change it.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "extension/launcher/files/decisions.h"
+#include "extension/launcher/files/entry.h"
+#include "extension/launcher/files/sql_database.h"
+
+namespace dqlite::launcher::files {
+
+// One published state. A restore may bring a version back, but never with the same nonce and other content.
+struct Position {
+  uint64_t store_id = 0;  // changes when a machine's files replace the whole content
+  int64_t version = 0;
+  uint64_t nonce = 0;
+
+  bool operator==(const Position&) const = default;
+};
+
+struct Head {
+  Position position;
+  std::string selection{};  // Selection::text()
+  uint64_t count = 0;
+  uint64_t bytes = 0;
+};
+
+class Store {
+ public:
+  // The entry is unset if the key was deleted.
+  using TakeEntry = std::function<void(const std::string& key, std::optional<Entry>)>;
+  enum class Ancestry : uint8_t {
+    kRecent,     // `changes_since` works
+    kOld,        // its deletions are forgotten
+    kUnrelated,  // the store may never have had this state
+  };
+
+  explicit Store(SqlDatabase& database) : database_(database) {}
+
+  [[nodiscard]] SqlDatabase& database() const { return database_; }
+  // Must be called in a write transaction.
+  Status create_tables();
+  // Returns nothing until the first content is published. The functions below need a head.
+  Result<std::optional<Head>> head();
+  Result<Ancestry> ancestry_of(const Position& position, const Head& head);
+
+  Result<std::optional<Entry>> find(const std::string& key);
+  // `prefix` is empty, or ends with a slash. In the order of the keys.
+  Status list(const std::string& prefix, const TakeEntry& take);
+  Status changes_since(int64_t version, const TakeEntry& take);
+  // Returns kCorrupt if the chunk is missing, or has another checksum.
+  Result<Bytes> read_chunk(const ChunkRef& chunk);
+
+  // These two are for the time before the first content.
+  Status offer(uint64_t member, uint64_t digest);
+  Result<Offers> offers();
+
+ private:
+  SqlDatabase& database_;
+};
+
+// Returns the column `content` of an entry.
+Bytes content_of(const Entry& entry);
+
+}  // namespace dqlite::launcher::files

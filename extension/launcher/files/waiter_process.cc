@@ -1,0 +1,150 @@
+#include "extension/launcher/files/waiter_process.h"
+
+#include <unistd.h>
+
+#include "codec/checksum.h"
+#include "codec/fields.h"
+#include "extension/launcher/supervisor/process_setup.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+constexpr int kStorePollMs = 250;
+constexpr int kWaiterRetryMs = 1000;
+// How long the first start of a cluster without data waits for the offers of all members.
+constexpr std::chrono::seconds kOfferTime{5};
+
+class Waiter {
+ public:
+  Waiter(const FilesTask& task, int supervisor) : task_(task), supervisor_(supervisor), status_(task) {}
+
+  void run() {
+    for (int pause_ms = 0; !is_readable(supervisor_, pause_ms);) {
+      const Status outcome = advance();
+      if (!outcome.is_ok()) fail(outcome);
+      pause_ms = outcome.is_ok() ? kStorePollMs : kWaiterRetryMs;
+    }
+  }
+
+ private:
+  void report(const FilesReport& next, bool is_problem = false) {
+    status_.set_behind(!next.is_ready);
+    status_.set_problem(is_problem ? next.obstacle : "");
+    status_.save();
+    if (std::exchange(reported_, next) != next) send_packet(supervisor_, write_fields(next));
+  }
+
+  // The next attempt begins anew, because a directory or the store may have been replaced.
+  void fail(const Status& failure) {
+    session_.reset();
+    position_.reset();
+    offered_at_.reset();
+    report({false, failure.message()}, failure.code() != Code::kBusy);
+  }
+
+  Status advance() {
+    if (session_ == nullptr) {
+      DQLITE_TRY_VALUE(session_, Session::open(task_));
+      DQLITE_TRY(session_->await_current());
+    }
+
+    DQLITE_TRY(session_->tree().check_in_place());
+    DQLITE_TRY_VALUE(const std::optional<Head> head, session_->store().head());
+    if (head && session_->check_selection(*head).is_ok()) return follow(*head);
+
+    position_.reset();
+    if (session_->is_chosen()) return report({true}), Status::ok();
+    if (head) return report({false, session_->check_selection(*head).message()}, true), Status::ok();
+    return await_first_content();
+  }
+
+  Status follow(const Head& head) {
+    if (position_ == head.position) return Status::ok();
+
+    // A node that replays its log must not look as if the store had been restored.
+    if (position_ && head.position.version < position_->version) DQLITE_TRY(session_->await_current());
+
+    const auto report_lag = [this] { report({false, "this machine is still copying the files"}); };
+    if (!position_) session_->forget_choice();
+    DQLITE_TRY_VALUE(const Head applied,
+                     session_->update_files(position_ ? Comparison::kChanges : Comparison::kAll, report_lag));
+
+    position_ = applied.position;
+    status_.set_head(applied);
+    report({true});
+    return Status::ok();
+  }
+
+  Status await_first_content() {
+    DQLITE_TRY_VALUE(const codec::FilesFacts facts, session_->facts());
+    if (facts.home_member == facts.member) {
+      report({true});
+    } else if (facts.home_member != 0) {
+      report({false, "the first files must come from " + facts.home_address +
+                         "; start dqlite-run with --files there or, to store " +
+                         "this machine's files instead, run: " + session_->choose_command()});
+    } else {
+      return compare_offers(facts);
+    }
+    return Status::ok();
+  }
+
+  Status compare_offers(const codec::FilesFacts& facts) {
+    if (facts.member_count <= 1) return report({true}), Status::ok();
+    if (!offered_at_) {
+      DQLITE_TRY_VALUE(const uint64_t digest, digest_of_tree());
+      DQLITE_TRY(session_->store().offer(facts.member, digest));
+      offered_at_ = Clock::now();
+    }
+
+    DQLITE_TRY_VALUE(const Offers offers, session_->store().offers());
+    const Source source = choose_source(offers, facts.member);
+    if (source == Source::kConflict) {
+      report(
+          {false,
+           "the machines have different files, and none has brought a database; on the one whose files should be used, run: " +
+               session_->choose_command()},
+          true);
+    } else if (offers.size() < facts.member_count && Clock::now() < *offered_at_ + kOfferTime) {
+      report({false, "the other machines have not said yet which files they have"});
+    } else {
+      report({source == Source::kThisMachine,
+              source == Source::kThisMachine ? "" : "the first files must come from another machine"});
+    }
+    return Status::ok();
+  }
+
+  // Directories do not count, because an installation creates empty ones.
+  Result<uint64_t> digest_of_tree() {
+    const Tree& tree = session_->tree();
+    uint64_t sum = kEmptyOffer;
+    const auto add = [&](const std::string& key) {
+      const Result<Place> place = tree.locate(key);
+      const Result<std::optional<FileInfo>> info = place.is_ok() ? place->info() : place.status();
+      if (!info.is_ok() || !*info || !(S_ISREG((*info)->st_mode) || S_ISLNK((*info)->st_mode))) return;
+      sum += codec::checksum(write_fields(key, read_digest(*place, **info).value_or(0)));
+    };
+    for (const Root& root : tree.selection().roots()) DQLITE_TRY(tree.walk(root.prefix, {.key = add}));
+    return sum;
+  }
+
+  const FilesTask& task_;
+  const int supervisor_;
+  StatusFile status_;
+  std::optional<FilesReport> reported_;
+
+  std::unique_ptr<Session> session_;
+  std::optional<Position> position_;  // set once all files have been compared
+  std::optional<Deadline> offered_at_;
+};
+
+}  // namespace
+
+void run_waiter_process(const FilesTask& task, int supervisor) {
+  const Status loaded = load_extension_for_files(task, {});
+  if (loaded.is_ok()) Waiter(task, supervisor).run();
+  if (!loaded.is_ok()) send_packet(supervisor, write_fields(FilesReport{false, loaded.message()}));
+  ::_exit(0);
+}
+
+}  // namespace dqlite::launcher::files
