@@ -61,6 +61,7 @@ dqlite_tests(extension extension fault_file_system PkgConfig::SQLITE)
 target_sources(test_extension PRIVATE ${CMAKE_SOURCE_DIR}/extension/launcher/supervisor/rules.cc
   ${CMAKE_SOURCE_DIR}/extension/launcher/single/forward_route.cc ${CMAKE_SOURCE_DIR}/extension/ctl/setup/token.cc
   ${CMAKE_SOURCE_DIR}/extension/ctl/setup/unit_syntax.cc)
+dqlite_tests(files replicated_files)
 
 # tests/sim: the simulation of whole nodes. Its two programs share everything but tests and main functions.
 file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cc)

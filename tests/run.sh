@@ -126,7 +126,7 @@ use_short_forms() {
 address() {
   use_short_forms
   configure_sanitizer build-address address &&
-    when_idle build build-address test_{codec,raft,vfs,extension,sim} &&
+    when_idle build build-address test_{codec,raft,vfs,extension,files,sim} &&
     DQLITE_SEEDS=$sanitized_seeds DQLITE_SKIP=$slow_for_address unit_tests build-address
 }
 

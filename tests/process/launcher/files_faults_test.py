@@ -1,0 +1,105 @@
+"""dqlite-run --single --files: each fault loses nothing, and names its cause."""
+
+import os
+import pathlib
+import subprocess
+
+import child
+from replicated_files import FilesTest, write
+from single import NOT_COMMITTED
+from supervising import until
+
+# The launcher is root in a user namespace, and has mounts of its own.
+OWN_MOUNTS = ["unshare", "--user", "--map-root-user", "--mount"]
+WITHOUT_PRIVILEGES = ["unshare", "--user", "--map-user=1000", "--map-group=1000"]
+
+
+def shell(command):
+    subprocess.run(command, shell=True, check=True)
+
+
+class FaultTest(FilesTest):
+    def setUp(self):
+        super().setUp()
+        if self.execute(*OWN_MOUNTS, "mount", "-t", "tmpfs", "none", "n3").returncode != 0:
+            self.skipTest("no user namespace can be created here")
+
+    def start_alone(self, setup, files="n1"):
+        """Runs the commands `setup` in the launcher's namespaces first. Returns the program."""
+        self.launch("n1", "--files", files, alone=True, prefix=[*OWN_MOUNTS, "sh", "-ec", f'{setup}; exec "$@"', "sh"])
+        return self.program_of_run(len(self.runs()) + 1)[1]
+
+    def expect_refused_commit(self, program, cause):
+        self.assertEqual(NOT_COMMITTED, program.fails("sql", "INSERT INTO t VALUES('refused')")[0])
+        self.assertIn(cause, program.run(child.last_error))
+
+    def test_an_unreadable_file(self):
+        _, program = self.start_machines(["n1"], alone=True, prefix=WITHOUT_PRIVILEGES)
+        program.run(shell, "umask 777; echo secret >n1/unreadable")
+        self.expect_refused_commit(program, "n1/unreadable: Permission denied")
+        self.expect_status("n1", "unreadable: Permission denied")
+
+        program.run(shell, "chmod 400 n1/unreadable")
+        program.insert(1)
+        self.assertIn("unreadable", self.ctl("n1", "files").stdout)
+
+    def test_read_only_directories_are_filled_without_privileges(self):
+        _, program = self.start_machines(["n1"], alone=True, prefix=WITHOUT_PRIVILEGES)
+        program.run(shell, "mkdir -p n1/a/b; echo x >n1/a/b/file; chmod -R a-w n1/a")
+        program.insert(1)
+        self.output(*WITHOUT_PRIVILEGES, self.ctl("n1", "--version").args[0], "files", "extract", "copy", "--database", "n1")
+        self.assertEqual(("x\n", 0o555), (self.content("copy/a/b/file"), (self.directory / "copy/a/b").stat().st_mode & 0o777))
+        self.output("chmod", "-R", "u+w", "n1/a", "copy")
+
+    def test_a_file_beyond_the_limit(self):
+        _, program = self.start_machines(["n1"], alone=True)
+        program.run(shell, "truncate --size 5G n1/huge")
+        self.expect_refused_commit(program, "n1/huge is too large")
+        program.run(os.remove, "n1/huge")
+        program.insert(1)
+
+    def test_the_limit_of_inotify(self):
+        limit = "/proc/sys/user/max_inotify_watches"
+        program = self.start_alone(f"echo 3 >{limit}")
+        program.run(write, "n1/a/b/c/d/file", "deep")
+        self.expect_refused_commit(program, "max_user_watches")
+
+        program.run(shell, f"echo 100 >{limit}")
+        program.insert(1)
+        self.assertIn("a/b/c/d/file", self.ctl("n1", "files").stdout)
+
+    def test_a_full_disk_under_the_store(self):
+        program = self.start_alone("mount -t tmpfs -o size=40m none n1", files="n2")
+        program.run(shell, "head -c 45000000 /dev/urandom >n2/large")
+        self.assertRaises(Exception, program.sql, "INSERT INTO t VALUES('refused')")
+        self.expect_error_output("n1", "COMMITs and answers are blocked")
+
+        program.run(shell, "mount -o remount,size=400m n1")
+        until(lambda: program.attempt("sql", "INSERT INTO t VALUES(1)") is not None, "a commit")
+        self.assertEqual([1], program.rows())
+        self.assertEqual([45000000], program.sql("ATTACH 'file:n1/dqlite-files?vfs=dqlite' AS store") + program.sql("SELECT bytes FROM store.head"))
+
+    def test_a_full_disk_under_the_files_and_an_unmounted_directory(self):
+        program = self.start_alone("mount -t tmpfs none n2", files="n2")
+        program.run(shell, "head -c 2000000 /dev/urandom >n2/file")
+        program.insert(1)
+        program.run(subprocess.call, ["umount", "--lazy", "n2"])
+        self.expect_error_output("n1", "was deleted, moved, mounted or unmounted")
+        self.expect_status("n1", "is no longer mounted")
+        self.assertEqual([], os.listdir(self.directory / "n2"))
+
+        inside = ["nsenter", "--target", self.launchers["n1"].pid, "--user", "--mount", "--preserve-credentials"]
+        self.output(*inside, "mount", "-t", "tmpfs", "-o", "size=1m", "none", self.directory / "n2")
+        self.expect_status("n1", "n2/file: No space left on device")
+        self.assertEqual(1, len(self.runs()))
+
+        self.output(*inside, "mount", "-o", "remount,size=10m", self.directory / "n2")
+        root = pathlib.Path(f"/proc/{self.run_number(2).pid}/root{self.directory}")
+        self.assertEqual(2000000, (root / "n2/file").stat().st_size)
+
+    def test_a_missing_directory(self):
+        self.launch("n1", "--files", "uploads", alone=True)
+        self.expect_status("n1", "does not exist; create or mount it")
+        self.assertEqual([], self.runs())
+        (self.directory / "uploads").mkdir()
+        self.run_number(1)

@@ -1,0 +1,189 @@
+"""dqlite-run --single --files: barriers, failovers, the first content, and the commands of the operator."""
+
+import json
+import os
+import signal
+import socket
+
+from launching import RUN
+from nodes import NODES, TIMEOUT_S
+from processes import PYTHON, SUPPORT, free_port
+from replicated_files import FilesTest, write
+from single import CTL, NOT_COMMITTED
+from supervising import stop_process, until
+from web import fetch
+
+
+class FailoverTest(FilesTest):
+    def test_existing_files_survive_a_killed_machine_its_return_and_a_switchover(self):
+        self.stock("n2/app.db", "CREATE TABLE t(x)")
+        write(self.directory / "n2/keys/secret", "existing")
+        write(self.directory / "n1/keys/secret", "of a fresh installation")
+        active, program = self.start_machines(NODES, takeover="3s")
+        self.assertEqual("n2", active)
+        self.assertEqual(["of a fresh installation"], self.contents_aside("n1"))
+        self.expect_status("n2", "were moved to")
+
+        program.run(write, "n2/uploads/1", "committed")
+        program.insert(1)
+        stop_process(self.files_process("n2"))
+        program.run(write, "n2/uploads/2", "never acknowledged")
+        self.kill_machine("n2")
+
+        successor, program = self.program_of_run(2)
+        self.assertEqual([1], program.rows())
+        self.assertEqual(["existing", "committed", None], [self.content(f"{successor}/{path}") for path in ("keys/secret", "uploads/1", "uploads/2")])
+
+        program.run(os.remove, f"{successor}/uploads/1")
+        self.launch_with_files("n2", takeover="3s")
+        self.wait_for_waiters(successor, 2)
+        program.run(write, f"{successor}/last", "written just before the exit")
+        self.assertEqual(0, self.ctl("n2", "switchover", self.addresses["n2"]).returncode)
+
+        self.assertEqual("n2", self.run_number(3).launcher)
+        self.assertEqual(["written just before the exit", None], [self.content("n2/last"), self.content("n2/uploads/1")])
+        self.assertEqual(["never acknowledged"], self.contents_aside("n2"))
+
+    def test_a_commit_waits_for_earlier_files_and_a_dead_watcher_ends_the_run(self):
+        _, program = self.start_machines(["n1"], "--timeout", "1s", alone=True)
+        program.run(write, "n1/first", "stored")
+        program.insert(1)
+
+        watcher = self.files_process("n1")
+        program.sql("BEGIN IMMEDIATE")
+        program.insert(2)
+        stop_process(watcher)
+        program.run(write, "n1/second", "not stored")
+        code, message = program.fails("sql", "COMMIT")[:2]
+        self.assertEqual(NOT_COMMITTED, code, message)
+
+        os.kill(watcher, signal.SIGKILL)
+        self.run_number(2)
+        self.assertIn("its files can no longer be stored", self.errors())
+        self.assertEqual([{"x": 1}], self.rows("n1", "ATTACH 'file:n1/app.db?vfs=dqlite' AS app; SELECT x FROM t"))
+        self.assertEqual(["not stored"], self.contents_aside("n1"))
+
+    def test_an_answer_waits_for_earlier_files(self):
+        port, program_port = free_port(), free_port()
+        self.launch_with_files("n1", "--forward", f"{port}:{program_port}", alone=True,
+                               program=[PYTHON, "-S", SUPPORT / "files_server.py", "n1", "127.0.0.1", program_port])
+        self.run_number(1)
+        self.assertNotIn("only COMMITs wait", self.errors())
+
+        with socket.create_connection((self.hosts["n1"], port), TIMEOUT_S) as client:
+            client.sendall(b"first\n")
+            self.assertEqual(b"first\n", client.recv(100))
+            self.assertIn("first", self.ctl("n1", "files").stdout)
+
+            watcher = self.files_process("n1")
+            stop_process(watcher)
+            client.sendall(b"second\n")
+            self.expect_content("n1/second", "second\n")
+            os.kill(watcher, signal.SIGKILL)
+            self.assertRaises(ConnectionResetError, client.recv, 100)
+
+
+class FirstContentTest(FilesTest):
+    def test_the_last_holder_provides_the_files_of_a_running_cluster(self):
+        active = self.launch_all()
+        others = [name for name in NODES if name != active]
+        for name in NODES:
+            write(self.directory / name / "file", name)
+        for name in others:
+            self.launchers[name].process.terminate()
+            self.launchers[name].process.wait()
+            self.launch_with_files(name)
+            self.expect_error_output(name, f"must come from {self.addresses[active]}")
+
+        self.launchers[active].process.terminate()
+        self.launchers[active].process.wait()
+        self.launch_with_files(active)
+        self.assertEqual(active, self.run_number(2).launcher)
+        for name in others:
+            self.expect_content(f"{name}/file", active)
+            self.assertEqual([name], self.contents_aside(name))
+
+    def test_without_a_database_the_only_machine_with_files_provides_them(self):
+        write(self.directory / "n3/settings", "configured")
+        self.assertEqual("n3", self.start_machines(NODES)[0])
+        self.assertEqual("configured", self.content("n1/settings"))
+
+    def test_the_operator_chooses_among_different_files(self):
+        for name in NODES:
+            write(self.directory / name / "file", name)
+            self.launch_with_files(name)
+        self.expect_status("n1", "dqlite-ctl files choose")
+        self.assertEqual([], self.runs())
+
+        self.assertEqual(0, self.ctl("n3", "files", "choose", "--yes").returncode)
+        self.assertEqual("n3", self.run_number(1).launcher)
+        self.expect_content("n1/file", "n3")
+
+    def test_other_options_get_no_lock_until_they_are_chosen(self):
+        write(self.directory / "n1/app.log", "log")
+        first = self.start_machines(["n1"], alone=True)[1]
+        self.launch("n1", tag="plain", alone=True)
+        self.expect_error_output("plain", "this launcher has no --files")
+        self.launch_with_files("n1", "--files-exclude", "*.log", tag="other", alone=True)
+        first.process.terminate()
+        self.expect_error_output("other", "but the cluster stores --files ./;")
+        self.assertEqual(1, len(self.runs()))
+
+        self.ctl("n1", "files", "choose", "--yes")
+        self.assertEqual("other", self.run_number(2).launcher)
+        self.assertEqual("log", self.content("n1/app.log"))
+        self.assertNotIn("app.log", self.ctl("n1", "files").stdout)
+
+    def test_wrong_options_are_refused(self):
+        write(self.directory / "file", "")
+        for options, cause in ((["--files", "n1"], "requires --single"), (["--single", "--files-exclude", "x"], "requires --files"),
+                               (["--single", "--files", "file"], "not a directory"), (["--single", "--files", ".", "--files", "n1"], "overlaps")):
+            done = self.execute(RUN, "--database", "n1/app.db", *options, "--", "true")
+            self.assertEqual(2, done.returncode)
+            self.assertIn(cause, done.stderr)
+
+
+class OperatorTest(FilesTest):
+    def test_files_are_shown_and_extracted_from_the_cluster_a_backup_and_the_archive(self):
+        _, program = self.start_machines(["n1"], "--archive", "store", alone=True)
+        self.assertIn("only COMMITs wait", self.errors())
+        program.run(write, "n1/uploads/<b>\n.txt", "old")
+        program.insert(1)
+        position, = program.sql("SELECT dqlite_position()")
+        self.assertEqual(0, self.ctl("n1", "backup", "--all", "backup").returncode)
+        program.run(write, "n1/uploads/<b>\n.txt", "newer")
+        program.insert(2)
+
+        self.expect_status("n1", "lock default: 2 files, 1 MB, current")
+        self.assertIn("2 files, 1 MB, current", fetch(self.addresses["n1"], "/")[1])
+        self.assertIn('dqlite_files_bytes{name="default"} 5', fetch(self.addresses["n1"], "/metrics")[1])
+        listed = json.loads(self.ctl("n1", "files", "list", "uploads/", "--json").stdout)
+        self.assertEqual([("uploads", 0), ("uploads/<b>\n.txt", 5)], [(each["path"], each["bytes"]) for each in listed])
+
+        sources = {"local": (["--database", "n1"], "newer"), "remote": (["--node", self.addresses["n1"]], "newer"),
+                   "copy": (["--backup", "backup"], "old"), "past": (["--database", "n1", "--at", position], "old")}
+        for name, (options, content) in sources.items():
+            self.output(CTL, "files", "extract", name, *options)
+            self.assertEqual(content, self.content(f"{name}/uploads/<b>\n.txt"))
+        self.assertIn("is not empty", self.ctl("n1", "files", "extract", "local").stderr)
+
+        self.assertIn("2", self.output(CTL, "sql", "SELECT max(x) FROM t", "--database", "n1"))
+        self.output(CTL, "restore", "--at", "latest", "--to", "latest.db", "--archive", "store")
+        self.assertIn("lacks the files", self.execute(CTL, "backup", "one.db", "--database", "n1").stderr)
+
+    def test_a_new_machine_gets_the_files_from_the_archive(self):
+        def run(name, script):
+            return self.output(RUN, "--single", "--database", f"{name}/app.db", "--archive", "store", "--files", name, "--", "sh", "-ec", script)
+
+        run("n1", "sqlite3 n1/app.db 'CREATE TABLE t(x)'; echo kept >n1/key")
+        self.assertEqual("kept\n", run("n2", "cat n2/key"))
+
+    def test_a_large_open_file_is_named(self):
+        self.launch_with_files("n1", alone=True, program=["sh", "-c", "exec 3>n1/video; head -c 9000000 /dev/zero >&3; exec sleep 1000"])
+        self.run_number(1)
+        self.expect_status("n1", "may not be stored yet")
+        self.launchers["n1"].process.terminate()
+        self.launchers["n1"].process.wait()
+
+        self.sidecar("n1", "--join", "")
+        until(lambda: "9000000" in self.ctl("n1", "files").stdout, "the closed file")

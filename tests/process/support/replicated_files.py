@@ -1,0 +1,63 @@
+"""What the tests of dqlite-run --single --files share. Each machine replicates its node's directory."""
+
+import contextlib
+import os
+import pathlib
+import signal
+
+from single import SingleTest, open_plainly
+from supervising import until
+
+
+def write(path, content):
+    pathlib.Path(path).parent.mkdir(parents=True, exist_ok=True)
+    pathlib.Path(path).write_text(content)
+
+
+class FilesTest(SingleTest):
+    def launch_with_files(self, name, *options, **settings):
+        return self.launch(name, "--files", name, *options, **settings)
+
+    def program_of_run(self, number):
+        """Returns the machine of a start of the program, and the program, which has opened its database."""
+        name = self.run_number(number).launcher
+        program = self.launchers[name]
+        program.run(open_plainly, f"{name}/app.db")
+        program.sql("CREATE TABLE IF NOT EXISTS t(x)")
+        return name, program
+
+    def start_machines(self, names, *options, **settings):
+        for name in names:
+            self.launch_with_files(name, *options, **settings)
+        name, program = self.program_of_run(1)
+        self.wait_for_waiters(name, len(names) - 1)
+        if len(names) > 1:
+            self.wait_for_voters(name)
+        return name, program
+
+    def files_process(self, tag):
+        def is_it(pid):
+            with contextlib.suppress(OSError):
+                return pathlib.Path(f"/proc/{pid}/comm").read_text() == "dqlite-files\n"
+        return until(lambda: list(filter(is_it, self.children_of(self.launchers[tag].pid))), "the process for the files")[0]
+
+    def kill_machine(self, name):
+        launcher = self.launchers[name]
+        machine = [launcher.pid, *self.children_of(launcher.pid)]
+        for number in (signal.SIGSTOP, signal.SIGKILL):
+            for pid in machine:
+                os.kill(pid, number)
+        launcher.process.wait()
+
+    def content(self, path):
+        with contextlib.suppress(FileNotFoundError):
+            return (self.directory / path).read_text()
+
+    def expect_content(self, path, content):
+        until(lambda: self.content(path) == content, f"{path} to have its content")
+
+    def contents_aside(self, name):
+        return sorted(path.read_text() for path in (self.directory / name).glob("dqlite-node/files-aside/**/*") if path.is_file())
+
+    def expect_status(self, name, text):
+        until(lambda: text in self.ctl(name, "status").stdout, f"the status to say '{text}'")
