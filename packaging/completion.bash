@@ -46,6 +46,11 @@ _dqlite_ctl() {
   else
     read -ra usage <<<"$(sed -n 's/^usage: dqlite-ctl //p' <<<"$help")"
     choices=${usage[${#arguments[@]}]:-}
+    # In `[list [PATH] | choose]`, each action has arguments of its own.
+    if [[ ${usage[*]} == *' | '* ]]; then
+      choices=''
+      [[ ${#arguments[@]} -gt 1 ]] || choices=$(grep -oE '[a-z]+' <<<"${usage[*]:1}" | paste -sd '|')
+    fi
   fi
   choices=${choices//[][]/}
   [[ $choices =~ ^[a-z]+(\|[a-z]+)+$ ]] && _dqlite_offer "${choices//|/ }"

@@ -33,6 +33,7 @@ constexpr Subcommand kSubcommands[] = {
          "  --single                  run the service on one machine at a time\n"
          "  --forward PORT:PROGRAM_PORT\n"
          "                            with --single, accept the service's connections on every machine\n"
+         "  --files DIR               with --single, replicate the ordinary files in this directory too\n"
          "  --archive LOCATION        also copy the transactions to a directory or a bucket\n"
          "  --timeout TIME            how long the service's writes wait for the cluster, such as 30s\n"
          "  --json                    print the token as JSON\n"
