@@ -101,10 +101,12 @@ class MetricsTest(ClusterTest):
         node = self.open("n1", f"tls=n1.key&http={address}&archive=store")
         node.sql("CREATE TABLE t(x)")
         node.fails("SELECT dqlite_remove(77)")  # dqlite_errors_total has no sample before the first error
-        launcher = subprocess.Popen([RUN, "--single", "--database", "n1/app.db", "--", "sleep", "600"], cwd=self.directory)
+        (self.directory / "uploads").mkdir()
+        launcher = subprocess.Popen([RUN, "--single", "--files", "uploads", "--database", "n1/app.db", "--", "sleep", "600"], cwd=self.directory)
         self.addCleanup(launcher.wait)
         self.addCleanup(launcher.terminate)
         wait_until(lambda: fetch(address, "/active")[0] == 200, "a lock, without which its metrics have no samples", TIMEOUT_S)
+        wait_until(lambda: "dqlite_files{" in fetch(address, "/metrics")[1], "the status of the files", TIMEOUT_S)
         served = {}
         for name, kind, samples in re.findall(r"^# TYPE (\w+) (\w+)\n((?:\w.*\n)*)", fetch(address, "/metrics")[1], re.M):
             self.assertTrue(samples, f"{name} has no sample, so its labels are unknown")
