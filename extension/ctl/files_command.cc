@@ -160,8 +160,9 @@ Status choose_files(const Invocation& invocation, const std::string& lock) {
   if (!files::Descriptor(base::create_node_file(marker, O_WRONLY)).is_open() && errno != EEXIST)
     return files::failed_to("create", marker);
 
-  invocation.report({{"lock"}, {{{Cell::Type::kText, lock}}}},
-                    "chose the files of this machine; they are stored when its launcher gets the lock");
+  invocation.report(
+      {{"lock"}, {{{Cell::Type::kText, lock}}}},
+      "chose the files of this machine; this has no effect if the cluster already stores files with the same options");
   return Status::ok();
 }
 

@@ -139,7 +139,7 @@ constexpr Subcommand kSubcommands[] = {
          "                            options; asks for confirmation\n\n"
          "The files come from the cluster, with --backup from a backup, and with --at from a past moment of the archive.\n"
          "With --node or --at, all of them are first copied to TMPDIR or /var/tmp.",
-     .example = "extract /tmp/uploads uploads --at 1h --database /var/lib/app",
+     .example = "extract /tmp/recovered uploads --at 1h --database /var/lib/app",
      .run = run_files},
     {.name = "import",
      .arguments = "[NAME]",

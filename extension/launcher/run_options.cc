@@ -229,6 +229,26 @@ Status set_variables(const CommandLine& line, const vfs::Settings& inherited, Op
   return make_paths_absolute(options);
 }
 
+// A stored archive or log would grow with each of its own changes, and a node's key would be replaced by the holder's.
+Status select_files(const vfs::Settings& inherited, Options& options) {
+  const std::string directory = vfs::locate_database(vfs::without_links(options.database)).directory;
+  DQLITE_TRY_VALUE(const files::Selection selection,
+                   files::Selection::of(options.single->files, options.single->files_exclude, directory));
+
+  for (const std::string name : {"archive", "log", "tls"}) {
+    const auto given = options.variables.find(vfs::variable_of(name));
+    std::string path = inherited.contains(name) ? inherited.at(name) : "";
+    if (given != options.variables.end()) path = given->second;
+    if (!path.starts_with('/') || !selection.contains_path(path)) continue;
+
+    return {Code::kInvalid, "the path of " + option_text(name) +
+                                " is in a directory of --files; move it elsewhere, or add --files-exclude " +
+                                base::shell_word(path)};
+  }
+  options.files = selection;
+  return Status::ok();
+}
+
 }  // namespace
 
 Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
@@ -274,11 +294,7 @@ Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
     options.warnings.push_back(usable.message());
     return options;
   }
-  if (options.single && !options.single->files.empty()) {
-    const std::string directory = vfs::locate_database(vfs::without_links(options.database)).directory;
-    DQLITE_TRY_VALUE(options.files,
-                     files::Selection::of(options.single->files, options.single->files_exclude, directory));
-  }
+  if (options.single && !options.single->files.empty()) DQLITE_TRY(select_files(inherited, options));
   warn_of_values(line, inherited, options);
   if (before.empty() || before.back() != "--") warn_of_late_options(syntax, inherited, options);
   return options;

@@ -126,11 +126,12 @@ class FailoverRun {
 
   void note_stored() {
     before_step = {};
-    Process process(machines_[0]);
-    must_work(process.store.list("", [&](const std::string&, const std::optional<Entry>& entry) {
+    SqlDatabase database = value_of(SqlDatabase::open(machines_[0].store, "vfs=unix"));
+    Store store(database);
+    must_work(store.list("", [&](const std::string&, const std::optional<Entry>& entry) {
       std::string content;
       for (const ChunkRef& chunk : entry->chunks) {
-        const Bytes data = value_of(process.store.read_chunk(chunk));
+        const Bytes data = value_of(store.read_chunk(chunk));
         content.append(data.begin(), data.end());
       }
       ever_stored_.insert(content);
@@ -227,8 +228,8 @@ class FailoverRun {
   const std::string name_;
   Scratch scratch_;
   std::vector<Machine> machines_{{scratch_.path(), "n1"}, {scratch_.path(), "n2"}, {scratch_.path(), "n3"}};
-  std::map<const Machine*, bool>
-      is_clean_;                    // true if its last update has finished, and no program has run since
+  // True if the machine's last update has finished, and no program has run since.
+  std::map<const Machine*, bool> is_clean_;
   std::vector<Snapshot> possible_;  // what the next holder may find
   std::set<std::string> ever_stored_;
   unsigned steps_left_ = 0;

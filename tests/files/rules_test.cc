@@ -135,6 +135,25 @@ TEST(FilesRules, the_end_of_the_program_closes_a_file_that_was_only_truncated) {
   CHECK(first.snapshot() == second.snapshot());
 }
 
+TEST(FilesRules, a_large_file_that_is_changed_by_its_path_does_not_count_as_open) {
+  holder.hold();
+  write_file(first.files / "video", std::string(kLargeFileBytes + 2, 'v'));
+  fs::resize_file(first.files / "video", kLargeFileBytes + 1);
+  publish_and_follow();
+  CHECK(first.snapshot() == second.snapshot());
+}
+
+TEST(FilesRules, a_directory_that_only_excluded_files_have_kept_is_stored) {
+  Process(second).hold();
+  fs::create_directory(first.files / "user");
+  write_file(first.files / "user" / "dqlite-node.txt", "excluded");
+  holder.hold();
+  write_file(first.files / "user" / "settings", "acknowledged");
+  must_work(holder.flush());
+  follow();
+  CHECK_EQUAL(std::string("acknowledged"), content_at(second.files / "user" / "settings"));
+}
+
 TEST(FilesRules, a_renamed_directory_copies_nothing_and_unused_chunks_are_deleted) {
   fs::create_directory(first.files / "old");
   write_file(first.files / "old/file", distinct_chunks(3));

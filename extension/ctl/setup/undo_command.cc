@@ -171,6 +171,9 @@ Status Undo::remove_files() {
   if (has_node()) {
     DQLITE_TRY_VALUE(const std::string renamed, data_->rename_node_directory());
     std::cerr << "The node's own files are now in " << one_line(renamed) << ", which you can delete.\n";
+    if (::access((renamed + "/files-aside").c_str(), F_OK) == 0)
+      std::cerr
+          << "Look into its directory files-aside first: it has the only copies of files that were moved aside.\n";
   }
 
   DQLITE_TRY(uninstall_file(setup_.key_path()));

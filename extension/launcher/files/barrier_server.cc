@@ -5,6 +5,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cstring>
 
@@ -50,7 +51,8 @@ void BarrierServer::accept_requests() {
 }
 
 void BarrierServer::answer(const Status& outcome, Deadline accepted_before) {
-  std::string packet = static_cast<char>(outcome.code()) + outcome.message().substr(0, kMaxAnswerBytes);
+  std::string packet = static_cast<char>(outcome.code()) + outcome.message();
+  packet.resize(std::min(packet.size(), kMaxAnswerBytes));
   const std::array<int, 2> descriptors{events_, memory_.get()};
   alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof descriptors)> control{};
 

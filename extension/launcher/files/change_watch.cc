@@ -5,7 +5,10 @@
 
 #include <array>
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
+
+#include "codec/base/node_files.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -13,6 +16,17 @@ namespace {
 constexpr uint32_t kWatchedEvents = IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE | IN_MOVED_FROM | IN_MOVED_TO |
                                     IN_CREATE | IN_DELETE | IN_DELETE_SELF | IN_MOVE_SELF | IN_ONLYDIR |
                                     IN_EXCL_UNLINK;
+
+// Unlike the device, this also distinguishes bind mounts. Without /proc, the device has to do.
+uint64_t mount_of(const Descriptor& directory) {
+  constexpr std::string_view kLabel = "mnt_id:";
+  const std::string text = base::read_note("/proc/self/fdinfo/" + std::to_string(directory.get()));
+  if (const size_t at = text.find(kLabel); at != std::string::npos)
+    return std::strtoull(&text[at + kLabel.size()], nullptr, 10);
+
+  FileInfo info{};
+  return ::fstat(directory.get(), &info) == 0 ? info.st_dev : 0;
+}
 
 }  // namespace
 
@@ -49,7 +63,7 @@ Status ChangeWatch::add_watch(const std::string& prefix, const Descriptor& direc
   if (const auto former = prefixes_.find(number);
       former != prefixes_.end() && watches_[former->second].number == number)
     watches_.erase(former->second);
-  watches_[prefix] = {number, info.st_dev, info.st_ino};
+  watches_[prefix] = {number, mount_of(directory)};
   prefixes_[number] = prefix;
   return Status::ok();
 }
@@ -110,9 +124,8 @@ void ChangeWatch::handle_event(const std::string& key, uint32_t mask, Changes& c
 Status ChangeWatch::check_mounts() const {
   DQLITE_TRY(tree_.check_in_place());
   for (const auto& [prefix, watch] : watches_) {
-    FileInfo now{};
     const Result<Descriptor> directory = tree_.open_directory(prefix);
-    if (!directory.is_ok() || ::fstat(directory->get(), &now) != 0 || now.st_dev == watch.device) continue;
+    if (!directory.is_ok() || mount_of(*directory) == watch.mount) continue;
     return {Code::kPoisoned, "a file system was mounted or unmounted at " + tree_.path_of(prefix) +
                                  "; the stored files are kept"};
   }

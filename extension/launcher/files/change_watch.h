@@ -11,8 +11,8 @@ namespace dqlite::launcher::files {
 
 struct Changes {
   std::set<std::string> keys;
-  std::set<std::string>
-      trees;  // prefixes below which anything may have changed, and directories may lack a watch
+  // The prefixes below which anything may have changed, and directories may lack a watch.
+  std::set<std::string> trees;
 
   [[nodiscard]] bool empty() const { return keys.empty() && trees.empty(); }
 };
@@ -39,8 +39,7 @@ class ChangeWatch {
  private:
   struct Watch {
     int number = 0;
-    dev_t device = 0;
-    ino_t inode = 0;
+    uint64_t mount = 0;
   };
 
   ChangeWatch(const Tree& tree, Descriptor events) : tree_(tree), events_(std::move(events)) {}

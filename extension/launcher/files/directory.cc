@@ -109,6 +109,16 @@ bool Directory::is_mount_point() const {
          own.st_dev != parent.st_dev;
 }
 
+// A directory can have only shared record locks. flock() is left to the programs, some of which lock their directories with it.
+bool Directory::reserve() const {
+  struct flock whole {};
+  whole.l_type = F_RDLCK;
+  if (::fcntl(root_.get(), F_OFD_SETLK, &whole) != 0) return true;
+
+  whole.l_type = F_WRLCK;
+  return ::fcntl(root_.get(), F_OFD_GETLK, &whole) != 0 || whole.l_type == F_UNLCK;
+}
+
 Result<Descriptor> Directory::open_directory(const std::string& relative, mode_t missing_mode) const {
   Descriptor current(::openat(root_.get(), ".", kDirectoryFlags));
   if (!current.is_open()) return failed_to("open the directory", path_);

@@ -72,6 +72,8 @@ class Directory {
   // False if the directory was deleted or moved, or if a file system was mounted or unmounted at its path.
   [[nodiscard]] bool is_in_place() const;
   [[nodiscard]] bool is_mount_point() const;
+  // Reserves the directory until the object is destroyed. Returns false if another process has reserved it too.
+  [[nodiscard]] bool reserve() const;
 
   // Returns kNotFound if a parent is missing, or is no directory. Missing parents get `parent_mode` unless that is 0.
   [[nodiscard]] Result<Place> locate(const std::string& relative, mode_t parent_mode = 0) const;

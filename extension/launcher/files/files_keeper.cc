@@ -57,6 +57,7 @@ void FilesKeeper::keep_current() {
 
 void FilesKeeper::prepare(const codec::Fence& fence) {
   kill();
+  lacks_last_changes_ = false;
   if (const Status locked = lock_directory(); !locked.is_ok())
     return fail(locked.message(), kFirstFailurePause);
 
@@ -90,6 +91,7 @@ void FilesKeeper::spawn(Phase phase, const std::function<void(int)>& run) {
 
 void FilesKeeper::finish() {
   phase_ = Phase::kFinishing;
+  lacks_last_changes_ = true;
   send_byte(socket_.get());
 }
 
@@ -141,7 +143,11 @@ bool FilesKeeper::handle_exit(pid_t child, int status) {
   if (WIFSTOPPED(status)) return true;
 
   read_reports();
-  if (status == 0 && phase_ == Phase::kFinishing) return become_idle(kNotCompared), true;
+  if (status == 0 && phase_ == Phase::kFinishing) {
+    lacks_last_changes_ = false;
+    become_idle(kNotCompared);
+    return true;
+  }
 
   const bool was_killed = WIFSIGNALED(status);
   failure_pause_ = std::clamp<Clock::duration>(2 * failure_pause_, kFirstFailurePause, kMaxFailurePause);

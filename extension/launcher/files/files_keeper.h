@@ -35,6 +35,8 @@ class FilesKeeper {
   void prepare(const codec::Fence& fence);
   // Called in kPrepared when all processes of the program have ended. The phase is kIdle when the last changes are stored.
   void finish();
+  // True from `finish` until the last changes are stored, or the next run is prepared.
+  [[nodiscard]] bool lacks_last_changes() const { return lacks_last_changes_; }
   void kill();
 
   void read_reports();
@@ -50,13 +52,14 @@ class FilesKeeper {
   void fail(const std::string& cause, Clock::duration pause);
 
   const FilesTask task_;
-  Descriptor
-      lock_;  // keeps other launchers on this machine away from the files; the child processes inherit it
+  // Keeps other launchers on this machine away from the files. The child processes inherit it.
+  Descriptor lock_;
 
   Phase phase_ = Phase::kIdle;
   pid_t pid_ = 0;
   Descriptor socket_;
   std::string obstacle_ = kNotCompared;
+  bool lacks_last_changes_ = false;
   Deadline resume_at_{};
   Clock::duration failure_pause_{};
 };

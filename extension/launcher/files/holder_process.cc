@@ -144,6 +144,7 @@ class Holder {
   // Called about once a second.
   Status check(Deadline now) {
     check_at_ = now + kCheckInterval;
+    session_.forget_choice();  // so that it cannot apply to later options
     if (now >= mappings_at_) {
       mappings_at_ = now + kMappingsInterval;
       mapped_ = mapped_files(session_.tree(), ::getppid());
@@ -203,9 +204,8 @@ Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervis
   DQLITE_TRY_VALUE(const std::unique_ptr<Session> session, Session::open(task));
   DQLITE_TRY_VALUE(const std::optional<Head> head, session->store().head());
 
-  const Status same_selection = head ? session->check_selection(*head) : Status::ok();
-  if (!session->is_chosen()) DQLITE_TRY(same_selection);
-  const bool has_stored_state = head && same_selection.is_ok();
+  const bool has_stored_state = head && session->check_selection(*head).is_ok();
+  if (head && !has_stored_state) DQLITE_TRY(session->check_replacement(*head));
   if (has_stored_state) DQLITE_TRY(session->update_files(Comparison::kAll));
   if (!has_stored_state) print_problem(LOG_INFO, "storing the files of this machine in the cluster");
 

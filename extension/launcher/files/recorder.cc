@@ -1,5 +1,7 @@
 #include "extension/launcher/files/recorder.h"
 
+#include <fcntl.h>
+
 #include <algorithm>
 
 #include "codec/base/megabytes.h"
@@ -14,11 +16,33 @@ constexpr int kSilentRounds = 3;
 constexpr uint64_t kAheadBytesAtOnce = 2 << 20;
 constexpr size_t kMaxLinkedKeys = 16;
 
+// truncate() and utimensat() cause the event of a write, but none of a close. The kernel refuses a lease if the file has a writer,
+// and also to other users than its owner.
+bool may_have_writer(const Descriptor& file) {
+  if (::fcntl(file.get(), F_SETLEASE, F_RDLCK) != 0) return true;
+  ::fcntl(file.get(), F_SETLEASE, F_UNLCK);
+  return false;
+}
+
 }  // namespace
 
+// Something may have changed since the comparison, which also keeps unknown directories with excluded content.
 Status Recorder::begin() {
-  for (const Root& root : tree_.selection().roots()) DQLITE_TRY(watch_.watch(root.prefix));
+  const auto check = [this](const std::string& key) {
+    if (!is_as_compared(key)) changes_.keys.insert(key);
+  };
+  for (const Root& root : tree_.selection().roots()) DQLITE_TRY(watch_.watch(root.prefix, check));
   return Status::ok();
+}
+
+bool Recorder::is_as_compared(const std::string& key) {
+  const Result<std::optional<AppliedVersion>> applied = applied_.find(key);
+  const Result<Place> place = tree_.locate(key);
+  const Result<std::optional<FileInfo>> info = place.is_ok() ? place->info() : place.status();
+  if (!applied.is_ok() || !info.is_ok() || !*info) return false;
+
+  if (!*applied) return tree_.plain_database_of(key).has_value();
+  return (*applied)->signature == (S_ISDIR((*info)->st_mode) ? 0 : signature_of(**info));
 }
 
 Status Recorder::begin_with_own_files() {
@@ -157,7 +181,7 @@ Result<std::optional<Entry>> Recorder::read_file(const std::string& key, const P
   if (is_open && info.st_nlink > 1 && linked_.size() < kMaxLinkedKeys) linked_.insert(key);
   if (info.st_nlink == 1) linked_.erase(key);
 
-  if (is_open && size > kLargeFileBytes) {
+  if (is_open && size > kLargeFileBytes && may_have_writer(file)) {
     GrowingFile& growing = growing_[key];
     if (growing.inode != info.st_ino) growing = {info.st_ino};
     return store_.find(key);

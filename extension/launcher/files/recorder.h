@@ -50,6 +50,7 @@ class Recorder {
     std::vector<ChunkRef> chunks{};
   };
 
+  bool is_as_compared(const std::string& key);
   Result<bool> read_round(bool wants_silence);
   Status read_changes(Changes& taken);
   Status check_volume(const std::set<std::string>& keys) const;
@@ -71,8 +72,8 @@ class Recorder {
   bool must_publish_ = false;
   std::string restless_key_;                    // the last that has changed while it was read
   std::map<std::string, GrowingFile> growing_;  // by key
-  std::map<ino_t, std::vector<ChunkRef>>
-      grown_;  // of the files that have left `growing_` since the last publication
+  // The chunks of the files that have left `growing_` since the last publication.
+  std::map<ino_t, std::vector<ChunkRef>> grown_;
   std::set<std::string> linked_;
   bool may_have_garbage_ = true;
 };

@@ -121,6 +121,15 @@ bool Selection::contains(const std::string& key) const {
   return true;
 }
 
+bool Selection::contains_path(const std::string& path) const {
+  const std::string resolved = without_final_slashes(vfs::without_links(path));
+  return std::ranges::any_of(roots_, [&](const Root& root) {
+    const std::string directory = with_final_slash(vfs::without_links(root.path));
+    if (resolved + "/" == directory) return true;
+    return resolved.starts_with(directory) && contains(root.prefix + resolved.substr(directory.size()));
+  });
+}
+
 std::string Selection::text() const {
   std::string text;
   for (const Root& root : roots_) text += " --files " + base::shell_word(root.prefix);

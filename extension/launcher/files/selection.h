@@ -31,6 +31,8 @@ class Selection {
   [[nodiscard]] const Root* root_of(const std::string& key) const;
   // False for a key that is malformed, outside the directories, excluded, or part of a node's own directory.
   [[nodiscard]] bool contains(const std::string& key) const;
+  // True if a file with this absolute path would be stored.
+  [[nodiscard]] bool contains_path(const std::string& path) const;
   // Returns the options in a form that is the same on all machines if they mean the same.
   [[nodiscard]] std::string text() const;
 

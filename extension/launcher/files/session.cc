@@ -57,6 +57,12 @@ Result<std::unique_ptr<Session>> Session::open(const FilesTask& task) {
     return facts.databases;
   };
   DQLITE_TRY_VALUE(Tree tree, Tree::open(task.selection, task.directory, list_databases));
+  for (const Root& root : tree.selection().roots()) {
+    if (tree.directory_of(root).reserve()) continue;
+    return Status(Code::kRefused, "another launcher replicates " + root.path +
+                                      "; give each lock and each node its own directory");
+  }
+
   session->tree_.emplace(std::move(tree));
   return session;
 }
@@ -120,6 +126,18 @@ Status Session::check_selection(const Head& head) const {
   return {Code::kRefused,
           "this launcher has " + task_.selection.text() + ", but the cluster stores " + head.selection +
               "; use those options or, to store this machine's files instead, run: " + choose_command()};
+}
+
+// A launcher with other options does not follow the store, so its files may be much older.
+Status Session::check_replacement(const Head& head) {
+  DQLITE_TRY_VALUE(const Position applied, applied_.position());
+  if (applied == head.position) return is_chosen() ? Status::ok() : check_selection(head);
+
+  forget_choice();
+  return {
+      Code::kRefused,
+      "this launcher has " + task_.selection.text() + ", but the cluster stores " + head.selection +
+          "; use those options; to change them, stop the program on all machines, and begin with the one that ran it last"};
 }
 
 // --- StatusFile ---

@@ -53,6 +53,8 @@ class Session {
   void forget_choice() const;
   // Returns why this launcher cannot use the stored files, if their selection differs.
   [[nodiscard]] Status check_selection(const Head& head) const;
+  // Returns why this machine's files must not replace the stored ones, whose selection differs.
+  Status check_replacement(const Head& head);
   [[nodiscard]] std::string choose_command() const;
 
  private:

@@ -53,19 +53,21 @@ class Waiter {
     if (head && session_->check_selection(*head).is_ok()) return follow(*head);
 
     position_.reset();
-    if (session_->is_chosen()) return report({true}), Status::ok();
-    if (head) return report({false, session_->check_selection(*head).message()}, true), Status::ok();
-    return await_first_content();
+    if (!head && !session_->is_chosen()) return await_first_content();
+
+    const Status allowed = head ? session_->check_replacement(*head) : Status::ok();
+    report({allowed.is_ok(), allowed.message()}, !allowed.is_ok());
+    return Status::ok();
   }
 
   Status follow(const Head& head) {
+    session_->forget_choice();  // so that it cannot apply to later options
     if (position_ == head.position) return Status::ok();
 
     // A node that replays its log must not look as if the store had been restored.
     if (position_ && head.position.version < position_->version) DQLITE_TRY(session_->await_current());
 
     const auto report_lag = [this] { report({false, "this machine is still copying the files"}); };
-    if (!position_) session_->forget_choice();
     DQLITE_TRY_VALUE(const Head applied,
                      session_->update_files(position_ ? Comparison::kChanges : Comparison::kAll, report_lag));
 

@@ -199,6 +199,7 @@ void SingleProgram::carry_out(Claimant::Action action) {
 
 void SingleProgram::begin_run() {
   is_in_run_ = true;
+  forwarder_.yield_port();
   if (!files_) return start_program();
   files_->prepare(claimant_->fence());
 }
@@ -223,7 +224,6 @@ void SingleProgram::advance_files() {
 }
 
 void SingleProgram::start_program() {
-  forwarder_.yield_port();
   report_.report_start(claimant_->fence().epoch);
 
   const pid_t supervisor = ::getpid();
@@ -261,7 +261,13 @@ void SingleProgram::end_program() {
 }
 
 void SingleProgram::end_run() {
-  is_in_run_ = false;
+  if (std::exchange(is_in_run_, false) && files_ && files_->lacks_last_changes()) {
+    print_problem(
+        LOG_ERR,
+        "the last changes of the files may not be stored; this machine will keep them in dqlite-node/files-aside");
+    has_failed_ |= must_exit_;
+  }
+
   if (files_) files_->kill();
   claimant_->program_ended(boot_time());
 }

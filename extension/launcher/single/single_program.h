@@ -57,8 +57,8 @@ class SingleProgram : public Program {
 
   std::optional<Claimant> claimant_;  // always set
   bool has_claimed_ = false;          // true once a request was sent
-  bool is_in_run_ =
-      false;  // true from the grant until the release; with --files, that is longer than `child_` exists
+  // True from the grant until the release. With --files, that is longer than `child_` exists.
+  bool is_in_run_ = false;
   std::optional<ChildProgram> child_;
 
   bool must_exit_ = false;

@@ -4,7 +4,6 @@ import os
 import pathlib
 import subprocess
 
-import child
 from replicated_files import FilesTest, write
 from single import NOT_COMMITTED
 from supervising import until
@@ -30,8 +29,9 @@ class FaultTest(FilesTest):
         return self.program_of_run(len(self.runs()) + 1)[1]
 
     def expect_refused_commit(self, program, cause):
-        self.assertEqual(NOT_COMMITTED, program.fails("sql", "INSERT INTO t VALUES('refused')")[0])
-        self.assertIn(cause, program.run(child.last_error))
+        code, message = program.fails("INSERT INTO t VALUES('refused')")
+        self.assertEqual(NOT_COMMITTED, code, message)
+        self.assertIn(cause, message)
 
     def test_an_unreadable_file(self):
         _, program = self.start_machines(["n1"], alone=True, prefix=WITHOUT_PRIVILEGES)
@@ -71,11 +71,11 @@ class FaultTest(FilesTest):
     def test_a_full_disk_under_the_store(self):
         program = self.start_alone("mount -t tmpfs -o size=40m none n1", files="n2")
         program.run(shell, "head -c 45000000 /dev/urandom >n2/large")
-        self.assertRaises(Exception, program.sql, "INSERT INTO t VALUES('refused')")
+        program.fails("INSERT INTO t VALUES('refused')")
         self.expect_error_output("n1", "COMMITs and answers are blocked")
 
         program.run(shell, "mount -o remount,size=400m n1")
-        until(lambda: program.attempt("sql", "INSERT INTO t VALUES(1)") is not None, "a commit")
+        until(lambda: program.attempt("INSERT INTO t VALUES(1)")[0] == 0, "a commit")
         self.assertEqual([1], program.rows())
         self.assertEqual([45000000], program.sql("ATTACH 'file:n1/dqlite-files?vfs=dqlite' AS store") + program.sql("SELECT bytes FROM store.head"))
 
@@ -88,7 +88,7 @@ class FaultTest(FilesTest):
         self.expect_status("n1", "is no longer mounted")
         self.assertEqual([], os.listdir(self.directory / "n2"))
 
-        inside = ["nsenter", "--target", self.launchers["n1"].pid, "--user", "--mount", "--preserve-credentials"]
+        inside = ["nsenter", "--target", str(self.launchers["n1"].pid), "--user", "--mount", "--preserve-credentials"]
         self.output(*inside, "mount", "-t", "tmpfs", "-o", "size=1m", "none", self.directory / "n2")
         self.expect_status("n1", "n2/file: No space left on device")
         self.assertEqual(1, len(self.runs()))
@@ -96,6 +96,11 @@ class FaultTest(FilesTest):
         self.output(*inside, "mount", "-o", "remount,size=10m", self.directory / "n2")
         root = pathlib.Path(f"/proc/{self.run_number(2).pid}/root{self.directory}")
         self.assertEqual(2000000, (root / "n2/file").stat().st_size)
+
+    def test_a_bind_mount_within_the_directory(self):
+        program = self.start_alone("mkdir n1/uploads")
+        program.run(subprocess.call, ["mount", "--bind", "n2", "n1/uploads"])
+        self.expect_error_output("n1", "a file system was mounted or unmounted at")
 
     def test_a_missing_directory(self):
         self.launch("n1", "--files", "uploads", alone=True)

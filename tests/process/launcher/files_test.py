@@ -54,7 +54,7 @@ class FailoverTest(FilesTest):
         program.insert(2)
         stop_process(watcher)
         program.run(write, "n1/second", "not stored")
-        code, message = program.fails("sql", "COMMIT")[:2]
+        code, message = program.fails("COMMIT")
         self.assertEqual(NOT_COMMITTED, code, message)
 
         os.kill(watcher, signal.SIGKILL)
@@ -63,10 +63,15 @@ class FailoverTest(FilesTest):
         self.assertEqual([{"x": 1}], self.rows("n1", "ATTACH 'file:n1/app.db?vfs=dqlite' AS app; SELECT x FROM t"))
         self.assertEqual(["not stored"], self.contents_aside("n1"))
 
+    def test_a_run_fails_if_its_last_changes_are_not_stored(self):
+        done = self.execute(RUN, "--single", "--database", "n1/app.db", "--files", "n1", "--", "truncate", "--size", "5G", "n1/huge")
+        self.assertEqual(1, done.returncode, done.stderr)
+        self.assertIn("the last changes of the files may not be stored", done.stderr)
+
     def test_an_answer_waits_for_earlier_files(self):
         port, program_port = free_port(), free_port()
         self.launch_with_files("n1", "--forward", f"{port}:{program_port}", alone=True,
-                               program=[PYTHON, "-S", SUPPORT / "files_server.py", "n1", "127.0.0.1", program_port])
+                               program=[PYTHON, "-S", SUPPORT / "files_server.py", "n1", "127.0.0.1", str(program_port)])
         self.run_number(1)
         self.assertNotIn("only COMMITs wait", self.errors())
 
@@ -134,10 +139,39 @@ class FirstContentTest(FilesTest):
         self.assertEqual("log", self.content("n1/app.log"))
         self.assertNotIn("app.log", self.ctl("n1", "files").stdout)
 
+    def test_a_needless_choice_does_not_apply_to_later_options(self):
+        first = self.start_machines(["n1"], alone=True)[1]
+        self.ctl("n1", "files", "choose", "--yes")
+        until(lambda: not list((self.directory / "n1/dqlite-node/files").glob("*.chosen")), "the end of the choice")
+        first.process.terminate()
+        self.launch_with_files("n1", "--files-exclude", "*.log", tag="other", alone=True)
+        self.expect_error_output("other", "but the cluster stores --files ./;")
+
+    def test_other_options_cannot_be_chosen_on_a_machine_with_old_files(self):
+        active, program = self.start_machines(NODES)
+        stale = next(name for name in NODES if name != active)
+        self.launchers[stale].process.terminate()
+        self.launchers[stale].process.wait()
+        self.launch_with_files(stale, "--files-exclude", "*.log")
+        self.expect_status(stale, "dqlite-ctl files choose")
+        self.ctl(stale, "files", "choose", "--yes")
+
+        program.run(write, f"{active}/new", "acknowledged")
+        program.insert(1)
+        self.expect_status(stale, "begin with the one that ran it last")
+
+    def test_two_locks_cannot_share_a_directory(self):
+        self.start_machines(["n1"], alone=True)
+        self.launch_with_files("n1", single="--single=worker", tag="worker", alone=True)
+        self.expect_error_output("worker", "another launcher replicates")
+        self.assertEqual(1, len(self.runs()))
+
     def test_wrong_options_are_refused(self):
         write(self.directory / "file", "")
         for options, cause in ((["--files", "n1"], "requires --single"), (["--single", "--files-exclude", "x"], "requires --files"),
-                               (["--single", "--files", "file"], "not a directory"), (["--single", "--files", ".", "--files", "n1"], "overlaps")):
+                               (["--single", "--files", "file"], "not a directory"), (["--single", "--files", ".", "--files", "n1"], "overlaps"),
+                               (["--single", "--files", "n1", "--archive", "n1/store"], "add --files-exclude"),
+                               (["--single", "--files", "n1", "--log", "n1/node.log"], "add --files-exclude")):
             done = self.execute(RUN, "--database", "n1/app.db", *options, "--", "true")
             self.assertEqual(2, done.returncode)
             self.assertIn(cause, done.stderr)
@@ -173,7 +207,10 @@ class OperatorTest(FilesTest):
 
     def test_a_new_machine_gets_the_files_from_the_archive(self):
         def run(name, script):
-            return self.output(RUN, "--single", "--database", f"{name}/app.db", "--archive", "store", "--files", name, "--", "sh", "-ec", script)
+            done = self.execute(RUN, "--single", "--database", f"{name}/app.db", "--archive", "store", "--files", name, "--restore", "latest",
+                                "--", "sh", "-ec", script)
+            self.assertEqual(0, done.returncode, done.stderr)
+            return done.stdout
 
         run("n1", "sqlite3 n1/app.db 'CREATE TABLE t(x)'; echo kept >n1/key")
         self.assertEqual("kept\n", run("n2", "cat n2/key"))
@@ -185,5 +222,6 @@ class OperatorTest(FilesTest):
         self.launchers["n1"].process.terminate()
         self.launchers["n1"].process.wait()
 
-        self.sidecar("n1", "--join", "")
-        until(lambda: "9000000" in self.ctl("n1", "files").stdout, "the closed file")
+        self.launch("n1", tag="plain", alone=True)
+        self.expect_error_output("plain", "this launcher has no --files")
+        self.assertIn("9000000", self.ctl("n1", "files").stdout)

@@ -57,7 +57,8 @@ class FilesTest(SingleTest):
         until(lambda: self.content(path) == content, f"{path} to have its content")
 
     def contents_aside(self, name):
-        return sorted(path.read_text() for path in (self.directory / name).glob("dqlite-node/files-aside/**/*") if path.is_file())
+        paths = (self.directory / name).glob("dqlite-node/files-aside/**/*")
+        return sorted(path.read_text() for path in paths if path.is_file() and path.name != "observer.db")  # that is of `rows`
 
     def expect_status(self, name, text):
         until(lambda: text in self.ctl(name, "status").stdout, f"the status to say '{text}'")
