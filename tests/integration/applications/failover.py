@@ -108,10 +108,11 @@ class ApplicationTest(ScratchTest):
 
     LONGEST_S = 900
     TIMEOUT_S = TIMEOUT_S
+    MACHINE = Machine
 
     def setUp(self):
         super().setUp()
-        self.machines = [Machine(self.directory, number) for number in (1, 2, 3)]
+        self.machines = [self.MACHINE(self.directory, number) for number in (1, 2, 3)]
         self.errors = collections.Counter()
         for machine in self.machines:
             self.addCleanup(machine.kill)
