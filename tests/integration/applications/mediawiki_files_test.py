@@ -78,3 +78,6 @@ class MediaWikiWithFiles(FilesTest):
         server = self.machines[-1]
         self.run_plain_server(server)
         self.check_handovers(server, self.upload)
+
+        self.check_copies(server, "wiki_l10n_cache.sqlite")  # which MediaWiki has not opened
+        self.assertNotIn(".sqlite", server.run("dqlite-ctl files --database /var/lib/app/"))
