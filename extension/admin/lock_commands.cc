@@ -168,6 +168,9 @@ Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
     if (each.member.role != raft::MemberRole::kSpare && !raft::is_replica(each.member, each.replica))
       facts.member_count++;
   }
+  // An import turns a reserved name into a database, so this order misses none.
+  for (const std::string& name : node.existing_data().reserved_names().names())
+    facts.databases.push_back(name);
   for (const vfs::SharedDatabase& database : node.databases().databases())
     facts.databases.push_back(database->name());
 

@@ -4,7 +4,6 @@
 
 #include <array>
 #include <ctime>
-#include <ranges>
 
 #include "codec/base/node_files.h"
 #include "codec/checksum.h"
@@ -193,7 +192,8 @@ Status Mirror::clear_places() {
     if (item.needs_creation() && item.stored->is_file()) wanted_files.insert(item.stored->digest());
   }
 
-  for (const auto& [key, item] : std::views::reverse(items_)) {
+  for (auto each = items_.rbegin(); each != items_.rend(); ++each) {
+    const auto& [key, item] = *each;
     if (item.disposal != Disposal::kNone && item.disposal != Disposal::kKeep)
       DQLITE_TRY(clear(key, item, wanted_files));
   }

@@ -113,6 +113,12 @@ class FirstContentTest(FilesTest):
         self.assertEqual("n3", self.start_machines(NODES)[0])
         self.assertEqual("configured", self.content("n1/settings"))
 
+    def test_a_database_that_is_not_imported_yet_is_not_stored_as_a_file(self):
+        self.stock("n1/other.db", "CREATE TABLE t(x)")
+        write(self.directory / "n1/settings", "configured")
+        self.start_machines(NODES, database="")
+        self.assertEqual(["settings"], [each["path"] for each in json.loads(self.ctl("n1", "files", "--json").stdout) if each["bytes"]])
+
     def test_the_operator_chooses_among_different_files(self):
         for name in NODES:
             write(self.directory / name / "file", name)
