@@ -791,3 +791,27 @@ mutation("a transfer trusts the page sums of an overwritten file", STAGED,
          "    if (copy.has_read_local_) DQLITE_TRY(copy.find_corrupt_pages(local, is_cancelled));\n", "")
 mutation("a restore keeps the schema cookie of its file", "vfs/access/page_restore.cc",
          "codec::get_big_endian(&present[kSchemaCookieOffset]) + 1", "codec::get_big_endian(&page[kSchemaCookieOffset])")
+
+# --- replicated files ---
+FILES = "extension/launcher/files/"
+mutation("files: a write counts only when its file is closed", FILES + "change_watch.cc", "kWatchedEvents = IN_MODIFY | ", "kWatchedEvents = ")
+mutation("files: a change of attributes is not stored", FILES + "change_watch.cc", "kWatchedEvents = IN_MODIFY | IN_ATTRIB | ",
+         "kWatchedEvents = IN_MODIFY | ")
+mutation("files: what has changed while it was read is published", FILES + "recorder.cc", "if (is_consistent) return publish();",
+         "if (is_consistent || round == 0) return publish();")
+mutation("files: an overflow is ignored", FILES + "change_watch.cc", "if ((event->mask & IN_Q_OVERFLOW) != 0) handle_overflow(changes);", "")
+mutation("files: a COMMIT does not wait", "vfs/sqlite/commit_group.cc", "fence_.is_set() ? await_files(timeout_ms_) : Status::ok()", "Status::ok()",
+         process_test="test_a_commit_waits_for_earlier_files_and_a_dead_watcher_ends_the_run")
+mutation("files: an answer does not wait", "extension/launcher/single/relay_connection.cc", "received >= 0 && !may_pass_on(flow)", "false",
+         process_test="test_an_answer_waits_for_earlier_files")
+mutation("files: only changes are compared before the start", FILES + "mirror.cc", "if (ancestry == Store::Ancestry::kRecent) return comparison;",
+         "if (ancestry == Store::Ancestry::kRecent) return Comparison::kChanges;")
+mutation("files: what the comparison has left is not stored", FILES + "recorder.cc", "if (!is_as_compared(key)) changes_.keys.insert(key);", "")
+mutation("files: an empty machine provides the first content", FILES + "decisions.cc", " && own->second != kEmptyOffer ?", " ?")
+mutation("files: an unknown version is deleted", FILES + "decisions.cc", "local.digest == applied ? Disposal::kDelete : Disposal::kMoveAside",
+         "Disposal::kDelete")
+mutation("files: a file that has just changed is deleted", FILES + "mirror.cc", " || identity_of(*info) != item.local_identity", "")
+mutation("files: a database counts as a file", FILES + "tree.cc", "return databases_.contains(name);", "return false;")
+mutation("files: a missing directory is a deletion", FILES + "tree.cc", "if (root.directory.is_in_place()) continue;", "continue;")
+mutation("files: a stored path may lead through a link", FILES + "directory.cc", "kDirectoryFlags | O_NOFOLLOW", "kDirectoryFlags")
+mutation("files: a stored path may lead upward", FILES + "selection.cc", ' || name == "..")', ")")
