@@ -46,8 +46,9 @@ def threads_of(pid: int) -> list[pathlib.Path]:
 class SingleCluster:
     """Three machines with dqlite-run --single. `worker` is the program, which begins on a follower."""
 
-    def __init__(self, root: pathlib.Path, network: Network, build: pathlib.Path) -> None:
-        self._build = build
+    def __init__(self, root: pathlib.Path, network: Network, build: pathlib.Path,
+                 options_of: Callable[[int], list[str]] = lambda machine: []) -> None:
+        self._build, self._options_of = build, options_of
         self._files = [root / f"n{machine}" / "app.db" for machine in MACHINES]
         ports = [free_port() for _ in MACHINES]
         self._addresses = [f"127.0.0.1:{network.forward(port)}" for port in ports]
@@ -68,11 +69,11 @@ class SingleCluster:
         # Process waits for a first line, and a launcher that waits prints none.
         return Process("sh", "-c", 'echo; exec "$@" 2>"$0"', file.with_name("errors"), self._build / "dqlite-run", "--single",
                        "--database", file, "--listen", f"127.0.0.1:{port}", "--advertise", self._addresses[machine],
-                       "--join", ",".join(self._addresses), "--", *WORKER, file)
+                       "--join", ",".join(self._addresses), *self._options_of(machine), "--", *WORKER, file)
 
     def _await_program(self) -> None:
-        self._active = wait_until(lambda: [machine for machine in MACHINES if self._launchers[machine].has_answer()], "the program")[0]
-        self.worker = self._launchers[self._active]
+        self.active = wait_until(lambda: [machine for machine in MACHINES if self._launchers[machine].has_answer()], "the program")[0]
+        self.worker = self._launchers[self.active]
         self.worker.read()
 
     def _control(self, *words: str) -> None:
@@ -83,7 +84,7 @@ class SingleCluster:
 
     def lead_here(self) -> None:
         if not self.is_on_leader():
-            self._control("transfer", self._addresses[self._active])
+            self._control("transfer", self._addresses[self.active])
 
     def _sum_over_threads(self, file: str, pattern: str) -> int:
         threads = [thread for launcher in self._launchers for thread in threads_of(launcher.pid())]

@@ -1,14 +1,18 @@
-"""The program that program.py measures. It knows nothing of the extension, and answers each line of input with one line.
+"""The program that program.py and program_files.py measure. It knows nothing of the extension, and answers each line of input with one line.
 
     program_worker.py PATH [SYNCHRONOUS]      a SQLite file
     program_worker.py 'host=... port=...'     a PostgreSQL server
 """
 
 import json
+import math
+import pathlib
 import random
+import socket
 import sqlite3
 import statistics
 import sys
+import threading
 import time
 from collections.abc import Callable
 from typing import Any
@@ -82,6 +86,40 @@ class Worker:
         began = time.perf_counter()
         self.sql("CREATE INDEX bulk_k ON bulk(k)")
         return 1000 * (time.perf_counter() - began)
+
+    def serve_echo(self, port: int) -> None:
+        listener = socket.create_server(("127.0.0.1", port))
+
+        def serve() -> None:
+            while True:
+                with listener.accept()[0] as client:
+                    while request := client.recv(1000):
+                        client.sendall(request)
+
+        threading.Thread(target=serve, daemon=True).start()
+
+    def write_file(self, name: str, megabytes: int, megabytes_per_second: float = math.inf) -> None:
+        """Writes random content beside the database."""
+        began = time.perf_counter()
+        with pathlib.Path(self._target).with_name(name).open("wb", buffering=0) as file:
+            for written in range(megabytes):
+                time.sleep(max(began + written / megabytes_per_second - time.perf_counter(), 0))
+                file.write(random.randbytes(10**6))
+
+    def slowest_insert_during_upload(self, megabytes: int, megabytes_per_second: float) -> float:
+        """Returns seconds. The last INSERT begins after the file is closed."""
+        upload = threading.Thread(target=self.write_file, args=("upload", megabytes, megabytes_per_second))
+        upload.start()
+        slowest, is_uploading = 0.0, True
+        while is_uploading:
+            time.sleep(0.05)
+            is_uploading = upload.is_alive()
+            slowest = max(slowest, self.repeat("insert", 0)["ms"] / 1000)
+        return slowest
+
+    def change_file(self) -> None:
+        pathlib.Path(self._target).with_name("changed").write_bytes(random.randbytes(100))
+        self.insert()
 
     def has_all_rows(self) -> bool:
         return bool(self.sql("SELECT count(*) FROM events")[0][0] == self._inserted)
