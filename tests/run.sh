@@ -255,7 +255,7 @@ step names quick checks "named tests and files exist; the README lists every pag
 
 # A long run has one step at a time, so the order of its own steps does not matter.
 step deploy long tests "HAProxy, nginx and Prometheus while the leader is killed" tests/integration/deploy/run
-step apps long tests "Gitea, MediaWiki and PowerDNS while the leader is killed; Buildbot and Prefect under --single" tests/integration/applications/run
+step apps long tests "Gitea, MediaWiki and PowerDNS while the leader is killed; Buildbot and Prefect under --single; Gitea and MediaWiki with --files" tests/integration/applications/run
 step loaded long repeats "unit tests, twice, beside two busy processes" unit_under_load
 step fuzz long checks "untrusted input, 120 s for each decoder" tests/fuzz/run 120
 step alone long checks "each source includes all that it needs" tests/lib/includes.py
