@@ -104,8 +104,10 @@ void print_files(const Table& health) {
   for (size_t row = 0; row < health.rows.size(); row++) {
     const std::string files = health.at(row, "files").text;
     const std::string address = health.at(row, "address").text;
-    if (!files.empty())
-      std::cout << base::one_line("files" + (address.empty() ? "" : " on " + address) + ", " + files) << "\n";
+    if (files.empty()) continue;
+
+    std::cout << "files" << (address.empty() ? "" : " on ") << base::one_line(address) << ", "
+              << base::one_line(files) << "\n";
   }
 }
 

@@ -69,7 +69,7 @@ class Holder {
       if (watched[1].revents != 0) recorder_.notice_changes();
       if (watched[2].revents != 0) barrier_.accept_requests();
 
-      const Status outcome = step();
+      Status outcome = step();
       if (outcome.code() == Code::kPoisoned) return outcome;
     }
   }

@@ -242,7 +242,7 @@ Status Recorder::publish() {
 
 Result<bool> Recorder::do_background_work() {
   for (auto& [key, growing] : growing_) {
-    const Result<bool> has_written = write_ahead(key, growing);
+    Result<bool> has_written = write_ahead(key, growing);
     if (has_written.status().code() != Code::kNotFound && (!has_written.is_ok() || *has_written))
       return has_written;
   }

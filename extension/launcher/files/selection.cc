@@ -49,7 +49,8 @@ Result<Selection> Selection::of(const std::vector<std::string>& directories,
     DQLITE_TRY(selection.add_exclusion(typed).in("invalid --files-exclude '" + typed + "'"));
 
   std::ranges::sort(selection.roots_, {}, &Root::prefix);
-  std::ranges::sort(selection.exclusions_);
+  std::ranges::sort(selection.exclusions_, {},
+                    [](const Exclusion& each) { return std::pair(each.prefix, each.pattern); });
   return selection;
 }
 

@@ -40,7 +40,6 @@ class Selection {
   struct Exclusion {
     std::string prefix;   // of the only directory to which it applies; empty for all
     std::string pattern;  // matches a whole path if it begins with a slash, and otherwise any name
-    auto operator<=>(const Exclusion&) const = default;
   };
 
   Status add_root(const std::string& typed, const std::string& node_directory);

@@ -131,11 +131,10 @@ void RelayConnection::transfer(Flow& flow, int source, int sink, const Flow& rev
     const ssize_t received = ::recv(source, &flow.buffer[flow.end], flow.buffer.size() - flow.end, 0);
     if (received < 0 && errno == EAGAIN) return;
 
-    if (received >= 0 && !may_pass_on(flow)) {
-      flow.state = Flow::State::kSourceFailed;
-    } else if (received > 0) {
+    const bool has_failed = received < 0 || !may_pass_on(flow);
+    if (!has_failed && received > 0) {
       flow.end += static_cast<size_t>(received);
-    } else if (received < 0 || reverse.state == Flow::State::kSinkFailed) {  // a reset is reported only once
+    } else if (has_failed || reverse.state == Flow::State::kSinkFailed) {  // a reset is reported only once
       flow.state = Flow::State::kSourceFailed;
     } else {
       flow.state = Flow::State::kEnded;
