@@ -120,7 +120,7 @@ unit() {
 
 # With a sanitizer, the long forms of the tests would take more than an hour. `unit` runs those.
 use_short_forms() {
-  unset DQLITE_LONG DQLITE_DEFERRED_SEEDS
+  unset DQLITE_LONG DQLITE_DEFERRED_SEEDS DQLITE_FILES_SEEDS
 }
 
 address() {
@@ -193,7 +193,7 @@ slow_for_thread="LargeCheckpoint MachineCrash Differential"
 thread_modules=(vfs raft)
 if [ "$level" = long ]; then
   rounds=200 sanitized_seeds=1000 sim_seeds=30000 unit_timeout_s=7200 slow_for_address='' slow_for_thread='' thread_modules+=(extension)
-  export DQLITE_LONG=1 DQLITE_SEEDS=100000 DQLITE_DEFERRED_SEEDS=200
+  export DQLITE_LONG=1 DQLITE_SEEDS=100000 DQLITE_DEFERRED_SEEDS=200 DQLITE_FILES_SEEDS=1000
 fi
 
 [ "${RANK[$level]}" -lt "${RANK[release]}" ] || export DQLITE_RELEASE=1

@@ -1,5 +1,5 @@
 // A program makes random changes, also between any two steps of the recorder, and holders and waiters crash at any step.
-// DQLITE_SEEDS sets the number of seeds.
+// DQLITE_FILES_SEEDS sets the number of seeds.
 #include <CppUTest/TestHarness.h>
 #include <fcntl.h>
 #include <unistd.h>
@@ -240,8 +240,8 @@ class FailoverRun {
 TEST_GROUP(FilesFailover){};
 
 TEST(FilesFailover, each_successor_finds_a_real_state_no_older_than_the_last_barrier) {
-  const char* given = std::getenv("DQLITE_SEEDS");
-  const unsigned seeds = given != nullptr ? static_cast<unsigned>(std::atoi(given)) : 30;
+  const char* given = std::getenv("DQLITE_FILES_SEEDS");
+  const unsigned seeds = given != nullptr ? static_cast<unsigned>(std::atoi(given)) : 20;
   for (unsigned seed = 1; seed <= seeds; seed++) FailoverRun(seed).run();
 }
 

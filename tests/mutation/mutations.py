@@ -802,7 +802,7 @@ mutation("files: what has changed while it was read is published", FILES + "reco
 mutation("files: an overflow is ignored", FILES + "change_watch.cc", "if ((event->mask & IN_Q_OVERFLOW) != 0) handle_overflow(changes);", "")
 mutation("files: a COMMIT does not wait", "vfs/sqlite/commit_group.cc", "fence_.is_set() ? await_files(timeout_ms_) : Status::ok()", "Status::ok()",
          process_test="test_a_commit_waits_for_earlier_files_and_a_dead_watcher_ends_the_run")
-mutation("files: an answer does not wait", "extension/launcher/single/relay_connection.cc", "received >= 0 && !may_pass_on(flow)", "false",
+mutation("files: an answer does not wait", "extension/launcher/single/relay_connection.cc", " || !may_pass_on(flow)", "",
          process_test="test_an_answer_waits_for_earlier_files")
 mutation("files: only changes are compared before the start", FILES + "mirror.cc", "if (ancestry == Store::Ancestry::kRecent) return comparison;",
          "if (ancestry == Store::Ancestry::kRecent) return Comparison::kChanges;")
