@@ -182,7 +182,9 @@ Verdict Formation::admit_founding(const Request& request) const {
   }
 
   if (!adopts_beside_archive(request)) {
-    Verdict answer = ask_archive(archive_.answered_at >= request.began);
+    // A guest repeats its write while it waits, and would miss a denial that arrives between two attempts.
+    const bool is_denied = !is_open && archive_.answer.is_denied && request.began < archive_.valid_until;
+    Verdict answer = ask_archive(is_denied || archive_.answered_at >= request.began);
     if (is_open && is_downloading()) answer.kind = kAwaitWork;
     if (answer.kind != kProceed || (is_open && restored_index() == 0)) return answer;
   }
