@@ -83,7 +83,8 @@ constexpr const char* kStatusNames[] = {"directory",
                                         "archive_lag_ms",
                                         "archive_base_time",
                                         "archive_problem",
-                                        "last_term"};
+                                        "last_term",
+                                        "files"};
 
 Result<SqlRows> rows_of_cluster(sqlite3*, const ConnectionNode& node) {
   return node.run(kClusterCommand);
