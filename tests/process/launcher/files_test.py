@@ -158,12 +158,13 @@ class FirstContentTest(FilesTest):
         stale = next(name for name in NODES if name != active)
         self.launchers[stale].process.terminate()
         self.launchers[stale].process.wait()
-        self.launch_with_files(stale, "--files-exclude", "*.log")
-        self.expect_status(stale, "dqlite-ctl files choose")
-        self.ctl(stale, "files", "choose", "--yes")
-
         program.run(write, f"{active}/new", "acknowledged")
         program.insert(1)
+
+        self.launch_with_files(stale, "--files-exclude", "*.log")
+        self.expect_status(stale, "begin with the one that ran it last")
+        self.assertEqual(0, self.ctl(stale, "files", "choose", "--yes").returncode)
+        until(lambda: not list((self.directory / stale).glob("dqlite-node/files/*.chosen")), "the end of the choice")
         self.expect_status(stale, "begin with the one that ran it last")
 
     def test_two_locks_cannot_share_a_directory(self):
