@@ -237,6 +237,7 @@ step versions release repeats "the oldest supported and the newest SQLite" tests
 step languages release tests "nodes in PHP, Go, Ruby, Perl, Node.js and Bun" with_product tests/integration/languages/run -n 2
 step servers release tests "gunicorn, PHP-FPM, Puma and Node.js under load and faults" with_product tests/integration/servers/run
 step apps-single release tests "Buildbot under --single, behind HAProxy" with_product tests/integration/applications/run --buildbot
+step apps-files release tests "Gitea, MediaWiki and MLflow under --single --files" with_product tests/integration/applications/run --files
 step unit quick tests "unit tests" unit
 step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" nice -n 5 tests/sim/run --seeds $sim_seeds
 step mixed-short ci tests "clusters with members of the previous release" mixed_tests "$with_previous" "$PREVIOUS_RELEASE"
@@ -255,7 +256,7 @@ step names quick checks "named tests and files exist; the README lists every pag
 
 # A long run has one step at a time, so the order of its own steps does not matter.
 step deploy long tests "HAProxy, nginx and Prometheus while the leader is killed" tests/integration/deploy/run
-step apps long tests "Gitea, MediaWiki and PowerDNS while the leader is killed; Buildbot and Prefect under --single; Gitea and MediaWiki with --files" tests/integration/applications/run
+step apps long tests "Gitea, MediaWiki and PowerDNS while the leader is killed; Buildbot and Prefect under --single" tests/integration/applications/run
 step loaded long repeats "unit tests, twice, beside two busy processes" unit_under_load
 step fuzz long checks "untrusted input, 120 s for each decoder" tests/fuzz/run 120
 step alone long checks "each source includes all that it needs" tests/lib/includes.py

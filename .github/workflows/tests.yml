@@ -37,7 +37,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [address, apps-single, bare-12, bare-13, corpus, docker, kubernetes, languages, mixed-long, old-tests, packages, servers, setup, toolchain, versions, vm-power, vm-systemd, workflow]
+        step: [address, apps-files, apps-single, bare-12, bare-13, corpus, docker, kubernetes, languages, mixed-long, old-tests, packages, servers, setup, toolchain, versions, vm-power, vm-systemd, workflow]
     runs-on: ubuntu-24.04
     container: {image: 'debian:12', options: '--init --privileged --shm-size 4g --cgroupns host --volume /lib/modules:/lib/modules:ro'}
     timeout-minutes: 90
@@ -50,7 +50,7 @@ jobs:
         if: matrix.step == 'kubernetes'
         run: apt-get install -y -q --no-install-recommends kmod && modprobe br_netfilter
       - name: Allow unprivileged user namespaces, which Ubuntu restricts
-        if: matrix.step == 'apps-single'
+        if: startsWith(matrix.step, 'apps-')
         run: |
           setting=/proc/sys/kernel/apparmor_restrict_unprivileged_userns
           [ ! -e $setting ] || echo 0 >$setting
