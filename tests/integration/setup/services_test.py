@@ -10,6 +10,45 @@ from manual import blocks
 
 INSTALL, FIRST, OTHERS, CHECK = blocks("deploy.md", "Three machines")
 UNDO = blocks("migrate.md", "Back to plain SQLite")[0]
+# Makes a key at its first start. POST /NAME stores the body as a file and then commits a row. GET / shows the key and each row's file.
+UPLOADS_PROGRAM = """
+import http.server, os, pathlib, sqlite3
+key, uploads = pathlib.Path("/var/lib/uploads/key"), pathlib.Path("/srv/uploads")
+if not key.exists():
+    key.touch(0o600)
+    key.write_text(os.urandom(8).hex())
+database = sqlite3.connect("/var/lib/uploads/app.db", isolation_level=None, timeout=60)
+database.execute("CREATE TABLE IF NOT EXISTS upload(name)")
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        files = [key, *(uploads / name for name, in database.execute("SELECT name FROM upload ORDER BY rowid"))]
+        body = b" ".join(file.read_bytes() for file in files)
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(body)
+
+    def do_POST(self):
+        file = uploads / self.path[1:]
+        file.parent.mkdir(exist_ok=True)
+        file.write_bytes(self.rfile.read(int(self.headers["Content-Length"])))
+        database.execute("INSERT INTO upload VALUES(?)", (self.path[1:],))
+        self.do_GET()
+
+http.server.HTTPServer(("127.0.0.1", 8000), Handler).serve_forever()
+"""
+UPLOADS_UNIT = """[Service]
+User=uploads
+UMask=027
+StateDirectory=uploads
+ProtectSystem=strict
+ReadWritePaths=/srv/uploads
+SystemCallFilter=@system-service
+NoNewPrivileges=yes
+ExecStart=python3 /srv/uploads.py
+[Install]
+WantedBy=multi-user.target
+"""
 
 
 def converse(machine, command, *answers):
@@ -186,3 +225,47 @@ class VnstatTest(MachinesTest):
             machine.run("dqlite-ctl setup --undo --yes")
             machine.wait_for("pgrep -x vnstatd")
             machine.wait_for("vnstat -i eth0 | grep rebooted")
+
+
+class UploadsTest(MachinesTest):
+    """It has files beside its database and in a second directory, and its user has another ID on each machine."""
+
+    def install(self, machine, user_id):
+        machine.write("/srv/uploads.py", UPLOADS_PROGRAM)
+        machine.write("/etc/systemd/system/uploads.service", UPLOADS_UNIT)
+        machine.run(f"useradd --uid {user_id} uploads; install -d -o uploads -g uploads /srv/uploads; systemctl enable --now uploads")
+
+    def contents(self, machine, port):
+        return machine.wait_for(f"curl -sf http://127.0.0.1:{port}/").split()
+
+    def upload(self, machine, port, name):
+        machine.run(f"curl -sSf -d {name} http://127.0.0.1:{port}/2026/{name}")
+
+    def test_existing_files(self):
+        first, second, third = self.boot(3)
+        for user_id, machine in enumerate(self.machines, 2001):
+            self.install(machine, user_id)
+        key, fresh_key, _ = (self.contents(machine, 8000)[0] for machine in self.machines)
+        self.upload(first, 8000, "old")
+
+        self.set_up_all(f"uploads --database /var/lib/uploads/app.db --join {JOIN} --single --takeover 4s --forward 8080:8000 "
+                        "--files /var/lib/uploads --files /srv/uploads")
+        self.assertEqual([key, "old"], self.contents(third, 8080))
+        self.assertEqual(fresh_key, second.wait_for("find /var/lib/uploads/dqlite-node/files-aside -name key | xargs -r cat | grep ."))
+
+        first.run("curl -sf http://127.0.0.1:8000/")  # it is the active machine
+        self.upload(third, 8080, "acknowledged")
+        first.kill()
+        self.assertEqual([key, "old", "acknowledged"], self.contents(second, 8080))
+        self.upload(second, 8080, "killed")
+        first.boot()
+        self.wait_for_health()
+        self.upload(first, 8080, "returned")
+
+        names = ["old", "acknowledged", "killed", "returned"]
+        for machine in self.machines:
+            machine.run("dqlite-ctl setup --undo --yes")
+            self.assertEqual([key, *names], self.contents(machine, 8000))
+            self.assertEqual(["600 uploads:uploads", "750 uploads:uploads", *["640 uploads:uploads"] * len(names)],
+                             machine.run("stat -c '%a %U:%G' /var/lib/uploads/key /srv/uploads/2026 /srv/uploads/2026/*").splitlines())
+            self.upload(machine, 8000, "plain")
