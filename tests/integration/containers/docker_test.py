@@ -5,10 +5,11 @@ import platform
 import re
 import unittest
 
-from engines import CLONE, attempt, build_image, remove_containers, shell, start_docker, until, until_success
+from engines import CLONE, STATE, attempt, build_image, remove_containers, shell, start_docker, until, until_success
 from load import Load, warnings_in
 from manual import blocks, section
 from processes import IS_LONG
+from s3_servers import ID, PROGRAMS, SECRET, MockServer, RealServer, make_certificate
 
 PAGE = "containers.md"
 COMPOSE = "docker compose -f examples/deploy/compose.yml"
@@ -21,6 +22,17 @@ if [ "$(id -u)" = 0 ]; then
 fi
 echo 'CREATE TABLE IF NOT EXISTS start(name); INSERT INTO start VALUES(1)' | program /data/app.db
 exec "$@"
+"""
+# Adds a file and a row, and shows all of them. It writes another file when it is stopped, which no COMMIT follows.
+UPLOADER = """#!/bin/sh -e
+trap 'echo stopped >"uploads/$1.last"; exit 0' TERM
+mkdir -p uploads
+echo uploaded >"uploads/$1"
+echo "CREATE TABLE IF NOT EXISTS upload(name); INSERT INTO upload VALUES('$1'); SELECT name FROM upload" | program app.db
+grep '' -H uploads/*
+echo ready
+sleep infinity &
+wait
 """
 
 
@@ -143,6 +155,40 @@ class ImageTest(DockerTest):
         for number in NUMBERS:
             self.expect_count(f"n{number}", "start", 2)
             self.assertEqual([], warnings_in(shell(f"docker logs n{number} 2>&1 | grep -v 'encryption is off'")))
+
+    def start_bucket(self):
+        """Returns the options of `docker run` for a bucket on the sandbox's loopback."""
+        directory = STATE / "bucket"
+        server = RealServer("minio", directory) if (PROGRAMS / "minio").exists() else MockServer(make_certificate(directory))
+        self.addCleanup(server.end)
+        if isinstance(server, RealServer):
+            server.wait_until_ready()
+        return f"""--network host -v {server.ca}:/ca.crt:ro -e AWS_CA_BUNDLE=/ca.crt -e AWS_ENDPOINT_URL={server.url} \\
+            -e AWS_ACCESS_KEY_ID={ID} -e AWS_SECRET_ACCESS_KEY={SECRET} -e DQLITE_ARCHIVE_KEY={"5a" * 32}"""
+
+    def test_a_new_container_gets_files_and_rows_from_the_bucket(self):
+        command = blocks("archive.md", "One container with a bucket")[0].replace("-- PROGRAM", "--single --files . -- uploader")
+        (CLONE / "context" / "uploader").write_text(UPLOADER)
+        build_image("uploader", f"""FROM own
+            COPY --chmod=755 uploader /usr/bin/
+            RUN install -d -o www-data -g www-data /data
+            WORKDIR /data
+            USER www-data
+            ENTRYPOINT {json.dumps(command.split())}""")
+        bucket = self.start_bucket()
+
+        def run_and_remove(name):
+            """Returns the output of the program. With so long an interval, its changes are archived only by the stop."""
+            shell(f"docker run -d --name {name} -v data:/data {bucket} -e DQLITE_ARCHIVE_EVERY=1h uploader {name}")
+            until_success(f"docker logs {name} | grep -x ready || docker ps -qf name={name} -f status=exited | grep .")
+            shell(f"docker stop -t 45 {name}")
+            logs = attempt(f"docker logs {name}")
+            self.assertEqual("0\n", shell(f"docker wait {name}"), logs.stderr)
+            shell(f"docker rm {name}; docker volume rm data")
+            return logs.stdout.split()
+
+        self.assertEqual(['[["old"]]', "uploads/old:uploaded", "ready"], run_and_remove("old"))
+        self.assertEqual(['[["old"],["new"]]', "uploads/new:uploaded", "uploads/old:uploaded", "uploads/old.last:stopped", "ready"], run_and_remove("new"))
 
     @unittest.skipUnless(IS_LONG, "only in a long run")
     def test_musl(self):
