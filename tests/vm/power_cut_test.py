@@ -1,7 +1,7 @@
-"""Power cuts under a single node on each of ext4, xfs and btrfs, and under a cluster with one member on each.
+"""Power cuts under a single node on each of ext4, xfs and btrfs, and under a cluster with one member on each, also with --files.
 
-Every node has its own disk. A further node, whose disk loses everything, shows that the test notices a loss. DQLITE_SEED chooses
-the writes, the moments of the cuts and the lost sectors. The timing of the guest still varies between runs.
+Every node has its own disk. DQLITE_SEED chooses the writes, the moments of the cuts and the lost sectors. The timing of the guest still
+varies between runs.
 """
 
 import collections
@@ -20,7 +20,9 @@ from virtual_machine import SHELL_ONLY, TIMEOUT_S, VirtualMachine, call, package
 from volatile_disk import PowerSupply, VolatileDisk
 
 SEED = os.environ.get("DQLITE_SEED", "1")
-MOMENTS = ("start", "writes", "writes", "start", "writes") * (12 if os.environ.get("DQLITE_LONG") == "1" else 1)
+IS_LONG = os.environ.get("DQLITE_LONG") == "1"
+MOMENTS = ("start", "writes", "writes", "start", "writes") * (12 if IS_LONG else 1)
+CUTS_OF_FILES = 8 if IS_LONG else 2
 # With checksums, Linux 6.1 does not mount ext4 if the last commit block of its journal is torn.
 MKFS = {"ext4": "mkfs.ext4 -qF -O ^metadata_csum", "xfs": "mkfs.xfs -qf", "btrfs": "mkfs.btrfs -qf"}
 SECTOR_BYTES = {"ext4": 512, "xfs": 4096, "btrfs": 512}  # xfs does not mount if one of its directory blocks is torn
@@ -64,19 +66,22 @@ class Ledger:
                 self.losses[node].append(f"{tenant} was {event}, but the node has {tenants}")
 
 
-class PowerCutTest(unittest.TestCase):
+class VolatileDisksTest(unittest.TestCase):
+    """A subclass names its `nodes`, and has `take_report()`."""
+
     def setUp(self):
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="dqlite-vm-")))
         call("dpkg-deb", "--extract", package_of("power"), directory / "package")
         (directory / "kit").mkdir()
-        shutil.copy(next(directory.glob("package/**/dqlite.so")), directory / "kit")
+        for file in ("lib/**/dqlite.so", "lib/**/dqlite-preload.so", "bin/dqlite-run"):
+            shutil.copy(next(directory.glob(f"package/usr/{file}")), directory / "kit")
 
-        self.disks = [VolatileDisk(directory / node, SECTOR_BYTES[file_system_of(node)], loses_everything=node == CONTROL) for node in NODES]
-        for node, disk in zip(NODES, self.disks):
+        self.disks = [VolatileDisk(directory / node, SECTOR_BYTES[file_system_of(node)], loses_everything=node == CONTROL) for node in self.nodes]
+        for node, disk in zip(self.nodes, self.disks):
             self.addCleanup(disk.close)
             call(*MKFS[file_system_of(node)].split(), disk.image)
 
-        self.ledger, self.reports = Ledger(), queue.Queue()
+        self.reports = queue.Queue()
         self.vm = VirtualMachine(directory, SHELL_ONLY, [disk.address for disk in self.disks], self.reports.put)
         self.addCleanup(self.vm.kill)
 
@@ -88,14 +93,40 @@ class PowerCutTest(unittest.TestCase):
 
         # The guest's clock may have run ahead of the host's, and must not go back.
         self.vm.run(f"date -s '+{number} hours'; busybox ip link set lo up; mount -t tmpfs none /tmp; mount -t tmpfs none /mnt")
-        for node, letter in zip(NODES, "cdefghi"):
+        for node, letter in zip(self.nodes, "cdefghi"):
             self.vm.run(f"cd /mnt; mkdir {node}; busybox mount -t {file_system_of(node)} /dev/vd{letter} {node}; mkdir -p {node}/data {node}/archive")
         self.vm.run("sync")
-        arguments = shlex.join(f"{node}={parameters}" for node, parameters in NODES.items())
-        self.vm.run(f"DQLITE_LOG=/tmp/events python3 /kit/writers.py {SEED}.{number} {arguments} &")
 
     def fail_with_events(self, problem):
         self.fail(f"{problem}\n{self.vm.attempt('tail -n 40 /tmp/events')[1]}")
+
+    def cut_power(self, flushes, dice):
+        self.power.fail_after(flushes)
+        is_cut = self.power.is_off.wait(TIMEOUT_S)
+        self.vm.run("true")  # its reply follows all reports from before the cut
+        for _ in range(self.reports.qsize()):
+            self.take_report()
+        self.assertTrue(is_cut, "the nodes have stopped flushing")
+
+        self.vm.kill()
+        self.reports.queue.clear()
+        for disk in self.disks:
+            disk.lose_cache(dice)
+
+
+class PowerCutTest(VolatileDisksTest):
+    """A further node, whose disk loses everything, shows that the test notices a loss."""
+
+    nodes = NODES
+
+    def setUp(self):
+        super().setUp()
+        self.ledger = Ledger()
+
+    def boot(self, number):
+        super().boot(number)
+        arguments = shlex.join(f"{node}={parameters}" for node, parameters in NODES.items())
+        self.vm.run(f"DQLITE_LOG=/tmp/events python3 /kit/writers.py {SEED}.{number} {arguments} &")
 
     def take_report(self):
         """Returns the node and the event of the next report."""
@@ -114,19 +145,6 @@ class PowerCutTest(unittest.TestCase):
                 self.fail_with_events(f"timed out waiting for {missing}")
             missing.discard(self.take_report())
 
-    def cut_power(self, flushes, dice):
-        self.power.fail_after(flushes)
-        is_cut = self.power.is_off.wait(TIMEOUT_S)
-        self.vm.run("true")  # its reply follows all reports from before the cut
-        for _ in range(self.reports.qsize()):
-            self.take_report()
-        self.assertTrue(is_cut, "the nodes have stopped flushing")
-
-        self.vm.kill()
-        self.reports.queue.clear()
-        for disk in self.disks:
-            disk.lose_cache(dice)
-
     def test_no_acknowledged_write_is_lost(self):
         for number, moment in enumerate(MOMENTS):
             print(f"seed {SEED}, cut {number} during the {moment}, rows so far: {dict(self.ledger.rows)}")
@@ -143,3 +161,62 @@ class PowerCutTest(unittest.TestCase):
         self.boot(len(MOMENTS))
         self.wait_until_all_have("recovered")
         self.assertRegex(self.ledger.losses[CONTROL][0], r"only 0 of \d+ rows")
+
+
+class FilesTest(VolatileDisksTest):
+    """Each member has a launcher with --single --files, whose program never syncs a file."""
+
+    nodes = MEMBERS
+
+    def setUp(self):
+        super().setUp()
+        self.acknowledged, self.active = {}, None
+
+    def launch(self, number, nodes):
+        for node in nodes:
+            self.vm.run(f"""(
+                /kit/dqlite-run --single --database /mnt/{node}/data/app.db --files /mnt/{node}/data --log stderr \\
+                  --listen {MEMBERS[node]} --join {','.join(MEMBERS.values())} -- python3 /kit/file_writer.py {SEED}.{number} {node} || true
+                echo '!["{node}", "failed", "the launcher has exited"]'
+            ) 2>>/tmp/events &""")
+
+    def missing_among(self, checksums):
+        return [name for name, checksum in self.acknowledged.items() if checksums.get(name) != checksum]
+
+    def take_report(self):
+        """Returns the event of the next report."""
+        try:
+            self.active, event, value = json.loads(self.reports.get(timeout=TIMEOUT_S))
+        except queue.Empty:
+            self.fail_with_events("timed out waiting for the program")
+        if event == "failed":
+            self.fail_with_events(f"{self.active}: {value}")
+        elif event == "committed":
+            self.acknowledged.update(value)
+        elif rows := self.acknowledged.keys() - value["rows"]:
+            self.fail_with_events(f"{self.active} lacks the rows {rows}")
+        elif files := self.missing_among(value["files"]):
+            self.fail_with_events(f"{self.active} lacks the files {files}, or a part of them")
+        return event
+
+    def lost_by_the_active_disk(self):
+        listing = self.vm.run(f"find /mnt/{self.active}/data -path '*/data/uploads/*' -exec md5sum {{}} +")
+        return self.missing_among({os.path.basename(path): checksum for checksum, path in map(str.split, listing.splitlines())})
+
+    def test_every_acknowledged_row_has_its_file(self):
+        lost = []
+        self.boot(0)
+        self.launch(0, MEMBERS)
+        for number in range(1, CUTS_OF_FILES + 1):
+            dice = random.Random(f"{SEED}.{number}")
+            for _ in range(10):
+                self.take_report()
+            self.cut_power(dice.randrange(50, 200), dice)
+
+            self.boot(number)
+            lost += self.lost_by_the_active_disk()
+            print(f"seed {SEED}, cut {number} under {self.active}, files so far: {len(self.acknowledged)} acknowledged, {len(lost)} lost by a disk")
+            # After every second cut the active machine stays off, so that the program gets the disk of a waiter.
+            self.launch(number, [node for node in MEMBERS if number % 2 or node != self.active])
+            self.assertEqual("recovered", self.take_report())
+        self.assertTrue(lost, "no cut has damaged a file, so the test shows nothing")
