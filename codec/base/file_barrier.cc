@@ -1,14 +1,11 @@
 #include "codec/base/file_barrier.h"
 
-#include <fcntl.h>
 #include <poll.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstring>
@@ -16,6 +13,7 @@
 
 #include "codec/base/descriptors.h"
 #include "codec/base/node_files.h"
+#include "codec/base/unix_socket.h"
 
 namespace dqlite::base {
 namespace {
@@ -25,26 +23,6 @@ Status watcher_is_gone(const char* cause) {
 }
 
 }  // namespace
-
-int address_socket(int socket, const std::string& path, int (*call)(int, const sockaddr*, socklen_t)) {
-  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
-  const size_t slash = path.rfind('/');
-  const bool is_long = path.size() >= sizeof address.sun_path;
-  const int directory = is_long ? open_file(path.substr(0, slash), O_RDONLY | O_DIRECTORY) : -1;
-  if (is_long && directory < 0) return -1;
-
-  const std::string name = is_long ? "/proc/self/fd/" + std::to_string(directory) + path.substr(slash) : path;
-  name.copy(address.sun_path, sizeof address.sun_path - 1);
-  int result = 0;
-  do {
-    result = call(socket, reinterpret_cast<const sockaddr*>(&address), sizeof address);
-  } while (result != 0 && errno == EINTR);
-
-  const int error = errno;
-  if (is_long) close_file(directory);
-  errno = error;
-  return result;
-}
 
 bool FileBarrier::Watcher::is_open() const {
   struct stat found {};
@@ -94,25 +72,14 @@ Status FileBarrier::receive_answer(int socket, Deadline deadline) {
     ::poll(&answer, 1, static_cast<int>(left.count()));
   }
 
-  std::array<char, 4096> packet{};
-  std::array<int, 2> descriptors{-1, -1};
-  alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof descriptors)> control{};
-  iovec part{packet.data(), packet.size()};
-  msghdr message{};
-  message.msg_iov = &part;
-  message.msg_iovlen = 1;
-  message.msg_control = control.data();
-  message.msg_controllen = control.size();
-  const ssize_t size = ::recvmsg(socket, &message, MSG_CMSG_CLOEXEC | MSG_DONTWAIT);
+  std::array<uint8_t, 4096> packet{};
+  PassedDescriptors descriptors{};
+  const ssize_t size = receive_with_descriptors(socket, packet, descriptors);
   if (size <= 0) return watcher_is_gone("it has exited");
-
-  if (const cmsghdr* header = CMSG_FIRSTHDR(&message))
-    std::memcpy(descriptors.data(), CMSG_DATA(header),
-                std::min<size_t>(sizeof descriptors, header->cmsg_len - CMSG_LEN(0)));
   adopt(descriptors[0], descriptors[1]);
 
   if (packet[0] == 0) return Status::ok();
-  return {static_cast<Code>(packet[0]), std::string(&packet[1], static_cast<size_t>(size - 1))};
+  return {static_cast<Code>(packet[0]), std::string(packet.begin() + 1, packet.begin() + size)};
 }
 
 // Takes both descriptors, of which each may be missing. After a failure, the next call makes a request again.

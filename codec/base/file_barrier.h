@@ -7,7 +7,6 @@
 // Any thread. Takes no lock, so a forked child may use the object too.
 #pragma once
 
-#include <sys/socket.h>
 #include <sys/types.h>
 
 #include <atomic>
@@ -24,9 +23,6 @@ enum class BarrierState : uint32_t {
   kIdle,      // all events that were read are stored
   kFinished,  // the program has ended, and all its changes are stored
 };
-
-// Calls connect() or bind() for a Unix socket, also if `path` is too long for an address. Returns 0, or -1 with errno.
-int address_socket(int socket, const std::string& path, int (*call)(int, const sockaddr*, socklen_t));
 
 class FileBarrier {
  public:

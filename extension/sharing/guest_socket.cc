@@ -4,7 +4,6 @@
 #include <poll.h>
 #include <sys/select.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -17,6 +16,7 @@
 #include "codec/base/memory_retry.h"
 #include "codec/base/node_files.h"
 #include "codec/base/thread.h"
+#include "codec/base/unix_socket.h"
 #include "raft/log/directory_lock.h"
 
 namespace dqlite::extension {
@@ -37,25 +37,14 @@ Status socket_failure(const std::string& node_directory, int error) {
   return {Code::kFull, what + "; close some files, or raise the limit (ulimit -n)"};
 }
 
-// Returns a socket on which `call`, bind or connect, has succeeded. An address has 108 bytes, so a longer
-// path goes through a descriptor of the directory.
+// Returns a socket on which `call`, bind or connect, has succeeded.
 template <typename Call>
 Result<vfs::HeldDescriptor> open_socket(const std::string& node_directory, Call call) {
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  std::string path = socket_path(node_directory);
-  std::shared_ptr<const base::OpenDirectory> directory;
-  if (path.size() >= sizeof(address.sun_path)) {
-    directory = base::open_directory(node_directory);
-    if (directory == nullptr) return socket_failure(node_directory, errno);
-    path = socket_path("/proc/self/fd/" + std::to_string(directory->descriptor()));
-  }
-  path.copy(address.sun_path, path.size());
   const base::NoFork no_fork;
   const int descriptor = ::socket(AF_UNIX, SOCK_STREAM | kGuestSocketFlags, 0);
   if (descriptor < 0) return socket_failure(node_directory, errno);
   vfs::HeldDescriptor socket(descriptor);
-  if (call(descriptor, reinterpret_cast<const sockaddr*>(&address), sizeof(address)) != 0)
+  if (base::address_socket(descriptor, socket_path(node_directory), call) != 0)
     return socket_failure(node_directory, errno);
   return socket;
 }

@@ -8,36 +8,15 @@
 #include <cstring>
 #include <utility>
 
+#include "codec/base/unix_socket.h"
+
 namespace dqlite::vfs {
 namespace {
 
 // A guest receives only short replies, and each page of a new buffer costs it a page fault.
 constexpr size_t kSmallInput = 1 << 10;
 constexpr size_t kInputStep = 16 << 10;
-constexpr size_t kMostDescriptors = 2;
 constexpr const char* kSendTimedOut = "timed out sending data";
-
-struct alignas(cmsghdr) ControlData {
-  char bytes[CMSG_SPACE(kMostDescriptors * sizeof(int))];
-};
-
-ssize_t send_with(int socket, std::span<uint8_t> bytes, std::span<const int> descriptors) {
-  iovec data{bytes.data(), bytes.size()};
-  msghdr message{};
-  message.msg_iov = &data;
-  message.msg_iovlen = 1;
-  ControlData control{};
-  if (!descriptors.empty()) {
-    message.msg_control = &control;
-    message.msg_controllen = CMSG_SPACE(descriptors.size_bytes());
-    cmsghdr* head = CMSG_FIRSTHDR(&message);
-    head->cmsg_level = SOL_SOCKET;
-    head->cmsg_type = SCM_RIGHTS;
-    head->cmsg_len = CMSG_LEN(descriptors.size_bytes());
-    std::memcpy(CMSG_DATA(head), descriptors.data(), descriptors.size_bytes());
-  }
-  return ::sendmsg(socket, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
-}
 
 }  // namespace
 
@@ -68,7 +47,7 @@ Status Link::flush(Deadline deadline, std::span<const int> descriptors) {
   if (is_broken_ || !socket_.is_ours()) return broken("the connection was closed");
   size_t sent = 0;
   while (!descriptors.empty() && sent == 0) {
-    const ssize_t count = send_with(socket_.number(), output_, descriptors);
+    const ssize_t count = base::send_with_descriptors(socket_.number(), output_, descriptors);
     if (count < 0 && errno != EAGAIN && errno != EINTR) return broken(std::strerror(errno));
     if (count < 0 && !wait(POLLOUT, deadline)) return broken(kSendTimedOut);
     sent = static_cast<size_t>(std::max<ssize_t>(count, 0));
@@ -93,21 +72,11 @@ Status Link::read_some() {
 }
 
 ssize_t Link::receive_with_descriptors(std::span<uint8_t> out) {
-  iovec data{out.data(), out.size()};
-  ControlData control{};
-  msghdr message{};
-  message.msg_iov = &data;
-  message.msg_iovlen = 1;
-  message.msg_control = &control;
-  message.msg_controllen = sizeof(control);
-  const ssize_t got = ::recvmsg(socket_.number(), &message, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
-  const cmsghdr* head = got > 0 ? CMSG_FIRSTHDR(&message) : nullptr;
-  if (head == nullptr || head->cmsg_level != SOL_SOCKET || head->cmsg_type != SCM_RIGHTS) return got;
-  descriptors_.clear();
-  for (size_t at = 0; CMSG_LEN(at) < head->cmsg_len; at += sizeof(int)) {
-    int descriptor = -1;
-    std::memcpy(&descriptor, CMSG_DATA(head) + at, sizeof(int));
-    descriptors_.emplace_back(descriptor);
+  base::PassedDescriptors passed{};
+  const ssize_t got = base::receive_with_descriptors(socket_.number(), out, passed);
+  if (passed[0] >= 0) descriptors_.clear();
+  for (const int descriptor : passed) {
+    if (descriptor >= 0) descriptors_.emplace_back(descriptor);
   }
   return got;
 }

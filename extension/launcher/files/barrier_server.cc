@@ -6,10 +6,10 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
-#include <cstring>
 
 #include "codec/base/node_files.h"
+#include "codec/base/unix_socket.h"
+#include "codec/bytes.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -51,26 +51,12 @@ void BarrierServer::accept_requests() {
 }
 
 void BarrierServer::answer(const Status& outcome, Deadline accepted_before) {
-  std::string packet = static_cast<char>(outcome.code()) + outcome.message();
+  const std::string text = static_cast<char>(outcome.code()) + outcome.message();
+  Bytes packet(text.begin(), text.end());
   packet.resize(std::min(packet.size(), kMaxAnswerBytes));
-  const std::array<int, 2> descriptors{events_, memory_.get()};
-  alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof descriptors)> control{};
-
-  iovec part{packet.data(), packet.size()};
-  msghdr message{};
-  message.msg_iov = &part;
-  message.msg_iovlen = 1;
-  message.msg_control = control.data();
-  message.msg_controllen = control.size();
-
-  cmsghdr* header = CMSG_FIRSTHDR(&message);
-  header->cmsg_level = SOL_SOCKET;
-  header->cmsg_type = SCM_RIGHTS;
-  header->cmsg_len = CMSG_LEN(sizeof descriptors);
-  std::memcpy(CMSG_DATA(header), descriptors.data(), sizeof descriptors);
-
+  const base::PassedDescriptors descriptors{events_, memory_.get()};
   for (; !requests_.empty() && requests_.front().accepted_at < accepted_before; requests_.pop_front())
-    ::sendmsg(requests_.front().socket.get(), &message, MSG_NOSIGNAL);
+    base::send_with_descriptors(requests_.front().socket.get(), packet, descriptors);
 }
 
 }  // namespace dqlite::launcher::files

@@ -1,0 +1,79 @@
+#include "codec/base/unix_socket.h"
+
+#include <fcntl.h>
+#include <sys/un.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+
+#include "codec/base/descriptors.h"
+#include "codec/base/node_files.h"
+
+namespace dqlite::base {
+namespace {
+
+struct alignas(cmsghdr) ControlData {
+  char bytes[CMSG_SPACE(sizeof(PassedDescriptors))];
+};
+
+msghdr message_of(iovec& data, ControlData& control, size_t descriptor_bytes) {
+  msghdr message{};
+  message.msg_iov = &data;
+  message.msg_iovlen = 1;
+  message.msg_control = &control;
+  message.msg_controllen = CMSG_SPACE(descriptor_bytes);
+  return message;
+}
+
+}  // namespace
+
+// An address has 108 bytes, so a longer path goes through a descriptor of the directory.
+int address_socket(int socket, const std::string& path, int (*call)(int, const sockaddr*, socklen_t)) {
+  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
+  const size_t slash = path.rfind('/');
+  const bool is_long = path.size() >= sizeof address.sun_path;
+  const int directory = is_long ? open_file(path.substr(0, slash), O_RDONLY | O_DIRECTORY) : -1;
+  if (is_long && directory < 0) return -1;
+
+  const std::string name = is_long ? "/proc/self/fd/" + std::to_string(directory) + path.substr(slash) : path;
+  name.copy(address.sun_path, sizeof address.sun_path - 1);
+  int result = 0;
+  do {
+    result = call(socket, reinterpret_cast<const sockaddr*>(&address), sizeof address);
+  } while (result != 0 && errno == EINTR);
+
+  const int error = errno;
+  if (is_long) close_file(directory);
+  errno = error;
+  return result;
+}
+
+ssize_t send_with_descriptors(int socket, std::span<const uint8_t> bytes, std::span<const int> descriptors) {
+  iovec data{const_cast<uint8_t*>(bytes.data()), bytes.size()};
+  ControlData control{};
+  msghdr message = message_of(data, control, descriptors.size_bytes());
+
+  cmsghdr* head = CMSG_FIRSTHDR(&message);
+  head->cmsg_level = SOL_SOCKET;
+  head->cmsg_type = SCM_RIGHTS;
+  head->cmsg_len = CMSG_LEN(descriptors.size_bytes());
+  std::memcpy(CMSG_DATA(head), descriptors.data(), descriptors.size_bytes());
+  return ::sendmsg(socket, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
+}
+
+ssize_t receive_with_descriptors(int socket, std::span<uint8_t> out, PassedDescriptors& descriptors) {
+  iovec data{out.data(), out.size()};
+  ControlData control{};
+  msghdr message = message_of(data, control, sizeof descriptors);
+  const ssize_t size = ::recvmsg(socket, &message, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+
+  descriptors.fill(-1);
+  const cmsghdr* head = size > 0 ? CMSG_FIRSTHDR(&message) : nullptr;
+  if (head != nullptr && head->cmsg_level == SOL_SOCKET && head->cmsg_type == SCM_RIGHTS)
+    std::memcpy(descriptors.data(), CMSG_DATA(head),
+                std::min<size_t>(sizeof descriptors, head->cmsg_len - CMSG_LEN(0)));
+  return size;
+}
+
+}  // namespace dqlite::base
