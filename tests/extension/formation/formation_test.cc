@@ -119,6 +119,19 @@ TEST(Formation, only_the_first_open_waits_for_a_silent_archive) {
   STRCMP_EQUAL("", cause_of(Kind::kRead).c_str());
 }
 
+// After any other refusal, the statement waits before it reads, and so never asks to found.
+TEST(Formation, a_write_that_begins_just_after_a_denial_of_the_archive_is_refused) {
+  start_new("/store");
+  CHECK(prepare({.kind = Kind::kFound}) == Effect::Kind::kAskArchive);
+  step(ArchiveAnswered{Status(Code::kNotLeader, "403"), true});
+  CHECK(prepare({.kind = Kind::kFound}) == Effect::Kind::kNone);
+
+  now += std::chrono::minutes(1);
+  CHECK(prepare({.kind = Kind::kFound}) == Effect::Kind::kAskArchive);
+  step(ArchiveAnswered{Status(Code::kNotLeader, "the archive has data")});
+  CHECK(node->admit({.kind = Kind::kRead}).kind == Verdict::Kind::kWait);
+}
+
 TEST(Formation, a_member_never_asks_the_archive) {
   node.emplace(Start{.plan = {.archive = "/store", .restore = {"required"}}, .voters = 3, .takes_over = true},
                checks);
