@@ -26,6 +26,11 @@ std::string store_path_of(const FilesTask& task) {
   return task.directory + "/" + codec::file_store_name(task.lock);
 }
 
+Status selection_differs(const FilesTask& task, const Head& head, const std::string& alternative) {
+  return {Code::kRefused, "this launcher has " + task.selection.text() + ", but the cluster stores " +
+                              head.selection + "; use those options" + alternative};
+}
+
 }  // namespace
 
 Status load_extension_for_files(const FilesTask& task, const codec::Fence& fence) {
@@ -123,9 +128,8 @@ std::string Session::choose_command() const {
 
 Status Session::check_selection(const Head& head) const {
   if (head.selection == task_.selection.text()) return Status::ok();
-  return {Code::kRefused,
-          "this launcher has " + task_.selection.text() + ", but the cluster stores " + head.selection +
-              "; use those options or, to store this machine's files instead, run: " + choose_command()};
+  return selection_differs(task_, head,
+                           " or, to store this machine's files instead, run: " + choose_command());
 }
 
 // A launcher with other options does not follow the store, so its files may be much older.
@@ -134,10 +138,9 @@ Status Session::check_replacement(const Head& head) {
   if (applied == head.position) return is_chosen() ? Status::ok() : check_selection(head);
 
   forget_choice();
-  return {
-      Code::kRefused,
-      "this launcher has " + task_.selection.text() + ", but the cluster stores " + head.selection +
-          "; use those options; to change them, stop the program on all machines, and begin with the one that ran it last"};
+  return selection_differs(
+      task_, head,
+      "; to change them, stop the program on all machines, and begin with the one that ran it last");
 }
 
 // --- StatusFile ---
