@@ -75,7 +75,7 @@ Table status_table(const Table& health) {
 std::string waiters_text(const Table& locks, size_t row) {
   if (locks.at(row, "waiting").type == Cell::Type::kNull) return "unknown without a leader";
   if (locks.at(row, "waiting").text != "0") return locks.at(row, "waiting_on").text;
-  return locks.at(row, "holder").type == Cell::Type::kNull ? "no node is ready" : "nobody: no failover";
+  return locks.at(row, "holder").type == Cell::Type::kNull ? "no machine is ready" : "nobody: no failover";
 }
 
 Table lock_table(const Table& locks) {

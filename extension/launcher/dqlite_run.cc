@@ -19,6 +19,7 @@
 #include "codec/base/utf8.h"
 #include "extension/launcher/archive_variables.h"
 #include "extension/launcher/check.h"
+#include "extension/launcher/files/tree.h"
 #include "extension/launcher/first_import.h"
 #include "extension/launcher/first_restore.h"
 #include "extension/launcher/installed_files.h"
@@ -244,6 +245,10 @@ int check(const Options& options) {
   export_settings(options, *extension);
   if (code != 0) std::cout << "The next lines hold only for a program that can be reached.\n";
   if (!launcher::print_open_plan(*extension, !options.program.empty())) return refused;
+  if (options.files) {
+    const Status usable = launcher::files::check_access(*options.files, node_directory_of(options));
+    if (!usable.is_ok()) return fail(refused, usable.message());
+  }
   if (options.single) std::cout << base::one_line(launcher::describe(*options.single)) << "\n";
   return code;
 }

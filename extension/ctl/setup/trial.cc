@@ -167,11 +167,17 @@ Status try_service(const Setup& setup, const Service& service, const Machine& ma
     }
   }
 
+  const std::string ctl = std::filesystem::path(machine.launcher).replace_filename("dqlite-ctl");
+  if (setup.options.has("files")) {
+    std::vector<std::string> words = launcher_words(machine, setup.options.for_single().with(scratch));
+    words.insert(words.end(), {"--check", "--", ctl});
+    settings.push_back({"ExecStart", command_value(words)});
+  }
+
   // This uses every part of dqlite-run: the launcher, a node, and a guest of that node.
   RunOptions options = scratch;
   options.add("single");
   std::vector<std::string> words = launcher_words(machine, options);
-  const std::string ctl = std::filesystem::path(machine.launcher).replace_filename("dqlite-ctl");
   words.insert(words.end(), {"--", ctl, "sql", "CREATE TABLE trial(x)"});
   settings.push_back({"ExecStart", command_value(words)});
 

@@ -1,6 +1,9 @@
 #include "extension/launcher/files/tree.h"
 
+#include <unistd.h>
+
 #include <algorithm>
+#include <cerrno>
 
 #include "codec/base/node_files.h"
 #include "vfs/options/path_values.h"
@@ -128,6 +131,25 @@ Status Tree::walk(const std::string& prefix, const Visitor& visitor) const {
     }
   }
   return Status::ok();
+}
+
+Status check_access(const Selection& selection, const std::string& node_directory) {
+  DQLITE_TRY_VALUE(const Tree tree,
+                   Tree::open(selection, node_directory, [] { return std::vector<std::string>(); }));
+  Status outcome;
+  const auto check_file = [&](const std::string& key) {
+    const Result<Place> place = tree.locate(key);
+    const Result<std::optional<FileInfo>> info = place.is_ok() ? place->info() : place.status();
+    if (!info.is_ok() || !*info || !S_ISREG((*info)->st_mode)) return;
+    if (::access(place->path.c_str(), R_OK) != 0 && errno != ENOENT) outcome = failed_to("read", place->path);
+  };
+
+  for (const Root& root : selection.roots()) {
+    if (::access(root.path.c_str(), W_OK) != 0) return failed_to("write to", root.path);
+    DQLITE_TRY(tree.walk(root.prefix, {.key = check_file}));
+  }
+  if (outcome.is_ok()) return outcome;
+  return {outcome.code(), outcome.message() + "; change its owner, or leave it out with --files-exclude"};
 }
 
 }  // namespace dqlite::launcher::files

@@ -65,4 +65,7 @@ class Tree {
   std::set<std::string> databases_;
 };
 
+// Returns why this process could not replicate the directories: one is missing or read-only, or a file is unreadable. Changes nothing.
+Status check_access(const Selection& selection, const std::string& node_directory);
+
 }  // namespace dqlite::launcher::files
