@@ -3,6 +3,9 @@
 
 #include <iostream>
 
+#include "codec/base/node_files.h"
+#include "codec/base/quoting.h"
+#include "codec/file_store.h"
 #include "extension/ctl/setup/node_unit.h"
 #include "extension/ctl/setup/service_data.h"
 #include "extension/ctl/setup/setup_command.h"
@@ -11,6 +14,7 @@
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
 #include "extension/ctl/wording.h"
+#include "extension/launcher/files/applied_state.h"
 #include "vfs/os/database_path.h"
 
 namespace dqlite::ctl {
@@ -35,6 +39,19 @@ Result<Setup> setup_to_undo(const std::string& typed) {
   return Status(Code::kNotFound, typed + " is not set up on this machine; nothing was changed");
 }
 
+// Returns true if this machine's files of --files are those in the plain file `store_path`. The node must have stopped.
+Result<bool> has_stored_files(const std::string& store_path, const std::string& state_path) {
+  namespace files = launcher::files;
+  DQLITE_TRY_VALUE(files::SqlDatabase database,
+                   files::SqlDatabase::open(store_path, "vfs=unix&mode=ro&immutable=1"));
+  DQLITE_TRY_VALUE(const std::optional<files::Head> head, files::Store(database).head());
+  if (!head) return true;
+
+  DQLITE_TRY_VALUE(files::AppliedState applied, files::AppliedState::open(state_path));
+  DQLITE_TRY_VALUE(const files::Position position, applied.position());
+  return position == head->position;
+}
+
 class Undo {
  public:
   explicit Undo(Setup setup) : setup_(std::move(setup)), service_(load_service(setup_.service)) {
@@ -48,13 +65,14 @@ class Undo {
   [[nodiscard]] bool is_member() const { return !own_id_.empty(); }
   // An operator stops the service on a machine that is given up, so that it does not serve a separate copy.
   [[nodiscard]] bool restarts_service() const {
-    return service_.is_ok() && !(service_->is_stopped() && had_cluster_data_);
+    return service_.is_ok() && !(service_->is_stopped() && had_cluster_data_) && !lacks_files_;
   }
 
   Status examine_node();
   void show_plan() const;
   Status leave_cluster();
   Status stop_node();
+  void check_stored_files();
   Status remove_files();
 
   const Setup setup_;
@@ -62,6 +80,7 @@ class Undo {
   std::optional<ServiceData> data_;
   std::optional<Target> node_;
   bool had_cluster_data_ = false;
+  bool lacks_files_ = false;
   std::string own_id_;  // empty unless the node is a member
   size_t other_members_ = 0;
 };
@@ -79,6 +98,7 @@ Status Undo::run(bool is_confirmed) {
   }
 
   DQLITE_TRY(stop_node());
+  check_stored_files();
   DQLITE_TRY(remove_files());
   if (restarts_service()) DQLITE_TRY(start_service(*service_));
   std::cerr << setup_.service << " now uses plain SQLite"
@@ -163,15 +183,37 @@ Status Undo::stop_node() {
       "another process has taken the node over; stop all programs under dqlite-run, and repeat the command"};
 }
 
+// The node has followed the cluster even while the service was stopped, but the files of --files have not.
+void Undo::check_stored_files() {
+  if (!has_node() || !setup_.options.has("files")) return;
+
+  const std::string named = setup_.options.value("single");
+  const std::string lock = named.empty() ? codec::kDefaultLockName : named;
+  const std::string store = data_->directory() + "/" + codec::file_store_name(lock);
+  if (!base::has_sqlite_header(store)) return;
+
+  std::cerr << "The database " << one_line(store)
+            << " has a copy of the replicated files. Delete it when you no longer need that.\n";
+  const Result<bool> is_current =
+      has_stored_files(store, codec::files_state_path(data_->directory(), lock, ".state"));
+  lacks_files_ = !is_current.is_ok() || !*is_current;
+  if (!lacks_files_) return;
+  std::cerr
+      << "warning: this machine's files of --files may be older than its databases. Before you start the service, get the "
+         "current ones with: dqlite-ctl files extract NEW_DIRECTORY --backup "
+      << one_line(base::shell_word(store)) << "\n";
+}
+
 Status Undo::remove_files() {
   if (data_ && !had_cluster_data_ && !setup_.kept_suffix.empty())
     DQLITE_TRY(data_->restore_databases(setup_.kept_suffix));
   DQLITE_TRY(uninstall_file(setup_.drop_in_path()));
 
   if (has_node()) {
+    const bool has_files_aside = base::inode_at(data_->directory() + codec::kFilesAsideDirectory) != 0;
     DQLITE_TRY_VALUE(const std::string renamed, data_->rename_node_directory());
     std::cerr << "The node's own files are now in " << one_line(renamed) << ", which you can delete.\n";
-    if (::access((renamed + "/files-aside").c_str(), F_OK) == 0)
+    if (has_files_aside)
       std::cerr
           << "Look into its directory files-aside first: it has the only copies of files that were moved aside.\n";
   }

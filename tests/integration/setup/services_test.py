@@ -2,6 +2,7 @@
 
 import os
 import pty
+import re
 import select
 import subprocess
 
@@ -240,6 +241,25 @@ class UploadsTest(MachinesTest):
 
     def upload(self, machine, port, name):
         machine.run(f"curl -sSf -d {name} http://127.0.0.1:{port}/2026/{name}")
+
+    def test_unusable_files_are_refused_and_an_undo_does_not_start_on_old_files(self):
+        first, second, third = self.boot(3)
+        for user_id, machine in enumerate(self.machines, 2001):
+            self.install(machine, user_id)
+            self.contents(machine, 8000)
+
+        options = f"uploads --database /var/lib/uploads/app.db --join {JOIN} --single --forward 8080:8000 --files /var/lib/uploads --files"
+        first.run("install -m 600 /dev/null /srv/uploads/private; install -d -o uploads /srv/elsewhere")
+        for directory, cause in (("/srv/uplaods", "does not exist"), ("/srv/elsewhere", "Read-only"), ("/srv/uploads", "cannot read /srv/uploads/private")):
+            self.assertIn(cause, self.refusal(first, f"dqlite-ctl setup {options} {directory} --yes", "uploads"))
+
+        first.run("rm /srv/uploads/private")
+        self.set_up_all(f"{options} /srv/uploads")
+        self.contents(third, 8080)
+        second.run("systemctl stop uploads")
+        self.upload(first, 8080, "missed")
+        command, = re.findall("dqlite-ctl files extract .*", second.run("dqlite-ctl setup --undo --yes 2>&1"))
+        self.assertEqual("missed", second.run(command.replace("NEW_DIRECTORY", "/root/new") + " >&2; cat /root/new/srv/uploads/2026/missed"))
 
     def test_existing_files(self):
         first, second, third = self.boot(3)
