@@ -6,6 +6,8 @@
 #include <string_view>
 #include <vector>
 
+#include "codec/big_endian.h"
+#include "codec/bytes.h"
 #include "codec/cluster_lock.h"
 
 namespace dqlite::codec {
@@ -23,6 +25,15 @@ inline bool is_file_store(std::string_view database) {
   return database == "dqlite-files" || database.starts_with("dqlite-files@");
 }
 
+// The store's application_id, which is "dqlf" in ASCII.
+inline constexpr uint32_t kFileStoreId = 0x64716c66;
+
+inline bool has_file_store_header(ByteView first_page) {
+  constexpr size_t kApplicationIdOffset = 68;
+  return first_page.size() >= kApplicationIdOffset + sizeof kFileStoreId &&
+         get_big_endian(&first_page[kApplicationIdOffset]) == kFileStoreId;
+}
+
 // Returns the path of a file of the lock's launcher on this machine. `ending` is such as ".lock".
 inline std::string files_state_path(const std::string& directory, const std::string& lock,
                                     const char* ending) {
@@ -38,11 +49,12 @@ struct FilesFacts {
   // The last holder of the lock, or else the member that has brought the data. 0 if there is neither.
   uint64_t home_member = 0;
   std::string home_address{};
+  uint64_t home_epoch = 0;    // of the last holder, as far as this node knows; otherwise 0
   uint64_t member_count = 0;  // without spares and replicas
   std::vector<std::string> databases{};
 
   static void fields(auto& m, auto& each) {
-    each(m.member, m.home_member, m.home_address, m.member_count, m.databases);
+    each(m.member, m.home_member, m.home_address, m.home_epoch, m.member_count, m.databases);
   }
 };
 

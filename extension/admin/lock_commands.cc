@@ -9,6 +9,7 @@
 #include "extension/archive/utc_time.h"
 #include "extension/node/json_text.h"
 #include "extension/start/backoff.h"
+#include "vfs/database/state_reader.h"
 
 namespace dqlite::extension {
 namespace {
@@ -38,6 +39,14 @@ bool is_written_store(const vfs::SharedDatabase& database) {
   return database != nullptr && database->id() != 0 && codec::is_file_store(database->name());
 }
 
+// True if an application's database has the name of a store.
+bool belongs_to_application(vfs::Database& database) {
+  vfs::StateReader reader(database);
+  Bytes page(reader.state().page_size);
+  return reader.state().page_count != 0 && reader.read(1, page).is_ok() &&
+         !codec::has_file_store_header(page);
+}
+
 // Machines without any data create the store of --files to compare their files.
 bool has_only_file_stores(LocalNode& node) {
   std::vector<vfs::SharedDatabase> databases = node.databases().databases();
@@ -48,7 +57,9 @@ bool has_only_file_stores(LocalNode& node) {
 // Without its files, the program would run on a stale directory.
 Status check_uses_files(LocalNode& node, const std::string& lock, codec::FilesReadiness files) {
   const std::string store = codec::file_store_name(lock);
-  if (files != codec::FilesReadiness::kUnused || !is_written_store(node.databases().find_name(store)))
+  const vfs::SharedDatabase database = node.databases().find_name(store);
+  if (files != codec::FilesReadiness::kUnused || !is_written_store(database) ||
+      belongs_to_application(*database))
     return Status::ok();
   return {
       Code::kBusy,
@@ -101,14 +112,17 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
                         codec::FilesReadiness files, Deadline deadline, codec::LockAnswer& answer) {
   raft::Node& consensus = node.consensus();
   const bool waits = request.action == LockRequest::Action::kClaim && !request.fence.is_set();
-  const bool knows_locks = consensus.recent_status().feature_level >= raft::kFeatureLevelLocks;
+  const uint32_t level = consensus.recent_status().feature_level;
   if (waits) {
     DQLITE_TRY(become_member(node, deadline));
-    if (!knows_locks)
-      DQLITE_TRY(consensus.raise_feature_level(raft::kFeatureLevelLocks, deadline).in("cannot use --single"));
+    const bool has_files = files != codec::FilesReadiness::kUnused;
+    if (const uint32_t needed = has_files ? raft::kFeatureLevelFiles : raft::kFeatureLevelLocks;
+        level < needed)
+      DQLITE_TRY(consensus.raise_feature_level(needed, deadline)
+                     .in(has_files ? "cannot use --files" : "cannot use --single"));
     DQLITE_TRY(check_uses_files(node, request.name, files));
     request.successor = origin_of_data(node);
-  } else if (!request.fence.is_set() && !knows_locks) {
+  } else if (!request.fence.is_set() && level < raft::kFeatureLevelLocks) {
     return Status::ok();  // no claim has reached a leader
   }
 
@@ -162,7 +176,8 @@ Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
 
   codec::FilesFacts facts{.member = status.identity.node_id,
                           .home_member = home,
-                          .home_address = "member " + std::to_string(home)};
+                          .home_address = "member " + std::to_string(home),
+                          .home_epoch = history.last_run.epoch};
   for (const raft::MemberStatus& each : status.members) {
     if (each.member.id == home) facts.home_address = each.member.address;
     if (each.member.role != raft::MemberRole::kSpare && !raft::is_replica(each.member, each.replica))

@@ -125,6 +125,53 @@ TEST(FilesRules, a_large_file_goes_ahead_and_is_published_when_it_is_closed) {
   LONGS_EQUAL(160, chunk_count());
 }
 
+TEST(FilesRules, the_store_shrinks_after_a_deletion) {
+  const std::string content = distinct_chunks(640);
+  write_file(first.files / "deleted", content);
+  holder.hold();
+  write_file(first.files / "kept", "at the end of the store");
+  fs::remove(first.files / "deleted");
+  must_work(holder.flush());
+  while (value_of(holder.recorder->do_background_work())) {
+  }
+
+  CHECK(fs::file_size(first.store) < content.size() / 2);
+  follow();
+  CHECK(first.snapshot() == second.snapshot());
+}
+
+TEST(FilesRules, a_store_without_an_application_id_keeps_its_content) {
+  write_file(first.files / "file", "stored");
+  holder.hold();
+  must_work(holder.database.run_script("DROP TABLE last_run; PRAGMA application_id = 0"));
+
+  Process(second).hold();
+  CHECK(first.snapshot() == second.snapshot());
+  CHECK(value_of(holder.store.exists()));
+  CHECK(value_of(holder.store.last_runs()).empty());
+}
+
+TEST(FilesRules, a_database_of_the_application_does_not_become_the_store) {
+  must_work(holder.database.run_script("CREATE TABLE own(x)"));
+  STRCMP_CONTAINS("choose another lock", holder.store.create().message().c_str());
+  LONGS_EQUAL(1, value_of(holder.database.number("SELECT count(*) FROM sqlite_schema")));
+}
+
+TEST(FilesRules, a_directory_with_excluded_files_is_not_replaced_and_the_remedy_is_named) {
+  fs::create_directory(first.files / "place");
+  holder.hold();
+  follow();
+  write_file(second.files / "place/dqlite-node.txt", "excluded");
+  fs::remove(first.files / "place");
+  write_file(first.files / "place", "a file");
+  must_work(holder.flush());
+
+  STRCMP_CONTAINS("move it away", Process(second).update().message().c_str());
+  fs::rename(second.files / "place", scratch.path() / "moved");
+  follow();
+  CHECK(first.snapshot() == second.snapshot());
+}
+
 TEST(FilesRules, the_end_of_the_program_closes_a_file_that_was_only_truncated) {
   write_file(first.files / "large", "");
   holder.hold();

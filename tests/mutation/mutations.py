@@ -808,6 +808,9 @@ mutation("files: only changes are compared before the start", FILES + "mirror.cc
          "if (ancestry == Store::Ancestry::kRecent) return Comparison::kChanges;")
 mutation("files: what the comparison has left is not stored", FILES + "recorder.cc", "if (!is_as_compared(key)) changes_.keys.insert(key);", "")
 mutation("files: an empty machine provides the first content", FILES + "decisions.cc", " && own->second != kEmptyOffer ?", " ?")
+mutation("files: a former holder provides the first content", FILES + "waiter_process.cc", "each.second > facts.home_epoch",
+         "each.second > UINT32_MAX + facts.home_epoch",
+         process_test="test_a_machine_that_has_missed_a_takeover_does_not_provide_the_files")
 mutation("files: an unknown version is deleted", FILES + "decisions.cc", "local.digest == applied ? Disposal::kDelete : Disposal::kMoveAside",
          "Disposal::kDelete")
 mutation("files: a file that has just changed is deleted", FILES + "mirror.cc", " || identity_of(*info) != item.local_identity", "")

@@ -57,6 +57,15 @@ class SingleMixedTest(SingleTest):
         downgraded, uri = self.with_library(released(FOURTH), "n1/app.db?log=off")
         self.assertEqual([7], downgraded.enter(uri).rows())
 
+    def test_a_member_of_261f0b8d_prevents_files_because_it_would_run_the_program_without_them(self):
+        self.cluster.node("n1").sql("CREATE TABLE t(x)")
+        older, uri = self.with_library(released("261f0b8d"), f"n2/app.db?listen={self.addresses['n2']}&join={self.cluster.addresses['n1']}")
+        older.enter(uri)
+
+        done = self.execute(RUN, "--single", "--files", "n1", "--database", "n1/app.db", "--", "true")
+        self.assertRegex(done.stderr, "cannot use --files.*runs an older version")
+        self.assertEqual((1, 0), (done.returncode, self.single("true").returncode))
+
     def test_a_program_with_an_older_library_is_refused(self):
         self.launch("n1", program=["sleep", "1000"], alone=True)
         self.run_number(1)

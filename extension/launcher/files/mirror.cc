@@ -43,6 +43,16 @@ Result<Directory> create_aside_directory(const std::string& parent) {
   return Directory::open(path);
 }
 
+// What is left in the directory is excluded, or a database.
+Status clear_directory(const Place& place, bool is_name_needed) {
+  DQLITE_TRY(remove_if_empty(place));
+  DQLITE_TRY_VALUE(const std::optional<FileInfo> left, place.info());
+  if (!left || !is_name_needed) return Status::ok();
+  return {Code::kRefused,
+          "cannot replace the directory " + place.path +
+              " with the stored file or link: it has files that are not replicated; move it away"};
+}
+
 }  // namespace
 
 std::optional<uint64_t> read_digest(const Place& place, const FileInfo& info) {
@@ -205,7 +215,7 @@ Status Mirror::clear(const std::string& key, const Item& item, std::multiset<uin
   DQLITE_TRY_VALUE(const std::optional<FileInfo> info, place.info());
   changed_directories_.insert(parent_prefix(key));
   if (!info) return Status::ok();
-  if (item.disposal == Disposal::kRemoveIfEmpty) return remove_if_empty(place);
+  if (item.disposal == Disposal::kRemoveIfEmpty) return clear_directory(place, item.needs_creation());
 
   if (item.disposal == Disposal::kMoveAside || identity_of(*info) != item.local_identity) {
     DQLITE_TRY_VALUE(const bool must_stay, is_protected(key, item));

@@ -248,7 +248,11 @@ Result<bool> Recorder::do_background_work() {
   }
   if (!may_have_garbage_) return false;
 
-  DQLITE_TRY_VALUE(may_have_garbage_, writer_.collect_garbage());
+  DQLITE_TRY_VALUE(const bool has_more_garbage, writer_.collect_garbage());
+  if (has_more_garbage) return true;
+
+  // A growing file will reuse the free pages.
+  DQLITE_TRY_VALUE(may_have_garbage_, growing_.empty() ? writer_.shrink() : Result<bool>(false));
   return may_have_garbage_;
 }
 

@@ -37,7 +37,7 @@ class Recorder {
   // Called when the program has ended, so that no file is open any more.
   void close_files() { changes_.keys.merge(watch_.take_written()); }
 
-  // Writes some chunks of large open files ahead, or deletes some garbage. Returns true if more of that is left.
+  // Writes some chunks of large open files ahead, deletes some garbage, or shrinks the store. Returns true if more of that is left.
   Result<bool> do_background_work();
 
   // Returns the paths of the files whose changes are not stored at once: those that are large and open, or were written while they had

@@ -2,6 +2,7 @@
 
 #include "codec/checksum.h"
 #include "codec/fields.h"
+#include "codec/file_store.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -22,6 +23,9 @@ constexpr const char* kStoreTables = R"(
     CREATE INDEX unused_chunk ON chunk_use(id) WHERE uses = 0;
     CREATE TABLE offer(member INTEGER PRIMARY KEY, digest);
     PRAGMA user_version = 1)";
+// A store without an application_id lacks this table.
+constexpr const char* kLastRunTable =
+    "CREATE TABLE IF NOT EXISTS last_run(member INTEGER PRIMARY KEY, epoch)";
 
 // Takes a row of `entry`. One with malformed content is not `is_valid`.
 std::optional<Entry> entry_in(const SqlRow& row) {
@@ -38,15 +42,43 @@ std::function<void(const SqlRow&)> passing_entries_to(const Store::TakeEntry& ta
   return [&take](const SqlRow& row) { take(row.text(0), entry_in(row)); };
 }
 
+Result<std::map<uint64_t, uint64_t>> numbers_by_member(SqlDatabase& database, const char* query) {
+  std::map<uint64_t, uint64_t> numbers;
+  DQLITE_TRY(database.run(query, {}, [&numbers](const SqlRow& row) { numbers[row.bits(0)] = row.bits(1); }));
+  return numbers;
+}
+
 }  // namespace
 
 Bytes content_of(const Entry& entry) {
   return entry.is_file() ? write_fields(entry.chunks) : Bytes(entry.target.begin(), entry.target.end());
 }
 
-Status Store::create_tables() {
-  DQLITE_TRY_VALUE(const int64_t format, database_.number("PRAGMA user_version"));
-  return format == 0 ? database_.run_script(kStoreTables) : Status::ok();
+Result<bool> Store::exists() {
+  DQLITE_TRY_VALUE(const int64_t id, database_.number("PRAGMA application_id"));
+  return id == codec::kFileStoreId;
+}
+
+Status Store::create() {
+  DQLITE_TRY_VALUE(const bool is_complete, exists());
+  if (is_complete) return Status::ok();
+
+  // This must precede the transaction, and has no effect on a database with tables.
+  DQLITE_TRY(database_.run_script("PRAGMA auto_vacuum = INCREMENTAL"));
+  return database_.write([this] {
+    DQLITE_TRY_VALUE(const int64_t is_empty, database_.number("SELECT count(*) = 0 FROM sqlite_schema"));
+    if (is_empty != 0) DQLITE_TRY(database_.run_script(kStoreTables));
+
+    DQLITE_TRY_VALUE(const int64_t is_store,
+                     database_.number("SELECT 1 FROM sqlite_schema WHERE name = 'chunk_use'"));
+    if (is_store == 0)
+      return Status(
+          Code::kRefused,
+          "an application's database has the name that --files needs; choose another lock with --single=NAME");
+
+    DQLITE_TRY(database_.run_script(kLastRunTable));
+    return database_.run_script(("PRAGMA application_id = " + std::to_string(codec::kFileStoreId)).c_str());
+  });
 }
 
 Result<std::optional<Head>> Store::head() {
@@ -106,17 +138,21 @@ Result<Bytes> Store::read_chunk(const ChunkRef& chunk) {
 }
 
 Status Store::offer(uint64_t member, uint64_t digest) {
-  return database_.write([&] {
-    DQLITE_TRY(create_tables());
-    return database_.run("REPLACE INTO offer VALUES(?, ?)", {member, digest});
-  });
+  DQLITE_TRY(create());
+  return database_.run("REPLACE INTO offer VALUES(?, ?)", {member, digest});
 }
 
 Result<Offers> Store::offers() {
-  Offers offers;
-  DQLITE_TRY(database_.run("SELECT * FROM offer", {},
-                           [&offers](const SqlRow& row) { offers[row.bits(0)] = row.bits(1); }));
-  return offers;
+  return numbers_by_member(database_, "SELECT * FROM offer");
+}
+
+Status Store::report_last_run(uint64_t member, uint64_t epoch) {
+  DQLITE_TRY(create());
+  return database_.run("REPLACE INTO last_run VALUES(?, ?)", {member, epoch});
+}
+
+Result<LastRuns> Store::last_runs() {
+  return numbers_by_member(database_, "SELECT * FROM last_run");
 }
 
 }  // namespace dqlite::launcher::files

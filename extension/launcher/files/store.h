@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 
@@ -29,6 +30,9 @@ struct Head {
   uint64_t bytes = 0;
 };
 
+// By member: the epoch of the newest run of the program that its node knows.
+using LastRuns = std::map<uint64_t, uint64_t>;
+
 class Store {
  public:
   // The entry is unset if the key was deleted.
@@ -42,8 +46,9 @@ class Store {
   explicit Store(SqlDatabase& database) : database_(database) {}
 
   [[nodiscard]] SqlDatabase& database() const { return database_; }
-  // Must be called in a write transaction.
-  Status create_tables();
+  Result<bool> exists();
+  // Does nothing if the store exists. Must be called outside a transaction.
+  Status create();
   // Returns nothing until the first content is published. The functions below need a head.
   Result<std::optional<Head>> head();
   Result<Ancestry> ancestry_of(const Position& position, const Head& head);
@@ -55,9 +60,11 @@ class Store {
   // Returns kCorrupt if the chunk is missing, or has another checksum.
   Result<Bytes> read_chunk(const ChunkRef& chunk);
 
-  // These two are for the time before the first content.
+  // These four are for the time before the first content. A write creates the store.
   Status offer(uint64_t member, uint64_t digest);
   Result<Offers> offers();
+  Status report_last_run(uint64_t member, uint64_t epoch);
+  Result<LastRuns> last_runs();
 
  private:
   SqlDatabase& database_;

@@ -11,6 +11,7 @@ namespace {
 // A larger transaction would delay the COMMITs of the program for longer.
 constexpr size_t kTransactionBytes = 2 << 20;
 constexpr size_t kGarbageChunksAtOnce = 256;
+constexpr uint64_t kSpareBytes = 16 << 20;
 // A waiter that has missed more batches compares all of its files.
 constexpr int64_t kRememberedBatches = 4096;
 
@@ -29,8 +30,8 @@ Status Limits::check_totals(const Head& next, const Head& before) const {
 Result<StoreWriter> StoreWriter::open(Store& store, std::string selection, const Limits& limits) {
   StoreWriter writer(store, std::move(selection), limits);
   DQLITE_TRY(store.database().run("PRAGMA secure_delete = OFF"));
+  DQLITE_TRY(store.create());
   DQLITE_TRY(store.database().write([&] {
-    DQLITE_TRY(store.create_tables());
     DQLITE_TRY_VALUE(const std::optional<Head> head, store.head());
     writer.head_ = head.value_or(Head());
     DQLITE_TRY_VALUE(writer.last_chunk_id_, store.database().number("SELECT max(id) FROM chunk_use"));
@@ -119,6 +120,18 @@ Result<bool> StoreWriter::collect_garbage() {
     return Status::ok();
   }));
   return count == kGarbageChunksAtOnce;
+}
+
+// Each step moves chunks from the end of the file, so they pass through the Raft log again. The free pages that stay serve later changes.
+Result<bool> StoreWriter::shrink() {
+  const char* is_worthwhile =
+      "SELECT auto_vacuum AND freelist_count * page_size > max(?, page_count * page_size / 5) "
+      "FROM pragma_auto_vacuum, pragma_freelist_count, pragma_page_count, pragma_page_size";
+  DQLITE_TRY_VALUE(const int64_t has_much_free_space, store_.database().number(is_worthwhile, {kSpareBytes}));
+  if (has_much_free_space == 0) return false;
+
+  DQLITE_TRY(store_.database().run_script("PRAGMA incremental_vacuum(256)"));
+  return true;
 }
 
 // --- names ---

@@ -43,6 +43,8 @@ class StoreWriter {
   Status publish(Batch& batch);
   // Deletes some chunks that no file uses. Returns true if more may be left.
   Result<bool> collect_garbage();
+  // Returns some free pages to the file system, if they are more than a fifth of the store. Returns true if it has.
+  Result<bool> shrink();
 
  private:
   struct PendingChunk {

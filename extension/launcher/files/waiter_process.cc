@@ -2,6 +2,8 @@
 
 #include <unistd.h>
 
+#include <algorithm>
+
 #include "codec/checksum.h"
 #include "codec/fields.h"
 #include "extension/launcher/supervisor/process_setup.h"
@@ -11,7 +13,7 @@ namespace {
 
 constexpr int kStorePollMs = 250;
 constexpr int kWaiterRetryMs = 1000;
-// How long the first start of a cluster without data waits for the offers of all members.
+// How long the choice of the first content waits for the answers of all members.
 constexpr std::chrono::seconds kOfferTime{5};
 
 class Waiter {
@@ -79,16 +81,48 @@ class Waiter {
 
   Status await_first_content() {
     DQLITE_TRY_VALUE(const codec::FilesFacts facts, session_->facts());
-    if (facts.home_member == facts.member) {
-      report({true});
-    } else if (facts.home_member != 0) {
-      report({false, "the first files must come from " + facts.home_address +
-                         "; start dqlite-run with --files there or, to store " +
-                         "this machine's files instead, run: " + session_->choose_command()});
+    if (facts.home_member == 0) return compare_offers(facts);
+    if (facts.home_member == facts.member && facts.home_epoch == 0) return report({true}), Status::ok();
+    if (facts.home_member == facts.member) return confirm_last_run(facts);
+
+    // Only the last holder creates the store, because launchers without --files then get no lock.
+    DQLITE_TRY_VALUE(const bool is_asked, session_->store().exists());
+    if (is_asked) DQLITE_TRY(report_last_run(facts));
+    report_other_source(facts.home_address);
+    return Status::ok();
+  }
+
+  void report_other_source(const std::string& source) {
+    report(
+        {false, "the first files must come from " + source +
+                    "; start dqlite-run with --files there or, to store this machine's files instead, run: " +
+                    session_->choose_command()});
+  }
+
+  Status report_last_run(const codec::FilesFacts& facts) {
+    if (offered_at_) return Status::ok();
+
+    DQLITE_TRY(session_->store().report_last_run(facts.member, facts.home_epoch));
+    offered_at_ = Clock::now();
+    return Status::ok();
+  }
+
+  // This machine may have been down since another one took the program over.
+  Status confirm_last_run(const codec::FilesFacts& facts) {
+    DQLITE_TRY(report_last_run(facts));
+    DQLITE_TRY_VALUE(const LastRuns runs, session_->store().last_runs());
+    if (std::ranges::any_of(runs, [&](const auto& each) { return each.second > facts.home_epoch; })) {
+      report_other_source("the machine that ran the program after this one");
+    } else if (awaits_members(runs.size(), facts)) {
+      report({false, "the other machines have not said yet where the program ran last"});
     } else {
-      return compare_offers(facts);
+      report({true});
     }
     return Status::ok();
+  }
+
+  [[nodiscard]] bool awaits_members(size_t answer_count, const codec::FilesFacts& facts) const {
+    return answer_count < facts.member_count && Clock::now() < offered_at_.value_or(Deadline()) + kOfferTime;
   }
 
   Status compare_offers(const codec::FilesFacts& facts) {
@@ -107,7 +141,7 @@ class Waiter {
            "the machines have different files, and none has brought a database; on the one whose files should be used, run: " +
                session_->choose_command()},
           true);
-    } else if (offers.size() < facts.member_count && Clock::now() < *offered_at_ + kOfferTime) {
+    } else if (awaits_members(offers.size(), facts)) {
       report({false, "the other machines have not said yet which files they have"});
     } else {
       report({source == Source::kThisMachine,

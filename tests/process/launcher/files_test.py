@@ -89,6 +89,11 @@ class FailoverTest(FilesTest):
 
 
 class FirstContentTest(FilesTest):
+    def wait_until_stored_as_last_holder(self, holder, name):
+        lock = until(lambda: (row := self.lock(name)).get("address") == self.addresses[holder] and row, "the grant")
+        record = f"default {lock['holder']} {lock['epoch']} ".encode()
+        until(lambda: record in (self.directory / name / "dqlite-node/parameters").read_bytes(), f"{name} to store the holder")
+
     def test_the_last_holder_provides_the_files_of_a_running_cluster(self):
         active = self.launch_all()
         others = [name for name in NODES if name != active]
@@ -107,6 +112,31 @@ class FirstContentTest(FilesTest):
         for name in others:
             self.expect_content(f"{name}/file", active)
             self.assertEqual([name], self.contents_aside(name))
+
+    def test_a_machine_that_has_missed_a_takeover_does_not_provide_the_files(self):
+        stale = self.launch_all(takeover="3s")
+        self.wait_until_stored_as_last_holder(stale, stale)
+        self.kill_machine(stale)
+        last = self.run_number(2).launcher
+        witness, = set(NODES) - {stale, last}
+        for name in (witness, last):
+            self.wait_until_stored_as_last_holder(last, name)
+        for name in (witness, last):
+            self.kill_machine(name)
+        for name in NODES:
+            write(self.directory / name / "file", name)
+
+        for name in (stale, witness):
+            self.launch_with_files(name, takeover="3s")
+        self.expect_error_output(stale, "the machine that ran the program after this one")
+        self.launch_with_files(last, takeover="3s")
+        self.assertEqual(last, self.run_number(3).launcher)
+        self.expect_content(f"{stale}/file", last)
+
+    def test_a_database_of_the_application_may_have_the_name_of_the_store(self):
+        self.output(RUN, "--database", "n1/", "--", "sqlite3", "n1/dqlite-files", "CREATE TABLE t AS SELECT 7")
+        done = self.execute(RUN, "--single", "--database", "n1/", "--", "sqlite3", "n1/dqlite-files", "SELECT * FROM t")
+        self.assertEqual("7\n", done.stdout, done.stderr)
 
     def test_without_a_database_the_only_machine_with_files_provides_them(self):
         write(self.directory / "n3/settings", "configured")
@@ -172,6 +202,15 @@ class FirstContentTest(FilesTest):
         self.launch_with_files("n1", single="--single=worker", tag="worker", alone=True)
         self.expect_error_output("worker", "another launcher replicates")
         self.assertEqual(1, len(self.runs()))
+
+    def test_a_check_names_a_missing_directory(self):
+        check = [RUN, "--check", "--single", "--database", "n1/app.db", "--files", "uploads", "--", "sqlite3"]
+        done = self.execute(*check)
+        self.assertEqual(1, done.returncode)
+        self.assertIn("uploads of --files does not exist", done.stderr)
+
+        write(self.directory / "uploads/file", "")
+        self.assertIn("would be replicated", self.output(*check))
 
     def test_wrong_options_are_refused(self):
         write(self.directory / "file", "")
