@@ -5,7 +5,7 @@ import socket
 import tempfile
 
 from processes import EXTENSION, ScratchTest
-from states import COUNT_ROWS, DATABASES, HERE, MEMBERS, OPEN_PARAMETERS, ROW, TENANTS, databases, facts, start, unpack, wait_until
+from states import COUNT_ROWS, DATABASES, HERE, MEMBERS, OPEN_PARAMETERS, ROW, TENANTS, databases, facts, run_with_files, start, unpack, wait_until
 
 
 class ReleasedTest(ScratchTest):
@@ -47,6 +47,9 @@ class ReleasedTest(ScratchTest):
             for tenant in TENANTS:
                 wait_until((cluster.root / node / tenant).exists, f"{tenant} on {node}")
                 cluster.wait_answer(node, f".open file:{node}/{tenant}?vfs=dqlite\n{COUNT_ROWS}\n.open file:{node}/app.db?vfs=dqlite", [str(rows)])
+        for node in nodes if name.endswith("with_files") else ():
+            self.assertEqual("2026\nlink\n", run_with_files(cluster, node, "seq 30000 | cmp - link; ls"))
+            self.assertFalse((cluster.root / node / "dqlite-node" / "files-aside").exists())
         self.check_it_accepts_writes(cluster, nodes, leader, rows + 1)
 
     def check_it_accepts_writes(self, cluster, nodes, leader, row):

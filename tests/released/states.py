@@ -5,6 +5,7 @@ any number of rows can be checked, and none needs to be stored.
 """
 
 import lzma
+import os
 import pathlib
 import subprocess
 import sys
@@ -34,6 +35,15 @@ def start(root, extension, scratch):
     if not library.exists():
         subprocess.run(["cc", "-shared", "-fPIC", "-o", library, HERE / "same_identity.c"], check=True)
     return Cluster(root, extension, environment={"LD_PRELOAD": str(library)})
+
+
+def run_with_files(cluster, name, script):
+    """Returns the output of a shell script that runs in the node's directory `uploads`, under --single --files."""
+    uploads = cluster.root / name / "uploads"
+    uploads.mkdir(exist_ok=True)
+    return subprocess.run([cluster.extension.with_name("dqlite-run"), "--database", f"{uploads.parent}/", "--single", "--files", uploads,
+                           "--", "sh", "-ec", script], cwd=uploads, env=os.environ | cluster.environment, check=True, timeout=100,
+                          stdout=subprocess.PIPE, text=True).stdout
 
 
 def pack(root, names, archive):

@@ -16,7 +16,7 @@ import sys
 import tempfile
 import time
 
-from states import HERE, MEMBERS, OPEN_PARAMETERS, ROW, TABLE, TENANTS, databases, facts, pack, start, unpack, wait_until
+from states import HERE, MEMBERS, OPEN_PARAMETERS, ROW, TABLE, TENANTS, databases, facts, pack, run_with_files, start, unpack, wait_until
 
 NAMES = ("n1", "n2", "n3")
 # A page for each row: less than a transaction may have in memory, and several entries of the log. The same bytes in each,
@@ -216,6 +216,16 @@ def three_with_locks(cluster, addresses):
     return [40]
 
 
+def three_with_files(cluster, addresses):
+    """At feature level 5. n1 has stored a file of several chunks and a link, and has deleted a file. The others have no files yet."""
+    begin_three(cluster, addresses)
+    run_with_files(cluster, "n1", "mkdir 2026; seq 30000 >2026/numbers; ln -s 2026/numbers link; touch deleted")
+    run_with_files(cluster, "n1", "rm deleted")
+    write_rows(cluster, "n1", 21, 40)
+    kill_all(cluster)
+    return [40]
+
+
 def archive_and_lose(cluster):
     """Returns the archive of another cluster, which has 20 rows."""
     store = cluster.root / "store"
@@ -246,7 +256,8 @@ def alone_provisional(cluster, _):
 
 
 STATES = (alone_ended, alone_killed, alone_adopted, alone_in_large, alone_in_checkpoint, three_ended, three_killed,
-          three_in_large, three_dropped, three_with_subdirectories, three_with_replica, alone_restored, alone_provisional, three_with_locks)
+          three_in_large, three_dropped, three_with_subdirectories, three_with_replica, alone_restored, alone_provisional, three_with_locks,
+          three_with_files)
 
 
 def describe(archive, addresses, extension, scratch):
