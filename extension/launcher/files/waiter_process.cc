@@ -16,6 +16,10 @@ constexpr int kWaiterRetryMs = 1000;
 // How long the choice of the first content waits for the answers of all members.
 constexpr std::chrono::seconds kOfferTime{5};
 
+bool awaits_members(size_t answer_count, const codec::FilesFacts& facts, std::optional<Deadline> asked_at) {
+  return answer_count < facts.member_count && Clock::now() < asked_at.value_or(Deadline()) + kOfferTime;
+}
+
 class Waiter {
  public:
   Waiter(const FilesTask& task, int supervisor) : task_(task), supervisor_(supervisor), status_(task) {}
@@ -41,6 +45,7 @@ class Waiter {
     session_.reset();
     position_.reset();
     offered_at_.reset();
+    run_reported_at_.reset();
     report({false, failure.message()}, failure.code() != Code::kBusy);
   }
 
@@ -82,10 +87,9 @@ class Waiter {
   Status await_first_content() {
     DQLITE_TRY_VALUE(const codec::FilesFacts facts, session_->facts());
     if (facts.home_member == 0) return compare_offers(facts);
-    if (facts.home_member == facts.member && facts.home_epoch == 0) return report({true}), Status::ok();
     if (facts.home_member == facts.member) return confirm_last_run(facts);
 
-    // Only the last holder creates the store, because launchers without --files then get no lock.
+    // Only that machine creates the store, because launchers without --files then get no lock.
     DQLITE_TRY_VALUE(const bool is_asked, session_->store().exists());
     if (is_asked) DQLITE_TRY(report_last_run(facts));
     report_other_source(facts.home_address);
@@ -100,29 +104,33 @@ class Waiter {
   }
 
   Status report_last_run(const codec::FilesFacts& facts) {
-    if (offered_at_) return Status::ok();
+    if (run_reported_at_) return Status::ok();
 
     DQLITE_TRY(session_->store().report_last_run(facts.member, facts.home_epoch));
-    offered_at_ = Clock::now();
+    run_reported_at_ = Clock::now();
     return Status::ok();
   }
 
-  // This machine may have been down since another one took the program over.
+  // This machine may have been down while another one ran the program.
   Status confirm_last_run(const codec::FilesFacts& facts) {
     DQLITE_TRY(report_last_run(facts));
     DQLITE_TRY_VALUE(const LastRuns runs, session_->store().last_runs());
+
+    const bool is_first_run = facts.home_epoch == 0;
     if (std::ranges::any_of(runs, [&](const auto& each) { return each.second > facts.home_epoch; })) {
       report_other_source("the machine that ran the program after this one");
-    } else if (awaits_members(runs.size(), facts)) {
+    } else if (awaits_members(runs.size(), facts, run_reported_at_)) {
       report({false, "the other machines have not said yet where the program ran last"});
+    } else if (!is_first_run && runs.size() <= facts.member_count / 2) {
+      report(
+          {false,
+           "too few machines confirm that the program ran here last; start dqlite-run with --files on the others or, to store "
+           "this machine's files, run: " +
+               session_->choose_command()});
     } else {
       report({true});
     }
     return Status::ok();
-  }
-
-  [[nodiscard]] bool awaits_members(size_t answer_count, const codec::FilesFacts& facts) const {
-    return answer_count < facts.member_count && Clock::now() < offered_at_.value_or(Deadline()) + kOfferTime;
   }
 
   Status compare_offers(const codec::FilesFacts& facts) {
@@ -141,7 +149,7 @@ class Waiter {
            "the machines have different files, and none has brought a database; on the one whose files should be used, run: " +
                session_->choose_command()},
           true);
-    } else if (awaits_members(offers.size(), facts)) {
+    } else if (awaits_members(offers.size(), facts, offered_at_)) {
       report({false, "the other machines have not said yet which files they have"});
     } else {
       report({source == Source::kThisMachine,
@@ -172,6 +180,7 @@ class Waiter {
   std::unique_ptr<Session> session_;
   std::optional<Position> position_;  // set once all files have been compared
   std::optional<Deadline> offered_at_;
+  std::optional<Deadline> run_reported_at_;
 };
 
 }  // namespace

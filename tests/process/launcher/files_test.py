@@ -126,12 +126,28 @@ class FirstContentTest(FilesTest):
         for name in NODES:
             write(self.directory / name / "file", name)
 
-        for name in (stale, witness):
-            self.launch_with_files(name, takeover="3s")
+        self.sidecar(witness)
+        self.launch_with_files(stale, takeover="3s")
+        self.expect_error_output(stale, "too few machines confirm")
+        self.launch_with_files(witness, takeover="3s", alone=True)
         self.expect_error_output(stale, "the machine that ran the program after this one")
         self.launch_with_files(last, takeover="3s")
         self.assertEqual(last, self.run_number(3).launcher)
         self.expect_content(f"{stale}/file", last)
+
+    def test_a_founder_that_has_never_run_the_program_does_not_provide_the_files(self):
+        self.stock("n1/app.db", "CREATE TABLE t(x)")
+        for name in NODES:
+            write(self.directory / name / "file", name)
+            self.sidecar(name)
+        self.wait_for_voters("n1")
+        self.assertEqual(0, self.execute(RUN, "--single", "--database", "n2/app.db", "--", "true").returncode)
+
+        self.launch_with_files("n2", alone=True)
+        self.expect_error_output("n2", "too few machines confirm")
+        self.launch_with_files("n1", alone=True)
+        self.assertEqual("n2", self.run_number(1).launcher)
+        self.expect_content("n1/file", "n2")
 
     def test_a_database_of_the_application_may_have_the_name_of_the_store(self):
         self.output(RUN, "--database", "n1/", "--", "sqlite3", "n1/dqlite-files", "CREATE TABLE t AS SELECT 7")
