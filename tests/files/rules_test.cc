@@ -152,9 +152,10 @@ TEST(FilesRules, a_store_without_an_application_id_keeps_its_content) {
 }
 
 TEST(FilesRules, a_database_of_the_application_does_not_become_the_store) {
-  must_work(holder.database.run_script("CREATE TABLE own(x)"));
+  must_work(holder.database.run_script("PRAGMA auto_vacuum = FULL; CREATE TABLE own(x)"));
   STRCMP_CONTAINS("choose another lock", holder.store.create().message().c_str());
   LONGS_EQUAL(1, value_of(holder.database.number("SELECT count(*) FROM sqlite_schema")));
+  LONGS_EQUAL(1, value_of(holder.database.number("PRAGMA auto_vacuum")));
 }
 
 TEST(FilesRules, a_directory_with_excluded_files_is_not_replaced_and_the_remedy_is_named) {

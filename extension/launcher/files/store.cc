@@ -27,6 +27,8 @@ constexpr const char* kStoreTables = R"(
 constexpr const char* kLastRunTable =
     "CREATE TABLE IF NOT EXISTS last_run(member INTEGER PRIMARY KEY, epoch)";
 
+constexpr const char* kHasNoTables = "SELECT count(*) = 0 FROM sqlite_schema";
+
 // Takes a row of `entry`. One with malformed content is not `is_valid`.
 std::optional<Entry> entry_in(const SqlRow& row) {
   Entry entry{static_cast<uint32_t>(row.number(2)), row.text(3), row.text(4), row.number(5)};
@@ -63,10 +65,11 @@ Status Store::create() {
   DQLITE_TRY_VALUE(const bool is_complete, exists());
   if (is_complete) return Status::ok();
 
-  // This must precede the transaction, and has no effect on a database with tables.
-  DQLITE_TRY(database_.run_script("PRAGMA auto_vacuum = INCREMENTAL"));
+  // The mode cannot be set in a transaction. Another machine may create the tables meanwhile.
+  DQLITE_TRY_VALUE(const int64_t was_empty, database_.number(kHasNoTables));
+  if (was_empty != 0) DQLITE_TRY(database_.run_script("PRAGMA auto_vacuum = INCREMENTAL"));
   return database_.write([this] {
-    DQLITE_TRY_VALUE(const int64_t is_empty, database_.number("SELECT count(*) = 0 FROM sqlite_schema"));
+    DQLITE_TRY_VALUE(const int64_t is_empty, database_.number(kHasNoTables));
     if (is_empty != 0) DQLITE_TRY(database_.run_script(kStoreTables));
 
     DQLITE_TRY_VALUE(const int64_t is_store,

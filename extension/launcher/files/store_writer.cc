@@ -11,7 +11,10 @@ namespace {
 // A larger transaction would delay the COMMITs of the program for longer.
 constexpr size_t kTransactionBytes = 2 << 20;
 constexpr size_t kGarbageChunksAtOnce = 256;
+// Less free space is not worth shrinking the store.
 constexpr uint64_t kSpareBytes = 16 << 20;
+// A barrier waits for the current step, in which SQLite searches the free list once for each page.
+constexpr const char* kShrinkStep = "PRAGMA incremental_vacuum(32)";
 // A waiter that has missed more batches compares all of its files.
 constexpr int64_t kRememberedBatches = 4096;
 
@@ -130,7 +133,7 @@ Result<bool> StoreWriter::shrink() {
   DQLITE_TRY_VALUE(const int64_t has_much_free_space, store_.database().number(is_worthwhile, {kSpareBytes}));
   if (has_much_free_space == 0) return false;
 
-  DQLITE_TRY(store_.database().run_script("PRAGMA incremental_vacuum(256)"));
+  DQLITE_TRY(store_.database().run_script(kShrinkStep));
   return true;
 }
 

@@ -43,7 +43,7 @@ class StoreWriter {
   Status publish(Batch& batch);
   // Deletes some chunks that no file uses. Returns true if more may be left.
   Result<bool> collect_garbage();
-  // Returns some free pages to the file system, if they are more than a fifth of the store. Returns true if it has.
+  // Truncates the store a little if more than a fifth of it, and more than 16 MiB, is free. Returns true if it has.
   Result<bool> shrink();
 
  private:
