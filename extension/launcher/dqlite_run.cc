@@ -245,7 +245,7 @@ int check(const Options& options) {
   export_settings(options, *extension);
   if (code != 0) std::cout << "The next lines hold only for a program that can be reached.\n";
   if (!launcher::print_open_plan(*extension, !options.program.empty())) return refused;
-  if (options.files) {
+  if (options.files && !options.program.empty()) {
     const Status usable = launcher::files::check_access(*options.files, node_directory_of(options));
     if (!usable.is_ok()) return fail(refused, usable.message());
   }
