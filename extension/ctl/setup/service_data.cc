@@ -202,4 +202,8 @@ Result<std::string> ServiceData::rename_node_directory() const {
   return renamed;
 }
 
+Status ServiceData::move_database(const std::string& name, const std::string& destination) const {
+  return rename_database(directory() + "/" + name, destination + "/" + name);
+}
+
 }  // namespace dqlite::ctl

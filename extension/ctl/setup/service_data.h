@@ -37,6 +37,8 @@ class ServiceData {
   [[nodiscard]] Status restore_databases(const std::string& suffix) const;
   // Renames dqlite-node, and returns its new path.
   [[nodiscard]] Result<std::string> rename_node_directory() const;
+  // Moves a closed database into `destination`, which has no file of that name.
+  [[nodiscard]] Status move_database(const std::string& name, const std::string& destination) const;
 
  private:
   [[nodiscard]] bool selects_one_file() const { return selected_.has_filename() && !has_subdirectories_; }

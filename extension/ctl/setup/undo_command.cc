@@ -72,7 +72,7 @@ class Undo {
   void show_plan() const;
   Status leave_cluster();
   Status stop_node();
-  void check_stored_files();
+  Status retire_node_directory();
   Status remove_files();
 
   const Setup setup_;
@@ -98,7 +98,6 @@ Status Undo::run(bool is_confirmed) {
   }
 
   DQLITE_TRY(stop_node());
-  check_stored_files();
   DQLITE_TRY(remove_files());
   if (restarts_service()) DQLITE_TRY(start_service(*service_));
   std::cerr << setup_.service << " now uses plain SQLite"
@@ -183,25 +182,35 @@ Status Undo::stop_node() {
       "another process has taken the node over; stop all programs under dqlite-run, and repeat the command"};
 }
 
-// The node has followed the cluster even while the service was stopped, but the files of --files have not.
-void Undo::check_stored_files() {
-  if (!has_node() || !setup_.options.has("files")) return;
-
+// The store of --files moves too, because a later setup would take it for the current files.
+Status Undo::retire_node_directory() {
+  const std::string directory = data_->directory();
   const std::string named = setup_.options.value("single");
   const std::string lock = named.empty() ? codec::kDefaultLockName : named;
-  const std::string store = data_->directory() + "/" + codec::file_store_name(lock);
-  if (!base::has_sqlite_header(store)) return;
+  const std::string store = codec::file_store_name(lock);
+  const bool has_store = setup_.options.has("files") && base::has_sqlite_header(directory + "/" + store);
+  const bool has_files_aside = base::inode_at(directory + codec::kFilesAsideDirectory) != 0;
 
-  std::cerr << "The database " << one_line(store)
-            << " has a copy of the replicated files. Delete it when you no longer need that.\n";
+  // The node has followed the cluster even while the service was stopped, but the files have not.
   const Result<bool> is_current =
-      has_stored_files(store, codec::files_state_path(data_->directory(), lock, ".state"));
+      has_store
+          ? has_stored_files(directory + "/" + store, codec::files_state_path(directory, lock, ".state"))
+          : true;
   lacks_files_ = !is_current.is_ok() || !*is_current;
-  if (!lacks_files_) return;
-  std::cerr
-      << "warning: this machine's files of --files may be older than its databases. Before you start the service, get the "
-         "current ones with: dqlite-ctl files extract NEW_DIRECTORY --backup "
-      << one_line(base::shell_word(store)) << "\n";
+
+  DQLITE_TRY_VALUE(const std::string renamed, data_->rename_node_directory());
+  if (has_store) DQLITE_TRY(data_->move_database(store, renamed));
+  std::cerr << "The node's own files are now in " << one_line(renamed) << ", which you can delete.\n";
+  if (has_files_aside)
+    std::cerr
+        << "Look into its directory files-aside first: it has the only copies of files that were moved aside.\n";
+  if (lacks_files_) {
+    std::cerr
+        << "warning: this machine's files of --files may be older than its databases. Before you delete that directory or start "
+           "the service, get the current files with: dqlite-ctl files extract NEW_DIRECTORY --backup "
+        << one_line(base::shell_word(renamed + "/" + store)) << "\n";
+  }
+  return Status::ok();
 }
 
 Status Undo::remove_files() {
@@ -209,14 +218,7 @@ Status Undo::remove_files() {
     DQLITE_TRY(data_->restore_databases(setup_.kept_suffix));
   DQLITE_TRY(uninstall_file(setup_.drop_in_path()));
 
-  if (has_node()) {
-    const bool has_files_aside = base::inode_at(data_->directory() + codec::kFilesAsideDirectory) != 0;
-    DQLITE_TRY_VALUE(const std::string renamed, data_->rename_node_directory());
-    std::cerr << "The node's own files are now in " << one_line(renamed) << ", which you can delete.\n";
-    if (has_files_aside)
-      std::cerr
-          << "Look into its directory files-aside first: it has the only copies of files that were moved aside.\n";
-  }
+  if (has_node()) DQLITE_TRY(retire_node_directory());
 
   DQLITE_TRY(uninstall_file(setup_.key_path()));
   if (!setup_.options.empty()) DQLITE_TRY(uninstall_file(setup_.node_unit_path()));

@@ -284,7 +284,8 @@ class UploadsTest(MachinesTest):
 
         names = ["old", "acknowledged", "killed", "returned"]
         for machine in self.machines:
-            machine.run("dqlite-ctl setup --undo --yes")
+            machine.wait_for("test -e /srv/uploads/2026/returned && dqlite-ctl status | grep 'files.*current'")
+            machine.run("dqlite-ctl setup --undo --yes && test ! -e /var/lib/uploads/dqlite-files")
             self.assertEqual([key, *names], self.contents(machine, 8000))
             self.assertEqual(["600 uploads:uploads", "750 uploads:uploads", *["640 uploads:uploads"] * len(names)],
                              machine.run("stat -c '%a %U:%G' /var/lib/uploads/key /srv/uploads/2026 /srv/uploads/2026/*").splitlines())
