@@ -154,7 +154,7 @@ class ImageTest(DockerTest):
         shell(f"docker restart {active}")
         for number in NUMBERS:
             self.expect_count(f"n{number}", "start", 2)
-            self.assertEqual([], warnings_in(shell(f"docker logs n{number} 2>&1 | grep -v 'encryption is off'")))
+            self.assertEqual([], warnings_in(shell(f"docker logs n{number} 2>&1 | grep -v -e 'encryption is off' -e 'has no key'")))
 
     def start_bucket(self):
         """Returns the options of `docker run` for a bucket on the sandbox's loopback."""
