@@ -22,6 +22,7 @@ from report import Table, ratios
 WITH, WITHOUT = "--files", "without"
 BUILD = REPOSITORY / "build"
 SECONDS = 0.5
+IDLE_CPU_MS_PER_SECOND = 20
 UPLOAD_MB, UPLOAD_MB_PER_SECOND = 300, 20
 REWRITTEN_MB, REWRITES = 500, 10
 FEW, MANY, LARGE_MB = 1000, 100_000, 1000
@@ -62,13 +63,22 @@ def one_machine(directory: pathlib.Path) -> Iterator[Process]:
     worker.forget()
 
 
-def change_cpu_ms(worker: Process) -> float:
-    def cpu_ms() -> float:
-        return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads_of(worker.pid())) / 1e6
+def cpu_ms(worker: Process) -> float:
+    return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads_of(worker.pid())) / 1e6
 
-    before = cpu_ms()
+
+def change_cpu_ms(worker: Process) -> float:
+    before = cpu_ms(worker)
     count: int = call(worker, "repeat", "change_file", SECONDS)["count"]
-    return (cpu_ms() - before) / count
+    return (cpu_ms(worker) - before) / count
+
+
+def wait_until_idle(worker: Process) -> None:
+    """Returns when the holder has deleted the unused chunks, and has shrunk the store."""
+    before = 0.0
+    while (now := cpu_ms(worker)) > before + IDLE_CPU_MS_PER_SECOND:
+        before = now
+        time.sleep(1)
 
 
 def peak_megabytes(worker: Process) -> float:
@@ -122,6 +132,7 @@ class FilesBenchmark:
             for _ in range(REWRITES):
                 call(worker, "write_file", "large", REWRITTEN_MB)
                 call(worker, "insert")
+            wait_until_idle(worker)
 
         outside_node = megabytes_in(directory) - megabytes_in(directory / "dqlite-node")
         self.table.line("dqlite-node, with the Raft log, MB", {WITH: [megabytes_in(directory / "dqlite-node")]})
