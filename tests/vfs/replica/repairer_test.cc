@@ -185,11 +185,13 @@ TEST(Repairer, A12_a_repair_whose_sync_failed_stops_the_node_and_clears_no_repor
 // --- each reader that finds a corrupt page starts its repair ---
 
 TEST(Repairer, B9_a_corrupt_first_page_is_met_by_who_opens_the_database) {
+  node->cluster().set_other(nullptr);  // the repair could otherwise end between the open and the query
   spoil(*node, 1);
   {
     Sql sql("file:" + node->directory() + "/app.db?vfs=dqlite");
     CHECK(sql.open_result() != SQLITE_OK || sql.attempt("SELECT count(*) FROM t") != SQLITE_OK);
   }
+  node->cluster().set_other(&other->databases());
   CHECK(comes_true([this] { return is_well(); }));
   Sql sql(*node);
   STRCMP_EQUAL("60", sql.value("SELECT count(*) FROM t").c_str());
