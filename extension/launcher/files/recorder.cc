@@ -37,12 +37,11 @@ Status Recorder::begin() {
 
 bool Recorder::is_as_compared(const std::string& key) {
   const Result<std::optional<AppliedVersion>> applied = applied_.find(key);
-  const Result<Place> place = tree_.locate(key);
-  const Result<std::optional<FileInfo>> info = place.is_ok() ? place->info() : place.status();
-  if (!applied.is_ok() || !info.is_ok() || !*info) return false;
+  const std::optional<Tree::Found> found = tree_.find(key);
+  if (!applied.is_ok() || !found) return false;
 
   if (!*applied) return tree_.plain_database_of(key).has_value();
-  return (*applied)->signature == (S_ISDIR((*info)->st_mode) ? 0 : signature_of(**info));
+  return (*applied)->signature == (S_ISDIR(found->info.st_mode) ? 0 : signature_of(found->info));
 }
 
 Status Recorder::begin_with_own_files() {
@@ -130,17 +129,15 @@ Status Recorder::read_changes(Changes& taken) {
 
 // Refuses a directory that is far beyond the limits before any of it is stored.
 Status Recorder::check_volume(const std::set<std::string>& keys) const {
-  Head found;
+  Head totals;
   for (const std::string& key : keys) {
-    const Result<Place> place =
-        tree_.is_tracked(key) ? tree_.locate(key) : Status::unexplained(Code::kNotFound);
-    const Result<std::optional<FileInfo>> info = place.is_ok() ? place->info() : place.status();
-    if (!info.is_ok() || !*info) continue;
+    const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
+    if (!found) continue;
 
-    found.count++;
-    if (S_ISREG((*info)->st_mode)) found.bytes += static_cast<uint64_t>((*info)->st_size);
+    totals.count++;
+    if (S_ISREG(found->info.st_mode)) totals.bytes += static_cast<uint64_t>(found->info.st_size);
   }
-  return writer_.limits().check_totals(found, {});
+  return writer_.limits().check_totals(totals, {});
 }
 
 // A key that has vanished meanwhile counts as deleted. Its event makes the next round read it again.

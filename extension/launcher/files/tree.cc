@@ -97,6 +97,15 @@ Result<Place> Tree::locate(const std::string& key) const {
   return directory_of(root).locate(key.substr(root.prefix.size()));
 }
 
+std::optional<Tree::Found> Tree::find(const std::string& key) const {
+  Result<Place> place = locate(key);
+  if (!place.is_ok()) return std::nullopt;
+
+  const Result<std::optional<FileInfo>> info = place->info();
+  if (!info.is_ok() || !*info) return std::nullopt;
+  return Found{std::move(*place), **info};
+}
+
 Result<Descriptor> Tree::open_directory(const std::string& prefix) const {
   const Root& root = *selection_.root_of(prefix);
   return directory_of(root).open_directory(prefix.substr(root.prefix.size()));
@@ -138,10 +147,11 @@ Status check_access(const Selection& selection, const std::string& node_director
                    Tree::open(selection, node_directory, [] { return std::vector<std::string>(); }));
   Status outcome;
   const auto check_file = [&](const std::string& key) {
-    const Result<Place> place = tree.locate(key);
-    const Result<std::optional<FileInfo>> info = place.is_ok() ? place->info() : place.status();
-    if (!info.is_ok() || !*info || !S_ISREG((*info)->st_mode)) return;
-    if (::access(place->path.c_str(), R_OK) != 0 && errno != ENOENT) outcome = failed_to("read", place->path);
+    const std::optional<Tree::Found> found = tree.find(key);
+    if (!found || !S_ISREG(found->info.st_mode)) return;
+
+    const std::string& path = found->place.path;
+    if (::access(path.c_str(), R_OK) != 0 && errno != ENOENT) outcome = failed_to("read", path);
   };
 
   for (const Root& root : selection.roots()) {

@@ -22,6 +22,10 @@ class Tree {
     std::function<void(const std::string&)> key{};
     std::function<void(const std::string&)> temporary{};  // gets the key of each file with kTemporaryPrefix
   };
+  struct Found {
+    Place place;
+    FileInfo info;
+  };
 
   static Result<Tree> open(Selection selection, const std::string& node_directory,
                            ListDatabases list_databases);
@@ -40,8 +44,10 @@ class Tree {
   // If the key is below the node's directory, and is a SQLite file or a side file of one, returns the key of that SQLite file.
   [[nodiscard]] std::optional<std::string> plain_database_of(const std::string& key) const;
 
-  // These two take a key that is in a selected directory.
+  // These four take a key that is in a selected directory.
   [[nodiscard]] Result<Place> locate(const std::string& key) const;
+  // Returns nothing if the key does not exist, or cannot be examined.
+  [[nodiscard]] std::optional<Found> find(const std::string& key) const;
   [[nodiscard]] Result<Descriptor> open_directory(const std::string& prefix) const;
   [[nodiscard]] std::string path_of(const std::string& key) const;
   // Visits all that is tracked below `prefix`. A directory that has vanished is no error.

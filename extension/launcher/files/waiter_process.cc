@@ -163,10 +163,9 @@ class Waiter {
     const Tree& tree = session_->tree();
     uint64_t sum = kEmptyOffer;
     const auto add = [&](const std::string& key) {
-      const Result<Place> place = tree.locate(key);
-      const Result<std::optional<FileInfo>> info = place.is_ok() ? place->info() : place.status();
-      if (!info.is_ok() || !*info || !(S_ISREG((*info)->st_mode) || S_ISLNK((*info)->st_mode))) return;
-      sum += codec::checksum(write_fields(key, read_digest(*place, **info).value_or(0)));
+      const std::optional<Tree::Found> found = tree.find(key);
+      if (!found || !(S_ISREG(found->info.st_mode) || S_ISLNK(found->info.st_mode))) return;
+      sum += codec::checksum(write_fields(key, read_digest(found->place, found->info).value_or(0)));
     };
     for (const Root& root : tree.selection().roots()) DQLITE_TRY(tree.walk(root.prefix, {.key = add}));
     return sum;
