@@ -125,10 +125,12 @@ TEST(FilesRules, a_large_file_goes_ahead_and_is_published_when_it_is_closed) {
   LONGS_EQUAL(160, chunk_count());
 }
 
-TEST(FilesRules, the_store_shrinks_after_a_deletion) {
+TEST(FilesRules, the_store_shrinks_after_a_deletion_although_a_large_file_stays_open) {
   const std::string content = distinct_chunks(640);
   write_file(first.files / "deleted", content);
   holder.hold();
+  std::ofstream log(first.files / "log");
+  log << std::string(kLargeFileBytes + 1, '.') << std::flush;
   write_file(first.files / "kept", "at the end of the store");
   fs::remove(first.files / "deleted");
   must_work(holder.flush());
@@ -136,7 +138,8 @@ TEST(FilesRules, the_store_shrinks_after_a_deletion) {
   }
 
   CHECK(fs::file_size(first.store) < content.size() / 2);
-  follow();
+  log.close();
+  publish_and_follow();
   CHECK(first.snapshot() == second.snapshot());
 }
 

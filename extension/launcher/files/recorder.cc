@@ -248,8 +248,7 @@ Result<bool> Recorder::do_background_work() {
   DQLITE_TRY_VALUE(const bool has_more_garbage, writer_.collect_garbage());
   if (has_more_garbage) return true;
 
-  // A growing file will reuse the free pages.
-  DQLITE_TRY_VALUE(may_have_garbage_, growing_.empty() ? writer_.shrink() : Result<bool>(false));
+  DQLITE_TRY_VALUE(may_have_garbage_, writer_.shrink());
   return may_have_garbage_;
 }
 
