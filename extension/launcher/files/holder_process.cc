@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <array>
 
+#include "codec/base/large_blocks.h"
 #include "codec/fields.h"
 #include "extension/launcher/files/barrier_server.h"
 #include "extension/launcher/files/mapped_files.h"
@@ -145,6 +146,7 @@ class Holder {
   Status check(Deadline now) {
     check_at_ = now + kCheckInterval;
     session_.forget_choice();  // so that it cannot apply to later options
+    base::trim_heap();         // because the heap keeps the size of the largest batch
     if (now >= mappings_at_) {
       mappings_at_ = now + kMappingsInterval;
       mapped_ = mapped_files(session_.tree(), ::getppid());

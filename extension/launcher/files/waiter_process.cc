@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "codec/base/large_blocks.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
 #include "extension/launcher/supervisor/process_setup.h"
@@ -78,6 +79,7 @@ class Waiter {
     DQLITE_TRY_VALUE(const Head applied,
                      session_->update_files(position_ ? Comparison::kChanges : Comparison::kAll, report_lag));
 
+    base::trim_heap();  // because the heap keeps the size of the largest comparison
     position_ = applied.position;
     status_.set_head(applied);
     report({true});
