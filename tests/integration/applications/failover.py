@@ -147,6 +147,24 @@ class ApplicationTest(ScratchTest):
         self.assertEqual(3, sum(copy["database"] == database for copy in copies))
 
 
+class SingleLockTest(ApplicationTest):
+    """Three machines under --single. A subclass also defines is_serving(machine)."""
+
+    def running_machines(self):
+        return [machine for machine in self.machines if machine.processes]
+
+    def active_machine(self):
+        """Waits until one machine serves requests and all other running machines wait. Returns that machine."""
+        def find():
+            running = self.running_machines()
+            active = [machine for machine in running if machine.node_status("/active") == 200]
+            if len(active) != 1 or not self.is_serving(active[0]):
+                return None
+            lock, = json.loads(active[0].request("GET", "/status", port=9001)[0])["single"]
+            return lock["waiting"] == len(running) - 1 and active[0]
+        return self.wait_for(find, "one active machine")
+
+
 class FailoverTest(ApplicationTest):
     """A subclass also defines write(machine, name), and read(machine), which returns the names of all items."""
 

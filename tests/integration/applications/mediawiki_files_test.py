@@ -1,12 +1,10 @@
 """MediaWiki under --single --files: uploads go through --forward, without a shared file system."""
 
 import http.cookies
-import json
 import urllib.parse
 
-from failover import Failed
 from manual import code_blocks
-from mediawiki_test import NGINX, PASSWORD, PHP_FPM, PHP_MODULES, TEST_SETTINGS
+from mediawiki_test import NGINX, PASSWORD, PHP_FPM, PHP_MODULES, TEST_SETTINGS, result_of
 from with_files import PAGE, PORT, FilesTest, content_of, multipart
 
 SETTINGS, SCRIPT, COMMAND = code_blocks(PAGE, "MediaWiki")
@@ -30,13 +28,7 @@ class MediaWikiWithFiles(FilesTest):
         text, headers = machine.request("POST", f"/api.php?format=json&action={action}", body or urllib.parse.urlencode(parameters), headers, self.port)
         for cookie in headers.get_all("Set-Cookie", []):
             self.cookies.load(cookie)
-        try:
-            response = json.loads(text)
-        except ValueError:
-            raise Failed("not JSON") from None
-        if "error" in response:
-            raise Failed(response["error"]["code"])
-        return response[action]
+        return result_of(action, text)
 
     def is_serving(self, machine):
         return self.call(machine, "query", meta="siteinfo")

@@ -44,6 +44,17 @@ http {
 PHP_MODULES = "-n " + " ".join(f"-d extension={name}" for name in "pdo pdo_sqlite ctype dom fileinfo iconv intl mbstring xml".split())
 
 
+def result_of(action, text):
+    """Returns the result in a response of the API."""
+    try:
+        response = json.loads(text)
+    except ValueError:
+        raise Failed("not JSON") from None
+    if "error" in response:
+        raise Failed(response["error"]["code"])
+    return response[action]
+
+
 class MediaWiki(FailoverTest):
     def start(self, machine):
         machine.write_file("php-fpm.conf", PHP_FPM)
@@ -57,13 +68,7 @@ class MediaWiki(FailoverTest):
         if self.token is None:  # later, a machine that is behind could delete the session's cookie
             for cookie in headers.get_all("Set-Cookie", []):
                 self.cookies.load(cookie)
-        try:
-            response = json.loads(text)
-        except ValueError:
-            raise Failed("not JSON") from None
-        if "error" in response:
-            raise Failed(response["error"]["code"])
-        return response[parameters["action"]]
+        return result_of(parameters["action"], text)
 
     def write(self, machine, name):
         response = self.call(machine, action="edit", title=name, text=f"[[Main Page]] {name}", token=self.token, **{"assert": "user"})

@@ -7,7 +7,7 @@ import os
 import pathlib
 import signal
 
-from failover import ApplicationTest, Machine
+from failover import Machine, SingleLockTest
 from manual import code_blocks
 
 PAGE = "../examples/applications/single.md"  # relative to the manual
@@ -24,8 +24,8 @@ echo "$1" >>finished
 """
 
 
-class SingleInstanceTest(ApplicationTest):
-    """A subclass defines DATABASE, launch(machine), which returns the process of the launcher, and is_serving(machine)."""
+class SingleInstanceTest(SingleLockTest):
+    """A subclass also defines DATABASE, and launch(machine), which returns the process of the launcher."""
 
     LONGEST_S = 1800
     TIMEOUT_S = 300
@@ -55,20 +55,9 @@ class SingleInstanceTest(ApplicationTest):
 
     def query(self, sql):
         """Returns the rows of a query on the first running machine, as lists."""
-        machine = next(machine for machine in self.machines if machine.processes)
+        machine = self.running_machines()[0]
         rows = json.loads(machine.run(f'dqlite-ctl sql --json --database /var/lib/app/{self.DATABASE} "{sql}"') or "[]")
         return [list(row.values()) for row in rows]
-
-    def active_machine(self):
-        """Waits until one machine serves requests and all other running machines wait. Returns that machine."""
-        def find():
-            running = [machine for machine in self.machines if machine.processes]
-            active = [machine for machine in running if machine.node_status("/active") == 200]
-            if len(active) != 1 or not self.is_serving(active[0]):
-                return None
-            lock, = json.loads(active[0].request("GET", "/status", port=9001)[0])["single"]
-            return lock["waiting"] == len(running) - 1 and active[0]
-        return self.wait_for(find, "one active machine")
 
     def wait_for_jobs(self, count):
         wanted = len(self.jobs("finished")) + count

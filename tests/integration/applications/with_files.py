@@ -3,12 +3,11 @@
 import concurrent.futures
 import contextlib
 import itertools
-import json
 import random
 import shlex
 import threading
 
-from failover import ApplicationTest, Failed, Machine, WRITES
+from failover import Failed, Machine, SingleLockTest, WRITES
 from manual import code_blocks
 
 PAGE = "../examples/applications/files.md"  # relative to the manual
@@ -45,8 +44,8 @@ class MountedMachine(Machine):
         return {**shell, "args": ["unshare", "--map-root-user", "--mount", "sh", "-c", mount, "sh", *shell["args"]]}
 
 
-class FilesTest(ApplicationTest):
-    """A subclass defines DATABASE, COMMAND, is_serving(machine), and check(machine), which looks for all acknowledged writes."""
+class FilesTest(SingleLockTest):
+    """A subclass also defines DATABASE, COMMAND, and check(machine), which looks for all acknowledged writes."""
 
     MACHINE = MountedMachine
 
@@ -57,20 +56,6 @@ class FilesTest(ApplicationTest):
 
     def start(self, machine):
         machine.start(self.COMMAND, VARIABLES)
-
-    def running_machines(self):
-        return [machine for machine in self.machines if machine.processes]
-
-    def active_machine(self):
-        """Waits until one machine serves requests and all other running machines wait. Returns that machine."""
-        def find():
-            running = self.running_machines()
-            active = [machine for machine in running if machine.node_status("/active") == 200]
-            if len(active) != 1 or not self.is_serving(active[0]):
-                return None
-            lock, = json.loads(active[0].request("GET", "/status", port=9001)[0])["single"]
-            return lock["waiting"] == len(running) - 1 and active[0]
-        return self.wait_for(find, "one active machine")
 
     def write_item(self, write, machine):
         name = f"Item{next(self._numbers)}"
