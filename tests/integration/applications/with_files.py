@@ -110,4 +110,5 @@ class FilesTest(SingleLockTest):
             self.wait_for_writes()
         self.check(server)
         self.check_copies(server, self.DATABASE)
-        print(f"writes: { {kind: len(names) for kind, names in self.acknowledged.items()} }; errors: {dict(self.errors)}", flush=True)
+        counts = {kind: len(names) for kind, names in self.acknowledged.items()}
+        print(f"writes: {counts}; errors: {dict(self.errors)}", flush=True)
