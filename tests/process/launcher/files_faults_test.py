@@ -74,7 +74,7 @@ class FaultTest(FilesTest):
         program.fails("INSERT INTO t VALUES('refused')")
         self.expect_error_output("n1", "COMMITs and answers are blocked")
 
-        program.run(shell, "mount -o remount,size=400m n1")
+        program.run(shell, "mount --options-mode ignore -o remount,size=400m n1")
         until(lambda: program.attempt("INSERT INTO t VALUES(1)")[0] == 0, "a commit")
         self.assertEqual([1], program.rows())
         self.assertEqual([45000000], program.sql("ATTACH 'file:n1/dqlite-files?vfs=dqlite' AS store") + program.sql("SELECT bytes FROM store.head"))
@@ -93,7 +93,7 @@ class FaultTest(FilesTest):
         self.expect_status("n1", "n2/file: No space left on device")
         self.assertEqual(1, len(self.runs()))
 
-        self.output(*inside, "mount", "-o", "remount,size=10m", self.directory / "n2")
+        self.output(*inside, "mount", "--options-mode", "ignore", "-o", "remount,size=10m", self.directory / "n2")
         root = pathlib.Path(f"/proc/{self.run_number(2).pid}/root{self.directory}")
         self.assertEqual(2000000, (root / "n2/file").stat().st_size)
 
