@@ -61,9 +61,10 @@ class Machines:
     def kill(self, name: str) -> None:
         launcher = self.launchers[name]
         pids = [launcher.pid, *children_of(launcher.pid)]
-        for number in (signal.SIGSTOP, signal.SIGKILL):
-            for pid in pids:
-                os.kill(pid, number)
+        for pid in pids:
+            os.kill(pid, signal.SIGSTOP)
+        for pid in reversed(pids):  # because a child dies with its launcher
+            os.kill(pid, signal.SIGKILL)
 
     def end_program(self, name: str) -> None:
         self.launchers[name].communicate()

@@ -1,8 +1,5 @@
 """Leadership follows the program of dqlite-run --single, and none of its transactions fails for that."""
 
-import os
-import signal
-
 from sharing import acknowledged_count, begin_writing, end_writing
 from single import SingleTest, open_plainly
 from supervising import until
@@ -48,9 +45,5 @@ class FollowingLeaderTest(SingleTest):
         active = self.switch_from_leader_to_follower(takeover="5s")
         self.program_on(active)
         count = len(self.runs())
-        launcher = self.launchers[active].pid
-        machine = [launcher, *self.children_of(launcher)]
-        for number in (signal.SIGSTOP, signal.SIGKILL):
-            for pid in machine:
-                os.kill(pid, number)
+        self.kill_at_once(self.launchers[active].process)
         self.expect_leadership_to_follow(self.run_number(count + 1).launcher)

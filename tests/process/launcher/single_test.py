@@ -360,11 +360,7 @@ class ThreeMachinesTest(SingleTest):
         until(lambda: self.lock("n3").get("address") == self.addresses["n1"], "the grant")
         self.wait_for_voters("n3")
 
-        # All processes stop before any dies, so that none releases the lock or takes over a node.
-        pids = [pid for process in (holder.process, *others) for pid in [*self.children_of(process.pid), process.pid]]
-        for number in (signal.SIGSTOP, signal.SIGKILL):
-            for pid in pids:
-                os.kill(pid, number)
+        self.kill_at_once(holder.process, *others)
         until(lambda: self.ctl("n3", "recover", "--yes").returncode == 0, "the recovery")
         self.assertIsNone(survivor.poll())
 

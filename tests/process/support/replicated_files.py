@@ -1,9 +1,7 @@
 """What the tests of dqlite-run --single --files share. Each machine replicates its node's directory."""
 
 import contextlib
-import os
 import pathlib
-import signal
 
 from single import SingleTest, open_plainly
 from supervising import until
@@ -42,12 +40,7 @@ class FilesTest(SingleTest):
         return until(lambda: list(filter(is_it, self.children_of(self.launchers[tag].pid))), "the process for the files")[0]
 
     def kill_machine(self, name):
-        launcher = self.launchers[name]
-        machine = [launcher.pid, *self.children_of(launcher.pid)]
-        for number in (signal.SIGSTOP, signal.SIGKILL):
-            for pid in machine:
-                os.kill(pid, number)
-        launcher.process.wait()
+        self.kill_at_once(self.launchers[name].process)
 
     def content(self, path):
         with contextlib.suppress(FileNotFoundError):

@@ -70,6 +70,16 @@ class SupervisingTest(LaunchingTest):
     def children_of(self, parent):
         return [pid for pid in self.processes() if stat_of(pid)[1] == parent]
 
+    def kill_at_once(self, *launchers):
+        """Kills the launchers and their children. All stop before any dies, so that none releases a lock or takes over a node."""
+        pids = [pid for launcher in launchers for pid in (launcher.pid, *self.children_of(launcher.pid))]
+        for number in (signal.SIGSTOP, signal.SIGKILL):
+            for pid in pids:
+                with contextlib.suppress(ProcessLookupError):  # a child dies with its launcher
+                    os.kill(pid, number)
+        for launcher in launchers:
+            launcher.wait()
+
     def signal_all(self, number):
         for pid in self.processes():
             with contextlib.suppress(ProcessLookupError):
