@@ -8,7 +8,7 @@ from linked import LinkedTest
 
 
 def routines_in(text):
-    code = re.sub(r'//.*|"(?:\\.|[^"\\\n])*"', "", text)
+    code = re.sub(r'//.*|/\*[\s\S]*?\*/|"(?:\\.|[^"\\\n])*"', "", text)
     return set(re.findall(r"(?:\bsqlite3_(?:api->)?|\bapi->|\bapi\.)(\w+)", code))
 
 
