@@ -52,9 +52,10 @@ struct FilesFacts {
   uint64_t home_epoch = 0;    // of the last holder, as far as this node knows; otherwise 0
   uint64_t member_count = 0;  // without spares and replicas
   std::vector<std::string> databases{};
+  uint64_t listed_count = 0;  // the machines that `join` calls for, which may not be members yet
 
   static void fields(auto& m, auto& each) {
-    each(m.member, m.home_member, m.home_address, m.home_epoch, m.member_count, m.databases);
+    each(m.member, m.home_member, m.home_address, m.home_epoch, m.member_count, m.databases, m.listed_count);
   }
 };
 

@@ -177,7 +177,8 @@ Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
   codec::FilesFacts facts{.member = status.identity.node_id,
                           .home_member = home,
                           .home_address = "member " + std::to_string(home),
-                          .home_epoch = history.last_run.epoch};
+                          .home_epoch = history.last_run.epoch,
+                          .listed_count = node.formation().get(&formation::Formation::listed_machines)};
   for (const raft::MemberStatus& each : status.members) {
     if (each.member.id == home) facts.home_address = each.member.address;
     if (each.member.role != raft::MemberRole::kSpare && !raft::is_replica(each.member, each.replica))

@@ -47,6 +47,8 @@ class Formation {
   // Returns the size of the founder's list. It is 1 without a list, because a later start may have one, and 0 permanently once
   // enough members have voted, or after dqlite_found().
   [[nodiscard]] size_t awaited_machines() const { return machines_; }
+  // Returns how many machines this node's list calls for, or 0 if it has no list.
+  [[nodiscard]] size_t listed_machines() const { return list_.empty() ? 0 : machines_for(list_); }
   // True if the files of a machine that joins must still be compared with the founder's.
   [[nodiscard]] bool is_forming() const { return machines_ != 0 || do_files_differ_; }
   [[nodiscard]] bool is_join_pending() const {

@@ -17,8 +17,8 @@ constexpr int kWaiterRetryMs = 1000;
 // How long the choice of the first content waits for the answers of all members.
 constexpr std::chrono::seconds kOfferTime{5};
 
-bool awaits_members(size_t answer_count, const codec::FilesFacts& facts, std::optional<Deadline> asked_at) {
-  return answer_count < facts.member_count && Clock::now() < asked_at.value_or(Deadline()) + kOfferTime;
+bool awaits_members(size_t answer_count, uint64_t expected_count, std::optional<Deadline> asked_at) {
+  return answer_count < expected_count && Clock::now() < asked_at.value_or(Deadline()) + kOfferTime;
 }
 
 class Waiter {
@@ -121,7 +121,7 @@ class Waiter {
     const bool is_first_run = facts.home_epoch == 0;
     if (std::ranges::any_of(runs, [&](const auto& each) { return each.second > facts.home_epoch; })) {
       report_other_source("the machine that ran the program after this one");
-    } else if (awaits_members(runs.size(), facts, run_reported_at_)) {
+    } else if (awaits_members(runs.size(), facts.member_count, run_reported_at_)) {
       report({false, "the other machines have not said yet where the program ran last"});
     } else if (!is_first_run && runs.size() <= facts.member_count / 2) {
       report(
@@ -136,7 +136,9 @@ class Waiter {
   }
 
   Status compare_offers(const codec::FilesFacts& facts) {
-    if (facts.member_count <= 1) return report({true}), Status::ok();
+    // The founder of a new cluster is its only member until the other machines have joined.
+    const uint64_t machine_count = std::max(facts.member_count, facts.listed_count);
+    if (machine_count <= 1) return report({true}), Status::ok();
     if (!offered_at_) {
       DQLITE_TRY_VALUE(const uint64_t digest, digest_of_tree());
       DQLITE_TRY(session_->store().offer(facts.member, digest));
@@ -151,7 +153,7 @@ class Waiter {
            "the machines have different files, and none has brought a database; on the one whose files should be used, run: " +
                session_->choose_command()},
           true);
-    } else if (awaits_members(offers.size(), facts, offered_at_)) {
+    } else if (awaits_members(offers.size(), machine_count, offered_at_)) {
       report({false, "the other machines have not said yet which files they have"});
     } else {
       report({source == Source::kThisMachine,

@@ -159,6 +159,14 @@ class FirstContentTest(FilesTest):
         self.assertEqual("n3", self.start_machines(NODES)[0])
         self.assertEqual("configured", self.content("n1/settings"))
 
+    def test_a_founder_waits_for_the_files_of_a_machine_that_has_not_joined_yet(self):
+        del self.addresses["n3"]  # so that the founder can commit alone
+        write(self.directory / "n2/settings", "configured")
+        self.launch_with_files("n1")
+        self.launch_with_files("n2", prefix=["DQLITE_ROLE=standby"])  # so that n1 is the founder
+        self.assertEqual("n2", self.run_number(1).launcher)
+        self.expect_content("n1/settings", "configured")
+
     def test_a_database_that_is_not_imported_yet_is_not_stored_as_a_file(self):
         self.stock("n1/other.db", "CREATE TABLE t(x)")
         write(self.directory / "n1/settings", "configured")
