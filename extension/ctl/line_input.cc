@@ -1,11 +1,9 @@
 #include "extension/ctl/line_input.h"
 
 #include <dlfcn.h>
-#include <poll.h>
 #include <termios.h>
 #include <unistd.h>
 
-#include <cerrno>
 #include <climits>
 #include <clocale>
 #include <cstdio>
@@ -13,29 +11,22 @@
 #include <iostream>
 #include <optional>
 
-#include "extension/ctl/terminal.h"
+#include "extension/ctl/standard_streams.h"
 
 namespace dqlite::ctl {
 namespace {
 
-// Waits for one byte. The wait is short, because another thread may receive a signal. `mode` is applied again if the user's
-// shell has reset the terminal during Ctrl-Z.
+// Waits for one byte. `mode` is applied again if the user's shell has reset the terminal during Ctrl-Z.
 Result<char> read_typed_byte(const termios* mode = nullptr) {
-  constexpr int kPollMs = 100;
   while (true) {
-    pollfd input{STDIN_FILENO, POLLIN, 0};
-    const int ready = ::poll(&input, 1, kPollMs);
-    if (stop_signal() != 0) return Status::unexplained(Code::kBusy);
+    const Result<std::string> bytes = poll_input(1);
+    if (!bytes)
+      return Status::unexplained(bytes.status().code() == Code::kBusy ? Code::kBusy : Code::kNotFound);
 
     termios present{};
     if (mode != nullptr && ::tcgetattr(STDIN_FILENO, &present) == 0 && present.c_lflag != mode->c_lflag)
       ::tcsetattr(STDIN_FILENO, TCSANOW, mode);
-    if (ready <= 0) continue;
-
-    char byte = 0;
-    const ssize_t count = ::read(STDIN_FILENO, &byte, 1);
-    if (count == 1) return byte;
-    if (count == 0 || (errno != EINTR && errno != EAGAIN)) return Status::unexplained(Code::kNotFound);
+    if (!bytes->empty()) return bytes->front();
   }
 }
 

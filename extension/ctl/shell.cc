@@ -12,6 +12,7 @@
 #include "codec/base/sql_words.h"
 #include "extension/ctl/line_input.h"
 #include "extension/ctl/shell_session.h"
+#include "extension/ctl/standard_streams.h"
 #include "extension/ctl/terminal.h"
 #include "extension/ctl/wording.h"
 
@@ -63,7 +64,7 @@ Status write_rows(std::string_view text) {
       return {Code::kIo, "the statement has succeeded, but its rows cannot be written to standard output"};
 
     if (count > 0) text.remove_prefix(static_cast<size_t>(count));
-    if (stop_signal() != 0 && !text.empty()) {
+    if (!text.empty() && !wait_until_writable(STDOUT_FILENO)) {
       std::cerr << "\n";
       return {Code::kBusy, "interrupted; the statement has succeeded, but not all of its rows were printed"};
     }

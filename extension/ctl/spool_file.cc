@@ -1,7 +1,6 @@
 #include "extension/ctl/spool_file.h"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -15,20 +14,15 @@
 #include <vector>
 
 #include "codec/base/descriptors.h"
-#include "extension/ctl/terminal.h"
+#include "extension/ctl/standard_streams.h"
 #include "vfs/os/scratch_directory.h"
 
 namespace dqlite::ctl {
 namespace {
 
-// Waits in poll(), because a write() to a full pipe would miss a signal that has arrived just before it. A pipe that
-// is ready has room for only PIPE_BUF bytes.
 Status write_all(int descriptor, std::string_view bytes) {
-  constexpr int kSignalCheckMs = 100;
   while (!bytes.empty()) {
-    if (stop_signal() != 0) return {Code::kRefused, "interrupted"};
-    pollfd output{descriptor, POLLOUT, 0};
-    if (::poll(&output, 1, kSignalCheckMs) <= 0) continue;
+    if (!wait_until_writable(descriptor)) return {Code::kRefused, "interrupted"};
     const ssize_t written = ::write(descriptor, bytes.data(), std::min<size_t>(bytes.size(), PIPE_BUF));
     if (written < 0 && errno != EINTR && errno != EAGAIN) return {Code::kIo, std::strerror(errno)};
     if (written > 0) bytes.remove_prefix(static_cast<size_t>(written));

@@ -1,11 +1,11 @@
 // The subcommand that runs the operator's SQL.
 #include <algorithm>
 #include <iostream>
-#include <iterator>
 
 #include "codec/base/quoting.h"
 #include "codec/base/sql_words.h"
 #include "extension/ctl/shell.h"
+#include "extension/ctl/standard_streams.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
 #include "extension/ctl/wording.h"
@@ -59,9 +59,11 @@ Status check_line_ends(std::string_view sql) {
 Result<std::string> statements_of(const Invocation& invocation) {
   const bool is_argument = !invocation.arguments.empty() && invocation.arguments[0] != "-";
   if (!is_argument && can_ask()) std::cerr << "Enter SQL, and end it with Ctrl-D.\n";
-  const std::string text =
-      is_argument ? invocation.arguments[0] : std::string(std::istreambuf_iterator<char>(std::cin), {});
+  const Result<std::string> input = is_argument ? invocation.arguments[0] : read_input_text();
   if (stop_signal() != 0) return Status(Code::kRefused, "interrupted; nothing was run");
+  DQLITE_TRY(input);
+
+  const std::string& text = *input;
   if (text.find('\0') != std::string::npos)
     return Status(Code::kInvalid, "the SQL text contains a NUL byte; save it as UTF-8");
   if (vfs::trimmed(text).empty()) return Status(Code::kInvalid, "no SQL statement was given");

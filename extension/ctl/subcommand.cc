@@ -4,7 +4,9 @@
 
 #include "codec/base/quoting.h"
 #include "codec/base/utf8.h"
+#include "extension/ctl/standard_streams.h"
 #include "extension/ctl/terminal.h"
+#include "vfs/options/settings.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -300,7 +302,13 @@ Status confirm(bool is_confirmed, const std::string& question) {
   if (is_confirmed) return Status::ok();
   if (!can_ask())
     return {Code::kInvalid, "confirmation required: standard input is not a terminal; add --yes to proceed"};
-  if (ask(one_line(question))) return Status::ok();
+
+  std::cerr << one_line(question) << " [y/N] ";
+  const Result<std::string> typed = read_input_line();
+  if (!typed || !typed->ends_with('\n')) std::cerr << "\n";
+
+  const std::string answer = typed ? vfs::lower_case(vfs::clean_value(*typed)) : "";
+  if (stop_signal() == 0 && (answer == "y" || answer == "yes")) return Status::ok();
   return {Code::kRefused, "not confirmed; the command was cancelled"};
 }
 

@@ -9,7 +9,6 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/utf8.h"
-#include "vfs/options/settings.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -21,7 +20,7 @@ std::atomic<int> received_signal{0};
 
 }  // namespace
 
-// Without SA_RESTART, so that the signal also ends a read of standard input.
+// Without SA_RESTART, so that the signal also ends a write that is blocked.
 void catch_stop_signals() {
   for (const int signal : {SIGINT, SIGTERM, SIGHUP}) {
     struct sigaction action {};
@@ -63,14 +62,6 @@ Status check_not_stopped() {
 
 bool can_ask() {
   return ::isatty(STDIN_FILENO) == 1;
-}
-
-bool ask(const std::string& question) {
-  std::cerr << question << " [y/N] ";
-  std::string line;
-  if (stop_signal() != 0 || !std::getline(std::cin, line)) std::cerr << "\n";
-  const std::string answer = vfs::lower_case(vfs::clean_value(line));
-  return stop_signal() == 0 && (answer == "y" || answer == "yes");
 }
 
 void print_note(const std::string& text) {

@@ -1,4 +1,4 @@
-// The operator's terminal: Ctrl-C, confirmations and the progress line.
+// The operator's terminal: Ctrl-C, notes and the progress line.
 //
 // A signal never ends the program at once. It is recorded, and the subcommand stops where nothing is half done.
 #pragma once
@@ -28,8 +28,6 @@ Status check_not_stopped();
 
 // True if standard input is a terminal, so that the operator can be asked.
 bool can_ask();
-// Prints the question, and returns true if the operator answers yes.
-bool ask(const std::string& question);
 
 // Prints a remark that is no error to standard error.
 void print_note(const std::string& text);

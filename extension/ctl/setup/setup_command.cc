@@ -14,6 +14,7 @@
 #include "extension/ctl/setup/systemd.h"
 #include "extension/ctl/setup/token.h"
 #include "extension/ctl/setup/trial.h"
+#include "extension/ctl/standard_streams.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
 #include "extension/ctl/wording.h"
@@ -27,22 +28,25 @@ namespace {
 constexpr size_t kMaxShownDatabases = 5;
 
 // On a terminal, echo is off, and any further pasted lines are discarded so that the next prompt does not read them.
-Result<Token> read_token() {
-  std::string text;
+Result<std::string> read_token_text() {
   termios visible{};
-  if (::tcgetattr(STDIN_FILENO, &visible) != 0) {
-    std::getline(std::cin, text, '\0');
-  } else {
-    termios hidden = visible;
-    hidden.c_lflag &= ~tcflag_t{ECHO};
-    ::tcsetattr(STDIN_FILENO, TCSANOW, &hidden);
-    std::cerr << "Paste the token of the first machine: ";
-    std::getline(std::cin, text);
-    ::tcsetattr(STDIN_FILENO, TCSAFLUSH, &visible);
-    std::cerr << "\n";
-  }
+  if (::tcgetattr(STDIN_FILENO, &visible) != 0) return read_input_text();
+
+  termios hidden = visible;
+  hidden.c_lflag &= ~tcflag_t{ECHO};
+  ::tcsetattr(STDIN_FILENO, TCSANOW, &hidden);
+  std::cerr << "Paste the token of the first machine: ";
+  Result<std::string> line = read_input_line();
+  ::tcsetattr(STDIN_FILENO, TCSAFLUSH, &visible);
+  std::cerr << "\n";
+  return line;
+}
+
+Result<Token> read_token() {
+  const Result<std::string> text = read_token_text();
   DQLITE_TRY(check_not_stopped());
-  return decode_token(text);
+  DQLITE_TRY(text);
+  return decode_token(text->substr(0, text->find('\0')));
 }
 
 class ServiceSetup {

@@ -16,13 +16,13 @@ CTL = EXTENSION.with_name("dqlite-ctl")
 class Terminal:
     """dqlite-ctl on a pseudo-terminal."""
 
-    def __init__(self, directory, *arguments):
+    def __init__(self, directory, *arguments, **variables):
         self.seen = ""
         self.pid, self.descriptor = pty.fork()
         if self.pid == 0:
             signal.signal(signal.SIGINT, signal.SIG_DFL)  # a shell ignores it for a command in the background
             os.chdir(directory)
-            os.execv(CTL, [CTL, *map(str, arguments)])
+            os.execve(CTL, [CTL, *map(str, arguments)], {**os.environ, **variables})
 
     def __enter__(self):
         return self
