@@ -73,6 +73,7 @@ class Scale:
         self.size = (root / "app.db").stat().st_size
         self.addresses = {name: f"127.0.0.1:{free_port()}" for name in ("leader", "member")}
         self.nodes: dict[str, Process] = {}
+        self.failed_operations: list[str] = []
         self.start("leader")
         self.sql("leader", "CREATE TABLE t(id INTEGER PRIMARY KEY, k); INSERT INTO t VALUES(1, 0)")
 
@@ -119,7 +120,8 @@ class Scale:
         print(f"{title}: {time.monotonic() - began:.0f} s; memory {memory} MB; disk space {(free - least_free) / self.size:.2f}; "
               f"slowest COMMIT {slowest}", flush=True)
         if failures := [failure for writer in writers[:1 if may_block else None] for failure in writer.failures]:
-            sys.exit(f"{len(failures)} COMMITs have failed, the first with: {failures[0]}")
+            print(f"{len(failures)} COMMITs have failed, the first with: {failures[0]}", flush=True)
+            self.failed_operations.append(title)
 
     def import_file(self) -> None:
         (self.root / "app.db").rename(self.database)
@@ -129,7 +131,7 @@ class Scale:
 
     def compact_log(self) -> None:
         index = self.status("leader", "commit_index")
-        wait_until(lambda: self.ctl("checkpoint") and self.status("leader", "log_start") >= index, "the compaction", TIMEOUT_S)
+        wait_until(lambda: self.ctl("checkpoint", "--timeout", "1h") and self.status("leader", "log_start") >= index, "the compaction", TIMEOUT_S)
 
     def await_member(self) -> None:
         index = self.status("leader", "commit_index")
@@ -205,6 +207,8 @@ def main() -> None:
         scale = Scale(root, given.pages // 100)
         print(f"{scale.size // given.page_size} pages, {scale.size / 1e9:.1f} GB", flush=True)
         scale.run()
+        if scale.failed_operations:
+            sys.exit(f"COMMITs have failed during: {', '.join(scale.failed_operations)}")
 
 
 if __name__ == "__main__":
