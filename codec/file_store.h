@@ -12,9 +12,11 @@
 
 namespace dqlite::codec {
 
-// These two follow the directory of the node.
+// These three follow the directory of the node.
 inline constexpr const char* kFilesStateDirectory = "/dqlite-node/files";
 inline constexpr const char* kFilesAsideDirectory = "/dqlite-node/files-aside";
+// Its subdirectories are named after the time of the deletion, and have the files under their former paths.
+inline constexpr const char* kFilesDeletedDirectory = "/dqlite-node/files-deleted";
 
 // Returns the name of the database that stores the files of a lock.
 inline std::string file_store_name(const std::string& lock) {
@@ -40,8 +42,14 @@ inline std::string files_state_path(const std::string& directory, const std::str
   return directory + kFilesStateDirectory + "/" + lock + ending;
 }
 
-// What a launcher tells its node with each claim.
-enum class FilesReadiness : uint8_t { kUnused, kReady, kNotReady };
+// What a launcher tells its node with each request. A node before 0.25 takes the last two for kReady.
+enum class FilesReadiness : uint8_t {
+  kUnused,
+  kReady,
+  kNotReady,
+  kSource,     // this machine is to provide the first content, so no other machine is awaited
+  kReturning,  // with a release: the launcher has lost contact with the majority, and will wait again
+};
 
 // What a node tells the process that keeps the files.
 struct FilesFacts {
@@ -59,6 +67,19 @@ struct FilesFacts {
   }
 };
 
+// Further facts, which the process asks for less often. A node before 0.25 does not have them.
+struct FilesDetails {
+  uint64_t lineage = 0;             // changes with a forced recovery, and when this node joins a cluster anew
+  std::vector<uint64_t> members{};  // the IDs of those that FilesFacts counts
+  bool has_brought_data = false;    // true if this machine had a database of its own when it became a member
+  bool has_older_members = false;   // true if a member may run a version before 0.25
+  std::vector<std::string> key_paths{};  // absolute: the files with this node's private keys
+
+  static void fields(auto& m, auto& each) {
+    each(m.lineage, m.members, m.has_brought_data, m.has_older_members, m.key_paths);
+  }
+};
+
 // The content of the file LOCK.status. It counts only while LOCK.lock is locked.
 struct FilesStatus {
   std::string lock{};
@@ -73,6 +94,45 @@ struct FilesStatus {
     each(m.lock, m.count, m.bytes, m.behind_since_unix_ms, m.problem, m.notice);
   }
   bool operator==(const FilesStatus&) const = default;
+};
+
+// A path for which the promise of --files does not hold.
+struct UnprotectedPath {
+  // The numbers are stored in LOCK.risks.
+  enum class Cause : uint8_t {
+    kUnreadable,
+    kTooLarge,
+    kOutsideLink,
+    kNetworkMount,
+    kMapped,
+    kLargeOpenFile,
+    kLargeOpenDatabase,
+    kHardLink,
+    kLocalDatabase,  // a SQLite file that was on this machine before it took over, and is not stored
+    kUnwritable,     // a directory in which the program can write on the holder, but not here
+    kCopyOfKey,      // a copy of the cluster key, which is not stored
+    kStoredKey,      // the node's key, which is stored because of older members
+  };
+
+  std::string path{};  // absolute
+  Cause cause = Cause::kUnreadable;
+  std::string detail{};  // the target of a link, or the type of a network file system
+
+  static void fields(auto& m, auto& each) { each(m.path, m.cause, m.detail); }
+  bool operator==(const UnprotectedPath&) const = default;
+};
+
+// The content of the file LOCK.risks, which counts like LOCK.status. The rest of a longer content may follow.
+struct FilesRisks {
+  static constexpr size_t kMaxPaths = 1000;
+
+  // True if FilesStatus::problem makes COMMITs and responses fail, or keeps the program from starting.
+  bool is_blocked = false;
+  uint64_t unprotected_count = 0;
+  std::vector<UnprotectedPath> unprotected{};  // the first kMaxPaths
+
+  static void fields(auto& m, auto& each) { each(m.is_blocked, m.unprotected_count, m.unprotected); }
+  bool operator==(const FilesRisks&) const = default;
 };
 
 }  // namespace dqlite::codec

@@ -1,0 +1,52 @@
+#include "codec/unprotected_path_text.h"
+
+namespace dqlite::codec {
+
+std::string unprotected_path_text(const UnprotectedPath& path) {
+  const auto unprotected = [&path](const std::string& cause, const char* remedy) {
+    return path.path + " is not protected: " + cause + "; " + remedy +
+           ", or leave it out with --files-exclude";
+  };
+
+  using Cause = UnprotectedPath::Cause;
+  switch (path.cause) {
+    case Cause::kUnreadable:
+      return unprotected("it is unreadable for the user of dqlite-run", "change its owner or permissions");
+    case Cause::kTooLarge:
+      return unprotected("it is too large, because the limit for one file is 4 GiB", "move it elsewhere");
+    case Cause::kOutsideLink:
+      return unprotected("it is a link to the directory " + path.detail + ", which is not replicated",
+                         "add --files for that directory");
+    case Cause::kNetworkMount:
+      return unprotected(
+          "it is a network mount (" + path.detail + "), on which changes by other machines are not seen",
+          "use a local disk");
+    case Cause::kMapped:
+      return unprotected("it is mapped for writing, and such changes are stored only when the file is closed",
+                         "turn off mmap in the program");
+    case Cause::kLargeOpenFile:
+      return unprotected("it is an open file above 8 MiB, whose changes are stored only when it is closed",
+                         "let the program close or rotate it");
+    case Cause::kLargeOpenDatabase:
+      return unprotected(
+          "it is an open database above 8 MiB, whose changes are stored only when it is closed",
+          "replicate it as a database by naming its directory in --database");
+    case Cause::kHardLink:
+      return unprotected(
+          "it was changed while it had several hard links, whose other names keep their old stored content",
+          "replace the links with copies");
+    case Cause::kLocalDatabase:
+      return unprotected("it is a database that only this machine has", "run 'touch' on it to store it");
+    case Cause::kUnwritable:
+      return unprotected("the user of dqlite-run cannot write to this directory",
+                         "change its owner or permissions");
+    case Cause::kCopyOfKey:
+      return unprotected("it is a copy of the cluster key, which is never stored", "move it elsewhere");
+    case Cause::kStoredKey:
+      return "the cluster key " + path.path +
+             " is stored with the files: launchers before 0.25 would otherwise remove their own; upgrade all members, and then rotate the key";
+  }
+  return unprotected("the log of dqlite-run has the cause", "follow the advice there");
+}
+
+}  // namespace dqlite::codec
