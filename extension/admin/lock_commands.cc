@@ -5,11 +5,11 @@
 #include "codec/cluster_lock.h"
 #include "codec/fields.h"
 #include "codec/file_store.h"
+#include "extension/admin/files_commands.h"
 #include "extension/admin/node_commands.h"
 #include "extension/archive/utc_time.h"
 #include "extension/node/json_text.h"
 #include "extension/start/backoff.h"
-#include "vfs/database/state_reader.h"
 
 namespace dqlite::extension {
 namespace {
@@ -33,48 +33,6 @@ Status become_member(LocalNode& node, Deadline deadline) {
 bool is_ready_for_program(LocalNode& node, const std::string& database) {
   if (!assess_health(node.health_facts(true)).is_ready) return false;
   return database.empty() || node.existing_data().reserved_files().check(database).is_ok();
-}
-
-bool is_written_store(const vfs::SharedDatabase& database) {
-  return database != nullptr && database->id() != 0 && codec::is_file_store(database->name());
-}
-
-// True if an application's database has the name of a store.
-bool belongs_to_application(vfs::Database& database) {
-  vfs::StateReader reader(database);
-  Bytes page(reader.state().page_size);
-  return reader.state().page_count != 0 && reader.read(1, page).is_ok() &&
-         !codec::has_file_store_header(page);
-}
-
-// Machines without any data create the store of --files to compare their files.
-bool has_only_file_stores(LocalNode& node) {
-  std::vector<vfs::SharedDatabase> databases = node.databases().databases();
-  std::erase_if(databases, [](const vfs::SharedDatabase& each) { return each->id() == 0; });
-  return !databases.empty() && std::ranges::all_of(databases, is_written_store);
-}
-
-// Without its files, the program would run on a stale directory.
-Status check_uses_files(LocalNode& node, const std::string& lock, codec::FilesReadiness files) {
-  const std::string store = codec::file_store_name(lock);
-  const vfs::SharedDatabase database = node.databases().find_name(store);
-  if (files != codec::FilesReadiness::kUnused || !is_written_store(database) ||
-      belongs_to_application(*database))
-    return Status::ok();
-  return {
-      Code::kBusy,
-      "the cluster stores files for this lock, but this launcher has no --files; add that option or, to stop replicating "
-      "the files, run: dqlite-ctl drop " +
-          store};
-}
-
-// Returns the member that has brought the data, or 0. A machine with data founds the cluster (raft/bootstrap/founding.h).
-raft::NodeId origin_of_data(LocalNode& node) {
-  const bool has_data = (node.databases().has_data() && !has_only_file_stores(node)) ||
-                        !node.existing_data().reserved_names().is_empty();
-  const bool is_member = std::ranges::count(node.consensus().recent_status().members, formation::kFounderId,
-                                            [](const auto& each) { return each.member.id; }) != 0;
-  return has_data && is_member ? formation::kFounderId : 0;
 }
 
 // A program that lists its directory would miss the databases that are still plain files on other machines.
@@ -108,6 +66,12 @@ raft::Index catch_up_with_grant(LocalNode& node, const LockView& lock, const std
   return Clock::now() < deadline ? node.consensus().status().applied_index : 0;
 }
 
+// Ends the leader's waits at a first start and after a restart (raft/locks/lock_arbiter.h), in terms that older leaders know.
+void await_no_other_member(LockRequest& claim, raft::NodeId self) {
+  claim.successor = self;
+  claim.last_run.is_witnessed = true;
+}
+
 Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string& database,
                         codec::FilesReadiness files, Deadline deadline, codec::LockAnswer& answer) {
   raft::Node& consensus = node.consensus();
@@ -132,10 +96,18 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
 
   const raft::NodeStatus status = consensus.recent_status();
   node.lock_history().handle_request(request, status.identity.node_id);
+  if (request.action == LockRequest::Action::kRelease && files == codec::FilesReadiness::kReturning)
+    return Status::ok();  // the history repeats it
+  if (waits && files == codec::FilesReadiness::kSource)
+    await_no_other_member(request, status.identity.node_id);
+
   DQLITE_TRY_VALUE(const std::vector<LockView> locks, consensus.ask_locks(request, deadline));
   answer.lock = codec::lock_named(locks, request.name);
-  if (const std::optional<LockRequest> release = node.lock_history().handle_view(request, answer.lock))
-    (void)consensus.ask_locks(*release, deadline);  // the next claim retries
+
+  // This machine may have the only copy of large open files, so it keeps its former lock until it can take the next one.
+  const bool defers_release = waits && files != codec::FilesReadiness::kUnused && !request.is_ready;
+  const std::optional<LockRequest> release = node.lock_history().handle_view(request, answer.lock);
+  if (release && !defers_release) (void)consensus.ask_locks(*release, deadline);  // the next claim retries
 
   answer.own_address = status.address;
   answer.holder_endpoint = endpoint_for(status, answer.lock.address);
@@ -162,35 +134,6 @@ Result<SqlRows> answer_launcher(LocalNode& node, const CommandCall& call) {
   if (!asked.is_ok() && node.is_stopped()) answer.status = {Code::kBusy, asked.message()};
 
   const Bytes bytes = write_fields(answer);
-  return one_value(std::string(bytes.begin(), bytes.end()));
-}
-
-Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
-  const raft::NodeStatus status = node.consensus().recent_status();
-  if (node.consensus().replays_history() || status.identity.node_id == 0)
-    return Status(Code::kBusy, "this node is catching up");
-
-  LockRequest history{.name = text_at(call.arguments, 0)};
-  node.lock_history().handle_request(history, status.identity.node_id);
-  const raft::NodeId home = history.last_run.member != 0 ? history.last_run.member : origin_of_data(node);
-
-  codec::FilesFacts facts{.member = status.identity.node_id,
-                          .home_member = home,
-                          .home_address = "member " + std::to_string(home),
-                          .home_epoch = history.last_run.epoch,
-                          .listed_count = node.formation().get(&formation::Formation::listed_machines)};
-  for (const raft::MemberStatus& each : status.members) {
-    if (each.member.id == home) facts.home_address = each.member.address;
-    if (each.member.role != raft::MemberRole::kSpare && !raft::is_replica(each.member, each.replica))
-      facts.member_count++;
-  }
-  // An import turns a reserved name into a database, so this order misses none.
-  for (const std::string& name : node.existing_data().reserved_names().names())
-    facts.databases.push_back(name);
-  for (const vfs::SharedDatabase& database : node.databases().databases())
-    facts.databases.push_back(database->name());
-
-  const Bytes bytes = write_fields(facts);
   return one_value(std::string(bytes.begin(), bytes.end()));
 }
 
@@ -378,7 +321,6 @@ std::string lock_rows_json(const SqlRows& rows) {
 }
 
 const AdminCommand kClaimCommand = {"claim", answer_launcher};
-const AdminCommand kFilesFactsCommand = {"files_facts", describe_for_files};
 const AdminCommand kFenceCommand = {"check_fence", check_caller_fence};
 const AdminCommand kLocksCommand = {"dqlite_single", list_locks};
 const AdminCommand kSwitchoverCommand = {"dqlite_switchover", switch_over, AdminCommand::Effect::kOnce};

@@ -10,8 +10,6 @@ namespace dqlite::extension {
 // whole request, which versions up to 0.20 neither send nor read. A codec::FilesReadiness may follow.
 // Returns an encoded codec::LockAnswer.
 extern const AdminCommand kClaimCommand;
-// Takes the name of a lock, and returns encoded codec::FilesFacts.
-extern const AdminCommand kFilesFactsCommand;
 // Fails with kNotCommitted if this node knows that the fence of the call is out of date.
 extern const AdminCommand kFenceCommand;
 // Returns the rows of dqlite_single.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "codec/file_store.h"
+
 namespace dqlite::extension {
 
 void DataSurvey::select(const std::string& name) {
@@ -32,6 +34,18 @@ std::string DataSurvey::unreadable_directory() {
 
 raft::DataRequests DataSurvey::present_requests() const {
   return {.opened = {opened_.begin(), opened_.end()}, .imports_all = imports_all_, .restores = restores_};
+}
+
+bool DataSurvey::has_selected_files() {
+  // A longer search of a large directory could make the founding or the join time out.
+  constexpr std::chrono::seconds kSearchTime{1};
+
+  vfs::Selection selection = vfs::selection_of(directory_);
+  {
+    const MutexLock lock(mutex_);
+    selection.names.insert(opened_.begin(), opened_.end());
+  }
+  return !vfs::find_unreplicated_files(selection, codec::is_file_store, Clock::now() + kSearchTime).empty();
 }
 
 void DataSurvey::refresh() {

@@ -2,7 +2,7 @@
 // (raft/bootstrap/data_summary.h).
 //
 // The summary has all SQLite files of the node's directory that have data, because a program may open any of them by a URI.
-// `refresh` blocks on the disk, and belongs to one thread. Any thread may call the other functions, which never wait.
+// `refresh` blocks on the disk, and belongs to one thread. Any thread may call the other functions, which wait only if they say so.
 #pragma once
 
 #include <atomic>
@@ -31,6 +31,8 @@ class DataSurvey {
   [[nodiscard]] std::string unreadable_directory();
   [[nodiscard]] bool imports_all() const { return imports_all_; }
 
+  // True if a selected file has data, and is no store of --files. Blocks on the disk, on any thread.
+  [[nodiscard]] bool has_selected_files();
   // Searches the directory. A file that has changed loses its checksum.
   void refresh();
   // Reads the files whose checksums are requested and missing. Returns true if there were any.

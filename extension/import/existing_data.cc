@@ -253,6 +253,7 @@ Status ExistingData::admit(ByteView introduced) {
 }
 
 Status ExistingData::reserve(const std::vector<raft::MachineData>& machines) {
+  if (before_membership_) before_membership_();
   reservations_.replace(machines);
   set(&Shared::are_reservations_complete, true);
   return sync_.save();
@@ -260,6 +261,7 @@ Status ExistingData::reserve(const std::vector<raft::MachineData>& machines) {
 
 Status ExistingData::receive_reservations(const SharedBytes& encoded) {
   survey_.cancel();
+  if (before_membership_) before_membership_();
   set(&Shared::was_refused, false);
   DQLITE_TRY(reservations_.replace(encoded));
   set(&Shared::are_reservations_complete, true);

@@ -31,6 +31,8 @@ class ExistingData : public raft::LocalData {
 
   // Called before the consensus is opened.
   Status load() { return sync_.load(); }
+  // `notify` runs on the reader thread before this node joins, or founds the cluster of a list, while its files are unchanged.
+  void before_membership(std::function<void()> notify) { before_membership_ = std::move(notify); }
   // With `awaits_open`, the node neither founds nor joins before `note_open` with `may_begin`, because that open selects a file.
   void begin(const Parts& parts, bool awaits_open);
   // Blocks on the cluster if the database has no pages.
@@ -50,6 +52,8 @@ class ExistingData : public raft::LocalData {
   [[nodiscard]] bool has_shared_names() const { return get(&Shared::has_shared_names); }
   // True if several new machines have this name, and their files are neither chosen nor known to be equal.
   [[nodiscard]] bool is_undecided(const std::string& name);
+  // See DataSurvey.
+  [[nodiscard]] bool has_selected_files() { return survey_.has_selected_files(); }
   [[nodiscard]] Reservations& reserved_names() { return reservations_; }
   [[nodiscard]] ReservedFiles& reserved_files() { return reserved_files_; }
 
@@ -105,6 +109,7 @@ class ExistingData : public raft::LocalData {
 
   vfs::DatabaseSet& databases_;
   FormationDriver& formation_;
+  std::function<void()> before_membership_;
   DataSurvey survey_;
   DataSurvey remaining_;  // of a member, because the join has cancelled `survey_`
   Reservations reservations_;

@@ -37,6 +37,7 @@ constexpr std::chrono::seconds kLongestReplay{10};
 constexpr milliseconds kPrintTime{250};
 // Time for an exiting follower to apply the newest commits before it archives. A lost leader delays the exit by this much.
 constexpr milliseconds kFlushBarrierTime{1000};
+constexpr const char* kBroughtDataParameter = "brought_data";
 
 Status shut_down_status() {
   return {Code::kUnknown, "the node was shut down by dqlite_stop() or by process exit"};
@@ -126,6 +127,7 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
   existing_data_ = std::make_unique<ExistingData>(*databases_, *formation_);
   DQLITE_TRY(existing_data_->load());
   first_files_->exclude([this](const std::string& name) { return existing_data_->is_undecided(name); });
+  existing_data_->before_membership([this] { remember_brought_data(); });
   replicator_.set_reserved_files(existing_data_->reserved_files());
 
   state_machine_ =
@@ -176,9 +178,13 @@ Result<RememberedParameters> LocalNode::take_parameters(const PreparedStart& sta
   remember_archive(start.plan.archive, remembered);
   archiving_member_.load(remembered, parameters.archive.has_value());
   lock_history_.load(remembered);
+  member_versions_.load(remembered);
   if (parameters.on_delete) remembered.set("on_delete", parameters.on_delete == "drop" ? "drop" : "");
   if (parameters.file_delay_ms) remembered.set("file_delay", std::to_string(*parameters.file_delay_ms));
   file_delay_ms_ = remembered_file_delay_ms(remembered);
+
+  const MutexLock lock(mutex_);
+  brought_data_ = remembered.value(kBroughtDataParameter);
   return remembered;
 }
 
@@ -403,7 +409,7 @@ void LocalNode::check_health() {
     monitor_.report_losses(*databases_, facts);
     if (base::is_logging()) monitor_.log_warnings(*databases_, health);
     if (health.fitness == raft::Fitness::kFit) leader_balancer_->check(facts.status);
-    save_lock_history();
+    save_facts_for_launchers();
   } catch (const std::exception&) {
     // The next check repeats all of this.
   }
@@ -453,8 +459,26 @@ void LocalNode::remember_archiving_member() {
     archiving_member_.update(consensus_->recent_status(), parameter_writer_);
 }
 
-void LocalNode::save_lock_history() {
-  if (has_original_directory()) lock_history_.save(parameter_writer_);
+void LocalNode::save_facts_for_launchers() {
+  if (!has_original_directory()) return;
+
+  lock_history_.save(parameter_writer_);
+  member_versions_.save(consensus_->recent_status(), parameter_writer_);
+}
+
+void LocalNode::remember_brought_data() {
+  const std::string value = existing_data_->has_selected_files() ? "1" : "0";
+  const Status stored = parameter_writer_.store(kBroughtDataParameter, value);
+  if (!stored.is_ok()) base::queue_log(stored.message());
+
+  const MutexLock lock(mutex_);
+  brought_data_ = value;
+}
+
+std::optional<bool> LocalNode::has_brought_data() {
+  const MutexLock lock(mutex_);
+  if (brought_data_.empty()) return std::nullopt;
+  return brought_data_ == "1";
 }
 
 vfs::Members LocalNode::members() {
@@ -539,7 +563,7 @@ bool LocalNode::begin_stop() {
 }
 
 void LocalNode::stop_for_successor(Deadline deadline) {
-  save_lock_history();
+  save_facts_for_launchers();
   opener_->drop_deleted_at_exit(deadline);
   consensus_->stop(deadline);
   databases_->failed(shut_down_status());
@@ -578,7 +602,7 @@ Clock::duration LocalNode::stop_as_last(Deadline deadline) {
     const Status checkpointed = databases_->checkpoint_locally(deadline + waited);
     if (!checkpointed) base::queue_log(checkpointed.message());
   }
-  save_lock_history();
+  save_facts_for_launchers();
   databases_->checkpointer().end();
   return waited;
 }

@@ -21,6 +21,7 @@
 #include "extension/node/database_opener.h"
 #include "extension/node/leader_dialer.h"
 #include "extension/node/leader_policy.h"
+#include "extension/node/member_versions.h"
 #include "extension/node/node_archive.h"
 #include "extension/node/node_monitor.h"
 #include "extension/node/node_replicator.h"
@@ -100,6 +101,7 @@ class LocalNode {
   // Null without archive=.
   [[nodiscard]] archive::Archiver* archiver() { return archive_ ? &archive_->archiver() : nullptr; }
   [[nodiscard]] StoredLockHistory& lock_history() { return lock_history_; }
+  [[nodiscard]] MemberVersions& member_versions() { return member_versions_; }
   [[nodiscard]] NodeMonitor& monitor() { return monitor_; }
   [[nodiscard]] ClientCounts& clients() { return clients_; }
   [[nodiscard]] const ClientLimits& client_limits() const { return client_limits_; }
@@ -113,6 +115,9 @@ class LocalNode {
   [[nodiscard]] bool is_meant_to_join() const { return is_meant_to_join_; }
   [[nodiscard]] bool is_standby() const { return replica_.is_standby; }
   [[nodiscard]] vfs::Members members();
+  // True if this machine had a database of its own when it became a member. Unset if it has founded the cluster without a
+  // list of machines, or became a member before 0.25.
+  [[nodiscard]] std::optional<bool> has_brought_data();
   // True if guests of an earlier host were there at the start.
   [[nodiscard]] bool inherits_guests() const { return inherits_guests_; }
   // False if the directory was removed. A directory of that name then belongs to another node [G33].
@@ -184,7 +189,8 @@ class LocalNode {
   void log_start();
   void report_risky_options(const vfs::OpenParameters& parameters);
   void remember_archiving_member();
-  void save_lock_history();
+  void remember_brought_data();
+  void save_facts_for_launchers();
   bool must_flush_archive();
   // True for a private node without users and guests.
   [[nodiscard]] bool is_unused() const;
@@ -211,6 +217,7 @@ class LocalNode {
   Mutex mutex_;
   std::string notice_ DQLITE_GUARDED_BY(mutex_);
   std::string parameter_error_ DQLITE_GUARDED_BY(mutex_);  // of the newest URI that had one
+  std::string brought_data_ DQLITE_GUARDED_BY(mutex_);     // as it is remembered
   std::atomic<bool> stopped_{false};
   std::atomic<bool> stops_idle_{false};
   std::atomic<int> users_{0};
@@ -224,6 +231,7 @@ class LocalNode {
   ParameterWriter parameter_writer_{paths_.node_directory};
   ArchivingMember archiving_member_;
   StoredLockHistory lock_history_;
+  MemberVersions member_versions_;
   std::unique_ptr<vfs::DatabaseSet> databases_;
   std::unique_ptr<FoundingRestore> founding_restore_;
   std::unique_ptr<FormationDriver> formation_;  // uses the consensus, too

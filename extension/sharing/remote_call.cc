@@ -6,6 +6,7 @@
 
 #include "codec/sharing.h"
 #include "extension/admin/export_commands.h"
+#include "extension/admin/files_commands.h"
 #include "extension/admin/health_rows.h"
 #include "extension/admin/import_commands.h"
 #include "extension/admin/leader_commands.h"
@@ -47,7 +48,8 @@ const AdminCommand* find_command(const std::string& name) {
                                       &kDropLostCommand,      &kStartObstacleCommand,
                                       &kClaimCommand,         &kFenceCommand,
                                       &kLocksCommand,         &kSwitchoverCommand,
-                                      &kArchiveProbeCommand,  &kFilesFactsCommand}) {
+                                      &kArchiveProbeCommand,  &kFilesFactsCommand,
+                                      &kFilesDetailsCommand}) {
     if (name == command->name) return command;
   }
   return nullptr;

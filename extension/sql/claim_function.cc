@@ -4,6 +4,7 @@
 
 #include "codec/cluster_lock.h"
 #include "codec/fields.h"
+#include "extension/admin/files_commands.h"
 #include "extension/admin/lock_commands.h"
 #include "extension/gateway/client_rights.h"
 #include "extension/process/node_registry.h"
@@ -45,14 +46,23 @@ Result<SqlRows> run_claim(int count, sqlite3_value** values) {
        .timeout_ms = sqlite3_value_int(values[2])});
 }
 
+// True if the host answers, but refuses `command`, as it does with any command that it does not know.
+bool is_unknown_to_host(sqlite3_value* directory, const AdminCommand& command, const CommandCall& call) {
+  return run_in_directory(directory, kFilesFactsCommand, call).is_ok() &&
+         run_in_directory(directory, command, call).status().code() == Code::kRefused;
+}
+
+template <const AdminCommand& kCommand>
 void files_function(sqlite3_context* context, int, sqlite3_value** values) {
   constexpr int kTimeoutMs = 5000;
   if (is_client_connection(sqlite3_context_db_handle(context)))
     return sqlite3_result_error(context, "not authorized", -1);
 
   try {
-    const Result<SqlRows> rows = run_in_directory(
-        values[0], kFilesFactsCommand, {.arguments = {bytes_of_value(values[1])}, .timeout_ms = kTimeoutMs});
+    const CommandCall call{.arguments = {bytes_of_value(values[1])}, .timeout_ms = kTimeoutMs};
+    const Result<SqlRows> rows = run_in_directory(values[0], kCommand, call);
+    if (rows.status().code() == Code::kRefused && is_unknown_to_host(values[0], kCommand, call))
+      return sqlite3_result_null(context);
     if (!rows.is_ok()) return sqlite3_result_error(context, rows.status().message().c_str(), -1);
 
     const std::string facts = text_at(rows->at(0), 0);
@@ -89,7 +99,9 @@ int register_claim_function(sqlite3* handle) {
   };
   int code = define("dqlite_run_claim", 4, claim_function);
   if (code == SQLITE_OK) code = define("dqlite_run_claim", 5, claim_function);
-  return code == SQLITE_OK ? define("dqlite_run_files", 2, files_function) : code;
+  if (code == SQLITE_OK) code = define("dqlite_run_files", 2, files_function<kFilesFactsCommand>);
+  if (code == SQLITE_OK) code = define("dqlite_run_files_details", 2, files_function<kFilesDetailsCommand>);
+  return code;
 }
 
 }  // namespace dqlite::extension

@@ -4,6 +4,7 @@
 //   dqlite_run_claim(directory, database, ms, request[, readiness])    takes an encoded codec::LockRequest and a codec::FilesReadiness,
 //                                                                      and returns an encoded codec::LockAnswer
 //   dqlite_run_files(directory, lock)                                  returns encoded codec::FilesFacts
+//   dqlite_run_files_details(directory, lock)                          returns encoded codec::FilesDetails, or NULL if the node is older
 #pragma once
 
 struct sqlite3;
