@@ -24,7 +24,9 @@ inline std::string file_store_name(const std::string& lock) {
 }
 
 inline bool is_file_store(std::string_view database) {
-  return database == "dqlite-files" || database.starts_with("dqlite-files@");
+  constexpr std::string_view kPrefix = "dqlite-files@";
+  if (database.starts_with(kPrefix)) return is_lock_name(database.substr(kPrefix.size()));
+  return database == "dqlite-files";
 }
 
 // The store's application_id, which is "dqlf" in ASCII.

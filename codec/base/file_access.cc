@@ -180,6 +180,12 @@ int change_mode(int descriptor, mode_t mode) {
   return is_changed ? 0 : -1;
 }
 
+mode_t without_read_only_access(mode_t mode) {
+  if ((mode & S_IWGRP) == 0) mode &= ~mode_t{S_IRGRP};
+  if ((mode & S_IWOTH) == 0) mode &= ~mode_t{S_IROTH};
+  return mode;
+}
+
 bool is_group_directory(mode_t mode) {
   return (mode & (S_ISGID | S_IWGRP | S_ISVTX)) == (S_ISGID | S_IWGRP);
 }

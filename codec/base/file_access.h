@@ -10,6 +10,7 @@
 //                      directory with mode 2775, the group may write if it may read.
 //   its copy on        the same, but the group and other users get no access if they have none to the original. If the
 //   another member     leader does not send the original's mode, only the writers may read the copy.
+//   a store of --files access for exactly the users of dqlite-node, on every member.
 //   a backup           no more readers than the database has; 0600 if the source is another machine.
 //   the event log      0640 minus the umask. In a directory with mode 2775, the group may also write.
 //   dqlite-node        access for exactly those who may write every database, regardless of the umask. After chown or
@@ -58,6 +59,8 @@ void grant(int descriptor, const Writers& writers, mode_t others_mode = 0);
 // Returns 0 or -1. Also works for root without CAP_FOWNER, on a file that it has given away.
 int change_mode(int descriptor, mode_t mode);
 
+// Returns `mode` without the read permission of the group and of other users, unless they may also write.
+mode_t without_read_only_access(mode_t mode);
 // True for the mode of a directory that a group shares: set-group-ID, writable by the group, and not sticky.
 bool is_group_directory(mode_t mode);
 

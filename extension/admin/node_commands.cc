@@ -10,6 +10,7 @@
 #include "extension/archive/archiver.h"
 #include "extension/archive/restore_plan.h"
 #include "extension/node/drop_database.h"
+#include "extension/node/file_stores.h"
 #include "extension/node/json_text.h"
 #include "extension/node/local_node.h"
 #include "raft/core/configuration.h"
@@ -88,6 +89,8 @@ Result<SqlRows> drop_named_database(LocalNode& node, const CommandCall& call) {
                   "invalid argument to dqlite_drop(): expected the name of a database file in " +
                       node.directory() + ", as in dqlite_drop('tenant.db')");
   }
+  if (text_at(call.arguments, 1) == kWithClientKey) DQLITE_TRY(check_client_access(node.databases(), name));
+
   DQLITE_TRY_VALUE(const uint64_t index, drop_database(node, name, call.deadline(), call.fence));
   return one_value(static_cast<int64_t>(index));
 }

@@ -12,6 +12,8 @@ extern const AdminCommand kFoundCommand;
 extern const AdminCommand kLeaderCommand;
 extern const AdminCommand kCheckpointCommand;
 extern const AdminCommand kDropCommand;
+// Follows the name in a call of kDropCommand if the caller may not drop a store of --files.
+inline constexpr const char* kWithClientKey = "client";
 // Returns 1 if no reachable member has a usable copy of the named database.
 extern const AdminCommand kIsLostCommand;
 extern const AdminCommand kDropLostCommand;

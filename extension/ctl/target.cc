@@ -292,9 +292,11 @@ Status Target::reach_node() {
     if (may_go_without_names(attached)) return open_chosen(false);
     return attached ? check_not_stopped() : attached;
   }
-  const Result<std::vector<std::string>> names = database_names();
+  Result<std::vector<std::string>> names = database_names();
   if (!names && !may_go_without_names(names.status())) return names.status();
   if (names) {
+    // A client key cannot open a store of --files.
+    if (!std::ranges::all_of(*names, codec::is_file_store)) std::erase_if(*names, codec::is_file_store);
     const auto usable = std::ranges::find_if(*names, is_exact_name);
     location_.database = usable == names->end() ? kUnusedDatabase : *usable;
   }

@@ -10,6 +10,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/command.h"
+#include "extension/node/file_stores.h"
 #include "vfs/options/path_values.h"
 #include "vfs/os/database_path.h"
 #include "vfs/sqlite/sqlite_handle.h"
@@ -122,6 +123,10 @@ Failure ClientDatabase::open(const ClientRequest& request) {
   if (node_ != nullptr && !node_->has_original_directory())
     return ClientFailure{SQLITE_CANTOPEN,
                          "cannot open the database: the node's directory was deleted or moved"};
+
+  name_ = vfs::locate_database(vfs::without_links(directory_ + "/" + std::string(request.text))).name;
+  if (Failure failure = check_access()) return failure;
+
   const bool only_reads = socket_.rights() == raft::tls::Rights::kReader;
   // A client creates a database by writing to it. Its open and its reads leave no file.
   if (node_ != nullptr && !only_reads) node_->databases().allow_without_file(std::string(request.text));
@@ -275,7 +280,16 @@ Failure ClientDatabase::check_leader() {
 Failure ClientDatabase::check(const ClientRequest& request) {
   if (Failure failure = check_leader()) return failure;
   if (handle_ == nullptr || request.number != 0) return ClientFailure{kNotFoundFailure, "no database opened"};
-  return {};
+  return check_access();
+}
+
+// Each request repeats this, because an application's database may be dropped, and a store may take its name.
+Failure ClientDatabase::check_access() {
+  if (node_ == nullptr || socket_.rights() == raft::tls::Rights::kNode) return {};
+
+  const Status allowed = check_client_access(node_->databases(), name_);
+  if (allowed.is_ok()) return {};
+  return ClientFailure{SQLITE_AUTH, allowed.message()};
 }
 
 }  // namespace dqlite::extension

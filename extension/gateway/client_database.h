@@ -90,6 +90,7 @@ class ClientDatabase {
   Failure set_up();
   Failure check(const codec::ClientRequest& request);
   Failure check_leader();
+  Failure check_access();
   // `sql` is the text of a request or a tail of it, so a NUL follows its end.
   Failure compile(std::string_view sql, unsigned flags, sqlite3_stmt** statement, std::string_view& tail);
   Failure find(const codec::ClientRequest& request, sqlite3_stmt** statement);
@@ -113,6 +114,7 @@ class ClientDatabase {
   ClientSocket& socket_;
   Service& service_;
   bool is_driver_ = false;
+  std::string name_;  // of the database, with links resolved
   sqlite3* handle_ = nullptr;
   sqlite3_vfs* vfs_ = nullptr;
   ClientRights rights_;

@@ -16,6 +16,7 @@ using raft::tls::Rights;
 
 // Each client has a thread and one connection.
 thread_local const sqlite3* client_connection = nullptr;
+thread_local Rights rights_of_client = Rights::kReader;
 
 enum class Caller : uint8_t { kWriter, kNode, kNobody };
 
@@ -142,6 +143,7 @@ void set_client_fence(sqlite3_context* context, int, sqlite3_value** values) {
 // that is read only through USING.
 int limit_rights(sqlite3* handle, ClientRights& client) {
   client_connection = handle;
+  rights_of_client = client.rights;
   sqlite3_set_authorizer(handle, judge_action, &client);
   for (const LimitedFunction& function : kLimitedFunctions) {
     if (may_call(function, client.rights)) continue;
@@ -152,6 +154,10 @@ int limit_rights(sqlite3* handle, ClientRights& client) {
 
 bool is_client_connection(const sqlite3* handle) {
   return handle == client_connection;
+}
+
+bool has_client_key(const sqlite3* handle) {
+  return is_client_connection(handle) && rights_of_client != Rights::kNode;
 }
 
 SchemaPragmaScope::SchemaPragmaScope(sqlite3* handle, const ClientRights& client, std::string_view sql) {

@@ -3,7 +3,7 @@
 // A client may use all databases of the node, and nothing else of the application: no other files, no settings that
 // all connections of the process share, and nothing that stops the node. A refused statement fails with
 // SQLITE_AUTH, "not authorized". With a client's key it may not change the members either, and with a key for
-// reading nothing at all.
+// reading nothing at all. Neither key reaches a store of --files (extension/node/file_stores.h).
 //
 // Many applications begin with PRAGMA busy_timeout. It would replace the busy handler, which also notices
 // that a client has gone, so here it sets `busy_timeout_ms` instead.
@@ -25,6 +25,8 @@ struct ClientRights {
 [[nodiscard]] int limit_rights(sqlite3* handle, ClientRights& client);
 // True if this thread has limited the rights of `handle`. dqlite_query() refuses such a connection.
 bool is_client_connection(const sqlite3* handle);
+// True for such a connection if its client lacks the rights of a node.
+bool has_client_key(const sqlite3* handle);
 
 // Encloses the compilation of a statement. A dump needs PRAGMA writable_schema for its virtual tables, but SQLite's defensive mode
 // disables that pragma. So the mode is off for as long as a client with the rights of a node has the pragma on.

@@ -10,6 +10,7 @@
 #include <set>
 #include <vector>
 
+#include "extension/node/file_stores.h"
 #include "vfs/database/backup.h"
 #include "vfs/file/changed_file.h"
 #include "vfs/link/held_descriptor.h"
@@ -65,6 +66,10 @@ Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name) 
   if (database == nullptr || (database->committed().mark.page_count == 0 && database->availability())) {
     return codec::ClientFailure{kUnknownDatabase,
                                 refuse_unwritten(node.directory(), std::string(name)).message()};
+  }
+  if (socket.rights() != raft::tls::Rights::kNode) {
+    const Status allowed = check_client_access(node.databases(), database->name());
+    if (!allowed.is_ok()) return codec::ClientFailure{SQLITE_AUTH, allowed.message()};
   }
   if (size_of(*database) > kMostBytes) return too_large_to_dump();
   const std::string path =

@@ -16,6 +16,7 @@
 #include "extension/admin/lock_commands.h"
 #include "extension/admin/node_commands.h"
 #include "extension/admin/position_commands.h"
+#include "extension/gateway/client_rights.h"
 #include "extension/gateway/failure.h"
 #include "extension/process/host_watcher.h"
 #include "extension/process/node_registry.h"
@@ -197,6 +198,12 @@ Status return_first_value(sqlite3_context* context, const Result<SqlRows>& rows)
 template <const AdminCommand& command>
 Status run_command(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
   return return_first_value(context, node.run(command, {row_of_arguments(arguments)}));
+}
+
+Status drop_by_name(sqlite3_context* context, ConnectionNode& node, Arguments arguments) {
+  SqlRow row = row_of_arguments(arguments);
+  if (has_client_key(sqlite3_context_db_handle(context))) row.emplace_back(kWithClientKey);
+  return return_first_value(context, node.run(kDropCommand, {std::move(row)}));
 }
 
 Status leader_address(sqlite3_context* context, ConnectionNode& node, Arguments) {
@@ -415,7 +422,7 @@ constexpr Function kFunctions[] = {
     {"dqlite_found", 0, SQLITE_DIRECTONLY, kWithNode<run_command<kFoundCommand>>},
     {"dqlite_leader", 0, 0, kWithNode<leader_address>},
     {"dqlite_checkpoint", 0, SQLITE_DIRECTONLY, kWithNode<checkpoint>},
-    {"dqlite_drop", 1, SQLITE_DIRECTONLY, kWithNode<run_command<kDropCommand>>},
+    {"dqlite_drop", 1, SQLITE_DIRECTONLY, kWithNode<drop_by_name>},
     {"dqlite_backup", 1, SQLITE_DIRECTONLY, guarded<backup>},
     {"dqlite_backup", 2, SQLITE_DIRECTONLY, guarded<backup>},
     {"dqlite_backup_all", 1, SQLITE_DIRECTONLY, kWithNode<interruptible<back_up_all>>},

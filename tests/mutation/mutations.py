@@ -792,6 +792,12 @@ mutation("a transfer trusts the page sums of an overwritten file", STAGED,
 mutation("a restore keeps the schema cookie of its file", "vfs/access/page_restore.cc",
          "codec::get_big_endian(&present[kSchemaCookieOffset]) + 1", "codec::get_big_endian(&page[kSchemaCookieOffset])")
 
+# --- access to the store of files ---
+mutation("an existing store stays readable", "vfs/replica/node_permissions.cc", "give_writers(path, writers, 0);", "give_writers(path, writers, S_IROTH);",
+         process_test="test_an_existing_store_and_its_copies_are_restricted")
+mutation("a client key opens a store that is being created", "extension/node/file_stores.cc", "mark.page_count > 1", "mark.page_count > 0",
+         process_test="test_a_client_key_cannot_take_the_name_of_a_future_store")
+
 # --- replicated files ---
 FILES = "extension/launcher/files/"
 mutation("files: a write counts only when its file is closed", FILES + "change_watch.cc", "kWatchedEvents = IN_MODIFY | ", "kWatchedEvents = ")

@@ -24,6 +24,7 @@ FileInfo info_from(const struct stat& info);
 struct Ownership {
   mode_t mode = 0;
   base::Writers writers;
+  bool operator==(const Ownership&) const = default;
 };
 std::optional<Ownership> ownership_at(const std::string& path);
 Status give_owner(const Ownership& from, int descriptor, const std::string& path);

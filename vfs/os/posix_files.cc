@@ -14,6 +14,7 @@
 
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
+#include "codec/file_store.h"
 #include "vfs/os/database_path.h"
 #include "vfs/os/descriptor_cache.h"
 #include "vfs/os/files.h"
@@ -24,7 +25,22 @@ namespace {
 
 constexpr mode_t kMode = 0644;  // SQLite's for a new database; the umask applies
 
+bool is_file_store_path(const std::string& path) {
+  const Path file = split_path(path);
+  return codec::is_file_store(file.name) && has_node(file.directory);
+}
+
+// True for a store of --files that still has the mode that a version before 0.25 gave it.
+bool is_exposed_store(const std::string& path) {
+  if (!is_file_store_path(path)) return false;
+
+  const std::optional<Ownership> store = ownership_at(path);
+  return store && store->mode != base::without_read_only_access(store->mode);
+}
+
+// A store is private from the start, because a descriptor outlasts a chmod. NodePermissions adds the node's other users.
 int create_database_file(const std::string& path) {
+  if (is_file_store_path(path)) return base::create_file(path, O_RDWR, S_IRUSR | S_IWUSR);
   return base::create_file(path, O_RDWR, kMode);
 }
 
@@ -70,7 +86,7 @@ class PosixFiles : public Files {
 
   Result<std::shared_ptr<DataFile>> create_copy(const std::string& path,
                                                 const std::string& original) override {
-    return own(path, base::create_copy(path, O_RDWR, original));
+    return own(path, base::create_copy(path, O_RDWR, is_exposed_store(original) ? "" : original));
   }
 
   bool is_forbidden(const std::string& path) override {
@@ -120,8 +136,12 @@ class PosixFiles : public Files {
   }
 
   Status copy_owner(const std::string& from, const std::string& to) override {
-    const std::optional<Ownership> ownership = ownership_at(from);
-    return ownership ? give_owner(*ownership, to) : failed_call("stat", from, errno);
+    std::optional<Ownership> ownership = ownership_at(from);
+    if (!ownership) return failed_call("stat", from, errno);
+
+    if (is_file_store_path(from) || is_file_store_path(to))
+      ownership->mode = base::without_read_only_access(ownership->mode);
+    return give_owner(*ownership, to);
   }
 
   Status rename_new(const std::string& from, const std::string& to) override {

@@ -16,6 +16,8 @@
 #include "codec/base/posix_io.h"
 #include "codec/command.h"
 #include "codec/fields.h"
+#include "codec/file_store.h"
+#include "vfs/file/move_aside.h"
 
 namespace dqlite::vfs {
 namespace {
@@ -30,6 +32,21 @@ void give_writers(const std::string& path, const base::Writers& writers, mode_t 
       base::grant(descriptor, writers, file.st_mode & kept_bits);
   });
   base::close_file(descriptor);
+}
+
+// Also covers the store's side files, and its copies that were moved aside or are being adopted.
+void give_store(const std::string& directory, const std::string& store, const base::Writers& writers) {
+  const std::string prefix = directory + "/";
+  std::set<std::string> paths{prefix + store, prefix + store + std::string(kCandidateSuffix)};
+  int error = 0;
+  for (const std::string& name : base::names_in(directory, error)) {
+    if (name_before_move(name) == store) paths.insert(prefix + name);
+  }
+
+  for (const std::string& path : paths) {
+    give_writers(path, writers, 0);
+    for (const char* suffix : kSideFiles) give_writers(path + suffix, writers, 0);
+  }
 }
 
 void narrow(std::optional<base::Writers>& common, const base::Writers& writers) {
@@ -110,12 +127,18 @@ std::optional<CopyModes::Modes> exchange_modes(Replicator* replicator, const std
 
 void NodePermissions::remember(const std::string& name) {
   MutexLock lock(mutex_);
-  names_.insert(name);
+  if (codec::is_file_store(name)) {
+    stores_.try_emplace(name);
+  } else {
+    names_.insert(name);
+  }
 }
 
 void NodePermissions::follow(const std::string& name, bool is_new) {
   const std::string path = directory_ + "/" + name;
   MutexLock lock(mutex_);
+  if (codec::is_file_store(name)) return follow_store(name, is_new);
+
   names_.insert(name);
   if (is_new && of_databases_ && base::writers_of(path) != of_databases_)
     give_writers(path, *of_databases_, S_IRGRP | S_IROTH);
@@ -129,6 +152,7 @@ void NodePermissions::follow(const std::string& name, bool is_new) {
 void NodePermissions::forget(const std::string& name) {
   MutexLock lock(mutex_);
   names_.erase(name);
+  stores_.erase(name);
 }
 
 void NodePermissions::restore(const std::string& name) const {
@@ -151,19 +175,60 @@ void NodePermissions::refresh(size_t count) {
   } else if (of_examined_) {
     narrow(of_databases_, *of_examined_);
   }
-  if (of_databases_) return apply(*of_databases_);
+  if (const std::optional<base::Writers> writers = users()) apply(*writers);
+}
+
+std::optional<base::Writers> NodePermissions::users() const {
+  if (of_databases_) return of_databases_;
+
+  std::optional<base::Writers> of_stores;
+  for (const auto& [name, known] : stores_) {
+    if (const auto writers = base::writers_of(directory_ + "/" + name)) narrow(of_stores, *writers);
+  }
+  if (of_stores) return of_stores;
+
   struct stat directory {};
-  if (::stat(directory_.c_str(), &directory) != 0 || !base::is_group_directory(directory.st_mode)) return;
-  apply({directory.st_uid, directory.st_gid, {directory.st_uid}, {directory.st_gid}});
+  if (::stat(directory_.c_str(), &directory) != 0 || !base::is_group_directory(directory.st_mode))
+    return std::nullopt;
+  return base::Writers{directory.st_uid, directory.st_gid, {directory.st_uid}, {directory.st_gid}};
+}
+
+// A new store is private, which says nothing about the node's users.
+void NodePermissions::follow_store(const std::string& name, bool is_new) {
+  stores_.erase(name);
+  std::optional<base::Writers> writers;
+  if (is_new) writers = users();
+
+  stores_.try_emplace(name);
+  if (!writers) writers = users();
+  if (writers) apply(*writers);
+}
+
+std::string NodePermissions::protect_stores(const base::Writers& writers) {
+  std::string warning;
+  for (auto& [name, known] : stores_) {
+    const std::string path = directory_ + "/" + name;
+    if (applied_ != writers || known != ownership_at(path)) {
+      give_store(directory_, name, writers);
+      known = ownership_at(path);
+    }
+
+    if (known && known->mode != base::without_read_only_access(known->mode))
+      warning =
+          path +
+          " is readable by users who may not use the node, and contains the files of --files; restrict it with chmod as its owner";
+  }
+  return warning;
 }
 
 // The directory is changed only when the databases' writers change, so that an operator's chmod of it lasts.
 void NodePermissions::apply(const base::Writers& writers) {
+  const std::string of_stores = protect_stores(writers);
   if (applied_ != writers) base::grant_directory(node_directory_, writers);
   applied_ = writers;
   const std::optional<base::Writers> found = base::writers_of(node_directory_);
   MutexLock lock(warning_mutex_);
-  warning_.clear();
+  warning_ = of_stores;
   if (!found || writers.includes(*found)) return;
   warning_ = node_directory_ +
              " is accessible to users who lack write permission on some of the node's databases; give all "
@@ -220,6 +285,8 @@ std::optional<CopyModes::Modes> CopyModes::announced(const std::string& name) {
 }
 
 void CopyModes::restrict_to(const std::string& name, const Modes& original) {
+  if (codec::is_file_store(name)) return;  // its mode depends only on the users of this node
+
   const std::string path = directory_ + "/" + name;
   const std::optional<mode_t> mode = mode_at(path);
   const Result<DirectoryTree::Modes> own = tree_.modes_of(name);

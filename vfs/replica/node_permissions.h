@@ -4,6 +4,9 @@
 // group and mode of the directory and its files follow the database files, as those of SQLite's -wal do. Only
 // the directory's owner and root can change them; `warning` tells if that leaves the directory too open. Any
 // thread; calls block on the disk.
+//
+// A store of --files (codec/file_store.h) contains files of any mode. So it follows the other databases as that directory does,
+// and nobody else may read it.
 #pragma once
 
 #include <cstdint>
@@ -18,6 +21,7 @@
 #include "codec/bytes.h"
 #include "vfs/commit/replicator.h"
 #include "vfs/file/directory_tree.h"
+#include "vfs/os/posix_file.h"
 
 namespace dqlite::vfs {
 
@@ -42,12 +46,19 @@ class NodePermissions {
   [[nodiscard]] std::string warning();
 
  private:
+  // Returns nothing if no file and no shared directory tells who the node's users are.
+  [[nodiscard]] std::optional<base::Writers> users() const DQLITE_REQUIRES(mutex_);
+  void follow_store(const std::string& name, bool is_new) DQLITE_REQUIRES(mutex_);
+  // Returns a warning if a store stays readable by other users.
+  std::string protect_stores(const base::Writers& writers) DQLITE_REQUIRES(mutex_);
   void apply(const base::Writers& writers) DQLITE_REQUIRES(mutex_);
 
   const std::string directory_;
   const std::string node_directory_;
-  Mutex mutex_;  // held over disk calls
-  std::set<std::string> names_ DQLITE_GUARDED_BY(mutex_);
+  Mutex mutex_;                                            // held over disk calls
+  std::set<std::string> names_ DQLITE_GUARDED_BY(mutex_);  // without the stores
+  // Each store's permissions as `protect_stores` has left them.
+  std::map<std::string, std::optional<Ownership>> stores_ DQLITE_GUARDED_BY(mutex_);
   std::optional<base::Writers> of_databases_ DQLITE_GUARDED_BY(mutex_);
   std::string last_examined_ DQLITE_GUARDED_BY(mutex_);  // empty between two passes over `names_`
   std::optional<base::Writers> of_examined_ DQLITE_GUARDED_BY(mutex_);
