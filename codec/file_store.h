@@ -71,14 +71,14 @@ struct FilesFacts {
 
 // Further facts, which the process asks for less often. A node before 0.25 does not have them.
 struct FilesDetails {
-  uint64_t lineage = 0;             // changes with a forced recovery, and when this node joins a cluster anew
-  std::vector<uint64_t> members{};  // the IDs of those that FilesFacts counts
-  bool has_brought_data = false;    // true if this machine had a database of its own when it became a member
-  bool has_older_members = false;   // true if a member may run a version before 0.25
-  std::vector<std::string> key_paths{};  // absolute: the files with this node's private keys
+  uint64_t lineage = 0;            // changes with a forced recovery, and when this node joins a cluster anew
+  bool has_brought_data = false;   // true if this machine had a database of its own when it became a member
+  bool has_older_members = false;  // true if a member may run a version before 0.25
+  std::vector<std::string>
+      key_paths{};  // absolute: the files with this node's private key and its certificate
 
   static void fields(auto& m, auto& each) {
-    each(m.lineage, m.members, m.has_brought_data, m.has_older_members, m.key_paths);
+    each(m.lineage, m.has_brought_data, m.has_older_members, m.key_paths);
   }
 };
 
@@ -114,11 +114,12 @@ struct UnprotectedPath {
     kUnwritable,     // a directory in which the program can write on the holder, but not here
     kCopyOfKey,      // a copy of the cluster key, which is not stored
     kStoredKey,      // the node's key, which is stored because of older members
+    kSideFile,       // a database, one of whose side files cannot be stored
   };
 
   std::string path{};  // absolute
   Cause cause = Cause::kUnreadable;
-  std::string detail{};  // the target of a link, or the type of a network file system
+  std::string detail{};  // the target of a link, a side file, or the type of a network file system
 
   static void fields(auto& m, auto& each) { each(m.path, m.cause, m.detail); }
   bool operator==(const UnprotectedPath&) const = default;

@@ -42,6 +42,9 @@ std::string unprotected_path_text(const UnprotectedPath& path) {
                          "change its owner or permissions");
     case Cause::kCopyOfKey:
       return unprotected("it is a copy of the cluster key, which is never stored", "move it elsewhere");
+    case Cause::kSideFile:
+      return unprotected("its side file " + path.detail + " cannot be stored",
+                         "follow the advice for that file");
     case Cause::kStoredKey:
       return "the cluster key " + path.path +
              " is stored with the files: launchers before 0.25 would otherwise remove their own; upgrade all members, and then rotate the key";

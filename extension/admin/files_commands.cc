@@ -35,24 +35,22 @@ bool counts_for_files(const raft::MemberStatus& each) {
   return each.member.role != raft::MemberRole::kSpare && !raft::is_replica(each.member, each.replica);
 }
 
-// Returns the path without links of the cluster key, or those of `names` in a directory of certificates.
-std::vector<std::string> tls_paths(LocalNode& node, std::initializer_list<const char*> names) {
+// Returns the path without links of the cluster key, or those of the key and the certificate in a directory.
+// The certificate of another machine would not match the key.
+std::vector<std::string> tls_paths(LocalNode& node) {
   const std::string path = node.security().path();
   if (path.empty()) return {};
   if (std::error_code ignored; !std::filesystem::is_directory(path, ignored))
     return {vfs::resolved_path(path)};
 
-  std::vector<std::string> paths;
-  for (const char* name : names) paths.push_back(vfs::resolved_path(path + "/" + name));
-  return paths;
+  return {vfs::resolved_path(path + "/tls.key"), vfs::resolved_path(path + "/tls.crt")};
 }
 
 // Returns the files that a launcher before 0.25 must take for databases, so that it neither stores nor deletes them.
-// The certificate is among them, because that of another machine would not match the key.
 Result<std::vector<std::string>> hidden_key_names(LocalNode& node, const raft::NodeStatus& status) {
   const std::string prefix = node.directory() + "/";
   std::vector<std::string> names;
-  for (const std::string& path : tls_paths(node, {"tls.key", "tls.crt"})) {
+  for (const std::string& path : tls_paths(node)) {
     if (path.starts_with(prefix)) names.push_back(path.substr(prefix.size()));
   }
   if (names.empty()) return names;
@@ -97,12 +95,13 @@ Result<SqlRows> detail_for_files(LocalNode& node, const CommandCall&) {
   codec::FilesDetails details;
   // A forced recovery and a start from an archive change the cluster's ID, and each join changes the member's.
   details.lineage = codec::checksum(write_fields(own.cluster_id, own.node_id), own.instance);
-  for (const raft::MemberStatus& each : status.members) {
-    if (counts_for_files(each)) details.members.push_back(each.member.id);
-  }
   details.has_brought_data = node.has_brought_data().value_or(origin_of_data(node) == own.node_id);
-  DQLITE_TRY_VALUE(details.has_older_members, node.member_versions().has_older_members(status, Clock::now()));
-  details.key_paths = tls_paths(node, {"tls.key"});
+  details.key_paths = tls_paths(node);
+
+  // Only a key is worth waiting for the versions.
+  const Result<bool> has_older = node.member_versions().has_older_members(status, Clock::now());
+  if (!details.key_paths.empty()) DQLITE_TRY(has_older);
+  details.has_older_members = !has_older.is_ok() || *has_older;
 
   const Bytes bytes = write_fields(details);
   return one_value(std::string(bytes.begin(), bytes.end()));

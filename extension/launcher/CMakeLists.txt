@@ -46,7 +46,8 @@ endfunction()
 
 # The part of --files that needs no supervisor. dqlite-ctl and the unit tests link it too.
 file(GLOB files_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} files/*.cc)
-list(REMOVE_ITEM files_sources files/files_keeper.cc files/holder_process.cc files/session.cc files/waiter_process.cc)
+list(REMOVE_ITEM files_sources files/files_keeper.cc files/holder_process.cc files/session.cc files/status_file.cc
+  files/waiter_process.cc)
 add_library(replicated_files STATIC ${files_sources})
 target_link_libraries(replicated_files PUBLIC command_support codec)
 dqlite_cold(replicated_files)

@@ -19,7 +19,7 @@
 #include "codec/base/utf8.h"
 #include "extension/launcher/archive_variables.h"
 #include "extension/launcher/check.h"
-#include "extension/launcher/files/tree.h"
+#include "extension/launcher/files/unprotected.h"
 #include "extension/launcher/first_import.h"
 #include "extension/launcher/first_restore.h"
 #include "extension/launcher/installed_files.h"
@@ -246,8 +246,10 @@ int check(const Options& options) {
   if (code != 0) std::cout << "The next lines hold only for a program that can be reached.\n";
   if (!launcher::print_open_plan(*extension, !options.program.empty())) return refused;
   if (options.files && !options.program.empty()) {
-    const Status usable = launcher::files::check_access(*options.files, node_directory_of(options));
-    if (!usable.is_ok()) return fail(refused, usable.message());
+    const Result<std::vector<std::string>> warnings =
+        launcher::files::check_directories(*options.files, node_directory_of(options));
+    if (!warnings.is_ok()) return fail(refused, warnings.status().message());
+    for (const std::string& warning : *warnings) warn(warning);
   }
   if (options.single) std::cout << base::one_line(launcher::describe(*options.single)) << "\n";
   return code;

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cstdlib>
 #include <fstream>
 #include <random>
 
@@ -13,8 +12,6 @@
 
 namespace dqlite::launcher::files::test {
 namespace {
-
-struct Crash {};
 
 class RandomProgram {
  public:
@@ -117,51 +114,25 @@ class FailoverRun {
   }
 
  private:
-  void crash_within(unsigned steps) {
-    steps_left_ = random_() % steps;
-    before_step = [this] {
-      if (steps_left_-- == 0) throw Crash();
-    };
-  }
-
   void note_stored() {
     before_step = {};
-    SqlDatabase database = value_of(SqlDatabase::open(machines_[0].store, "vfs=unix"));
-    Store store(database);
-    must_work(store.list("", [&](const std::string&, const std::optional<Entry>& entry) {
-      std::string content;
-      for (const ChunkRef& chunk : entry->chunks) {
-        const Bytes data = value_of(store.read_chunk(chunk));
-        content.append(data.begin(), data.end());
-      }
-      ever_stored_.insert(content);
-    }));
-  }
-
-  static std::set<std::string> contents_in(const Machine& machine) {
-    std::set<std::string> contents;
-    for (const fs::directory_entry& each : fs::recursive_directory_iterator(machine.files)) {
-      const bool is_temporary = each.path().filename().string().starts_with(kTemporaryPrefix);
-      if (fs::is_regular_file(each.symlink_status()) && !is_temporary)
-        contents.insert(content_at(each.path()));
-    }
-    return contents;
+    for (const auto& [path, content] : machines_[0].stored_files()) ever_stored_.insert(content);
   }
 
   // Returns false after a crash. Content that was never stored must survive in either case.
   bool catch_up(Machine& machine, Comparison comparison) {
-    const std::set<std::string> before = contents_in(machine);
+    const Contents before = contents_of(files_in(machine.files));
     bool has_finished = false;
     try {
       Process process(machine);
-      if (random_() % 2 == 0) crash_within(60);
+      if (random_() % 2 == 0) crash_after(random_() % 60);
       must_work(process.update(comparison));
       has_finished = true;
     } catch (const Crash&) {
     }
     before_step = {};
 
-    std::set<std::string> after = contents_in(machine);
+    Contents after = contents_of(files_in(machine.files));
     for (const std::string& content : machine.contents_aside()) after.insert(content);
     for (const std::string& content : before)
       CHECK_TEXT(ever_stored_.contains(content) || after.contains(content), name_.c_str());
@@ -232,7 +203,6 @@ class FailoverRun {
   std::map<const Machine*, bool> is_clean_;
   std::vector<Snapshot> possible_;  // what the next holder may find
   std::set<std::string> ever_stored_;
-  unsigned steps_left_ = 0;
 };
 
 }  // namespace
@@ -240,9 +210,7 @@ class FailoverRun {
 TEST_GROUP(FilesFailover){};
 
 TEST(FilesFailover, each_successor_finds_a_real_state_no_older_than_the_last_barrier) {
-  const char* given = std::getenv("DQLITE_FILES_SEEDS");
-  const unsigned seeds = given != nullptr ? static_cast<unsigned>(std::atoi(given)) : 20;
-  for (unsigned seed = 1; seed <= seeds; seed++) FailoverRun(seed).run();
+  for (unsigned seed = 1; seed <= seed_count(); seed++) FailoverRun(seed).run();
 }
 
 }  // namespace dqlite::launcher::files::test

@@ -1,12 +1,58 @@
 #include "tests/files/machines.h"
 
 #include <CppUTest/TestHarness.h>
+#include <poll.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include <cstdlib>
 #include <fstream>
 #include <sstream>
 
+namespace {
+unsigned syncfs_calls = 0;
+}  // namespace
+
+// Replaces the function of the C library, so that a simulated power failure knows what is durable.
+extern "C" int syncfs(int descriptor) noexcept {
+  syncfs_calls++;
+  return static_cast<int>(::syscall(SYS_syncfs, descriptor));
+}
+
 namespace dqlite::launcher::files::test {
+
+unsigned file_system_syncs() {
+  return syncfs_calls;
+}
+
+unsigned seed_count() {
+  const char* given = std::getenv("DQLITE_FILES_SEEDS");
+  return given != nullptr ? static_cast<unsigned>(std::atoi(given)) : 20;
+}
+
+void wait_for_file_clock() {
+  const std::chrono::nanoseconds now = std::chrono::system_clock::now().time_since_epoch();
+  while (file_clock_ns() <= now.count()) ::poll(nullptr, 0, 1);
+}
+
+void crash_after(unsigned steps) {
+  before_step = [steps]() mutable {
+    if (steps-- == 0) throw Crash();
+  };
+}
+
+bool AsUser::is_possible() {
+  static const bool kIsRoot = ::geteuid() == kRoot;
+  return kIsRoot;
+}
+
+AsUser::AsUser(uid_t user) : former_(::geteuid()) {
+  if (is_possible()) CHECK(::setresuid(user, user, kRoot) == 0);
+}
+
+AsUser::~AsUser() {
+  if (is_possible() && ::setresuid(former_, former_, kRoot) != 0) std::abort();
+}
 
 void must_work(const Status& status) {
   CHECK_TEXT(status.is_ok(), status.message().c_str());
@@ -20,6 +66,25 @@ std::string content_at(const fs::path& path) {
 
 void write_file(const fs::path& path, const std::string& content) {
   std::ofstream(path) << content;
+}
+
+Files files_in(const fs::path& directory) {
+  const AsUser root(AsUser::kRoot);
+  Files files;
+  if (!fs::exists(directory)) return files;
+
+  for (const fs::directory_entry& each : fs::recursive_directory_iterator(directory)) {
+    const bool is_temporary = each.path().filename().string().starts_with(kTemporaryPrefix);
+    if (fs::is_regular_file(each.symlink_status()) && !is_temporary)
+      files[each.path().lexically_relative(directory)] = content_at(each.path());
+  }
+  return files;
+}
+
+Contents contents_of(const Files& files) {
+  Contents contents;
+  for (const auto& [path, content] : files) contents.insert(content);
+  return contents;
 }
 
 Snapshot snapshot_of(const fs::path& directory) {
@@ -46,6 +111,7 @@ Scratch::Scratch() {
 
 Scratch::~Scratch() {
   before_step = {};
+  const AsUser root(AsUser::kRoot);
   std::error_code ignored;
   fs::remove_all(path_, ignored);
 }
@@ -54,18 +120,9 @@ Machine::Machine(const fs::path& cluster, const std::string& name)
     : store(cluster / "store"),
       files(cluster / name),
       aside(cluster / (name + "-aside")),
+      deleted(cluster / (name + "-deleted")),
       state(cluster / (name + "-state")) {
   fs::create_directory(files);
-}
-
-std::multiset<std::string> Machine::contents_aside() const {
-  std::multiset<std::string> contents;
-  if (!fs::exists(aside)) return contents;
-
-  for (const fs::directory_entry& each : fs::recursive_directory_iterator(aside)) {
-    if (fs::is_regular_file(each.symlink_status())) contents.insert(content_at(each.path()));
-  }
-  return contents;
 }
 
 Process::Process(Machine& of)
@@ -76,22 +133,57 @@ Process::Process(Machine& of)
                                [&of] { return of.databases; }))) {}
 
 Status Process::update(Comparison comparison) {
-  Mirror mirror(tree, store, applied, machine.aside);
-  Status outcome = mirror.update(comparison);
-  report = mirror.report();
-  return outcome;
+  Mirror mirror(tree, store, applied,
+                {machine.aside, machine.deleted, {machine.lineage, machine.limits.file_bytes}});
+  return mirror.update(comparison, [this](const Plan& announced) { plan = announced; }).status();
 }
 
-void Process::hold(const Limits& limits) {
+Status Process::try_to_hold() {
+  static uint64_t epoch = 0;
   const std::optional<Head> head = value_of(store.head());
   const bool has_stored_state = head && head->selection == tree.selection().text();
-  if (has_stored_state) must_work(update());
+  DQLITE_TRY(has_stored_state ? update(Comparison::kTakeover) : RunRecord(applied).clear());
 
-  writer = std::make_unique<StoreWriter>(value_of(StoreWriter::open(store, tree.selection().text(), limits)));
+  const RunId run = value_of(RunRecord(applied).begin_run(++epoch));
+  writer = std::make_unique<StoreWriter>(
+      value_of(StoreWriter::open(store, tree.selection().text(), run, machine.limits)));
   watch = std::make_unique<ChangeWatch>(value_of(ChangeWatch::open(tree)));
   recorder = std::make_unique<Recorder>(tree, store, *writer, *watch, applied);
-  must_work(has_stored_state ? recorder->begin() : recorder->begin_with_own_files());
+  DQLITE_TRY(has_stored_state ? recorder->begin(plan.kept) : recorder->begin_with_own_files());
+  return flush();
+}
+
+void Process::stop(const std::function<void()>& meanwhile) {
+  recorder->close_files();
   must_work(flush());
+  if (meanwhile) meanwhile();
+
+  wait_for_file_clock();
+  const StoreHistory history = value_of(StoreHistory::of(store, writer->head(), machine.lineage));
+  must_work(RunRecord(applied).set_clean_stop(value_of(CleanStop::create(tree, history, file_clock_ns()))));
+}
+
+Files Machine::stored_files() const {
+  SqlDatabase database = value_of(SqlDatabase::open(store, "vfs=unix"));
+  Store reader(database);
+  Files stored;
+  must_work(reader.list("", [&](const std::string& key, const std::optional<Entry>& entry) {
+    if (!entry->is_file()) return;
+
+    std::string& content = stored[relative_path_of(key)];
+    for (const ChunkRef& chunk : entry->chunks) {
+      const Bytes data = value_of(reader.read_chunk(chunk));
+      content.append(data.begin(), data.end());
+    }
+  }));
+  return stored;
+}
+
+std::map<std::string, Cause> Process::unprotected(Clock::duration time) const {
+  const UnprotectedList list = recorder ? recorder->unprotected(Clock::now() + time) : plan.unprotected;
+  std::map<std::string, Cause> causes;
+  for (const auto& [key, each] : list.by_key()) causes[relative_path_of(key)] = each.cause;
+  return causes;
 }
 
 }  // namespace dqlite::launcher::files::test

@@ -8,8 +8,6 @@
 
 namespace dqlite::launcher::files::test {
 
-using Contents = std::multiset<std::string>;
-
 TEST_GROUP(FilesRules) {
   Scratch scratch;
   Machine first{scratch.path(), "n1"};
@@ -360,7 +358,7 @@ TEST(FilesRules, forged_entries_leave_no_directory_and_gain_no_privilege) {
   CHECK_FALSE(Process(second).update(Comparison::kChanges).is_ok());
   Process waiter(second);
   must_work(waiter.update());
-  CHECK_FALSE(waiter.report.invalid_key.empty());
+  CHECK_FALSE(waiter.plan.invalid_key.empty());
   CHECK(fs::is_empty(outside));
   LONGS_EQUAL(3, second.snapshot().size());
   LONGS_EQUAL(0755, static_cast<int>(fs::status(second.files / "setuid").permissions()));
@@ -375,8 +373,9 @@ TEST(FilesRules, a_changed_chunk_is_never_written) {
   CHECK(second.snapshot().empty());
 }
 
-TEST(FilesRules, input_beyond_a_limit_is_named_and_stored_once_it_is_gone) {
-  holder.hold({.file_bytes = 10, .total_bytes = 15, .count = 3});
+TEST(FilesRules, input_beyond_a_total_limit_is_named_and_stored_once_it_is_gone) {
+  first.limits = {.total_bytes = 15, .count = 3};
+  holder.hold();
   const auto expect_refusal = [this](const char* name, const char* content, const char* cause) {
     write_file(first.files / name, content);
     STRCMP_CONTAINS(cause, holder.flush().message().c_str());
@@ -385,7 +384,6 @@ TEST(FilesRules, input_beyond_a_limit_is_named_and_stored_once_it_is_gone) {
   };
 
   write_file(first.files / "a", "0123456789");
-  expect_refusal("large", "0123456789x", "large is too large");
   expect_refusal("b", "0123456789", "the files are too large");
   write_file(first.files / "b", "");
   write_file(first.files / "c", "");
@@ -402,13 +400,6 @@ TEST(FilesRules, a_corrupt_local_state_is_replaced) {
 }
 
 TEST_GROUP(FilesDecisions){};
-
-TEST(FilesDecisions, the_only_machine_with_files_provides_them) {
-  CHECK(choose_source({{1, kEmptyOffer}, {2, kEmptyOffer}}, 1) == Source::kThisMachine);
-  CHECK(choose_source({{1, 5}, {2, kEmptyOffer}, {3, 5}}, 1) == Source::kThisMachine);
-  CHECK(choose_source({{1, 5}, {2, kEmptyOffer}, {3, 5}}, 2) == Source::kOtherMachine);
-  CHECK(choose_source({{1, 5}, {2, 6}}, 1) == Source::kConflict);
-}
 
 TEST(FilesDecisions, options_that_mean_the_same_have_one_text) {
   const auto text = [](const std::vector<std::string>& directories, const std::vector<std::string>& patterns,

@@ -810,17 +810,36 @@ mutation("files: a COMMIT does not wait", "vfs/sqlite/commit_group.cc", "fence_.
          process_test="test_a_commit_waits_for_earlier_files_and_a_dead_watcher_ends_the_run")
 mutation("files: an answer does not wait", "extension/launcher/single/relay_connection.cc", " || !may_pass_on(flow)", "",
          process_test="test_an_answer_waits_for_earlier_files")
-mutation("files: only changes are compared before the start", FILES + "mirror.cc", "if (ancestry == Store::Ancestry::kRecent) return comparison;",
-         "if (ancestry == Store::Ancestry::kRecent) return Comparison::kChanges;")
+mutation("files: only changes are compared before the start", FILES + "planner.cc", "comparison != Comparison::kChanges ||", "")
 mutation("files: what the comparison has left is not stored", FILES + "recorder.cc", "if (!is_as_compared(key)) changes_.keys.insert(key);", "")
-mutation("files: an empty machine provides the first content", FILES + "decisions.cc", " && own->second != kEmptyOffer ?", " ?")
-mutation("files: a former holder provides the first content", FILES + "waiter_process.cc", "each.second > facts.home_epoch",
-         "each.second > UINT32_MAX + facts.home_epoch",
+mutation("files: an empty machine provides the first content", FILES + "decisions.cc", "filled.empty() ? valid : filled", "valid")
+mutation("files: a former holder provides the first content", FILES + "decisions.cc", "newest_run = std::max(newest_run, epoch);",
+         "newest_run = answers.last_runs.at(own_member);",
          process_test="test_a_machine_that_has_missed_a_takeover_does_not_provide_the_files")
 mutation("files: an unknown version is deleted", FILES + "decisions.cc", "local.digest == applied ? Disposal::kDelete : Disposal::kMoveAside",
          "Disposal::kDelete")
-mutation("files: a file that has just changed is deleted", FILES + "mirror.cc", " || identity_of(*info) != item.local_identity", "")
+mutation("files: a file that has just changed is deleted", FILES + "mirror.cc", " || identity_of(info) != item.local_identity", "")
 mutation("files: a database counts as a file", FILES + "tree.cc", "return databases_.contains(name);", "return false;")
 mutation("files: a missing directory is a deletion", FILES + "tree.cc", "if (root.directory.is_in_place()) continue;", "continue;")
 mutation("files: a stored path may lead through a link", FILES + "directory.cc", "kDirectoryFlags | O_NOFOLLOW", "kDirectoryFlags")
 mutation("files: a stored path may lead upward", FILES + "selection.cc", ' || name == "..")', ")")
+mutation("files: edits after a clean stop are undone", FILES + "planner.cc", "if (stop_) keep_edits(plan_, tree_, *stop_);", "")
+mutation("files: a clean stop is marked without a sync", FILES + "clean_stop.cc", "::syncfs(opened->get()) != 0", "false")
+mutation("files: a clean stop stays marked during a repair", FILES + "mirror.cc", "DQLITE_TRY(run.remove_clean_stop());", ";")
+mutation("files: a run without changes is not recorded", FILES + "store_writer.cc", "DQLITE_TRY(record_run());", "")
+mutation("files: edits count after a recovery", FILES + "clean_stop.cc", "history == history_ && ", "")
+mutation("files: a recreated directory is an edit", FILES + "clean_stop.cc", " && *mounts == mounts_", "")
+mutation("files: a restored disk is an edit", FILES + "decisions.cc", "return evidence.has_changed;", "return true;")
+mutation("files: an emptied directory is an edit", FILES + "decisions.cc", " && !evidence.is_root_empty", "")
+mutation("files: silence counts as an empty directory", FILES + "decisions.cc", "if (!is_complete) return Source::kSilence;", "")
+mutation("files: an empty last holder provides the first content", FILES + "decisions.cc", "last->second.filled_roots == 0", "false")
+mutation("files: an unprotected path is not named", FILES + "recorder.cc", "held_.add_to(list, now);", "")
+mutation("files: holding a file back publishes its deletion", FILES + "recorder.cc", "if (!held_.covers(key)) DQLITE_TRY(read_key(key));",
+         "if (!held_.covers(key)) DQLITE_TRY(read_key(key)); if (held_.covers(key)) batch_[key].reset();")
+mutation("files: a WAL is stored without its main file", FILES + "held_back.cc", "if (!has_held_member) return false;", "return false;")
+mutation("files: a held file is rolled back on its own machine", FILES + "recorder.cc", "(void)held_.save(published);", "")
+mutation("files: a held file is published after a run elsewhere", FILES + "planner.cc", "if (plan_.is_last_holder) DQLITE_TRY(keep_held", "DQLITE_TRY(keep_held")
+mutation("files: a database is moved aside without its WAL", FILES + "planner.cc", "  move_databases_whole();", "")
+mutation("files: a waiter compares its directory only once", FILES + "waiter_process.cc", " || began >= compare_at_", "",
+         process_test="test_a_waiter_finds_what_would_stop_a_takeover")
+mutation("files: a deleted file is not kept", FILES + "mirror.cc", "deleted_.keep(key, found.place, found.info)", "delete_file(found.place)")

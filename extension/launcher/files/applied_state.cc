@@ -4,17 +4,22 @@
 #include <unistd.h>
 
 #include "codec/base/node_files.h"
+#include "vfs/options/path_values.h"
 
 namespace dqlite::launcher::files {
 namespace {
 
+// The last three tables belong to RunRecord.
 constexpr const char* kAppliedTables = R"(
     PRAGMA locking_mode = EXCLUSIVE;
     PRAGMA journal_mode = WAL;
     PRAGMA synchronous = NORMAL;
     CREATE TABLE IF NOT EXISTS position(store_id, version, nonce);
     CREATE TABLE IF NOT EXISTS file(key BLOB PRIMARY KEY, digest, signature) WITHOUT ROWID;
-    CREATE TABLE IF NOT EXISTS mount_point(path BLOB PRIMARY KEY) WITHOUT ROWID)";
+    CREATE TABLE IF NOT EXISTS mount_point(path BLOB PRIMARY KEY) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS tenure(id);
+    CREATE TABLE IF NOT EXISTS clean_stop(content);
+    CREATE TABLE IF NOT EXISTS held_file(key BLOB PRIMARY KEY, content) WITHOUT ROWID)";
 
 }  // namespace
 
@@ -22,7 +27,7 @@ Result<AppliedState> AppliedState::open_once(const std::string& path) {
   // SQLite would let other users read the names of the files.
   (void)Descriptor(base::create_file(path, O_WRONLY, S_IRUSR | S_IWUSR));
 
-  DQLITE_TRY_VALUE(SqlDatabase database, SqlDatabase::open(path, "vfs=unix"));
+  DQLITE_TRY_VALUE(SqlDatabase database, SqlDatabase::open(path, "vfs=unix", SqlDatabase::Links::kRefuse));
   DQLITE_TRY(database.run_script(kAppliedTables));
 
   std::string verdict;
@@ -32,13 +37,19 @@ Result<AppliedState> AppliedState::open_once(const std::string& path) {
   return AppliedState(std::move(database), path);
 }
 
+// The directory belongs to the node's user, whose links must not direct the writes of root.
 Result<AppliedState> AppliedState::open(const std::string& path) {
-  Result<AppliedState> state = open_once(path);
-  if (state.status().code() != Code::kCorrupt) return state;
+  const std::string resolved = vfs::without_links(parent_prefix(path));
+  DQLITE_TRY_VALUE(const Directory directory, Directory::open(parent_prefix(path)));
+  DQLITE_TRY_VALUE(const Place place, directory.locate(path.substr(directory.path().size())));
+  if (!place.read_link().is_ok()) {
+    Result<AppliedState> state = open_once(resolved + place.name);
+    if (state.status().code() != Code::kCorrupt) return state;
+  }
 
-  ::unlink((path + "-wal").c_str());
-  ::unlink(path.c_str());
-  return open_once(path);
+  ::unlinkat(directory.descriptor(), (place.name + "-wal").c_str(), 0);
+  ::unlinkat(directory.descriptor(), place.name.c_str(), 0);
+  return open_once(resolved + place.name);
 }
 
 Result<Position> AppliedState::position() {

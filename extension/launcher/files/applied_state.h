@@ -20,7 +20,7 @@ struct AppliedVersion {
 
 class AppliedState {
  public:
-  // Replaces a corrupt file.
+  // Replaces a corrupt file or a link.
   static Result<AppliedState> open(const std::string& path);
 
   [[nodiscard]] SqlDatabase& database() { return database_; }

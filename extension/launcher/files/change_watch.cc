@@ -37,8 +37,9 @@ Result<ChangeWatch> ChangeWatch::open(const Tree& tree) {
                                  "; raise the sysctl fs.inotify.max_user_instances");
 }
 
-Status ChangeWatch::watch(const std::string& prefix, const std::function<void(const std::string&)>& take) {
-  return tree_.walk(prefix, {.directory = std::bind_front(&ChangeWatch::add_watch, this), .key = take});
+Status ChangeWatch::watch(const std::string& prefix, Tree::Visitor visitor) {
+  visitor.directory = std::bind_front(&ChangeWatch::add_watch, this);
+  return tree_.walk(prefix, visitor);
 }
 
 // If the path leads to another directory by now, an event is queued that makes the caller watch it again.

@@ -23,8 +23,8 @@ class ChangeWatch {
 
   // It is readable while events are queued.
   [[nodiscard]] int descriptor() const { return events_.get(); }
-  // Watches all directories below `prefix`, and passes each key there to `take`.
-  Status watch(const std::string& prefix, const std::function<void(const std::string&)>& take = {});
+  // Watches all directories below `prefix`, and visits them. Replaces `visitor.directory`.
+  Status watch(const std::string& prefix, Tree::Visitor visitor);
   // Adds all changes that have happened so far.
   void drain(Changes& changes);
   // Returns kPoisoned if a file system was mounted or unmounted at a watched directory, which causes no event.

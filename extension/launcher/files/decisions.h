@@ -28,13 +28,60 @@ enum class Disposal : uint8_t {
 Disposal dispose_of(const LocalVersion& local, std::optional<uint64_t> stored,
                     std::optional<uint64_t> applied);
 
-// By member: the digest of its directories, or kEmptyOffer.
-using Offers = std::map<uint64_t, uint64_t>;
-inline constexpr uint64_t kEmptyOffer = 0;
+// What is known of a key that differs from the store after a clean stop.
+struct EditEvidence {
+  bool exists = false;
+  // True if it has changed since the stop, or is in a directory that was moved here since. For a missing key, its nearest parent counts.
+  bool has_changed = false;
+  bool has_lost_parent = false;  // true if an edit has deleted its parent, or replaced that with a file
+  bool is_root_empty = false;
+  // True if another file of its selected directory differs without having changed, as on a restored disk.
+  bool has_stale_files = false;
+};
 
-enum class Source : uint8_t { kThisMachine, kOtherMachine, kConflict };
+bool is_edit(const EditEvidence& evidence);
 
-// For a cluster in which no machine has brought the data or has run the program.
-Source choose_source(const Offers& offers, uint64_t own_member);
+inline constexpr uint64_t kEmptyDigest = 0;
+
+// What a machine says of its files before the store has any.
+struct Offer {
+  uint64_t filled_roots = 0;  // a bit for each selected directory that has files
+  bool has_brought_data = false;
+  uint64_t ran_epoch = 0;  // of its own run of the program, if that is the newest that it knows
+  // Each launcher that starts begins a new round, which the others answer. 0 for a launcher before 0.25.
+  uint64_t round = 0;
+  std::optional<uint64_t> digest{};  // computed only when it is needed
+
+  bool operator==(const Offer&) const = default;
+};
+
+// These two are by member. The second has the epoch of the newest run of the program that its node knows.
+using Offers = std::map<uint64_t, Offer>;
+using LastRuns = std::map<uint64_t, uint64_t>;
+
+uint64_t newest_round(const Offers& offers);
+
+struct Answers {
+  Offers offers;
+  LastRuns last_runs{};
+  uint64_t founder = 0;  // 0 unless it has brought the data
+  uint64_t member_count = 0;
+  uint64_t machine_count = 0;  // with the machines that are still to join
+  bool has_timed_out = false;
+};
+
+enum class Source : uint8_t {
+  kThisMachine,
+  kOtherMachine,
+  kHomeMachine,  // another machine, which ran the program last or has brought the data
+  kAwaitsAnswers,
+  kAwaitsDigests,
+  // In the other cases, the operator must start more launchers, or choose.
+  kUnconfirmed,
+  kSilence,
+  kConflict,
+};
+
+Source choose_source(const Answers& answers, uint64_t own_member);
 
 }  // namespace dqlite::launcher::files

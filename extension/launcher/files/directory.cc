@@ -2,13 +2,19 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <sys/syscall.h>
 #include <unistd.h>
+#ifndef STATX_BTIME  // musl declares statx from 1.2.5 on
+#include <linux/stat.h>
+#endif
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
 #include <climits>
 #include <cstring>
+#include <ctime>
+#include <filesystem>
 #include <memory>
 
 #include "codec/base/posix_io.h"
@@ -35,12 +41,38 @@ Status failed_to_find(const char* action, const std::string& path) {
   return failed_to(action, path);
 }
 
+// Opens one component of `path`.
+Result<Descriptor> enter_directory(const Descriptor& parent, const std::string& name,
+                                   const std::string& path) {
+  constexpr int kFlags = O_PATH | O_DIRECTORY | O_CLOEXEC;
+  Descriptor plain(::openat(parent.get(), name.c_str(), kFlags | O_NOFOLLOW));
+  if (plain.is_open()) return plain;
+
+  FileInfo link{};
+  FileInfo target{};
+  Descriptor followed(::openat(parent.get(), name.c_str(), kFlags));
+  if (!followed.is_open() || ::fstat(followed.get(), &target) != 0 ||
+      ::fstatat(parent.get(), name.c_str(), &link, AT_SYMLINK_NOFOLLOW) != 0)
+    return failed_to("open the directory", path);
+
+  const bool is_trusted = S_ISLNK(link.st_mode) && (link.st_uid == 0 || link.st_uid == target.st_uid);
+  if (is_trusted || ::geteuid() != 0) return followed;
+  return Status(
+      Code::kRefused,
+      "cannot open the directory " + path + ": '" + name + "' is a link of the user " +
+          user_name(link.st_uid) +
+          " to a directory of another user; remove the link or, if it is intended, give it to root with chown -h");
+}
+
 }  // namespace
 
 Status failed_to(const char* action, const std::string& path) {
   const int error = errno;
   const Code code = error == ENOENT ? Code::kNotFound : base::code_of(error);
-  return {code, std::string("cannot ") + action + " " + path + ": " + std::strerror(error)};
+  const std::string remedy =
+      error == EACCES ? "; give the user " + user_name(::geteuid()) + " access to it and to its directory"
+                      : "";
+  return {code, std::string("cannot ") + action + " " + path + ": " + std::strerror(error) + remedy};
 }
 
 Descriptor::~Descriptor() {
@@ -51,9 +83,30 @@ int64_t mtime_ns_of(const FileInfo& file) {
   return nanoseconds_of(file.st_mtim);
 }
 
+int64_t ctime_ns_of(const FileInfo& file) {
+  return nanoseconds_of(file.st_ctim);
+}
+
+int64_t file_clock_ns() {
+  timespec now{};
+  ::clock_gettime(CLOCK_REALTIME_COARSE, &now);
+  return nanoseconds_of(now);
+}
+
+Birth birth_of(int directory, const std::string& name) {
+  constexpr int kFlags = AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW;
+  struct statx found {};
+  if (::syscall(SYS_statx, directory, name.c_str(), kFlags, STATX_INO | STATX_BTIME, &found) == 0 &&
+      (found.stx_mask & STATX_BTIME) != 0)
+    return {found.stx_ino, nanoseconds_of({found.stx_btime.tv_sec, found.stx_btime.tv_nsec})};
+
+  FileInfo file{};
+  return {::fstatat(directory, name.c_str(), &file, kFlags) == 0 ? file.st_ino : 0};
+}
+
 uint64_t signature_of(const FileInfo& file) {
   return codec::checksum(write_fields(uint64_t{file.st_ino}, int64_t{file.st_size}, mtime_ns_of(file),
-                                      nanoseconds_of(file.st_ctim))) |
+                                      ctime_ns_of(file))) |
          1;
 }
 
@@ -67,7 +120,7 @@ Entry attributes_of(const FileInfo& file) {
 Result<std::optional<FileInfo>> Place::info() const {
   FileInfo file{};
   if (::fstatat(parent.get(), name.c_str(), &file, AT_SYMLINK_NOFOLLOW) == 0) return std::optional(file);
-  if (errno == ENOENT) return std::optional<FileInfo>();
+  if (errno == ENOENT || errno == ENAMETOOLONG) return std::optional<FileInfo>();
   return failed_to("examine", path);
 }
 
@@ -90,9 +143,26 @@ Result<std::string> Place::read_link() const {
 // --- Directory ---
 
 Result<Directory> Directory::open(const std::string& path) {
-  Descriptor root(::open(path.c_str(), kDirectoryFlags));
+  Descriptor current(AT_FDCWD);
+  for (const std::filesystem::path& name : std::filesystem::path(path)) {
+    if (name.empty()) continue;
+    DQLITE_TRY_VALUE(current, enter_directory(current, name, path));
+  }
+
+  Descriptor root(::openat(current.get(), path.empty() ? "" : ".", kDirectoryFlags));
   if (!root.is_open()) return failed_to("open the directory", path);
   return Directory(std::move(root), path);
+}
+
+Result<Directory> Directory::open_or_create(const std::string& path) {
+  const std::string above = parent_prefix(path);
+  DQLITE_TRY_VALUE(const Directory parent, open(above));
+  if (::mkdirat(parent.descriptor(), &path[above.size()], S_IRWXU) == 0) {
+    ::fsync(parent.descriptor());
+  } else if (errno != EEXIST) {
+    return failed_to("create", path);
+  }
+  return open(path);
 }
 
 bool Directory::is_in_place() const {

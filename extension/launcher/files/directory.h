@@ -24,6 +24,10 @@ inline void begin_step() {
 
 // Returns "cannot ACTION PATH" with the cause in errno.
 Status failed_to(const char* action, const std::string& path);
+// True if a call of this header has failed because of the file itself, for example because of its permissions.
+inline bool is_unreadable(const Status& failure) {
+  return failure.code() == Code::kRefused || failure.code() == Code::kIo;
+}
 
 class Descriptor {
  public:
@@ -45,10 +49,25 @@ class Descriptor {
 using FileInfo = struct stat;
 
 int64_t mtime_ns_of(const FileInfo& file);
+int64_t ctime_ns_of(const FileInfo& file);
+// Returns a time that is no later than the ctime of any future change.
+int64_t file_clock_ns();
 // Changes with each change of the file, including its attributes and its name. Never 0.
 uint64_t signature_of(const FileInfo& file);
 // Returns the entry of a file, but without its content.
 Entry attributes_of(const FileInfo& file);
+
+// Tells a file from an earlier one at its path. File systems reuse inodes at once.
+struct Birth {
+  uint64_t inode = 0;
+  int64_t time_ns = 0;  // 0 if the file system has no birth times
+
+  static void fields(auto& m, auto& each) { each(m.inode, m.time_ns); }
+  bool operator==(const Birth&) const = default;
+};
+
+// An empty name means the directory itself.
+Birth birth_of(int directory, const std::string& name = "");
 
 // A name in an open directory.
 struct Place {
@@ -57,6 +76,7 @@ struct Place {
   std::string path;  // for messages
 
   [[nodiscard]] Result<std::optional<FileInfo>> info() const;
+  [[nodiscard]] Birth birth() const { return birth_of(parent.get(), name); }
   // Returns kNotFound if nothing, or no regular file, has the name now. Sets `file`.
   [[nodiscard]] Result<Descriptor> open_file(FileInfo& file) const;
   // Returns kNotFound if it is no link now.
@@ -65,7 +85,10 @@ struct Place {
 
 class Directory {
  public:
+  // Root follows another user's link in `path` only to a directory of that user.
   static Result<Directory> open(const std::string& path);
+  // Like `open`, but creates a missing directory, which only its owner may enter.
+  static Result<Directory> open_or_create(const std::string& path);
 
   [[nodiscard]] const std::string& path() const { return path_; }
   [[nodiscard]] int descriptor() const { return root_.get(); }

@@ -11,6 +11,7 @@
 #include "codec/base/node_files.h"
 #include "codec/fields.h"
 #include "extension/launcher/files/holder_process.h"
+#include "extension/launcher/files/status_file.h"
 #include "extension/launcher/files/waiter_process.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/supervisor/process_setup.h"
@@ -29,10 +30,12 @@ Status FilesKeeper::lock_directory() {
 
   // The node's directory decides who may enter. Its node may run as another user, who must read the status.
   const std::string directory = task_.directory + codec::kFilesStateDirectory;
+  DQLITE_TRY(Directory::open(parent_prefix(directory)));
   FileInfo node{};
   if (::stat(parent_prefix(directory).c_str(), &node) != 0 ||
       (base::make_directory(directory, node.st_mode & 07777, true) != 0 && errno != EEXIST))
     return failed_to("create", directory);
+  DQLITE_TRY(task_.open_state_directory());
 
   const std::string path = task_.state_path(".lock");
   Descriptor file(base::create_node_file(path, O_RDWR));
@@ -46,6 +49,12 @@ Status FilesKeeper::lock_directory() {
 
   lock_ = std::move(file);
   return Status::ok();
+}
+
+codec::FilesReadiness FilesKeeper::readiness() const {
+  using Readiness = codec::FilesReadiness;
+  if (!obstacle_.empty()) return Readiness::kNotReady;
+  return phase_ == Phase::kWaiting && is_source_ ? Readiness::kSource : Readiness::kReady;
 }
 
 void FilesKeeper::keep_current() {
@@ -111,6 +120,7 @@ void FilesKeeper::become_idle(const std::string& obstacle) {
 }
 
 void FilesKeeper::fail(const std::string& cause, Clock::duration pause) {
+  const bool has_stopped_start = phase_ == Phase::kPreparing;
   print_problem(LOG_ERR, cause);
   become_idle(cause);
   resume_at_ = Clock::now() + pause;
@@ -118,7 +128,7 @@ void FilesKeeper::fail(const std::string& cause, Clock::duration pause) {
   if (!lock_.is_open()) return;
   StatusFile status(task_);
   status.set_behind(true);
-  status.set_problem(obstacle_);
+  status.set_problem(obstacle_, has_stopped_start);
   status.save();
 }
 
@@ -131,6 +141,12 @@ void FilesKeeper::read_reports() {
     }
 
     obstacle_ = report.obstacle;
+    is_source_ = report.is_source;
+    if (report.is_ready && phase_ == Phase::kFinishing) {
+      phase_ = Phase::kSyncing;
+      obstacle_ = kNotCompared;
+      lacks_last_changes_ = false;
+    }
     if (report.is_ready && phase_ == Phase::kPreparing) {
       phase_ = Phase::kPrepared;
       failure_pause_ = {};
@@ -143,8 +159,7 @@ bool FilesKeeper::handle_exit(pid_t child, int status) {
   if (WIFSTOPPED(status)) return true;
 
   read_reports();
-  if (status == 0 && phase_ == Phase::kFinishing) {
-    lacks_last_changes_ = false;
+  if (phase_ == Phase::kSyncing) {
     become_idle(kNotCompared);
     return true;
   }

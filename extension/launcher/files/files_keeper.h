@@ -18,6 +18,7 @@ class FilesKeeper {
     kPreparing,
     kPrepared,  // the program may run
     kFinishing,
+    kSyncing,  // the last changes are stored, so the lock may be released
   };
 
   explicit FilesKeeper(FilesTask task) : task_(std::move(task)) {}
@@ -28,12 +29,13 @@ class FilesKeeper {
   [[nodiscard]] int descriptor() const { return socket_.get(); }
   // Returns why the launcher must not get the lock, or an empty text.
   [[nodiscard]] const std::string& obstacle() const { return obstacle_; }
+  [[nodiscard]] codec::FilesReadiness readiness() const;
 
   // Called with each answer that a majority has confirmed, while the launcher waits.
   void keep_current();
   // Called when the lock is granted. If that fails, the phase is kIdle.
   void prepare(const codec::Fence& fence);
-  // Called in kPrepared when all processes of the program have ended. The phase is kIdle when the last changes are stored.
+  // Called in kPrepared when all processes of the program have ended. The phase is then kFinishing, kSyncing and kIdle.
   void finish();
   // True from `finish` until the last changes are stored, or the next run is prepared.
   [[nodiscard]] bool lacks_last_changes() const { return lacks_last_changes_; }
@@ -59,6 +61,7 @@ class FilesKeeper {
   pid_t pid_ = 0;
   Descriptor socket_;
   std::string obstacle_ = kNotCompared;
+  bool is_source_ = false;
   bool lacks_last_changes_ = false;
   Deadline resume_at_{};
   Clock::duration failure_pause_{};

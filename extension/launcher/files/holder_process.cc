@@ -11,7 +11,9 @@
 #include "codec/fields.h"
 #include "extension/launcher/files/barrier_server.h"
 #include "extension/launcher/files/mapped_files.h"
+#include "extension/launcher/files/mounts.h"
 #include "extension/launcher/files/recorder.h"
+#include "extension/launcher/files/status_file.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/supervisor/process_setup.h"
 
@@ -29,7 +31,9 @@ constexpr std::chrono::seconds kBarrierTimeout{10};
 // A problem that no request meets is reported after this time.
 constexpr std::chrono::seconds kProblemDelay{2};
 constexpr std::chrono::seconds kCheckInterval{1};
-constexpr std::chrono::seconds kMappingsInterval{10};
+constexpr std::chrono::seconds kReviewInterval{10};
+// Deleting the files that were kept delays a barrier by at most this time.
+constexpr milliseconds kExpirySlice{10};
 constexpr size_t kMaxNamedPaths = 3;
 
 bool is_temporary(const Status& failure) {
@@ -46,12 +50,16 @@ class Holder {
         watch_(watch),
         barrier_(barrier),
         recorder_(session.tree(), session.store(), writer, watch, session.applied()),
-        status_(task) {}
+        status_(task),
+        deleted_(task.deleted_files()) {}
 
-  Status prepare(bool has_stored_state) {
-    DQLITE_TRY(has_stored_state ? recorder_.begin() : recorder_.begin_with_own_files());
+  // Without a `plan`, this machine's files replace the stored ones.
+  Status prepare(const std::optional<Plan>& plan) {
+    DQLITE_TRY(plan ? recorder_.begin(plan->kept) : recorder_.begin_with_own_files());
+    DQLITE_TRY(review_secrets());
     DQLITE_TRY(flush_with_retries());
     session_.forget_choice();
+    mounts_of_tree_ = mounts_of(session_.tree());
     return Status::ok();
   }
 
@@ -84,8 +92,8 @@ class Holder {
 
   Status step() {
     const Deadline now = Clock::now();
-    if (recorder_.has_changes() && flush_at_ == Deadline::max()) flush_at_ = now + kFlushDelay;
     if (now >= check_at_) DQLITE_TRY(check(now));
+    if (recorder_.has_changes() && flush_at_ == Deadline::max()) flush_at_ = now + kFlushDelay;
     if (now >= flush_at_ || barrier_.has_requests()) return flush();
     if (!has_background_work_) return Status::ok();
 
@@ -124,12 +132,54 @@ class Holder {
 
   Status finish() {
     barrier_.set_state(base::BarrierState::kBusy);
+    const int64_t stopped_ns = file_clock_ns();
     recorder_.close_files();
     DQLITE_TRY(flush_with_retries().in("the last changes of the files are not stored"));
 
     barrier_.set_state(base::BarrierState::kFinished);
     barrier_.accept_requests();
     barrier_.answer(Status::ok());
+    warn_of_data_left_behind();
+
+    // The successor need not wait for the sync.
+    const Result<StoreHistory> history =
+        StoreHistory::of(session_.store(), writer_.head(), session_.details().lineage);
+    send_packet(supervisor_, write_fields(FilesReport{true}));
+    const Result<CleanStop> stop =
+        history.is_ok() ? CleanStop::create(session_.tree(), *history, stopped_ns) : history.status();
+    const Status marked = stop.is_ok() ? RunRecord(session_.applied()).set_clean_stop(*stop) : stop.status();
+    if (!marked.is_ok())
+      print_problem(LOG_WARNING, "warning: edits of the files before the next run will be moved aside: " +
+                                     marked.message() + "; edit them while the program runs");
+    return Status::ok();
+  }
+
+  void warn_of_data_left_behind() {
+    status_.set_unprotected(unprotected());
+
+    const UnprotectedList list = recorder_.unprotected(Clock::now());
+    std::vector<std::string> paths;
+    for (const auto& [key, each] : list.by_key()) paths.push_back(each.path);
+    if (!paths.empty())
+      print_problem(LOG_WARNING,
+                    "warning: the run has ended, and unprotected data is left behind on this machine: " +
+                        some_of(paths, kMaxNamedPaths));
+  }
+
+  // A launcher before 0.25 would remove its node's key if the store lacked it. Called after each `refresh_details`.
+  Status review_secrets() {
+    Tree& tree = session_.tree();
+    stored_secrets_.clear();
+    if (!session_.details().has_older_members) {
+      if (may_have_stored_secrets_) DQLITE_TRY(recorder_.erase_secrets());
+      may_have_stored_secrets_ = false;
+      return Status::ok();
+    }
+
+    may_have_stored_secrets_ = true;
+    stored_secrets_ = tree.secrets();
+    tree.set_secrets({});
+    for (const std::string& key : stored_secrets_) recorder_.read_again(key);
     return Status::ok();
   }
 
@@ -147,9 +197,13 @@ class Holder {
     check_at_ = now + kCheckInterval;
     session_.forget_choice();  // so that it cannot apply to later options
     base::trim_heap();         // because the heap keeps the size of the largest batch
-    if (now >= mappings_at_) {
-      mappings_at_ = now + kMappingsInterval;
-      mapped_ = mapped_files(session_.tree(), ::getppid());
+    deleted_.expire(::time(nullptr), now + kExpirySlice);
+    if (now >= review_at_) {
+      review_at_ = now + kReviewInterval;
+      // The next review retries.
+      const bool has_secrets = !session_.details().key_paths.empty();
+      if (has_secrets && session_.refresh_details().is_ok()) (void)review_secrets();
+      recorder_.review(mapped_files(session_.tree(), ::getppid()));
     }
     if (std::exchange(overflows_, watch_.overflows()) != watch_.overflows())
       print_problem(
@@ -158,7 +212,8 @@ class Holder {
 
     status_.set_head(writer_.head());
     status_.set_behind(failing_since_ != Deadline::max());
-    status_.set_problem(problem_);
+    status_.set_problem(problem_, true);
+    status_.set_unprotected(unprotected());
     status_.set_notice(notice());
     status_.save();
 
@@ -168,18 +223,17 @@ class Holder {
   }
 
   [[nodiscard]] std::string notice() const {
-    std::set<std::string> paths = mapped_;
-    for (std::string& path : recorder_.delayed_paths()) paths.insert(std::move(path));
-    if (paths.empty()) return "";
+    const std::vector<std::string> paths = recorder_.delayed_paths();
+    return paths.empty()
+               ? ""
+               : "changes of large open files may not be stored yet: " + some_of(paths, kMaxNamedPaths);
+  }
 
-    std::string text = "changes of large open, mapped or hard-linked files may not be stored yet:";
-    size_t count = 0;
-    for (const std::string& path : paths) {
-      if (count++ == kMaxNamedPaths)
-        return text + " and " + std::to_string(paths.size() - kMaxNamedPaths) + " more";
-      text += (count == 1 ? " " : ", ") + path;
-    }
-    return text;
+  [[nodiscard]] UnprotectedList unprotected() const {
+    UnprotectedList list = recorder_.unprotected(Clock::now());
+    list.add_network_mounts(session_.tree(), mounts_of_tree_);
+    for (const std::string& key : stored_secrets_) list.add(session_.tree(), key, Cause::kStoredKey);
+    return list;
   }
 
   const int supervisor_;
@@ -189,15 +243,18 @@ class Holder {
   BarrierServer& barrier_;
   Recorder recorder_;
   StatusFile status_;
+  const DeletedFiles deleted_;
   const Descriptor mounts_{::open("/proc/self/mounts", O_RDONLY | O_CLOEXEC)};
 
   Deadline flush_at_ = Deadline::max();
   Deadline check_at_{};
-  Deadline mappings_at_{};
+  Deadline review_at_{};
   Deadline failing_since_ = Deadline::max();
   bool has_background_work_ = true;
   std::string problem_;
-  std::set<std::string> mapped_;
+  std::vector<Mount> mounts_of_tree_;  // any change ends the run
+  std::set<std::string> stored_secrets_;
+  bool may_have_stored_secrets_ = true;
   size_t overflows_ = 0;
 };
 
@@ -208,15 +265,23 @@ Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervis
 
   const bool has_stored_state = head && session->check_selection(*head).is_ok();
   if (head && !has_stored_state) DQLITE_TRY(session->check_replacement(*head));
-  if (has_stored_state) DQLITE_TRY(session->update_files(Comparison::kAll));
-  if (!has_stored_state) print_problem(LOG_INFO, "storing the files of this machine in the cluster");
 
-  DQLITE_TRY_VALUE(StoreWriter writer, StoreWriter::open(session->store(), task.selection.text()));
+  std::optional<Plan> plan;
+  RunRecord record(session->applied());
+  if (has_stored_state) {
+    DQLITE_TRY_VALUE(plan, session->update_files(Comparison::kTakeover));
+  } else {
+    print_problem(LOG_INFO, "storing the files of this machine in the cluster");
+    DQLITE_TRY(record.clear());
+  }
+
+  DQLITE_TRY_VALUE(const RunId run, record.begin_run(fence.epoch));
+  DQLITE_TRY_VALUE(StoreWriter writer, StoreWriter::open(session->store(), task.selection.text(), run));
   DQLITE_TRY_VALUE(ChangeWatch watch, ChangeWatch::open(session->tree()));
   DQLITE_TRY_VALUE(BarrierServer barrier,
                    BarrierServer::open(task.state_path(".socket"), watch.descriptor()));
   Holder holder(task, supervisor, *session, writer, watch, barrier);
-  DQLITE_TRY(holder.prepare(has_stored_state));
+  DQLITE_TRY(holder.prepare(std::exchange(plan, {})));
 
   send_packet(supervisor, write_fields(FilesReport{true}));
   Status outcome = holder.run();

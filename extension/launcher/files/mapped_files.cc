@@ -3,7 +3,6 @@
 #include <fstream>
 
 #include "codec/base/posix_io.h"
-#include "vfs/options/path_values.h"
 
 namespace dqlite::launcher::files {
 namespace {
@@ -41,12 +40,9 @@ std::set<std::string> mapped_files(const Tree& tree, pid_t ancestor) {
   }
 
   std::set<std::string> tracked;
-  for (const Root& root : tree.selection().roots()) {
-    const std::string resolved = vfs::without_links(root.path);
-    for (const std::string& path : mapped) {
-      if (path.starts_with(resolved) && tree.is_tracked(root.prefix + path.substr(resolved.size())))
-        tracked.insert(path);
-    }
+  for (const std::string& path : mapped) {
+    const std::optional<std::string> key = tree.key_of(path);
+    if (key && tree.is_tracked(*key)) tracked.insert(*key);
   }
   return tracked;
 }

@@ -10,7 +10,7 @@
 
 namespace dqlite::launcher::files {
 
-// Returns the paths of the tracked files that descendants of `ancestor` have mapped for writing, as far as /proc shows them.
+// Returns the keys of the tracked files that descendants of `ancestor` have mapped for writing, as far as /proc shows them.
 std::set<std::string> mapped_files(const Tree& tree, pid_t ancestor);
 
 }  // namespace dqlite::launcher::files

@@ -2,45 +2,33 @@
 
 #include <unistd.h>
 
-#include <array>
+#include <algorithm>
 #include <ctime>
 
-#include "codec/base/node_files.h"
-#include "codec/checksum.h"
-#include "codec/fields.h"
 #include "extension/launcher/files/placement.h"
 
 namespace dqlite::launcher::files {
 namespace {
 
-// With more to write, a machine is behind, and another one should get the lock.
 constexpr uint64_t kLongWorkBytes = 32 << 20;
 constexpr uint64_t kBytesForEachCreation = 128 << 10;  // take as long as a sync
+// An update is delayed by at most this time to delete kept files.
+constexpr std::chrono::seconds kExpiryTime{1};
 
-// Unlike a signature, this survives the deletion of another hard link.
-uint64_t identity_of(const FileInfo& file) {
-  return codec::checksum(write_fields(uint64_t{file.st_ino}, int64_t{file.st_size}, mtime_ns_of(file)));
-}
-
-LocalVersion::Type type_of(const FileInfo& file) {
-  if (S_ISDIR(file.st_mode)) return LocalVersion::Type::kDirectory;
-  return S_ISREG(file.st_mode) || S_ISLNK(file.st_mode) ? LocalVersion::Type::kFileOrLink
-                                                        : LocalVersion::Type::kSpecial;
+// Returns the size of the files that must be written, with `extra_bytes` for each.
+uint64_t bytes_to_write(const Plan& plan, uint64_t extra_bytes) {
+  uint64_t bytes = 0;
+  for (const auto& [key, item] : plan.items) {
+    if (item.needs_creation()) bytes += item.stored->size + extra_bytes;
+  }
+  return bytes;
 }
 
 // Returns a new directory that is named after the time. Only its owner may enter it.
 Result<Directory> create_aside_directory(const std::string& parent) {
-  if (::mkdir(parent.c_str(), S_IRWXU) != 0 && errno != EEXIST) return failed_to("create", parent);
-  if (const auto above = base::open_directory(parent_prefix(parent))) ::fsync(above->descriptor());
-
-  std::array<char, 32> time{};
-  const time_t now = ::time(nullptr);
-  std::strftime(time.data(), time.size(), "%Y%m%dT%H%M%SZ", ::gmtime(&now));
-
-  std::string path = parent + "/" + time.data() + "-XXXXXX";
-  if (::mkdtemp(path.data()) == nullptr) return failed_to("create a directory in", parent);
-  if (const auto above = base::open_directory(parent)) ::fsync(above->descriptor());
-  return Directory::open(path);
+  DQLITE_TRY(Directory::open_or_create(parent));
+  DQLITE_TRY_VALUE(const std::string name, unique_time_name());
+  return Directory::open_or_create(parent + "/" + name);
 }
 
 // What is left in the directory is excluded, or a database.
@@ -55,176 +43,73 @@ Status clear_directory(const Place& place, bool is_name_needed) {
 
 }  // namespace
 
-std::optional<uint64_t> read_digest(const Place& place, const FileInfo& info) {
-  Entry entry{info.st_mode};
-  if (entry.is_link()) {
-    const Result<std::string> target = place.read_link();
-    if (!target.is_ok()) return std::nullopt;
-    entry.target = *target;
-  }
-  if (!entry.is_file()) return entry.digest();
+bool is_long_work(const Plan& plan) {
+  return bytes_to_write(plan, kBytesForEachCreation) > kLongWorkBytes;
+}
 
-  FileInfo opened{};
-  const Result<Descriptor> file = place.open_file(opened);
-  if (!file.is_ok() || ::fsync(file->get()) != 0) return std::nullopt;
+Result<Plan> Mirror::update(Comparison comparison, const std::function<void(const Plan&)>& announce) {
+  DQLITE_TRY(tree_.check_in_place());
+  DQLITE_TRY(store_.database().read([&] {
+    DQLITE_TRY_VALUE(plan_, Planner(tree_, store_, applied_, settings_.plan).make(comparison));
+    announce(plan_);
+    return carry_out();
+  }));
 
-  const Result<uint64_t> size =
-      read_chunks(*file, place.path, 0, static_cast<uint64_t>(opened.st_size), [&entry](ByteView chunk) {
-        entry.chunks.push_back({0, codec::checksum(chunk)});
-        return Status::ok();
-      });
-  if (!size.is_ok()) return std::nullopt;
-
-  entry.size = *size;
-  return entry.digest();
+  plan_.items.clear();
+  plan_.deleted_files.clear();
+  return std::move(plan_);
 }
 
 // The intended versions are recorded between the two passes, so that a file is known whenever a crash may leave it.
-Status Mirror::update(Comparison comparison, const std::function<void()>& before_long_work) {
-  DQLITE_TRY(tree_.check_in_place());
-  return store_.database().read([&] {
-    DQLITE_TRY_VALUE(const Comparison needed, read_position(comparison));
-    DQLITE_TRY(needed == Comparison::kAll ? collect_all() : collect_changes());
-    DQLITE_TRY(tree_.refresh_databases());
-    std::erase_if(items_, [this](const auto& each) { return !tree_.is_tracked(each.first); });
+Status Mirror::carry_out() {
+  // After a crash, a half-done update would look like edits.
+  RunRecord run(applied_);
+  if (std::ranges::any_of(plan_.items, [](const auto& each) { return each.second.differs(); }))
+    DQLITE_TRY(run.remove_clean_stop());
 
-    uint64_t work_bytes = 0;
-    for (auto& [key, item] : items_) {
-      DQLITE_TRY(examine(key, item));
-      if (item.needs_creation()) work_bytes += item.stored->size + kBytesForEachCreation;
-    }
-    if (work_bytes > kLongWorkBytes && before_long_work) before_long_work();
-
-    DQLITE_TRY(clear_places());
-    DQLITE_TRY(record(false));
-    for (auto& [key, item] : items_) DQLITE_TRY(fill(key, item));
-    DQLITE_TRY(sync_directories());
-    return record(true);
-  });
-}
-
-// --- what there is ---
-
-Result<Comparison> Mirror::read_position(Comparison comparison) {
-  DQLITE_TRY_VALUE(const std::optional<Head> head, store_.head());
-  if (!head || head->selection != tree_.selection().text())
-    return Status(Code::kRefused, "the stored files have just been replaced");
-  report_.head = *head;
-
-  DQLITE_TRY_VALUE(const Position position, applied_.position());
-  DQLITE_TRY_VALUE(const Store::Ancestry ancestry, store_.ancestry_of(position, *head));
-  applied_version_ = position.version;
-  if (ancestry == Store::Ancestry::kRecent) return comparison;
-  if (ancestry == Store::Ancestry::kOld) return Comparison::kAll;
-
-  // Version 0 is in no batch, so the comparison is repeated after a crash.
-  DQLITE_TRY(applied_.database().write([&] {
-    DQLITE_TRY(applied_.forget_files());
-    return applied_.set_position({head->position.store_id});
-  }));
-  return Comparison::kAll;
-}
-
-// If `has_all_parents`, the entries come in the order of their keys, and none is left out.
-void Mirror::take_entry(const std::string& key, std::optional<Entry> entry, bool has_all_parents) {
-  bool is_valid = tree_.selection().contains(key) && (!entry || entry->is_valid());
-  if (is_valid && has_all_parents && parent_prefix(key) != tree_.selection().root_of(key)->prefix) {
-    const auto parent = items_.find(key.substr(0, key.rfind('/')));
-    is_valid = parent != items_.end() && parent->second.stored && parent->second.stored->is_directory();
+  for (const auto& [key, entry] : plan_.deleted_files) {
+    if (const Status kept = deleted_.keep_stored(key, entry, store_); !kept.is_ok())
+      report_.why_not_kept = kept.message();
   }
 
-  if (!is_valid && entry) report_.invalid_key = key;
-  if (is_valid) items_[key].stored = std::move(entry);
-}
-
-Status Mirror::collect_changes() {
-  return store_.changes_since(applied_version_, [this](const std::string& key, std::optional<Entry> entry) {
-    take_entry(key, std::move(entry), false);
-  });
-}
-
-Status Mirror::collect_all() {
-  const auto add = [this](const std::string& key) { items_.try_emplace(key); };
-  const auto delete_temporary = [this](const std::string& key) {
-    if (const Result<Place> place = tree_.locate(key); place.is_ok()) (void)delete_file(*place);
-  };
-
-  DQLITE_TRY(applied_.check_mounts(tree_));
-  DQLITE_TRY(store_.list("", [this](const std::string& key, std::optional<Entry> entry) {
-    take_entry(key, std::move(entry), true);
-  }));
-  DQLITE_TRY(applied_.for_each_key(add));
-  for (const Root& root : tree_.selection().roots())
-    DQLITE_TRY(tree_.walk(root.prefix, {.key = add, .temporary = delete_temporary}));
-  return Status::ok();
-}
-
-Status Mirror::examine(const std::string& key, Item& item) {
-  DQLITE_TRY_VALUE(item.applied, applied_.find(key));
-  const Result<Place> place = tree_.locate(key);
-  if (place.status().code() == Code::kNotFound) return Status::ok();
-  DQLITE_TRY(place);
-  DQLITE_TRY_VALUE(const std::optional<FileInfo> info, place->info());
-  if (!info) return Status::ok();
-
-  item.signature = signature_of(*info);
-  item.needs_attributes = item.stored && !has_attributes(*info, *item.stored);
-  const bool is_unchanged = item.applied && item.applied->signature == item.signature;
-  const LocalVersion local{type_of(*info), is_unchanged ? item.applied->digest : read_digest(*place, *info),
-                           item.needs_attributes && !S_ISDIR(info->st_mode) && info->st_nlink > 1};
-
-  item.local_digest = local.digest.value_or(0);
-  item.local_identity = identity_of(*info);
-  item.disposal = dispose_of(local, item.stored ? std::optional(item.stored->digest()) : std::nullopt,
-                             item.applied ? std::optional(item.applied->digest) : std::nullopt);
-  return Status::ok();
-}
-
-// True for a database that the node has just got, or may still have to import.
-Result<bool> Mirror::is_protected(const std::string& key, const Item& item) {
-  DQLITE_TRY(tree_.refresh_databases());
-  if (!tree_.is_tracked(key)) return true;
-
-  const std::optional<std::string> database = tree_.plain_database_of(key);
-  if (item.stored || !database) return false;
-
-  // A stale journal must not stay beside a stored database.
-  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(*database));
-  DQLITE_TRY_VALUE(const std::optional<AppliedVersion> applied, applied_.find(*database));
-  return !stored && !applied;
+  DQLITE_TRY(clear_places());
+  deleted_.expire(::time(nullptr), Clock::now() + kExpiryTime, bytes_to_write(plan_, 0));
+  DQLITE_TRY(record(false));
+  for (auto& [key, item] : plan_.items) DQLITE_TRY(fill(key, item));
+  DQLITE_TRY(sync_directories());
+  DQLITE_TRY(record(true));
+  return plan_.has_stale_record ? run.clear() : Status::ok();
 }
 
 // --- the first pass removes ---
 
 Status Mirror::clear_places() {
   std::multiset<uint64_t> wanted_files;
-  for (const auto& [key, item] : items_) {
+  for (const auto& [key, item] : plan_.items) {
     if (item.needs_creation() && item.stored->is_file()) wanted_files.insert(item.stored->digest());
   }
 
-  for (auto each = items_.rbegin(); each != items_.rend(); ++each) {
+  for (auto each = plan_.items.rbegin(); each != plan_.items.rend(); ++each) {
     const auto& [key, item] = *each;
-    if (item.disposal != Disposal::kNone && item.disposal != Disposal::kKeep)
-      DQLITE_TRY(clear(key, item, wanted_files));
+    if (item.needs_removal()) DQLITE_TRY(clear(key, item, wanted_files));
   }
   return Status::ok();
 }
 
 Status Mirror::clear(const std::string& key, const Item& item, std::multiset<uint64_t>& wanted_files) {
-  DQLITE_TRY_VALUE(const Place place, tree_.locate(key));
-  DQLITE_TRY_VALUE(const std::optional<FileInfo> info, place.info());
+  DQLITE_TRY_VALUE(const std::optional<Tree::Found> found, tree_.examine(key));
   changed_directories_.insert(parent_prefix(key));
-  if (!info) return Status::ok();
-  if (item.disposal == Disposal::kRemoveIfEmpty) return clear_directory(place, item.needs_creation());
+  if (!found) return Status::ok();
 
-  if (item.disposal == Disposal::kMoveAside || identity_of(*info) != item.local_identity) {
-    DQLITE_TRY_VALUE(const bool must_stay, is_protected(key, item));
-    return must_stay ? Status::ok() : move_aside(key, place);
-  }
+  const auto& [place, info] = *found;
+  if (item.disposal == Disposal::kRemoveIfEmpty) return clear_directory(place, item.needs_creation());
+  if (item.disposal == Disposal::kMoveAside || identity_of(info) != item.local_identity)
+    return move_aside(key, item, place);
 
   // The file was renamed on the holder, so it waits in the selected directory, whose subdirectories may all be removed.
-  const auto wanted = wanted_files.find(item.local_digest);
-  if (wanted == wanted_files.end() || info->st_nlink > 1) return delete_file(place);
+  const uint64_t digest = item.local.digest.value_or(0);
+  const auto wanted = wanted_files.find(digest);
+  if (wanted == wanted_files.end() || info.st_nlink > 1) return discard(key, item, *found);
 
   const std::string prefix = tree_.selection().root_of(key)->prefix;
   DQLITE_TRY_VALUE(const Place top, tree_.locate(prefix + place.name));
@@ -232,19 +117,40 @@ Status Mirror::clear(const std::string& key, const Item& item, std::multiset<uin
   if (!rename_place(place, temporary).is_ok()) return delete_file(place);
 
   wanted_files.erase(wanted);
-  reusable_.emplace(item.local_digest, prefix + temporary.name);
+  reusable_.emplace(digest, prefix + temporary.name);
   return Status::ok();
 }
 
-Status Mirror::move_aside(const std::string& key, const Place& place) {
+Status Mirror::move_aside(const std::string& key, const Item& item, const Place& place) {
+  // The node may just have got a database with this name.
+  DQLITE_TRY(tree_.refresh_databases());
+  if (!tree_.is_tracked(key)) return Status::ok();
+
   if (!aside_) {
-    DQLITE_TRY_VALUE(aside_, create_aside_directory(aside_parent_));
+    DQLITE_TRY_VALUE(aside_, create_aside_directory(settings_.aside_directory));
     report_.aside_directory = aside_->path();
   }
 
   DQLITE_TRY_VALUE(const Place target, aside_->locate(relative_path_of(key), S_IRWXU));
-  DQLITE_TRY(move_place(place, target));
-  report_.aside_count++;
+  Status moved = move_place(place, target);
+  if (moved.is_ok()) report_.moved_aside.push_back(key);
+  if (moved.is_ok() || item.stored || !item.unstorable || main_file_of(key) != key) return moved;
+
+  // It cannot be copied to another file system, but it is in nobody's way either.
+  plan_.unprotected.add(tree_, key, *item.unstorable);
+  return Status::ok();
+}
+
+// Takes a file with a known version. Only one that gets no new version is kept.
+Status Mirror::discard(const std::string& key, const Item& item, const Tree::Found& found) {
+  if (item.stored && (item.stored->mode & S_IFMT) == (found.info.st_mode & S_IFMT))
+    return delete_file(found.place);
+
+  const Status kept = deleted_.keep(key, found.place, found.info);
+  if (kept.is_ok()) return Status::ok();
+
+  DQLITE_TRY(delete_file(found.place));
+  report_.why_not_kept = kept.message();
   return Status::ok();
 }
 
@@ -254,12 +160,27 @@ Status Mirror::fill(const std::string& key, Item& item) {
   if (!item.needs_creation() && !item.needs_attributes) return Status::ok();
 
   DQLITE_TRY_VALUE(const Place place, tree_.locate(key));
-  DQLITE_TRY(item.needs_creation() ? create(place, *item.stored) : set_attributes(place, *item.stored));
+  DQLITE_TRY(item.needs_creation() ? create(place, *item.stored) : correct_attributes(place, item));
   changed_directories_.insert(parent_prefix(key));
 
   DQLITE_TRY_VALUE(const std::optional<FileInfo> info, place.info());
-  item.signature = info ? signature_of(*info) : 0;
+  const bool is_as_written = info && mtime_ns_of(*info) == item.stored->mtime_ns;
+  item.signature = is_as_written ? signature_of(*info) : 0;
   return Status::ok();
+}
+
+// Only the owner can set the attributes of a file, so another user's is replaced. If that is impossible too, the right content suffices.
+Status Mirror::correct_attributes(const Place& place, const Item& item) {
+  DQLITE_TRY_VALUE(const std::optional<FileInfo> info, place.info());
+  if (!info || (!item.is_directory() && identity_of(*info) != item.local_identity))
+    return {Code::kBusy, place.path + " has changed while it was compared"};
+
+  if (!has_foreign_owner(*info, *item.stored)) {
+    if (Status changed = set_attributes(place, *item.stored); changed.code() != Code::kRefused)
+      return changed;
+  }
+  if (item.is_directory() || !delete_file(place).is_ok()) return Status::ok();
+  return create_entry(place, *item.stored, store_);
 }
 
 Status Mirror::create(const Place& place, const Entry& entry) {
@@ -285,14 +206,17 @@ Status Mirror::sync_directories() {
 
 Status Mirror::record(bool is_complete) {
   return applied_.database().write([&] {
-    for (auto& [key, item] : items_) {
+    for (auto& [key, item] : plan_.items) {
       std::optional<AppliedVersion> version;
       const bool has_signature =
           item.stored && !item.stored->is_directory() && (is_complete || !item.needs_creation());
       if (item.stored) version = {item.stored->digest(), has_signature ? item.signature : 0};
       if (std::exchange(item.applied, version) != version) DQLITE_TRY(applied_.set(key, version));
     }
-    return is_complete ? applied_.set_position(report_.head.position) : Status::ok();
+
+    // After a downgrade, the launcher would otherwise delete them as known versions.
+    for (const std::string& key : tree_.secrets()) DQLITE_TRY(applied_.set(key, std::nullopt));
+    return is_complete ? applied_.set_position(plan_.head.position) : Status::ok();
   });
 }
 

@@ -2,10 +2,15 @@
 
 #include <grp.h>
 #include <pwd.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
+#include <algorithm>
 #include <charconv>
 #include <cstdint>
 #include <map>
+#include <vector>
 
 namespace dqlite::launcher::files {
 namespace {
@@ -22,6 +27,18 @@ uint32_t numeric_id(const std::string& name) {
   uint32_t id = 0;
   const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), id);
   return error == std::errc() && *end == '\0' ? id : UINT32_MAX;
+}
+
+// Only a trial tells what a filter allows.
+bool survives_chown() {
+  const pid_t child = ::fork();
+  if (child == 0) {
+    ::prctl(PR_SET_DUMPABLE, 0);
+    ::_exit(::fchownat(-1, "", 0, 0, 0));
+  }
+
+  int status = 0;
+  return child > 0 && ::waitpid(child, &status, 0) == child && WIFEXITED(status);
 }
 
 }  // namespace
@@ -52,6 +69,17 @@ gid_t group_id(const std::string& name) {
     const group* found = ::getgrnam(name.c_str());
     return found != nullptr ? found->gr_gid : numeric_id(name);
   });
+}
+
+bool is_own_group(gid_t id) {
+  std::vector<gid_t> groups(static_cast<size_t>(std::max(::getgroups(0, nullptr), 0)));
+  const bool are_known = ::getgroups(static_cast<int>(groups.size()), groups.data()) >= 0;
+  return id == ::getegid() || (are_known && std::ranges::count(groups, id) != 0);
+}
+
+bool may_call_chown() {
+  static const bool kIsAllowed = ::prctl(PR_GET_SECCOMP) <= 0 || survives_chown();
+  return kIsAllowed;
 }
 
 }  // namespace dqlite::launcher::files

@@ -14,4 +14,8 @@ const std::string& group_name(gid_t id);
 uid_t user_id(const std::string& name);
 gid_t group_id(const std::string& name);
 
+bool is_own_group(gid_t id);
+// False if a system call filter, such as systemd's SystemCallFilter=~@privileged, would kill this process for it.
+bool may_call_chown();
+
 }  // namespace dqlite::launcher::files

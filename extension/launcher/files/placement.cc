@@ -143,6 +143,14 @@ bool is_id_or_unknown(uint32_t id, uint32_t wanted) {
   return id == wanted || wanted == UINT32_MAX;
 }
 
+// Users other than root can choose only among their own groups.
+bool needs_other_owner(const FileInfo& file, const Entry& entry) {
+  const gid_t group = group_id(entry.group);
+  const bool needs_group = !is_id_or_unknown(file.st_gid, group);
+  if (::geteuid() == 0) return needs_group || !is_id_or_unknown(file.st_uid, user_id(entry.owner));
+  return needs_group && file.st_uid == ::geteuid() && is_own_group(group);
+}
+
 }  // namespace
 
 Result<Place> temporary_beside(const Place& place) {
@@ -175,27 +183,38 @@ Status adopt_file(const Place& source, const Place& place, const Entry& entry) {
   return rename_without_replacing(source, place) == 0 ? Status::ok() : failed_to("create", place.path);
 }
 
+bool has_mode(const FileInfo& file, const Entry& entry) {
+  return entry.is_link() || (file.st_mode & kPermissionBits) == entry.permissions();
+}
+
+bool has_foreign_owner(const FileInfo& file, const Entry& entry) {
+  const uid_t own = ::geteuid();
+  return own != 0 && file.st_uid != own && user_id(entry.owner) == own;
+}
+
 bool has_attributes(const FileInfo& file, const Entry& entry) {
-  if (!entry.is_link() && (file.st_mode & kPermissionBits) != entry.permissions()) return false;
+  if (!has_mode(file, entry) || has_foreign_owner(file, entry)) return false;
   if (!entry.is_directory() && mtime_ns_of(file) != entry.mtime_ns) return false;
-  return ::geteuid() != 0 || (is_id_or_unknown(file.st_uid, user_id(entry.owner)) &&
-                              is_id_or_unknown(file.st_gid, group_id(entry.group)));
+  return ::geteuid() != 0 || !needs_other_owner(file, entry);
 }
 
 Status set_attributes(const Place& place, const Entry& entry) {
   begin_step();
   const int parent = place.parent.get();
   const char* name = place.name.c_str();
+  FileInfo file{};
+  if (::fstatat(parent, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return failed_to("examine", place.path);
 
-  // Other users can choose only among their own groups, and a container may forbid any change.
+  // A container may forbid any change.
   const uid_t owner = ::geteuid() == 0 ? user_id(entry.owner) : static_cast<uid_t>(-1);
-  if (::fchownat(parent, name, owner, group_id(entry.group), AT_SYMLINK_NOFOLLOW) != 0 && errno != EPERM &&
+  if (needs_other_owner(file, entry) && may_call_chown() &&
+      ::fchownat(parent, name, owner, group_id(entry.group), AT_SYMLINK_NOFOLLOW) != 0 && errno != EPERM &&
       errno != EINVAL)
     return failed_to("change the owner of", place.path);
 
-  if (!entry.is_link() && change_mode(place, entry.permissions()) != 0)
+  if (!has_mode(file, entry) && change_mode(place, entry.permissions()) != 0)
     return failed_to("change the mode of", place.path);
-  if (entry.is_directory()) return Status::ok();
+  if (entry.is_directory() || mtime_ns_of(file) == entry.mtime_ns) return Status::ok();
 
   const std::array<timespec, 2> times{timespec{0, UTIME_OMIT}, time_of(entry.mtime_ns)};
   return ::utimensat(parent, name, times.data(), AT_SYMLINK_NOFOLLOW) == 0

@@ -17,7 +17,10 @@ Status create_entry(const Place& place, const Entry& entry, Store& store);
 // Takes a file that has the content already.
 Status adopt_file(const Place& source, const Place& place, const Entry& entry);
 
-// Only root compares and sets the owner.
+bool has_mode(const FileInfo& file, const Entry& entry);
+// True if the entry belongs to this user, who is not root, and the file does not.
+bool has_foreign_owner(const FileInfo& file, const Entry& entry);
+// Only root compares all owners, and sets them. No call is made that would change nothing.
 bool has_attributes(const FileInfo& file, const Entry& entry);
 Status set_attributes(const Place& place, const Entry& entry);
 

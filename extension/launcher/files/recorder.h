@@ -12,6 +12,8 @@
 #include "codec/base/clock.h"
 #include "extension/launcher/files/applied_state.h"
 #include "extension/launcher/files/change_watch.h"
+#include "extension/launcher/files/held_back.h"
+#include "extension/launcher/files/link_survey.h"
 #include "extension/launcher/files/store_writer.h"
 
 namespace dqlite::launcher::files {
@@ -24,25 +26,31 @@ class Recorder {
   Recorder(Tree& tree, Store& store, StoreWriter& writer, ChangeWatch& watch, AppliedState& applied)
       : tree_(tree), store_(store), writer_(writer), watch_(watch), applied_(applied) {}
 
-  // One of these two is called first: the directories have the stored state, or are to replace it.
-  Status begin();
+  // One of these two is called first: the directories have the stored state except for the keys `kept`, or are to replace it.
+  Status begin(const std::set<std::string>& kept);
   Status begin_with_own_files();
 
   // Takes the queued events.
   void notice_changes() { watch_.drain(changes_); }
   [[nodiscard]] bool has_changes() const { return !changes_.empty() || !batch_.empty() || must_publish_; }
-  // Returns when all changes before the call are published, except those of large open files. Returns kTimeout if files are still
+  // Returns when all changes before the call are published, except those that are held back. Returns kTimeout if files are still
   // changing at `deadline`. After a failure, the next call continues.
   Status flush(Deadline deadline);
   // Called when the program has ended, so that no file is open any more.
-  void close_files() { changes_.keys.merge(watch_.take_written()); }
+  void close_files();
+  // Makes the next flush read a key.
+  void read_again(const std::string& key) { changes_.keys.insert(key); }
+  // Called every few seconds with the keys of the mapped files. Notices the changes of unprotected paths that cause no event.
+  void review(const std::set<std::string>& mapped);
+  // Removes the node's secrets and their copies from the store. No machine deletes its own for that.
+  Status erase_secrets();
 
   // Writes some chunks of large open files ahead, deletes some garbage, or shrinks the store. Returns true if more of that is left.
   Result<bool> do_background_work();
 
-  // Returns the paths of the files whose changes are not stored at once: those that are large and open, or were written while they had
-  // a second hard link.
+  // Returns the paths of the large open files, including those that are not listed as unprotected yet.
   [[nodiscard]] std::vector<std::string> delayed_paths() const;
+  [[nodiscard]] UnprotectedList unprotected(Deadline now) const;
 
  private:
   struct GrowingFile {
@@ -50,15 +58,21 @@ class Recorder {
     std::vector<ChunkRef> chunks{};
   };
 
+  Status watch(const std::string& prefix, const std::function<void(const std::string&)>& take);
   bool is_as_compared(const std::string& key);
+  [[nodiscard]] bool is_left_out(const std::string& key) const;
   Result<bool> read_round(bool wants_silence);
   Status read_changes(Changes& taken);
+  Status scan_trees(Changes& taken);
   Status check_volume(const std::set<std::string>& keys) const;
   Status read_key(const std::string& key);
-  Result<std::optional<Entry>> read_file(const std::string& key, const Place& place);
+  Status read_file(const std::string& key, const Place& place);
   Result<std::vector<ChunkRef>> likely_chunks(const std::string& key, ino_t inode);
-  Status check_size(const Place& place, uint64_t size) const;
   Status publish();
+
+  void hold_back(const std::string& key, Cause cause, bool is_directory);
+  bool maybe_hold_back(const std::string& key, const Tree::Found& found);
+  void review_held_files(std::set<std::string>& keys);
   Result<bool> write_ahead(const std::string& key, GrowingFile& growing);
 
   Tree& tree_;
@@ -67,14 +81,16 @@ class Recorder {
   ChangeWatch& watch_;
   AppliedState& applied_;
 
+  HeldBack held_{tree_, store_, applied_};
+  LinkSurvey links_{tree_};
   Changes changes_;
   Batch batch_;
-  bool must_publish_ = false;
+  bool must_publish_ = true;
+  bool has_published_ = false;
   std::string restless_key_;                    // the last that has changed while it was read
   std::map<std::string, GrowingFile> growing_;  // by key
   // The chunks of the files that have left `growing_` since the last publication.
   std::map<ino_t, std::vector<ChunkRef>> grown_;
-  std::set<std::string> linked_;
   bool may_have_garbage_ = true;
 };
 

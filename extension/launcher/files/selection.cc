@@ -40,6 +40,21 @@ std::string relative_path_of(const std::string& key) {
   return key.substr(std::min<size_t>(key.starts_with("./") ? 2 : 1, key.size()));
 }
 
+std::string main_file_of(const std::string& key) {
+  for (const std::string_view ending : {"-journal", "-shm", "-wal"}) {
+    if (!key.ends_with(ending)) continue;
+
+    std::string main = key.substr(0, key.size() - ending.size());
+    if (is_plain_path(main.substr(parent_prefix(main).size()))) return main;
+  }
+  return key;
+}
+
+std::array<std::string, 4> database_files_of(const std::string& key) {
+  const std::string main = main_file_of(key);
+  return {main, main + "-journal", main + "-shm", main + "-wal"};
+}
+
 Result<Selection> Selection::of(const std::vector<std::string>& directories,
                                 const std::vector<std::string>& patterns, const std::string& node_directory) {
   Selection selection;
@@ -91,7 +106,7 @@ Status Selection::add_exclusion(std::string pattern) {
 
   if (!is_plain_path(std::string_view(pattern).substr(pattern.starts_with('/') ? 1 : 0)))
     return {Code::kInvalid,
-            "expected a name such as '*.log', or a path within the directory, such as data/cache"};
+            "expected a name such as '*.tmp', or a path within the directory, such as data/cache"};
   exclusions_.push_back({root == roots_.end() ? "" : root->prefix, pattern});
   return Status::ok();
 }
@@ -100,6 +115,12 @@ const Root* Selection::root_of(const std::string& key) const {
   const auto found =
       std::ranges::find_if(roots_, [&](const Root& root) { return key.starts_with(root.prefix); });
   return found == roots_.end() ? nullptr : &*found;
+}
+
+std::string Selection::parent_of(const std::string& key) const {
+  const Root* root = root_of(key);
+  if (root == nullptr || parent_prefix(key) == root->prefix) return "";
+  return key.substr(0, key.rfind('/'));
 }
 
 // `path` begins with a slash.

@@ -4,6 +4,7 @@
 // ("./", "./uploads/"), and otherwise absolute ("/srv/uploads/").
 #pragma once
 
+#include <array>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -29,6 +30,8 @@ class Selection {
   [[nodiscard]] const std::vector<Root>& roots() const { return roots_; }
   // Returns null if the key is in no directory.
   [[nodiscard]] const Root* root_of(const std::string& key) const;
+  // Returns the key of the directory that contains `key`, or an empty text if that is a selected directory itself.
+  [[nodiscard]] std::string parent_of(const std::string& key) const;
   // False for a key that is malformed, outside the directories, excluded, or part of a node's own directory.
   [[nodiscard]] bool contains(const std::string& key) const;
   // True if a file with this absolute path would be stored.
@@ -57,6 +60,21 @@ std::string relative_path_of(const std::string& key);
 // Returns the prefix of the directory that contains `key`.
 inline std::string parent_prefix(const std::string& key) {
   return key.substr(0, key.rfind('/') + 1);
+}
+
+// Returns the key without the ending of a side file of SQLite.
+std::string main_file_of(const std::string& key);
+// Returns the keys of a database and its side files, of which `key` is one. Only the name counts, because the file may be unreadable
+// or encrypted.
+std::array<std::string, 4> database_files_of(const std::string& key);
+
+// Returns the keys of a map that begin with `prefix`.
+template <typename Map>
+std::vector<std::string> keys_below(const Map& map, const std::string& prefix) {
+  std::vector<std::string> keys;
+  for (auto each = map.lower_bound(prefix); each != map.end() && each->first.starts_with(prefix); ++each)
+    keys.push_back(each->first);
+  return keys;
 }
 
 }  // namespace dqlite::launcher::files

@@ -1,16 +1,13 @@
 #include "extension/launcher/files/session.h"
 
-#include <fcntl.h>
 #include <unistd.h>
 
 #include <cstdio>
 #include <cstdlib>
 
 #include "codec/base/node_files.h"
-#include "codec/base/posix_io.h"
 #include "codec/base/quoting.h"
 #include "codec/fields.h"
-#include "extension/archive/utc_time.h"
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/messages.h"
 #include "extension/sql/claim_function.h"
@@ -19,8 +16,22 @@
 namespace dqlite::launcher::files {
 namespace {
 
-// Two such texts must fit into what base::read_note returns.
-constexpr size_t kMaxStatusTextBytes = 1800;
+constexpr size_t kMaxLoggedPaths = 20;
+constexpr const char* kEditRemedy =
+    "; edit files on the active machine or, after a clean stop of all launchers, on the machine that ran the program last, and start that one first";
+
+// A failed update is retried every second, and meets the same conditions again.
+void warn_unless_repeated(const std::string& message) {
+  static std::map<std::string, Deadline> printed_at;
+  const Deadline now = Clock::now();
+  std::erase_if(printed_at, [now](const auto& each) { return now > each.second + std::chrono::seconds(5); });
+  if (printed_at.insert_or_assign(message, now).second) print_problem(LOG_WARNING, "warning: " + message);
+}
+
+Status malformed_answer() {
+  return {Code::kRefused,
+          "malformed answer from the node: use the same version of dqlite in all its processes"};
+}
 
 std::string store_path_of(const FilesTask& task) {
   return task.directory + "/" + codec::file_store_name(task.lock);
@@ -32,6 +43,13 @@ Status selection_differs(const FilesTask& task, const Head& head, const std::str
 }
 
 }  // namespace
+
+std::string some_of(const std::vector<std::string>& paths, size_t max_count) {
+  std::string text;
+  for (size_t i = 0; i < std::min(paths.size(), max_count); i++) text += (i == 0 ? "" : ", ") + paths[i];
+  if (paths.size() > max_count) text += " and " + std::to_string(paths.size() - max_count) + " more";
+  return text;
+}
 
 Status load_extension_for_files(const FilesTask& task, const codec::Fence& fence) {
   // The variables describe the program's databases. With DQLITE_DATABASE, the file of AppliedState might be replicated.
@@ -69,22 +87,40 @@ Result<std::unique_ptr<Session>> Session::open(const FilesTask& task) {
   }
 
   session->tree_.emplace(std::move(tree));
+  DQLITE_TRY(session->refresh_details());
   return session;
+}
+
+Result<Bytes> Session::ask_node(const char* sql) {
+  Bytes answer;
+  const Status asked = database_.run(sql, {task_.directory, task_.lock}, [&answer](const SqlRow& row) {
+    const ByteView bytes = row.bytes(0);
+    answer.assign(bytes.begin(), bytes.end());
+  });
+
+  // The node's process may be restarting.
+  if (!asked.is_ok()) return Status(Code::kBusy, asked.message());
+  return answer;
 }
 
 Result<codec::FilesFacts> Session::facts() {
   codec::FilesFacts facts;
-  bool is_well_formed = false;
-  const Status asked =
-      database_.run("SELECT dqlite_run_files(?, ?)", {task_.directory, task_.lock},
-                    [&](const SqlRow& row) { is_well_formed = read_fields(row.bytes(0), facts); });
-
-  // The node's process may be restarting.
-  if (!asked.is_ok()) return Status(Code::kBusy, asked.message());
-  if (!is_well_formed)
-    return Status(Code::kRefused,
-                  "malformed answer from the node: use the same version of dqlite in all its processes");
+  DQLITE_TRY_VALUE(const Bytes answer, ask_node("SELECT dqlite_run_files(?, ?)"));
+  if (!read_fields(answer, facts)) return malformed_answer();
   return facts;
+}
+
+// A node before 0.25 answers with NULL, and a later one may append fields.
+Status Session::refresh_details() {
+  DQLITE_TRY_VALUE(const Bytes answer, ask_node("SELECT dqlite_run_files_details(?, ?)"));
+  codec::FilesDetails details{.has_older_members = true};
+  FieldReader reader(answer);
+  if (!answer.empty()) reader(details);
+  if (!reader.is_valid()) return malformed_answer();
+
+  details_ = std::move(details);
+  tree_->set_secrets(details_.key_paths);
+  return Status::ok();
 }
 
 Status Session::await_current() const {
@@ -93,24 +129,45 @@ Status Session::await_current() const {
   return current.run("SELECT count(*) FROM sqlite_schema");
 }
 
-Result<Head> Session::update_files(Comparison comparison, const std::function<void()>& before_long_work) {
-  Mirror mirror(*tree_, store_, applied_, task_.directory + codec::kFilesAsideDirectory);
-  const Status updated = mirror.update(comparison, before_long_work);
+std::string Session::paths_text(const std::vector<std::string>& keys) const {
+  std::vector<std::string> paths(keys.size());
+  std::ranges::transform(keys, paths.begin(), std::bind_front(&Tree::path_of, &*tree_));
+  return some_of(paths, kMaxLoggedPaths);
+}
+
+void Session::announce(const Plan& plan) const {
+  if (!plan.edited.empty())
+    print_problem(LOG_INFO, "storing the edits since the last run: " + paths_text(plan.edited));
+  if (!plan.undone.empty())
+    warn_unless_repeated(
+        "restoring " + paths_text(plan.undone) +
+        ": deleted or changed on this machine by an edit or a crash, which the cluster has not stored" +
+        kEditRemedy);
+  if (!plan.invalid_key.empty())
+    warn_unless_repeated("ignored the stored entry '" + plan.invalid_key +
+                         "': it is invalid, so a client has written to " +
+                         codec::file_store_name(task_.lock));
+}
+
+Result<Plan> Session::update_files(Comparison comparison, const std::function<void()>& before_long_work) {
+  Mirror mirror(
+      *tree_, store_, applied_,
+      {task_.directory + codec::kFilesAsideDirectory, task_.deleted_files().path(), {details_.lineage}});
+  Result<Plan> done = mirror.update(comparison, [&](const Plan& plan) {
+    announce(plan);
+    if (before_long_work && is_long_work(plan)) before_long_work();
+  });
 
   const MirrorReport& report = mirror.report();
-  if (report.aside_count != 0) {
-    print_problem(LOG_WARNING, "warning: moved " + std::to_string(report.aside_count) +
-                                   (report.aside_count == 1 ? " file" : " files") + " to " +
-                                   report.aside_directory + ": the cluster has not stored that content");
+  if (const size_t count = report.moved_aside.size(); count != 0) {
+    print_problem(LOG_WARNING, "warning: moved " + std::to_string(count) + (count == 1 ? " file" : " files") +
+                                   " to " + report.aside_directory +
+                                   ": the cluster has not stored this machine's edits or last changes of " +
+                                   paths_text(report.moved_aside) + kEditRemedy);
   }
-  if (!report.invalid_key.empty() && updated.is_ok()) {
-    print_problem(LOG_WARNING, "warning: ignored the stored entry '" + report.invalid_key +
-                                   "': it is invalid, so a client has written to " +
-                                   codec::file_store_name(task_.lock));
-  }
-
-  DQLITE_TRY(updated);
-  return report.head;
+  if (!report.why_not_kept.empty())
+    warn_unless_repeated("deleted files are not kept: " + report.why_not_kept);
+  return done;
 }
 
 bool Session::is_chosen() const {
@@ -141,36 +198,6 @@ Status Session::check_replacement(const Head& head) {
   return selection_differs(
       task_, head,
       "; to change them, stop the program on all machines, and begin with the one that ran it last");
-}
-
-// --- StatusFile ---
-
-void StatusFile::set_head(const Head& head) {
-  status_.count = head.count;
-  status_.bytes = head.bytes;
-}
-
-void StatusFile::set_behind(bool is_behind) {
-  if (is_behind == (status_.behind_since_unix_ms != 0)) return;
-  status_.behind_since_unix_ms =
-      is_behind ? static_cast<uint64_t>(extension::archive::utc_now().time_since_epoch().count()) : 0;
-}
-
-void StatusFile::set_problem(const std::string& problem) {
-  status_.problem = problem.substr(0, kMaxStatusTextBytes);
-}
-
-void StatusFile::set_notice(const std::string& notice) {
-  status_.notice = notice.substr(0, kMaxStatusTextBytes);
-}
-
-// The file is overwritten in place, so that this also works on a full disk.
-void StatusFile::save() {
-  if (status_ == saved_) return;
-
-  Descriptor file(base::open_file(path_, O_WRONLY | O_NOFOLLOW));
-  if (!file.is_open()) file = Descriptor(base::create_node_file(path_, O_WRONLY));
-  if (file.is_open() && base::write_at(file.get(), 0, write_fields(status_)).error == 0) saved_ = status_;
 }
 
 }  // namespace dqlite::launcher::files

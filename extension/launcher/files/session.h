@@ -16,18 +16,28 @@ struct FilesTask {
   std::string directory;  // of the node
   std::string database;   // the value of --database
   std::string extension;
+  std::chrono::milliseconds takeover{};
 
   [[nodiscard]] std::string state_path(const char* ending) const {
     return codec::files_state_path(directory, lock, ending);
+  }
+  // Fails if a link of the node's user would lead root's writes elsewhere.
+  [[nodiscard]] Result<Directory> open_state_directory() const {
+    return Directory::open(directory + codec::kFilesStateDirectory);
+  }
+  [[nodiscard]] DeletedFiles deleted_files() const {
+    return DeletedFiles(directory + codec::kFilesDeletedDirectory);
   }
 };
 
 // One packet to the supervisor.
 struct FilesReport {
-  bool is_ready = false;  // to get the lock or, on the holder, to start the program
+  bool is_ready =
+      false;  // to get the lock or, on the holder, to start the program and later to release the lock
   std::string obstacle{};
+  bool is_source = false;  // true if this machine is to provide the first content
 
-  static void fields(auto& m, auto& each) { each(m.is_ready, m.obstacle); }
+  static void fields(auto& m, auto& each) { each(m.is_ready, m.obstacle, m.is_source); }
   bool operator==(const FilesReport&) const = default;
 };
 
@@ -43,10 +53,13 @@ class Session {
   [[nodiscard]] AppliedState& applied() { return applied_; }
 
   Result<codec::FilesFacts> facts();
+  [[nodiscard]] const codec::FilesDetails& details() const { return details_; }
+  // Also tells the tree the node's secrets.
+  Status refresh_details();
   // Returns when this node has all that the cluster has committed.
   [[nodiscard]] Status await_current() const;
-  // Runs a Mirror, and prints what it has moved aside or ignored.
-  Result<Head> update_files(Comparison comparison, const std::function<void()>& before_long_work = {});
+  // Runs a Mirror, and prints what it keeps, undoes, moves aside or ignores.
+  Result<Plan> update_files(Comparison comparison, const std::function<void()>& before_long_work = {});
 
   // True if the operator has run `dqlite-ctl files choose` on this machine.
   [[nodiscard]] bool is_chosen() const;
@@ -61,29 +74,19 @@ class Session {
   Session(const FilesTask& task, SqlDatabase database, AppliedState applied)
       : task_(task), database_(std::move(database)), applied_(std::move(applied)) {}
 
+  Result<Bytes> ask_node(const char* sql);
+  [[nodiscard]] std::string paths_text(const std::vector<std::string>& keys) const;
+  void announce(const Plan& plan) const;
+
   const FilesTask& task_;
+  codec::FilesDetails details_;
   SqlDatabase database_;
   Store store_{database_};
   AppliedState applied_;
   std::optional<Tree> tree_;  // always set
 };
 
-// Keeps the file from which the node learns the status of the files. Best effort.
-class StatusFile {
- public:
-  explicit StatusFile(const FilesTask& task) : path_(task.state_path(".status")), status_{task.lock} {}
-
-  void set_head(const Head& head);
-  void set_behind(bool is_behind);
-  void set_problem(const std::string& problem);
-  void set_notice(const std::string& notice);
-  // Writes the file if its content has changed.
-  void save();
-
- private:
-  const std::string path_;
-  codec::FilesStatus status_;
-  codec::FilesStatus saved_;
-};
+// Returns a text such as "a, b, c and 2 more".
+std::string some_of(const std::vector<std::string>& paths, size_t max_count);
 
 }  // namespace dqlite::launcher::files

@@ -56,15 +56,16 @@ std::string SqlRow::text(int column) const {
   return {value.begin(), value.end()};
 }
 
-Result<SqlDatabase> SqlDatabase::open(const std::string& path, std::string_view parameters) {
+Result<SqlDatabase> SqlDatabase::open(const std::string& path, std::string_view parameters, Links links) {
   if (system_sqlite == nullptr) {
     DQLITE_TRY_VALUE(system_sqlite, open_system_sqlite());
   }
 
   sqlite3* handle = nullptr;
   const std::string uri = file_uri(path) + "?" + std::string(parameters);
-  const int code = DQLITE_SQLITE(open_v2)(
-      uri.c_str(), &handle, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI, nullptr);
+  const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_URI |
+                    (links == Links::kRefuse ? SQLITE_OPEN_NOFOLLOW : 0);
+  const int code = DQLITE_SQLITE(open_v2)(uri.c_str(), &handle, flags, nullptr);
   SqlDatabase database(Handle(handle, DQLITE_SQLITE(close_v2)), path, parameters.starts_with("vfs=dqlite"));
   if (code != SQLITE_OK) return database.failure();
   return database;

@@ -45,9 +45,11 @@ class SqlRow {
 class SqlDatabase {
  public:
   using Values = std::initializer_list<SqlValue>;
+  enum class Links : uint8_t { kFollow, kRefuse };
 
   // `parameters` is the query of the URI. Creates a missing file, unless they have a `mode`.
-  static Result<SqlDatabase> open(const std::string& path, std::string_view parameters);
+  static Result<SqlDatabase> open(const std::string& path, std::string_view parameters,
+                                  Links links = Links::kFollow);
 
   // Runs one statement, which stays prepared. A failure that a retry may overcome is kBusy, and a dropped database is kPoisoned.
   Status run(const char* sql, Values values = {}, const std::function<void(const SqlRow&)>& take = {});

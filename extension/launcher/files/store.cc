@@ -27,6 +27,10 @@ constexpr const char* kStoreTables = R"(
 constexpr const char* kLastRunTable =
     "CREATE TABLE IF NOT EXISTS last_run(member INTEGER PRIMARY KEY, epoch)";
 
+// Launchers before 0.25 know neither this table nor the last two columns of `head`, which StoreWriter adds.
+constexpr const char* kOfferDetailTable =
+    "CREATE TABLE IF NOT EXISTS offer_detail(member INTEGER PRIMARY KEY, filled_roots, has_brought_data, ran_epoch, round)";
+
 constexpr const char* kHasNoTables = "SELECT count(*) = 0 FROM sqlite_schema";
 
 // Takes a row of `entry`. One with malformed content is not `is_valid`.
@@ -42,12 +46,6 @@ std::optional<Entry> entry_in(const SqlRow& row) {
 
 std::function<void(const SqlRow&)> passing_entries_to(const Store::TakeEntry& take) {
   return [&take](const SqlRow& row) { take(row.text(0), entry_in(row)); };
-}
-
-Result<std::map<uint64_t, uint64_t>> numbers_by_member(SqlDatabase& database, const char* query) {
-  std::map<uint64_t, uint64_t> numbers;
-  DQLITE_TRY(database.run(query, {}, [&numbers](const SqlRow& row) { numbers[row.bits(0)] = row.bits(1); }));
-  return numbers;
 }
 
 }  // namespace
@@ -92,8 +90,12 @@ Result<std::optional<Head>> Store::head() {
     return Status(Code::kUnsupported, "the stored files have format " + std::to_string(format) +
                                           "; upgrade dqlite on this machine");
 
-  DQLITE_TRY(database_.run("SELECT * FROM head", {}, [&head](const SqlRow& row) {
-    head = Head{{row.bits(0), row.number(1), row.bits(2)}, row.text(3), row.bits(4), row.bits(5)};
+  DQLITE_TRY(database_.run("SELECT *, 0, 0 FROM head", {}, [&head](const SqlRow& row) {
+    head = Head{{row.bits(0), row.number(1), row.bits(2)},
+                row.text(3),
+                row.bits(4),
+                row.bits(5),
+                {row.bits(6), row.bits(7)}};
   }));
   return head;
 }
@@ -124,6 +126,10 @@ Status Store::list(const std::string& prefix, const TakeEntry& take) {
                        {prefix, end}, passing_entries_to(take));
 }
 
+Status Store::list_with_size(uint64_t size, const TakeEntry& take) {
+  return database_.run("SELECT * FROM entry WHERE size = ?", {size}, passing_entries_to(take));
+}
+
 Status Store::changes_since(int64_t version, const TakeEntry& take) {
   return database_.run("SELECT * FROM entry WHERE version > ?", {version}, passing_entries_to(take));
 }
@@ -140,13 +146,33 @@ Result<Bytes> Store::read_chunk(const ChunkRef& chunk) {
                                     " is missing or was changed; restore the stored files from a backup");
 }
 
-Status Store::offer(uint64_t member, uint64_t digest) {
+Status Store::offer(uint64_t member, const Offer& offer) {
   DQLITE_TRY(create());
-  return database_.run("REPLACE INTO offer VALUES(?, ?)", {member, digest});
+  return database_.write([&] {
+    DQLITE_TRY(database_.run_script(kOfferDetailTable));
+    DQLITE_TRY(database_.run(
+        "REPLACE INTO offer_detail VALUES(?, ?, ?, ?, ?)",
+        {member, offer.filled_roots, int64_t{offer.has_brought_data ? 1 : 0}, offer.ran_epoch, offer.round}));
+    if (!offer.digest) return database_.run("DELETE FROM offer WHERE member = ?", {member});
+    return database_.run("REPLACE INTO offer VALUES(?, ?)", {member, *offer.digest});
+  });
 }
 
 Result<Offers> Store::offers() {
-  return numbers_by_member(database_, "SELECT * FROM offer");
+  Offers offers;
+  DQLITE_TRY(database_.run("SELECT * FROM offer", {}, [&offers](const SqlRow& row) {
+    offers[row.bits(0)] = {.filled_roots = row.bits(1) == kEmptyDigest ? 0U : 1U, .digest = row.bits(1)};
+  }));
+
+  DQLITE_TRY_VALUE(const int64_t has_details,
+                   database_.number("SELECT 1 FROM sqlite_schema WHERE name = 'offer_detail'"));
+  if (has_details == 0) return offers;
+
+  DQLITE_TRY(database_.run("SELECT * FROM offer_detail", {}, [&offers](const SqlRow& row) {
+    Offer& offer = offers[row.bits(0)];
+    offer = {row.bits(1), row.number(2) != 0, row.bits(3), row.bits(4), offer.digest};
+  }));
+  return offers;
 }
 
 Status Store::report_last_run(uint64_t member, uint64_t epoch) {
@@ -155,7 +181,10 @@ Status Store::report_last_run(uint64_t member, uint64_t epoch) {
 }
 
 Result<LastRuns> Store::last_runs() {
-  return numbers_by_member(database_, "SELECT * FROM last_run");
+  LastRuns runs;
+  DQLITE_TRY(database_.run("SELECT * FROM last_run", {},
+                           [&runs](const SqlRow& row) { runs[row.bits(0)] = row.bits(1); }));
+  return runs;
 }
 
 }  // namespace dqlite::launcher::files

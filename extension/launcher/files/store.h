@@ -20,7 +20,17 @@ struct Position {
   int64_t version = 0;
   uint64_t nonce = 0;
 
+  static void fields(auto& m, auto& each) { each(m.store_id, m.version, m.nonce); }
   bool operator==(const Position&) const = default;
+};
+
+// A run of the program. Both numbers are 0 after a launcher before 0.25 has published.
+struct RunId {
+  uint64_t tenure = 0;  // random, and the same for all runs in a row on one machine
+  uint64_t epoch = 0;   // of the lock
+
+  static void fields(auto& m, auto& each) { each(m.tenure, m.epoch); }
+  bool operator==(const RunId&) const = default;
 };
 
 struct Head {
@@ -28,10 +38,10 @@ struct Head {
   std::string selection{};  // Selection::text()
   uint64_t count = 0;
   uint64_t bytes = 0;
-};
+  RunId run{};  // the newest
 
-// By member: the epoch of the newest run of the program that its node knows.
-using LastRuns = std::map<uint64_t, uint64_t>;
+  bool operator==(const Head&) const = default;
+};
 
 class Store {
  public:
@@ -56,12 +66,14 @@ class Store {
   Result<std::optional<Entry>> find(const std::string& key);
   // `prefix` is empty, or ends with a slash. In the order of the keys.
   Status list(const std::string& prefix, const TakeEntry& take);
+  // Reads all entries.
+  Status list_with_size(uint64_t size, const TakeEntry& take);
   Status changes_since(int64_t version, const TakeEntry& take);
   // Returns kCorrupt if the chunk is missing, or has another checksum.
   Result<Bytes> read_chunk(const ChunkRef& chunk);
 
   // These four are for the time before the first content. A write creates the store.
-  Status offer(uint64_t member, uint64_t digest);
+  Status offer(uint64_t member, const Offer& offer);
   Result<Offers> offers();
   Status report_last_run(uint64_t member, uint64_t epoch);
   Result<LastRuns> last_runs();

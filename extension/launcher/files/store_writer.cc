@@ -30,11 +30,18 @@ Status Limits::check_totals(const Head& next, const Head& before) const {
   return Status::ok();
 }
 
-Result<StoreWriter> StoreWriter::open(Store& store, std::string selection, const Limits& limits) {
-  StoreWriter writer(store, std::move(selection), limits);
+Result<StoreWriter> StoreWriter::open(Store& store, std::string selection, const RunId& run,
+                                      const Limits& limits) {
+  StoreWriter writer(store, std::move(selection), run, limits);
   DQLITE_TRY(store.database().run("PRAGMA secure_delete = OFF"));
   DQLITE_TRY(store.create());
   DQLITE_TRY(store.database().write([&] {
+    DQLITE_TRY_VALUE(
+        const int64_t has_run,
+        store.database().number("SELECT 1 FROM pragma_table_info('head') WHERE name = 'tenure'"));
+    if (has_run == 0)
+      DQLITE_TRY(store.database().run_script("ALTER TABLE head ADD tenure; ALTER TABLE head ADD epoch"));
+
     DQLITE_TRY_VALUE(const std::optional<Head> head, store.head());
     writer.head_ = head.value_or(Head());
     DQLITE_TRY_VALUE(writer.last_chunk_id_, store.database().number("SELECT max(id) FROM chunk_use"));
@@ -174,6 +181,7 @@ Result<Head> StoreWriter::write_batch(const Batch& batch, uint64_t nonce) {
   DQLITE_TRY_VALUE(const Head before, stored_head());
   Head head = before;
   head.selection = selection_;
+  head.run = run_;
   head.position = {before.selection == selection_ ? before.position.store_id : nonce,
                    before.position.version + 1, nonce};
 
@@ -192,16 +200,32 @@ Result<Head> StoreWriter::write_batch(const Batch& batch, uint64_t nonce) {
   DQLITE_TRY(database.run("DELETE FROM batch WHERE version <= ?", {position.version - kRememberedBatches}));
   DQLITE_TRY(database.run("INSERT INTO batch VALUES(?, ?)", {position.version, nonce}));
   DQLITE_TRY(database.run(
-      "REPLACE INTO head(rowid, store_id, version, nonce, selection, count, bytes) VALUES(1, ?, ?, ?, ?, ?, ?)",
-      {position.store_id, position.version, nonce, head.selection, head.count, head.bytes}));
+      "REPLACE INTO head(rowid, store_id, version, nonce, selection, count, bytes, tenure, epoch) VALUES(1, ?, ?, ?, ?, ?, ?, ?, ?)",
+      {position.store_id, position.version, nonce, head.selection, head.count, head.bytes, run_.tenure,
+       run_.epoch}));
   return head;
+}
+
+// The position stays, because a machine that has it still has all files.
+Status StoreWriter::record_run() {
+  if (head_.run == run_) return Status::ok();
+
+  DQLITE_TRY(store_.database().write([this] {
+    DQLITE_TRY(check_unchanged());
+    return store_.database().run("UPDATE head SET tenure = ?, epoch = ?", {run_.tenure, run_.epoch});
+  }));
+  head_.run = run_;
+  return Status::ok();
 }
 
 Status StoreWriter::publish(Batch& batch) {
   // Only a write shows whether an earlier attempt was committed.
   if (attempts_.empty() && head_.selection == selection_) {
     DQLITE_TRY(drop_unchanged(batch));
-    if (batch.empty()) return write_chunks();
+    if (batch.empty()) {
+      DQLITE_TRY(record_run());
+      return write_chunks();
+    }
   }
 
   DQLITE_TRY_VALUE(const uint64_t nonce, base::random_number());
@@ -216,6 +240,33 @@ Status StoreWriter::publish(Batch& batch) {
   attempts_.clear();
   pending_.clear();
   pending_bytes_ = 0;
+  return Status::ok();
+}
+
+Status StoreWriter::erase_entry(const std::string& key, const Entry& entry) {
+  SqlDatabase& database = store_.database();
+  DQLITE_TRY(check_unchanged());
+  DQLITE_TRY(database.run("DELETE FROM entry WHERE key = ?", {key}));
+  DQLITE_TRY(database.run("UPDATE head SET count = count - 1, bytes = bytes - ?", {entry.size}));
+  for (const ChunkRef& chunk : entry.chunks)
+    DQLITE_TRY(database.run("UPDATE chunk_use SET uses = uses - 1 WHERE id = ?", {chunk.id}));
+  return delete_unused(kGarbageChunksAtOnce).status();
+}
+
+Status StoreWriter::erase(const std::string& key) {
+  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
+  if (!stored) return Status::ok();
+
+  DQLITE_TRY(store_.database().run_script("PRAGMA secure_delete = ON"));
+  const Status erased = store_.database().write([&] {
+    // An earlier attempt may have been committed meanwhile.
+    DQLITE_TRY_VALUE(const std::optional<Entry> entry, store_.find(key));
+    return entry ? erase_entry(key, *entry) : Status::ok();
+  });
+  DQLITE_TRY(store_.database().run_script("PRAGMA secure_delete = OFF"));
+  DQLITE_TRY(erased);
+
+  DQLITE_TRY_VALUE(head_, stored_head());
   return Status::ok();
 }
 

@@ -26,8 +26,9 @@ struct Limits {
 
 class StoreWriter {
  public:
-  // If the store has no content or another `selection`, the first `publish` gives it a new ID.
-  static Result<StoreWriter> open(Store& store, std::string selection, const Limits& limits = {});
+  // The first `publish` records `run`. If the store has no content or another `selection`, it also gives the store a new ID.
+  static Result<StoreWriter> open(Store& store, std::string selection, const RunId& run,
+                                  const Limits& limits = {});
 
   [[nodiscard]] const Head& head() const { return head_; }
   [[nodiscard]] const Limits& limits() const { return limits_; }
@@ -41,6 +42,8 @@ class StoreWriter {
 
   // Makes all of `batch` visible at once, and removes from it the entries that the store had already.
   Status publish(Batch& batch);
+  // Removes a key and overwrites its content, but publishes no deletion.
+  Status erase(const std::string& key);
   // Deletes some chunks that no file uses. Returns true if more may be left.
   Result<bool> collect_garbage();
   // Truncates the store a little if more than a fifth of it, and more than 16 MiB, is free. Returns true if it has.
@@ -52,8 +55,8 @@ class StoreWriter {
     Bytes data;
   };
 
-  StoreWriter(Store& store, std::string selection, const Limits& limits)
-      : store_(store), selection_(std::move(selection)), limits_(limits) {}
+  StoreWriter(Store& store, std::string selection, const RunId& run, const Limits& limits)
+      : store_(store), selection_(std::move(selection)), run_(run), limits_(limits) {}
 
   Result<Head> stored_head();
   Status insert_pending();
@@ -61,10 +64,13 @@ class StoreWriter {
   Status drop_unchanged(Batch& batch);
   Status write_entry(const std::string& key, const std::optional<Entry>& entry, Head& head,
                      std::map<int64_t, int64_t>& uses);
+  Status record_run();
+  Status erase_entry(const std::string& key, const Entry& entry);
   Result<Head> write_batch(const Batch& batch, uint64_t nonce);
 
   Store& store_;
   const std::string selection_;
+  const RunId run_;
   const Limits limits_;
   Head head_;
   // The nonces of the attempts since the last success. Each may have been committed.

@@ -1,9 +1,6 @@
 #include "extension/launcher/files/tree.h"
 
-#include <unistd.h>
-
 #include <algorithm>
-#include <cerrno>
 
 #include "codec/base/node_files.h"
 #include "vfs/options/path_values.h"
@@ -14,9 +11,7 @@ namespace {
 // Returns the names of which `name` may be a side file, and `name` itself. extension/node/README.md lists the side files.
 std::vector<std::string> database_candidates(std::string name) {
   std::vector<std::string> names{name};
-  for (const std::string_view ending : {"-journal", "-wal", "-shm"}) {
-    if (name.ends_with(ending)) names.push_back(name.erase(name.size() - ending.size()));
-  }
+  name = names.emplace_back(main_file_of(name));
   for (const char* mark : {".dqlite-adopting", ".changed-", ".aside-"}) {
     if (const size_t at = name.rfind(mark); at != std::string::npos) names.push_back(name.substr(0, at));
   }
@@ -48,12 +43,20 @@ Result<Tree> Tree::open(Selection selection, const std::string& node_directory,
   return tree;
 }
 
+std::optional<std::string> Tree::key_of(const std::string& path) const {
+  for (const auto& [prefix, root] : directories_) {
+    if (path.starts_with(root.resolved)) return prefix + path.substr(root.resolved.size());
+  }
+  return std::nullopt;
+}
+
 Status Tree::check_in_place() const {
   for (const auto& [prefix, root] : directories_) {
     if (root.directory.is_in_place()) continue;
-    return {Code::kPoisoned,
-            "the directory " + root.directory.path() +
-                " of --files was deleted, moved, mounted or unmounted; its stored files are kept"};
+    return {
+        Code::kPoisoned,
+        "the directory " + root.directory.path() +
+            " of --files was deleted, moved, mounted or unmounted; the stored files are kept, except those whose deletion was seen first, which the waiting machines keep for a day in dqlite-node/files-deleted"};
   }
   return Status::ok();
 }
@@ -66,6 +69,17 @@ Status Tree::refresh_databases() {
   return Status::ok();
 }
 
+void Tree::set_secrets(const std::vector<std::string>& paths) {
+  secrets_.clear();
+  secret_contents_.clear();
+  for (const std::string& path : paths) {
+    if (const std::optional<std::string> key = key_of(path); key && selection_.contains(*key))
+      secrets_.insert(*key);
+    if (std::string content = base::read_note(path); !content.empty() && !path.ends_with(".crt"))
+      secret_contents_.push_back(std::move(content));
+  }
+}
+
 std::string Tree::name_on_node(const std::string& key) const {
   if (!overlaps_node_) return "";
 
@@ -75,7 +89,8 @@ std::string Tree::name_on_node(const std::string& key) const {
 }
 
 bool Tree::is_tracked(const std::string& key) const {
-  if (!selection_.contains(key)) return false;
+  if (!selection_.contains(key) || secrets_.contains(key)) return false;
+  if ((key + "/").starts_with(selection_.root_of(key)->prefix + "lost+found/")) return false;
 
   const auto is_database = [this](const std::string& name) { return databases_.contains(name); };
   return std::ranges::none_of(database_candidates(name_on_node(key)), is_database);
@@ -97,13 +112,20 @@ Result<Place> Tree::locate(const std::string& key) const {
   return directory_of(root).locate(key.substr(root.prefix.size()));
 }
 
-std::optional<Tree::Found> Tree::find(const std::string& key) const {
+Result<std::optional<Tree::Found>> Tree::examine(const std::string& key) const {
   Result<Place> place = locate(key);
-  if (!place.is_ok()) return std::nullopt;
+  if (place.status().code() == Code::kNotFound) return std::optional<Found>();
+  DQLITE_TRY(place);
 
-  const Result<std::optional<FileInfo>> info = place->info();
-  if (!info.is_ok() || !*info) return std::nullopt;
-  return Found{std::move(*place), **info};
+  DQLITE_TRY_VALUE(const std::optional<FileInfo> info, place->info());
+  if (!info) return std::optional<Found>();
+  return std::optional(Found{std::move(*place), *info});
+}
+
+std::optional<Tree::Found> Tree::find(const std::string& key) const {
+  Result<std::optional<Found>> found = examine(key);
+  if (!found.is_ok()) return std::nullopt;
+  return std::move(*found);
 }
 
 Result<Descriptor> Tree::open_directory(const std::string& prefix) const {
@@ -128,6 +150,10 @@ Status Tree::walk(const std::string& prefix, const Visitor& visitor) const {
     const Result<std::vector<ListedName>> names =
         visited.is_ok() ? list_directory(*directory, path_of(current)) : visited;
     if (names.status().code() == Code::kNotFound) continue;
+    if (is_unreadable(names.status()) && current != selection_.root_of(current)->prefix) {
+      if (visitor.unreadable) visitor.unreadable(current.substr(0, current.size() - 1));
+      continue;
+    }
     DQLITE_TRY(names);
 
     for (const ListedName& each : *names) {
@@ -140,26 +166,6 @@ Status Tree::walk(const std::string& prefix, const Visitor& visitor) const {
     }
   }
   return Status::ok();
-}
-
-Status check_access(const Selection& selection, const std::string& node_directory) {
-  DQLITE_TRY_VALUE(const Tree tree,
-                   Tree::open(selection, node_directory, [] { return std::vector<std::string>(); }));
-  Status outcome;
-  const auto check_file = [&](const std::string& key) {
-    const std::optional<Tree::Found> found = tree.find(key);
-    if (!found || !S_ISREG(found->info.st_mode)) return;
-
-    const std::string& path = found->place.path;
-    if (::access(path.c_str(), R_OK) != 0 && errno != ENOENT) outcome = failed_to("read", path);
-  };
-
-  for (const Root& root : selection.roots()) {
-    if (::access(root.path.c_str(), W_OK) != 0) return failed_to("write to", root.path);
-    DQLITE_TRY(tree.walk(root.prefix, {.key = check_file}));
-  }
-  if (outcome.is_ok()) return outcome;
-  return {outcome.code(), outcome.message() + "; change its owner, or leave it out with --files-exclude"};
 }
 
 }  // namespace dqlite::launcher::files

@@ -5,8 +5,10 @@
 #include <algorithm>
 
 #include "codec/base/large_blocks.h"
-#include "codec/checksum.h"
 #include "codec/fields.h"
+#include "extension/launcher/files/change_watch.h"
+#include "extension/launcher/files/first_content.h"
+#include "extension/launcher/files/status_file.h"
 #include "extension/launcher/supervisor/process_setup.h"
 
 namespace dqlite::launcher::files {
@@ -14,11 +16,20 @@ namespace {
 
 constexpr int kStorePollMs = 250;
 constexpr int kWaiterRetryMs = 1000;
-// How long the choice of the first content waits for the answers of all members.
-constexpr std::chrono::seconds kOfferTime{5};
+// All files are compared after this many times --takeover, and at least this often.
+constexpr int kTakeoversPerComparison = 12;
+constexpr std::chrono::milliseconds kMaxComparisonInterval = std::chrono::minutes(2);
+// With unprotected paths, so that their warning ends soon after the remedy.
+constexpr std::chrono::milliseconds kRecheckInterval = std::chrono::seconds(5);
+constexpr std::chrono::milliseconds kWaiterExpirySlice{100};
 
-bool awaits_members(size_t answer_count, uint64_t expected_count, std::optional<Deadline> asked_at) {
-  return answer_count < expected_count && Clock::now() < asked_at.value_or(Deadline()) + kOfferTime;
+enum class Severity : uint8_t { kNormal, kWarning, kBlocksProgram };
+
+// A holder needs a watch for each directory.
+Status check_can_watch(const Tree& tree) {
+  DQLITE_TRY_VALUE(ChangeWatch watch, ChangeWatch::open(tree));
+  for (const Root& root : tree.selection().roots()) DQLITE_TRY(watch.watch(root.prefix, {}));
+  return Status::ok();
 }
 
 class Waiter {
@@ -29,25 +40,27 @@ class Waiter {
     for (int pause_ms = 0; !is_readable(supervisor_, pause_ms);) {
       const Status outcome = advance();
       if (!outcome.is_ok()) fail(outcome);
+      task_.deleted_files().expire(::time(nullptr), Clock::now() + kWaiterExpirySlice);
       pause_ms = outcome.is_ok() ? kStorePollMs : kWaiterRetryMs;
     }
   }
 
  private:
-  void report(const FilesReport& next, bool is_problem = false) {
+  void report(const FilesReport& next, Severity severity = Severity::kNormal) {
     status_.set_behind(!next.is_ready);
-    status_.set_problem(is_problem ? next.obstacle : "");
+    status_.set_problem(severity == Severity::kNormal ? "" : next.obstacle,
+                        severity == Severity::kBlocksProgram);
     status_.save();
     if (std::exchange(reported_, next) != next) send_packet(supervisor_, write_fields(next));
   }
 
   // The next attempt begins anew, because a directory or the store may have been replaced.
   void fail(const Status& failure) {
+    first_content_.reset();
     session_.reset();
-    position_.reset();
-    offered_at_.reset();
-    run_reported_at_.reset();
-    report({false, failure.message()}, failure.code() != Code::kBusy);
+    followed_.reset();
+    report({false, failure.message()},
+           failure.code() == Code::kBusy ? Severity::kNormal : Severity::kWarning);
   }
 
   Status advance() {
@@ -60,119 +73,105 @@ class Waiter {
     DQLITE_TRY_VALUE(const std::optional<Head> head, session_->store().head());
     if (head && session_->check_selection(*head).is_ok()) return follow(*head);
 
-    position_.reset();
+    followed_.reset();
     if (!head && !session_->is_chosen()) return await_first_content();
 
     const Status allowed = head ? session_->check_replacement(*head) : Status::ok();
-    report({allowed.is_ok(), allowed.message()}, !allowed.is_ok());
+    report({allowed.is_ok(), allowed.message(), allowed.is_ok()}, Severity::kWarning);
     return Status::ok();
   }
 
   Status follow(const Head& head) {
     session_->forget_choice();  // so that it cannot apply to later options
-    if (position_ == head.position) return Status::ok();
+    first_content_.reset();
+    if (is_last_holder_ && session_->details().has_older_members) DQLITE_TRY(notice_older_holder(head));
+
+    const Deadline began = Clock::now();
+    const bool compares_all = !followed_ || began >= compare_at_;
+    if (!compares_all && followed_ == head) return Status::ok();
 
     // A node that replays its log must not look as if the store had been restored.
-    if (position_ && head.position.version < position_->version) DQLITE_TRY(session_->await_current());
+    if (followed_ && head.position.version < followed_->position.version)
+      DQLITE_TRY(session_->await_current());
+    if (compares_all) DQLITE_TRY(session_->refresh_details());
 
     const auto report_lag = [this] { report({false, "this machine is still copying the files"}); };
-    DQLITE_TRY_VALUE(const Head applied,
-                     session_->update_files(position_ ? Comparison::kChanges : Comparison::kAll, report_lag));
+    DQLITE_TRY_VALUE(
+        const Plan plan,
+        session_->update_files(compares_all ? Comparison::kAll : Comparison::kChanges, report_lag));
+    if (compares_all || plan.is_complete) DQLITE_TRY(end_comparison(plan, began));
 
     base::trim_heap();  // because the heap keeps the size of the largest comparison
-    position_ = applied.position;
-    status_.set_head(applied);
+    followed_ = plan.head;
+    is_last_holder_ = plan.is_last_holder;
+    status_.set_head(plan.head);
     report({true});
     return Status::ok();
   }
 
-  Status await_first_content() {
+  Status end_comparison(const Plan& plan, Deadline began) {
+    status_.set_unprotected(plan.unprotected);
+    DQLITE_TRY(check_can_watch(session_->tree()));
+
+    const auto usual = std::min(kTakeoversPerComparison * task_.takeover, kMaxComparisonInterval);
+    const Deadline next = next_scan_time(began, plan.unprotected.by_key().empty() ? usual : kRecheckInterval);
+    compare_at_ =
+        std::min(next, Clock::now() + 2 * kMaxComparisonInterval);  // a long copy must not delay the next one
+    return Status::ok();
+  }
+
+  // A launcher before 0.25 records its run in the store only when it changes a file.
+  Status notice_older_holder(const Head& head) {
     DQLITE_TRY_VALUE(const codec::FilesFacts facts, session_->facts());
-    if (facts.home_member == 0) return compare_offers(facts);
-    if (facts.home_member == facts.member) return confirm_last_run(facts);
+    if (facts.home_member == facts.member || facts.home_epoch <= head.run.epoch) return Status::ok();
 
-    // Only that machine creates the store, because launchers without --files then get no lock.
-    DQLITE_TRY_VALUE(const bool is_asked, session_->store().exists());
-    if (is_asked) DQLITE_TRY(report_last_run(facts));
-    report_other_source(facts.home_address);
+    followed_.reset();
+    return RunRecord(session_->applied()).invalidate();
+  }
+
+  Status await_first_content() {
+    if (!first_content_) first_content_.emplace(session_->tree(), session_->store());
+    DQLITE_TRY(session_->refresh_details());
+    DQLITE_TRY_VALUE(const codec::FilesFacts facts, session_->facts());
+    DQLITE_TRY_VALUE(const Source source,
+                     first_content_->advance(facts, session_->details().has_brought_data));
+
+    const bool needs_operator = source >= Source::kUnconfirmed;
+    const bool is_source = source == Source::kThisMachine;
+    report({is_source, obstacle_text(source, facts), is_source},
+           needs_operator ? Severity::kBlocksProgram : Severity::kNormal);
     return Status::ok();
   }
 
-  void report_other_source(const std::string& source) {
-    report(
-        {false, "the first files must come from " + source +
-                    "; start dqlite-run with --files there or, to store this machine's files instead, run: " +
-                    session_->choose_command()});
-  }
-
-  Status report_last_run(const codec::FilesFacts& facts) {
-    if (run_reported_at_) return Status::ok();
-
-    DQLITE_TRY(session_->store().report_last_run(facts.member, facts.home_epoch));
-    run_reported_at_ = Clock::now();
-    return Status::ok();
-  }
-
-  // This machine may have been down while another one ran the program.
-  Status confirm_last_run(const codec::FilesFacts& facts) {
-    DQLITE_TRY(report_last_run(facts));
-    DQLITE_TRY_VALUE(const LastRuns runs, session_->store().last_runs());
-
-    const bool is_first_run = facts.home_epoch == 0;
-    if (std::ranges::any_of(runs, [&](const auto& each) { return each.second > facts.home_epoch; })) {
-      report_other_source("the machine that ran the program after this one");
-    } else if (awaits_members(runs.size(), facts.member_count, run_reported_at_)) {
-      report({false, "the other machines have not said yet where the program ran last"});
-    } else if (!is_first_run && runs.size() <= facts.member_count / 2) {
-      report(
-          {false,
-           "too few machines confirm that the program ran here last; start dqlite-run with --files on the others or, to store "
-           "this machine's files, run: " +
-               session_->choose_command()});
-    } else {
-      report({true});
+  [[nodiscard]] std::string obstacle_text(Source source, const codec::FilesFacts& facts) const {
+    const std::string choose = session_->choose_command();
+    const bool is_home_known = facts.home_member != 0 && facts.home_member != facts.member;
+    switch (source) {
+      case Source::kThisMachine:
+        break;
+      case Source::kOtherMachine:
+        return "the first files must come from another machine";
+      case Source::kHomeMachine:
+        return "the first files must come from " +
+               (is_home_known ? facts.home_address : "the machine that ran the program after this one") +
+               "; start dqlite-run with --files there or, to store this machine's files instead, run: " +
+               choose;
+      case Source::kAwaitsAnswers:
+      case Source::kAwaitsDigests:
+        return "the other machines have not said yet which files they have";
+      case Source::kUnconfirmed:
+        return "too few machines confirm that the program ran here last; start dqlite-run with --files on the others or, to store "
+               "this machine's files, run: " +
+               choose;
+      case Source::kSilence:
+        return "the program cannot start: not all machines have said which files they have; start dqlite-run 0.25 or later with --files on "
+               "all of them or, on the machine whose files should be used, run: " +
+               choose;
+      case Source::kConflict:
+        return "the program cannot start: the machines have different files; on the one whose files should be used, run: " +
+               choose;
     }
-    return Status::ok();
-  }
-
-  Status compare_offers(const codec::FilesFacts& facts) {
-    // The founder of a new cluster is its only member until the other machines have joined.
-    const uint64_t machine_count = std::max(facts.member_count, facts.listed_count);
-    if (machine_count <= 1) return report({true}), Status::ok();
-    if (!offered_at_) {
-      DQLITE_TRY_VALUE(const uint64_t digest, digest_of_tree());
-      DQLITE_TRY(session_->store().offer(facts.member, digest));
-      offered_at_ = Clock::now();
-    }
-
-    DQLITE_TRY_VALUE(const Offers offers, session_->store().offers());
-    const Source source = choose_source(offers, facts.member);
-    if (source == Source::kConflict) {
-      report(
-          {false,
-           "the machines have different files, and none has brought a database; on the one whose files should be used, run: " +
-               session_->choose_command()},
-          true);
-    } else if (awaits_members(offers.size(), machine_count, offered_at_)) {
-      report({false, "the other machines have not said yet which files they have"});
-    } else {
-      report({source == Source::kThisMachine,
-              source == Source::kThisMachine ? "" : "the first files must come from another machine"});
-    }
-    return Status::ok();
-  }
-
-  // Directories do not count, because an installation creates empty ones.
-  Result<uint64_t> digest_of_tree() {
-    const Tree& tree = session_->tree();
-    uint64_t sum = kEmptyOffer;
-    const auto add = [&](const std::string& key) {
-      const std::optional<Tree::Found> found = tree.find(key);
-      if (!found || !(S_ISREG(found->info.st_mode) || S_ISLNK(found->info.st_mode))) return;
-      sum += codec::checksum(write_fields(key, read_digest(found->place, found->info).value_or(0)));
-    };
-    for (const Root& root : tree.selection().roots()) DQLITE_TRY(tree.walk(root.prefix, {.key = add}));
-    return sum;
+    return "";
   }
 
   const FilesTask& task_;
@@ -181,9 +180,10 @@ class Waiter {
   std::optional<FilesReport> reported_;
 
   std::unique_ptr<Session> session_;
-  std::optional<Position> position_;  // set once all files have been compared
-  std::optional<Deadline> offered_at_;
-  std::optional<Deadline> run_reported_at_;
+  std::optional<FirstContent> first_content_;
+  std::optional<Head> followed_;  // set once all files have been compared
+  bool is_last_holder_ = false;
+  Deadline compare_at_{};
 };
 
 }  // namespace

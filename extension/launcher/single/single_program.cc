@@ -153,6 +153,7 @@ bool SingleProgram::has_ended(pid_t node) {
 
   const bool is_done = claimant_->state() == Claimant::State::kDone;
   if (must_exit_ && (is_done || !has_claimed_)) {
+    if (is_syncing_files()) return false;
     if (files_) files_->kill();
     forwarder_.stop();
     return true;
@@ -173,8 +174,10 @@ void SingleProgram::send_request() {
   request->forward_problem = forwarder_.problem();
 
   using Readiness = codec::FilesReadiness;
-  Readiness files = Readiness::kUnused;
-  if (files_) files = files_->obstacle().empty() ? Readiness::kReady : Readiness::kNotReady;
+  Readiness files = files_ ? files_->readiness() : Readiness::kUnused;
+  // This machine may have the only copy of a large open file, so it should get the lock again after an outage.
+  const bool is_release = request->action == codec::LockRequest::Action::kRelease;
+  if (files_ && is_release && has_lost_contact_ && !must_exit_) files = Readiness::kReturning;
   node_.send_claim(*request, claimant_->request_timeout(), files);
   if (!std::exchange(has_claimed_, true)) notify_service_manager("READY=1");
 }
@@ -186,6 +189,7 @@ void SingleProgram::carry_out(Claimant::Action action) {
     case Claimant::Action::kStartProgram:
       return begin_run();
     case Claimant::Action::kTerminateProgram:
+      has_lost_contact_ = claimant_->state() == Claimant::State::kExpiring;
       report_.report_stop(claimant_->state() == Claimant::State::kSwitching);
       if (child_) return child_->terminate();
       if (files_ && files_->phase() != files::FilesKeeper::Phase::kFinishing) end_run();
@@ -199,6 +203,7 @@ void SingleProgram::carry_out(Claimant::Action action) {
 
 void SingleProgram::begin_run() {
   is_in_run_ = true;
+  has_lost_contact_ = false;
   forwarder_.yield_port();
   if (!files_) return start_program();
   files_->prepare(claimant_->fence());
@@ -219,7 +224,7 @@ void SingleProgram::advance_files() {
   }
 
   const bool has_started = before != Phase::kPreparing;
-  if (phase == Phase::kIdle || (must_exit_ && !has_started)) return end_run();
+  if (phase == Phase::kIdle || phase == Phase::kSyncing || (must_exit_ && !has_started)) return end_run();
   if (phase == Phase::kPrepared && !has_started) start_program();
 }
 
@@ -264,12 +269,16 @@ void SingleProgram::end_run() {
   if (std::exchange(is_in_run_, false) && files_ && files_->lacks_last_changes()) {
     print_problem(
         LOG_ERR,
-        "the last changes of the files may not be stored; this machine will keep them in dqlite-node/files-aside");
+        "the last changes of the files may not be stored; this machine will keep them, in place or in dqlite-node/files-aside");
     has_failed_ |= must_exit_;
   }
 
-  if (files_) files_->kill();
+  if (files_ && !is_syncing_files()) files_->kill();
   claimant_->program_ended(boot_time());
+}
+
+bool SingleProgram::is_syncing_files() const {
+  return files_ && files_->phase() == files::FilesKeeper::Phase::kSyncing;
 }
 
 Program::Wait SingleProgram::next_wait() const {

@@ -42,6 +42,7 @@ class SingleProgram : public Program {
   void start_program();
   void end_program();
   void end_run();
+  [[nodiscard]] bool is_syncing_files() const;
   void begin_exit();
   void fail(const std::string& message);
   [[nodiscard]] bool is_waiting() const { return claimant_->state() == Claimant::State::kWaiting; }
@@ -56,6 +57,7 @@ class SingleProgram : public Program {
   const int timer_;  // open until the process exits; negative if the kernel has none
 
   std::optional<Claimant> claimant_;  // always set
+  bool has_lost_contact_ = false;     // true if the last run has ended because the lock could not be renewed
   bool has_claimed_ = false;          // true once a request was sent
   // True from the grant until the release. With --files, that is longer than `child_` exists.
   bool is_in_run_ = false;

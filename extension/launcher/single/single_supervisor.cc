@@ -7,6 +7,7 @@
 #include <string>
 
 #include "codec/base/standard_streams.h"
+#include "extension/launcher/files/mounts.h"
 #include "extension/launcher/first_import.h"
 #include "extension/launcher/first_restore.h"
 #include "extension/launcher/installed_files.h"
@@ -39,6 +40,13 @@ void warn_of_unguarded_answers(const SingleOptions& options) {
       "only COMMITs wait for the files; to make answers wait too, pass them through --forward PORT:PROGRAM_PORT");
 }
 
+// A directory that cannot be opened is reported later, by the process that keeps the files.
+void name_mount_points(const files::FilesTask& task) {
+  const Result<files::Tree> tree = files::Tree::open_without_node(task.selection, task.directory);
+  if (!tree.is_ok()) return;
+  for (const std::string& note : files::mount_notes(*tree)) print_problem(LOG_NOTICE, note);
+}
+
 }  // namespace
 
 Status supervise_single(const NodeTask& task, const SingleOptions& options,
@@ -54,7 +62,9 @@ Status supervise_single(const NodeTask& task, const SingleOptions& options,
 
   std::optional<files::FilesTask> files;
   if (selection) {
-    files = {*selection, options.name, task.directory, task.database, task.extension};
+    files = {*selection,    options.name,   task.directory,
+             task.database, task.extension, std::chrono::milliseconds(options.takeover_ms)};
+    name_mount_points(*files);
     warn_of_unguarded_answers(options);
   }
 

@@ -36,8 +36,8 @@ class FaultTest(FilesTest):
     def test_an_unreadable_file(self):
         _, program = self.start_machines(["n1"], alone=True, prefix=WITHOUT_PRIVILEGES)
         program.run(shell, "umask 777; echo secret >n1/unreadable")
-        self.expect_refused_commit(program, "n1/unreadable: Permission denied")
-        self.expect_status("n1", "unreadable: Permission denied")
+        program.insert(0)
+        self.expect_status("n1", "n1/unreadable is not protected: it is unreadable")
 
         program.run(shell, "chmod 400 n1/unreadable")
         program.insert(1)
@@ -54,9 +54,8 @@ class FaultTest(FilesTest):
     def test_a_file_beyond_the_limit(self):
         _, program = self.start_machines(["n1"], alone=True)
         program.run(shell, "truncate --size 5G n1/huge")
-        self.expect_refused_commit(program, "n1/huge is too large")
-        program.run(os.remove, "n1/huge")
         program.insert(1)
+        self.expect_status("n1", "n1/huge is not protected: it is too large")
 
     def test_the_limit_of_inotify(self):
         limit = "/proc/sys/user/max_inotify_watches"

@@ -64,7 +64,8 @@ class FailoverTest(FilesTest):
         self.assertEqual(["not stored"], self.contents_aside("n1"))
 
     def test_a_run_fails_if_its_last_changes_are_not_stored(self):
-        done = self.execute(RUN, "--single", "--database", "n1/app.db", "--files", "n1", "--", "truncate", "--size", "5G", "n1/huge")
+        beyond_the_total = "mkdir huge; cd huge; truncate --size 4G $(seq 9); mv ../huge ../n1"
+        done = self.execute(RUN, "--single", "--database", "n1/app.db", "--files", "n1", "--", "sh", "-ec", beyond_the_total)
         self.assertEqual(1, done.returncode, done.stderr)
         self.assertIn("the last changes of the files may not be stored", done.stderr)
 

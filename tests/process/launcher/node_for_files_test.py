@@ -11,7 +11,7 @@ from processes import ScratchTest, wait_until
 AS_LAUNCHER = ["env", "_DQLITE_CLAIMS=1"]
 CLAIM, RELEASE = 2, 3
 READY, NOT_READY, SOURCE, RETURNING = 1, 2, 3, 4
-Details = collections.namedtuple("Details", "lineage member_count has_brought_data has_older_members key_paths")
+Details = collections.namedtuple("Details", "lineage has_brought_data has_older_members key_paths")
 
 
 class NodeForFilesTest(ScratchTest):
@@ -25,9 +25,7 @@ class NodeForFilesTest(ScratchTest):
 
     def details(self, name):
         blob = self.ask(name, "dqlite_run_files_details")
-        lineage, count = struct.unpack_from("<QI", blob)
-        rest = blob[12 + 8 * count:]
-        return Details(lineage, count, *struct.unpack_from("??", rest), rest[2:])
+        return Details(*struct.unpack_from("<Q??", blob), blob[10:])
 
     def request(self, action, claim, readiness):
         """Sends a request of a launcher on n1, and returns the epochs of the held locks."""
@@ -43,8 +41,9 @@ class NodeForFilesTest(ScratchTest):
         shutil.copytree(self.directory / "n2", self.directory / "n3")
         self.start_nodes(*NODES)
         self.cluster.wait_for_voters(3)
+        wait_until(lambda: not any(self.details(name).has_older_members for name in NODES), "the versions of all members")
         before = {name: self.details(name) for name in NODES}
-        self.assertEqual([(3, False, False), (3, True, False), (3, True, False)], [each[1:4] for each in before.values()])
+        self.assertEqual([False, True, True], [each.has_brought_data for each in before.values()])
 
         for name in NODES:
             self.cluster.nodes[name].exit()
@@ -58,7 +57,7 @@ class NodeForFilesTest(ScratchTest):
     def test_a_founder_without_a_database_has_brought_none(self):
         self.start_nodes(*NODES)
         self.cluster.nodes["n1"].insist("CREATE TABLE IF NOT EXISTS t(x)")
-        self.assertEqual([(False, False)] * 3, [self.details(name)[2:4] for name in NODES])
+        self.assertEqual([False] * 3, [self.details(name).has_brought_data for name in NODES])
 
     def test_a_remembered_key_is_named_without_links_and_hidden_from_older_launchers(self):
         key = self.directory / "n1/cluster.key"

@@ -1,0 +1,32 @@
+// The holder's links through which the program can change data that is not stored. One thread; calls block on the disk.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+
+#include "extension/launcher/files/unprotected.h"
+
+namespace dqlite::launcher::files {
+
+class LinkSurvey {
+ public:
+  explicit LinkSurvey(const Tree& tree) : tree_(tree) {}
+
+  void note_symbolic_link(const std::string& key);
+  void forget_symbolic_link(const std::string& key);
+  // Called for a file that was changed in place. inotify reports that for only one of its hard links.
+  void note_write(const std::string& key, const FileInfo& file);
+  // Notices new targets of dangling links, and files that have lost their other hard links.
+  void review();
+
+  void add_to(UnprotectedList& list) const;
+
+ private:
+  const Tree& tree_;
+  std::set<std::string> dangling_;
+  std::map<std::string, std::string> outside_;  // by key: the target
+  std::set<std::string> hard_linked_;
+};
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,121 @@
+#include "extension/launcher/files/own_changes.h"
+
+#include <algorithm>
+
+namespace dqlite::launcher::files {
+namespace {
+
+// Returns the keys of a file and its side files that have items. A directory with such a name is unrelated.
+std::vector<std::string> with_side_files(const Plan& plan, const Tree& tree, const std::string& key) {
+  std::vector<std::string> keys;
+  for (const std::string& member : database_files_of(key)) {
+    const auto item = plan.items.find(member);
+    if (item == plan.items.end()) continue;
+
+    const std::optional<Tree::Found> found = tree.find(member);
+    const std::optional<Entry>& stored = item->second.stored;
+    const bool is_directory = (found && S_ISDIR(found->info.st_mode)) || (stored && stored->is_directory());
+    if (member == key || !is_directory) keys.push_back(member);
+  }
+  return keys;
+}
+
+// Returns, by the prefix of a selected directory, the part of the evidence that is the same for all its keys.
+std::map<std::string, EditEvidence> evidence_of_roots(const Plan& plan, const Tree& tree,
+                                                      const CleanStop& stop) {
+  std::map<std::string, EditEvidence> roots;
+  for (const Root& root : tree.selection().roots()) roots[root.prefix].is_root_empty = true;
+
+  for (const auto& [key, item] : plan.items) {
+    if (!item.is_file_or_link()) continue;
+
+    EditEvidence& root = roots[tree.selection().root_of(key)->prefix];
+    if (item.disposal != Disposal::kNone) root.is_root_empty = false;
+    if (item.needs_removal() && !stop.has_changed(tree, key)) root.has_stale_files = true;
+  }
+  return roots;
+}
+
+// Parents come before their children.
+std::set<std::string> find_edits(const Plan& plan, const Tree& tree, const CleanStop& stop) {
+  const std::map<std::string, EditEvidence> roots = evidence_of_roots(plan, tree, stop);
+  std::set<std::string> edits;
+  for (const auto& [key, item] : plan.items) {
+    if (!item.differs()) continue;
+
+    const std::string parent = tree.selection().parent_of(key);
+    EditEvidence evidence = roots.at(tree.selection().root_of(key)->prefix);
+    evidence.exists = item.exists();
+    evidence.has_changed = stop.has_changed(tree, key);
+    evidence.has_lost_parent = edits.contains(parent) && !plan.items.at(parent).is_directory();
+    if (is_edit(evidence)) edits.insert(key);
+  }
+  return edits;
+}
+
+// A renamed file is no deletion.
+void list_deleted_files(Plan& plan, const std::set<std::string>& edits) {
+  std::set<std::optional<uint64_t>> present;
+  for (const std::string& key : edits) present.insert(plan.items.at(key).local.digest);
+
+  for (const std::string& key : edits) {
+    const Plan::Item& item = plan.items.at(key);
+    const bool is_deleted = item.stored && !item.stored->is_directory() && !item.is_file_or_link();
+    if (is_deleted && !present.contains(item.stored->digest())) plan.deleted_files[key] = *item.stored;
+  }
+}
+
+// A kept file needs its directories, also where the store has none.
+void keep_parents(Plan& plan, const Tree& tree, const std::string& key) {
+  for (std::string parent = tree.selection().parent_of(key); !parent.empty();
+       parent = tree.selection().parent_of(parent)) {
+    const auto item = plan.items.find(parent);
+    if (item == plan.items.end() || (item->second.stored && item->second.stored->is_directory())) continue;
+
+    plan.kept.insert(parent);
+    plan.items.erase(item);
+  }
+}
+
+}  // namespace
+
+std::vector<std::string> drop_tree(Plan& plan, const std::string& key) {
+  std::vector<std::string> keys = keys_below(plan.items, key.ends_with('/') ? key : key + "/");
+  keys.push_back(key);
+  for (const std::string& each : keys) plan.items.erase(each);
+  return keys;
+}
+
+Status keep_held_files(Plan& plan, const Tree& tree, Store& store, const HeldFiles& held) {
+  for (const auto& [key, recorded] : held) {
+    const std::optional<Tree::Found> found = tree.is_tracked(key) ? tree.find(key) : std::nullopt;
+    if (!found) continue;
+
+    DQLITE_TRY_VALUE(const HeldFile present, HeldFile::of(store, key, *found));
+    const bool is_same = present.birth == recorded.birth && present.stored_digest == recorded.stored_digest;
+    if (!is_same || ctime_ns_of(found->info) < recorded.not_before_ns) continue;
+
+    for (const std::string& member :
+         S_ISDIR(found->info.st_mode) ? std::vector{key} : with_side_files(plan, tree, key)) {
+      for (std::string& each : drop_tree(plan, member)) plan.kept.insert(std::move(each));
+    }
+    keep_parents(plan, tree, key);
+  }
+  return Status::ok();
+}
+
+void keep_edits(Plan& plan, const Tree& tree, const CleanStop& stop) {
+  const std::set<std::string> edits = find_edits(plan, tree, stop);
+  plan.edited.assign(edits.begin(), edits.end());
+  list_deleted_files(plan, edits);
+
+  for (const std::string& key : edits) {
+    for (const std::string& member : with_side_files(plan, tree, key)) {
+      plan.kept.insert(member);
+      plan.items.erase(member);
+    }
+    keep_parents(plan, tree, key);
+  }
+}
+
+}  // namespace dqlite::launcher::files
