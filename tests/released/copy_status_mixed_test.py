@@ -3,14 +3,14 @@
 import shutil
 
 from slow_copies import PROGRESS, SlowCopyTest
-from upgrade_test import released
+from upgrade_test import FIFTH, released
 
 
 class MixedCopyStatusTest(SlowCopyTest):
     def launch(self, machine, join=""):
         if machine.address != self.older:
             return super().launch(machine, join)
-        library = shutil.copy(released("261f0b8d"), self.directory)
+        library = shutil.copy(released(FIFTH), self.directory)
         uri = f"file:/srv/app.db?vfs=dqlite&timeout=100s&listen={machine.address}&join={join}"
         machine.start(f"sleep infinity | sqlite3 -cmd '.load {library}' -cmd '.open {uri}'")
 

@@ -1,12 +1,10 @@
 """`dqlite-ctl sql` works with released members. It deletes no child rows even if the leader cannot suspend foreign keys within a transaction."""
 
-import pathlib
-
 from cluster import Cluster
 from controlling import CTL
 from launching import LaunchingTest
 from sql_shell import ENDLESS, SqlShell
-from upgrade_test import released
+from upgrade_test import FIFTH, PREVIOUS, released
 
 
 class ReleasedLeaderTest(LaunchingTest):
@@ -29,9 +27,15 @@ class ReleasedLeaderTest(LaunchingTest):
         self.assertEqual(["2"], cluster.run("n1", "SELECT p FROM c;"))
 
     def test_shell_with_the_previous_release(self):
+        self.check_shell(PREVIOUS)
+
+    def test_shell_with_the_fifth_release(self):
+        self.check_shell(FIFTH)
+
+    def check_shell(self, commit):
         cluster = Cluster(self.directory)
         self.addCleanup(cluster.end)
-        cluster.extensions["n1"] = released(pathlib.Path(__file__).with_name("commits.txt").read_text().split()[-1])
+        cluster.extensions["n1"] = released(commit)
         cluster.open("n1", f"timeout=60s&idle=10min&listen={cluster.address('n1')}")
         cluster.run("n1", "CREATE TABLE t(x);")
 

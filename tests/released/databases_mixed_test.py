@@ -2,7 +2,7 @@
 
 from cluster import Cluster
 from processes import EXTENSION, ScratchTest, wait_until
-from upgrade_test import FOURTH, NAMES, PREVIOUS, THIRD, released
+from upgrade_test import FIFTH, FOURTH, NAMES, PREVIOUS, THIRD, released
 
 
 class MixedDatabasesTest(ScratchTest):
@@ -171,6 +171,10 @@ class MixedDatabasesTest(ScratchTest):
 
 class FourthMixedDatabasesTest(MixedDatabasesTest):
     RELEASE = FOURTH
+
+
+class FifthMixedDatabasesTest(MixedDatabasesTest):
+    RELEASE = FIFTH
 
 
 class PreviousMixedDatabasesTest(MixedDatabasesTest):

@@ -5,7 +5,7 @@ from existing_data import ExistingDataTest, application
 from nodes import NODES
 from processes import EXTENSION, IS_LONG, wait_until
 from retries import RESERVED
-from upgrade_test import FOURTH, PREVIOUS, released
+from upgrade_test import FIFTH, FOURTH, PREVIOUS, released
 
 ROUNDS = 8 if IS_LONG else 2  # that release orders the machines by a random number
 
@@ -31,7 +31,13 @@ class MixedFoundingTest(ExistingDataTest):
         self.assertEqual(1, len({program.status("cluster_id") for program in self.programs.values()}))
 
     def test_machines_of_the_previous_release_give_and_receive_the_first_data(self):
-        self.release = PREVIOUS
+        self.check_first_data(PREVIOUS)
+
+    def test_machines_of_the_fifth_release_give_and_receive_the_first_data(self):
+        self.check_first_data(FIFTH)
+
+    def check_first_data(self, release):
+        self.release = release
         for older in (["n1"], ["n2", "n3"]):
             self.reset()
             self.make("n1/app.db", "old")
@@ -84,7 +90,13 @@ class MixedFoundingTest(ExistingDataTest):
         self.assertEqual(["old"], self.programs["n3"].insist(application, "n3/users.db"))
 
     def test_members_of_the_previous_release_give_and_receive_later_reservations(self):
-        self.release = PREVIOUS
+        self.check_later_reservations(PREVIOUS)
+
+    def test_members_of_the_fifth_release_give_and_receive_later_reservations(self):
+        self.check_later_reservations(FIFTH)
+
+    def check_later_reservations(self, release):
+        self.release = release
         self.launch_all(older=["n2", "n3"])
         self.expect_rows([])
         for holder, reader, launch in (("n1", "n2", lambda name: self.launch(name, database="")), ("n2", "n1", self.launch_older)):
@@ -99,7 +111,13 @@ class MixedFoundingTest(ExistingDataTest):
         self.assertEqual([], self.programs["n1"].insist(application, "n1/new.db"))
 
     def test_the_previous_release_reads_the_stored_reservations(self):
-        self.release = PREVIOUS
+        self.check_stored_reservations(PREVIOUS)
+
+    def test_the_fifth_release_reads_the_stored_reservations(self):
+        self.check_stored_reservations(FIFTH)
+
+    def check_stored_reservations(self, release):
+        self.release = release
         self.make("n1/users.db", "old")
         self.launch_all(older=[])
         self.expect_rows([])

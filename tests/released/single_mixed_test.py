@@ -4,7 +4,7 @@ import child
 from launching import RUN
 from processes import EXTENSION
 from single import SingleTest, until
-from upgrade_test import FOURTH, PREVIOUS, released
+from upgrade_test import FIFTH, FOURTH, PREVIOUS, released
 
 
 class SingleMixedTest(SingleTest):
@@ -27,7 +27,7 @@ class SingleMixedTest(SingleTest):
         self.assertEqual([7], older.rows())
 
     def test_a_program_moves_to_and_from_a_node_of_261f0b8d(self):
-        older, uri = self.with_library(released("261f0b8d"), f"n1/app.db?listen={self.addresses['n1']}")
+        older, uri = self.with_library(released(FIFTH), f"n1/app.db?listen={self.addresses['n1']}")
         older.enter(uri).sql("CREATE TABLE t(x)")
         self.launch("n1", program=["sleep", "1000"], alone=True)
         self.run_number(1)
@@ -59,7 +59,7 @@ class SingleMixedTest(SingleTest):
 
     def test_a_member_of_261f0b8d_prevents_files_because_it_would_run_the_program_without_them(self):
         self.cluster.node("n1").sql("CREATE TABLE t(x)")
-        older, uri = self.with_library(released("261f0b8d"), f"n2/app.db?listen={self.addresses['n2']}&join={self.cluster.addresses['n1']}")
+        older, uri = self.with_library(released(FIFTH), f"n2/app.db?listen={self.addresses['n2']}&join={self.cluster.addresses['n1']}")
         older.enter(uri)
 
         done = self.execute(RUN, "--single", "--files", "n1", "--database", "n1/app.db", "--", "true")

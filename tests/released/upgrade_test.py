@@ -20,6 +20,7 @@ FIRST = "ab23dff"  # has no guests, no writes on followers, no lists of machines
 SECOND = "ea8df26"  # has no proposals, no drops and no archive
 THIRD = "d088f451"  # has no replicas and no subdirectories, and writes archives of format 1
 FOURTH = "c117ef97"  # has no --single, no rejoin after a removal, and knows nothing of the data on other new machines
+FIFTH = "261f0b8d"  # has no --files and no reports of a copy's progress, and passes no reservations on
 PREVIOUS = COMMITS[-1]
 
 
