@@ -226,6 +226,17 @@ def three_with_files(cluster, addresses):
     return [40]
 
 
+def three_stale_with_files(cluster, addresses):
+    """Each machine has run the program, n3 last. Only their launchers' state shows that the stale files of n1 and n2 were stored."""
+    begin_three(cluster, addresses)
+    run_with_files(cluster, "n1", "mkdir 2025; seq 100 >2025/numbers; echo old >deleted")
+    run_with_files(cluster, "n2", "mv 2025 2026; ln -s 2026/numbers link")
+    run_with_files(cluster, "n3", "seq 30000 >2026/numbers; rm deleted")
+    write_rows(cluster, "n1", 21, 40)
+    kill_all(cluster)
+    return [40]
+
+
 def archive_and_lose(cluster):
     """Returns the archive of another cluster, which has 20 rows."""
     store = cluster.root / "store"
@@ -257,7 +268,7 @@ def alone_provisional(cluster, _):
 
 STATES = (alone_ended, alone_killed, alone_adopted, alone_in_large, alone_in_checkpoint, three_ended, three_killed,
           three_in_large, three_dropped, three_with_subdirectories, three_with_replica, alone_restored, alone_provisional, three_with_locks,
-          three_with_files)
+          three_with_files, three_stale_with_files)
 
 
 def describe(archive, addresses, extension, scratch):
