@@ -77,7 +77,7 @@ constexpr const char* kHelp =
     "  --forward [HOST:]PORT [--forward-to [HOST:]PORT]\n"
     "                            listen only while waiting, on the program's port, unless --forward-to names another\n"
     "  --files DIR               replicate the ordinary files in this directory too; may be repeated\n"
-    "  --files-exclude PATTERN   leave out names such as '*.log', or paths such as data/cache; may be repeated\n"
+    "  --files-exclude PATTERN   leave out names such as logs, or paths such as data/cache; may be repeated\n"
     "\n"
     "Without a program, only the node runs, until SIGTERM. A new node without --join then creates a cluster.\n"
     "\n"

@@ -8,6 +8,7 @@
 
 #include "codec/base/quoting.h"
 #include "extension/launcher/command_line.h"
+#include "extension/launcher/files/pattern_advice.h"
 #include "vfs/options/parameter_names.h"
 #include "vfs/options/path_values.h"
 #include "vfs/options/similar_names.h"
@@ -244,6 +245,11 @@ Status select_files(const vfs::Settings& inherited, Options& options) {
     return {Code::kInvalid, "the path of " + option_text(name) +
                                 " is in a directory of --files; move it elsewhere, or add --files-exclude " +
                                 base::shell_word(path)};
+  }
+
+  for (const std::string& pattern : options.single->files_exclude) {
+    std::string warning = files::pattern_warning(pattern, selection.roots());
+    if (!warning.empty()) options.warnings.push_back(std::move(warning));
   }
   options.files = selection;
   return Status::ok();
