@@ -84,6 +84,8 @@ std::string advice_json(const std::vector<Advice>& advice, const std::string& di
     if (!each.command.empty()) add(",\"command\":", each.command);
     if (each.is_local) add(",\"directory\":", directory);
     if (each.is_failure) json += ",\"is_failure\":true";
+    if (!each.left_by_lock.empty()) add(",\"left_by_lock\":", each.left_by_lock);
+    if (each.is_stored_at_exit) json += ",\"is_stored_at_exit\":true";
     json += '}';
   }
   return json + "]";

@@ -24,6 +24,10 @@ struct Advice {
   bool may_be_transient = false;
   // True if `dqlite-ctl status` must fail even if all members are ready.
   bool is_failure = false;
+  // The lock whose switchover would leave the files that `text` names behind on this machine. Otherwise empty.
+  std::string left_by_lock{};
+  // True if that happens only if the program is killed.
+  bool is_stored_at_exit = false;
 };
 
 // The way in which the reader of an advice reaches a node.

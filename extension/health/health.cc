@@ -190,6 +190,8 @@ Health assess_health(const HealthFacts& facts) {
   for (const Messages& messages : {facts.database_faults, Messages{write_fault}, facts.warnings})
     add_faults(all, messages);
   add_faults(all, {facts.expired_certificate, slow_leader_warning(status)});
+  // add_findings() would omit a path with which another path ends.
+  all.insert(all.end(), facts.files_warnings.begin(), facts.files_warnings.end());
   add_notices(all, {cause.text.empty() ? normal_condition(facts) : ""});
   add_notices(all, facts.notices);
   health.advice = advise(facts, all);

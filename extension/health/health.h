@@ -39,6 +39,8 @@ struct HealthFacts {
   std::vector<std::string> problems;
   // Conditions that need attention although the node serves.
   std::vector<std::string> warnings;
+  // The warnings of `dqlite-run --files`. They never affect readiness.
+  std::vector<Advice> files_warnings;
   // Conditions that are shown, but are no warnings, because each has a row of its own in dqlite_status.
   std::vector<std::string> notices;
   // The names of the first few databases of which no reachable member has a copy.

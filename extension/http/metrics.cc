@@ -171,6 +171,8 @@ void write_files(Exposition& out, const std::string& directory) {
   write("files_bytes", "Size of the stored files.", [](const auto& each) { return each.bytes; });
   write("files_lag_seconds", "Time for which this machine's files have differed from the stored ones.",
         [](const auto& each) { return seconds_of_us(files_lag_ms(each) * 1000); });
+  write("files_unprotected", "Number of paths on this machine that dqlite-run --files cannot protect.",
+        [&](const auto& each) { return read_files_risks(directory, each.lock).unprotected_count; });
   out.gauge("files_aside", "1 while this machine has files that were moved aside.",
             has_files_aside(directory) ? 1 : 0);
 }

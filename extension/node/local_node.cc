@@ -365,7 +365,7 @@ HealthFacts LocalNode::health_facts(bool is_periodic) {
   facts.warnings.push_back(vfs::unchecked_commit_warning(directory()));
   std::ranges::move(nested_node_warnings(directory()), std::back_inserter(facts.warnings));
   if (facts.status.feature_level >= raft::kFeatureLevelFiles)
-    std::ranges::move(files_warnings(directory()), std::back_inserter(facts.warnings));
+    facts.files_warnings = files_warnings(directory());
   facts.warnings.push_back(file_survey_->mount_warning());
   facts.warnings.push_back(base::event_log_trouble());
   for (std::string& stray : databases_->strays().warnings()) facts.warnings.push_back(std::move(stray));
