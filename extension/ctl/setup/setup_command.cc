@@ -89,6 +89,7 @@ class ServiceSetup {
   Setup setup_;
   std::string key_;
   std::vector<SetupFile> changes_;  // in the order in which they are written
+  std::vector<std::string> trial_warnings_;
 };
 
 Status ServiceSetup::run() {
@@ -260,7 +261,8 @@ Status ServiceSetup::plan_files(const ServiceData& data) {
   NodeStart start = token_ ? NodeStart::kEmpty : NodeStart::kWithOwnData;
   if (installed_) start = NodeStart::kAsBefore;
   const Progress progress("checking " + service_.name);
-  return run_trials(setup_, service_, machine, start);
+  DQLITE_TRY_VALUE(trial_warnings_, run_trials(setup_, service_, machine, start));
+  return Status::ok();
 }
 
 // --- the plan ---
@@ -289,6 +291,8 @@ void ServiceSetup::show_plan(const ServiceData& data) const {
   if (!installed_ && !token_ && setup_.options.has("join"))
     std::cerr
         << "The service stays down until all machines are set up, so install it and dqlite on them first.\n";
+
+  for (const std::string& warning : trial_warnings_) std::cerr << "warning: " << one_line(warning) << "\n";
 }
 
 // --- changes ---
@@ -321,6 +325,9 @@ Status ServiceSetup::start_units() const {
   DQLITE_TRY(start_service(service_));
   std::cerr << "\nThe node is running, and " << service_.name
             << " starts when the node is ready. To watch that, run: sudo dqlite-ctl status\n";
+  if (setup_.options.has("files") && setup_.options.has("join"))
+    std::cerr
+        << "If it is unclear which machine has the first files of --files, the service waits, and that command says what to do.\n";
   return Status::ok();
 }
 

@@ -11,6 +11,7 @@
 #include "extension/ctl/setup/setup_files.h"
 #include "extension/ctl/setup/systemd.h"
 #include "extension/ctl/table.h"
+#include "extension/ctl/wording.h"
 
 namespace dqlite::ctl {
 namespace {
@@ -113,8 +114,9 @@ std::string explain_trial_failure(const std::string& unit) {
   return output + (was_filtered ? as_error_lines(hint) : journal_lines(unit));
 }
 
-// Runs the commands in the settings as a unit that looks like `service` to its specifiers.
-Status run_trial_unit(const std::string& service, UnitSettings settings, const std::string& failure) {
+// Runs the commands in the settings as a unit that looks like `service` to its specifiers. Returns their output.
+Result<std::string> run_trial_unit(const std::string& service, UnitSettings settings,
+                                   const std::string& failure) {
   const size_t instance = std::min(service.find('@'), service.rfind('.'));
   const std::string unit = "dqlite-trial" + service.substr(instance);
   for (UnitSetting& setting : settings) setting.value = with_service_names(setting.value, service);
@@ -129,11 +131,13 @@ Status run_trial_unit(const std::string& service, UnitSettings settings, const s
 
   Status outcome = systemctl({"start"}, {unit}).status();
   if (!outcome.is_ok()) outcome = {Code::kRefused, failure + explain_trial_failure(unit)};
+  std::string output = read_text_file(kTrialOutput).value_or("");
 
   (void)systemctl({"reset-failed"}, {unit});
   ::unlink(file.path.c_str());
   ::unlink(kTrialOutput);
-  return outcome;
+  DQLITE_TRY(outcome);
+  return output;
 }
 
 // A running node has the ports already, and would refuse other options for its own directory.
@@ -149,45 +153,67 @@ Status try_node(const Setup& setup, const Service& service, const Machine& machi
   UnitSettings settings = node_settings(service, machine);
   settings.push_back({"ExecStart", command_value(launcher_words(machine, options))});
   return run_trial_unit(service.name, settings,
-                        "the node would not start as the user " + machine.account.user + ":");
+                        "the node would not start as the user " + machine.account.user + ":")
+      .status();
 }
 
-Status try_service(const Setup& setup, const Service& service, const Machine& machine,
-                   const RunOptions& scratch) {
+// Runs the `commands`, which are values of ExecStart=, with the service's own settings. Returns their output.
+Result<std::string> run_as_service(const Service& service, const std::vector<std::string>& commands) {
   UnitSettings settings = service.settings;
   std::erase_if(settings, [](const UnitSetting& setting) {
     return std::ranges::any_of(kLifeCycleSettings,
                                [&](std::string_view start) { return setting.name.starts_with(start); });
   });
 
+  for (const std::string& command : commands) settings.push_back({"ExecStart", command});
+  return run_trial_unit(service.name, settings,
+                        service.name + " would not work under dqlite-run with its settings:");
+}
+
+std::string ctl_path(const Machine& machine) {
+  return std::filesystem::path(machine.launcher).replace_filename("dqlite-ctl");
+}
+
+Status try_service(const Setup& setup, const Service& service, const Machine& machine,
+                   const RunOptions& scratch) {
+  std::vector<std::string> commands;
   for (const char* name : kCommandSettings) {
     for (const UnitCommand& command : service.commands.at(name)) {
       if (!setup.options.has("allow_unreplicated"))
-        settings.push_back({"ExecStart", command.wrapped_in({machine.launcher, "--check", "--"})});
+        commands.push_back(command.wrapped_in({machine.launcher, "--check", "--"}));
     }
-  }
-
-  const std::string ctl = std::filesystem::path(machine.launcher).replace_filename("dqlite-ctl");
-  if (setup.options.has("files")) {
-    std::vector<std::string> words = launcher_words(machine, setup.options.for_single().with(scratch));
-    words.insert(words.end(), {"--check", "--", ctl});
-    settings.push_back({"ExecStart", command_value(words)});
   }
 
   // This uses every part of dqlite-run: the launcher, a node, and a guest of that node.
   RunOptions options = scratch;
   options.add("single");
   std::vector<std::string> words = launcher_words(machine, options);
-  words.insert(words.end(), {"--", ctl, "sql", "CREATE TABLE trial(x)"});
-  settings.push_back({"ExecStart", command_value(words)});
+  words.insert(words.end(), {"--", ctl_path(machine), "sql", "CREATE TABLE trial(x)"});
+  commands.push_back(command_value(words));
+  return run_as_service(service, commands).status();
+}
 
-  return run_trial_unit(service.name, settings,
-                        service.name + " would not work under dqlite-run with its settings:");
+// Returns the warnings. This is a trial of its own, because the warnings of the other trials concern the scratch database.
+Result<std::vector<std::string>> try_files(const Setup& setup, const Service& service, const Machine& machine,
+                                           const RunOptions& scratch) {
+  constexpr std::string_view kPrefix = "dqlite-run: warning: ";
+  std::vector<std::string> warnings;
+  if (!setup.options.has("files")) return warnings;
+
+  std::vector<std::string> words = launcher_words(machine, setup.options.for_single().with(scratch));
+  words.insert(words.end(), {"--check", "--", ctl_path(machine)});
+  DQLITE_TRY_VALUE(const std::string output, run_as_service(service, {command_value(words)}));
+
+  for (const std::string& line : parts_of(output, "\n")) {
+    if (line.starts_with(kPrefix)) warnings.push_back(line.substr(kPrefix.size()));
+  }
+  return warnings;
 }
 
 }  // namespace
 
-Status run_trials(const Setup& setup, const Service& service, const Machine& machine, NodeStart start) {
+Result<std::vector<std::string>> run_trials(const Setup& setup, const Service& service,
+                                            const Machine& machine, NodeStart start) {
   const ScratchDirectory directory(machine.directory);
   DQLITE_TRY(directory.create());
 
@@ -196,7 +222,8 @@ Status run_trials(const Setup& setup, const Service& service, const Machine& mac
   scratch.add("database", directory.path() + "/" + (name.empty() ? "trial.db" : name));
 
   DQLITE_TRY(try_node(setup, service, machine, start, scratch));
-  return try_service(setup, service, machine, scratch);
+  DQLITE_TRY(try_service(setup, service, machine, scratch));
+  return try_files(setup, service, machine, scratch);
 }
 
 }  // namespace dqlite::ctl

@@ -11,7 +11,9 @@ namespace dqlite::ctl {
 // What the node will find in its directory.
 enum class NodeStart : uint8_t { kWithOwnData, kEmpty, kAsBefore };
 
+// Returns the warnings about --files.
 // Returns kRefused, with the output of the trial, if the node or the service would not work.
-Status run_trials(const Setup& setup, const Service& service, const Machine& machine, NodeStart start);
+Result<std::vector<std::string>> run_trials(const Setup& setup, const Service& service,
+                                            const Machine& machine, NodeStart start);
 
 }  // namespace dqlite::ctl

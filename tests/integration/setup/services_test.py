@@ -250,9 +250,10 @@ class UploadsTest(MachinesTest):
 
         options = f"uploads --database /var/lib/uploads/app.db --join {JOIN} --single --forward 8080:8000 --files /var/lib/uploads --files"
         first.run("install -m 600 /dev/null /srv/uploads/private; install -d -o uploads /srv/elsewhere")
-        for directory, cause in (("/srv/uplaods", "does not exist"), ("/srv/elsewhere", "Read-only"), ("/srv/uploads", "cannot read /srv/uploads/private")):
+        for directory, cause in (("/srv/uplaods", "does not exist"), ("/srv/elsewhere", "Read-only")):
             self.assertIn(cause, self.refusal(first, f"dqlite-ctl setup {options} {directory} --yes", "uploads"))
 
+        self.assertIn("warning: /srv/uploads/private is not protected", first.run(f"dqlite-ctl setup {options} /srv/uploads --yes 2>&1"))
         first.run("rm /srv/uploads/private")
         self.set_up_all(f"{options} /srv/uploads")
         self.contents(third, 8080)
