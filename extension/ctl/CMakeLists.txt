@@ -1,6 +1,6 @@
 # extension/launcher/CMakeLists.txt defines dqlite_command, and the library that both commands link.
 file(GLOB ctl_sources CONFIGURE_DEPENDS *.cc)
-dqlite_command(dqlite-ctl ${ctl_sources})
+dqlite_command(dqlite-ctl ${ctl_sources} ${CMAKE_SOURCE_DIR}/extension/health/files_status.cc)
 
 # A target of its own, because it would double the translation unit of the other subcommands.
 file(GLOB setup_sources CONFIGURE_DEPENDS setup/*.cc)

@@ -107,6 +107,47 @@ void warn_of_only_vote(const Invocation& invocation, const std::string& address)
   std::cerr << "warning: " << one_line(extension::advice_text(advice, context)) << "\n";
 }
 
+// The warnings of a lock's holder about the paths that a switchover leaves behind.
+struct LeftPaths {
+  std::string holder;
+  std::vector<std::string> warnings{};
+};
+
+// Must precede the switchover, because the holder's warnings end with its run. Returns no warnings after an error.
+LeftPaths find_left_paths(const Invocation& invocation) {
+  Target& target = invocation.target;
+  const Progress quietly("", [&target] { target.interrupt(); });
+  const Result<Table> paths = target.paths_left_by_switchover();
+  if (!paths.is_ok() || paths->rows.empty()) return {};
+
+  // Without --single, a switchover is refused unless only one lock is held.
+  const Result<Table> locks = target.locks();
+  LeftPaths left;
+  std::string lock;
+  for (size_t row = 0; locks.is_ok() && row < locks->rows.size(); row++) {
+    const std::string name = locks->at(row, "name").text;
+    if (locks->at(row, "holder").type == Cell::Type::kNull || invocation.option("single", name) != name)
+      continue;
+    lock = name;
+    left.holder = locks->at(row, "address").text;
+  }
+
+  for (size_t row = 0; row < paths->rows.size(); row++) {
+    const auto value = [&](const char* column) { return paths->at(row, column).text; };
+    if (value("lock") != lock || value("address") != left.holder) continue;
+    if (value("is_stored_at_exit") == "1" && !invocation.line.flags.contains("force")) continue;
+
+    const extension::CommandContext context = extension::context_on_machine(left.holder, value("directory"));
+    left.warnings.push_back(extension::advice_text({value("text"), value("command")}, context));
+  }
+  return left;
+}
+
+void warn_of_left_paths(const LeftPaths& left) {
+  for (const std::string& warning : left.warnings)
+    std::cerr << "warning: data may be left behind on " << one_line(left.holder + ": " + warning) << "\n";
+}
+
 Result<Table> change_cluster(Target& target, const std::string& function, const std::string& column,
                              const std::vector<std::string>& arguments = {}) {
   const Progress progress("waiting for the cluster");
@@ -250,6 +291,9 @@ Status switch_over(const Invocation& invocation) {
   }
 
   DQLITE_TRY(target.reach_node());
+  const LeftPaths left = find_left_paths(invocation);
+  DQLITE_TRY(check_not_stopped());
+
   target.set_default_timeout(kDefaultWaitMs);
   const Result<Table> result = order_switchover(invocation, lock);
   if (!result && stop_signal() != 0)
@@ -260,6 +304,7 @@ Status switch_over(const Invocation& invocation) {
 
   const std::string address = result->at(0, "address").text;
   invocation.report(*result, "the program runs on " + (address.empty() ? "this machine" : address));
+  if (address != left.holder) warn_of_left_paths(left);
   if (!address.empty()) warn_of_only_vote(invocation, address);
   return Status::ok();
 }

@@ -8,6 +8,7 @@
 #include "codec/base/node_files.h"
 #include "codec/file_store.h"
 #include "extension/archive/utc_time.h"
+#include "extension/ctl/local_files.h"
 #include "extension/ctl/spool_file.h"
 #include "extension/ctl/subcommand.h"
 #include "extension/ctl/terminal.h"
@@ -143,9 +144,13 @@ Status extract_entries(const Invocation& invocation, files::Store& store, const 
   return Status::ok();
 }
 
+bool is_about_this_machine(const Invocation& invocation) {
+  return invocation.target.location().is_local() && !invocation.line.values.contains("at");
+}
+
 Status choose_files(const Invocation& invocation, const std::string& lock) {
   const Location& location = invocation.target.location();
-  if (!location.is_local() || invocation.line.values.contains("at"))
+  if (!is_about_this_machine(invocation))
     return {Code::kInvalid,
             "'files choose' takes only --database; run it on the machine whose files should be used"};
 
@@ -167,12 +172,12 @@ Status choose_files(const Invocation& invocation, const std::string& lock) {
 }
 
 Status check_files_arguments(const std::string& action, size_t count) {
-  const std::vector<std::string> actions = {"list", "extract", "choose"};
+  const std::vector<std::string> actions = {"list", "extract", "choose", "deleted", "unprotected"};
   if (std::ranges::count(actions, action) == 0)
     return {Code::kInvalid, "unknown action '" + action + "'; " + suggestion(action, actions)};
   if (action == "extract" && count < 2)
     return {Code::kInvalid, "DIRECTORY is missing, as in: dqlite-ctl files extract /tmp/files"};
-  if ((action == "list" && count > 2) || (action == "choose" && count > 1))
+  if (action != "extract" && count > (action == "list" ? 2 : 1))
     return {Code::kInvalid, "too many arguments for 'files " + action + "'; see 'dqlite-ctl files --help'"};
   return Status::ok();
 }
@@ -189,6 +194,13 @@ Status run_files(const Invocation& invocation) {
     return {Code::kInvalid, "invalid --single '" + lock + "': " + codec::kLockNameRule};
   if (action == "choose") return choose_files(invocation, lock);
 
+  const bool is_local = is_about_this_machine(invocation);
+  if (!is_local && (action == "deleted" || action == "unprotected"))
+    return {Code::kInvalid, "'files " + action +
+                                "' takes only --database; run it on the machine whose files you want to see"};
+  if (action == "deleted") return list_deleted_files(invocation);
+  if (action == "unprotected") return list_unprotected_paths(invocation, lock);
+
   SpoolFile spool;
   DQLITE_TRY_VALUE(files::SqlDatabase database, open_store(invocation, codec::file_store_name(lock), spool));
   files::Store store(database);
@@ -199,6 +211,7 @@ Status run_files(const Invocation& invocation) {
     if (action == "extract") return extract_entries(invocation, store, entries);
 
     print_entries(invocation, entries);
+    if (is_local) print_local_files_notes(invocation, lock);
     return Status::ok();
   });
 }

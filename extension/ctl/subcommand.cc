@@ -48,7 +48,8 @@ constexpr Subcommand kSubcommands[] = {
      .details =
          "Works without a leader or a majority. LAG is the number of committed Raft log entries that a member\n"
          "lacks. The exit status is 0 if every voter and standby is ready, even with warnings, and otherwise 1.\n"
-         "It is also 1 if the network drops large packets on the way to a voter.\n"
+         "It is also 1 if the network drops large packets on the way to a voter, or if a problem with --files\n"
+         "makes COMMITs fail or keeps the program from starting.\n"
          "A member that runs but cannot report, because it accepts no clients, counts as ready.\n"
          "The locks of dqlite-run --single follow the members, and do not affect the exit status.",
      .example = "--node 10.0.0.1:9001 --tls /etc/app/cluster.key",
@@ -130,7 +131,7 @@ constexpr Subcommand kSubcommands[] = {
      .example = "--database /var/lib/app",
      .run = list_databases},
     {.name = "files",
-     .arguments = "[list [PATH] | extract DIRECTORY [PATH] | choose]",
+     .arguments = "[list [PATH] | extract DIRECTORY [PATH] | choose | deleted | unprotected]",
      .most_arguments = 3,
      .options = {"single", "backup", "archive", "at"},
      .summary = "list or extract the files of dqlite-run --files",
@@ -138,8 +139,10 @@ constexpr Subcommand kSubcommands[] = {
          "  list (the default)        show the stored files, or those below PATH\n"
          "  extract                   write them to the new DIRECTORY\n"
          "  choose                    let the cluster store this machine's files, if it has none yet or has other --files\n"
-         "                            options; asks for confirmation\n\n"
-         "The files come from the cluster, with --backup from a backup, and with --at from a past moment of the archive.\n"
+         "                            options; asks for confirmation\n"
+         "  deleted                   show the deleted files that this machine keeps for a day\n"
+         "  unprotected               show this machine's paths that are not protected, with cause and remedy\n\n"
+         "Stored files come from the cluster, with --backup from a backup, and with --at from a past moment of the archive.\n"
          "With --node or --at, all of them are first copied to TMPDIR or /var/tmp.",
      .example = "extract /tmp/recovered uploads --at 1h --database /var/lib/app",
      .run = run_files},

@@ -197,6 +197,14 @@ Result<Table> Target::locks() {
                        {node});
 }
 
+Result<Table> Target::paths_left_by_switchover() {
+  return query_health(
+      "SELECT address, json_extract(value, '$.left_by_lock') AS lock, json_extract(value, '$.text') AS text, "
+      "json_extract(value, '$.command') AS command, json_extract(value, '$.directory') AS directory, "
+      "json_extract(value, '$.is_stored_at_exit') AS is_stored_at_exit "
+      "FROM dqlite_ctl_health(?, ?), json_each(advice) WHERE lock IS NOT NULL");
+}
+
 Result<std::string> Target::why_not_ready() {
   return problem_unless("is_ready");
 }

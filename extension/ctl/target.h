@@ -35,6 +35,8 @@ class Target {
   // Returns the rows of dqlite_single from the node that has answered `health`. Needs no database, leader or majority.
   // Fails if that node is older than 0.15.0.
   Result<Table> locks();
+  // Returns each member's advice that has `left_by_lock`: address, lock, text, command, directory and is_stored_at_exit.
+  Result<Table> paths_left_by_switchover();
   // Returns an empty text if the node is ready to serve a read of current data and a write.
   Result<std::string> why_not_ready();
   // Returns an empty text if the node would serve a read of current data, even if writes are blocked.

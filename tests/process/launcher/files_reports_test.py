@@ -1,0 +1,146 @@
+"""dqlite-run --single --files: what the operator is told about unprotected paths, deleted files and mistaken patterns."""
+
+import html
+import json
+import os
+import shlex
+
+from launching import RUN
+from nodes import NODES
+from replicated_files import FilesTest, write
+from single import CTL
+from supervising import until
+from web import fetch
+
+
+class PatternTest(FilesTest):
+    def warning(self, pattern, *options):
+        done = self.execute(RUN, "--single", "--database", "n1/app.db", "--files", "n1", "--files-exclude", pattern, *options, "--", CTL, "--version")
+        self.assertEqual(0, done.returncode, done.stderr)
+        return "".join(line for line in done.stderr.splitlines() if "may miss files" in line)
+
+    def test_the_syntax_of_other_tools_is_translated(self):
+        (self.directory / "alias").symlink_to("n1")
+        mistakes = {
+            "*.log": ["**/*.log", "./**/*.log", "*.log,", r".*\.log", r"\.log$", r"^.*\.log$"],
+            "*.log *.tmp": ["*.log,*.tmp", "*.log, *.tmp", "*.log *.tmp", "*.log;*.tmp", "*.log|*.tmp", "*.{log,tmp}", "**/*.{log,tmp}",
+                            "'*.log','*.tmp'", r".*\.(log|tmp)$"],
+            "cache": ["**/cache/**", "^cache$"],
+            "cache tmp": ["cache,tmp"],
+            "dir/x dir/*/x dir/*/*/x": ["dir/**/x"],
+            f"{self.directory}/n1/cache": [f"{self.directory}/alias/cache"],
+        }
+        for equivalents, patterns in mistakes.items():
+            for pattern in patterns:
+                options = self.warning(pattern, "--check").partition("; write ")[2]
+                self.assertEqual(equivalents.split(), shlex.split(options)[1::2], pattern)
+
+    def test_a_mistake_without_an_equivalent_is_explained(self):
+        for pattern, cause in {"!keep": "negate", "/usr/lib/app": "not below", "^a{2}$": "regular expression", "{a,b}" * 40: "one shell pattern"}.items():
+            self.assertIn(cause, self.warning(pattern, "--check"))
+
+    def test_ordinary_patterns_cause_no_warning(self):
+        write(self.directory / "n1/a,b", "exists")
+        for pattern in ("*.log", "'*.log'", "data/cache", "cache/**", "**.log",
+                        "/tmp", "/data/cache", ".*", ".*.swp", "Crash Reports", "Smith, John", "Copy of *.txt",
+                        "*,v", "a,b", r"c\,d", "*[,;]*", "{1234-abcd}", "* (copy)*", "~$*", "$RECYCLE.BIN", "John's", "c++", f"{self.directory}/n1/cache"):
+            self.assertEqual("", self.warning(pattern, "--check"))
+
+    def test_a_start_warns_too(self):
+        self.assertIn("write --files-exclude '*.log'", self.warning("**/*.log"))
+
+
+class ReportTest(FilesTest):
+    def link_outside(self, program, path):
+        (self.directory / "outside").mkdir(exist_ok=True)
+        program.run(os.symlink, str(self.directory / "outside"), path)
+
+    def listed(self, name, action):
+        return json.loads(self.ctl(name, "files", action, "--json").stdout)
+
+    def test_an_unprotected_path_is_named_everywhere_and_at_a_switchover(self):
+        active, program = self.start_machines(NODES, "--log", "stderr")
+        other = min(set(NODES) - {active})
+        self.link_outside(program, os.fsdecode(active.encode() + b'/<b>"\n\x1b\xff'))
+        program.insert(1)
+
+        warning = f'{active}/<b>"\\n\ufffd\ufffd is not protected'
+        self.expect_status(other, warning)
+        self.expect_status(other, ", current except for 1 unprotected path")
+        self.assertTrue(json.loads(self.ctl(other, "status", "--json").stdout)["healthy"])
+        page = fetch(self.addresses[active], "/")[1]
+        self.assertIn(warning, html.unescape(page))
+        self.assertNotIn("/<b>", page)
+        self.assertIn('dqlite_files_unprotected{name="default"} 1', fetch(self.addresses[active], "/metrics")[1])
+        until(lambda: any("needs attention" in line and "is not protected" in line for line in self.errors(active).splitlines()), "the event")
+        self.assertEqual(1, len(self.listed(active, "unprotected")))
+
+        done = self.ctl(other, "switchover", self.addresses[other])
+        self.assertEqual((0, f"the program runs on {self.addresses[other]}\n"), (done.returncode, done.stdout))
+        self.assertIn(warning, done.stderr)
+        self.assertEqual(1, done.stderr.count("left behind"))
+
+    def test_a_long_list_is_shortened_and_keeps_every_cause(self):
+        _, program = self.start_machines(["n1"], alone=True)
+        self.assertEqual(([], ""), (self.listed("n1", "unprotected"), self.ctl("n1", "files").stderr))
+        for number in range(100):
+            self.link_outside(program, f"n1/link-{number}")
+        self.output("truncate", "--size", "5G", "n1/video")
+        program.insert(1)
+
+        self.expect_status("n1", "91 more paths are not protected")
+        status = self.ctl("n1", "status").stdout
+        self.assertEqual(10, status.count(" is not protected"))
+        self.assertIn("n1/video is not protected", status)
+        command = status.partition("to list all, run")[2].splitlines()[0].partition(": ")[2]
+        self.assertEqual(101, len(self.output(*shlex.split(command)).splitlines()))
+        self.assertIn("and 98 more", self.ctl("n1", "files").stderr)
+
+        self.output("sh", "-c", "rm n1/link-* n1/video")
+        until(lambda: "protected" not in self.ctl("n1", "status").stdout, "the warnings to end")
+
+    def test_status_fails_on_every_machine_while_commits_are_blocked(self):
+        own_limits = ["unshare", "--user", "--map-root-user"]
+        if self.execute(*own_limits, "true").returncode != 0:
+            self.skipTest("no user namespace can be created here")
+
+        limit = "/proc/sys/user/max_inotify_watches"
+        active, program = self.start_machines(NODES, prefix=own_limits)
+        program.run(write, limit, "3")
+        program.run(write, f"{active}/a/b/c/d/file", "deep")
+        program.fails("INSERT INTO t VALUES(1)")
+        for name in NODES:
+            until(lambda: self.ctl(name, "status").returncode == 1, "the status to fail")
+            self.assertFalse(json.loads(self.ctl(name, "status", "--json").stdout)["healthy"])
+            self.assertEqual(200, fetch(self.addresses[name], "/ready")[0])
+
+        program.run(write, limit, "100")
+        program.insert(1)
+        until(lambda: self.ctl(active, "status").returncode == 0, "the status to succeed")
+
+    def test_a_waiter_lists_deleted_files_without_a_warning(self):
+        active, program = self.start_machines(NODES)
+        waiter = min(set(NODES) - {active})
+        program.run(write, f"{active}/uploads/photo", "precious")
+        self.expect_content(f"{waiter}/uploads/photo", "precious")
+        program.run(os.remove, f"{active}/uploads/photo")
+
+        kept, = until(lambda: self.listed(waiter, "deleted"), "the deleted file")
+        self.assertEqual(("uploads/photo", 8, "precious"), (kept["path"], kept["bytes"], self.content(kept["kept_at"])))
+        listing = self.ctl(waiter, "files")
+        self.assertNotIn("photo", listing.stdout)
+        self.assertRegex(listing.stderr, "1 deleted file in .*files-deleted: uploads/photo")
+        self.assertNotIn("deleted", self.ctl(waiter, "status").stdout)
+
+    def test_the_list_of_deleted_files_follows_no_link(self):
+        write(self.directory / "outside/directory/file", "not deleted")
+        for link in ("n1/dqlite-node/files-deleted/20270103T15Z/link", "n1/dqlite-node/files-deleted/20270103T16Z", "n2/dqlite-node/files-deleted"):
+            (self.directory / link).parent.mkdir(parents=True, exist_ok=True)
+            (self.directory / link).symlink_to(self.directory / "outside")
+        self.assertEqual(["link"], [each["path"] for each in self.listed("n1", "deleted")])
+        self.assertEqual([], self.listed("n2", "deleted"))
+
+    def test_the_local_lists_need_a_local_node(self):
+        for action in ("deleted", "unprotected"):
+            self.assertEqual(2, self.execute(CTL, "files", action, "--node", self.addresses["n1"]).returncode)
+            self.assertEqual(1, self.ctl("n1", "files", action).returncode)
