@@ -207,6 +207,10 @@ Result<std::vector<std::string>> try_files(const Setup& setup, const Service& se
   for (const std::string& line : parts_of(output, "\n")) {
     if (line.starts_with(kPrefix)) warnings.push_back(line.substr(kPrefix.size()));
   }
+
+  // Because the trial uses the scratch database, it takes the real databases for ordinary files, whose size is limited.
+  for (const std::string& database : ServiceData(setup.options).databases())
+    std::erase_if(warnings, [&](const std::string& line) { return line.starts_with(database + " "); });
   return warnings;
 }
 
