@@ -1,4 +1,4 @@
-// Decides what becomes of a local file, and which machine provides the first content. Pure.
+// Decides what becomes of a local file, what is an edit, and which machine provides the first content. Pure.
 #pragma once
 
 #include <cstdint>
@@ -35,7 +35,7 @@ struct EditEvidence {
   bool has_changed = false;
   bool has_lost_parent = false;  // true if an edit has deleted its parent, or replaced that with a file
   bool is_root_empty = false;
-  // True if another file of its selected directory differs without having changed, as on a restored disk.
+  // True if another stored file of its selected directory differs without having changed, as on a restored disk.
   bool has_stale_files = false;
 };
 

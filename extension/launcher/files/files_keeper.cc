@@ -112,6 +112,12 @@ void FilesKeeper::kill() {
   become_idle(kNotCompared);
 }
 
+// The next launcher may be older, and would not replace the list of unprotected paths.
+void FilesKeeper::close() {
+  kill();
+  save_status("", false);
+}
+
 void FilesKeeper::become_idle(const std::string& obstacle) {
   phase_ = Phase::kIdle;
   pid_ = 0;
@@ -124,11 +130,15 @@ void FilesKeeper::fail(const std::string& cause, Clock::duration pause) {
   print_problem(LOG_ERR, cause);
   become_idle(cause);
   resume_at_ = Clock::now() + pause;
+  save_status(obstacle_, has_stopped_start);
+}
 
+void FilesKeeper::save_status(const std::string& problem, bool is_blocking) const {
   if (!lock_.is_open()) return;
+
   StatusFile status(task_);
   status.set_behind(true);
-  status.set_problem(obstacle_, has_stopped_start);
+  status.set_problem(problem, is_blocking);
   status.save();
 }
 

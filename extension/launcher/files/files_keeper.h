@@ -40,6 +40,8 @@ class FilesKeeper {
   // True from `finish` until the last changes are stored, or the next run is prepared.
   [[nodiscard]] bool lacks_last_changes() const { return lacks_last_changes_; }
   void kill();
+  // Called before the launcher exits.
+  void close();
 
   void read_reports();
   // Returns true if `child` was the child process.
@@ -52,6 +54,7 @@ class FilesKeeper {
   void spawn(Phase phase, const std::function<void(int)>& run);
   void become_idle(const std::string& obstacle);
   void fail(const std::string& cause, Clock::duration pause);
+  void save_status(const std::string& problem, bool is_blocking) const;
 
   const FilesTask task_;
   // Keeps other launchers on this machine away from the files. The child processes inherit it.

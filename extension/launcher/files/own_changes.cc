@@ -5,6 +5,8 @@
 namespace dqlite::launcher::files {
 namespace {
 
+using HasChanged = std::function<bool(const std::string& key)>;
+
 // Returns the keys of a file and its side files that have items. A directory with such a name is unrelated.
 std::vector<std::string> with_side_files(const Plan& plan, const Tree& tree, const std::string& key) {
   std::vector<std::string> keys;
@@ -22,7 +24,7 @@ std::vector<std::string> with_side_files(const Plan& plan, const Tree& tree, con
 
 // Returns, by the prefix of a selected directory, the part of the evidence that is the same for all its keys.
 std::map<std::string, EditEvidence> evidence_of_roots(const Plan& plan, const Tree& tree,
-                                                      const CleanStop& stop) {
+                                                      const HasChanged& has_changed) {
   std::map<std::string, EditEvidence> roots;
   for (const Root& root : tree.selection().roots()) roots[root.prefix].is_root_empty = true;
 
@@ -31,14 +33,14 @@ std::map<std::string, EditEvidence> evidence_of_roots(const Plan& plan, const Tr
 
     EditEvidence& root = roots[tree.selection().root_of(key)->prefix];
     if (item.disposal != Disposal::kNone) root.is_root_empty = false;
-    if (item.needs_removal() && !stop.has_changed(tree, key)) root.has_stale_files = true;
+    if (item.stored && item.needs_removal() && !has_changed(key)) root.has_stale_files = true;
   }
   return roots;
 }
 
 // Parents come before their children.
-std::set<std::string> find_edits(const Plan& plan, const Tree& tree, const CleanStop& stop) {
-  const std::map<std::string, EditEvidence> roots = evidence_of_roots(plan, tree, stop);
+std::set<std::string> find_edits(const Plan& plan, const Tree& tree, const HasChanged& has_changed) {
+  const std::map<std::string, EditEvidence> roots = evidence_of_roots(plan, tree, has_changed);
   std::set<std::string> edits;
   for (const auto& [key, item] : plan.items) {
     if (!item.differs()) continue;
@@ -46,7 +48,7 @@ std::set<std::string> find_edits(const Plan& plan, const Tree& tree, const Clean
     const std::string parent = tree.selection().parent_of(key);
     EditEvidence evidence = roots.at(tree.selection().root_of(key)->prefix);
     evidence.exists = item.exists();
-    evidence.has_changed = stop.has_changed(tree, key);
+    evidence.has_changed = has_changed(key);
     evidence.has_lost_parent = edits.contains(parent) && !plan.items.at(parent).is_directory();
     if (is_edit(evidence)) edits.insert(key);
   }
@@ -104,8 +106,15 @@ Status keep_held_files(Plan& plan, const Tree& tree, Store& store, const HeldFil
   return Status::ok();
 }
 
-void keep_edits(Plan& plan, const Tree& tree, const CleanStop& stop) {
-  const std::set<std::string> edits = find_edits(plan, tree, stop);
+void keep_edits(Plan& plan, const Tree& tree, const CleanStop& stop, const HeldFiles& held) {
+  // If an edit has replaced a held file, the files that were held back with it differ without having changed.
+  const HasChanged has_changed = [&](const std::string& key) {
+    return std::ranges::any_of(database_files_of(key), [&](const std::string& member) {
+      return (member == key || held.contains(member)) && stop.has_changed(tree, member);
+    });
+  };
+
+  const std::set<std::string> edits = find_edits(plan, tree, has_changed);
   plan.edited.assign(edits.begin(), edits.end());
   list_deleted_files(plan, edits);
 

@@ -16,6 +16,6 @@ std::vector<std::string> drop_tree(Plan& plan, const std::string& key);
 // Keeps those of `held` that are still the same files, and whose stored versions are unchanged. Called before the items are examined.
 Status keep_held_files(Plan& plan, const Tree& tree, Store& store, const HeldFiles& held);
 // Keeps the differences for which `is_edit` holds.
-void keep_edits(Plan& plan, const Tree& tree, const CleanStop& stop);
+void keep_edits(Plan& plan, const Tree& tree, const CleanStop& stop, const HeldFiles& held);
 
 }  // namespace dqlite::launcher::files

@@ -74,7 +74,7 @@ Result<Plan> Planner::make(Comparison comparison) {
   }
 
   DQLITE_TRY(leave_local_files());
-  if (stop_) keep_edits(plan_, tree_, *stop_);
+  if (stop_) keep_edits(plan_, tree_, *stop_, held_);
   move_databases_whole();
   list_undone_changes();
   return std::move(plan_);

@@ -154,7 +154,7 @@ bool SingleProgram::has_ended(pid_t node) {
   const bool is_done = claimant_->state() == Claimant::State::kDone;
   if (must_exit_ && (is_done || !has_claimed_)) {
     if (is_syncing_files()) return false;
-    if (files_) files_->kill();
+    if (files_) files_->close();
     forwarder_.stop();
     return true;
   }
