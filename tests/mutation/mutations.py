@@ -823,7 +823,7 @@ mutation("files: a database counts as a file", FILES + "tree.cc", "return databa
 mutation("files: a missing directory is a deletion", FILES + "tree.cc", "if (root.directory.is_in_place()) continue;", "continue;")
 mutation("files: a stored path may lead through a link", FILES + "directory.cc", "kDirectoryFlags | O_NOFOLLOW", "kDirectoryFlags")
 mutation("files: a stored path may lead upward", FILES + "selection.cc", ' || name == "..")', ")")
-mutation("files: edits after a clean stop are undone", FILES + "planner.cc", "if (stop_) keep_edits(plan_, tree_, *stop_);", "")
+mutation("files: edits after a clean stop are undone", FILES + "planner.cc", "if (stop_) keep_edits(plan_, tree_, *stop_, held_);", "")
 mutation("files: a clean stop is marked without a sync", FILES + "clean_stop.cc", "::syncfs(opened->get()) != 0", "false")
 mutation("files: a clean stop stays marked during a repair", FILES + "mirror.cc", "DQLITE_TRY(run.remove_clean_stop());", ";")
 mutation("files: a run without changes is not recorded", FILES + "store_writer.cc", "DQLITE_TRY(record_run());", "")
@@ -838,7 +838,8 @@ mutation("files: holding a file back publishes its deletion", FILES + "recorder.
          "if (!held_.covers(key)) DQLITE_TRY(read_key(key)); if (held_.covers(key)) batch_[key].reset();")
 mutation("files: a WAL is stored without its main file", FILES + "held_back.cc", "if (!has_held_member) return false;", "return false;")
 mutation("files: a held file is rolled back on its own machine", FILES + "recorder.cc", "(void)held_.save(published);", "")
-mutation("files: a held file is published after a run elsewhere", FILES + "planner.cc", "if (plan_.is_last_holder) DQLITE_TRY(keep_held", "DQLITE_TRY(keep_held")
+mutation("files: a held file is published after a run elsewhere", FILES + "planner.cc", "if (plan_.is_last_holder) DQLITE_TRY(keep_held",
+         "DQLITE_TRY(keep_held")
 mutation("files: a database is moved aside without its WAL", FILES + "planner.cc", "  move_databases_whole();", "")
 mutation("files: a waiter compares its directory only once", FILES + "waiter_process.cc", " || began >= compare_at_", "",
          process_test="test_a_waiter_finds_what_would_stop_a_takeover")

@@ -30,10 +30,6 @@ class PreviousMixedFilesTest(FilesTest):
         with mock.patch("single.RUN", library.with_name("dqlite-run")):
             self.launch_with_files(name, *tls)
 
-    def stop_machine(self, name):
-        self.launchers[name].process.terminate()
-        self.launchers[name].process.wait()
-
     def form(self, first, others):
         """Starts n1, which has the database and the files, with the library `first`."""
         self.stock("n1/app.db", "CREATE TABLE t(x)")
@@ -130,12 +126,12 @@ class PreviousMixedFilesTest(FilesTest):
             shutil.copy(self.directory / "cluster.key", self.directory / name)
         self.form(self.old, self.old)
         for name in reversed(NODES):
-            self.restart(name, EXTENSION, self.stop_machine)
+            self.restart(name, EXTENSION, self.stop_machines)
 
         # The release ignores any local state that only the present version knows, so that state is stale at the second upgrade.
         downgraded = self.holder
         for library in (self.old, EXTENSION):
-            self.restart(downgraded, library, self.stop_machine)
+            self.restart(downgraded, library, self.stop_machines)
             self.switch_to(downgraded)
 
         self.expect_all_current()

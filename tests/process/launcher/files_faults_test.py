@@ -101,6 +101,16 @@ class FaultTest(FilesTest):
         program.run(subprocess.call, ["mount", "--bind", "n2", "n1/uploads"])
         self.expect_error_output("n1", "a file system was mounted or unmounted at")
 
+    def test_a_mount_point_is_named_at_the_start_and_an_unmounted_one_is_no_edit(self):
+        write(self.directory / "n1/settings", "configured")
+        write(self.directory / "n2/photo", "uploaded")
+        self.start_alone("mkdir n1/uploads; mount --bind n2 n1/uploads")
+        self.assertIn("n1/uploads is a mount point: if this is shared storage", self.errors())
+
+        self.stop_machines("n1")
+        self.start_alone("touch n1/uploads")
+        self.assertEqual("uploaded", self.content("n1/uploads/photo"))
+
     def test_a_missing_directory(self):
         self.launch("n1", "--files", "uploads", alone=True)
         self.expect_status("n1", "does not exist; create or mount it")

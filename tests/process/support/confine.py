@@ -3,7 +3,7 @@
     confine.py RULES COMMAND...
 
 RULES is JSON. `allowed`: the only system calls that do not kill the process. `families`: the only address families that
-socket() accepts. `refused`: system calls that fail with EPERM.
+socket() accepts. `refused`: system calls that fail with EPERM. `fatal`: system calls that kill the process.
 """
 
 import ctypes
@@ -38,6 +38,8 @@ if "families" in given:
     load(ALLOW, [(ERRNO | errno.EAFNOSUPPORT, "socket", family) for family in range(64) if family not in kept])
 if "refused" in given:
     load(ALLOW, [(ERRNO | errno.EPERM, name, None) for name in given["refused"]])
+if "fatal" in given:
+    load(ALLOW, [(KILL_PROCESS, name, None) for name in given["fatal"]])
 if "allowed" in given:
     load(KILL_PROCESS, [(ALLOW, name, None) for name in given["allowed"]])
 os.execvp(sys.argv[2], sys.argv[2:])

@@ -39,6 +39,12 @@ class FilesTest(SingleTest):
                 return pathlib.Path(f"/proc/{pid}/comm").read_text() == "dqlite-files\n"
         return until(lambda: list(filter(is_it, self.children_of(self.launchers[tag].pid))), "the process for the files")[0]
 
+    def stop_machines(self, *names):
+        for name in names:
+            self.launchers[name].process.terminate()
+        for name in names:
+            self.launchers[name].process.wait()
+
     def kill_machine(self, name):
         self.kill_at_once(self.launchers[name].process)
 
