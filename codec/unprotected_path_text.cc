@@ -15,7 +15,7 @@ std::string unprotected_path_text(const UnprotectedPath& path) {
     case Cause::kTooLarge:
       return unprotected("it is too large, because the limit for one file is 4 GiB", "move it elsewhere");
     case Cause::kOutsideLink:
-      return unprotected("it is a link to the directory " + path.detail + ", which is not replicated",
+      return unprotected("it is a link to " + path.detail + ", which is not replicated",
                          "add --files for that directory");
     case Cause::kNetworkMount:
       return unprotected(
@@ -47,7 +47,7 @@ std::string unprotected_path_text(const UnprotectedPath& path) {
                          "follow the advice for that file");
     case Cause::kStoredKey:
       return "the cluster key " + path.path +
-             " is stored with the files: launchers before 0.25 would otherwise remove their own; upgrade all members, and then rotate the key";
+             " is stored with the files: launchers before 0.25 would otherwise remove their own; upgrade all nodes and launchers, or move the key elsewhere, and then rotate it";
   }
   return unprotected("the log of dqlite-run has the cause", "follow the advice there");
 }

@@ -98,7 +98,7 @@ Result<SqlRows> detail_for_files(LocalNode& node, const CommandCall&) {
   details.has_brought_data = node.has_brought_data().value_or(origin_of_data(node) == own.node_id);
   details.key_paths = tls_paths(node);
 
-  // Only a key is worth waiting for the versions.
+  // With a key, the launcher must retry until the versions are known, because it would store that key otherwise.
   const Result<bool> has_older = node.member_versions().has_older_members(status, Clock::now());
   if (!details.key_paths.empty()) DQLITE_TRY(has_older);
   details.has_older_members = !has_older.is_ok() || *has_older;

@@ -97,7 +97,7 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
   const raft::NodeStatus status = consensus.recent_status();
   node.lock_history().handle_request(request, status.identity.node_id);
   if (request.action == LockRequest::Action::kRelease && files == codec::FilesReadiness::kReturning)
-    return Status::ok();  // the history repeats it
+    return Status::ok();  // LockHistory sends the release when the launcher is ready again
   if (waits && files == codec::FilesReadiness::kSource)
     await_no_other_member(request, status.identity.node_id);
 

@@ -249,7 +249,7 @@ class AdministeredCluster {
       expect(outcome.message().find(host.files.string() + "/") != std::string::npos,
              "no path is named: " + outcome.message());
       give_to_program(host.files);
-      if (&host == last_) do_edits_count_ = value_of(RunRecord(holder_->applied).clean_stop()).has_value();
+      if (&host == last_) do_edits_count_ &= value_of(RunRecord(holder_->applied).clean_stop()).has_value();
       return take_over(host, true);
     }
 

@@ -99,6 +99,36 @@ TEST(FilesEdits, a_restored_disk_is_no_edit) {
   expect_undone();
 }
 
+TEST(FilesEdits, a_read_of_a_restored_database_is_no_edit) {
+  run_and_stop([this] { write_file(first.files / "config", "of an older disk"); });
+  write_file(first.files / "config-shm", "");
+  Process(first).hold();
+  CHECK(first.stored_files() == original);
+}
+
+TEST(FilesEdits, a_stored_file_that_an_older_one_replaces_is_kept) {
+  run_and_stop();
+  write_file(first.files / "config", "of a backup");
+  fs::last_write_time(first.files / "config",
+                      fs::last_write_time(first.files / "config") - std::chrono::hours(1));
+  Process(first).hold();
+  CHECK(first.stored_files().at("config") == "of a backup");
+  CHECK(first.contents_deleted() == Contents({"open"}));
+}
+
+TEST(FilesEdits, a_directory_that_was_moved_behind_a_link_keeps_its_stored_files) {
+  run_and_stop();
+  fs::rename(first.files / "plugins", scratch.path() / "disk");
+  fs::create_symlink("../disk", first.files / "plugins");
+  for (int run = 0; run < 2; run++) {
+    Process holder(first);
+    holder.hold();
+    CHECK(holder.unprotected().at("plugins") == Cause::kOutsideLink);
+    CHECK(first.stored_files() == original);
+  }
+  CHECK(first.contents_deleted().empty());
+}
+
 TEST(FilesEdits, an_emptied_directory_is_no_edit) {
   run_and_stop();
   for (const auto& [path, content] : original) fs::remove(first.files / path);

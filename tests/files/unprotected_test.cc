@@ -67,6 +67,20 @@ TEST(FilesUnprotected, a_path_that_cannot_be_stored_is_named_and_keeps_its_store
   CHECK(holder->unprotected().empty());
 }
 
+TEST(FilesUnprotected, an_unreadable_empty_mount_point_is_no_deletion) {
+  fs::create_directory(first.files / "uploads");
+  write_file(first.files / "uploads/photo", "stored");
+  holder->hold();
+  holder.emplace(first);
+  fs::remove(first.files / "uploads/photo");
+  fs::permissions(first.files / "uploads", fs::perms::none);
+  STRCMP_CONTAINS("it is unreadable", holder->try_to_hold().message().c_str());
+
+  fs::permissions(first.files / "uploads", fs::perms::owner_all);
+  restart();
+  CHECK(files_in(first.files) == Files({{"uploads/photo", "stored"}}));
+}
+
 TEST(FilesUnprotected, private_files_that_every_machine_has_stay_in_place) {
   for (const Machine* machine : {&first, &second}) {
     write_file(machine->files / "private", "settings");
@@ -161,8 +175,10 @@ TEST(FilesUnprotected, links_to_data_that_is_not_stored_are_named) {
   must_work(holder->flush());
   CHECK(holder->unprotected() == Causes({{"file", Cause::kHardLink}, {"uploads", Cause::kOutsideLink}}));
 
+  holder->stop();
   Process successor(second);
   successor.hold();
+  CHECK(content_at(second.files / "other name") == "new");
   CHECK(successor.unprotected() == Causes({{"uploads", Cause::kOutsideLink}}));
 }
 

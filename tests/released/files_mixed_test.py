@@ -1,5 +1,6 @@
 """--single --files on machines of which some run the launcher and the library of a release: no file is lost or moved aside."""
 
+import json
 import os
 import shutil
 from unittest import mock
@@ -137,3 +138,33 @@ class PreviousMixedFilesTest(FilesTest):
         self.expect_all_current()
         for name in NODES:
             self.assertEqual(self.content("cluster.key"), self.content(f"{name}/cluster.key"), name)
+
+    def test_the_key_stays_stored_until_the_last_launcher_is_upgraded(self):
+        """All nodes are upgraded. The key is outside their directories, so they cannot hide it from the older launchers."""
+        if self.execute("unshare", "--user", "--map-root-user", "--mount", "true").returncode != 0:
+            self.skipTest("no user namespace can be created here")
+
+        def launch(name, library):
+            own_keys = ["unshare", "--user", "--map-root-user", "--mount", "sh", "-ec", f'mount --bind keys-{name} keys; exec "$@"', "sh"]
+            with mock.patch("single.RUN", library.with_name("dqlite-run")):
+                self.launch(name, "--files", "keys", alone=True, prefix=own_keys, program=["sleep", "1000"])
+
+        self.stock("n1/app.db", "CREATE TABLE t(x)")
+        (self.directory / "keys").mkdir()
+        make_key(self.directory / "keys/key")
+        for name in NODES:
+            shutil.copytree(self.directory / "keys", self.directory / f"keys-{name}")
+            self.sidecar(name, "--tls", "keys/key")
+        self.wait_for_voters("n1")
+        for name in NODES:
+            launch(name, EXTENSION if name == "n2" else self.old)
+        self.run_number(1)
+        self.wait_for_waiters("n1", 2)
+        self.assertEqual(0, self.ctl("n1", "switchover", self.addresses["n2"]).returncode)
+        self.expect_status("n1", "keys/key is stored with the files")
+
+        self.stop_machines("n1", "n3")
+        for name in ("n1", "n3"):
+            launch(name, EXTENSION)
+        until(lambda: json.loads(self.ctl("n2", "files", "--json").stdout) == [], "the key to leave the store")
+        self.assertEqual([self.content("keys/key")] * 3, [self.content(f"keys-{name}/key") for name in NODES])

@@ -30,8 +30,11 @@ Result<std::vector<uint64_t>> mount_checksums(const Tree& tree) {
   return checksums;
 }
 
-// A mount point may be a file. An unreadable one is not stored, so it needs no sync.
+// A mount point may be a file. An unreadable one is not stored, so it needs no sync. A network file system
+// syncs each file when it is closed, and may hang.
 Status sync_mount(const Tree& tree, const Mount& mount) {
+  if (mount.is_network()) return Status::ok();
+
   Result<Descriptor> opened =
       tree.open_directory(mount.is_selected_directory() ? mount.key : mount.key + "/");
   if (std::optional<Tree::Found> file = opened.is_ok() ? std::nullopt : tree.find(mount.key))

@@ -87,14 +87,21 @@ Result<Place> DeletedFiles::new_place(const std::string& key, uint64_t size_byte
 Status DeletedFiles::keep(const std::string& key, const Place& place, const FileInfo& info) const {
   DQLITE_TRY_VALUE(const Place target, new_place(key, static_cast<uint64_t>(info.st_size), info.st_dev));
   // A sync for each file would make a waiter fall behind.
-  if (rename_place(place, target).is_ok()) return Status::ok();
-  return move_place(place, target);
+  return move_place(place, target, Sync::kLater);
 }
 
-Status DeletedFiles::keep_stored(const std::string& key, const Entry& entry, Store& store) const {
-  DQLITE_TRY_VALUE(const Place target, new_place(key, entry.size, 0));
-  DQLITE_TRY(create_entry(target, entry, store));
-  return ::fsync(target.parent.get()) == 0 ? Status::ok() : failed_to("sync", target.path);
+Status DeletedFiles::keep_stored(const std::map<std::string, Entry>& entries, Store& store) const {
+  if (entries.empty()) return Status::ok();
+
+  Status outcome;
+  for (const auto& [key, entry] : entries) {
+    const Result<Place> target = new_place(key, entry.size, 0);
+    Status written = target.is_ok() ? create_entry(*target, entry, store, Sync::kLater) : target.status();
+    if (!written.is_ok()) outcome = std::move(written);
+  }
+
+  DQLITE_TRY_VALUE(const Directory directory, Directory::open(path_));
+  return ::syncfs(directory.descriptor()) == 0 ? outcome : failed_to("sync", path_);
 }
 
 void DeletedFiles::expire(time_t now, Deadline deadline, uint64_t needed_bytes) const {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <ctime>
+#include <map>
 #include <string>
 
 #include "codec/base/clock.h"
@@ -18,7 +19,8 @@ class DeletedFiles {
   [[nodiscard]] const std::string& path() const { return path_; }
   // Moves a file or link here. After a failure, it is still in its place.
   Status keep(const std::string& key, const Place& place, const FileInfo& info) const;
-  Status keep_stored(const std::string& key, const Entry& entry, Store& store) const;
+  // Writes stored files here, and syncs them. Continues after a failure, and returns the last one.
+  Status keep_stored(const std::map<std::string, Entry>& entries, Store& store) const;
   // Deletes the files that have expired, and the oldest while space is short or would be after `needed_bytes`. Best effort.
   void expire(time_t now, Deadline deadline, uint64_t needed_bytes = 0) const;
 

@@ -1,5 +1,7 @@
 #include "extension/launcher/files/held_back.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 
 #include "codec/base/node_files.h"
@@ -10,6 +12,18 @@ namespace {
 // Most uploads end sooner, and cause no warning.
 constexpr std::chrono::minutes kUploadTime{1};
 
+// A recorded file will replace its stored version, so a power failure must not take that content from it.
+Status sync_with_side_files(const Tree& tree, const std::string& key) {
+  for (const std::string& member : database_files_of(key)) {
+    std::optional<Tree::Found> found = tree.find(member);
+    if (!found || !S_ISREG(found->info.st_mode)) continue;
+
+    const Result<Descriptor> file = found->place.open_file(found->info);
+    if (file.is_ok() && ::fsync(file->get()) != 0) return failed_to("sync", found->place.path);
+  }
+  return Status::ok();
+}
+
 }  // namespace
 
 Status HeldBack::load() {
@@ -18,10 +32,10 @@ Status HeldBack::load() {
   return Status::ok();
 }
 
-void HeldBack::hold(const std::string& key, Cause cause, bool is_directory) {
+void HeldBack::hold(const std::string& key, Cause cause, Scope scope) {
   Hold& hold = holds_.try_emplace(key, Hold{.since = Clock::now()}).first->second;
   hold.cause = cause;
-  hold.is_directory = is_directory;
+  hold.is_directory = scope == Scope::kTree;
   unsaved_.insert(main_file_of(key));
 }
 
@@ -94,7 +108,10 @@ Status HeldBack::save(const Batch& published) {
       if (recorded_.contains(key) && !wanted.contains(key)) changes[key] = std::nullopt;
     }
     for (const auto& [key, held] : wanted) {
-      if (!recorded_.contains(key) || recorded_[key] != held) changes[key] = held;
+      if (recorded_.contains(key) && recorded_[key] == held) continue;
+
+      if (held.stored_digest != 0) DQLITE_TRY(sync_with_side_files(tree_, key));
+      changes[key] = held;
     }
   }
 

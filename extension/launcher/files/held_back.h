@@ -14,6 +14,7 @@ namespace dqlite::launcher::files {
 
 class HeldBack {
  public:
+  enum class Scope : uint8_t { kFile, kTree };
   struct Hold {
     Cause cause = Cause::kUnreadable;
     bool is_directory = false;
@@ -27,7 +28,7 @@ class HeldBack {
   Status load();
 
   [[nodiscard]] const std::map<std::string, Hold>& holds() const { return holds_; }
-  void hold(const std::string& key, Cause cause, bool is_directory);
+  void hold(const std::string& key, Cause cause, Scope scope);
   void release(const std::string& key);
   // True if the key is held back, by itself or with another one.
   [[nodiscard]] bool covers(const std::string& key) const;

@@ -166,11 +166,27 @@ class Holder {
                         some_of(paths, kMaxNamedPaths));
   }
 
+  // An upgraded node hides its key from an older launcher, but only within its own directory.
+  Result<bool> has_older_launchers() {
+    if (session_.details().has_older_members) return true;
+
+    for (const std::string& key : session_.tree().secrets()) {
+      DQLITE_TRY_VALUE(const std::optional<Entry> stored, session_.store().find(key));
+      if (!stored || key.starts_with("./")) continue;
+
+      DQLITE_TRY_VALUE(const codec::FilesFacts facts, session_.facts());
+      DQLITE_TRY_VALUE(const int64_t others, session_.store().other_launcher_count(facts.member));
+      return static_cast<uint64_t>(others) + 1 < facts.member_count;
+    }
+    return false;
+  }
+
   // A launcher before 0.25 would remove its node's key if the store lacked it. Called after each `refresh_details`.
   Status review_secrets() {
     Tree& tree = session_.tree();
+    DQLITE_TRY_VALUE(const bool must_store, has_older_launchers());
     stored_secrets_.clear();
-    if (!session_.details().has_older_members) {
+    if (!must_store) {
       if (may_have_stored_secrets_) DQLITE_TRY(recorder_.erase_secrets());
       may_have_stored_secrets_ = false;
       return Status::ok();

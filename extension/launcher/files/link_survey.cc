@@ -17,7 +17,6 @@ void LinkSurvey::note_write(const std::string& key, const FileInfo& file) {
   if (file.st_nlink > 1) hard_linked_.insert(key);
 }
 
-// Targets that exist are not examined again, because they may be on a network file system that hangs.
 void LinkSurvey::review() {
   for (const std::string& key : std::exchange(dangling_, {})) note_symbolic_link(key);
 
@@ -25,6 +24,22 @@ void LinkSurvey::review() {
     const std::optional<Tree::Found> found = tree_.find(key);
     return !found || !S_ISREG(found->info.st_mode) || found->info.st_nlink == 1;
   });
+}
+
+std::set<std::string> LinkSurvey::other_hard_links() const {
+  std::set<ino_t> inodes;
+  for (const std::string& key : hard_linked_) {
+    if (const std::optional<Tree::Found> found = tree_.find(key)) inodes.insert(found->info.st_ino);
+  }
+  if (inodes.empty()) return {};
+
+  std::set<std::string> keys;
+  const auto add = [&](const std::string& key) {
+    const std::optional<Tree::Found> found = tree_.find(key);
+    if (found && inodes.contains(found->info.st_ino)) keys.insert(key);
+  };
+  for (const Root& root : tree_.selection().roots()) (void)tree_.walk(root.prefix, {.key = add});
+  return keys;
 }
 
 void LinkSurvey::add_to(UnprotectedList& list) const {

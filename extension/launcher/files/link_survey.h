@@ -20,6 +20,9 @@ class LinkSurvey {
   // Notices new targets of dangling links, and files that have lost their other hard links.
   void review();
 
+  [[nodiscard]] bool leads_outside(const std::string& key) const { return outside_.contains(key); }
+  // Returns all keys of the files that `note_write` has found to have several. Scans the directories if there is such a file.
+  [[nodiscard]] std::set<std::string> other_hard_links() const;
   void add_to(UnprotectedList& list) const;
 
  private:

@@ -67,11 +67,7 @@ Status Mirror::carry_out() {
   if (std::ranges::any_of(plan_.items, [](const auto& each) { return each.second.differs(); }))
     DQLITE_TRY(run.remove_clean_stop());
 
-  for (const auto& [key, entry] : plan_.deleted_files) {
-    if (const Status kept = deleted_.keep_stored(key, entry, store_); !kept.is_ok())
-      report_.why_not_kept = kept.message();
-  }
-
+  report_.why_not_kept = deleted_.keep_stored(plan_.deleted_files, store_).message();
   DQLITE_TRY(clear_places());
   deleted_.expire(::time(nullptr), Clock::now() + kExpiryTime, bytes_to_write(plan_, 0));
   DQLITE_TRY(record(false));
@@ -136,12 +132,12 @@ Status Mirror::move_aside(const std::string& key, const Item& item, const Place&
   if (moved.is_ok()) report_.moved_aside.push_back(key);
   if (moved.is_ok() || item.stored || !item.unstorable || main_file_of(key) != key) return moved;
 
-  // It cannot be copied to another file system, but it is in nobody's way either.
+  // The file cannot be copied to another file system. It may stay, because no stored file needs its name.
   plan_.unprotected.add(tree_, key, *item.unstorable);
   return Status::ok();
 }
 
-// Takes a file with a known version. Only one that gets no new version is kept.
+// Takes a file with a known version. The file is kept unless a newer version replaces it.
 Status Mirror::discard(const std::string& key, const Item& item, const Tree::Found& found) {
   if (item.stored && (item.stored->mode & S_IFMT) == (found.info.st_mode & S_IFMT))
     return delete_file(found.place);

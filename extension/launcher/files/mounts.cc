@@ -25,6 +25,15 @@ std::map<std::string, std::string> read_mount_table() {
   return types;
 }
 
+// `path` ends with a slash.
+std::string type_of_mount_at(const std::map<std::string, std::string>& table, const std::string& path) {
+  std::string innermost;
+  for (const auto& [mount_point, type] : table) {
+    if (path.starts_with(mount_point)) innermost = type;
+  }
+  return innermost;
+}
+
 }  // namespace
 
 // Other types of FUSE, 9p and virtiofs are often the local disks of containers and virtual machines.
@@ -39,13 +48,8 @@ bool Mount::is_network() const {
 std::vector<Mount> mounts_of(const Tree& tree) {
   const std::map<std::string, std::string> table = read_mount_table();
   std::vector<Mount> mounts;
-  for (const Root& root : tree.selection().roots()) {
-    const std::string resolved = vfs::without_links(root.path);
-    Mount& own = mounts.emplace_back(Mount{root.prefix, ""});
-    for (const auto& [path, type] : table) {
-      if (resolved.starts_with(path)) own.type = type;
-    }
-  }
+  for (const Root& root : tree.selection().roots())
+    mounts.push_back({root.prefix, type_of_mount_at(table, vfs::without_links(root.path))});
 
   for (const auto& [path, type] : table) {
     const std::optional<std::string> key = tree.key_of(path.substr(0, path.size() - 1));
@@ -53,6 +57,11 @@ std::vector<Mount> mounts_of(const Tree& tree) {
   }
   std::ranges::sort(mounts, {}, &Mount::key);
   return mounts;
+}
+
+bool may_be_remote(const std::string& path) {
+  const Mount mount{"", type_of_mount_at(read_mount_table(), path + "/")};
+  return mount.is_network() || mount.type == "autofs";
 }
 
 std::vector<std::string> mount_notes(const Tree& tree) {

@@ -18,6 +18,8 @@ struct Mount {
 
 // Returns one mount for each selected directory and for each tracked mount point, in the order of their keys.
 std::vector<Mount> mounts_of(const Tree& tree);
+// True if an absolute path is on a network file system, or would be mounted on demand. Only the mount table is read.
+bool may_be_remote(const std::string& path);
 // Returns a line for each tracked mount point, because storage that the machines share cannot always be recognized.
 std::vector<std::string> mount_notes(const Tree& tree);
 

@@ -22,6 +22,15 @@ std::vector<std::string> with_side_files(const Plan& plan, const Tree& tree, con
   return keys;
 }
 
+// True if a stored file differs without having changed, as on a restored disk.
+bool is_stale(const Plan& plan, const HasChanged& has_changed, const std::string& key) {
+  const auto found = plan.items.find(key);
+  if (found == plan.items.end()) return false;
+
+  const Plan::Item& item = found->second;
+  return item.is_file_or_link() && item.stored && item.needs_removal() && !has_changed(key);
+}
+
 // Returns, by the prefix of a selected directory, the part of the evidence that is the same for all its keys.
 std::map<std::string, EditEvidence> evidence_of_roots(const Plan& plan, const Tree& tree,
                                                       const HasChanged& has_changed) {
@@ -33,7 +42,7 @@ std::map<std::string, EditEvidence> evidence_of_roots(const Plan& plan, const Tr
 
     EditEvidence& root = roots[tree.selection().root_of(key)->prefix];
     if (item.disposal != Disposal::kNone) root.is_root_empty = false;
-    if (item.stored && item.needs_removal() && !has_changed(key)) root.has_stale_files = true;
+    if (is_stale(plan, has_changed, key)) root.has_stale_files = true;
   }
   return roots;
 }
@@ -48,22 +57,37 @@ std::set<std::string> find_edits(const Plan& plan, const Tree& tree, const HasCh
     const std::string parent = tree.selection().parent_of(key);
     EditEvidence evidence = roots.at(tree.selection().root_of(key)->prefix);
     evidence.exists = item.exists();
-    evidence.has_changed = has_changed(key);
+    const auto is_stale_member = [&](const std::string& member) {
+      return is_stale(plan, has_changed, member);
+    };
+    evidence.has_changed = has_changed(key) && std::ranges::none_of(database_files_of(key), is_stale_member);
     evidence.has_lost_parent = edits.contains(parent) && !plan.items.at(parent).is_directory();
     if (is_edit(evidence)) edits.insert(key);
   }
   return edits;
 }
 
-// A renamed file is no deletion.
-void list_deleted_files(Plan& plan, const std::set<std::string>& edits) {
+// True if a parent of the key has become a link to an outside directory. The store then keeps the key.
+bool is_behind_outside_link(const Plan& plan, const Tree& tree, std::string key) {
+  while (!(key = tree.selection().parent_of(key)).empty()) {
+    const auto parent = plan.items.find(key);
+    if (parent != plan.items.end() && parent->second.is_file_or_link())
+      return !target_of_link(tree, key).outside_directory.empty();
+  }
+  return false;
+}
+
+// A renamed file is no deletion. An older version counts as one, because `chown -R` makes a restored disk look edited.
+void list_deleted_files(Plan& plan, const Tree& tree, const std::set<std::string>& edits) {
   std::set<std::optional<uint64_t>> present;
   for (const std::string& key : edits) present.insert(plan.items.at(key).local.digest);
 
   for (const std::string& key : edits) {
     const Plan::Item& item = plan.items.at(key);
-    const bool is_deleted = item.stored && !item.stored->is_directory() && !item.is_file_or_link();
-    if (is_deleted && !present.contains(item.stored->digest())) plan.deleted_files[key] = *item.stored;
+    const bool is_deleted =
+        item.stored && !item.stored->is_directory() && (!item.is_file_or_link() || item.is_older);
+    if (is_deleted && !present.contains(item.stored->digest()) && !is_behind_outside_link(plan, tree, key))
+      plan.deleted_files[key] = *item.stored;
   }
 }
 
@@ -82,7 +106,7 @@ void keep_parents(Plan& plan, const Tree& tree, const std::string& key) {
 }  // namespace
 
 std::vector<std::string> drop_tree(Plan& plan, const std::string& key) {
-  std::vector<std::string> keys = keys_below(plan.items, key.ends_with('/') ? key : key + "/");
+  std::vector<std::string> keys = keys_below(plan.items, key + "/");
   keys.push_back(key);
   for (const std::string& each : keys) plan.items.erase(each);
   return keys;
@@ -116,7 +140,7 @@ void keep_edits(Plan& plan, const Tree& tree, const CleanStop& stop, const HeldF
 
   const std::set<std::string> edits = find_edits(plan, tree, has_changed);
   plan.edited.assign(edits.begin(), edits.end());
-  list_deleted_files(plan, edits);
+  list_deleted_files(plan, tree, edits);
 
   for (const std::string& key : edits) {
     for (const std::string& member : with_side_files(plan, tree, key)) {

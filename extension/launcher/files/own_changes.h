@@ -10,7 +10,7 @@
 
 namespace dqlite::launcher::files {
 
-// Removes the items at and below a key or prefix, and returns their keys.
+// Removes the items at and below a key, and returns their keys.
 std::vector<std::string> drop_tree(Plan& plan, const std::string& key);
 
 // Keeps those of `held` that are still the same files, and whose stored versions are unchanged. Called before the items are examined.

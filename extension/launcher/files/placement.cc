@@ -61,7 +61,7 @@ int rename_without_replacing(const Place& from, const Place& to) {
 using TakeChunk = std::function<Status(ByteView)>;
 
 // `produce` passes the content to its argument. `path` is for messages.
-Status write_new_file(const Place& place, const std::string& path,
+Status write_new_file(const Place& place, const std::string& path, Sync sync,
                       const std::function<Status(const TakeChunk&)>& produce) {
   const WritableParent writable(place);
   const Descriptor file(::openat(place.parent.get(), place.name.c_str(),
@@ -74,7 +74,7 @@ Status write_new_file(const Place& place, const std::string& path,
     errno = base::write_at(file.get(), std::exchange(size, size + chunk.size()), chunk).error;
     return errno == 0 ? Status::ok() : failed_to("write", path);
   }));
-  return ::fsync(file.get()) == 0 ? Status::ok() : failed_to("sync", path);
+  return sync == Sync::kLater || ::fsync(file.get()) == 0 ? Status::ok() : failed_to("sync", path);
 }
 
 Status write_new_link(const Place& place, const std::string& path, const std::string& target) {
@@ -109,7 +109,7 @@ Status create_through_temporary(const Place& place, const Entry& entry,
   return outcome;
 }
 
-Status copy_place(const Place& from, const Place& to) {
+Status copy_place(const Place& from, const Place& to, Sync sync) {
   DQLITE_TRY_VALUE(std::optional<FileInfo> info, from.info());
   if (!info) return Status::ok();
 
@@ -120,7 +120,7 @@ Status copy_place(const Place& from, const Place& to) {
     }
 
     DQLITE_TRY_VALUE(const Descriptor source, from.open_file(*info));
-    return write_new_file(temporary, to.path, [&](const TakeChunk& take) {
+    return write_new_file(temporary, to.path, sync, [&](const TakeChunk& take) {
       return read_chunks(source, from.path, 0, UINT64_MAX, take).status();
     });
   });
@@ -162,7 +162,7 @@ Result<Place> temporary_beside(const Place& place) {
   return Place{std::move(parent), name, parent_prefix(place.path) + name};
 }
 
-Status create_entry(const Place& place, const Entry& entry, Store& store) {
+Status create_entry(const Place& place, const Entry& entry, Store& store, Sync sync) {
   if (entry.is_directory()) {
     const WritableParent writable(place);
     if (::mkdirat(place.parent.get(), place.name.c_str(), S_IRWXU) != 0)
@@ -172,7 +172,7 @@ Status create_entry(const Place& place, const Entry& entry, Store& store) {
 
   return create_through_temporary(place, entry, [&](const Place& temporary) {
     if (entry.is_link()) return write_new_link(temporary, place.path, entry.target);
-    return write_new_file(temporary, place.path, [&](const TakeChunk& take) {
+    return write_new_file(temporary, place.path, sync, [&](const TakeChunk& take) {
       return pass_stored_chunks(entry, store, place.path, take);
     });
   });
@@ -226,12 +226,12 @@ Status rename_place(const Place& from, const Place& to) {
   return rename_without_replacing(from, to) == 0 ? Status::ok() : failed_to("move", from.path);
 }
 
-Status move_place(const Place& from, const Place& to) {
+Status move_place(const Place& from, const Place& to, Sync sync) {
   const bool is_renamed = rename_without_replacing(from, to) == 0;
   if (!is_renamed && errno != EXDEV) return failed_to("move", from.path + " to " + to.path);
-  if (!is_renamed) DQLITE_TRY(copy_place(from, to));
+  if (!is_renamed) DQLITE_TRY(copy_place(from, to, sync));
 
-  if (::fsync(to.parent.get()) != 0) return failed_to("sync", to.path);
+  if (sync == Sync::kNow && ::fsync(to.parent.get()) != 0) return failed_to("sync", to.path);
   return is_renamed ? Status::ok() : delete_file(from);
 }
 

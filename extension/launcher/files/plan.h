@@ -23,6 +23,7 @@ struct Plan {
     uint64_t local_identity = 0;
     uint64_t signature = 0;
     std::optional<Cause> unstorable{};
+    bool is_older = false;        // true if its modification time is before the stored one
     bool has_other_mode = false;  // true only if this user can set the mode
 
     Disposal disposal = Disposal::kNone;
@@ -46,8 +47,9 @@ struct Plan {
   std::map<std::string, Item> items;  // by key
   // The keys whose local state replaces the stored one at this machine's next run. They have no items.
   std::set<std::string> kept;
-  std::vector<std::string> edited;             // those of `kept` that were changed after a clean stop
-  std::map<std::string, Entry> deleted_files;  // the stored files that such edits have deleted
+  std::vector<std::string> edited;  // those of `kept` that were changed after a clean stop
+  std::map<std::string, Entry>
+      deleted_files;  // the stored files that such edits have deleted, or replaced with older ones
 
   std::vector<std::string> undone;  // the keys whose deletion, or whose change of mode, is not stored
   UnprotectedList unprotected;

@@ -59,18 +59,18 @@ Result<Plan> Planner::make(Comparison comparison) {
   DQLITE_TRY(read_record());
 
   // The administrator may still be editing.
-  const bool is_waiter = comparison != Comparison::kTakeover;
-  if (stop_ && is_waiter) return std::move(plan_);
+  is_waiter_ = comparison != Comparison::kTakeover;
+  if (stop_ && is_waiter_) return std::move(plan_);
 
   plan_.is_complete = comparison != Comparison::kChanges || ancestry_ != Store::Ancestry::kRecent ||
                       plan_.is_last_holder || plan_.has_stale_record;
-  DQLITE_TRY(compare(is_waiter));
+  DQLITE_TRY(compare());
 
   // Somebody has changed a file here, and perhaps its side files too.
   const auto is_unknown = [](const auto& each) { return each.second.disposal == Disposal::kMoveAside; };
   if (!plan_.is_complete && std::ranges::any_of(plan_.items, is_unknown)) {
     plan_.is_complete = true;
-    DQLITE_TRY(compare(is_waiter));
+    DQLITE_TRY(compare());
   }
 
   DQLITE_TRY(leave_local_files());
@@ -80,7 +80,7 @@ Result<Plan> Planner::make(Comparison comparison) {
   return std::move(plan_);
 }
 
-// --- what there is ---
+// --- comparing ---
 
 Status Planner::read_position() {
   DQLITE_TRY_VALUE(const std::optional<Head> head, store_.head());
@@ -116,18 +116,18 @@ Status Planner::read_record() {
   return Status::ok();
 }
 
-// The holder may be writing to the same network mount.
-Status Planner::compare(bool skips_network_mounts) {
+Status Planner::compare() {
   plan_.items.clear();
   DQLITE_TRY(plan_.is_complete ? collect_all() : collect_changes());
   DQLITE_TRY(tree_.refresh_databases());
   std::erase_if(plan_.items, [this](const auto& each) { return !tree_.is_tracked(each.first); });
 
   for (const Mount& mount : mounts_of(tree_)) {
-    if (!skips_network_mounts || !mount.is_network()) continue;
+    if (!is_waiter_ || !mount.is_network()) continue;
 
     plan_.unprotected.add(tree_, mount.key, Cause::kNetworkMount, mount.type);
-    drop_tree(plan_, mount.key);
+    // The holder may be writing to the same storage.
+    if (!mount.is_selected_directory()) drop_tree(plan_, mount.key);
   }
   if (plan_.is_last_holder) DQLITE_TRY(keep_held_files(plan_, tree_, store_, held_));
 
@@ -199,8 +199,15 @@ Status Planner::examine(const std::string& key, Item& item) {
   item.needs_attributes = item.stored && !has_attributes(info, *item.stored);
   item.has_other_mode =
       item.stored && !has_mode(info, *item.stored) && (::geteuid() == 0 || info.st_uid == ::geteuid());
+  item.is_older = item.stored && mtime_ns_of(info) < item.stored->mtime_ns;
   item.local = {type_of(info), std::nullopt,
                 item.needs_attributes && !S_ISDIR(info.st_mode) && info.st_nlink > 1};
+
+  // A machine with held files must be ready before its lock expires. So only its takeover reads the files that its program has written.
+  const bool was_written_here =
+      item.applied && item.applied->signature == 0 && item.is_file_or_link() && !item.is_new_in_store;
+  if (is_waiter_ && !plan_.kept.empty() && was_written_here && item.stored && !item.needs_attributes)
+    item.signature = 0;
 
   const bool is_unchanged = item.applied && item.applied->signature == item.signature;
   if (!is_unchanged || !item.stored)
@@ -222,9 +229,9 @@ Status Planner::examine(const std::string& key, Item& item) {
   return Status::ok();
 }
 
-// Only the last holder can do without the stored content of the directory, because its own is no older.
+// Only after a clean stop is the directory known to have the stored content. It might be an empty mount point otherwise.
 Status Planner::skip_unreadable_directory(const std::string& key) {
-  if (plan_.items.at(key).stored && !plan_.is_last_holder)
+  if (plan_.items.at(key).stored && !stop_)
     return {
         Code::kRefused,
         "cannot compare the directory " + tree_.path_of(key) +
@@ -235,7 +242,7 @@ Status Planner::skip_unreadable_directory(const std::string& key) {
   return Status::ok();
 }
 
-// --- what becomes of it ---
+// --- deciding ---
 
 // True for a file that is not stored, but that this machine may need: one that cannot be stored, or a database that the node may still
 // import. A stale journal must not stay beside a stored database.

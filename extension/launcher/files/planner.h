@@ -36,7 +36,7 @@ class Planner {
 
   Status read_position();
   Status read_record();
-  Status compare(bool skips_network_mounts);
+  Status compare();
   Status collect_changes();
   Status collect_all();
   void take_entry(const std::string& key, std::optional<Entry> entry, bool has_all_parents);
@@ -55,6 +55,7 @@ class Planner {
   const PlanSettings settings_;
 
   Plan plan_;
+  bool is_waiter_ = false;
   int64_t applied_version_ = 0;
   Store::Ancestry ancestry_ = Store::Ancestry::kUnrelated;
   std::optional<CleanStop> stop_;  // set if it applies

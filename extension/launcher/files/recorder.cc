@@ -27,7 +27,7 @@ bool may_have_writer(const Place& place) {
 }  // namespace
 
 Status Recorder::watch(const std::string& prefix, const std::function<void(const std::string&)>& take) {
-  const auto hold = [this](const std::string& key) { hold_back(key, Cause::kUnreadable, true); };
+  const auto hold = [this](const std::string& key) { hold_back(key, Cause::kUnreadable, Scope::kTree); };
   return watch_.watch(prefix, {.key = take, .unreadable = hold});
 }
 
@@ -59,11 +59,12 @@ bool Recorder::is_as_compared(const std::string& key) {
   const Result<std::optional<Entry>> stored = store_.find(*database);
   if (!stored.is_ok() || *stored) return false;
 
-  hold_back(main_file_of(key), Cause::kLocalDatabase, false);
+  hold_back(main_file_of(key), Cause::kLocalDatabase, Scope::kFile);
   return true;
 }
 
 Status Recorder::begin_with_own_files() {
+  DQLITE_TRY(held_.load());
   for (const Root& root : tree_.selection().roots()) changes_.trees.insert(root.prefix);
   DQLITE_TRY(applied_.check_mounts(tree_));
   DQLITE_TRY(applied_.forget_files());
@@ -74,6 +75,7 @@ Status Recorder::begin_with_own_files() {
 void Recorder::close_files() {
   notice_changes();
   changes_.keys.merge(watch_.take_written());
+  changes_.keys.merge(links_.other_hard_links());
   review({});
 }
 
@@ -186,7 +188,7 @@ Status Recorder::read_key(const std::string& key) {
       tree_.is_tracked(key) ? tree_.examine(key) : std::optional<Tree::Found>();
   if (const std::string parent = tree_.selection().parent_of(key);
       is_unreadable(examined.status()) && !parent.empty()) {
-    hold_back(parent, Cause::kUnreadable, true);
+    hold_back(parent, Cause::kUnreadable, Scope::kTree);
     return Status::ok();
   }
   DQLITE_TRY(examined);
@@ -194,19 +196,32 @@ Status Recorder::read_key(const std::string& key) {
   const std::optional<Tree::Found>& found = *examined;
   if (found && maybe_hold_back(key, *found)) return Status::ok();
   if (found && S_ISREG(found->info.st_mode)) return read_file(key, found->place);
-
-  Entry entry = found ? attributes_of(found->info) : Entry();
-  if (entry.is_link()) {
-    Result<std::string> target = found->place.read_link();
-    if (target.status().code() != Code::kNotFound) {
-      DQLITE_TRY_VALUE(entry.target, std::move(target));
-    }
-    links_.note_symbolic_link(key);
-  }
+  if (found && S_ISLNK(found->info.st_mode)) return read_link(key, *found);
 
   // The node's key may be in the store, but its deletion must not be published.
-  if (!tree_.secrets().contains(key))
-    batch_[key] = entry.is_valid() ? std::optional(std::move(entry)) : std::nullopt;
+  if (tree_.secrets().contains(key)) return Status::ok();
+
+  const bool is_directory = found && S_ISDIR(found->info.st_mode);
+  batch_[key] = is_directory ? std::optional(attributes_of(found->info)) : std::nullopt;
+  return Status::ok();
+}
+
+Status Recorder::read_link(const std::string& key, const Tree::Found& found) {
+  // A directory that was moved to another disk keeps its stored files.
+  links_.note_symbolic_link(key);
+  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
+  if (stored && stored->is_directory() && links_.leads_outside(key)) {
+    hold_back(key, Cause::kOutsideLink, Scope::kTree);
+    return Status::ok();
+  }
+
+  Result<std::string> target = found.place.read_link();
+  batch_[key] = std::nullopt;
+  if (target.status().code() == Code::kNotFound) return Status::ok();
+
+  Entry entry = attributes_of(found.info);
+  DQLITE_TRY_VALUE(entry.target, std::move(target));
+  batch_[key] = std::move(entry);
   return Status::ok();
 }
 
@@ -238,7 +253,7 @@ Status Recorder::read_file(const std::string& key, const Place& place) {
       file.is_ok() ? read_chunks(*file, place.path, 0, wanted, store_chunk) : file.status();
   DQLITE_TRY(stored);
   if (is_unreadable(read.status()) || wanted != size) {
-    hold_back(key, wanted != size ? Cause::kTooLarge : Cause::kUnreadable, false);
+    hold_back(key, wanted != size ? Cause::kTooLarge : Cause::kUnreadable, Scope::kFile);
     return Status::ok();
   }
   DQLITE_TRY(read);
@@ -293,8 +308,8 @@ Status Recorder::publish() {
 
 // --- files that are held back ---
 
-void Recorder::hold_back(const std::string& key, Cause cause, bool is_directory) {
-  held_.hold(key, cause, is_directory);
+void Recorder::hold_back(const std::string& key, Cause cause, Scope scope) {
+  held_.hold(key, cause, scope);
   if (cause != Cause::kLargeOpenFile) growing_.erase(key);
 
   for (const std::string& each : keys_below(batch_, main_file_of(key))) {
@@ -305,7 +320,7 @@ void Recorder::hold_back(const std::string& key, Cause cause, bool is_directory)
 // Returns true if the key is held back now.
 bool Recorder::maybe_hold_back(const std::string& key, const Tree::Found& found) {
   if (const std::optional<Cause> cause = why_unstorable(tree_, found, writer_.limits().file_bytes)) {
-    hold_back(key, *cause, S_ISDIR(found.info.st_mode));
+    hold_back(key, *cause, S_ISDIR(found.info.st_mode) ? Scope::kTree : Scope::kFile);
     return true;
   }
 
@@ -315,7 +330,7 @@ bool Recorder::maybe_hold_back(const std::string& key, const Tree::Found& found)
 
   GrowingFile& growing = growing_[key];
   if (growing.inode != found.info.st_ino) growing = {found.info.st_ino};
-  hold_back(key, Cause::kLargeOpenFile, false);
+  hold_back(key, Cause::kLargeOpenFile, Scope::kFile);
   return true;
 }
 
@@ -423,8 +438,8 @@ std::vector<std::string> Recorder::delayed_paths() const {
 
 UnprotectedList Recorder::unprotected(Deadline now) const {
   UnprotectedList list;
-  held_.add_to(list, now);
   links_.add_to(list);
+  held_.add_to(list, now);
   return list;
 }
 

@@ -53,6 +53,7 @@ class Recorder {
   [[nodiscard]] UnprotectedList unprotected(Deadline now) const;
 
  private:
+  using Scope = HeldBack::Scope;
   struct GrowingFile {
     ino_t inode = 0;
     std::vector<ChunkRef> chunks{};
@@ -66,11 +67,12 @@ class Recorder {
   Status scan_trees(Changes& taken);
   Status check_volume(const std::set<std::string>& keys) const;
   Status read_key(const std::string& key);
+  Status read_link(const std::string& key, const Tree::Found& found);
   Status read_file(const std::string& key, const Place& place);
   Result<std::vector<ChunkRef>> likely_chunks(const std::string& key, ino_t inode);
   Status publish();
 
-  void hold_back(const std::string& key, Cause cause, bool is_directory);
+  void hold_back(const std::string& key, Cause cause, Scope scope);
   bool maybe_hold_back(const std::string& key, const Tree::Found& found);
   void review_held_files(std::set<std::string>& keys);
   Result<bool> write_ahead(const std::string& key, GrowingFile& growing);

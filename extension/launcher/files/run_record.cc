@@ -15,7 +15,7 @@ Result<HeldFile> HeldFile::of(Store& store, const std::string& key, const Tree::
 
     held.stored_digest += codec::checksum(write_fields(member, stored->digest()));
     // The stored time may come from another machine's clock.
-    if (member == key) held.not_before_ns = std::min(stored->mtime_ns, ctime_ns_of(found.info));
+    if (member == key && stored->mtime_ns <= ctime_ns_of(found.info)) held.not_before_ns = stored->mtime_ns;
   }
   return held;
 }

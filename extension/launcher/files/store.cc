@@ -27,9 +27,14 @@ constexpr const char* kStoreTables = R"(
 constexpr const char* kLastRunTable =
     "CREATE TABLE IF NOT EXISTS last_run(member INTEGER PRIMARY KEY, epoch)";
 
-// Launchers before 0.25 know neither this table nor the last two columns of `head`, which StoreWriter adds.
+// Launchers before 0.25 know neither this table nor kRunAdditions.
 constexpr const char* kOfferDetailTable =
     "CREATE TABLE IF NOT EXISTS offer_detail(member INTEGER PRIMARY KEY, filled_roots, has_brought_data, ran_epoch, round)";
+
+constexpr const char* kRunAdditions = R"(
+    ALTER TABLE head ADD tenure;
+    ALTER TABLE head ADD epoch;
+    CREATE TABLE launcher(member INTEGER PRIMARY KEY))";
 
 constexpr const char* kHasNoTables = "SELECT count(*) = 0 FROM sqlite_schema";
 
@@ -80,6 +85,12 @@ Status Store::create() {
     DQLITE_TRY(database_.run_script(kLastRunTable));
     return database_.run_script(("PRAGMA application_id = " + std::to_string(codec::kFileStoreId)).c_str());
   });
+}
+
+Status Store::extend_for_runs() {
+  DQLITE_TRY_VALUE(const int64_t is_extended,
+                   database_.number("SELECT 1 FROM sqlite_schema WHERE name = 'launcher'"));
+  return is_extended != 0 ? Status::ok() : database_.run_script(kRunAdditions);
 }
 
 Result<std::optional<Head>> Store::head() {
@@ -185,6 +196,16 @@ Result<LastRuns> Store::last_runs() {
   DQLITE_TRY(database_.run("SELECT * FROM last_run", {},
                            [&runs](const SqlRow& row) { runs[row.bits(0)] = row.bits(1); }));
   return runs;
+}
+
+Status Store::register_launcher(uint64_t member) {
+  DQLITE_TRY_VALUE(const int64_t is_known,
+                   database_.number("SELECT 1 FROM launcher WHERE member = ?", {member}));
+  return is_known != 0 ? Status::ok() : database_.run("REPLACE INTO launcher VALUES(?)", {member});
+}
+
+Result<int64_t> Store::other_launcher_count(uint64_t own_member) {
+  return database_.number("SELECT count(*) FROM launcher WHERE member != ?", {own_member});
 }
 
 }  // namespace dqlite::launcher::files

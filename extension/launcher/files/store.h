@@ -59,6 +59,8 @@ class Store {
   Result<bool> exists();
   // Does nothing if the store exists. Must be called outside a transaction.
   Status create();
+  // Adds what a holder from 0.25 on needs. Must be called within a write transaction.
+  Status extend_for_runs();
   // Returns nothing until the first content is published. The functions below need a head.
   Result<std::optional<Head>> head();
   Result<Ancestry> ancestry_of(const Position& position, const Head& head);
@@ -77,6 +79,10 @@ class Store {
   Result<Offers> offers();
   Status report_last_run(uint64_t member, uint64_t epoch);
   Result<LastRuns> last_runs();
+
+  // A node may be newer than its launcher, so launchers from 0.25 on register. These two need `extend_for_runs`.
+  Status register_launcher(uint64_t member);
+  Result<int64_t> other_launcher_count(uint64_t own_member);
 
  private:
   SqlDatabase& database_;

@@ -36,12 +36,7 @@ Result<StoreWriter> StoreWriter::open(Store& store, std::string selection, const
   DQLITE_TRY(store.database().run("PRAGMA secure_delete = OFF"));
   DQLITE_TRY(store.create());
   DQLITE_TRY(store.database().write([&] {
-    DQLITE_TRY_VALUE(
-        const int64_t has_run,
-        store.database().number("SELECT 1 FROM pragma_table_info('head') WHERE name = 'tenure'"));
-    if (has_run == 0)
-      DQLITE_TRY(store.database().run_script("ALTER TABLE head ADD tenure; ALTER TABLE head ADD epoch"));
-
+    DQLITE_TRY(store.extend_for_runs());
     DQLITE_TRY_VALUE(const std::optional<Head> head, store.head());
     writer.head_ = head.value_or(Head());
     DQLITE_TRY_VALUE(writer.last_chunk_id_, store.database().number("SELECT max(id) FROM chunk_use"));

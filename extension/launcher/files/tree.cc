@@ -56,7 +56,7 @@ Status Tree::check_in_place() const {
     return {
         Code::kPoisoned,
         "the directory " + root.directory.path() +
-            " of --files was deleted, moved, mounted or unmounted; the stored files are kept, except those whose deletion was seen first, which the waiting machines keep for a day in dqlite-node/files-deleted"};
+            " of --files was deleted, moved, mounted or unmounted; the stored files are kept, except those whose deletion was seen first, which any waiting machines keep for a day in dqlite-node/files-deleted"};
   }
   return Status::ok();
 }

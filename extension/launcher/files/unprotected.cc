@@ -57,7 +57,16 @@ std::optional<Cause> why_unstorable(const Tree& tree, const Tree::Found& found, 
 
 LinkTarget target_of_link(const Tree& tree, const std::string& key) {
   std::error_code error;
-  const std::string target = std::filesystem::canonical(tree.path_of(key), error);
+  const std::filesystem::path link = tree.path_of(key);
+
+  // An unreachable server would block the holder, and with it all COMMITs.
+  const std::string named =
+      (link.parent_path() / std::filesystem::read_symlink(link, error)).lexically_normal();
+  const bool is_inside =
+      named.starts_with(tree.selection().root_of(key)->path + "/") || tree.key_of(named + "/");
+  if (!is_inside && may_be_remote(named)) return {true, named};
+
+  const std::string target = std::filesystem::canonical(link, error);
   if (error) return {};
   if (tree.key_of(target + "/") || !std::filesystem::is_directory(target, error)) return {true};
   return {true, target};

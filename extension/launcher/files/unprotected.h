@@ -29,7 +29,8 @@ std::optional<Cause> why_unstorable(const Tree& tree, const Tree::Found& found, 
 
 struct LinkTarget {
   bool exists = false;
-  std::string outside_directory{};  // its path, if it is a directory outside all selected ones
+  std::string
+      outside_directory{};  // its path, if it is outside all selected directories, and is a directory or remote
 };
 LinkTarget target_of_link(const Tree& tree, const std::string& key);
 

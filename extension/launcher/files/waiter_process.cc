@@ -20,7 +20,7 @@ constexpr int kWaiterRetryMs = 1000;
 constexpr int kTakeoversPerComparison = 12;
 constexpr std::chrono::milliseconds kMaxComparisonInterval = std::chrono::minutes(2);
 // With unprotected paths, so that their warning ends soon after the remedy.
-constexpr std::chrono::milliseconds kRecheckInterval = std::chrono::seconds(5);
+constexpr std::chrono::milliseconds kRecheckInterval = std::chrono::seconds(10);
 constexpr std::chrono::milliseconds kWaiterExpirySlice{100};
 
 enum class Severity : uint8_t { kNormal, kWarning, kBlocksProgram };
@@ -84,7 +84,8 @@ class Waiter {
   Status follow(const Head& head) {
     session_->forget_choice();  // so that it cannot apply to later options
     first_content_.reset();
-    if (is_last_holder_ && session_->details().has_older_members) DQLITE_TRY(notice_older_holder(head));
+    const bool may_have_record = is_last_holder_ || !followed_;
+    if (may_have_record && session_->details().has_older_members) DQLITE_TRY(notice_older_holder(head));
 
     const Deadline began = Clock::now();
     const bool compares_all = !followed_ || began >= compare_at_;
@@ -101,12 +102,22 @@ class Waiter {
         session_->update_files(compares_all ? Comparison::kAll : Comparison::kChanges, report_lag));
     if (compares_all || plan.is_complete) DQLITE_TRY(end_comparison(plan, began));
 
+    const bool is_new_run = plan.head.run.tenure != 0 && (compares_all || followed_->run != plan.head.run);
     base::trim_heap();  // because the heap keeps the size of the largest comparison
     followed_ = plan.head;
     is_last_holder_ = plan.is_last_holder;
     status_.set_head(plan.head);
     report({true});
+    if (is_new_run) (void)register_for_stored_key();  // the next comparison retries
     return Status::ok();
+  }
+
+  // The holder removes the node's key from the store when all launchers have registered.
+  Status register_for_stored_key() {
+    if (session_->tree().secrets().empty()) return Status::ok();
+
+    DQLITE_TRY_VALUE(const codec::FilesFacts facts, session_->facts());
+    return session_->store().register_launcher(facts.member);
   }
 
   Status end_comparison(const Plan& plan, Deadline began) {
@@ -136,7 +147,8 @@ class Waiter {
     DQLITE_TRY_VALUE(const Source source,
                      first_content_->advance(facts, session_->details().has_brought_data));
 
-    const bool needs_operator = source >= Source::kUnconfirmed;
+    const bool needs_operator =
+        source == Source::kUnconfirmed || source == Source::kSilence || source == Source::kConflict;
     const bool is_source = source == Source::kThisMachine;
     report({is_source, obstacle_text(source, facts), is_source},
            needs_operator ? Severity::kBlocksProgram : Severity::kNormal);
@@ -150,7 +162,8 @@ class Waiter {
       case Source::kThisMachine:
         break;
       case Source::kOtherMachine:
-        return "the first files must come from another machine";
+        return "the first files must come from another machine; keep dqlite-run running on all machines or, to store this machine's files instead, run: " +
+               choose;
       case Source::kHomeMachine:
         return "the first files must come from " +
                (is_home_known ? facts.home_address : "the machine that ran the program after this one") +
