@@ -55,6 +55,9 @@ enum class FilesReadiness : uint8_t {
 
 // What a node tells the process that keeps the files.
 struct FilesFacts {
+  // In `databases`, this follows the names of plain files that the node may import. It is no name, so launchers before 0.25 ignore it.
+  static constexpr const char* kEndOfReserved = "/";
+
   uint64_t member = 0;
   // The last holder of the lock, or else the member that has brought the data. 0 if there is neither.
   uint64_t home_member = 0;
@@ -110,11 +113,12 @@ struct UnprotectedPath {
     kLargeOpenFile,
     kLargeOpenDatabase,
     kHardLink,
-    kLocalDatabase,  // a SQLite file that was on this machine before it took over, and is not stored
-    kUnwritable,     // a directory in which the program can write on the holder, but not here
-    kCopyOfKey,      // a copy of the cluster key, which is not stored
-    kStoredKey,      // the node's key, which is stored because of older members
-    kSideFile,       // a database, one of whose side files cannot be stored
+    kLocalDatabase,     // a SQLite file that has come to a waiting machine, and is not stored
+    kUnwritable,        // a directory in which the program can write on the holder, but not here
+    kCopyOfKey,         // a copy of the cluster key, which is not stored
+    kStoredKey,         // the node's key, which is stored because of older members
+    kSideFile,          // a database, one of whose side files cannot be stored
+    kReservedDatabase,  // a SQLite file that older launchers take for a database of the node
   };
 
   std::string path{};  // absolute

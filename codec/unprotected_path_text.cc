@@ -36,7 +36,8 @@ std::string unprotected_path_text(const UnprotectedPath& path) {
           "it was changed while it had several hard links, whose other names keep their old stored content",
           "replace the links with copies");
     case Cause::kLocalDatabase:
-      return unprotected("it is a database that only this machine has", "run 'touch' on it to store it");
+      return unprotected("it is a database that only this machine has",
+                         "to store it, copy it to the active machine or run 'touch' on it there");
     case Cause::kUnwritable:
       return unprotected("the user of dqlite-run cannot write to this directory",
                          "change its owner or permissions");
@@ -45,6 +46,9 @@ std::string unprotected_path_text(const UnprotectedPath& path) {
     case Cause::kSideFile:
       return unprotected("its side file " + path.detail + " cannot be stored",
                          "follow the advice for that file");
+    case Cause::kReservedDatabase:
+      return unprotected("it is a database that versions before 0.25 neither replicate nor store",
+                         "upgrade all members and then restart the program on this machine");
     case Cause::kStoredKey:
       return "the cluster key " + path.path +
              " is stored with the files: launchers before 0.25 would otherwise remove their own; upgrade all nodes and launchers, or move the key elsewhere, and then rotate it";

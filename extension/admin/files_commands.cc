@@ -77,12 +77,14 @@ Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
     if (counts_for_files(each)) facts.member_count++;
   }
 
-  DQLITE_TRY_VALUE(facts.databases, hidden_key_names(node, status));
   // An import turns a reserved name into a database, so this order misses none.
-  for (const std::string& name : node.existing_data().reserved_names().names())
-    facts.databases.push_back(name);
+  facts.databases = node.existing_data().reserved_names().names();
+  facts.databases.emplace_back(codec::FilesFacts::kEndOfReserved);
   for (const vfs::SharedDatabase& database : node.databases().databases())
     facts.databases.push_back(database->name());
+
+  DQLITE_TRY_VALUE(const std::vector<std::string> keys, hidden_key_names(node, status));
+  facts.databases.insert(facts.databases.end(), keys.begin(), keys.end());
 
   const Bytes bytes = write_fields(facts);
   return one_value(std::string(bytes.begin(), bytes.end()));
@@ -98,9 +100,9 @@ Result<SqlRows> detail_for_files(LocalNode& node, const CommandCall&) {
   details.has_brought_data = node.has_brought_data().value_or(origin_of_data(node) == own.node_id);
   details.key_paths = tls_paths(node);
 
-  // With a key, the launcher must retry until the versions are known, because it would store that key otherwise.
+  // The versions decide whether the key and reserved names are stored. If there are any, the launcher must retry until they are known.
   const Result<bool> has_older = node.member_versions().has_older_members(status, Clock::now());
-  if (!details.key_paths.empty()) DQLITE_TRY(has_older);
+  if (!details.key_paths.empty() || !node.existing_data().reserved_names().is_empty()) DQLITE_TRY(has_older);
   details.has_older_members = !has_older.is_ok() || *has_older;
 
   const Bytes bytes = write_fields(details);

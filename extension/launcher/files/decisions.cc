@@ -90,15 +90,15 @@ Source choose_source(const Answers& answers, uint64_t own_member) {
   uint64_t newest_run = 0;
   for (const auto& [member, epoch] : answers.last_runs) newest_run = std::max(newest_run, epoch);
   if (newest_run == 0) {
-    if (answers.founder != 0 && !answers.offers.contains(answers.founder)) return Source::kHomeMachine;
+    if (answers.founder != 0 && !answers.offers.contains(answers.founder)) return Source::kHomeSilent;
     return compare_offers(answers, answers.founder, own_member);
   }
 
   const auto last =
       std::ranges::find(answers.offers, newest_run, [](const auto& each) { return each.second.ran_epoch; });
-  if (last == answers.offers.end()) return Source::kHomeMachine;
+  if (last == answers.offers.end()) return Source::kHomeSilent;
   if (last->second.filled_roots == 0) return compare_offers(answers, last->first, own_member);
-  return last->first == own_member ? confirm_last_holder(answers) : Source::kHomeMachine;
+  return last->first == own_member ? confirm_last_holder(answers) : Source::kOtherMachine;
 }
 
 }  // namespace dqlite::launcher::files

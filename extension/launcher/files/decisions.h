@@ -73,10 +73,10 @@ struct Answers {
 enum class Source : uint8_t {
   kThisMachine,
   kOtherMachine,
-  kHomeMachine,  // another machine, which ran the program last or has brought the data
   kAwaitsAnswers,
   kAwaitsDigests,
   // In the other cases, the operator must start more launchers, or choose.
+  kHomeSilent,  // the machine that ran the program last, or has brought the data, has made no offer
   kUnconfirmed,
   kSilence,
   kConflict,

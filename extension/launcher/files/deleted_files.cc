@@ -17,8 +17,9 @@ namespace {
 
 constexpr time_t kRetentionSeconds = time_t{24} * 60 * 60;
 constexpr const char* kHourFormat = "%Y%m%dT%HZ";
-// Space is short below this, or below a tenth of a smaller disk. The Raft log needs it.
-constexpr uint64_t kReservedBytes = uint64_t{2} << 30;
+// Space is short below a tenth of the disk, within these bounds. The Raft log and the checkpoints need the lower one.
+constexpr uint64_t kMinReservedBytes = 128 << 20;
+constexpr uint64_t kMaxReservedBytes = uint64_t{2} << 30;
 constexpr uint64_t kReservedInodes = 100000;
 
 std::string time_name(time_t time, const char* format) {
@@ -31,7 +32,9 @@ bool is_space_short(const Directory& directory, uint64_t needed_bytes) {
   struct statvfs disk {};
   if (::fstatvfs(directory.descriptor(), &disk) != 0 || disk.f_blocks == 0) return false;
 
-  const uint64_t reserved_bytes = std::min<uint64_t>(disk.f_blocks * disk.f_frsize / 10, kReservedBytes);
+  const uint64_t capacity = disk.f_blocks * disk.f_frsize;
+  const uint64_t reserved_bytes =
+      std::min(std::clamp(capacity / 10, kMinReservedBytes, kMaxReservedBytes), capacity / 2);
   return disk.f_bavail * disk.f_frsize < reserved_bytes + needed_bytes ||
          disk.f_favail < std::min<uint64_t>(disk.f_files / 10, kReservedInodes);
 }

@@ -10,23 +10,26 @@
 namespace dqlite::launcher::files {
 namespace {
 
-// How long a choice that does not need all machines waits for their answers.
-constexpr std::chrono::seconds kAnswerTime{5};
 // The operator may copy or delete files while the launchers wait.
 constexpr std::chrono::seconds kScanInterval{2};
 
 }  // namespace
 
-// Directories do not count, because an installation creates empty ones.
+// Directories do not count, because an installation creates empty ones. An unreadable directory may have files.
 Status FirstContent::for_each_file(const std::function<void(const std::string&, const Tree::Found&)>& take) {
   std::vector<std::string> keys;
-  for (const Root& root : tree_.selection().roots())
-    DQLITE_TRY(tree_.walk(root.prefix, {.key = [&keys](const std::string& key) { keys.push_back(key); }}));
+  std::set<std::string> unreadable;
+  const Tree::Visitor visitor{
+      .key = [&keys](const std::string& key) { keys.push_back(key); },
+      .unreadable = [&unreadable](const std::string& key) { unreadable.insert(key); }};
+  for (const Root& root : tree_.selection().roots()) DQLITE_TRY(tree_.walk(root.prefix, visitor));
 
   DQLITE_TRY(tree_.refresh_databases());
   for (const std::string& key : keys) {
     const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
-    if (found && (S_ISREG(found->info.st_mode) || S_ISLNK(found->info.st_mode))) take(key, *found);
+    const bool may_have_files = unreadable.contains(key) && !key.ends_with("/lost+found");
+    if (found && (may_have_files || S_ISREG(found->info.st_mode) || S_ISLNK(found->info.st_mode)))
+      take(key, *found);
   }
   return Status::ok();
 }
@@ -67,7 +70,7 @@ Status FirstContent::answer(const codec::FilesFacts& facts) {
   if (needs_digest_ && !offer_.digest) DQLITE_TRY(compute_digest());
 
   if (std::exchange(sent_offer_, offer_) != offer_) DQLITE_TRY(store_.offer(facts.member, offer_));
-  if (is_new_round) times_out_at_ = Clock::now() + kAnswerTime;
+  if (is_new_round) asked_at_ = Clock::now();
   return Status::ok();
 }
 
@@ -79,7 +82,7 @@ Result<Source> FirstContent::advance(const codec::FilesFacts& facts, bool has_br
 
   // Only the home machine creates the store, because launchers without --files then get no lock.
   DQLITE_TRY_VALUE(const bool is_asked, store_.exists());
-  if (facts.home_member != 0 && !is_home && !is_asked) return Source::kHomeMachine;
+  if (facts.home_member != 0 && !is_home && !is_asked) return Source::kHomeSilent;
 
   const uint64_t founder = facts.home_epoch == 0 ? facts.home_member : 0;
   offer_.has_brought_data = has_brought_data || founder == facts.member;
@@ -87,7 +90,7 @@ Result<Source> FirstContent::advance(const codec::FilesFacts& facts, bool has_br
   needs_digest_ |= facts.home_member == 0;  // launchers before 0.25 then compare the digests
   DQLITE_TRY(answer(facts));
 
-  Answers answers{{}, {}, founder, facts.member_count, machine_count, Clock::now() >= times_out_at_};
+  Answers answers{{}, {}, founder, facts.member_count, machine_count, has_timed_out()};
   DQLITE_TRY(store_.database().read([&] {
     DQLITE_TRY_VALUE(answers.offers, store_.offers());
     DQLITE_TRY_VALUE(answers.last_runs, store_.last_runs());

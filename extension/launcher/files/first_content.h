@@ -17,8 +17,13 @@ class FirstContent {
 
   // Called repeatedly, until the store has content.
   Result<Source> advance(const codec::FilesFacts& facts, bool has_brought_data);
+  // True if the other machines have had their time to answer.
+  [[nodiscard]] bool has_timed_out() const { return Clock::now() >= asked_at_ + kAnswerTime; }
 
  private:
+  // How long a choice that does not need all machines waits for their answers.
+  static constexpr std::chrono::seconds kAnswerTime{5};
+
   Status for_each_file(const std::function<void(const std::string&, const Tree::Found&)>& take);
   Status scan();
   Status compute_digest();
@@ -33,7 +38,7 @@ class FirstContent {
   uint64_t signature_ = 0;  // of all files at the last scan
   bool needs_digest_ = false;
   Deadline scan_at_{};
-  Deadline times_out_at_{};
+  Deadline asked_at_ = Clock::now();
 };
 
 }  // namespace dqlite::launcher::files

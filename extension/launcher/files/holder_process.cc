@@ -193,7 +193,7 @@ class Holder {
     }
 
     may_have_stored_secrets_ = true;
-    stored_secrets_ = tree.secrets();
+    DQLITE_TRY_VALUE(stored_secrets_, recorder_.secrets_with_stored_copies());
     tree.set_secrets({});
     for (const std::string& key : stored_secrets_) recorder_.read_again(key);
     return Status::ok();
@@ -249,6 +249,8 @@ class Holder {
     UnprotectedList list = recorder_.unprotected(Clock::now());
     list.add_network_mounts(session_.tree(), mounts_of_tree_);
     for (const std::string& key : stored_secrets_) list.add(session_.tree(), key, Cause::kStoredKey);
+    for (const std::string& key : session_.omitted_databases())
+      list.add(session_.tree(), key, Cause::kReservedDatabase);
     return list;
   }
 

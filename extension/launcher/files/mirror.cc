@@ -31,6 +31,17 @@ Result<Directory> create_aside_directory(const std::string& parent) {
   return Directory::open_or_create(parent + "/" + name);
 }
 
+// Removes the empty directories above `path`, up to and including `top`.
+void remove_empty_parents(const std::string& path, const std::string& top) {
+  const Result<Directory> above = Directory::open(parent_prefix(top));
+  if (!above.is_ok()) return;
+
+  for (std::string relative = path.substr(above->path().size()); relative.find('/') != std::string::npos;) {
+    relative.erase(relative.rfind('/'));
+    if (const Result<Place> place = above->locate(relative); place.is_ok()) (void)remove_if_empty(*place);
+  }
+}
+
 // What is left in the directory is excluded, or a database.
 Status clear_directory(const Place& place, bool is_name_needed) {
   DQLITE_TRY(remove_if_empty(place));
@@ -129,8 +140,15 @@ Status Mirror::move_aside(const std::string& key, const Item& item, const Place&
 
   DQLITE_TRY_VALUE(const Place target, aside_->locate(relative_path_of(key), S_IRWXU));
   Status moved = move_place(place, target);
-  if (moved.is_ok()) report_.moved_aside.push_back(key);
-  if (moved.is_ok() || item.stored || !item.unstorable || main_file_of(key) != key) return moved;
+  if (moved.is_ok()) {
+    report_.moved_aside.push_back(key);
+    return moved;
+  }
+
+  // Each retry would otherwise leave a directory, and the node would warn of files that were moved aside.
+  remove_empty_parents(target.path, settings_.aside_directory);
+  if (report_.moved_aside.empty()) aside_.reset();
+  if (item.stored || !item.unstorable || main_file_of(key) != key) return moved;
 
   // The file cannot be copied to another file system. It may stay, because no stored file needs its name.
   plan_.unprotected.add(tree_, key, *item.unstorable);

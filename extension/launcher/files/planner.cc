@@ -272,7 +272,8 @@ Status Planner::leave_local_files() {
     if (!stays || (stop_ && stop_->has_changed(tree_, key))) continue;
 
     item.disposal = Disposal::kNone;
-    if (item.unstorable) plan_.unprotected.add(tree_, key, *item.unstorable);
+    if (item.unstorable || main_file_of(key) == key)
+      plan_.unprotected.add(tree_, key, item.unstorable.value_or(Cause::kLocalDatabase));
   }
   return Status::ok();
 }

@@ -375,7 +375,7 @@ void Recorder::review(const std::set<std::string>& mapped) {
   links_.review();
 }
 
-Status Recorder::erase_secrets() {
+Result<std::set<std::string>> Recorder::secrets_with_stored_copies() {
   std::set<std::string> keys = tree_.secrets();
   const auto add_copy = [&](const std::string& key, const std::optional<Entry>&) {
     const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
@@ -384,7 +384,11 @@ Status Recorder::erase_secrets() {
   };
   for (const std::string& secret : tree_.secret_contents())
     DQLITE_TRY(store_.list_with_size(secret.size(), add_copy));
+  return keys;
+}
 
+Status Recorder::erase_secrets() {
+  DQLITE_TRY_VALUE(const std::set<std::string> keys, secrets_with_stored_copies());
   for (const std::string& key : keys) {
     batch_.erase(key);
     DQLITE_TRY(applied_.set(key, std::nullopt));

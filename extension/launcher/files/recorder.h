@@ -42,7 +42,9 @@ class Recorder {
   void read_again(const std::string& key) { changes_.keys.insert(key); }
   // Called every few seconds with the keys of the mapped files. Notices the changes of unprotected paths that cause no event.
   void review(const std::set<std::string>& mapped);
-  // Removes the node's secrets and their copies from the store. No machine deletes its own for that.
+  // Returns the keys of the node's secrets, and of their copies in the store.
+  Result<std::set<std::string>> secrets_with_stored_copies();
+  // Removes those keys from the store. No machine deletes its own for that.
   Status erase_secrets();
 
   // Writes some chunks of large open files ahead, deletes some garbage, or shrinks the store. Returns true if more of that is left.

@@ -28,6 +28,16 @@ void warn_unless_repeated(const std::string& message) {
   if (printed_at.insert_or_assign(message, now).second) print_problem(LOG_WARNING, "warning: " + message);
 }
 
+// Removes the reserved names from `facts`, and returns them. A node before 0.25 does not tell them from its databases.
+std::vector<std::string> take_reserved_names(codec::FilesFacts& facts) {
+  const auto end = std::ranges::find(facts.databases, codec::FilesFacts::kEndOfReserved);
+  if (end == facts.databases.end()) return {};
+
+  std::vector<std::string> names(facts.databases.begin(), end);
+  facts.databases.erase(facts.databases.begin(), end + 1);
+  return names;
+}
+
 Status malformed_answer() {
   return {Code::kRefused,
           "malformed answer from the node: use the same version of dqlite in all its processes"};
@@ -71,14 +81,10 @@ Result<std::unique_ptr<Session>> Session::open(const FilesTask& task) {
   DQLITE_TRY_VALUE(AppliedState applied, AppliedState::open(task.state_path(".state")));
   std::unique_ptr<Session> session(new Session(task, std::move(database), std::move(applied)));
 
-  // The program may not have opened its database yet.
   const std::string named = vfs::without_links(task.database);
-  const auto list_databases = [own = session.get(), named]() -> Result<std::vector<std::string>> {
-    DQLITE_TRY_VALUE(codec::FilesFacts facts, own->facts());
-    const size_t directory_size = own->task_.directory.size() + 1;
-    if (named.size() > directory_size) facts.databases.push_back(named.substr(directory_size));
-    return facts.databases;
-  };
+  session->named_database_ = named.substr(std::min(named.size(), task.directory.size() + 1));
+
+  const auto list_databases = [own = session.get()] { return own->list_databases(); };
   DQLITE_TRY_VALUE(Tree tree, Tree::open(task.selection, task.directory, list_databases));
   for (const Root& root : tree.selection().roots()) {
     if (tree.directory_of(root).reserve()) continue;
@@ -88,7 +94,46 @@ Result<std::unique_ptr<Session>> Session::open(const FilesTask& task) {
 
   session->tree_.emplace(std::move(tree));
   DQLITE_TRY(session->refresh_details());
+  DQLITE_TRY(session->classify_reserved_names());
   return session;
+}
+
+Result<std::vector<std::string>> Session::list_databases() {
+  DQLITE_TRY_VALUE(codec::FilesFacts known, facts());
+  for (const std::string& name : take_reserved_names(known)) {
+    // The node renames a file while it imports it.
+    const bool is_file = stores_reserved_names_ || stored_reserved_names_.contains(name);
+    known.databases.push_back(is_file ? name + ".dqlite-adopting" : name);
+  }
+
+  // The program may not have opened its database yet.
+  if (!named_database_.empty()) known.databases.push_back(named_database_);
+  return known.databases;
+}
+
+// A node reserves the name of each SQLite file in its directory. If --database names one file, the program uses the others as plain files,
+// so they must be stored. A file that is stored already stays a file until it is imported. All files must be compared after this call.
+Status Session::classify_reserved_names() {
+  stores_reserved_names_ = !named_database_.empty() && !details_.has_older_members;
+  stored_reserved_names_.clear();
+  omitted_databases_.clear();
+
+  DQLITE_TRY_VALUE(codec::FilesFacts known, facts());
+  DQLITE_TRY_VALUE(const std::optional<Head> head, store_.head());
+  for (const std::string& name : take_reserved_names(known)) {
+    const std::optional<std::string> key = tree_->key_of(task_.directory + "/" + name);
+    if (stores_reserved_names_ || !key || !task_.selection.contains(*key) || name == named_database_)
+      continue;
+
+    DQLITE_TRY_VALUE(const std::optional<Entry> stored, head ? store_.find(*key) : std::optional<Entry>());
+    DQLITE_TRY_VALUE(const std::optional<AppliedVersion> applied, applied_.find(*key));
+    if (stored || applied) {
+      stored_reserved_names_.insert(name);
+    } else if (!named_database_.empty()) {
+      omitted_databases_.insert(*key);
+    }
+  }
+  return tree_->refresh_databases();
 }
 
 Result<Bytes> Session::ask_node(const char* sql) {
@@ -150,6 +195,8 @@ void Session::announce(const Plan& plan) const {
 }
 
 Result<Plan> Session::update_files(Comparison comparison, const std::function<void()>& before_long_work) {
+  if (comparison == Comparison::kAll) DQLITE_TRY(classify_reserved_names());
+
   Mirror mirror(
       *tree_, store_, applied_,
       {task_.directory + codec::kFilesAsideDirectory, task_.deleted_files().path(), {details_.lineage}});

@@ -56,6 +56,8 @@ class Session {
   [[nodiscard]] const codec::FilesDetails& details() const { return details_; }
   // Also tells the tree the node's secrets.
   Status refresh_details();
+  // Returns the keys of the SQLite files that are not stored only because of older members.
+  [[nodiscard]] const std::set<std::string>& omitted_databases() const { return omitted_databases_; }
   // Returns when this node has all that the cluster has committed.
   [[nodiscard]] Status await_current() const;
   // Runs a Mirror, and prints what it keeps, undoes, moves aside or ignores.
@@ -74,12 +76,18 @@ class Session {
   Session(const FilesTask& task, SqlDatabase database, AppliedState applied)
       : task_(task), database_(std::move(database)), applied_(std::move(applied)) {}
 
+  Result<std::vector<std::string>> list_databases();
+  Status classify_reserved_names();
   Result<Bytes> ask_node(const char* sql);
   [[nodiscard]] std::string paths_text(const std::vector<std::string>& keys) const;
   void announce(const Plan& plan) const;
 
   const FilesTask& task_;
   codec::FilesDetails details_;
+  std::string named_database_;  // its name on the node; empty if --database is a directory
+  bool stores_reserved_names_ = false;
+  std::set<std::string> stored_reserved_names_;
+  std::set<std::string> omitted_databases_;
   SqlDatabase database_;
   Store store_{database_};
   AppliedState applied_;

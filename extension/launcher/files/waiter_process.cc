@@ -147,12 +147,18 @@ class Waiter {
     DQLITE_TRY_VALUE(const Source source,
                      first_content_->advance(facts, session_->details().has_brought_data));
 
+    const bool is_source = source == Source::kThisMachine;
+    report({is_source, obstacle_text(source, facts), is_source}, severity_of(source));
+    return Status::ok();
+  }
+
+  // A silent home machine may still run the program, without --files.
+  [[nodiscard]] Severity severity_of(Source source) const {
+    if (source == Source::kHomeSilent && first_content_->has_timed_out()) return Severity::kWarning;
+
     const bool needs_operator =
         source == Source::kUnconfirmed || source == Source::kSilence || source == Source::kConflict;
-    const bool is_source = source == Source::kThisMachine;
-    report({is_source, obstacle_text(source, facts), is_source},
-           needs_operator ? Severity::kBlocksProgram : Severity::kNormal);
-    return Status::ok();
+    return needs_operator ? Severity::kBlocksProgram : Severity::kNormal;
   }
 
   [[nodiscard]] std::string obstacle_text(Source source, const codec::FilesFacts& facts) const {
@@ -164,7 +170,7 @@ class Waiter {
       case Source::kOtherMachine:
         return "the first files must come from another machine; keep dqlite-run running on all machines or, to store this machine's files instead, run: " +
                choose;
-      case Source::kHomeMachine:
+      case Source::kHomeSilent:
         return "the first files must come from " +
                (is_home_known ? facts.home_address : "the machine that ran the program after this one") +
                "; start dqlite-run with --files there or, to store this machine's files instead, run: " +

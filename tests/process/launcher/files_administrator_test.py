@@ -14,7 +14,7 @@ from encrypted import make_key
 from nodes import NODES
 from processes import AS_NOBODY, EXTENSION, IS_LONG, NOBODY, PYTHON, SUPPORT
 from replicated_files import FilesTest, write
-from single import CTL
+from single import CTL, open_plainly
 from supervising import stop_process, until
 
 IDLE = ["sleep", "1000"]
@@ -102,7 +102,26 @@ class FirstFilesTest(FilesTest):
         self.expect_content(f"{last}/uploads/photo", "existing")
 
 
-class LargeDatabaseTest(FilesTest):
+class SecondDatabaseTest(FilesTest):
+    def test_a_plain_database_beside_the_replicated_one_is_stored_and_can_be_imported_later(self):
+        for name in ("app.db", "second.db"):
+            self.stock(f"n1/{name}", "CREATE TABLE t(x)")
+        self.start_machines(NODES)
+        self.stock("n1/second.db", "INSERT INTO t VALUES(1)")
+        self.assertEqual(0, self.ctl("n1", "switchover", self.addresses["n2"]).returncode)
+        _, program = self.program_of_run(2)
+
+        self.stop_machines("n1")
+        self.stock("n2/second.db", "INSERT INTO t VALUES(2)")
+        program.insert(1)
+        self.stop_machines("n3", "n2")
+        for name in NODES:
+            self.launch_with_files(name, database="")
+        active, program = self.program_of_run(3)
+        self.wait_for_waiters(active, 2)
+        program.run(open_plainly, f"{active}/second.db")
+        self.assertEqual([1, 2], program.rows())
+
     def test_a_large_open_database_is_named_and_survives_an_outage(self):
         active, program = self.start_machines(NODES, takeover="4s")
         program.run(fill_second_database, f"{active}/second.db")
@@ -146,6 +165,16 @@ class TwoUsersTest(FilesTest):
 
 
 class WaiterTest(TwoUsersTest):
+    def test_an_unreadable_directory_is_not_empty(self):
+        self.stock("n2/app.db", "CREATE TABLE t(x)")
+        self.output("sh", "-ec", f"chown {NOBODY} n2/app.db; chown root n1/files/plugins; chmod 700 n1/files/plugins")
+        for name in NODES:
+            self.start_launcher(name)
+        self.assertEqual("n1", self.run_number(1).launcher)
+
+        os.chown(self.directory / "n1/files/plugins", NOBODY, NOBODY)
+        self.expect_content("n2/files/plugins/first", "existing")
+
     def test_a_waiter_finds_what_would_stop_a_takeover(self):
         for name in NODES:
             self.start_launcher(name, takeover="1s" if name == "n2" else None)
@@ -157,6 +186,7 @@ class WaiterTest(TwoUsersTest):
         write(plugins / "second", "copied by root")
         self.expect_status("n1", "n2/files/plugins/second")
         self.wait_for_waiters("n1", 1)
+        until(lambda: not (self.directory / "n2/dqlite-node/files-aside").exists(), "no trace of the failed move")
 
         os.chown(plugins, NOBODY, NOBODY)
         self.wait_for_waiters("n1", 2)
