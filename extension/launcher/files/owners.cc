@@ -78,8 +78,8 @@ bool is_own_group(gid_t id) {
 }
 
 bool may_call_chown() {
-  static const bool kIsAllowed = ::prctl(PR_GET_SECCOMP) <= 0 || survives_chown();
-  return kIsAllowed;
+  static const bool is_allowed = ::prctl(PR_GET_SECCOMP) <= 0 || survives_chown();
+  return is_allowed;
 }
 
 }  // namespace dqlite::launcher::files
