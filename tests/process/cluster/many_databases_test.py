@@ -1,5 +1,6 @@
 """Nodes with more databases than their processes may have descriptors."""
 
+import contextlib
 import os
 import pathlib
 
@@ -13,7 +14,11 @@ LIMITED = ["prlimit", f"--nofile={LIMIT}"]
 
 
 def database_descriptors(program):
-    return sum(os.path.realpath(link).endswith(".db") for link in pathlib.Path(f"/proc/{program.pid}/fd").iterdir())
+    count = 0
+    for link in pathlib.Path(f"/proc/{program.pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):  # the descriptor was closed meanwhile
+            count += os.readlink(link).endswith(".db")
+    return count
 
 
 class ManyDatabasesTest(SharingTest):
