@@ -242,6 +242,7 @@ class AdministeredCluster {
 
   void take_over(Host& host, bool is_current) {
     const Files before = files_in(host.files);
+    wait_for_file_clock();  // otherwise chance would decide which files count as changed during the run
     const Status outcome = holder_.emplace(host).try_to_hold();
     check_nothing_lost(host, before, holder_->plan);
     if (!outcome.is_ok()) {

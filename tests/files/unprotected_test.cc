@@ -96,6 +96,18 @@ TEST(FilesUnprotected, private_files_that_every_machine_has_stay_in_place) {
   CHECK(holder->unprotected() == Causes({{"private", Cause::kUnreadable}}));
 }
 
+TEST(FilesUnprotected, a_new_wal_of_a_database_that_was_never_stored_counts_as_a_change) {
+  first.limits.file_bytes = 10;
+  write_file(first.files / "db", "above the limit");
+  wait_for_file_clock();
+  holder->hold();
+  write_file(first.files / "db-wal", "frames");
+  must_work(holder->flush());
+  Process(second).hold();
+  restart();
+  CHECK(first.contents_aside() == Contents({"above the limit", "frames"}));
+}
+
 TEST(FilesUnprotected, a_large_database_is_named_at_once_and_held_back_with_its_wal) {
   std::ofstream open = grow_database("db");
   CHECK(first.stored_files() == old_database);

@@ -76,6 +76,14 @@ std::string HeldBack::database_or_file(const std::string& key) const {
   return main_file != key && is_file(key) && is_file(main_file) ? main_file : key;
 }
 
+// True if the file or one of its side files has changed.
+bool HeldBack::has_changed_in_run(const std::string& key) const {
+  return std::ranges::any_of(database_files_of(key), [this](const std::string& member) {
+    const std::optional<Tree::Found> found = tree_.find(member);
+    return found && ctime_ns_of(found->info) >= began_ns_;
+  });
+}
+
 Result<HeldFiles> HeldBack::records_for(const std::string& main_file) {
   HeldFiles records;
   for (const std::string& member : database_files_of(main_file)) {
@@ -87,11 +95,10 @@ Result<HeldFiles> HeldBack::records_for(const std::string& main_file) {
     if (!found && recorded_.contains(key)) records[key] = recorded_[key];
     if (!found) continue;
 
-    // A file that was here before the run, such as root's private settings, may be needed here after a failover.
-    DQLITE_TRY_VALUE(const HeldFile held, HeldFile::of(store_, key, *found));
-    const bool has_changes =
-        key != member || held.stored_digest != 0 || ctime_ns_of(found->info) >= began_ns_;
-    if (has_changes || recorded_.contains(key)) records[key] = held;
+    DQLITE_TRY_VALUE(HeldFile held, HeldFile::of(store_, key, *found));
+    const bool had_changes = recorded_.contains(key) && recorded_[key].has_changes;
+    held.has_changes = had_changes || held.stored_digest != 0 || has_changed_in_run(key);
+    records[key] = held;
   }
   return records;
 }

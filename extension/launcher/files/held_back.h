@@ -43,6 +43,7 @@ class HeldBack {
 
  private:
   [[nodiscard]] std::string database_or_file(const std::string& key) const;
+  [[nodiscard]] bool has_changed_in_run(const std::string& key) const;
   Result<HeldFiles> records_for(const std::string& main_file);
 
   const Tree& tree_;

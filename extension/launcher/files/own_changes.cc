@@ -115,7 +115,7 @@ std::vector<std::string> drop_tree(Plan& plan, const std::string& key) {
 Status keep_held_files(Plan& plan, const Tree& tree, Store& store, const HeldFiles& held) {
   for (const auto& [key, recorded] : held) {
     const std::optional<Tree::Found> found = tree.is_tracked(key) ? tree.find(key) : std::nullopt;
-    if (!found) continue;
+    if (!found || !recorded.has_changes) continue;
 
     DQLITE_TRY_VALUE(const HeldFile present, HeldFile::of(store, key, *found));
     const bool is_same = present.birth == recorded.birth && present.stored_digest == recorded.stored_digest;
@@ -131,10 +131,17 @@ Status keep_held_files(Plan& plan, const Tree& tree, Store& store, const HeldFil
 }
 
 void keep_edits(Plan& plan, const Tree& tree, const CleanStop& stop, const HeldFiles& held) {
-  // If an edit has replaced a held file, the files that were held back with it differ without having changed.
+  // Files that were held back together differ without having changed, so an edit of one counts for all.
   const HasChanged has_changed = [&](const std::string& key) {
-    return std::ranges::any_of(database_files_of(key), [&](const std::string& member) {
-      return (member == key || held.contains(member)) && stop.has_changed(tree, member);
+    const auto is_held = [&held](const std::string& member) { return held.contains(member); };
+    const auto is_changed = [&](const std::string& member) { return stop.has_changed(tree, member); };
+    const std::array<std::string, 4> members = database_files_of(key);
+    if (std::ranges::none_of(members, is_held)) return is_changed(key);
+
+    // A missing side file counts as changed with its directory, which must not make a stale stored file an edit.
+    const bool is_stored = plan.items.at(key).stored.has_value();
+    return std::ranges::any_of(members, [&](const std::string& member) {
+      return (member == key || is_held(member) || !is_stored) && is_changed(member);
     });
   };
 

@@ -248,7 +248,11 @@ Status Planner::skip_unreadable_directory(const std::string& key) {
 // import. A stale journal must not stay beside a stored database.
 Result<bool> Planner::must_stay(const std::string& key) {
   if (plan_.items.at(key).unstorable == Cause::kCopyOfKey) return true;
-  if (held_.contains(key) || held_.contains(main_file_of(key))) return false;
+
+  const auto has_changes = [this](const std::string& each) {
+    return held_.contains(each) && held_.at(each).has_changes;
+  };
+  if (has_changes(key) || has_changes(main_file_of(key))) return false;
 
   const bool is_unstorable = std::ranges::any_of(database_files_of(key), [this](const std::string& member) {
     const auto item = plan_.items.find(member);

@@ -11,16 +11,18 @@
 
 namespace dqlite::launcher::files {
 
-// A file, database or directory whose changes were left out of the store.
+// A file, database or directory that was held back.
 struct HeldFile {
   Birth birth;
   uint64_t stored_digest = 0;  // of the stored versions of the file and its side files; 0 if there are none
   int64_t not_before_ns =
       0;  // a file with an earlier ctime is older than the stored version, as on a restored disk
+  // False for a file that was never stored, and that no run has changed, such as root's private settings. It stays after a failover.
+  bool has_changes = false;
 
   static Result<HeldFile> of(Store& store, const std::string& key, const Tree::Found& found);
 
-  static void fields(auto& m, auto& each) { each(m.birth, m.stored_digest, m.not_before_ns); }
+  static void fields(auto& m, auto& each) { each(m.birth, m.stored_digest, m.not_before_ns, m.has_changes); }
   bool operator==(const HeldFile&) const = default;
 };
 
