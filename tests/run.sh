@@ -60,7 +60,7 @@ check_scripts() {
     xargs flake8 --max-line-length 160 &&
     mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/{references,layers,message_texts,status_conditions}.py &&
     mypy --cache-dir build/mypy --strict packaging/python/build_wheel.py packaging/python/sqlite_quorum &&
-    mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --ignore-missing-imports --follow-imports=silent tests/bench/program*.py &&
+    mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --ignore-missing-imports --follow-imports=silent tests/bench/{program*,tpc}.py &&
     files_with '^#!(/usr)?/bin/(env )?(ba)?sh' | xargs shellcheck -S warning -x
 }
 
@@ -248,6 +248,7 @@ step corpus release checks "the fuzzers' corpus and seeded mutations of it" when
 step scripts full checks "flake8, mypy and shellcheck" check_scripts
 step sql quick tests "scripts for the sqlite3 shell" tests/pytest sql-tests/scripts_test.py::test_script -n 3
 step sql-settings quick repeats "those scripts in guests and on followers" tests/pytest sql-tests/scripts_test.py::test_other_setting -n 3
+step conditions full tests "the consistency conditions of the benchmarks notice planted errors" tests/pytest tests/bench
 step example full checks "examples/cluster.sh, twice in a row" example
 step format full checks "clang-format" check_format
 step workflow release checks "actionlint" check_workflow

@@ -4,6 +4,8 @@ import argparse
 import re
 import typing
 
+import tpc
+
 MACHINES = range(3)
 ROWS, TENANT_ROWS = 20_000, 200
 
@@ -14,24 +16,35 @@ class Work(typing.NamedTuple):
     counters: tuple[str, ...]
     read: str = ""
     largest_key: int | None = None  # by default, the number of rows
+    application: str = "scripts"  # see cluster_driver/main.cc
+    tables: str = ""  # creates and fills the tables that schema() lacks
+    conditions: dict[str, str] = {}  # queries that count violations, by what they check
 
 
 ORDER = ("SELECT n, body FROM customers WHERE id = $1; SELECT n, body FROM products WHERE id = $2; WORK;"
          " INSERT INTO orders(customer, product) VALUES($1, $2); UPDATE products SET n = n + 1 WHERE id = $2;"
          " UPDATE customers SET n = n + 1 WHERE id = $1; COMMIT")
 ORDER_COUNTERS = ("SELECT count(*) FROM orders", "SELECT sum(n) FROM customers", "SELECT sum(n) FROM products")
+FORM_READS = "SELECT n, body FROM accounts WHERE id = $1; SELECT n, body FROM products WHERE id = $2"
+FORM_INSERT = "INSERT INTO orders(customer, product) VALUES($1, $2)"
+PAGE = ("SELECT n, body FROM accounts WHERE id = $1; SELECT n, body FROM customers WHERE id = $1;"
+        " SELECT n, body FROM products WHERE id = $2; SELECT id, n, body FROM products WHERE id >= $1 ORDER BY id LIMIT 20;"
+        " SELECT o.id, p.body FROM orders o JOIN products p ON p.id = o.product WHERE o.customer = $1 ORDER BY o.id DESC LIMIT 10")
+TPCC_WORK = Work("BEGIN IMMEDIATE", (tpc.TPCC_COUNTER,), application="tpcc", tables=tpc.TPCC_TABLES, conditions=tpc.TPCC_CONDITIONS)
 WORKS = {
     "insert": Work(f"INSERT INTO events(k, body) VALUES($1, '{'x' * 90}')", ("SELECT count(*) FROM events",), largest_key=1 << 31),
     "update": Work("BEGIN; SELECT n FROM accounts WHERE id = $1; UPDATE accounts SET n = n + 1 WHERE id = $1; COMMIT",
                    ("SELECT sum(n) FROM accounts",)),
     "web": Work(f"BEGIN IMMEDIATE; {ORDER}", ORDER_COUNTERS),
     "orm": Work(f"BEGIN; {ORDER}", ORDER_COUNTERS),
-    "mix": Work("SELECT n, body FROM accounts WHERE id = $1; SELECT n, body FROM products WHERE id = $2; BEGIN IMMEDIATE;"
-                " INSERT INTO orders(customer, product) VALUES($1, $2); UPDATE customers SET n = n + 1 WHERE id = $1; COMMIT",
-                ("SELECT count(*) FROM orders", "SELECT sum(n) FROM customers"),
-                read="SELECT n, body FROM accounts WHERE id = $1; SELECT n, body FROM customers WHERE id = $1;"
-                " SELECT n, body FROM products WHERE id = $2; SELECT id, n, body FROM products WHERE id >= $1 ORDER BY id LIMIT 20;"
-                " SELECT o.id, p.body FROM orders o JOIN products p ON p.id = o.product WHERE o.customer = $1 ORDER BY o.id DESC LIMIT 10"),
+    "mix": Work(f"{FORM_READS}; BEGIN IMMEDIATE; {FORM_INSERT}; UPDATE customers SET n = n + 1 WHERE id = $1; COMMIT",
+                ("SELECT count(*) FROM orders", "SELECT sum(n) FROM customers"), read=PAGE),
+    # A writer updates the row that it has read. If it read only tables that never change, it would have no conflicts.
+    "atomic": Work(f"BEGIN; {FORM_READS}; {FORM_INSERT}; UPDATE accounts SET n = n + 1 WHERE id = $1; COMMIT",
+                   ("SELECT count(*) FROM orders", "SELECT sum(n) FROM accounts"), read=f"BEGIN; {PAGE}; COMMIT"),
+    "tpcb": Work(tpc.TPCB_TRANSACTION, (tpc.TPCB_COUNTER,), largest_key=tpc.ACCOUNTS, tables=tpc.TPCB_TABLES, conditions=tpc.TPCB_CONDITIONS),
+    "tpcc": TPCC_WORK,
+    "tpcc_deferred": TPCC_WORK._replace(write="BEGIN"),
 }
 
 
@@ -97,23 +110,26 @@ def parse_case(text: str) -> Case:
             raise argparse.ArgumentTypeError(
                 f"unknown option '{word}'; choose from {', '.join(SHAPES)}, rtt_ms=N, sync_ms=N, workers=N, tenants=N, reconnect")
     case = Case(work, **fields)
+    if WORKS[work].tables and (case.tenants or case.reconnect):
+        raise argparse.ArgumentTypeError(f"unsupported option in '{text}': {work} runs without tenants and reconnect")
     if SHAPES[case.shape].only_machine is None and 0 < case.workers < len(MACHINES):
         raise argparse.ArgumentTypeError(f"too few workers in '{text}': this shape needs one on each machine")
     return case
 
 
-INSERT, MIX = Case("insert"), Case("mix")
+INSERT, MIX, ATOMIC = Case("insert"), Case("mix"), Case("atomic")
+TPCB, TPCC, TPCC_DEFERRED = Case("tpcb"), Case("tpcc"), Case("tpcc_deferred")
 SLOW_DISK = Case("insert", sync_ms=1.5)
 FEW_TENANTS, MANY_TENANTS = (Case("mix", tenants=count, reconnect=True) for count in (6, 100))
 SMALL_POOL, LARGE_POOL = (Case("insert", "leader", rtt_ms=0, workers=count) for count in (25, 250))
 LONE_WRITER = Case("insert", "alone")
-MAIN_CASES = [INSERT, SLOW_DISK, MIX, FEW_TENANTS, MANY_TENANTS, SMALL_POOL, LARGE_POOL, LONE_WRITER]
+MAIN_CASES = [INSERT, SLOW_DISK, MIX, ATOMIC, FEW_TENANTS, MANY_TENANTS, SMALL_POOL, LARGE_POOL, LONE_WRITER]
 
-WRITE_WORKS = [name for name, work in WORKS.items() if not work.read]
+WRITE_WORKS = [name for name, work in WORKS.items() if not work.read and not work.tables]
 ALL_CASES = list(dict.fromkeys([
-    *MAIN_CASES, Case("mix", "single"), Case("mix", reconnect=True), Case("insert", tenants=12),
+    *MAIN_CASES, Case("mix", "single"), Case("mix", reconnect=True), Case("insert", tenants=12), TPCB, TPCC, TPCC_DEFERRED,
     *(Case(work, shape) for work in WRITE_WORKS for shape in SHAPES),
     *(Case(work, rtt_ms=rtt_ms) for work in WRITE_WORKS for rtt_ms in (0, 4))]))
 # To save time, a whole run measures the other cases only on builds of this project.
-PEER_CASES = {MIX, Case("mix", "single"), Case("mix", reconnect=True),
+PEER_CASES = {MIX, ATOMIC, TPCB, TPCC, Case("mix", "single"), Case("mix", reconnect=True),
               *(case for work in WRITE_WORKS for case in (Case(work), Case(work, "leader"), Case(work, rtt_ms=4)))}

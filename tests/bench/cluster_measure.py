@@ -8,13 +8,15 @@ from collections.abc import Iterator
 
 from cluster_cases import MACHINES, ROWS, SHAPES, TENANT_ROWS, WORKS, Case
 from cluster_machines import DRIVER, Disk
-from cluster_subjects import System
+from cluster_subjects import SqlSystem, System
 from process import Process, wait_until
 
 
 class Result(typing.NamedTuple):
     """See cluster_driver/workers.h. `rates` and `writes_ms` have an element for each machine."""
     refused: int
+    writers: int
+    refused_writers: int
     rates: list[float]
     writes_ms: list[list[float]]
     reads_ms: list[float]
@@ -40,6 +42,9 @@ class Result(typing.NamedTuple):
     def cost(self) -> float:
         return self.processor_ms
 
+    def refused_percent(self) -> float:
+        return 100 * self.refused_writers / max(self.writers, 1)
+
     def fairness(self) -> float:
         return min(self.rates) / max(*self.rates, 1)
 
@@ -53,7 +58,7 @@ def quantile(lists: list[list[float]], share: float) -> float:
 def driver_arguments(system: System, case: Case, targets: list[str], seconds: float) -> list[str]:
     work, shape = WORKS[case.work], SHAPES[case.shape]
     workers = case.workers or shape.workers
-    values = {"client": system.client, "write": system.translate(work.write), "read": work.read,
+    values = {"client": system.client, "application": work.application, "write": work.write, "read": work.read,
               "largest_key": work.largest_key or (TENANT_ROWS if case.tenants else ROWS), "databases": case.tenants or 1,
               "reconnects": int(case.reconnect), "workers": workers, "clients": round(workers * shape.clients_per_worker),
               "duration_ms": round(seconds * 1000), "servers": " ".join(map(str, system.server_pids() or []))}
@@ -88,6 +93,14 @@ def check_contents(system: System, case: Case, before: list[int], acknowledged: 
                          f" transactions were acknowledged and {unknown} had an unknown outcome") from None
 
 
+def check_conditions(name: str, system: SqlSystem, conditions: dict[str, str]) -> None:
+    """Ends the run unless every consistency condition holds on every machine."""
+    violations = [f"consistency condition violated on machine {machine} of {name}, in {count} rows: {condition}"
+                  for machine in MACHINES for condition, query in conditions.items() if (count := system.ask(machine, query)) != "0"]
+    if violations:
+        raise SystemExit("\n".join(violations))
+
+
 def measure(system: System, case: Case, disk: Disk, seconds: float, profile: pathlib.Path | None) -> Result:
     system.prepare(case)
     targets, servers = system.targets(case), system.server_pids()
@@ -96,7 +109,7 @@ def measure(system: System, case: Case, disk: Disk, seconds: float, profile: pat
         driver = Process(*disk.before, DRIVER, "workers", *driver_arguments(system, case, targets, seconds))
         with profiling(profile, [*map(int, driver.first.split()), *(servers or [])]) if profile else contextlib.nullcontext():
             processor_us = int(driver.ask("begin"))
-        acknowledged, refused, unknown, *done = map(int, driver.ask("exit").split())
+        acknowledged, refused, unknown, writers, refused_writers, *done = map(int, driver.ask("exit").split())
     except SystemExit:
         print(f"Measuring {case} on {system.client} did not finish.", flush=True)
         raise
@@ -105,4 +118,5 @@ def measure(system: System, case: Case, disk: Disk, seconds: float, profile: pat
     driver.end()
     check_contents(system, case, before, acknowledged, unknown)
     processor_ms = processor_us / 1000 / max(sum(done), 1) if servers else 0
-    return Result(refused, [count / seconds for count in done], writes_ms, reads_ms, processor_ms, refusal, system.targets(case) != targets)
+    return Result(refused, writers, refused_writers, [count / seconds for count in done], writes_ms, reads_ms, processor_ms, refusal,
+                  system.targets(case) != targets)

@@ -39,11 +39,24 @@ class System(abc.ABC):
         """Returns the processes that serve the workers, or None if they are not known."""
         return None
 
-    def translate(self, sql: str) -> str:
-        return sql
-
     def prepare(self, case: Case) -> None:
         """Called before each measurement."""
+
+
+class SqlSystem(System):
+    @abc.abstractmethod
+    def ask(self, machine: int, sql: str) -> str:
+        """Runs statements in the main database, and returns the one value that the last of them yields."""
+
+    def create_tables(self, sql: str) -> None:
+        """Returns when every machine has the tables, which a row that is inserted after them shows."""
+        count = "SELECT count(*) FROM events"
+        expected = self.ask(0, f"{sql}; INSERT INTO events(k) VALUES(0); {count}")
+        wait_until(lambda: all(self.ask(machine, count) == expected for machine in MACHINES), "the tables on all machines", 120)
+
+
+def one_line(sql: str) -> str:
+    return sql.replace("\n", " ")
 
 
 def counters_query(case: Case) -> str:
@@ -51,7 +64,7 @@ def counters_query(case: Case) -> str:
     return "SELECT " + " || ' ' || ".join(f"({counter})" for counter in WORKS[case.work].counters)
 
 
-class SqliteSystem(System):
+class SqliteSystem(SqlSystem):
     """A main database and the tenants' databases. Each machine has a directory, and an idle `measure` process as its host."""
 
     def __init__(self, hosts: list[Process], directories: list[pathlib.Path], vfs: str, tenants: int) -> None:
@@ -59,6 +72,9 @@ class SqliteSystem(System):
         hosts[0].ask(f"sql PRAGMA journal_mode = WAL; {schema('INTEGER')}")
         for tenant in range(tenants):
             hosts[0].ask(f"sql_at {self._uri(0, tenants).format(tenant)} PRAGMA journal_mode = WAL; {schema('INTEGER', TENANT_ROWS)}")
+
+    def ask(self, machine: int, sql: str) -> str:
+        return str(self._hosts[machine].ask(f"sql {one_line(sql)}"))
 
     def counts(self, case: Case, machine: int) -> list[int]:
         rows = [self._hosts[machine].ask(f"sql_at {self._uri(machine, case.tenants).format(tenant)} {counters_query(case)}").split()
@@ -107,7 +123,7 @@ class PlainFile(SqliteSystem):
 
     @staticmethod
     def supports(case: Case) -> bool:
-        return case.work == "mix"
+        return bool(WORKS[case.work].read)
 
     def targets(self, case: Case) -> list[str]:
         return [self._uri(machine, case.tenants) for machine in MACHINES]
@@ -146,7 +162,7 @@ class PostgresServers:
                 self._servers.append(Process(
                     *as_owner, *disk.before, self._programs / "postgres", "-D", root / str(machine), f"--port={port}", role,
                     "--listen_addresses=127.0.0.1", "--unix_socket_directories=", "--wal_retrieve_retry_interval=100",
-                    "--wal_keep_size=256", "--jit=off", "--max_connections=300", log=log))
+                    "--wal_keep_size=256", "--jit=off", "--max_connections=300", "--shared_buffers=512MB", log=log))
         standbys = "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'"
         psql = [str(self._programs / "psql"), "-XAtq", "--set=ON_ERROR_STOP=1", f"--command={standbys}"]
         wait_until(lambda: [subprocess.run([*psql, server], capture_output=True, text=True).stdout for server in self.local] == ["2\n", "0\n", "0\n"],
@@ -170,7 +186,7 @@ class PostgresServers:
         return f"host=127.0.0.1 port={port} user=bench dbname=postgres sslmode=disable gssencmode=disable"
 
 
-class Postgres(System):
+class Postgres(SqlSystem):
     """All requests go to the primary."""
     client = "postgres"
 
@@ -179,8 +195,8 @@ class Postgres(System):
 
     @staticmethod
     def supports(case: Case) -> bool:
-        # orm would be the same as web. Tenants and a connection per request would need a pooler to be fair.
-        return case.work != "orm" and not case.tenants and not case.reconnect
+        # orm and tpcc_deferred would equal web and tpcc. Tenants and a connection per request would need a pooler to be fair.
+        return case.work not in ("orm", "tpcc_deferred") and not case.tenants and not case.reconnect
 
     def targets(self, case: Case) -> list[str]:
         return [self._servers.local[0], self._servers.remote_primary, self._servers.remote_primary]
@@ -188,8 +204,11 @@ class Postgres(System):
     def counts(self, case: Case, machine: int) -> list[int]:
         return [int(word) for word in self._servers.ask(machine, counters_query(case)).split()]
 
-    def translate(self, sql: str) -> str:
-        return sql.replace("BEGIN IMMEDIATE", "BEGIN")
+    def ask(self, machine: int, sql: str) -> str:
+        return self._servers.ask(machine, sql)
+
+    def create_tables(self, sql: str) -> None:
+        super().create_tables(f"{sql}; VACUUM ANALYZE")
 
     def prepare(self, case: Case) -> None:
         if WORKS[case.work].read:  # The table grows faster than autovacuum updates the planner's statistics.

@@ -9,11 +9,11 @@ import resource
 import time
 from collections.abc import Callable, Iterable
 
-from cluster_cases import ALL_CASES, MAIN_CASES, PEER_CASES, Case, parse_case
+from cluster_cases import ALL_CASES, MAIN_CASES, PEER_CASES, WORKS, Case, Work, parse_case
 from cluster_machines import Disk, Network
-from cluster_measure import measure
+from cluster_measure import check_conditions, measure
 from cluster_report import OLD, THIS, Rounds, print_report
-from cluster_subjects import Build, Etcd, PlainFile, Postgres, PostgresServers, PostgresStandbys, System
+from cluster_subjects import Build, Etcd, PlainFile, Postgres, PostgresServers, PostgresStandbys, SqlSystem, System
 from process import EXTENSION, REPOSITORY, scratch
 
 OLD_LIBRARY = REPOSITORY / "build" / "released" / "d088f451" / "dqlite.so"
@@ -47,6 +47,12 @@ def start_systems(root: pathlib.Path, network: Network, disk: Disk, builds: dict
         "sqlite": lambda: PlainFile(root / "sqlite", tenants("sqlite")), "etcd": lambda: Etcd(root / "etcd", network)}
     return {**{name: Build(root / f"build{number}", network, disk, builds[name], tenants(name)) for number, name in enumerate(builds)},
             **{name: start() for name, start in peers.items() if any(name in rounds for rounds in results.values())}}
+
+
+def works_with_tables(name: str, results: dict[Case, Rounds]) -> list[Work]:
+    """Returns one Work for each set of additional tables that the named system needs."""
+    works = [WORKS[case.work] for case, rounds in results.items() if name in rounds]
+    return list({work.tables: work for work in works if work.tables}.values())
 
 
 def measure_rounds(network: Network, disk: Disk, systems: dict[str, System], results: dict[Case, Rounds], given: argparse.Namespace) -> None:
@@ -131,14 +137,22 @@ def main() -> None:
     with scratch("cluster-", given.directory and os.path.abspath(given.directory)) as root, contextlib.ExitStack() as running:
         network, disk = Network(), Disk(root)
         systems = start_systems(root, network, disk, given.builds, results, running)
+        loaded = [(name, system, work) for name, system in systems.items() if isinstance(system, SqlSystem)
+                  for work in works_with_tables(name, results)]
+        for _, system, work in loaded:
+            system.create_tables(work.tables)
         os.sync()
         for round_trip_ms in sorted({case.rtt_ms for case in results}):
             network.set_round_trip(round_trip_ms)
             print(f"A round trip of {round_trip_ms:g} ms takes {network.measure_round_trip_ms():.2f} ms.", flush=True)
         measure_rounds(network, disk, systems, results, given)
+        for name, system, work in loaded:
+            check_conditions(name, system, work.conditions)
 
     missed = print_report(list(systems), results)
     print("After each measurement, every machine held exactly the transactions that were committed.")
+    if loaded:
+        print("After the last round, the consistency conditions held on every machine.")
     if missed and not given.quick:
         raise SystemExit("\n".join(f"target missed: {target}" for target in missed))
 

@@ -1,17 +1,24 @@
-// What one worker process does for a request: it chooses a database and keys, and runs statements.
+// What one worker process does for a request: it chooses the input, and runs statements.
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <optional>
-#include <random>
 #include <string>
 #include <vector>
 
 #include "tests/bench/cluster_driver/client.h"
 
 namespace dqlite::bench {
+
+class Application {
+ public:
+  virtual ~Application() = default;
+  // Chooses the next request. Returns true if it commits a change.
+  virtual bool choose_request() = 0;
+  // Runs the chosen request. Every attempt has the same input.
+  virtual Failure attempt() = 0;
+};
 
 struct ApplicationOptions {
   std::function<std::unique_ptr<Client>(const std::string& target,
@@ -21,7 +28,7 @@ struct ApplicationOptions {
   std::string write;
   // If this is not empty, nine of ten requests run these statements instead.
   std::string read;
-  // Each key is a random number from 1 to this one.
+  // The keys $1 and $2 are random numbers from 1 to this one.
   int64_t largest_key = 1;
   // Each request goes to a random database, whose number replaces `{}` in `target`.
   int databases = 1;
@@ -32,42 +39,8 @@ struct ApplicationOptions {
   std::string read_target;
 };
 
-struct Request {
-  bool writes;
-  int database;
-  Keys keys;
-};
-
-class Application {
- public:
-  // Opens every database, as a worker that has run for a while has done.
-  explicit Application(ApplicationOptions options);
-
-  Request next_request();
-  Failure attempt(const Request& request);
-
- private:
-  struct Script {
-    explicit Script(const std::string& text);
-    // `first` is the client's number for the first of `statements`.
-    Failure run(Client& client, size_t first, const Keys& keys) const;
-
-    std::vector<std::string> statements;
-    std::vector<std::optional<size_t>> steps;  // the number of a statement, or nothing for WORK
-  };
-  struct Connections {
-    std::shared_ptr<Client> writer;
-    std::shared_ptr<Client> reader;
-  };
-
-  [[nodiscard]] std::unique_ptr<Client> connect(std::string target, int database,
-                                                const std::vector<std::string>& statements) const;
-
-  ApplicationOptions options_;
-  Script write_;
-  Script read_;
-  std::vector<Connections> kept_;  // by database; the statements of `read_` precede those of `write_`
-  std::mt19937_64 random_{std::random_device()()};
-};
+// Returns an application that runs fixed statements. It has opened every database, as a worker that has run for a
+// while has done.
+std::unique_ptr<Application> start_scripts(ApplicationOptions options);
 
 }  // namespace dqlite::bench

@@ -34,10 +34,10 @@ class EtcdClient final : public Client {
   EtcdClient(const EtcdClient&) = delete;
   EtcdClient& operator=(const EtcdClient&) = delete;
 
-  Failure execute(size_t /*statement*/, const Keys& keys) override {
+  Failure execute(const std::string& /*sql*/, const Values& values, Rows* /*rows*/) override {
     // A PutRequest has the key in field 1, and the value in field 2. gRPC adds a flag and the length.
     const std::string put =
-        short_field("\x0a", big_endian(keys[0], 8)) + short_field("\x12", std::string(100, 'x'));
+        short_field("\x0a", big_endian(values[0], 8)) + short_field("\x12", std::string(100, 'x'));
     const std::string message = big_endian(0, 1) + big_endian(put.size(), 4) + put;
     send_bytes(encode({kHeaders, kEndHeaders, headers_}, stream_) +
                encode({kData, kEndStream, message}, stream_));

@@ -5,6 +5,7 @@
 //   cluster_driver workers NAME=VALUE...
 //       See workers.h and application.h. Every name that this file reads is required. `client` is `postgres`,
 //       `etcd`, `sqlite` or the path of the extension. A target is a connection string, a port or a URI.
+//       With `application=tpcc`, see tpcc.h; `write` is then the statement that begins a writing transaction.
 #include <sys/prctl.h>
 
 #include <csignal>
@@ -16,6 +17,7 @@
 #include "tests/bench/cluster_driver/client.h"
 #include "tests/bench/cluster_driver/posix.h"
 #include "tests/bench/cluster_driver/proxy.h"
+#include "tests/bench/cluster_driver/tpcc.h"
 #include "tests/bench/cluster_driver/workers.h"
 #include "tests/bench/sql.h"
 
@@ -32,7 +34,8 @@ std::string value_of(const Arguments& arguments, const std::string& name) {
   fail("missing argument", name);
 }
 
-Application start_application(const Arguments& arguments, int machine) {
+std::unique_ptr<Application> start_application(const Arguments& arguments, int worker) {
+  const int machine = worker % kMachines;
   ApplicationOptions options{.connect = connect_to_sqlite,
                              .write = value_of(arguments, "write"),
                              .read = value_of(arguments, "read"),
@@ -51,7 +54,10 @@ Application start_application(const Arguments& arguments, int machine) {
   } else if (client != "sqlite") {
     load_extension(client);
   }
-  return Application(options);
+
+  if (value_of(arguments, "application") == "tpcc")
+    return start_tpcc(options.connect(options.target, {options.write, "COMMIT"}), options.write, worker);
+  return start_scripts(options);
 }
 
 std::vector<pid_t> parse_pids(const std::string& text) {
@@ -71,7 +77,7 @@ int main(int argc, char** argv) {
   if (command == "proxy") {
     run_proxy();
   } else if (command == "workers") {
-    run_workers({.start_application = [&](int machine) { return start_application(arguments, machine); },
+    run_workers({.start_application = [&](int worker) { return start_application(arguments, worker); },
                  .workers = std::stoi(value_of(arguments, "workers")),
                  .clients = std::stoi(value_of(arguments, "clients")),
                  .duration = std::chrono::milliseconds(std::stoi(value_of(arguments, "duration_ms"))),

@@ -81,6 +81,8 @@ struct SharedState {
   std::atomic<int64_t> acknowledged;
   std::atomic<int64_t> failed;
   std::atomic<int64_t> unknown;
+  std::atomic<int64_t> writers;
+  std::atomic<int64_t> refused_writers;
   std::array<char, 200> first_failure;
   std::array<Machine, kMachines> machines;
   Durations reads;
@@ -91,11 +93,11 @@ struct SharedState {
 
 class WorkerProcess {
  public:
-  WorkerProcess(const Workload& workload, SharedState& shared, int machine)
+  WorkerProcess(const Workload& workload, SharedState& shared, int worker)
       : workload_(workload),
         shared_(shared),
-        machine_(shared.machines[machine]),
-        application_(workload.start_application(machine)) {
+        machine_(shared.machines[worker % kMachines]),
+        application_(workload.start_application(worker)) {
     shared_.connected++;
   }
 
@@ -103,9 +105,11 @@ class WorkerProcess {
     const bool is_balanced = workload_.clients > 0;
     Clock::time_point sent = machine_.requests.pop();
     while (Clock::now() < shared_.end.load()) {
-      const Request request = application_.next_request();
-      if (!serve(request)) break;
-      record(request, sent, Clock::now());
+      const bool writes = application_->choose_request();
+      const Outcome outcome = serve();
+      if (writes) count_writer(outcome);
+      if (!outcome.succeeded) break;
+      record(writes, sent, Clock::now());
       if (is_balanced) shared_.send_request();
       sent = is_balanced ? machine_.requests.pop() : Clock::now();
     }
@@ -113,30 +117,42 @@ class WorkerProcess {
   }
 
  private:
-  // Returns false if the time ran out before an attempt succeeded.
-  bool serve(const Request& request) {
+  struct Outcome {
+    bool succeeded;  // false if the time ran out first
+    bool was_refused;
+  };
+
+  Outcome serve() {
+    bool was_refused = false;
     do {
-      const Failure failure = application_.attempt(request);
-      if (failure.message.empty()) return true;
+      const Failure failure = application_->attempt();
+      if (failure.message.empty()) return {.succeeded = true, .was_refused = was_refused};
+      was_refused = true;
       if (shared_.failed++ == 0)
         failure.message.copy(shared_.first_failure.data(), shared_.first_failure.size() - 1);
       if (failure.may_be_committed) shared_.unknown++;
     } while (Clock::now() < shared_.end.load());
-    return false;
+    return {.succeeded = false, .was_refused = true};
   }
 
-  void record(const Request& request, Clock::time_point sent, Clock::time_point now) {
-    if (request.writes) shared_.acknowledged++;
+  void count_writer(Outcome outcome) {
+    if (Clock::now() < shared_.begin.load()) return;
+    shared_.writers++;
+    if (outcome.was_refused) shared_.refused_writers++;
+  }
+
+  void record(bool writes, Clock::time_point sent, Clock::time_point now) {
+    if (writes) shared_.acknowledged++;
     if (now < shared_.begin.load()) return;
     if (now < shared_.end.load()) machine_.done++;
     // A request that ends late has a duration, too. Otherwise a starved worker would not show in p99.
-    (request.writes ? machine_.writes : shared_.reads).add(now - sent);
+    (writes ? machine_.writes : shared_.reads).add(now - sent);
   }
 
   const Workload& workload_;
   SharedState& shared_;
   Machine& machine_;
-  Application application_;
+  std::unique_ptr<Application> application_;
 };
 
 std::vector<pid_t> start_workers(const Workload& workload, SharedState& shared) {
@@ -145,7 +161,7 @@ std::vector<pid_t> start_workers(const Workload& workload, SharedState& shared) 
     pids.push_back(checked(fork(), "fork"));
     if (pids.back() != 0) continue;
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    WorkerProcess(workload, shared, i % kMachines).run();
+    WorkerProcess(workload, shared, i).run();
     std::_Exit(0);
   }
   while (shared.connected < workload.workers) {
@@ -188,6 +204,7 @@ std::chrono::nanoseconds measure(const Workload& workload, SharedState& shared,
 
 void print_results(const SharedState& shared) {
   std::cout << shared.acknowledged << ' ' << shared.failed << ' ' << shared.unknown;
+  std::cout << ' ' << shared.writers << ' ' << shared.refused_writers;
   for (const Machine& machine : shared.machines) std::cout << ' ' << machine.done;
   std::cout << '\n';
   for (const Machine& machine : shared.machines) machine.writes.print();
