@@ -126,14 +126,11 @@ Result<Backup> open_backup(const std::string& path) {
   const bool is_complete = size_of_file(path + "-wal") == 0 && size_of_file(path + "-journal") == 0;
   DQLITE_TRY_VALUE(SqlConnection backup,
                    SqlConnection::open(file_uri(path) + (is_complete ? "?mode=ro&immutable=1" : "?mode=ro")));
-  Result<Table> check = backup.query("BEGIN");
-  if (check) {
+  DQLITE_TRY(backup.query("BEGIN"));
+  {
     const Progress progress("checking " + one_line(path), [&backup] { backup.interrupt(); });
-    check = backup.query("PRAGMA quick_check(1)");
+    DQLITE_TRY(backup.query("SELECT dqlite_ctl_check()"));
   }
-  DQLITE_TRY(check);
-  const std::string finding = check->at(0, "quick_check").text;
-  if (finding != "ok") return Status(Code::kCorrupt, "the file is corrupt: " + one_line(finding));
   return Backup{path, extension::file_version(checked), is_complete, std::move(backup)};
 }
 
@@ -155,11 +152,17 @@ Result<Backup> convert_page_size(const std::string& path, SqlConnection& databas
   DQLITE_TRY_VALUE(SqlConnection backup,
                    SqlConnection::open(file_uri(std::filesystem::absolute(path)) + "?mode=ro"));
   DQLITE_TRY(backup.query("PRAGMA page_size = " + needed.at(0, "page_size").text));
-  {
-    const Progress progress("converting the page size", [&backup] { backup.interrupt(); });
-    DQLITE_TRY(backup.query("VACUUM INTO ?", {spool.path()}));
-  }
-  return open_backup(spool.path());
+  const Result<Table> converted = with_progress(
+      "converting the page size", [&backup] { backup.interrupt(); },
+      [&] { return backup.query("VACUUM INTO ?", {spool.path()}); });
+  if (converted.is_ok()) return open_backup(spool.path());
+  DQLITE_TRY(check_not_stopped());
+
+  // VACUUM sorts, so it cannot work with substitutes for the application's collations and functions.
+  return Status(
+      converted.status().code(),
+      "its page size differs from the database's, and cannot be converted: " + converted.status().message() +
+          "; to keep its page size, back the database up, delete it with dqlite-ctl drop, and repeat this command");
 }
 
 Status copy_with_progress(Backup& backup, SqlConnection& database) {

@@ -81,6 +81,7 @@ Result<std::string> statements_of(const Invocation& invocation) {
 }
 
 Status open_for_sql(Target& target) {
+  target.require_schema();
   const Status opened = target.open_database(Target::Database::kOnlyOrNew);
   if (opened.is_ok()) return Status::ok();
   return {opened.code(), in_command_words(opened.message(), target.location().options())};

@@ -394,6 +394,8 @@ Status Target::open_chosen(bool is_new) {
   if (!limits_transactions_) uri += "&max_transaction=" + std::to_string(vfs::kHighestTransactionMb);
 
   DQLITE_TRY_VALUE(SqlConnection opened, SqlConnection::open(uri, is_new));
+  // SQLite then skips what it cannot parse of the schema, such as a call of a function that the application has redefined.
+  if (ignores_schema_) DQLITE_TRY(opened.query("PRAGMA writable_schema = ON"));
   database_.emplace(std::move(opened));
   return check_not_stopped();
 }

@@ -70,6 +70,8 @@ class Target {
 
   // Gives a local database that is opened later the highest max_transaction.
   void lift_transaction_limit() { limits_transactions_ = false; }
+  // Makes a local database that is opened later report errors in its schema, as the operator's own SQL needs.
+  void require_schema() { ignores_schema_ = false; }
   // Must succeed before the functions below are called. kNotFound: there is no such database, or no node.
   Status open_database(Database which);
   // True if no reachable member has a usable copy of the database that `open_database` has chosen, even if that call has
@@ -136,6 +138,7 @@ class Target {
   bool is_attached_ = false;
   bool is_responding_ = false;  // true if the node has answered the last attachment or request for its health
   bool limits_transactions_ = true;
+  bool ignores_schema_ = true;
   SqlConnection memory_;
   std::optional<SqlConnection> database_;
 };

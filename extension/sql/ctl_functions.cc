@@ -29,6 +29,7 @@
 #include "raft/tls/keyring.h"
 #include "vfs/os/posix_file.h"
 #include "vfs/sqlite/sqlite_vfs.h"
+#include "vfs/sqlite/stock_recovery.h"
 
 namespace dqlite::extension {
 namespace {
@@ -125,6 +126,11 @@ Result<SqlRows> back_up_for_ctl(sqlite3* handle, const SqlRow& arguments) {
   return SqlRows();
 }
 
+Result<SqlRows> check_for_ctl(sqlite3* handle, const SqlRow&) {
+  DQLITE_TRY(vfs::check_pages(handle));
+  return SqlRows();
+}
+
 Result<SqlRows> restore_for_ctl(sqlite3* handle, const SqlRow& arguments) {
   DQLITE_TRY(restore_file(handle, text_at(arguments, 0), text_at(arguments, 1)));
   return SqlRows();
@@ -169,6 +175,7 @@ int register_ctl_functions(sqlite3* handle) {
   add("dqlite_ctl_locks", ctl_function<locks_of_node>);
   add("dqlite_ctl_import", ctl_function<import_for_ctl>);
   add("dqlite_ctl_backup", ctl_function<back_up_for_ctl>);
+  add("dqlite_ctl_check", ctl_function<check_for_ctl>);
   add("dqlite_ctl_restore", ctl_function<restore_for_ctl>);
   add("dqlite_ctl_client_key", ctl_function<client_key_in_directory>);
   return rc;

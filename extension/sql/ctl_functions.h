@@ -12,6 +12,7 @@
 //                                        see import_functions.h
 //   dqlite_ctl_backup(description, database, descriptor)
 //                                        as dqlite_backup(), but writes to an open temporary file
+//   dqlite_ctl_check()                   fails if the connection's database would fail the check of an import
 //   dqlite_ctl_restore(path, version)    see restore_file.h
 //   dqlite_ctl_locks(node, ms)           the rows of dqlite_single as JSON, on a node that need not have a database or a leader
 //   dqlite_ctl_health(node, ms)          the table dqlite_health, which waits `ms` for the node and then fails with

@@ -1,11 +1,11 @@
 #include "vfs/sqlite/stock_recovery.h"
 
 #include <algorithm>
-#include <cctype>
 #include <set>
 
 #include "codec/base/fork.h"
 #include "codec/base/mutex.h"
+#include "codec/base/sql_words.h"
 #include "vfs/file/rollback_journal.h"
 #include "vfs/file/stray_wal.h"
 #include "vfs/os/files.h"
@@ -19,6 +19,8 @@ constexpr uint64_t kEmptyWalBytes = 32;
 constexpr int kBusyTimeoutMs = 500;  // how long to wait for programs that have the file open
 
 thread_local bool opens_stock_database = false;
+// No field of DamageSearch, because the connection and its substitutes outlive that.
+thread_local bool has_used_substitute = false;
 
 // Begins the result of an integrity check that is about pages, and not about the values of a row. Pages are checked first.
 constexpr const char* kPageFinding = "*** in database ";
@@ -29,18 +31,93 @@ std::string finding_in_one_line(std::string finding) {
   return finding;
 }
 
-std::set<std::string> words_of_schema(const std::string& sql) {
-  const auto is_letter = [](unsigned char c) {
-    return std::isalnum(c) != 0 || c == '_' || c == '$' || c >= 0x80;
+// Runs `sql`, and sets `value` to the first value of its last row. Returns a primary result code of SQLite.
+int ask_value(sqlite3* handle, const char* sql, std::string& value) {
+  const auto take = [](void* out, int count, char** values, char**) {
+    if (count > 0 && values[0] != nullptr) *static_cast<std::string*>(out) = values[0];
+    return 0;
   };
-  std::set<std::string> words;
-  for (auto end = sql.begin(); end != sql.end();) {
-    const auto begin = std::find_if(end, sql.end(), is_letter);
-    end = std::find_if_not(begin, sql.end(), is_letter);
-    if (begin != end) words.emplace(begin, end);
-  }
-  return words;
+  return sqlite3_exec(handle, sql, take, &value, nullptr) & 0xff;
 }
+
+// Checks a database without the application's collations, functions, modules and tokenizers, which may also replace
+// built-in ones. The connection keeps the substitutes, so it must not search or write rows afterwards.
+class DamageSearch {
+ public:
+  explicit DamageSearch(sqlite3* handle) : handle_(handle) {
+    sqlite3_collation_needed(handle_, nullptr, substitute_collation);
+  }
+
+  // Sets `damage` to the first damage to the structure of the pages, if there is any. With `compares_rows` it also
+  // checks the rows and compares them with their indexes, unless that would need code of the application.
+  // Returns a result code of SQLite.
+  int run(bool compares_rows, std::string& damage) {
+    has_used_substitute = false;
+    int code = substitute_application();
+    if (code != SQLITE_OK) return code;
+
+    std::string found;
+    if (compares_rows) code = ask_value(handle_, "PRAGMA integrity_check(1)", found);
+
+    // The quick check evaluates no expression of an index.
+    const bool is_quick = !compares_rows || code == SQLITE_ERROR;
+    if (is_quick) code = ask_value(handle_, "PRAGMA quick_check(1)", found);
+
+    const bool trusts_rows = compares_rows && code == SQLITE_OK && !has_used_substitute;
+    if (found.starts_with(kPageFinding) || (trusts_rows && found != "ok"))
+      damage = finding_in_one_line(found);
+
+    // An expression has failed, which is no damage.
+    return code == SQLITE_ERROR ? SQLITE_OK : code;
+  }
+
+ private:
+  // SQLite has no callback for a missing function, so every word of the schema becomes one.
+  int substitute_application() {
+    constexpr const char* kReadSchema =
+        "PRAGMA ignore_check_constraints = 1;"
+        "SELECT group_concat(sql, char(10)) FROM sqlite_master WHERE type IN ('table', 'index')";
+    std::string schema;
+    int code = ask_value(handle_, kReadSchema, schema);
+
+    // SQLite calls a schema malformed if it passes other arguments to a built-in function, as to ICU's lower().
+    while (code == SQLITE_CORRUPT) {
+      const bool has_new_name = substitute_functions(sqlite3_errmsg(handle_));
+      code = ask_value(handle_, kReadSchema, schema);
+      if (!has_new_name) break;
+    }
+    if (code != SQLITE_OK) return code;
+
+    if (sqlite3_drop_modules != nullptr) sqlite3_drop_modules(handle_, nullptr);
+    substitute_functions(schema);
+    return SQLITE_OK;
+  }
+
+  // Returns true if `text` has a word that was no function yet.
+  bool substitute_functions(const std::string& text) {
+    const auto note_call = [](sqlite3_context*, int, sqlite3_value**) { has_used_substitute = true; };
+    const size_t known = functions_.size();
+
+    for (base::SqlWords words(text); !words.rest().empty();) {
+      const std::string word = words.next();
+      if (!functions_.insert(word).second) continue;
+      sqlite3_create_function(handle_, word.c_str(), -1,
+                              SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS, nullptr, note_call,
+                              nullptr, nullptr);
+    }
+    return functions_.size() > known;
+  }
+
+  // SQLite opens no index without its collation.
+  static void substitute_collation(void*, sqlite3* handle, int, const char* name) {
+    has_used_substitute = true;
+    const auto compare = [](void*, int, const void*, int, const void*) { return 0; };
+    sqlite3_create_collation(handle, name, SQLITE_UTF8, nullptr, compare);
+  }
+
+  sqlite3* const handle_;
+  std::set<std::string> functions_;
+};
 
 // A connection through the application's VFS. Closing it writes nothing, so what it has not completed stays as it
 // was.
@@ -56,7 +133,6 @@ class StockDatabase {
     if (result_ != SQLITE_OK) return;
     sqlite3_busy_timeout(handle_, kBusyTimeoutMs);
     sqlite3_db_config(handle_, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
-    sqlite3_collation_needed(handle_, this, substitute_collation);
   }
   ~StockDatabase() { sqlite3_close(handle_); }
   StockDatabase(const StockDatabase&) = delete;
@@ -65,61 +141,22 @@ class StockDatabase {
   // Runs a statement, and returns the first value of its last row.
   Result<std::string> ask(const char* sql) {
     std::string value;
-    const auto take = [](void* out, int count, char** values, char**) {
-      if (count > 0 && values[0] != nullptr) *static_cast<std::string*>(out) = values[0];
-      return 0;
-    };
-    if (result_ == SQLITE_OK) result_ = sqlite3_exec(handle_, sql, take, &value, nullptr);
+    if (result_ == SQLITE_OK) result_ = ask_value(handle_, sql, value);
     if (result_ == SQLITE_OK) return value;
     return failure();
   }
 
-  // Returns the first damage to the structure of the pages, or an empty text. With `compares_rows` it also checks the
-  // rows and compares them with their indexes, unless that would need code of the application.
+  // Returns what DamageSearch finds, or an empty text.
   Result<std::string> find_damage(bool compares_rows) {
-    DQLITE_TRY(substitute_application());
-    Result<std::string> checked = ask(compares_rows ? "PRAGMA integrity_check(1)" : "PRAGMA quick_check(1)");
-    if (compares_rows && is_uncheckable()) {
-      result_ = SQLITE_OK;
-      checked = ask("PRAGMA quick_check(1)");  // evaluates no expression of an index
-    }
-    DQLITE_TRY_VALUE(const std::string found, std::move(checked));
-    const bool is_damage =
-        found.starts_with(kPageFinding) || (compares_rows && !has_substitute_ && found != "ok");
-    return is_damage ? finding_in_one_line(found) : std::string();
+    std::string damage;
+    if (result_ == SQLITE_OK) result_ = DamageSearch(handle_).run(compares_rows, damage);
+    if (result_ == SQLITE_OK) return damage;
+    return failure();
   }
 
-  // True if SQLite could not compile the last statement, as for a function whose name needs quoting.
-  [[nodiscard]] bool is_uncheckable() const { return result_ == SQLITE_ERROR; }
   [[nodiscard]] std::string error() const { return sqlite3_errmsg(handle_); }
 
  private:
-  // Makes a check independent of the application's modules, tokenizers and functions, which may also replace
-  // built-in ones. SQLite has no callback for a missing function, so every word of the schema becomes one.
-  Status substitute_application() {
-    DQLITE_TRY(ask("PRAGMA ignore_check_constraints = 1"));
-    DQLITE_TRY_VALUE(const std::string schema,
-                     ask("SELECT group_concat(sql) FROM sqlite_master WHERE type IN ('table', 'index')"));
-    if (sqlite3_drop_modules != nullptr) sqlite3_drop_modules(handle_, nullptr);
-    const auto note_call = [](sqlite3_context* context, int, sqlite3_value**) {
-      static_cast<StockDatabase*>(sqlite3_user_data(context))->has_substitute_ = true;
-    };
-    for (const std::string& word : words_of_schema(schema)) {
-      sqlite3_create_function(handle_, word.c_str(), -1,
-                              SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS, this, note_call, nullptr,
-                              nullptr);
-    }
-    return Status::ok();
-  }
-
-  // Registers a substitute for a missing collation, since SQLite opens no index without. Nothing is searched or
-  // written with it.
-  static void substitute_collation(void* self, sqlite3* handle, int, const char* name) {
-    static_cast<StockDatabase*>(self)->has_substitute_ = true;
-    const auto compare = [](void*, int, const void*, int, const void*) { return 0; };
-    sqlite3_create_collation(handle, name, SQLITE_UTF8, nullptr, compare);
-  }
-
   static const char* plain_vfs_name() {
     sqlite3_vfs* vfs = plain_vfs();
     return vfs == nullptr ? nullptr : vfs->zName;
@@ -140,7 +177,6 @@ class StockDatabase {
   const std::string& path_;
   sqlite3* handle_ = nullptr;
   int result_ = SQLITE_OK;
-  bool has_substitute_ = false;
 };
 
 Result<bool> has_content(const std::string& wal_path) {
@@ -192,9 +228,16 @@ Status check_locked_file(const std::string& path) {
   for (const char c : path) uri += c == '%' ? "%25" : c == '?' ? "%3F" : c == '#' ? "%23" : std::string(1, c);
   StockDatabase database(path, uri + "?immutable=1");
   const Result<std::string> found = database.find_damage(false);
-  if (found ? found->empty() : database.is_uncheckable()) return Status::ok();
+  if (found.is_ok() && found->empty()) return Status::ok();
   return {Code::kRefused, "the file failed the integrity check (" + (found ? *found : database.error()) +
                               "); copy it again, or repair it with sqlite3's .recover"};
+}
+
+Status check_pages(sqlite3* handle) {
+  std::string damage;
+  if (DamageSearch(handle).run(false, damage) != SQLITE_OK) return {Code::kRefused, sqlite3_errmsg(handle)};
+  if (!damage.empty()) return {Code::kCorrupt, "the file is corrupt: " + damage};
+  return Status::ok();
 }
 
 // Threads that open the database at the same time wait for the first one, which does the work for all.

@@ -5,13 +5,15 @@
 // journal. The whole database is read before anything is written to it: a WAL does not say which file it
 // belongs to, and one that was copied there would become a part of another database.
 //
-// Called within xOpen, or by the host for a guest's xOpen. Except for `check_locked_file`, this process must
+// Called within xOpen, or by the host for a guest's xOpen. Except for the last two functions, this process must
 // have no lock on the file.
 #pragma once
 
 #include <string>
 
 #include "codec/base/status.h"
+
+struct sqlite3;
 
 namespace dqlite::vfs {
 
@@ -30,5 +32,8 @@ Status recover_with_sqlite(const std::string& path);
 Status check_with_sqlite(const std::string& path);
 // Checks only the pages, in linear time, and creates no file, for a database that the caller has locked exclusively.
 Status check_locked_file(const std::string& path);
+// As `check_locked_file`, in the transaction of a connection that the caller has opened. The connection gets substitutes
+// for the application's collations and functions, so it may only copy pages afterwards.
+Status check_pages(sqlite3* handle);
 
 }  // namespace dqlite::vfs
