@@ -1,62 +1,91 @@
 #include "extension/ctl/line_input.h"
 
 #include <dlfcn.h>
+#include <sys/ioctl.h>
 #include <termios.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
 #include <climits>
 #include <clocale>
 #include <cstdio>
 #include <cwchar>
 #include <iostream>
 #include <optional>
+#include <string_view>
 
+#include "extension/ctl/keyboard.h"
 #include "extension/ctl/standard_streams.h"
+#include "extension/ctl/terminal_guard.h"
 
 namespace dqlite::ctl {
 namespace {
 
-// Waits for one byte. `mode` is applied again if the user's shell has reset the terminal during Ctrl-Z.
-Result<char> read_typed_byte(const termios* mode = nullptr) {
-  while (true) {
-    const Result<std::string> bytes = poll_input(1);
-    if (!bytes)
-      return Status::unexplained(bytes.status().code() == Code::kBusy ? Code::kBusy : Code::kNotFound);
-
-    termios present{};
-    if (mode != nullptr && ::tcgetattr(STDIN_FILENO, &present) == 0 && present.c_lflag != mode->c_lflag)
-      ::tcsetattr(STDIN_FILENO, TCSANOW, mode);
-    if (!bytes->empty()) return bytes->front();
-  }
+Status discarded_line(const std::string& cause) {
+  return {Code::kInvalid, "the line was discarded: " + cause + "; use a script: dqlite-ctl sql < FILE"};
 }
 
-Status discard_input(const std::string& cause) {
-  ::tcflush(STDIN_FILENO, TCIFLUSH);
-  return {Code::kInvalid, "the input was discarded: " + cause + "; use a script: dqlite-ctl sql < FILE"};
-}
-
-Result<std::string> checked_line(std::string line) {
-  if (line.find('\0') != std::string::npos) return discard_input("it contains a NUL byte");
+Result<LineInput::Line> checked_line(LineInput::Line line) {
+  if (line.text.find('\0') != std::string::npos) return discarded_line("it contains a NUL byte");
   return line;
 }
 
 class PlainInput : public LineInput {
  public:
-  Result<std::string> read(const std::string& prompt) override {
+  Result<Line> read(const std::string& prompt) override {
     // Linux silently drops the rest of a line that reaches this length.
     constexpr size_t kMaxLineBytes = 4096;
 
+    Line line{"", wait_for_input({})};
     std::cerr << prompt;
-    std::string line;
-    while (!line.ends_with('\n')) {
-      DQLITE_TRY_VALUE(const char byte, read_typed_byte());
-      line += byte;
+    size_t typed_bytes = 0;
+    while (!line.text.ends_with('\n')) {
+      DQLITE_TRY_VALUE(const std::string key, read_key_bytes());
+      typed_bytes += key.size();
+      if (!is_escape_sequence(key)) line.text += key;
     }
 
-    if (line.size() >= kMaxLineBytes) return discard_input("the line is too long for the terminal");
+    if (typed_bytes >= kMaxLineBytes) return discarded_line("it is too long for the terminal");
     return checked_line(line);
   }
 };
+
+// libedit inserts the end of an escape sequence that it does not know, so it gets only single keys.
+struct EditingKey {
+  const char* command;
+  char key;
+  std::array<std::string_view, 7> sequences;  // without their first byte
+};
+
+// The last four keys are bound to nothing in libedit, and are ignored if they are typed.
+constexpr char kFirstSpareKey = '\x1c';
+constexpr EditingKey kEditingKeys[] = {
+    {"ed-prev-history", '\x10', {"[A", "OA"}},
+    {"ed-next-history", '\x0e', {"[B", "OB"}},
+    {"ed-next-char", '\x06', {"[C", "OC"}},
+    {"ed-prev-char", '\x02', {"[D", "OD"}},
+    {"ed-move-to-beg", '\x01', {"[H", "OH", "[1~", "[7~"}},
+    {"ed-move-to-end", '\x05', {"[F", "OF", "[4~", "[8~"}},
+    {"ed-delete-prev-word", '\x17', {"\x7f", "\b"}},
+    {"ed-delete-next-char", '\x1c', {"[3~"}},
+    {"em-delete-next-word", '\x1d', {"d", "[3;5~", "[3^"}},
+    {"em-next-word", '\x1e', {"f", "[1;5C", "[1;3C", "[1;9C", "[5C", "O5C", "Oc"}},
+    {"ed-prev-word", '\x1f', {"b", "[1;5D", "[1;3D", "[1;9D", "[5D", "O5D", "Od"}},
+};
+
+// Returns the byte that libedit gets for a result of `read_key_bytes`, if any.
+std::optional<char> editing_byte(const std::string& key) {
+  if (!is_escape_sequence(key)) {
+    if (key[0] >= kFirstSpareKey && key[0] < ' ') return std::nullopt;
+    return key[0];
+  }
+
+  for (const EditingKey& each : kEditingKeys) {
+    if (std::ranges::count(each.sequences, std::string_view(key).substr(1)) != 0) return each.key;
+  }
+  return std::nullopt;
+}
 
 // The part of libedit's interface that is used here.
 struct Libedit {
@@ -133,11 +162,13 @@ class EditedInput : public LineInput {
 
   [[nodiscard]] bool is_usable() const { return editor_ != nullptr && history_ != nullptr; }
 
-  Result<std::string> read(const std::string& prompt) override {
+  Result<Line> read(const std::string& prompt) override {
     const LocaleScope scope(utf8_);
     prompt_ = prompt;
     failure_ = Status::ok();
     mode_.reset();
+    has_key_ = false;
+    was_waiting_ = wait_for_input({});
     api_.resize(editor_);
 
     int length = 0;
@@ -149,7 +180,7 @@ class EditedInput : public LineInput {
     if (line.ends_with(L'\n')) line.pop_back();
     Libedit::Event event;
     if (!line.empty()) api_.history(history_, &event, Libedit::kEnter, line.c_str());
-    return checked_line(encode(line) + "\n");
+    return checked_line({encode(line) + "\n", was_waiting_});
   }
 
  private:
@@ -171,8 +202,8 @@ class EditedInput : public LineInput {
     api_.set(editor_, Libedit::kEditor, "emacs");
     api_.set(editor_, Libedit::kBind, "^I", "ed-insert", nullptr);  // or pasted tabs would be dropped
     api_.set(editor_, Libedit::kBind, "^R", "em-inc-search-prev", nullptr);
-    api_.set(editor_, Libedit::kBind, "^W", "ed-delete-prev-word", nullptr);
-    api_.set(editor_, Libedit::kBind, "\\e[3~", "ed-delete-next-char", nullptr);
+    for (const EditingKey& each : kEditingKeys)
+      api_.set(editor_, Libedit::kBind, std::string(1, each.key).c_str(), each.command, nullptr);
 
     // While a statement runs, the terminal would otherwise echo pasted text a second time, and cut off its long lines.
     api_.set(editor_, Libedit::kTerminalModes, "-x", "-icanon", "-echo", nullptr);
@@ -181,9 +212,10 @@ class EditedInput : public LineInput {
   // Returns 1 for a key, and -1 to end the line.
   int read_key(wchar_t& key) {
     if (!mode_) ::tcgetattr(STDIN_FILENO, &mode_.emplace());
+    if (!early_bytes_) ::ioctl(STDIN_FILENO, FIONREAD, &early_bytes_.emplace());
 
     while (!decode_key(key)) {
-      const Result<char> byte = failure_.is_ok() ? read_typed_byte(&*mode_) : failure_;
+      const Result<char> byte = failure_.is_ok() ? read_byte() : failure_;
       if (!byte.is_ok()) {
         failure_ = byte.status();
         undecoded_.clear();
@@ -192,6 +224,24 @@ class EditedInput : public LineInput {
       undecoded_ += *byte;
     }
     return 1;
+  }
+
+  Result<char> read_byte() {
+    while (true) {
+      DQLITE_TRY_VALUE(const std::string key, read_key_bytes(&*mode_));
+      const bool is_early = *early_bytes_ > 0;
+      if (is_early) *early_bytes_ -= static_cast<int>(key.size());
+
+      // Linux delivers a Ctrl-D as NUL if it arrived before the terminal left the canonical mode.
+      if (is_early && !has_key_ && key[0] == '\0') return Status::unexplained(Code::kNotFound);
+
+      if (const std::optional<char> byte = editing_byte(key)) {
+        has_key_ = true;
+        return *byte;
+      }
+      // The mark at the end of a bracketed paste is not the beginning of the next line.
+      if (!has_key_) was_waiting_ = was_waiting_ && wait_for_input({});
+    }
   }
 
   // Returns false if more bytes are needed.
@@ -226,14 +276,18 @@ class EditedInput : public LineInput {
 
   static inline EditedInput* active = nullptr;  // for libedit's callbacks
 
+  const TerminalGuard guard_;
   const Libedit api_;
   const locale_t utf8_;
   void* editor_ = nullptr;
   void* history_ = nullptr;
   std::string prompt_;
   std::string undecoded_;
-  std::optional<termios> mode_;  // as libedit has set it for the present line
-  Status failure_;               // why `read_key` has ended the present line
+  std::optional<termios> mode_;     // as libedit has set it for the present line
+  std::optional<int> early_bytes_;  // how many unread bytes had arrived before the first prompt
+  bool has_key_ = false;            // true if libedit has got a key of the present line
+  bool was_waiting_ = false;
+  Status failure_;  // why `read_key` has ended the present line
 };
 
 }  // namespace

@@ -13,13 +13,18 @@ namespace dqlite::ctl {
 
 class LineInput {
  public:
+  struct Line {
+    std::string text;  // with its line feed
+    bool was_waiting =
+        false;  // true if it had begun to arrive before its prompt, so it is no answer to earlier output
+  };
+
   static std::unique_ptr<LineInput> open();
   // Restores the terminal.
   virtual ~LineInput() = default;
 
-  // Returns a line with its line feed. kBusy: a stop signal has arrived. kNotFound: the input has ended.
-  // kInvalid: the line is unusable, and was discarded together with the waiting input.
-  virtual Result<std::string> read(const std::string& prompt) = 0;
+  // kBusy: a stop signal has arrived. kNotFound: the input has ended. kInvalid: the line is unusable, and was discarded.
+  virtual Result<Line> read(const std::string& prompt) = 0;
 };
 
 }  // namespace dqlite::ctl

@@ -25,6 +25,13 @@ bool may_call_cluster(const std::string& sql) {
   return vfs::lower_case(sql).find("dqlite_") != std::string::npos;
 }
 
+// Returns `sql` without its layout and comments.
+std::string words_of_statement(const std::string& sql) {
+  std::string text;
+  for (base::SqlWords words(sql); !words.skip_empty_statements();) text += words.next() + " ";
+  return text;
+}
+
 }  // namespace
 
 ShellSession::ShellSession(ShellLink& link, int timeout_ms)
@@ -48,22 +55,42 @@ ShellSession::Kind ShellSession::kind_of(const std::string& sql) {
 
   // ROLLBACK [TRANSACTION [NAME]] TO keeps the transaction open.
   while (!words.rest().empty()) {
-    if (words.next() == "to") return Kind::kOther;
+    if (words.next() == "to") return Kind::kRollbackTo;
   }
   return Kind::kRollback;
 }
 
 Result<ShellSession::Answer> ShellSession::run(const std::string& sql) {
   const Kind kind = kind_of(sql);
+  if (transaction_ != Transaction::kOpen) has_error_ = false;
   if (transaction_ == Transaction::kFailed) return run_in_failed_transaction(kind);
+  DQLITE_TRY(confirm_commit(sql, kind));
 
   Result<Table> result = run_with_retries(sql, kind);
   if (!result.is_ok()) return after_failure(sql, kind, result.status());
+
+  tried_commit_.clear();
+  if (kind == Kind::kRollbackTo) has_error_ = false;
   return after_success(kind, std::move(*result));
 }
 
 void ShellSession::skip(const std::string& sql) {
   if (transaction_ == Transaction::kNone && kind_of(sql) == Kind::kBegin) transaction_ = Transaction::kFailed;
+}
+
+void ShellSession::discard(const std::string& sql) {
+  if (transaction_ == Transaction::kOpen) {
+    fail_transaction();
+    print_note(kRolledBack);
+  }
+
+  const Kind kind = kind_of(sql);
+  if (kind == Kind::kBegin) transaction_ = Transaction::kFailed;
+  if (kind == Kind::kCommit || kind == Kind::kRollback) transaction_ = Transaction::kNone;
+}
+
+void ShellSession::note_error() {
+  has_error_ = true;
 }
 
 void ShellSession::fail_transaction() {
@@ -84,6 +111,20 @@ Result<ShellSession::Answer> ShellSession::run_in_failed_transaction(Kind kind) 
   transaction_ = Transaction::kNone;
   if (kind == Kind::kRollback) return Answer{.summary = "ok"};
   return Status(Code::kRefused, "COMMIT was not run: the transaction had failed, and has now ended");
+}
+
+// A script does not repeat its COMMIT. The release of the outermost savepoint commits, too.
+Status ShellSession::confirm_commit(const std::string& sql, Kind kind) {
+  const std::string previous = std::exchange(tried_commit_, "");
+  if (kind != Kind::kCommit && kind != Kind::kRelease) return Status::ok();
+
+  tried_commit_ = words_of_statement(sql);
+  if (!has_error_ || tried_commit_ == previous) return Status::ok();
+
+  const std::string verb = kind == Kind::kCommit ? "COMMIT" : "RELEASE";
+  return {Code::kRefused, verb + " was not run: a statement of this transaction has failed" + kNextLine +
+                              "repeat the " + verb +
+                              " to keep the changes of the other statements, or enter ROLLBACK;"};
 }
 
 // --- running ---

@@ -3,6 +3,9 @@
 // If a transaction fails to begin, or ends without the user's COMMIT or ROLLBACK, the statements that were meant for it must
 // not run in autocommit mode. They may have been pasted, so a message is not enough: the session refuses them until the user
 // ends the transaction.
+//
+// A transaction stays open after an error in one statement. But a script that arrives slowly looks like typing, so such a
+// transaction is committed only if the user repeats the COMMIT, or has reacted to the error with ROLLBACK TO.
 #pragma once
 
 #include <cstdint>
@@ -31,6 +34,10 @@ class ShellSession {
   Result<Answer> run(const std::string& sql);
   // Called for a statement that is not run, because an earlier one of the same input has failed.
   void skip(const std::string& sql);
+  // Called for a statement of a script that has stopped. Its transaction is rolled back.
+  void discard(const std::string& sql);
+  // Called after an error, unless the user has caused it with Ctrl-C.
+  void note_error();
   // Called when input was discarded, which may have had a BEGIN or a part of a transaction.
   void fail_transaction();
   // Rolls an open transaction back. Returns true if there was one.
@@ -39,11 +46,22 @@ class ShellSession {
   [[nodiscard]] Transaction transaction() const { return transaction_; }
 
  private:
-  enum class Kind : uint8_t { kBegin, kCommit, kRollback, kRelease, kQuery, kChange, kQueryOrChange, kOther };
+  enum class Kind : uint8_t {
+    kBegin,
+    kCommit,
+    kRollback,
+    kRollbackTo,
+    kRelease,
+    kQuery,
+    kChange,
+    kQueryOrChange,
+    kOther
+  };
 
   static Kind kind_of(const std::string& sql);
 
   Result<Answer> run_in_failed_transaction(Kind kind);
+  Status confirm_commit(const std::string& sql, Kind kind);
   Result<Table> run_with_retries(const std::string& sql, Kind kind);
   Status prepare(const std::string& sql, Kind kind);
   Status ensure_connection();
@@ -62,6 +80,9 @@ class ShellSession {
   std::string total_changes_;        // before a statement of the kind kQueryOrChange
   bool lacks_settings_ = false;      // true from a new connection until it has the setting of foreign keys
   bool has_explained_idle_ = false;
+  bool has_error_ = false;  // true if the open transaction has had an error
+  std::string
+      tried_commit_;  // the words of the previous statement, if that was a COMMIT or RELEASE that has failed
 };
 
 }  // namespace dqlite::ctl

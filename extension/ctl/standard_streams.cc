@@ -58,6 +58,11 @@ Result<std::string> poll_input(size_t max_bytes) {
   return bytes;
 }
 
+bool wait_for_input(std::chrono::milliseconds limit) {
+  pollfd input{STDIN_FILENO, POLLIN, 0};
+  return ::poll(&input, 1, static_cast<int>(limit.count())) > 0;
+}
+
 // Reads single bytes, so that the next line stays for the next question.
 Result<std::string> read_input_line() {
   return read_input_until('\n', 1);

@@ -4,6 +4,7 @@
 // therefore wait in poll(), and check for a signal at short intervals. Do not use std::cin.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <string>
 
@@ -14,6 +15,9 @@ namespace dqlite::ctl {
 // Waits for one interval at most, and returns up to `max_bytes` of standard input, or none.
 // kBusy: a stop signal has arrived. kNotFound: the input has ended. kInvalid: it cannot be read.
 Result<std::string> poll_input(size_t max_bytes);
+
+// True if standard input has bytes, or has ended, within `limit`. Nothing is read, and a signal may end the wait early.
+bool wait_for_input(std::chrono::milliseconds limit);
 
 // Returns a line of standard input, with its line feed unless the input ends before one. Fails with kBusy or kInvalid.
 Result<std::string> read_input_line();

@@ -257,14 +257,17 @@ constexpr Subcommand kSubcommands[] = {
      .details =
          "At a terminal and without STATEMENT, this is a shell; enter .help there. Ctrl-C cancels a statement, and\n"
          "Ctrl-D exits and rolls back an open transaction. A write transaction blocks the other writers. With --node,\n"
-         "the leader rolls a transaction back if it is idle for 10s (the node's idle=). No history file is kept.\n\n"
+         "the leader rolls a transaction back if it is idle for 10s (the node's idle=). No history file is kept.\n"
+         "After an error, input that is already waiting is not run, and its transaction is rolled back. A transaction\n"
+         "that is still open needs its COMMIT twice. The exit status is 1 if the last statement failed or was not run.\n\n"
          "Otherwise it runs STATEMENT, or standard input if that is missing or -. The statements run on one connection,\n"
          "with --node on the leader, until one fails. A transaction that is left open is rolled back. Only the first\n"
          "database of a cluster can be created in this way.\n\n"
          "Foreign keys are enforced, except in DROP TABLE and RENAME TO, which change no rows of other tables.\n"
          "PRAGMA foreign_keys = OFF, or ON outside a transaction, overrides this for all later statements.\n\n"
-         "NULL is printed as -. A blob, or a text that contains NUL, is printed in hexadecimal. --json prints one array\n"
-         "for each statement that returns rows, or [] if none does. The whole result is held in memory.\n\n"
+         "NULL is printed as -, and in the shell as NULL. A blob, or a text that contains NUL, is printed in hexadecimal.\n"
+         "--json prints one array for each statement that returns rows, or [] if none does. The whole result is held in\n"
+         "memory.\n\n"
          "With --node, ATTACH, VACUUM INTO and the functions that write files do not work, a client key cannot use\n"
          "PRAGMA writable_schema, and an integer in a column of the type BOOLEAN is printed as 0 or 1.",
      .example = "'SELECT count(*) FROM orders' --database /var/lib/app/app.db",

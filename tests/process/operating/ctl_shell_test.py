@@ -1,15 +1,33 @@
 """At a terminal, `dqlite-ctl sql` is a shell, on the node's machine and with --node."""
 
+import resource
 import signal
+import sys
+import threading
 from unittest import mock
 
 from controlling import ControllingTest
-from processes import free_port
+from processes import free_port, wait_until
 from proxy import Accepted, Proxy
 from sql_shell import ENDLESS, SqlShell
 
 FAMILY = ("DROP TABLE IF EXISTS c; DROP TABLE IF EXISTS p; CREATE TABLE p(id INTEGER PRIMARY KEY); CREATE TABLE c(p REFERENCES p ON DELETE CASCADE);"
           "INSERT INTO p VALUES(1), (2); INSERT INTO c VALUES(1), (2);")
+FAILED_MOVE = ("INSERT INTO mistyped SELECT * FROM t;", "DELETE FROM t;", "COMMIT;")
+# Runs a job like a user's shell, but never resets the terminal. Linux suspends no job that lacks such a parent.
+JOB_CONTROL = """
+import os, signal, sys
+signal.signal(signal.SIGTTOU, signal.SIG_IGN)
+if (job := os.fork()) == 0:
+    os.setpgid(0, 0)
+    os.tcsetpgrp(0, os.getpid())
+    os.execv(sys.argv[1], sys.argv[1:])
+while os.WIFSTOPPED(os.waitpid(job, os.WUNTRACED)[1]):
+    os.tcsetpgrp(0, os.getpid())
+    input("suspended")
+    os.tcsetpgrp(0, job)
+    os.kill(job, signal.SIGCONT)
+"""
 
 
 class ShellTest(ControllingTest):
@@ -115,11 +133,121 @@ class OneNodeTest(ShellTest):
                 self.assertEqual(shell.first_settings, shell.settings())
                 self.assertEqual([], self.host.rows())
 
+    def test_a_fatal_signal_restores_the_terminal(self):
+        for number in (signal.SIGQUIT, signal.SIGUSR1, signal.SIGABRT):
+            shell = self.open_shell(*self.here("n1"))
+            resource.prlimit(shell.process.pid, resource.RLIMIT_CORE, (0, 0))
+            shell.enter("SELECT 1;")
+            self.assertEqual(-number, shell.end_by(number))
+            self.assertEqual(shell.first_settings, shell.settings())
+
+    def test_ctrl_z_restores_the_terminal_until_the_shell_continues(self):
+        shell = self.open_shell(*self.here("n1"), parent=(sys.executable, "-c", JOB_CONTROL))
+        for _ in range(2):
+            shell.type("SELECT")
+            shell.expect("SELECT")
+            shell.type("\x1a")
+            shell.expect("suspended")
+            self.assertEqual(shell.first_settings, shell.settings())
+
+            shell.type("fg\n")
+            wait_until(lambda: shell.settings() != shell.first_settings, "the mode for editing")
+            shell.type(" 3 AS a;\x1bb\x1bb\x1bb1\n")
+            self.assertIn("a\n13\n", shell.answer())
+
+    def test_no_escape_sequence_inserts_text(self):
+        for variables in ({}, self.without_libedit()):
+            shell = self.open_shell(*self.here("n1"), **variables)
+            for sequence in ("[1;5C", "[1;2D", "[15;2~", "[2~", "[200~", "[201~", "OP", "O2Q", "[[A", "[23$", "\x1b[C", "x", ";", "[<0;12;7M",
+                             "[?1;2$y", "[97;5u", "]11;rgb:00/00/00\a", "P>|xterm;\x1b\\"):
+                self.assertEqual("a\n12\n", shell.enter(f"SELECT 1\x1b{sequence}2 AS a;"), sequence)
+
+    def test_keys_move_by_words(self):
+        shell = self.open_shell(*self.here("n1"))
+        self.host.sql("INSERT INTO t VALUES(1), (2)")
+        self.assertEqual("1 row changed\n", shell.enter("DELETE FROM t x IS 1\x1b[1;5D\x1b[1;5D\x1b[1;5DWHERE \x1b[F;"))
+        self.assertEqual("b\n2\n", shell.enter("wrong SELECT 12 AS b;\x1b[H\x1b[3;5~\x1b[1;5C\x1b[C\x1b[3~"))
+        self.assertRegex(shell.enter("\x12AS b\x1b[C"), "\nb\n2\n$")  # the key ends a search
+
+    def test_null_differs_from_every_text_only_in_the_shell(self):
+        query = "SELECT NULL AS a, '-' AS b, 'NULL' AS c;"
+        for shell in self.shells():
+            self.assertEqual("a     b  c\nNULL  -  'NULL'\n", shell.enter(query))
+        self.assertEqual("a  b  c\n-  -  NULL\n", self.ctl("sql", *self.here("n1"), input=query))
+
+    def shells_with_a_row(self):
+        for place, variables in ((self.here("n1"), {}), (self.there("n1"), self.without_libedit())):
+            self.host.sql("REPLACE INTO t VALUES(1)")
+            yield self.open_shell(*place, **variables)
+            self.assertEqual([1], self.host.rows())
+
+    def test_a_pasted_script_stops_at_its_first_error(self):
+        for shell in self.shells_with_a_row():
+            output = shell.paste("BEGIN;", "INSERT INTO t VALUES(2);", *FAILED_MOVE, "DROP TABLE", "t;")
+            self.assertIn("the transaction was rolled back", output)
+            self.assertEqual(3, output.count("not run: the input was already waiting at an earlier failure (no such table: mistyped)"))
+
+            self.assertIn("not run", shell.paste("DELETE FROM t;", "DELETE FROM t;"))  # a late part
+            shell.type("\x04")
+            self.assertEqual(1, shell.process.wait())
+
+    def test_a_script_stops_although_nothing_waits_at_its_error(self):
+        for shell in self.shells_with_a_row():
+            shell.paste("SELECT 1;", ".import t.csv t")
+            shell.paste("DELETE FROM t;", "DELETE FROM t;")
+            shell.type("DELETE FROM t;\n.quit\n")
+            self.assertEqual(1, shell.process.wait())
+
+    def test_a_script_that_is_longer_than_the_buffer_of_the_terminal_stops(self):
+        for shell in self.shells_with_a_row():
+            script = "\n".join(("BEGIN;", *FAILED_MOVE, *3000 * ["DELETE FROM t;"], ".quit\n"))
+            writer = threading.Thread(target=shell.type, args=(script,))
+            writer.start()
+            for _ in range(3002):
+                shell.expect("not run")
+            writer.join()
+            self.assertEqual(1, shell.process.wait())
+
+    def test_a_script_and_its_end_may_arrive_before_the_first_prompt(self):
+        for lines, status in ((["INSERT INTO t VALUES(1);"], 0), (["BEGIN;", *FAILED_MOVE], 1), (["BEGIN;", "DELETE FROM t;"], 1), (["DELETE FROM t"], 1)):
+            shell = self.open_shell(*self.here("n1"), typed="\n".join(lines) + "\n\x04")
+            self.assertEqual((status, [1]), (shell.process.wait(), self.host.rows()), lines)
+
+    def test_the_user_continues_after_a_stopped_paste(self):
+        shell = self.open_shell(*self.here("n1"))
+        for number, key in enumerate("\n\x03"):
+            shell.type("\x1b[200~wrong;\nDROP TABLE t;\n\x1b[201~")
+            self.assertIn("not run", shell.answer() + shell.answer())
+            shell.type(key)
+            shell.answer()
+            self.assertIn("committed", shell.paste("BEGIN;", f"INSERT INTO t VALUES({number});", "COMMIT;"))
+
+        shell.paste("SELECT x", "FROM mistyped;")  # one statement is no script
+        self.assertIn("x\n0\n1\n", shell.paste("SELECT x", "FROM t;"))
+        shell.type("\x04")
+        self.assertEqual(0, shell.process.wait())
+
+    def test_a_transaction_with_an_error_needs_its_commit_twice(self):
+        for shell in self.shells():
+            for number, (begin, commit) in enumerate((("BEGIN;", "COMMIT;"), ("SAVEPOINT s;", "RELEASE s;"))):
+                for line in (begin, f"INSERT INTO t VALUES({number});", "wrong;", "SAVEPOINT inner;", "RELEASE inner;"):
+                    shell.enter(line)
+                self.assertIn("was not run: a statement of this transaction has failed", shell.enter(commit))
+                self.assertNotIn(number, self.host.rows())
+                self.assertNotIn("error", shell.enter(commit.lower()))
+                self.assertIn(number, self.host.rows())
+
+            for line in ("BEGIN;", *FAILED_MOVE):
+                shell.enter(line)
+            shell.type("\x04")
+            self.assertEqual((1, [0, 1]), (shell.process.wait(), self.host.rows()))
+
     def test_foreign_keys_are_as_in_a_script(self):
         for shell in self.shells():
             shell.enter(FAMILY)
-            shell.paste("BEGIN;", "DROP TABLE p;", "DROP TABLE missing;", "CREATE TABLE p(id INTEGER PRIMARY KEY);", "INSERT INTO p VALUES(1), (2);",
-                        "COMMIT;", "DROP TABLE missing;", "DELETE FROM p WHERE id = 1;")
+            for line in ("BEGIN;", "DROP TABLE p;", "DROP TABLE missing;", "CREATE TABLE p(id INTEGER PRIMARY KEY);", "INSERT INTO p VALUES(1), (2);",
+                         "COMMIT;", "COMMIT;", "DROP TABLE missing;", "DELETE FROM p WHERE id = 1;"):
+                shell.enter(line)
             self.assertEqual([2], self.host.sql("SELECT p FROM c"))
 
             shell.paste("PRAGMA foreign_keys = OFF;", "DELETE FROM p;")

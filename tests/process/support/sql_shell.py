@@ -15,14 +15,16 @@ PROMPT = r"(?:app\.db|   \.\.\.)[*!]?> "
 class SqlShell:
     """The terminal outlives the process, so that its settings can be examined afterwards."""
 
-    def __init__(self, directory, *arguments, **variables):
+    def __init__(self, directory, *arguments, parent=(), typed="", **variables):
+        """`parent` is a command that starts the shell, and `typed` waits in the terminal before that."""
         self.keyboard, self.terminal = os.openpty()
         termios.tcsetwinsize(self.terminal, (24, 200))
         self.first_settings = self.settings()
         self.unread = b""
         self.prompt = ""
+        self.type(typed)
 
-        command = ["env", "--default-signal", "setsid", "--ctty", CTL, "sql", *map(str, arguments)]
+        command = ["env", "--default-signal", "setsid", "--ctty", *parent, CTL, "sql", *map(str, arguments)]
         self.process = subprocess.Popen(command, cwd=directory, stdin=self.terminal, stdout=self.terminal, stderr=self.terminal,
                                         env={**os.environ, "TERM": "xterm", "LC_ALL": "C", **variables})
         self.answer()
