@@ -6,12 +6,11 @@ import sqlite3
 import subprocess
 import time
 
-from history import NOT_COMMITTED, READ_ONLY, End, Histories, Judge, witnesses
+from history import NOT_COMMITTED, READ_ONLY, SNAPSHOT_LOST, End, Histories, Judge, witnesses
 from processes import EXTENSION, ScratchTest, free_port, wait_until
 from proxy import Proxy
 
 NAMES = ("n1", "n2", "n3")
-SNAPSHOT_LOST = 10 | 44 << 8
 BUILD = EXTENSION.parent
 BALANCES = {key: 1000 for key in range(50)}
 SCHEMA = """
@@ -26,7 +25,13 @@ CREATE TABLE second.journal(position INTEGER PRIMARY KEY, id INTEGER);
 
 
 class Node:
-    """A process of pipeline_node."""
+    """A process of pipeline_node, or of another PROGRAM with the same arguments and commands."""
+
+    PROGRAM = [str(BUILD / "tests" / "pipeline_node")]
+
+    @staticmethod
+    def build():
+        subprocess.run(["cmake", "--build", BUILD, "--target", "pipeline_node"], check=True, stdout=subprocess.DEVNULL)
 
     def __init__(self, directory, name, generation, parameters, load, extension):
         (directory / name).mkdir(exist_ok=True)
@@ -35,7 +40,7 @@ class Node:
         self.history = directory / "histories" / f"{name}-{generation}"
         self._errors = open(directory / f"errors-{name}-{generation}", "w+")
         self._process = subprocess.Popen(
-            [BUILD / "tests" / "pipeline_node", extension.with_suffix(""),
+            [*self.PROGRAM, extension.with_suffix(""),
              f"file:{directory}/{name}/app.db?vfs=dqlite&{parameters}", self.history, *map(str, (generation, *load))],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._errors, text=True)
         self.pid = self._process.pid
@@ -87,6 +92,8 @@ class Node:
 class CampaignTest(ScratchTest):
     """One process on each machine. `nodes` has it by the name of the machine."""
 
+    NODE = Node
+    SCHEMA = SCHEMA
     LONGEST_S = 3600  # with 200 rounds
     LOAD = (32, 16)  # writers in a process, and how many of them attach the second database
     SHORT_TIMEOUT_MS = 300
@@ -94,7 +101,7 @@ class CampaignTest(ScratchTest):
 
     def setUp(self):
         super().setUp()
-        subprocess.run(["cmake", "--build", BUILD, "--target", "pipeline_node"], check=True, stdout=subprocess.DEVNULL)
+        self.NODE.build()
         self.seed = int(os.environ.get("DQLITE_SEED", time.time_ns() % 2**32))
         self.dice = random.Random(self.seed)
         (self.directory / "histories").mkdir()
@@ -116,7 +123,7 @@ class CampaignTest(ScratchTest):
         timeout = 5000 if name == "n1" or self.generation <= len(NAMES) else self.dice.choice((self.SHORT_TIMEOUT_MS, 5000))
         self.timeouts_ns[f"{name}-{self.generation}"] = timeout * 10**6
         parameters = f"listen=127.0.0.1:{self.ports[name]}{advertise}&timeout={timeout}{join}{self.parameters.format(name=name)}"
-        self.nodes[name] = Node(self.directory, name, self.generation, parameters, self.LOAD, extension)
+        self.nodes[name] = self.NODE(self.directory, name, self.generation, parameters, self.LOAD, extension)
         self.all_processes.append(self.nodes[name])
         return self.nodes[name]
 
@@ -126,7 +133,7 @@ class CampaignTest(ScratchTest):
 
     def form(self, extension=EXTENSION):
         """Starts one process on each machine, and lets it write."""
-        self.assertEqual([""], self.begin("n1", extension).ask(SCHEMA))
+        self.assertEqual([""], self.begin("n1", extension).ask(self.SCHEMA))
         for name in NAMES[1:]:
             self.begin(name, extension)
         for name in NAMES:

@@ -15,7 +15,7 @@ WITHOUT_ROW = (UNDONE, REFUSED, READ_ONLY)
 BUSY, BUSY_SNAPSHOT, CONSTRAINT = 5, 5 | 2 << 8, 19
 NOT_LEADER, NO_QUORUM = 8 | 40 << 8, 5 | 40 << 8
 LEADERSHIP_LOST, NOT_COMMITTED = 10 | 41 << 8, 10 | 42 << 8
-READ_UNCONFIRMED = 10 | 45 << 8
+SNAPSHOT_LOST, READ_UNCONFIRMED = 10 | 44 << 8, 10 | 45 << 8
 REFUSALS = {BUSY, BUSY_SNAPSHOT, NOT_LEADER, NO_QUORUM, NOT_COMMITTED}
 
 Intent = collections.namedtuple("Intent", "id kind begin before a b amount read_a read_b")
