@@ -61,6 +61,7 @@ check_scripts() {
     mypy --cache-dir build/mypy --ignore-missing-imports examples/*.py tests/lib/{references,layers,message_texts,status_conditions}.py &&
     mypy --cache-dir build/mypy --strict packaging/python/build_wheel.py packaging/python/sqlite_quorum &&
     mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --ignore-missing-imports --follow-imports=silent tests/bench/{program*,tpc}.py &&
+    MYPYPATH=tests/lib mypy --cache-dir build/mypy --strict --allow-untyped-calls --implicit-reexport --follow-imports=silent tests/process/support/isolation &&
     files_with '^#!(/usr)?/bin/(env )?(ba)?sh' | xargs shellcheck -S warning -x
 }
 

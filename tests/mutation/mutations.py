@@ -485,6 +485,10 @@ mutation("a database that was locked in an old term counts as locked", "vfs/acce
 mutation("a snapshot moves beside an older one of another database", CONNECTION, "!sibling->sees_tip()", "false")
 mutation("a transaction on an older snapshot may write page 1", UPGRADE, "frame.number == 1 ||", "")
 mutation("a transaction stays on its snapshot although the schema has changed", UPGRADE, "differs_only_in_allocation(view_.page1(), **now)", "true")
+mutation("isolation: the first write is not validated", UPGRADE, "  if (changes.in_other_pages) return false;\n", "",
+         process_test="test_overtaken_writers_are_serializable")
+mutation("isolation: COMMIT does not validate the reads", CONNECTION, "sibling->upgrade_.has_read_conflict()", "false",
+         process_test="test_overtaken_writers_are_serializable")
 mutation("COMMIT validates only the database that has changes", CONNECTION, "if (sibling->is_writing(handle()) &&", "if (sibling == this &&")
 mutation("a COMMIT without changes is not validated", CONNECTION, "if (upgrade_.has_read_conflict() && !follows", "if (false && !follows")
 mutation("an open statement keeps an older snapshot beyond its COMMIT", UPGRADE, "return keeps_snapshot ||", "return (keeps_snapshot && false) ||")

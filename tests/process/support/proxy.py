@@ -1,4 +1,4 @@
-"""A proxy in front of a node, which the node names in `advertise=`. It delays all bytes, and counts proposals."""
+"""A proxy in front of a node, which the node names in `advertise=`. It delays all bytes, can hold them back, and counts proposals."""
 
 import asyncio
 import collections
@@ -12,6 +12,8 @@ PREAMBLE = b"dqshare\0"
 FRAME_HEAD = struct.Struct("<IIB")
 ACQUIRE, PROPOSAL = 4, 16
 
+HELD_POLL_S = 0.02
+
 
 class Proxy:
     """`proposals` counts the Proposal messages that followers have sent to the node without TLS. `pipelined` counts
@@ -23,6 +25,7 @@ class Proxy:
         self.target_port = target_port
         self.delay_s = round_trip_ms / 2000
         self.ends = set()
+        self._is_held = None
         self.loop = asyncio.new_event_loop()
         self._server = self.loop.run_until_complete(self.loop.create_server(lambda: Accepted(self), "127.0.0.1", self.port))
         self._thread = threading.Thread(target=self.loop.run_forever, daemon=True)
@@ -31,6 +34,15 @@ class Proxy:
     def cut(self):
         """Breaks all connections. Delayed bytes are lost."""
         self.loop.call_soon_threadsafe(self._abort_all)
+
+    def hold(self, is_held):
+        """Delivers nothing on the present and future connections for which `is_held(port of the client)` is true, as in
+        a network partition. `hold(None)` delivers all that was held back."""
+        self._is_held = is_held
+
+    def holds(self, client_port):
+        is_held = self._is_held  # another thread may change it
+        return is_held is not None and is_held(client_port)
 
     def end(self):
         asyncio.run_coroutine_threadsafe(self._close(), self.loop).result()
@@ -59,6 +71,8 @@ class End(asyncio.Protocol):
     def connection_made(self, transport):
         self.transport = transport
         self.proxy.ends.add(self)
+        peer = transport.get_extra_info("peername")  # None if the connection is already reset
+        self.client_port = self.other.client_port if self.other else peer and peer[1]
 
     def data_received(self, data):
         self._delayed.append(data)
@@ -72,6 +86,9 @@ class End(asyncio.Protocol):
         if self.other is None:  # still connecting
             if not self.transport.is_closing():
                 self.proxy.loop.call_later(self.proxy.delay_s, self._deliver)
+            return
+        if self.proxy.holds(self.client_port):
+            self.proxy.loop.call_later(HELD_POLL_S, self._deliver)
             return
         data = self._delayed.popleft()
         if self.other.transport.is_closing():

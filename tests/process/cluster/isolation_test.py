@@ -1,0 +1,25 @@
+"""Hosts and guests on three machines append to lists and read them. See tests/process/support/isolation/README.md."""
+
+import unittest
+
+from isolation.conflicts import Conflicts
+from isolation.run import IsolationCampaign
+from processes import IS_LONG
+
+WANTED = Conflicts(overtaken_and_committed=100, refused_at_first_write=50, refused_at_commit=30)
+
+
+class IsolationTest(IsolationCampaign):
+    def test_overtaken_writers_are_serializable(self):
+        self.run_and_check([], Conflicts(*(10 * count for count in WANTED)) if IS_LONG else WANTED)
+
+    def test_isolation_under_kills_pauses_and_partitions(self):
+        troubles = [self.kill, self.kill_guest, self.kill_machine, self.pause, self.pause_guest, self.isolate_leader, self.isolate_follower]
+        if IS_LONG:
+            troubles = 3 * [*self.kinds(), self.isolate_leader, self.isolate_follower, self.separate_follower]
+        self.run_and_check(self.dice.sample(troubles, len(troubles)), WANTED)
+
+    @unittest.skipUnless(IS_LONG, "only with DQLITE_LONG=1")
+    def test_isolation_while_members_change(self):
+        troubles = 4 * [self.replace_machine, self.demote, self.depose, self.kill, self.pause, self.isolate_leader]
+        self.run_and_check(self.dice.sample(troubles, len(troubles)), WANTED)

@@ -1,0 +1,1 @@
+"""A checker of isolation. README.md describes it."""

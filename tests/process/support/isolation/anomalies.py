@@ -1,0 +1,204 @@
+"""Finds the violations of guarantees 2, 3 and 5 in a history. README.md lists the rules. Pure functions of their input.
+
+The final lists give the order of all appends. So each read shows which append it follows and which one it precedes.
+"""
+
+import collections
+import itertools
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from isolation.graph import Graph
+from isolation.transactions import Elements, Key, Operation, Transaction, database_of, show
+
+
+class Anomaly(NamedTuple):
+    kind: str
+    text: str
+
+    def __str__(self) -> str:
+        return f"{self.kind}: {self.text}"
+
+
+class Part(NamedTuple):
+    """What a transaction did in the databases in which it takes effect at one moment. These are the vertices of the graph."""
+
+    transaction: Transaction
+    databases: frozenset[str]
+
+
+def parts_of(transaction: Transaction) -> list[Part]:
+    """A deferred transaction has a separate snapshot of each database that it only reads."""
+    used = frozenset(database_of(operation.key) for operation in transaction.operations)
+    locked = used if transaction.mode == "immediate" else frozenset(database_of(append.key) for append in transaction.appends)
+    groups = [locked, *(frozenset([database]) for database in sorted(used - locked))]
+    return [Part(transaction, databases) for databases in groups if databases]
+
+
+def is_applied(transaction: Transaction) -> bool:
+    """Returns true if the transaction has ended, and its node has everything that it has read and written."""
+    if not transaction.is_write:
+        return True
+    return transaction.code == 0 and transaction.end_ns - transaction.commit_ns < transaction.timeout_ns
+
+
+def find_anomalies(transactions: Sequence[Transaction], final: Mapping[Key, Elements]) -> list[Anomaly]:
+    """`final` has all lists after the last transaction. The result has at most one cycle, which comes first."""
+    analysis = Analysis(transactions, final)
+    anomalies = [*analysis.check_final_lists(), *analysis.check_appends(), *analysis.check_reads()]
+
+    # A cycle of dependencies alone is the clearer report.
+    analysis.add_write_order()
+    if cycle := analysis.find_cycle("not serializable"):
+        return [cycle, *anomalies]
+
+    analysis.add_real_time_order()
+    analysis.add_process_order()
+    analysis.add_machine_order()
+    cycle = analysis.find_cycle("stale read")
+    return [cycle, *anomalies] if cycle else anomalies
+
+
+class Analysis:
+    def __init__(self, transactions: Sequence[Transaction], final: Mapping[Key, Elements]) -> None:
+        self._final = final
+        self._positions = {(key, element): position for key, elements in final.items() for position, element in enumerate(elements)}
+        self._writers = {(append.key, append.elements[0]): each for each in transactions for append in each.appends}
+        self._committed = {each.id: each for each in transactions if self._has_committed(each)}
+
+        # The reads of a write transaction count only if it has committed.
+        self._valid = [each for each in transactions if not each.is_write or each.id in self._committed]
+        self._parts = [part for each in self._valid for part in parts_of(each)]
+        self._vertices = {(part.transaction.id, database): vertex for vertex, part in enumerate(self._parts) for database in part.databases}
+        self._graph = Graph()
+
+    def _has_committed(self, transaction: Transaction) -> bool:
+        if transaction.is_unknown:
+            return any((append.key, append.elements[0]) in self._positions for append in transaction.appends)
+        return transaction.code == 0
+
+    def _writer_vertex(self, key: Key, element: str) -> int | None:
+        writer = self._writers.get((key, element))
+        return self._vertices.get((writer.id, database_of(key))) if writer else None
+
+    # Anomalies without a cycle
+
+    def _check_elements(self, key: Key, elements: Elements, seen_by: str) -> Iterator[Anomaly]:
+        for element, count in collections.Counter(elements).items():
+            writer = self._writers.get((key, element))
+            if count > 1:
+                yield Anomaly("duplicated append", f"{key} has {element} {count} times in\n  {seen_by}")
+            if writer is None:
+                yield Anomaly("aborted read", f"{key} has {element}, which no COMMIT has appended to it, in\n  {seen_by}")
+            elif writer.id not in self._committed:
+                yield Anomaly("aborted read", f"{key} has {element} in\n  {seen_by}\n  but this did not take effect: {writer}")
+
+    def check_final_lists(self) -> Iterator[Anomaly]:
+        for key, elements in self._final.items():
+            yield from self._check_elements(key, elements, "the final state")
+
+    def check_appends(self) -> Iterator[Anomaly]:
+        for transaction in self._committed.values():
+            previous: dict[Key, int] = {}
+            for _, key, (element,), _ in transaction.appends:
+                position = self._positions.get((key, element))
+                if position is None:
+                    kind = "partial transaction" if transaction.is_unknown else "lost append"
+                    yield Anomaly(kind, f"the final state of {key} lacks {element} of\n  {transaction}")
+                    continue
+
+                if position < previous.get(key, 0):
+                    yield Anomaly("incompatible order", f"the final state of {key} reverses the appends of\n  {transaction}")
+                previous[key] = position
+
+    def check_reads(self) -> Iterator[Anomaly]:
+        """Also adds the dependencies of the reads that are correct by themselves."""
+        for transaction in self._valid:
+            appended: dict[Key, Elements] = collections.defaultdict(tuple)
+            snapshots: dict[Key, Elements] = {}
+            for operation in transaction.operations:
+                key, elements = operation.key, operation.elements
+                if operation.is_append:
+                    appended[key] += elements
+                    continue
+
+                of_others = elements[:len(elements) - len(appended[key])]
+                has_future_append = bool(of_others) and self._writers.get((key, of_others[-1])) is transaction
+                if of_others + appended[key] != elements or snapshots.setdefault(key, of_others) != of_others or has_future_append:
+                    yield Anomaly("inconsistent read", f"'{operation}' contradicts the other operations of\n  {transaction}")
+                else:
+                    yield from self._check_snapshot(transaction, operation._replace(elements=of_others))
+
+    def _check_snapshot(self, reader: Transaction, read: Operation) -> Iterator[Anomaly]:
+        key, seen = read.key, read.elements
+        final = self._final.get(key, ())
+        if final[:len(seen)] != seen:
+            same = sum(1 for _ in itertools.takewhile(lambda pair: pair[0] == pair[1], zip(seen, final)))
+            difference = f"from position {same}, {key} has {show(final[same:same + 4])} in the end, but {show(seen[same:same + 4])} in"
+            yield from list(self._check_elements(key, seen, str(reader))) or [Anomaly("incompatible order", f"{difference}\n  {reader}")]
+            return
+
+        last_writer = self._writers.get((key, seen[-1])) if seen else None
+        if last_writer and [append.elements[0] for append in last_writer.appends if append.key == key][-1] != seen[-1]:
+            yield Anomaly("intermediate read", f"{key} ends with {seen[-1]} in\n  {reader}\n  which is not the last append of {last_writer}")
+            return
+
+        vertex = self._vertices[reader.id, database_of(key)]
+        if seen and (before := self._writer_vertex(key, seen[-1])) is not None:
+            self._graph.add(before, vertex, f"wr: its append {seen[-1]} to {key} was read by")
+        if len(seen) < len(final) and (after := self._writer_vertex(key, final[len(seen)])) is not None:
+            self._graph.add(vertex, after, f"rw: it read {key} without the append {final[len(seen)]} of")
+
+    # Orders
+
+    def add_write_order(self) -> None:
+        for key, elements in self._final.items():
+            for first, second in itertools.pairwise(elements):
+                before, after = self._writer_vertex(key, first), self._writer_vertex(key, second)
+                if before is not None and after is not None:
+                    self._graph.add(before, after, f"ww: its append {first} to {key} precedes the append {second} of")
+
+    def add_real_time_order(self) -> None:
+        """A transaction with read=linearizable follows all that have ended. A COMMIT with an unknown outcome may take effect later."""
+        transactions = [part.transaction for part in self._parts]
+        ends = [(each.end_ns, vertex) for vertex, each in enumerate(transactions) if not each.is_unknown]
+        begins = [(each.begin_ns, vertex) for vertex, each in enumerate(transactions) if each.is_linearizable]
+        self._graph.add_time_order(ends, begins, "real time: it ended before the begin of the linearizable")
+
+    def add_process_order(self) -> None:
+        """Within a process, reads never go back in time."""
+        for group in self._group_by("process"):
+            ends = [(each.end_ns, vertex) for vertex, each in group if is_applied(each)]
+            begins = [(each.begin_ns, vertex) for vertex, each in group]
+            self._graph.add_time_order(ends, begins, "process: it ended before its process began")
+
+    def add_machine_order(self) -> None:
+        """Once a COMMIT has returned, every process on the machine sees it. A new process is exempt until its first COMMIT shows
+        that there is a leader."""
+        first_commit_ns: dict[str, int] = {}
+        for each in self._committed.values():
+            if each.is_write and is_applied(each):
+                first_commit_ns[each.process] = min(each.end_ns, first_commit_ns.get(each.process, each.end_ns))
+
+        for group in self._group_by("machine"):
+            ends = [(each.end_ns, vertex) for vertex, each in group if each.appends and is_applied(each)]
+            begins = [(each.begin_ns, vertex) for vertex, each in group if each.begin_ns > first_commit_ns.get(each.process, each.begin_ns)]
+            self._graph.add_time_order(ends, begins, "machine: its COMMIT returned before a process on its machine began")
+
+    def _group_by(self, field: str) -> list[list[tuple[int, Transaction]]]:
+        """Returns the vertices and their transactions for each database and each value of the field."""
+        groups = collections.defaultdict(list)
+        for vertex, (transaction, databases) in enumerate(self._parts):
+            for database in sorted(databases):
+                groups[getattr(transaction, field), database].append((vertex, transaction))
+        return list(groups.values())
+
+    def find_cycle(self, kind: str) -> Anomaly | None:
+        cycle = self._graph.find_cycle()
+        if not cycle:
+            return None
+
+        lines = [f"a cycle of {len(cycle)} transactions"]
+        for source, target, label in cycle:
+            lines += [f"  {self._parts[source].transaction}", f"    {label} {self._parts[target].transaction.id}"]
+        return Anomaly(kind, "\n".join(lines))

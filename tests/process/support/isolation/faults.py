@@ -1,0 +1,85 @@
+"""Adds network partitions and changes of members to the troubles of the other campaigns."""
+
+import contextlib
+import functools
+import os
+import pathlib
+import shutil
+from collections.abc import Callable, Iterator
+
+from campaign import NAMES
+from processes import wait_until
+from troubles import GuestTroubles
+
+Trouble = Callable[[str, list[str]], None]  # takes the name of the leader and those of the other machines
+
+
+def has_port(pids: list[int], port: int) -> bool:
+    """Returns true if one of these processes has a TCP socket with this local port."""
+    rows = map(str.split, pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:])
+    sockets = {f"socket:[{row[9]}]" for row in rows if int(row[1].partition(":")[2], 16) == port}
+    for pid in pids:
+        for descriptor in os.listdir(f"/proc/{pid}/fd"):
+            with contextlib.suppress(FileNotFoundError):  # it was closed meanwhile
+                if os.readlink(f"/proc/{pid}/fd/{descriptor}") in sockets:
+                    return True
+    return False
+
+
+class Faults(GuestTroubles):
+    """The processes of a machine continue their transactions during each of these troubles."""
+
+    @contextlib.contextmanager
+    def partition(self, name: str, others: list[str]) -> Iterator[None]:
+        """Lets no byte pass between a machine and these others."""
+        for target, sources in [(name, others), *((other, [name]) for other in others)]:
+            pids = [process.pid for process in self.processes(sources)]
+            self.proxies[target].hold(functools.cache(functools.partial(has_port, pids)))
+        try:
+            yield
+            if self.dice.random() < 0.5:  # otherwise the old messages arrive late
+                self.proxies[name].cut()
+        finally:
+            for proxy in self.proxies.values():
+                proxy.hold(None)
+
+    def isolate_leader(self, leader: str, others: list[str]) -> None:
+        with self.partition(leader, others):
+            self.wait_for_progress(others)
+            wait_until(lambda: not self.leads(leader), f"{leader} to step down")
+
+    def isolate_follower(self, leader: str, others: list[str]) -> None:
+        follower, connected = self.dice.sample(others, 2)
+        with self.partition(follower, [leader, connected]):
+            self.wait_for_progress([leader, connected])
+
+    def separate_follower(self, leader: str, others: list[str]) -> None:
+        """The third machine still reaches both the leader and the follower."""
+        follower, connected = self.dice.sample(others, 2)
+        with self.partition(follower, [leader]):
+            self.wait_for_progress([connected])
+
+    def demote(self, *_: object) -> None:
+        name = self.dice.choice(NAMES)
+        for role in ("standby", "voter"):
+            wait_until(lambda: self.nodes[name].ask(f"SELECT dqlite_role('{self.address(name)}', '{role}')") == [role], f"{name} to be a {role}")
+            self.wait_for_progress()
+
+    def replace_machine(self, *_: object) -> None:
+        """Removes a running member, which then joins again with an empty directory. n1 stays, because the others join it."""
+        name = self.dice.choice(NAMES[1:])
+        for process in self.processes([name]):
+            process.tell("expect-removal")
+
+        def is_removed() -> bool:
+            self.nodes["n1"].ask(f"SELECT dqlite_remove('{self.address(name)}')")
+            return bool(self.nodes["n1"].ask("SELECT count(*) FROM dqlite_cluster") == ["2"])
+        wait_until(is_removed, f"{name} to be removed")
+        self.wait_for_progress([other for other in NAMES if other != name])
+
+        for process in self.processes([name]):
+            process.end()
+        shutil.rmtree(self.directory / name)
+        self.begin(name).tell("go")
+        for node in self.nodes.values():
+            wait_until(lambda: node.ask("SELECT count(*) FROM dqlite_cluster WHERE role = 'voter'") == ["3"], "all to vote")

@@ -1,0 +1,158 @@
+"""The tables that hold the lists, and the random transactions on them."""
+
+import itertools
+import random
+import sqlite3
+import string
+from typing import NamedTuple
+
+from isolation.transactions import Elements, Key, Mode, database_of
+
+DATABASES = ("main", "second")  # in the order in which BEGIN IMMEDIATE locks them
+
+SLOTS = 150  # the number of lists that each table has in a period
+HOT_SLOTS = 3
+PERIODS = 1000  # the list in slot S of period P has the number S * PERIODS + P
+
+# An append to `plain` usually changes one page and allocates none, so it can commit on an older snapshot. An append to
+# `covered` also changes an index, and allocates or frees overflow pages. `item` has a row for each element, and grows.
+# Rows with an empty list keep the slots apart, so that each slot of `plain` begins with its own page.
+SCHEMA = "".join(f"""
+CREATE TABLE {database}.plain(key INTEGER PRIMARY KEY, elements TEXT, padding BLOB);
+CREATE TABLE {database}.covered(key INTEGER PRIMARY KEY, elements TEXT, padding BLOB);
+CREATE INDEX {database}.covering ON covered(key, elements, substr(padding, 1, 300));
+CREATE TABLE {database}.item(key INTEGER, position INTEGER, elements TEXT, padding BLOB);
+CREATE UNIQUE INDEX {database}.by_position ON item(key, position);
+CREATE TABLE {database}.barrier(x);
+WITH RECURSIVE slot(number) AS (VALUES(1) UNION ALL SELECT number + 1 FROM slot WHERE number < {SLOTS})
+  INSERT INTO {database}.plain SELECT number * {PERIODS} - 1, '', zeroblob(2100) FROM slot;
+INSERT INTO {database}.covered SELECT key, '', zeroblob(600) FROM {database}.plain;
+""" for database in DATABASES)
+
+
+class Table(NamedTuple):
+    share: int  # of the operations, in percent
+    paddings: tuple[int, ...]  # in bytes
+    reads: tuple[str, ...]
+    append: str
+
+
+UPSERT = "VALUES(?1, ?2, randomblob(?3)) ON CONFLICT DO UPDATE SET elements = elements || ' ' || ?2, padding = excluded.padding"
+TABLES = {
+    "plain": Table(70, (0,), ("plain WHERE key = ?",), "plain " + UPSERT),
+    "covered": Table(15, (0, 100, 5000), ("covered NOT INDEXED WHERE key = ?", "covered INDEXED BY covering WHERE key = ?"), "covered " + UPSERT),
+    "item": Table(15, (0, 300, 5000), ("item WHERE key = ? ORDER BY position",),
+                  "item SELECT ?1, count(*), ?2, randomblob(?3) FROM {database}.item WHERE key = ?1"),
+}
+
+PLANS_PER_LABEL = 100
+# Longest pauses of a deferred transaction before its first write. The library treats transactions differently by this time.
+THINK_TIMES_S = (0.0, 0.01, 0.03)
+
+
+class Step(NamedTuple):
+    is_append: bool
+    key: Key
+
+
+class Plan(NamedTuple):
+    mode: Mode
+    steps: list[Step]
+    label: str = "a"  # is part of the text of each SELECT
+    think_s: float = 0.0
+    commits: bool = True
+
+
+def letters(number: int) -> str:
+    return "".join(string.ascii_lowercase[int(digit)] for digit in str(number))
+
+
+class Workload:
+    """Each period has its own lists, so that they stay short. The labels change too, because the library learns from
+    the first statement of a transaction to lock before it reads, and such a transaction is rarely overtaken."""
+
+    def __init__(self, dice: random.Random) -> None:
+        self._dice = dice
+        self._plans = itertools.count()
+
+    def plan_read(self, period: int) -> Plan:
+        label, _ = self._kind()
+        # A few readers begin like writers. With many, no first statement would predict a write.
+        label = label if self._dice.random() < 0.1 else "reader"
+        keys = self._keys(period, self._dice.randint(1, 5))
+        return Plan("deferred", [Step(False, key) for key in keys], label)
+
+    def plan_write(self, period: int) -> Plan:
+        chance = self._dice.random()
+        if chance < 0.05:
+            return Plan("autocommit", [Step(True, *self._keys(period, 1))])
+
+        commits = self._dice.random() < 0.95
+        keys = self._keys(period, self._dice.randint(2, 5))
+        steps = [Step(self._dice.random() < 0.5, key) for key in keys]
+        if chance < 0.25:
+            return Plan("immediate", steps, commits=commits)
+
+        # Most deferred writers read before they append.
+        steps[:2] = Step(chance < 0.3, keys[0]), Step(True, keys[1])
+        label, think_s = self._kind()
+        return Plan("deferred", self._avoid_deadlock(steps), label, think_s, commits)
+
+    def _kind(self) -> tuple[str, float]:
+        """Returns a label and a think time that fits it."""
+        kind = self._dice.randrange(len(THINK_TIMES_S))
+        is_new = self._dice.random() < 0.1
+        number = self._dice.randrange(10**9) if is_new else next(self._plans) // PLANS_PER_LABEL * len(THINK_TIMES_S) + kind
+        return letters(number), self._dice.uniform(0, THINK_TIMES_S[kind])
+
+    def _keys(self, period: int, count: int) -> list[Key]:
+        databases = DATABASES if self._dice.random() < 0.3 else [self._dice.choice(DATABASES)]
+        keys: list[Key] = []
+        for _ in range(count):
+            is_repeated = keys and self._dice.random() < 0.2
+            keys.append(self._dice.choice(keys) if is_repeated else self._key(period, self._dice.choice(databases)))
+        return keys
+
+    def _key(self, period: int, database: str) -> Key:
+        name, = self._dice.choices(list(TABLES), [table.share for table in TABLES.values()])
+        slot = self._dice.randrange(HOT_SLOTS if self._dice.random() < 0.4 else SLOTS)
+        if self._dice.random() < 0.03:
+            period = self._dice.randint(0, period)
+        return f"{database}.{name}.{slot * PERIODS + period}"
+
+    def _avoid_deadlock(self, steps: list[Step]) -> list[Step]:
+        """A deadlock stops all writers for a while, so few transactions lock the databases out of order."""
+        written = [step for step in steps if step.is_append]
+        in_main = [step for step in written if database_of(step.key) == "main"]
+        if not in_main or written[0] == in_main[0]:
+            return steps
+        if self._dice.random() < 0.03:
+            return [Step(False, in_main[0].key), *steps]  # without this read it would wait for its whole busy timeout
+
+        other = dict(zip(DATABASES, reversed(DATABASES)))
+        return [Step(is_append, other[database_of(key)] + key[key.index("."):]) for is_append, key in steps]
+
+    def read(self, connection: sqlite3.Connection, key: Key, label: str) -> Elements:
+        database, name, number = key.split(".")
+        source = self._dice.choice(TABLES[name].reads)
+        rows = connection.execute(f"SELECT elements AS list_{label} FROM {database}.{source}", (int(number),)).fetchall()
+        return tuple(element for text, in rows for element in text.split())
+
+    def append(self, connection: sqlite3.Connection, key: Key, element: str) -> None:
+        database, name, number = key.split(".")
+        table = TABLES[name]
+        sql = f"INSERT INTO {database}.{table.append.format(database=database)}"
+        connection.execute(sql, (int(number), element, self._dice.choice(table.paddings)))
+
+
+def read_final_lists(connection: sqlite3.Connection) -> dict[Key, list[str]]:
+    """Returns all lists. It writes to both databases, so that no earlier COMMIT with an unknown outcome can take effect later."""
+    lists: dict[Key, list[str]] = {}
+    connection.execute("BEGIN IMMEDIATE")
+    for database in DATABASES:
+        connection.execute(f"INSERT INTO {database}.barrier VALUES(NULL)")
+        for name in TABLES:
+            for number, text in connection.execute(f"SELECT key, elements FROM {database}.{name} NOT INDEXED ORDER BY rowid"):
+                lists.setdefault(f"{database}.{name}.{number}", []).extend(text.split())
+    connection.execute("COMMIT")
+    return lists
