@@ -23,6 +23,7 @@
 #include "extension/launcher/installed_files.h"
 #include "extension/launcher/messages.h"
 #include "extension/launcher/node_calls.h"
+#include "extension/launcher/supervisor/process_setup.h"
 #include "extension/launcher/supervisor/service_program.h"
 #include "extension/sql/claim_function.h"
 #include "vfs/options/path_values.h"
@@ -160,6 +161,7 @@ Status serve(const std::string& database, const std::string& extension, NodeUse 
 }  // namespace
 
 Status run_node(const std::string& database, const std::string& extension) {
+  raise_descriptor_limit();
   notify_service_manager("STATUS=waiting for the cluster; see dqlite-ctl status");
   return serve(database, extension, NodeUse::kAlone, watch_ending_signals(), [](NodeProgress) {});
 }

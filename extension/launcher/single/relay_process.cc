@@ -2,7 +2,6 @@
 
 #include <sys/epoll.h>
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -24,13 +23,8 @@ constexpr std::chrono::milliseconds kRelayTick{100};
 // Returns how many connections fit on each port. Each needs two descriptors; otherwise held connections could take them all.
 size_t raise_relay_descriptor_limit(size_t ports) {
   const rlim_t reserved = 12 + 4 * ports;
-  constexpr rlim_t kMax = rlim_t{1} << 20;
-
-  rlimit limit{};
-  ::getrlimit(RLIMIT_NOFILE, &limit);
-  const rlimit raised{std::min(limit.rlim_max, kMax), limit.rlim_max};
-  if (::setrlimit(RLIMIT_NOFILE, &raised) == 0) limit = raised;
-  return static_cast<size_t>((std::max(limit.rlim_cur, reserved + 2 * ports) - reserved) / (2 * ports));
+  const rlim_t limit = raise_descriptor_limit();
+  return static_cast<size_t>((std::max(limit, reserved + 2 * ports) - reserved) / (2 * ports));
 }
 
 class RelayLoop {

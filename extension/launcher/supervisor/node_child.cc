@@ -85,6 +85,7 @@ void run_node_child(const NodeTask& task, WatchedProgram program, int socket,
                     std::chrono::milliseconds pause) {
   ::setsid();
   give_up_descriptors({socket});
+  raise_descriptor_limit();
   // All other signals stay blocked, as in the supervisor.
   const sigset_t crashes = signal_set({SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV});
   ::sigprocmask(SIG_UNBLOCK, &crashes, nullptr);

@@ -35,6 +35,17 @@ void give_up_descriptors(std::initializer_list<int> kept) {
   }
 }
 
+rlim_t raise_descriptor_limit() {
+  constexpr rlim_t kMax =
+      rlim_t{1} << 20;  // Linux's usual maximum; containers may have a hard limit of a billion
+
+  rlimit limit{};
+  ::getrlimit(RLIMIT_NOFILE, &limit);
+  const rlimit raised{std::min(limit.rlim_max, kMax), limit.rlim_max};
+  const bool is_raised = raised.rlim_cur > limit.rlim_cur && ::setrlimit(RLIMIT_NOFILE, &raised) == 0;
+  return is_raised ? raised.rlim_cur : limit.rlim_cur;
+}
+
 sigset_t signal_set(std::initializer_list<int> signals) {
   sigset_t set;
   sigemptyset(&set);

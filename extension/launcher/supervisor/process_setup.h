@@ -1,6 +1,7 @@
 // Descriptors, signal masks and sockets of the processes that dqlite-run forks.
 #pragma once
 
+#include <sys/resource.h>
 #include <sys/types.h>
 
 #include <csignal>
@@ -14,6 +15,9 @@ namespace dqlite::launcher {
 // Closes all descriptors but standard error and `kept`. Otherwise whoever waits for the end of the program's output,
 // or has passed it a socket, would wait for this process, too.
 void give_up_descriptors(std::initializer_list<int> kept);
+// Raises the soft limit of descriptors towards the hard limit, and returns it. Only for a process that never starts or
+// becomes the program, because that may use select(), or close every number up to its limit.
+rlim_t raise_descriptor_limit();
 
 sigset_t signal_set(std::initializer_list<int> signals);
 sigset_t all_signals();
