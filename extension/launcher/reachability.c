@@ -54,6 +54,23 @@ static int has_sqlite_in_go(const struct ElfFile* elf) {
          contains_text(&elf->image, "github.com/ncruces/go-sqlite3.");
 }
 
+/* Searches for "dqlite" and `rest`. The text is assembled here so that a program that embeds dqlite-run does not contain it. */
+static int has_text_of_library(const struct ElfFile* elf, const char* rest) {
+  char text[64];
+  snprintf(text, sizeof text, "dqlite%s", rest);
+  return contains_text(&elf->image, text);
+}
+
+/* Every version of libsqlite-quorum.a has this message (packaging/link/register.c), and dqlite.so lacks it. */
+static int links_library(const struct ElfFile* elf) {
+  return has_text_of_library(elf, "_register failed: %s");
+}
+
+/* The first version of that library lacks packaging/link/unregistered_open.cc. */
+static int refuses_unregistered_open(const struct ElfFile* elf) {
+  return has_text_of_library(elf, "_register() has not been called");
+}
+
 /* Returns 1 for a command that runs another program with privileges. */
 static int changes_user(const char* file) {
   static const char* const names[] = {"sudo", "su", "doas", "pkexec", NULL};
@@ -84,31 +101,39 @@ static void with_own_sqlite(struct Reachability* found, struct ElfFile* elf) {
   const int is_loadable =
       table.address || (exports_symbol(elf, "sqlite3_load_extension") && exports_symbol(elf, "sqlite3_auto_extension"));
   const int is_in_go = has_sqlite_in_go(elf);
+  const int relies_on_link = (is_static(elf) || !is_loadable) && links_library(elf);
   char sqlite[sizeof "SQLite 3.-999.-999"] = "SQLite";
   if (table.address) snprintf(sqlite, sizeof sqlite, "SQLite 3.%d.%d", table.version / 1000 % 1000, table.version % 1000);
   if (!is_loadable && needs_library(elf, "libsqlite3")) {
     conclude(found, kUncertain,
              "uses a shared SQLite library, and seems to contain another SQLite; only the first can be reached");
-  } else if (is_in_go && !table.address) {
+  } else if (is_in_go && !table.address && !relies_on_link) {
     conclude(found, kUnreachable,
              UNREACHABLE "its SQLite was translated to Go, and cannot load extensions; use a build with cgo and mattn/go-sqlite3");
-  } else if (is_static(elf)) {
+  } else if (is_static(elf) && !relies_on_link) {
     conclude(found, kUnreachable,
-             UNREACHABLE "it is a static executable, which cannot load a library; use a dynamically linked build");
-  } else if (!is_loadable) {
+             UNREACHABLE "it is a static executable, which cannot load a library; use a dynamically linked build, or link "
+             "libsqlite-quorum.a");
+  } else if (!is_loadable && !relies_on_link) {
     conclude(found, kUnreachable,
              UNREACHABLE "its SQLite has no recognizable support for extensions; use a build without "
              "SQLITE_OMIT_LOAD_EXTENSION, or one that uses the system's SQLite");
   } else if (table.address && table.version < kOldestReachableSqlite) {
     conclude(found, kUnreachable, UNREACHABLE "it contains %s, but dqlite requires 3.%d or later; use a newer build", sqlite,
              kOldestReachableSqlite / 1000 % 1000);
-  } else if (!find_unix_vfs(&elf->image, 0)) {
+  } else if (!is_static(elf) && !find_unix_vfs(&elf->image, 0)) {
     conclude(found, kUnreachable,
              UNREACHABLE "its SQLite lacks the standard VFS for Unix; use a build with the system's SQLite");
   } else if (is_in_go) {
     conclude(found, kUncertain,
              "contains %s and also a SQLite that was translated to Go; only the first can be reached, so make the program use "
              "the driver mattn/go-sqlite3", sqlite);
+  } else if (is_static(elf) && !refuses_unregistered_open(elf)) {
+    conclude(found, kIfRegistered,
+             "links an older libsqlite-quorum.a, so its database is replicated only if it calls dqlite_register() before the "
+             "open; link the current version, which checks that");
+  } else if (relies_on_link) {
+    conclude(found, kReachable, "can be reached: it links libsqlite-quorum.a, and must call dqlite_register() before the open");
   } else {
     conclude(found, kReachable, "can be reached: it contains %s%s", sqlite,
              contains_text(&elf->image, "multipleciphers")
@@ -158,7 +183,7 @@ static int examine(struct Reachability* found, enum Depth depth) {
   open_elf_file(found->file, &elf);
   found->reach = kUnknown;
   if (depth == kWholeFile || needs_examination(found->file, &elf)) examine_file(found, &elf);
-  const int may_be_wrapper = found->reach == kReachable && is_static(&elf);
+  const int may_be_wrapper = found->reach == kReachable && is_static(&elf) && !contains_sqlite(&elf.image);
   close_elf_file(&elf);
   return may_be_wrapper;
 }

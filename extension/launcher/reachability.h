@@ -16,8 +16,9 @@ enum Reach {
   kReachable,      /* also if the file contains no SQLite; the program is started */
   kUnknown,        /* the file cannot be examined; the program is started */
   kOtherProcessor, /* reachable on its own processor; the program is started with a warning */
-  kUncertain,      /* the program is started with a warning */
-  kUnreachable,    /* the program is not started */
+  kIfRegistered, /* reachable if it calls dqlite_register(), which nothing checks; it is started with a warning */
+  kUncertain,   /* the program is started with a warning */
+  kUnreachable, /* the program is not started */
 };
 
 struct Reachability {

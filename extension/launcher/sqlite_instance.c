@@ -29,10 +29,13 @@ static int is_replicating(void) {
   return __atomic_load_n(&replicating_copy, __ATOMIC_SEQ_CST) != NULL;
 }
 
-/* The extension looks this up by name (vfs/os/launcher.h). `function` is any function of its SQLite. */
+/* The extension looks this up by name (vfs/os/launcher.h). `function` is its sqlite3_vfs_find(). */
 EXPORTED const void** dqlite_run_report_load(const void* function) {
   struct SqliteInstance* instance = instance_at(function);
-  if (instance) instance->has_extension = 1;
+  if (!instance) return &replicating_copy;
+
+  instance->vfs_find = (VfsFind*)function;
+  instance->has_extension = 1;
   return &replicating_copy;
 }
 
@@ -400,11 +403,17 @@ static enum InstanceState load_with_cipher(struct SqliteInstance* instance, sqli
   return kWithExtension;
 }
 
+/* Without `routines`, this works only after the program has registered libsqlite-quorum.a, and returns null before. */
+static const sqlite3_vfs* find_vfs(const struct SqliteInstance* instance, const char* name) {
+  VfsFind* find = instance->routines ? instance->routines->vfs_find : instance->vfs_find;
+  return find ? find(name) : NULL;
+}
+
 static enum InstanceState load(struct SqliteInstance* instance, enum LoadMoment moment) {
   if (!instance->routines) instance->routines = find_routines(instance);
   const sqlite3_api_routines* sqlite = instance->routines;
   /* The program's copy may come from another file, and is layered on the loading VFS. */
-  if (instance->state != kWithExtension && sqlite && sqlite->vfs_find("dqlite")) return kLoadedByProgram;
+  if (instance->state != kWithExtension && find_vfs(instance, "dqlite")) return kLoadedByProgram;
   sqlite3_vfs* chosen = sqlite ? sqlite->vfs_find(NULL) : NULL;
   if (!chosen || moment == kBeforeOpen || chosen == instance->loading_vfs) return load_over_default(instance, moment);
   if (!may_load_below(instance, chosen)) return instance->state;
@@ -425,7 +434,7 @@ static enum InstanceState load(struct SqliteInstance* instance, enum LoadMoment 
 /* sqlite3_shutdown() discards automatic extensions, and the next initialization restores SQLite's default VFS. */
 static int needs_load(const struct SqliteInstance* instance) {
   if (instance->state == kWithoutExtension || instance->state == kFailed) return instance->state != kFailed;
-  const sqlite3_vfs* present = instance->routines->vfs_find(NULL);
+  const sqlite3_vfs* present = find_vfs(instance, NULL);
   if (instance->state == kLoadedByProgram) return strcmp(present->zName, "unix") == 0;
   if (present == instance->loading_vfs) return !is_loading_vfs_kept(instance);
   /* An initialization makes a new default VFS of SQLite3 Multiple Ciphers. */

@@ -38,7 +38,9 @@ const sqlite3_api_routines* routines_of_library(void* library) {
 int load_extension_with(const sqlite3_api_routines* routines, const char* extension, char* reason,
                         unsigned long size) {
   if (!routines) {
-    snprintf(reason, size, "this SQLite has no recognizable support for extensions; use a build without SQLITE_OMIT_LOAD_EXTENSION");
+    snprintf(reason, size,
+             "this SQLite has no recognizable support for extensions; use a build without SQLITE_OMIT_LOAD_EXTENSION, or link "
+             "libsqlite-quorum.a and call dqlite_register() before the open");
     return 0;
   }
   void* loaded = dlopen(extension, RTLD_NOW | RTLD_LOCAL);

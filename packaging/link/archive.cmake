@@ -23,7 +23,7 @@ block()
     message(STATUS "libsqlite-quorum.a is skipped: ${obstacle}; programs can load dqlite.so instead")
     file(REMOVE ${archive})
   else()
-    add_library(linked_sqlite OBJECT ${CMAKE_CURRENT_LIST_DIR}/register.c)
+    add_library(linked_sqlite OBJECT ${CMAKE_CURRENT_LIST_DIR}/register.c ${CMAKE_CURRENT_LIST_DIR}/unregistered_open.cc)
     target_include_directories(linked_sqlite PRIVATE ${CMAKE_SOURCE_DIR} ${SQLITE_INCLUDE_DIRS})
     add_dependencies(dqlite linked_sqlite)
 

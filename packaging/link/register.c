@@ -12,6 +12,8 @@
 
 extern void linked_is_interrupted(void) __asm__("sqlite3_is_interrupted") __attribute__((weak));
 
+void dqlite_restore_variables(void); /* unregistered_open.cc */
+
 static union {
   sqlite3_api_routines routines;
   void (*slots[kIsInterruptedSlot + 1])(void);
@@ -51,10 +53,15 @@ static void fill_routines(void) {
   table.slots[kIsInterruptedSlot] = linked_is_interrupted;
 }
 
+static void prepare(void) {
+  fill_routines();
+  dqlite_restore_variables();
+}
+
 /* Returns null if the program has no SQLite. Called by the entry point (extension/dqlite.cc). */
 const sqlite3_api_routines* dqlite_linked_routines(void) {
   static pthread_once_t once = PTHREAD_ONCE_INIT;
-  pthread_once(&once, fill_routines);
+  pthread_once(&once, prepare);
   return sqlite3_vfs_find != NULL ? sqlite3_api : NULL;
 }
 
@@ -63,6 +70,7 @@ __attribute__((visibility("default"))) int dqlite_register(void) {
 
   char* cause = NULL;
   const int code = sqlite3_dqlite_init(NULL, &cause, NULL);
+  /* dqlite-run recognizes the library in a program by this text (extension/launcher/reachability.c). */
   if (cause != NULL) sqlite3_log(code, "dqlite_register failed: %s", cause);
   sqlite3_free(cause);
   return code;

@@ -31,8 +31,16 @@ class LinkedLanguagesTest(LinkedTest):
     def test_a_bundled_sqlite_without_loadable_extensions(self):
         if not AMALGAMATION.exists():
             self.skipTest("install_javascript has not installed better-sqlite3, which has the sources of SQLite")
-        self.output("cc", "-o", "notes", "-DSQLITE_OMIT_LOAD_EXTENSION", "-DSQLITE_OMIT_DEPRECATED", f"-I{AMALGAMATION}", "c/notes.c",
-                    AMALGAMATION / "sqlite3.c", *self.flags("sqlite-quorum"))
+        self.output("cc", "-c", "-DSQLITE_OMIT_LOAD_EXTENSION", "-DSQLITE_OMIT_DEPRECATED", AMALGAMATION / "sqlite3.c")
+        linked = [f"-I{AMALGAMATION}", "c/notes.c", "sqlite3.o", *self.flags("--static", "sqlite-quorum")]
+        self.output("cc", "-o", "notes", *linked)
         self.assertNotIn("libsqlite3", self.output("ldd", "notes"))
         self.check_single_node("./notes")
         self.check_survives_a_killed_leader("./notes")
+
+        self.output("cc", "-static", "-s", "-Wl,--gc-sections", "-o", "static", *linked)
+        for program in ("notes", "static"):
+            (self.directory / f"of-{program}").mkdir()
+            launch = [self.prefix / "bin/dqlite-run", "--database", f"of-{program}/app.db", "--timeout", "60s", "--", f"./{program}"]
+            self.assertEqual("1\n", self.output(*launch, f"of-{program}/app.db", stdin="note\n"))
+            self.assertTrue((self.directory / f"of-{program}/dqlite-node").is_dir())
