@@ -49,13 +49,39 @@ ptrdiff_t find_interrupt_flag() {
 
 constinit std::atomic<ptrdiff_t> interrupt_flag_offset{kFlagNotSearched};
 
+// Returns the third pointer of a statement. In all known versions it is the next statement (vdbeInt.h, struct Vdbe).
+sqlite3_stmt* link_of(const sqlite3_stmt* statement) {
+  void* next = nullptr;
+  std::memcpy(&next, reinterpret_cast<const char*>(statement) + 2 * sizeof(next), sizeof(next));
+  return static_cast<sqlite3_stmt*>(next);
+}
+
 }  // namespace
 
+// SQLite cannot be asked which statement runs, and drivers cache a thousand statements. sqlite3_next_stmt spends most
+// of its time on the mutex, which the caller holds already. So the links are read directly if the first agrees with it.
 sqlite3_stmt* next_running(sqlite3* handle, sqlite3_stmt* statement) {
+  bool has_known_links = false;
   do {
-    statement = sqlite3_next_stmt(handle, statement);
+    if (has_known_links) {
+      statement = link_of(statement);
+    } else {
+      const sqlite3_stmt* previous = std::exchange(statement, sqlite3_next_stmt(handle, statement));
+      has_known_links = previous != nullptr && link_of(previous) == statement;
+    }
   } while (statement != nullptr && sqlite3_stmt_busy(statement) == 0);
   return statement;
+}
+
+RunningStatements running_statements(sqlite3* handle) {
+  RunningStatements running{next_running(handle)};
+  for (sqlite3_stmt* each = running.first; each != nullptr; each = next_running(handle, each)) {
+    if (sqlite3_stmt_readonly(each) != 0) continue;
+    if (running.only_writer != nullptr) return {running.first};
+
+    running.only_writer = each;
+  }
+  return running;
 }
 
 std::string first_word(const char* sql) {
@@ -95,17 +121,6 @@ bool SqliteHandle::transaction_is_open() const {
   // sqlite3_get_autocommit would not tell: after a plain BEGIN the first statement opens the transaction, and
   // SQLite begins that anew after SQLITE_BUSY [V-B3].
   return sqlite3_txn_state(get(), schema_name()) != SQLITE_TXN_NONE;
-}
-
-sqlite3_stmt* SqliteHandle::writing_statement() const {
-  sqlite3_stmt* found = nullptr;
-  for (sqlite3_stmt* statement = next_running(get()); statement != nullptr;
-       statement = next_running(get(), statement)) {
-    if (sqlite3_stmt_readonly(statement) != 0) continue;
-    if (found != nullptr) return nullptr;
-    found = statement;
-  }
-  return found;
 }
 
 // SQLite hands its busy handler to the VFS, which may call it wherever it waits.

@@ -15,8 +15,14 @@
 
 namespace dqlite::vfs {
 
-// Returns the running statement of a handle that comes after `statement`, or null.
+// Returns the running statement of a handle that comes after `statement`, or null. Requires the handle's mutex.
 sqlite3_stmt* next_running(sqlite3* handle, sqlite3_stmt* statement = nullptr);
+struct RunningStatements {
+  sqlite3_stmt* first = nullptr;
+  sqlite3_stmt* only_writer = nullptr;  // null if several may write, because any may be the caller
+};
+// Returns both from one pass over the statements of a handle.
+RunningStatements running_statements(sqlite3* handle);
 // Returns the first word of a statement in upper case. Skips blanks, semicolons and comments.
 std::string first_word(const char* sql);
 // True if a running statement of the handle begins with one of `words`.
@@ -51,8 +57,7 @@ class SqliteHandle {
   [[nodiscard]] bool has_explicit_transaction() const { return sqlite3_get_autocommit(get()) == 0; }
   // True if SQLite had begun a transaction on this database before its present call.
   [[nodiscard]] bool transaction_is_open() const;
-  // Returns the running statement that may write. Returns null if there are several, because any may be the caller.
-  [[nodiscard]] sqlite3_stmt* writing_statement() const;
+  [[nodiscard]] sqlite3_stmt* writing_statement() const { return running_statements(get()).only_writer; }
   // Calls the application's busy handler, which sleeps for a moment. Returns false if there is none, or it gives up.
   bool call_busy_handler();
   // Does the same, but returns false after an interrupt.
