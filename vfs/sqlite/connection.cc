@@ -11,6 +11,7 @@
 #include "codec/page.h"
 #include "vfs/database/dropped_error.h"
 #include "vfs/options/environment.h"
+#include "vfs/sqlite/commit_probe.h"
 #include "vfs/sqlite/connection_registry.h"
 #include "vfs/sqlite/error_codes.h"
 #include "vfs/sqlite/sqlite_vfs.h"
@@ -418,6 +419,8 @@ int Connection::acquire_write() {
   // checkpoint. SQLITE_BUSY would call the busy handler, which has waited already.
   if (checkpoint_.is_locked) return checkpoint_now() == SQLITE_OK ? SQLITE_OK : SQLITE_BUSY_TIMEOUT;
   if (write_.holds_write()) return SQLITE_OK;
+  if (const Status usable = check_sqlite_commits(); !usable.is_ok())
+    return handle_.fail(usable.code() == Code::kFull ? SQLITE_NOMEM : SQLITE_READONLY, usable.message());
   if (start_wait != nullptr) {
     bool was_interrupted = false;
     start_wait->before_write(access_, [&] {
