@@ -518,6 +518,9 @@ mutation("a transaction requests a lease after its reservation has expired", "vf
 mutation("a ROLLBACK tells of rows that may never be", WRITE, "  view_.wait_until_committed();\n", "")
 mutation("a replicated database has a shared cache", "vfs/sqlite/sqlite_vfs.cc", "mark_path(resolved, size);", "")
 mutation("an attached plain file loses its shared cache", "vfs/sqlite/sqlite_vfs.cc", "if (!is_plain || !wants_shared_cache) ", "")
+mutation("every deferred transaction waits long for the lock before it reads", "vfs/sqlite/lock_client.cc",
+         "return predictor().nearly_always_writes(prediction_.fingerprint);", "return true;")
+mutation("a kind that mostly reads takes the write lock", "vfs/lock/write_predictor.cc", " && !mostly_reads(fingerprint);", ";")
 LIMIT = "vfs/lock/wait_limit.cc"
 mutation("a write gives up on a slow process", LIMIT, "return is_write || holder.held_for", "return holder.held_for")
 mutation("every deadlock stalls the application", LIMIT, "  timed_out(now);\n", "")

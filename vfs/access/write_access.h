@@ -47,8 +47,8 @@ class WriteAccess : public std::enable_shared_from_this<WriteAccess> {
   }
 
   // Returns a grant for the holder of `write_lock`, who can then read the tip. Waits until `deadline`, and for a new
-  // lease at least `first_reply` or `long_queue_wait`. kTimeout: not yet, and the request keeps its place in the queue; the message may be
-  // empty. `timeout_ms` is the connection's.
+  // lease at least `first_reply`. Without a deadline, that is `long_queue_wait` if the queue is long. kTimeout: not yet, and the
+  // request keeps its place in the queue; the message may be empty. `timeout_ms` is the connection's.
   virtual Result<WriteGrant> request_grant(Deadline deadline, int timeout_ms) = 0;
   // Called when a transaction begins to write under that grant. The next transaction needs a new lease.
   virtual void claim(const WriteGrant& grant) = 0;

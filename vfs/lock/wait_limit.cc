@@ -42,6 +42,12 @@ bool WaitLimit::allows_wait_for(const BlockingWriteLock::Holder& holder, bool is
   return give_up("the other transaction belongs to this process, and may be waiting for this one");
 }
 
+Deadline WaitLimit::sleep_end() const {
+  if (!is_optional()) return sleep_end_;
+
+  return std::min(sleep_end_, progress_at_ + timings_.optional_wait);
+}
+
 // Returns how long this thread may block a holder that possibly needs it.
 Deadline WaitLimit::end_of_suspicion(Deadline now) const {
   if (purpose_ == Purpose::kWrite)

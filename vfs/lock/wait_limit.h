@@ -54,7 +54,9 @@ class WaitLimit {
   void timed_out(Deadline now);
 
   // Returns the time beyond which xSleep must not sleep.
-  [[nodiscard]] Deadline sleep_end() const { return sleep_end_; }
+  [[nodiscard]] Deadline sleep_end() const;
+  // True if the transaction may well only read.
+  [[nodiscard]] bool is_optional() const { return purpose_ == Purpose::kRead; }
   // Returns why the wait was ended, for an error message; null if it was not.
   [[nodiscard]] const char* deadlock() const { return deadlock_; }
 

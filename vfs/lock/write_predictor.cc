@@ -16,6 +16,15 @@ constexpr int kAll = 65535;
 constexpr int kRefusalWindow = 256;
 constexpr int kManyRefused = kAll / 21;
 
+// The counts of recent transactions are halved when their sum reaches this. If it were lower, chance would decide what
+// a kind is taken for. If it were higher, a change in the application would be noticed later.
+constexpr int kRecentTransactions = 64;
+// Fewer transactions than this say nothing about their kind.
+constexpr int kLeastEvidence = 4;
+// The writers in a pessimistic period of a kind that mostly reads. If higher, one burst of conflicts slows its readers
+// down for longer. If lower, more writes are refused between the periods.
+constexpr int kShortPeriod = 512;
+
 }  // namespace
 
 size_t WritePredictor::fingerprint(const char* sql) {
@@ -38,10 +47,33 @@ Clock::duration WritePredictor::time_to_write(size_t fingerprint, const LockTimi
                                    2 * microseconds(stats_[fingerprint].think_time_us));
 }
 
+bool WritePredictor::nearly_always_writes(size_t fingerprint) const {
+  const Stats& stats = stats_[fingerprint];
+  return stats.recent_writers >= 8 * stats.recent_readers + kLeastEvidence;
+}
+
+bool WritePredictor::mostly_reads(size_t fingerprint) const {
+  const Stats& stats = stats_[fingerprint];
+  return stats.recent_readers >= 2 * stats.recent_writers + kLeastEvidence;
+}
+
 // Updates by two threads at once may count as one, here and below: an estimate is enough.
+void WritePredictor::count_recent(Stats& stats, bool has_written) {
+  int readers = stats.recent_readers;
+  int writers = stats.recent_writers;
+  if (readers + writers >= kRecentTransactions) {
+    readers /= 2;
+    writers /= 2;
+  }
+
+  stats.recent_readers = static_cast<uint8_t>(readers + (has_written ? 0 : 1));
+  stats.recent_writers = static_cast<uint8_t>(writers + (has_written ? 1 : 0));
+}
+
 void WritePredictor::wrote(size_t fingerprint, Clock::duration think_time, const LockTimings& timings) {
   Stats& stats = stats_[fingerprint];
   stats.reads_left = kReadsUntilForgotten;
+  count_recent(stats, true);
   const auto now = static_cast<uint32_t>(
       std::max<int64_t>(1, std::min(think_time, timings.max_think_time) / microseconds(1)));
   const uint32_t before = stats.think_time_us;
@@ -54,8 +86,9 @@ void WritePredictor::wrote(size_t fingerprint, Clock::duration think_time, const
 bool WritePredictor::wants_lock(size_t fingerprint, const LockTimings& timings) const {
   const Stats& stats = stats_[fingerprint];
   const microseconds usual(stats.usual_us);
-  return usual < timings.short_think_time.load() ||
-         (stats.pessimistic_left != 0 && usual < timings.long_think_time);
+  if (stats.pessimistic_left != 0 && usual < timings.long_think_time) return true;
+
+  return usual < timings.short_think_time.load() && !mostly_reads(fingerprint);
 }
 
 void WritePredictor::went_without(size_t fingerprint, bool was_refused) {
@@ -64,7 +97,9 @@ void WritePredictor::went_without(size_t fingerprint, bool was_refused) {
   const int before = stats.refused;
   const int share = before + ((was_refused ? kAll : 0) - before) / kRefusalWindow;
   stats.refused = static_cast<uint16_t>(std::min(share, kManyRefused));
-  if (was_refused && share >= kManyRefused) stats.pessimistic_left = kAll;  // `had_lock` limits its time
+  if (!was_refused || share < kManyRefused) return;
+
+  stats.pessimistic_left = mostly_reads(fingerprint) ? kShortPeriod : kAll;  // `had_lock` limits its time
 }
 
 void WritePredictor::had_lock(size_t fingerprint, const LockTimings& timings) {
@@ -81,13 +116,20 @@ void WritePredictor::learn_from(const WritePredictor& other) {
     stats_[i].usual_us = other.stats_[i].usual_us.load();
     stats_[i].refused = other.stats_[i].refused.load();
     stats_[i].pessimistic_left = other.stats_[i].pessimistic_left.load();
+    stats_[i].recent_readers = other.stats_[i].recent_readers.load();
+    stats_[i].recent_writers = other.stats_[i].recent_writers.load();
     stats_[i].reads_left = other.stats_[i].reads_left.load();
   }
 }
 
 void WritePredictor::only_read(size_t fingerprint) {
-  const uint8_t left = stats_[fingerprint].reads_left;
-  if (left != 0) stats_[fingerprint].reads_left = static_cast<uint8_t>(left - 1);
+  Stats& stats = stats_[fingerprint];
+  const uint8_t left = stats.reads_left;
+  if (left != 0) stats.reads_left = static_cast<uint8_t>(left - 1);
+
+  // Readers without writers must not contend for this memory.
+  const bool is_settled = stats.recent_writers == 0 && stats.recent_readers >= kRecentTransactions / 2;
+  if (!is_settled) count_recent(stats, false);
 }
 
 }  // namespace dqlite::vfs

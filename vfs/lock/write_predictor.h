@@ -8,6 +8,9 @@
 // without the lock. If its kind keeps conflicting, it locks first for a pessimistic period of thousands of transactions.
 // The period ends at all only because the cause may have been temporary. If it was not, the next refusal begins another.
 //
+// A kind that mostly only reads, such as all requests of a web application, is treated like one with a long think time,
+// because its readers would otherwise wait for writers and block them. Its pessimistic periods are short.
+//
 // Any thread; no locks. The guests of a node have one in shared memory, so its layout is a format.
 #pragma once
 
@@ -31,6 +34,10 @@ class WritePredictor {
   }
   // True if any transaction of this kind has written, however long ago.
   [[nodiscard]] bool has_written(size_t fingerprint) const { return stats_[fingerprint].think_time_us != 0; }
+  // True if several recent transactions of this kind have written, and hardly any has only read.
+  [[nodiscard]] bool nearly_always_writes(size_t fingerprint) const;
+  // True if more than two thirds of the recent transactions of this kind have only read.
+  [[nodiscard]] bool mostly_reads(size_t fingerprint) const;
   // Notes that a transaction begins. True: it is the first of its kind.
   bool is_first(size_t fingerprint) {
     std::atomic<bool>& was_seen = stats_[fingerprint].was_seen;
@@ -58,13 +65,16 @@ class WritePredictor {
 
   struct Stats {
     std::atomic<uint8_t> reads_left{0};
-    std::array<std::atomic<uint8_t>, 2> reserved{};  // used by older versions
+    std::atomic<uint8_t> recent_readers{0};  // older versions update neither of these two
+    std::atomic<uint8_t> recent_writers{0};
     std::atomic<bool> was_seen{false};
     std::atomic<uint32_t> think_time_us{0};     // decaying maximum; 0: it has never written
     std::atomic<uint32_t> usual_us{0};          // the average
     std::atomic<uint16_t> refused{0};           // share of those without the lock, in 65536ths
     std::atomic<uint16_t> pessimistic_left{0};  // of the present pessimistic period
   };
+
+  static void count_recent(Stats& stats, bool has_written);
 
   std::array<Stats, 1024> stats_{};
 };

@@ -18,9 +18,9 @@ constexpr std::chrono::milliseconds kFollowTime{100};
 // Before it returns, proposals of the host's own threads get the time to be committed (failover_grace.h).
 Result<WriteGrant> GuestDatabase::request_grant(Deadline deadline, int timeout_ms) {
   std::shared_ptr<Lease> lease = node_.lease_client().pending_lease(*this, timeout_ms);
-  if (has_long_queue()) {
+  if (deadline == Deadline() && has_long_queue()) {
     const Deadline asked_at = lease->phase() == LeasePhase::kIdle ? Clock::now() : lease->asked_at();
-    deadline = std::max(deadline, asked_at + node_.timings().long_queue_wait);
+    deadline = asked_at + node_.timings().long_queue_wait;
   }
   DQLITE_TRY_VALUE(const sharing::Grant granted, lease->await(deadline));
   node_.note_answer();

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <exception>
 #include <optional>
+#include <utility>
 
 #include "vfs/lock/wait_limit.h"
 #include "vfs/sqlite/error_codes.h"
@@ -60,6 +61,7 @@ void LockClient::reset() {
   state_ = State::kReading;
   prediction_ = {};
   was_refused_ = may_overtake_ = false;
+  refusals_in_a_row_ = 0;
 }
 
 // --- SQLite takes a read lock ---
@@ -78,19 +80,46 @@ bool LockClient::lock_before_snapshot() {
   if (handle_.get() == nullptr) return false;
   const bool is_explicit = handle_.has_explicit_transaction();
   if ((!was_refused_ && !is_explicit) || handle_.transaction_is_open()) return false;
-  const bool is_deferred = handle_.writing_statement() == nullptr;
-  if (is_deferred && !is_explicit) return false;
-  const bool drops_cache = is_deferred && predict_write();
+
+  const RunningStatements running = running_statements(handle_.get());
+  if (running.only_writer == nullptr) return is_explicit && lock_deferred(running.first);
+
   if (write_lock().state(this) == LockState::kSkipped)
-    state_ = lock_early(is_deferred) && is_explicit ? State::kReserved : State::kReading;
+    state_ = lock_early(false) && is_explicit ? State::kReserved : State::kReading;
   prediction_.reads_since = Clock::now();
-  return drops_cache;
+  return false;
+}
+
+// Gets the lock for a deferred transaction that should have it before it reads. Returns true if SQLite should drop its cache.
+bool LockClient::lock_deferred(sqlite3_stmt* first_statement) {
+  predict_write(first_statement);
+  const bool locks_first = prediction_.writes_later && !prediction_.is_optimistic;
+  if (locks_first && !write_lock().is_holder(this)) write_lock().requeue(this);
+  if (write_lock().state(this) == LockState::kSkipped)
+    state_ = lock_early(true) ? State::kReserved : State::kReading;
+  prediction_.reads_since = Clock::now();
+
+  // Pages that SQLite has cached in earlier transactions count as read by this one, and would cause needless
+  // conflicts [P8]. They stay for a kind that has never written, and for a transaction that has locked first.
+  const size_t kind = prediction_.fingerprint;
+  const bool has_locked = locks_first && state_ == State::kReserved;
+  return predictor().is_first(kind) || prediction_.is_retry || (predictor().has_written(kind) && !has_locked);
+}
+
+// True if the deferred transaction is so likely to write that it may wait long for the lock before it reads.
+bool LockClient::may_wait_long() const {
+  // After a single refusal, the application may have gone on to another request instead of retrying.
+  if (refusals_in_a_row_ > 1) return true;
+  if (!prediction_.writes_later) return false;
+  if (refusals_in_a_row_ == 1) return !predictor().mostly_reads(prediction_.fingerprint);
+
+  return predictor().nearly_always_writes(prediction_.fingerprint);
 }
 
 // Returns true if the lock is reserved for the snapshot that follows.
 bool LockClient::lock_early(bool is_deferred) {
   WaitLimit limit(
-      prediction_.writes_later ? WaitLimit::Purpose::kLikelyWrite : WaitLimit::Purpose::kRead,
+      !is_deferred || may_wait_long() ? WaitLimit::Purpose::kLikelyWrite : WaitLimit::Purpose::kRead,
       [this] { return other_locks(true); }, access_.node->app_threads(), timings(), Clock::now());
   if (!(is_deferred ? wait_for_lock(limit) : try_reserve_lock())) return false;
   if (!access_.node->is_writable(may_lease_)) return true;
@@ -102,22 +131,18 @@ bool LockClient::lock_early(bool is_deferred) {
   return false;
 }
 
-// Queues a deferred transaction if it should get the lock before it reads. Returns true if SQLite should drop its cache.
-bool LockClient::predict_write() {
-  const bool is_retry = write_lock().state(this) == LockState::kSkipped;
-  const size_t kind = prediction_.fingerprint =
-      WritePredictor::fingerprint(sqlite3_sql(next_running(handle_.get())));
+void LockClient::predict_write(sqlite3_stmt* first_statement) {
+  const size_t kind = WritePredictor::fingerprint(sqlite3_sql(first_statement));
+  if (std::exchange(prediction_.fingerprint, kind) != kind) refusals_in_a_row_ = 0;
+  prediction_.only_reads = true;
+  prediction_.is_retry = write_lock().state(this) == LockState::kSkipped;
+
   // A new leader becomes writable only after a moment (FailoverGrace).
   prediction_.writes_later =
       predictor().writes_later(kind) &&
       (access_.node->is_writable(may_lease_) || (access_.node->leads_here() && become_writable()));
   prediction_.is_optimistic =
-      !is_retry && !write_lock().is_holder(this) && !predictor().wants_lock(kind, timings());
-  const bool locks_first = prediction_.writes_later && !prediction_.is_optimistic;
-  if (locks_first && !write_lock().is_holder(this)) write_lock().requeue(this);
-  // Pages that SQLite has cached in earlier transactions count as read by this one, and would cause needless
-  // conflicts [P8]. They stay for a kind that has never written, and for one that locks first.
-  return predictor().is_first(kind) || is_retry || (predictor().has_written(kind) && !locks_first);
+      !prediction_.is_retry && !write_lock().is_holder(this) && !predictor().wants_lock(kind, timings());
 }
 
 bool LockClient::is_about_to_write() const {
@@ -150,13 +175,16 @@ LockClient::Snapshot LockClient::open_snapshot() {
   return {state.begin_read()};
 }
 
-// Gives the lock up if a transaction that was expected to write has ended without a write.
+// Counts a deferred transaction that has ended without a write, and gives the lock up if it was expected to write.
 void LockClient::end_snapshot() {
-  if ((state_ != State::kReserved && !prediction_.writes_later) || handle_.has_explicit_transaction()) return;
-  if (state_ == State::kReserved) state_ = State::kReading;
-  prediction_.writes_later = false;
+  const bool was_expected = state_ == State::kReserved || prediction_.writes_later;
+  if ((!was_expected && !prediction_.only_reads) || handle_.has_explicit_transaction()) return;
+
   predictor().only_read(prediction_.fingerprint);
-  release();
+  prediction_.only_reads = prediction_.writes_later = false;
+  refusals_in_a_row_ = 0;
+  if (state_ == State::kReserved) state_ = State::kReading;
+  if (was_expected || prediction_.is_retry) release();
 }
 
 // --- SQLite asks for WRITE ---
@@ -167,6 +195,7 @@ Status LockClient::begin_request() {
   credit_ = is_retry ? awaited.credit : Clock::duration::zero();
   expect_nothing();
   state_ = State::kRequested;
+  prediction_.only_reads = false;
   return become_writable();
 }
 
@@ -232,6 +261,7 @@ void LockClient::record_conflict_at_commit() {
 void LockClient::begin_write(const WriteGrant& grant) {
   access_.write->claim(grant);
   was_refused_ = prediction_.writes_later = false;
+  refusals_in_a_row_ = 0;
 }
 
 // --- refusals ---
@@ -267,6 +297,7 @@ int LockClient::refuse_statement(const Attempt& attempt) {
 void LockClient::queue_next_transaction() {
   write_lock().requeue(this);
   was_refused_ = true;
+  refusals_in_a_row_++;
   refused_statement_ = nullptr;
 }
 
@@ -298,6 +329,10 @@ bool LockClient::sleep(int microseconds) {
   const std::shared_ptr<WriteAccess> writer = awaited.node->find_writer(awaited.writer);
   if (writer == nullptr) return false;
   const AppThreads::Waiting waiting(awaited.node->app_threads());
+  if (awaited.has_lock && awaited.sleep_end) {
+    await_grant(std::min(end, *awaited.sleep_end));
+    return true;
+  }
   if (awaited.has_lock) {
     awaited.node->leads_here() ? await_grant(end) : await_lease(end);
     return true;
@@ -391,10 +426,17 @@ Result<WriteGrant> LockClient::wait_for_grant(WaitLimit& limit, Deadline end) {
   try {
     for (bool retries = true; retries;) {
       const Status writable = is_write ? become_writable() : Status::ok();
-      grant = writable ? request_grant() : writable;
+      if (!writable) {
+        grant = writable;
+      } else if (limit.is_optional()) {
+        grant = access_.write->request_grant(Clock::now(), timeout_ms_);
+      } else {
+        grant = request_grant();
+      }
       expect_lock();
       awaited.has_lock = true;
       awaited.credit = credit;
+      if (limit.is_optional()) awaited.sleep_end = limit.sleep_end();
       if (!access_.node->is_writable(may_lease_)) awaited = {access_.node};
       retries = grant.status().code() == Code::kTimeout && Clock::now() < end &&
                 limit.allows_wait(access_.state->committed().mark.index, Clock::now()) &&

@@ -5,14 +5,14 @@
 //   ----------------------  -----------------  -----------------------  ----------------------------------------
 //   statement that writes   at WRITE           SQLite's busy handler,   the busy timeout
 //   at once                                    after SQLITE_BUSY
-//   deferred transaction    at READ            busy handler, called     until one holder has had the lock for
-//   that locks first                           from here                long_hold or long_remote_hold
+//   deferred transaction    at READ            busy handler, called     optional_wait; if its kind nearly always
+//   that locks first                           from here                writes, long_hold or long_remote_hold
 //   deferred transaction    at WRITE           busy handler, called     the busy timeout, or until a deadlock
 //   that read without it                       from here
 //   retry of a statement    at READ            inside the call          brief_wait
 //   that was skipped
-//   retry of a deferred     at READ            busy handler, called     optional_wait, unless it is predicted to
-//   transaction                                from here                write
+//   retry of a deferred     at READ            busy handler, called     long_hold or long_remote_hold, but
+//   transaction                                from here                optional_wait if it may be no retry
 //
 // wait_limit.h says when a wait from here ends early. A woken statement has the lock reserved for retry_reservation, and
 // a transaction for deferred_reservation or longer.
@@ -126,6 +126,8 @@ class LockClient : public LockOwner {
   struct Prediction {
     size_t fingerprint = 0;      // of its first statement; 0 if unknown
     bool writes_later = false;   // false once it asks for WRITE
+    bool only_reads = false;     // true until it asks for WRITE or ends
+    bool is_retry = false;       // true if the connection's last transaction was refused its write
     bool is_optimistic = false;  // true if it reads without the lock, because it may take long
     Deadline reads_since;
   };
@@ -136,7 +138,9 @@ class LockClient : public LockOwner {
   [[nodiscard]] Clock::duration deferred_reservation() const;
   [[nodiscard]] std::vector<LockClient*> other_holders() const;
   [[nodiscard]] OtherLocks other_locks(bool counts_reserved) const;
-  bool predict_write();
+  bool lock_deferred(sqlite3_stmt* first_statement);
+  void predict_write(sqlite3_stmt* first_statement);
+  [[nodiscard]] bool may_wait_long() const;
   void expect_lock();
   Status become_writable();
   Result<WriteGrant> request_grant();
@@ -158,6 +162,7 @@ class LockClient : public LockOwner {
   Prediction prediction_;
   // The rest outlives a snapshot. `was_refused_` is true from SQLITE_BUSY until a write begins or the lock is given up.
   bool was_refused_ = false;
+  uint32_t refusals_in_a_row_ = 0;             // of deferred transactions of one kind
   sqlite3_stmt* refused_statement_ = nullptr;  // only compared; null if it is unknown which statement asked
   bool may_overtake_ = false;  // true if the busy handler waited in `sleep` after the last refusal
   Clock::duration credit_{};   // how much longer the statement has waited than its busy handler has asked for

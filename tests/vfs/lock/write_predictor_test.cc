@@ -128,6 +128,48 @@ TEST(WritePredictor, a_kind_that_becomes_slow_keeps_others_waiting_once) {
   CHECK_FALSE(write_predictor.wants_lock(fingerprint, kLockTimings));
 }
 
+TEST(WritePredictor, a_kind_is_judged_by_the_share_of_its_recent_writers) {
+  const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");
+  const auto run = [&](int writers_in_twenty) {
+    for (int i = 0; i < 200; i++) {
+      if (i * writers_in_twenty % 20 < writers_in_twenty) {
+        write_predictor.wrote(fingerprint, {}, kLockTimings);
+      } else {
+        write_predictor.only_read(fingerprint);
+      }
+    }
+  };
+  write_predictor.wrote(fingerprint, {}, kLockTimings);
+  CHECK_FALSE(write_predictor.nearly_always_writes(fingerprint));
+
+  for (const int writers_in_twenty : {20, 2, 19, 10, 0, 20, 15, 4}) {
+    run(writers_in_twenty);
+    CHECK_EQUAL(writers_in_twenty >= 19, write_predictor.nearly_always_writes(fingerprint));
+    CHECK_EQUAL(writers_in_twenty > 4, write_predictor.wants_lock(fingerprint, kLockTimings));
+  }
+}
+
+TEST(WritePredictor, a_kind_that_mostly_reads_locks_first_only_for_a_short_period_after_many_conflicts) {
+  const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");
+  const auto count_locks = [&](int writers, bool conflicts) {
+    int locks = 0;
+    for (int i = 0; i < writers; i++) {
+      for (int k = 0; k < 9; k++) write_predictor.only_read(fingerprint);
+      write_predictor.wrote(fingerprint, {}, kLockTimings);
+      if (write_predictor.wants_lock(fingerprint, kLockTimings)) {
+        write_predictor.had_lock(fingerprint, kLockTimings);
+        locks++;
+      } else {
+        write_predictor.went_without(fingerprint, conflicts);
+      }
+    }
+    return locks;
+  };
+  LONGS_EQUAL(0, count_locks(1000, false));
+  CHECK_COMPARE(count_locks(5000, true), >=, 4950);
+  CHECK_COMPARE(count_locks(5000, false), <=, 1000);
+}
+
 TEST(WritePredictor, time_to_write_is_twice_the_longest_of_late_and_bounded) {
   using std::chrono::milliseconds;
   const size_t fingerprint = WritePredictor::fingerprint("SELECT 1");

@@ -94,6 +94,34 @@ TEST_GROUP(Waiting) {
   void wait_for_sleeper() {
     while (node->database().write_lock().queue_size().waiting == 0) std::this_thread::yield();
   }
+  // Shows the node that transactions which begin with `reads` nearly always write.
+  void show_that_it_writes(const std::string& reads) {
+    Sql sql(*node);
+    for (int i = 0; i < 50; i++) sql.run(reads + "; INSERT INTO t(x) VALUES(1); COMMIT");
+  }
+  // Shows the node that one in ten of them writes, as the last one does.
+  void show_that_it_mostly_reads(const std::string& reads) {
+    Sql sql(*node);
+    for (int i = 1; i <= 30; i++)
+      sql.run(reads + (i % 10 == 0 ? "; INSERT INTO t(x) VALUES(1); COMMIT" : "; COMMIT"));
+  }
+  // Runs `reads` while another connection writes. True if it waits for that one for longer than `optional_wait`.
+  bool waits_long(Sql & sql, const std::string& reads) {
+    Sql holder(*node);
+    run_elsewhere(holder, "BEGIN IMMEDIATE; INSERT INTO t(x) VALUES(1)");
+    Application application;
+    application.others = [&] { run_elsewhere(holder, "COMMIT"); };
+    application.at_call = 2;
+    application.pause = std::chrono::ceil<std::chrono::milliseconds>(kLockTimings.optional_wait);
+    application.serve(sql);
+
+    sql.run(reads);
+    sql.busy_timeout(5000);
+    if (application.calls >= application.at_call) return true;
+
+    application.others();
+    return false;
+  }
   // Shows the node that threads can run while another one waits inside a call, so no interpreter holds a
   // lock.
   void show_that_threads_run() {
@@ -169,7 +197,7 @@ TEST(Waiting, V_B1_a_deferred_transaction_waits_in_its_busy_handler_too) {
   const std::string reads = "BEGIN; SELECT count(*) FROM t";
   Sql holder(*node);
   Sql sql(*node);
-  sql.run(reads + "; INSERT INTO t(x) VALUES(1); COMMIT");  // others that begin alike are expected to write
+  show_that_it_writes(reads);
   run_elsewhere(holder, reads + "; INSERT INTO t(x) VALUES(1)");
   Application application;
   application.others = [&] { run_elsewhere(holder, "COMMIT"); };
@@ -210,7 +238,7 @@ TEST(Waiting, V_B1_a_deferred_transaction_does_not_sleep_where_no_other_thread_r
 TEST(Waiting, B1_a_deferred_transaction_waits_where_others_were_seen_to_run) {
   const std::string reads = "BEGIN; SELECT count(*) FROM t";
   Sql holder(*node), sql(*node);
-  sql.run(reads + "; INSERT INTO t(x) VALUES(1); COMMIT");
+  show_that_it_writes(reads);
   show_that_threads_run();
   holder.run("BEGIN IMMEDIATE; INSERT INTO t(x) VALUES(4)");
   auto deferred_result = std::async(
@@ -413,6 +441,7 @@ TEST(Waiting, B1_what_one_connection_does_after_reading_is_known_of_the_next_one
 
 TEST(Waiting, B1_nobody_waits_to_read_for_a_transaction_that_takes_long) {
   show_that_threads_run();
+  show_that_it_writes("BEGIN; SELECT count(*) FROM t");
   const std::string reads = "BEGIN; SELECT count(*) FROM t; COMMIT";
   Sql holder(*node);
   // The application of `holder` is busy between two statements.
@@ -433,6 +462,41 @@ TEST(Waiting, B1_nobody_waits_to_read_for_a_transaction_that_takes_long) {
   reader.run(reads);
   reader.run("BEGIN; SELECT count(*) FROM t");
   CHECK_EQUAL(0U, write_lock.queue_size().owners);
+}
+
+TEST(Waiting, a_kind_that_mostly_reads_does_not_take_the_lock) {
+  const std::string reads = "BEGIN; SELECT count(*) FROM t";
+  show_that_it_mostly_reads(reads);
+  Sql reader(*node), writer(*node);
+  reader.run(reads);
+  writer.busy_timeout(0);
+  LONGS_EQUAL(SQLITE_OK, writer.attempt("INSERT INTO t(x) VALUES(2)"));
+}
+
+TEST(Waiting, only_a_kind_that_nearly_always_writes_waits_long_before_it_reads) {
+  const std::string reads = "BEGIN; SELECT count(*) FROM t";
+  Sql sql(*node);
+  sql.run(reads + "; INSERT INTO t(x) VALUES(1); COMMIT");
+  CHECK_FALSE(waits_long(sql, reads + "; COMMIT"));
+  show_that_it_writes(reads);
+  CHECK_TRUE(waits_long(sql, reads + "; COMMIT"));
+}
+
+TEST(Waiting, a_retry_waits_for_a_slow_writer_and_then_succeeds) {
+  const auto count_refusals = [this](const std::string& reads) {
+    Sql sql(*node);
+    int refusals = 0;
+    for (; refusals < 5 && !waits_long(sql, reads); refusals++) {
+      LONGS_EQUAL(SQLITE_BUSY_SNAPSHOT, sql.attempt("INSERT INTO t(x) VALUES(2)"));
+      sql.run("ROLLBACK");
+    }
+    sql.run("INSERT INTO t(x) VALUES(2); COMMIT");
+    return refusals;
+  };
+  LONGS_EQUAL(1, count_refusals("BEGIN; SELECT max(x) FROM t"));
+
+  show_that_it_mostly_reads("BEGIN; SELECT count(*) FROM t");
+  LONGS_EQUAL(2, count_refusals("BEGIN; SELECT count(*) FROM t"));
 }
 
 TEST(Waiting, B1_two_who_read_both_databases_and_write_to_one_each_do_not_take_the_lock_from_each_other) {
