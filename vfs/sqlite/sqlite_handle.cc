@@ -49,7 +49,7 @@ ptrdiff_t find_interrupt_flag() {
 
 constinit std::atomic<ptrdiff_t> interrupt_flag_offset{kFlagNotSearched};
 
-// Returns the third pointer of a statement. In all known versions it is the next statement (vdbeInt.h, struct Vdbe).
+// Returns the third pointer of a statement. In all known versions it is the next statement (SQLite's struct Vdbe).
 sqlite3_stmt* link_of(const sqlite3_stmt* statement) {
   void* next = nullptr;
   std::memcpy(&next, reinterpret_cast<const char*>(statement) + 2 * sizeof(next), sizeof(next));
