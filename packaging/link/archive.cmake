@@ -55,6 +55,13 @@ block()
 
     install(FILES ${archive} DESTINATION ${CMAKE_INSTALL_LIBDIR} OPTIONAL)
     install(FILES ${CMAKE_CURRENT_LIST_DIR}/sqlite_quorum.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+    # sqlite-quorum.pc names the directories of these links.
+    file(MAKE_DIRECTORY ${directory}/installed)
+    foreach(file libsqlite-quorum.a sqlite_quorum.h)
+      file(CREATE_LINK ../${file} ${directory}/installed/${file} SYMBOLIC)
+    endforeach()
+    install(FILES ${directory}/installed/libsqlite-quorum.a DESTINATION ${CMAKE_INSTALL_LIBDIR}/sqlite-quorum)
+    install(FILES ${directory}/installed/sqlite_quorum.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/sqlite-quorum)
     install(FILES ${directory}/sqlite-quorum.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
     install(FILES ${directory}/sqlite-quorum-config.cmake ${directory}/sqlite-quorum-config-version.cmake
       DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/sqlite-quorum)

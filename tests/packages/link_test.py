@@ -24,7 +24,7 @@ class LinkTest(LinkedTest):
         return self.compile("cc", HERE / "registering.c", *self.flags("sqlite-quorum", "sqlite3"))
 
     def test_only_two_symbols_are_shared_with_the_program(self):
-        archive, = self.prefix.rglob("libsqlite-quorum.a")
+        archive, = {path.resolve() for path in self.prefix.rglob("libsqlite-quorum.a")}
         self.assertEqual(["dqlite_register", "sqlite3_dqlite_init"],
                          self.output("nm", "--extern-only", "--defined-only", "--just-symbols", archive).split())
         self.assertIn("no section groups", self.output("readelf", "--section-groups", archive))
@@ -62,6 +62,12 @@ class LinkTest(LinkedTest):
                 (self.directory / name).mkdir()
                 self.output("c++", "-o", f"{name}/own", "own.o", "-Wl,--wrap=malloc", *flags)
                 self.assertEqual("ok\n", self.output("env", "-C", name, "./own"))
+
+    def test_a_sqlite_beside_the_library_does_not_replace_that_of_the_program(self):
+        description, = self.prefix.rglob("sqlite-quorum.pc")
+        (description.parent.parent / "libsqlite3.so").write_text("not the program's library")
+        (self.prefix / "include/sqlite3.h").write_text("#error not the program's header\n")
+        self.check_single_node(self.compile("cc", "c/notes.c", *self.flags("sqlite-quorum", "sqlite3")))
 
     def test_registration(self):
         program = self.compile_registering()
