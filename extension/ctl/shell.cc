@@ -113,11 +113,12 @@ class Shell {
     }
 
     if (!typed_.empty()) print_note("the last statement was not run, because it is incomplete");
+    const bool has_error = !last_error_.empty() || session_.has_error_in_transaction();
     const bool was_open = session_.finish();
     if (was_open) print_note("the open transaction was rolled back");
 
     const bool lacks_commit = was_open && was_waiting_;
-    return last_error_.empty() && typed_.empty() && !lacks_commit;
+    return !has_error && typed_.empty() && !lacks_commit;
   }
 
  private:

@@ -5,8 +5,8 @@
 
 namespace dqlite::ctl {
 
-// Returns after Ctrl-D or .quit. Fails after SIGTERM or SIGHUP, if the last statement has failed or was not run, or if a script
-// lacks its COMMIT. The target must have opened its database.
+// Returns after Ctrl-D or .quit. Fails after SIGTERM or SIGHUP, if the last statement has failed or was not run, or if a script or
+// a transaction with an error lacks its COMMIT. The target must have opened its database.
 Status run_shell(const Invocation& invocation);
 
 }  // namespace dqlite::ctl

@@ -43,6 +43,9 @@ class ShellSession {
   // Rolls an open transaction back. Returns true if there was one.
   bool finish();
 
+  [[nodiscard]] bool has_error_in_transaction() const {
+    return transaction_ == Transaction::kOpen && has_error_;
+  }
   [[nodiscard]] Transaction transaction() const { return transaction_; }
 
  private:

@@ -237,7 +237,7 @@ class OneNodeTest(ShellTest):
                 self.assertNotIn("error", shell.enter(commit.lower()))
                 self.assertIn(number, self.host.rows())
 
-            for line in ("BEGIN;", *FAILED_MOVE):
+            for line in ("BEGIN;", *FAILED_MOVE, "SELECT 1;"):
                 shell.enter(line)
             shell.type("\x04")
             self.assertEqual((1, [0, 1]), (shell.process.wait(), self.host.rows()))
