@@ -32,6 +32,8 @@ constexpr int kLongAnswerMs = 3600000;
 constexpr int kMostChoices = 10;
 // A client must open a database. One that it does not write to is never created.
 constexpr const char* kUnusedDatabase = "dqlite-ctl.unused";
+// Makes SQLite skip what it cannot parse of a schema, such as a call of a function that the application has redefined.
+constexpr const char* kIgnoreSchema = "PRAGMA writable_schema = ON;";
 
 // True if dqlite-ctl keeps the variable of this setting, because it has no option for it. A lower max_transaction is
 // meant for the application, and must not refuse an operator's script.
@@ -394,8 +396,7 @@ Status Target::open_chosen(bool is_new) {
   if (!limits_transactions_) uri += "&max_transaction=" + std::to_string(vfs::kHighestTransactionMb);
 
   DQLITE_TRY_VALUE(SqlConnection opened, SqlConnection::open(uri, is_new));
-  // SQLite then skips what it cannot parse of the schema, such as a call of a function that the application has redefined.
-  if (ignores_schema_) DQLITE_TRY(opened.query("PRAGMA writable_schema = ON"));
+  if (ignores_schema_) DQLITE_TRY(opened.query(kIgnoreSchema));
   database_.emplace(std::move(opened));
   return check_not_stopped();
 }
@@ -410,7 +411,7 @@ Result<Table> Target::query_any_database(const std::string& sql, const std::stri
       const Progress::Output output = detail ? Progress::Output::kAlsoLogs : Progress::Output::kTerminalOnly;
       const Progress progress(
           activity, [this] { interrupt(); }, detail, "", output);
-      return query(sql, duration);
+      return query(location_.is_local() ? sql : kIgnoreSchema + sql, duration);
     };
     Result<Table> result = opened ? run() : opened;
     if (result || stop_signal() != 0 || attempt == kMostChoices || !choose_database(Database::kAny) ||

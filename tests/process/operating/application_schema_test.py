@@ -62,6 +62,7 @@ class ApplicationSchemaTest(LaunchingTest):
         self.ctl("restore", "backup.db", "--yes")
         self.assertEqual(list("cba"), self.rows())
         self.assertIn(" ok\n", self.ctl("verify"))
+        self.assertIn(" ok\n", self.output(CTL, "verify", "--node", self.cluster.addresses["n1"]))
 
     def test_the_archive_is_checked_searched_and_restored(self):
         (self.directory / "store").mkdir()
