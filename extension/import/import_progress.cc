@@ -8,6 +8,7 @@
 #include <cstdlib>
 #include <string_view>
 
+#include "codec/base/amount_text.h"
 #include "codec/base/megabytes.h"
 #include "vfs/os/launcher.h"
 
@@ -79,7 +80,7 @@ std::string ImportProgress::text(uint64_t log_bytes) {
   if (replicated >= base::kBytesPerMb)
     amounts += (amounts.empty() ? ": " : ", ") + base::megabytes_text(replicated) + " replicated";
 
-  return text_ + " (" + base::megabytes_text(total_bytes_) + ")" + amounts;
+  return text_ + " (" + base::amount_text(total_bytes_) + ")" + amounts;
 }
 
 }  // namespace dqlite::extension

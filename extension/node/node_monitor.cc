@@ -24,13 +24,14 @@ constexpr std::chrono::milliseconds kScanPausePerFile{1};
 // So many messages of a long list are shown: see `abridged`.
 constexpr size_t kMostLostDatabases = 3;
 
-// Returns the message without its seconds and megabytes, so that a lasting warning is logged only once.
+// Returns the message without its seconds and sizes, so that a lasting warning is logged only once.
 std::string without_amounts(const std::string& message) {
   std::string kept;
   for (size_t at = 0; at < message.size();) {
     const size_t end = std::min(message.find_first_not_of("0123456789", at), message.size());
     const std::string_view rest = std::string_view(message).substr(end);
-    const bool is_amount = rest.starts_with(" s") || rest.starts_with(" ms") || rest.starts_with(" MB");
+    const bool is_amount = rest.starts_with(" s") || rest.starts_with(" ms") || rest.starts_with(" MB") ||
+                           rest.starts_with(" KB");
     const size_t from = is_amount ? end : at;
     kept += message.substr(from, end + 1 - from);
     at = end + 1;

@@ -4,9 +4,9 @@
 #include <new>
 #include <utility>
 
+#include "codec/base/amount_text.h"
 #include "codec/base/clock.h"
 #include "codec/base/log_queue.h"
-#include "codec/base/megabytes.h"
 #include "vfs/os/launcher.h"
 #include "vfs/replica/database_set.h"
 #include "vfs/replica/resync.h"
@@ -24,7 +24,7 @@ constexpr uint64_t kMostFetchesBeforeSnapshot = 10;
 constexpr std::chrono::milliseconds kComparisonPausePerDatabase{1};
 
 std::string fetch_progress(uint64_t missing_bytes, const Status& failure) {
-  if (missing_bytes != 0) return "; " + base::megabytes_text(missing_bytes) + " left to fetch";
+  if (missing_bytes != 0) return "; " + base::amount_text(missing_bytes) + " left to fetch";
   if (failure.is_ok()) return "";
 
   const Code code = failure.code();

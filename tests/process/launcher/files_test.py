@@ -259,8 +259,8 @@ class OperatorTest(FilesTest):
         program.run(write, "n1/uploads/<b>\n.txt", "newer")
         program.insert(2)
 
-        self.expect_status("n1", "lock default: 2 files, 1 MB, current")
-        self.assertIn("2 files, 1 MB, current", fetch(self.addresses["n1"], "/")[1])
+        self.expect_status("n1", "lock default: 2 files, 5 bytes, current")
+        self.assertIn("2 files, 5 bytes, current", fetch(self.addresses["n1"], "/")[1])
         self.assertIn('dqlite_files_bytes{name="default"} 5', fetch(self.addresses["n1"], "/metrics")[1])
         listed = json.loads(self.ctl("n1", "files", "list", "uploads/", "--json").stdout)
         self.assertEqual([("uploads", 0), ("uploads/<b>\n.txt", 5)], [(each["path"], each["bytes"]) for each in listed])
