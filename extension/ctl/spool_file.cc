@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "codec/base/descriptors.h"
+#include "codec/base/file_error.h"
 #include "extension/ctl/standard_streams.h"
 #include "vfs/os/scratch_directory.h"
 
@@ -46,7 +47,8 @@ Status SpoolFile::prepare() {
   if (chosen != nullptr && *chosen != '\0') parent_ = chosen;
   std::string name = parent_ + "/dqlite-ctl.XXXXXX";
   if (::mkdtemp(name.data()) == nullptr)
-    return {Code::kIo, "cannot create a temporary file in " + parent_ + ": " + std::strerror(errno) +
+    return {Code::kIo, "cannot create a temporary file in " + parent_ + ": " +
+                           base::file_error_text(errno, parent_) +
                            "; set TMPDIR to a directory with room for the database"};
   directory_ = name;
   return Status::ok();
@@ -57,7 +59,8 @@ Status SpoolFile::open_unnamed() {
   DQLITE_TRY(prepare());
   descriptor_ = base::above_standard_streams(
       ::open(path().c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR));
-  if (descriptor_ < 0) return {Code::kIo, "cannot create " + path() + ": " + std::strerror(errno)};
+  if (descriptor_ < 0)
+    return {Code::kIo, "cannot create " + path() + ": " + base::file_error_text(errno, parent_)};
 
   remove();
   return Status::ok();

@@ -9,6 +9,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "codec/base/file_error.h"
 #include "codec/base/fork.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
@@ -30,7 +31,7 @@ Status close_generation_file(int descriptor, bool is_done, const std::string& pa
   const int error = errno;
   if (descriptor >= 0) base::close_file(descriptor);
   if (is_done) return Status::ok();
-  return {base::code_of(error), "cannot use " + path + ": " + std::strerror(error)};
+  return {base::code_of(error), "cannot use " + path + ": " + base::file_error_text(error, path)};
 }
 
 struct flock lock_range(short type, off_t first, off_t count) {

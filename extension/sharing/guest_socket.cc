@@ -12,6 +12,7 @@
 #include <system_error>
 
 #include "codec/base/descriptors.h"
+#include "codec/base/file_error.h"
 #include "codec/base/fork.h"
 #include "codec/base/memory_retry.h"
 #include "codec/base/node_files.h"
@@ -32,7 +33,7 @@ std::string socket_path(const std::string& node_directory) {
 }
 
 Status socket_failure(const std::string& node_directory, int error) {
-  const std::string what = socket_path(node_directory) + ": " + std::strerror(error);
+  const std::string what = socket_path(node_directory) + ": " + base::file_error_text(error, node_directory);
   if (error != EMFILE && error != ENFILE) return {Code::kBusy, what};
   return {Code::kFull, what + "; close some files, or raise the limit (ulimit -n)"};
 }

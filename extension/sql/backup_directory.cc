@@ -7,6 +7,7 @@
 #include <cstring>
 #include <filesystem>
 
+#include "codec/base/file_error.h"
 #include "codec/command.h"
 
 namespace dqlite::extension {
@@ -31,7 +32,8 @@ BackupDirectory::~BackupDirectory() {
 
 Status BackupDirectory::failure(int error) const {
   const bool is_full = error == ENOSPC || error == EDQUOT;
-  return vfs::backup_failure(path_, {is_full ? Code::kFull : Code::kRefused, std::strerror(error)});
+  return vfs::backup_failure(path_,
+                             {is_full ? Code::kFull : Code::kRefused, base::file_error_text(error, path_)});
 }
 
 Result<BackupDirectory::Folder> BackupDirectory::open_folder(const std::string& path) const {

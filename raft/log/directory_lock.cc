@@ -8,6 +8,7 @@
 #include <charconv>
 #include <cstring>
 
+#include "codec/base/file_error.h"
 #include "codec/base/node_files.h"
 
 namespace dqlite::raft {
@@ -15,7 +16,7 @@ namespace dqlite::raft {
 namespace {
 
 Status failed(const std::string& call, const std::string& path) {
-  return {Code::kIo, call + " of " + path + " failed: " + std::strerror(errno)};
+  return {Code::kIo, call + " of " + path + " failed: " + base::file_error_text(errno, path)};
 }
 
 struct flock whole_file(short type) {

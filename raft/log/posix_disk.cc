@@ -20,6 +20,7 @@
 #include <utility>
 
 #include "codec/base/descriptors.h"
+#include "codec/base/file_error.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
 #include "codec/base/status.h"
@@ -140,7 +141,7 @@ Status failed(const std::string& call, const std::string& path, int error) {
   if (error == EACCES || error == EPERM || error == EROFS) code = Code::kFull;
   // kRefused means here that a file to be created exists, and nothing else.
   if (code == Code::kRefused && error != EEXIST) code = Code::kIo;
-  return {code, call + " of " + path + " failed: " + std::strerror(error)};
+  return {code, call + " of " + path + " failed: " + base::file_error_text(error, path)};
 }
 
 // Turns copy-on-write off, since it needs new space to overwrite. That is possible only while a file is

@@ -14,6 +14,7 @@
 #include <string_view>
 #include <vector>
 
+#include "codec/base/file_error.h"
 #include "codec/base/key_text.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
@@ -221,7 +222,7 @@ int fill_durably(int descriptor, const std::string& path, ByteView bytes) {
 
 Status cannot_write(const std::string& path, int error) {
   const Code code = error == EEXIST ? Code::kBusy : error == ENOSPC ? Code::kFull : Code::kRefused;
-  return {code, "cannot write " + path + ": " + std::strerror(error)};
+  return {code, "cannot write " + path + ": " + base::file_error_text(error, path)};
 }
 
 }  // namespace

@@ -8,6 +8,7 @@
 #include <system_error>
 #include <utility>
 
+#include "codec/base/file_error.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
 #include "codec/base/thread.h"
@@ -31,8 +32,8 @@ struct flock range_of(uint64_t offset, uint64_t length, LockKind kind) {
 
 Status failed_call(const char* call, const std::string& path, int error) {
   return {base::code_of(error), std::string(call) + " of " + path +
-                                    " failed: " + std::error_code(error, std::generic_category()).message() +
-                                    " (errno " + std::to_string(error) + ")"};
+                                    " failed: " + base::file_error_text(error, path) + " (errno " +
+                                    std::to_string(error) + ")"};
 }
 
 Status failed_open(const std::string& path, int error) {

@@ -8,6 +8,7 @@
 #include <cstring>
 
 #include "codec/base/descriptors.h"
+#include "codec/base/file_error.h"
 #include "codec/base/posix_io.h"
 #include "vfs/link/held_descriptor.h"
 
@@ -24,7 +25,8 @@ std::string remedy_for_denied_access() {
 }  // namespace
 
 Status file_failure(const char* action, const std::string& path, int error) {
-  std::string message = std::string("cannot ") + action + " " + path + ": " + std::strerror(error);
+  std::string message =
+      std::string("cannot ") + action + " " + path + ": " + base::file_error_text(error, path);
   if (error == EACCES) message += "; " + remedy_for_denied_access();
   return {base::code_of(error), message};
 }

@@ -10,6 +10,7 @@
 #include <fstream>
 #include <sstream>
 
+#include "codec/base/file_error.h"
 #include "codec/base/node_files.h"
 #include "codec/base/posix_io.h"
 #include "vfs/os/database_path.h"
@@ -22,7 +23,7 @@ constexpr mode_t kSecretFileMode = 0600;
 constexpr mode_t kDirectoryMode = 0755;
 
 Status file_failure(const std::string& action, const std::string& path, int error) {
-  return {base::code_of(error), "cannot " + action + " " + path + ": " + std::strerror(error)};
+  return {base::code_of(error), "cannot " + action + " " + path + ": " + base::file_error_text(error, path)};
 }
 
 // Returns 0 or an errno. The modes are set explicitly, because the operator's umask must not hide a file from the node.

@@ -17,6 +17,7 @@
 #include <filesystem>
 #include <memory>
 
+#include "codec/base/file_error.h"
 #include "codec/base/posix_io.h"
 #include "codec/checksum.h"
 #include "codec/fields.h"
@@ -72,7 +73,8 @@ Status failed_to(const char* action, const std::string& path) {
   const std::string remedy =
       error == EACCES ? "; give the user " + user_name(::geteuid()) + " access to it and to its directory"
                       : "";
-  return {code, std::string("cannot ") + action + " " + path + ": " + std::strerror(error) + remedy};
+  return {code,
+          std::string("cannot ") + action + " " + path + ": " + base::file_error_text(error, path) + remedy};
 }
 
 Descriptor::~Descriptor() {

@@ -1,5 +1,6 @@
 """Nodes on file systems that are really full: nothing is lost, reads work, and writes do when there is space again."""
 
+import contextlib
 import os
 import subprocess
 import time
@@ -78,6 +79,32 @@ class FullDiskTest(ScratchTest):
         self.empty("n1")
         wait_until(lambda: node.write_rows(201, 201) == "done", "the node to recover")
         self.assertEqual("201 ok", node.ask("SELECT count(*), (SELECT * FROM pragma_integrity_check) FROM t"))
+
+    def test_a_lack_of_inodes_is_named(self):
+        (self.directory / "n1").mkdir()
+        self.mount_all([f"mount -t tmpfs -o size=200m,nr_inodes=64 none '{self.directory}/n1'"], "no user namespace with a file system of its own",
+                       as_user=True)
+        node = self.node("n1")
+        node.ask("CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
+        fillers = []
+
+        def is_refused():
+            with contextlib.suppress(OSError):
+                while True:
+                    fillers.append(self.path(f"n1/filler{len(fillers)}"))
+                    fillers[-1].touch()
+            return node.write_rows(1, 200) != "done"
+
+        wait_until(is_refused, "a refusal")
+        self.assertIn("no free inodes", node.ask("SELECT dqlite_last_error()"))
+        wait_until(lambda: "no free inodes" in (node.status("warning") or ""), "a warning")
+        for command in (["backup", "n1/backup.db"], ["backup", "--all", "n1/all"], ["key", "n1/cluster.key"]):
+            words = [self.directory / word if "/" in word else word for word in (*command, "--database", "n1/app.db")]
+            self.assertIn("no free inodes", subprocess.run([*self.inside, CTL, *words], capture_output=True, text=True).stderr)
+
+        for filler in fillers:
+            filler.unlink(missing_ok=True)
+        wait_until(lambda: node.write_rows(201, 201) == "done", "the node to recover")
 
     def test_a_snapshot_needs_space_only_for_the_changes_and_reports_a_shortage(self):
         self.make_disks(n2=160)

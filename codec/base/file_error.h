@@ -1,0 +1,32 @@
+// The cause of a failed operation on a file, for messages. Any thread.
+#pragma once
+
+#include <sys/statvfs.h>
+
+#include <cerrno>
+#include <cstring>
+#include <string>
+
+namespace dqlite::base {
+
+// True if the file system of `path`, which need not exist, has space but can hold no further file. Preserves errno.
+inline bool lacks_inodes(std::string path) {
+  const int saved_errno = errno;
+  struct statvfs found {};
+  while (::statvfs(path.c_str(), &found) != 0 && errno == ENOENT && path != ".") {
+    const size_t slash = path.rfind('/');
+    path = slash == std::string::npos ? "." : path.substr(0, slash == 0 ? 1 : slash);
+  }
+  errno = saved_errno;
+
+  // A file system that has no limit reports no inodes at all.
+  return found.f_files != 0 && found.f_favail == 0 && found.f_bavail != 0;
+}
+
+// Returns the text of an errno. Linux reports a lack of inodes as a lack of space, although `df` shows free space.
+inline std::string file_error_text(int error, const std::string& path) {
+  if (error != ENOSPC || !lacks_inodes(path)) return std::strerror(error);
+  return "no free inodes: the file system has space, but too many files (see df -i); delete some files";
+}
+
+}  // namespace dqlite::base
