@@ -22,7 +22,7 @@ Index next_after(const NewRecord& record) {
 }  // namespace
 
 std::vector<BatchPart> plan_batches(const std::vector<NewRecord>& records, const PresentSegment& present,
-                                    uint64_t segment_bytes) {
+                                    uint64_t next_bytes, uint64_t full_bytes) {
   std::vector<BatchPart> parts;
   BatchPart part;
   part.begins = present.end == kSegmentHeaderBytes;
@@ -34,7 +34,8 @@ std::vector<BatchPart> plan_batches(const std::vector<NewRecord>& records, const
     if (end + record.bytes() + kFooterBytes > size) {
       part.seals = true;
       parts.push_back(part);
-      size = std::max(segment_bytes, segment_bytes_for(record.payload ? record.payload->size() : 0));
+      size = std::max(next_bytes, segment_bytes_for(record.payload ? record.payload->size() : 0));
+      next_bytes = grown_segment_bytes(size, full_bytes);
       end = kSegmentHeaderBytes + kBeginBytes;
       part = BatchPart{size, i, 0, true, false, record.next, record.next};
     }

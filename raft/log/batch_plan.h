@@ -42,8 +42,9 @@ struct PresentSegment {
   uint64_t size_bytes = 0;
 };
 
-// `records` must not be empty. New segments have `segment_bytes`, or more if a single record needs it.
+// `records` must not be empty. The first new segment has `next_bytes`, and later ones grow up to `full_bytes`. A
+// segment is larger if a single record needs it.
 std::vector<BatchPart> plan_batches(const std::vector<NewRecord>& records, const PresentSegment& present,
-                                    uint64_t segment_bytes);
+                                    uint64_t next_bytes, uint64_t full_bytes);
 
 }  // namespace dqlite::raft

@@ -141,8 +141,7 @@ Status Log::State::fault_status() const {
 
 Result<std::unique_ptr<Log>> Log::open(Disk& disk, const std::string& directory, const LogOptions& options) {
   LogOptions checked = options;
-  checked.segment_bytes = (std::max(options.segment_bytes, kMinSegmentBytes) + kSegmentHeaderBytes - 1) /
-                          kSegmentHeaderBytes * kSegmentHeaderBytes;
+  checked.segment_bytes = valid_segment_bytes(options.segment_bytes);
   DQLITE_TRY(ensure_directory(disk, directory));
   auto state = std::make_unique<State>(disk, directory, checked);
   DQLITE_TRY(state->open(options));
@@ -161,6 +160,7 @@ Status Log::State::open(const LogOptions& options) {
   if (!exists) DQLITE_TRY(begin_new_log());
   if (options.on_damage == OnDamage::kMoveAside) DQLITE_TRY(prepare_for_damage(options.raise_term_to));
   DQLITE_TRY_VALUE(RecoveredLog log, recover_log(disk, directory, state_file.current(), options));
+  if (!log.segments.empty()) spares.continue_after(log.segments.back()->header.size_bytes);
   if (log.segment_wanted != 0) DQLITE_TRY(add_segment(log));
   adopt(std::move(log));
   return Status::ok();
@@ -186,7 +186,7 @@ Status Log::State::begin_new_log() {
     DQLITE_TRY(disk.remove(path));
   }
   DQLITE_TRY(disk.sync_directory(directory));
-  DQLITE_TRY_VALUE(std::unique_ptr<Segment> segment, spares.take(segment_bytes));
+  DQLITE_TRY_VALUE(std::unique_ptr<Segment> segment, spares.take(kMinSegmentBytes));
   DQLITE_TRY(rename_live(*segment, 1, 1));
   return state_file.save(DurableState());
 }
@@ -199,7 +199,7 @@ Status Log::State::prepare_for_damage(Term term) {
 }
 
 Status Log::State::add_segment(RecoveredLog& log) {
-  DQLITE_TRY_VALUE(std::unique_ptr<Segment> taken, spares.take(segment_bytes));
+  DQLITE_TRY_VALUE(std::unique_ptr<Segment> taken, spares.take(kMinSegmentBytes));
   std::shared_ptr<Segment> fresh = std::move(taken);
   fresh->first_batch = log.next_batch;
   Status renamed = rename_live(*fresh, log.segment_wanted, log.index.last_index() + 1);
@@ -347,7 +347,7 @@ Status Log::reset(const LogStart& start) {
     MutexLock state_lock(state.state);
     DQLITE_TRY(state.fault_status());
     if (state.unfinished) return {Code::kFull, "an earlier append is waiting for disk space"};
-    Result<std::unique_ptr<Segment>> taken = state.spares.take(state.segment_bytes);
+    Result<std::unique_ptr<Segment>> taken = state.spares.take(kMinSegmentBytes);
     if (!taken) return taken.status().code() == Code::kFull ? taken.status() : state.poison(taken.status());
     std::shared_ptr<Segment> fresh = std::move(*taken);
     // A crash before the state is saved leaves an empty segment after the old log; a crash after it leaves
@@ -426,6 +426,12 @@ bool Log::is_short_of_space() const {
   return state_->spares.is_short_of_space();
 }
 
+bool Log::maybe_grow(uint64_t bytes) {
+  if (!state_->spares.is_growing() || bytes <= reserved_bytes()) return false;
+  state_->spares.grow_to(segment_bytes_for(bytes));
+  return true;
+}
+
 void Log::wait_for_spare() {
   state_->spares.wait_for_next();
 }
@@ -435,11 +441,12 @@ Result<uint64_t> Log::free_bytes() const {
 }
 
 uint64_t Log::reserved_bytes() const {
-  uint64_t spare = state_->spares.ready_bytes();
+  uint64_t spare = state_->spares.largest_room();
   MutexLock lock(state_->mutex);
   if (state_->fault || state_->is_stuck) return 0;
   uint64_t used = state_->end + kFooterBytes;
-  return spare + (state_->active->header.size_bytes > used ? state_->active->header.size_bytes - used : 0);
+  return std::max(spare,
+                  state_->active->header.size_bytes > used ? state_->active->header.size_bytes - used : 0);
 }
 
 uint64_t Log::sync_count() const {

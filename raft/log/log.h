@@ -44,7 +44,10 @@ enum class OnDamage : uint8_t {
 };
 
 struct LogOptions {
-  uint64_t segment_bytes = 8 << 20;
+  uint64_t segment_bytes = 8 << 20;  // the full size
+  // The first segment has the full size, halved this often. Each later one is twice as large as its predecessor, up
+  // to the full size. So a node that writes little fills little with zeros.
+  uint32_t growth_steps = 5;
   // The number of segments that a thread of the log's own prepares ahead; 0: `append` makes them when it
   // needs them.
   uint32_t spare_segments = 1;
@@ -126,13 +129,16 @@ class Log {
   // True if there is no space for another segment.
   [[nodiscard]] bool is_short_of_space() const;
   [[nodiscard]] std::string shortage() const;  // the reason
-  // Waits until another spare was prepared, or there was no space for it. Called after `compact`, whose space
-  // the spare may use. Returns at once if only `append` makes segments.
+  // Returns true if the segments are still small, and `bytes` exceed the reserved ones. A spare of that size, or
+  // of the full size, is then being prepared. Makes no disk call.
+  bool maybe_grow(uint64_t bytes);
+  // Waits until another spare was prepared, or there was no space for it. Called after `maybe_grow`, and after
+  // `compact`, whose space the spare may use. Returns at once if only `append` makes segments.
   void wait_for_spare();
   // Free space of the disk, for all its users.
   [[nodiscard]] Result<uint64_t> free_bytes() const;
-  // Bytes of records for which disk space is taken already. A write may be admitted on the strength of them
-  // [B5].
+  // Bytes of records for which disk space is taken already, in one segment, because a record cannot be split. A
+  // write may be admitted on the strength of them [B5].
   [[nodiscard]] uint64_t reserved_bytes() const;
   [[nodiscard]] uint64_t sync_count() const;  // number of syncs by appends
 

@@ -218,7 +218,8 @@ Status Log::State::write(Work work, const Call& call) {
   Batch batch{call, std::move(work.records), {}, {}, {}, 0};
   if (!batch.records.empty()) {
     const auto [segment, offset] = tail();
-    batch.parts = plan_batches(batch.records, {offset, segment->header.size_bytes}, segment_bytes);
+    batch.parts =
+        plan_batches(batch.records, {offset, segment->header.size_bytes}, spares.next_bytes(), segment_bytes);
   }
   Result<std::vector<std::unique_ptr<Segment>>> fresh = reserve(batch.parts);
   if (!fresh) return fresh.status().code() == Code::kFull ? fresh.status() : poison(fresh.status());

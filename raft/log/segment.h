@@ -20,6 +20,7 @@
 // keeps its descriptor while anybody reads from it, even after the file was unlinked.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -52,10 +53,20 @@ struct Segment {
   std::unique_ptr<File> file;
 };
 
+// Returns the smallest valid size of a segment that is at least `bytes`.
+constexpr uint64_t valid_segment_bytes(uint64_t bytes) {
+  const uint64_t blocks = (std::max(bytes, kMinSegmentBytes) + kSegmentHeaderBytes - 1) / kSegmentHeaderBytes;
+  return blocks * kSegmentHeaderBytes;
+}
+
+// Returns the size of the segment that follows one of `previous_bytes`.
+constexpr uint64_t grown_segment_bytes(uint64_t previous_bytes, uint64_t full_bytes) {
+  return std::min(2 * previous_bytes, full_bytes);
+}
+
 // The size of a segment that has room for one record with this payload.
 constexpr uint64_t segment_bytes_for(uint64_t payload_length) {
-  uint64_t needed = kSegmentHeaderBytes + kBeginBytes + record_bytes(payload_length) + kFooterBytes;
-  return (needed + kSegmentHeaderBytes - 1) / kSegmentHeaderBytes * kSegmentHeaderBytes;
+  return valid_segment_bytes(kSegmentHeaderBytes + kBeginBytes + record_bytes(payload_length) + kFooterBytes);
 }
 
 // Writes header and zeros, and syncs. After a failure (kFull: no space) the file is removed.

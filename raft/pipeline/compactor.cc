@@ -54,8 +54,10 @@ void Compactor::maybe_begin() {
   busy_ = true;
   served_.swap(waiting_);
   served_with_room_.swap(waiting_for_room_);
-  reader_.post([this, is_wanted = has_followers_(), held = held_by_all()] {
+  reader_.post([this, is_wanted = has_followers_(), held = held_by_all(),
+                is_room_wanted = !served_with_room_.empty()] {
     constexpr uint64_t kShortTailShare = 16;
+    if (is_room_wanted) log_->wait_for_spare();
     const Index durable = state_machine_.durable_point().index;
     const Result<uint64_t> free = log_->free_bytes();
     const uint64_t disk_share_bytes = free ? *free / 2 : UINT64_MAX;

@@ -35,7 +35,7 @@ class Compactor {
   // Like `ask()`. Completed when everything that can go now is gone, with the bytes of records dropped since
   // the start of the node.
   void ask(BytesCompletion completion);
-  // Like `ask()`. `done` is called when the log can use the freed space.
+  // Like `ask()`. `done` is called when the log has tried to prepare its spare, also with the freed space.
   void ask(std::function<void()> done);
   // Called once per iteration.
   void maybe_begin();

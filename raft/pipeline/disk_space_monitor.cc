@@ -6,7 +6,7 @@ namespace {
 // Time in shortest election time-outs after which a shortage counts as lasting. Space that the log itself can
 // give back is there before that.
 constexpr int kLasting = 10;
-// Share of a segment that transactions leave to the entries of the cluster itself: a leader's first one,
+// Share of a full segment that transactions leave to the entries of the cluster itself: a leader's first one,
 // changes of the members, checkpoints.
 constexpr uint64_t kReservedShare = 64;
 // Bytes of an entry beyond its payload: record, batch and alignment, generously.
@@ -28,10 +28,13 @@ bool DiskSpaceMonitor::tick() {
   return short_ticks_++ % options_.election_ticks == 0;
 }
 
-bool DiskSpaceMonitor::fits(size_t bytes) const {
-  if (!log_->is_short_of_space()) return true;
+uint64_t DiskSpaceMonitor::needed_bytes(size_t bytes) const {
   const uint64_t kept = options_.segment_bytes / kReservedShare;
-  return writer_.waiting_bytes() + admitted_bytes_ + bytes + kEntryOverhead + kept <= log_->reserved_bytes();
+  return writer_.waiting_bytes() + admitted_bytes_ + bytes + kEntryOverhead + kept;
+}
+
+bool DiskSpaceMonitor::fits(size_t bytes) const {
+  return !log_->is_short_of_space() || needed_bytes(bytes) <= log_->reserved_bytes();
 }
 
 Status DiskSpaceMonitor::admit(size_t bytes) {

@@ -2,7 +2,8 @@
 //
 // A leader that notices a full disk only when it writes has already sent the entry to others, and can no
 // longer say that nothing was committed [B5]. So while there is no space for another segment, the leader
-// admits only what fits into the space that the log has reserved already. Loop thread.
+// admits only what fits into the space that the log has reserved already. A small spare says little about the disk, so
+// a transaction that exceeds it first waits for a larger one. Loop thread.
 #pragma once
 
 #include <memory>
@@ -20,6 +21,8 @@ class DiskSpaceMonitor {
 
   // Called once per tick. Returns true from time to time while space is short: the caller should free some.
   bool tick();
+  // Returns true if a transaction should wait for `Log::wait_for_spare` before `admit`, because the log is growing for it.
+  bool maybe_grow(size_t bytes) { return log_->maybe_grow(needed_bytes(bytes)); }
   // Admits a transaction on this leader. Ok: its size counts as used until `iteration_ended`. kFull: there is no
   // space.
   Status admit(size_t bytes);
@@ -33,6 +36,7 @@ class DiskSpaceMonitor {
   [[nodiscard]] std::string trouble() const;  // a message, or empty
 
  private:
+  [[nodiscard]] uint64_t needed_bytes(size_t bytes) const;
   [[nodiscard]] bool fits(size_t bytes) const;
 
   const std::shared_ptr<Log> log_;

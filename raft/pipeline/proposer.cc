@@ -26,7 +26,7 @@ void Proposer::propose(Origin origin, Proposal proposal) {
                                                          std::to_string(kMaxCommandBytes) + " bytes)"});
   }
   // Proposals of term 0 are small and the cluster's own: they pass even if space is short.
-  if (proposal.term != 0 && core_.role() == Role::kLeader && (!waiting_.empty() || !space_.admit(size))) {
+  if (proposal.term != 0 && core_.role() == Role::kLeader && must_wait_for_space(size)) {
     if (waiting_.empty()) compactor_.ask([this] { admit_waiting(); });
     waiting_.emplace_back(origin, std::move(proposal));
     return;
@@ -34,7 +34,12 @@ void Proposer::propose(Origin origin, Proposal proposal) {
   propose_to_core(origin, std::move(proposal));
 }
 
-// Called when the log has dropped what it can: there is space for the waiting proposals, or nobody can make
+bool Proposer::must_wait_for_space(size_t size) {
+  for (const auto& [origin, proposal] : waiting_) size += proposal.size_bytes();
+  return space_.maybe_grow(size) || !waiting_.empty() || !space_.admit(size);
+}
+
+// Called when the log has grown, and dropped what it can: there is space for the waiting proposals, or nobody can make
 // any here [B5].
 void Proposer::admit_waiting() {
   for (auto& [origin, proposal] : std::exchange(waiting_, {})) {

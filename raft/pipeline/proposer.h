@@ -18,7 +18,7 @@
 namespace dqlite::raft {
 
 // Hands proposals to the core, and their outcomes to the applier. A proposal that is too large is refused, and one
-// for which the Raft log has no space waits until the log has dropped what it can.
+// for which the Raft log has no space waits until the log has grown, and dropped what it can.
 class Proposer {
  public:
   Proposer(Core& core, Applier& applier, DiskSpaceMonitor& space, Compactor& compactor)
@@ -30,6 +30,7 @@ class Proposer {
   void forget_waiting() { waiting_.clear(); }
 
  private:
+  bool must_wait_for_space(size_t size);
   void admit_waiting();
   void propose_to_core(Origin origin, Proposal proposal);
 

@@ -199,6 +199,35 @@ class MixedTest(ScratchTest):
         self.cluster.wait_answer("n2", "SELECT x FROM t;", ["7"])
         self.assertEqual(0o600, (self.directory / "n2" / "app.db").stat().st_mode & 0o777)
 
+    def check_continues_small_segments(self, old):
+        cluster = self.cluster
+        add = "INSERT INTO t SELECT randomblob(100000) FROM generate_series(1, 4);"
+
+        def segment_sizes():
+            return [path.stat().st_size for path in sorted(self.directory.glob("n1/dqlite-node/log-*"))]
+
+        def restart(extension, rows):
+            cluster.kill("n1")
+            cluster.extensions["n1"] = extension
+            self.assertEqual([], cluster.reopen("n1"))
+            self.assertEqual([f"{rows}|ok"], cluster.run("n1", "SELECT count(*), (SELECT * FROM pragma_integrity_check) FROM t;"))
+
+        self.open("n1", EXTENSION)
+        self.assertEqual([], cluster.run("n1", "CREATE TABLE t(x);" + add))
+        self.assertLess(max(segment_sizes()), 2 << 20)
+        restart(old, 4)
+        self.assertEqual([], cluster.run("n1", add * 5))
+        self.assertEqual(8 << 20, segment_sizes()[-1])
+        restart(old, 24)
+        restart(EXTENSION, 24)
+        self.assertEqual([], cluster.run("n1", add))
+
+    def test_the_previous_release_continues_a_log_of_small_segments(self):
+        self.check_continues_small_segments(released(PREVIOUS))
+
+    def test_the_first_release_continues_a_log_of_small_segments(self):
+        self.check_continues_small_segments(released(FIRST))
+
     def test_k32_an_older_version_opens_a_directory_that_remembers_a_key(self):
         make_key(self.directory / "cluster.key")
         self.cluster.open("n1", "tls=cluster.key")

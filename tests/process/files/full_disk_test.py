@@ -106,6 +106,25 @@ class FullDiskTest(ScratchTest):
             filler.unlink(missing_ok=True)
         wait_until(lambda: node.write_rows(201, 201) == "done", "the node to recover")
 
+    def test_a_new_node_takes_less_than_a_megabyte(self):
+        self.make_disks(n1=1)
+        node = self.node("n1")
+        node.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
+        self.assertEqual("done", node.write_rows(1, 2))
+
+    def test_B5_a_transaction_that_exceeds_the_small_segments_of_a_full_disk_is_refused_before_it_is_proposed(self):
+        self.make_disks(n1=64)
+        node = self.node("n1")
+        node.sql("CREATE TABLE t(id INTEGER PRIMARY KEY, x)")
+        wait_until(lambda: [path for path in self.path("n1/dqlite-node").glob("spare-*") if path.stat().st_size >= MB // 2], "the spare")
+        self.fill("n1")
+        self.assertEqual("error 13", node.ask("INSERT INTO t VALUES(1, randomblob(700000))"))
+        self.assertIn("no space is left for the Raft log", node.ask("SELECT dqlite_last_error()"))
+        self.assertEqual("done", node.write_rows(2, 11))
+        self.empty("n1")
+        node.sql("INSERT INTO t VALUES(1, randomblob(700000))")
+        self.assertEqual("11", node.ask("SELECT count(*) FROM t"))
+
     def test_a_snapshot_needs_space_only_for_the_changes_and_reports_a_shortage(self):
         self.make_disks(n2=160)
         (self.directory / "n1").mkdir()

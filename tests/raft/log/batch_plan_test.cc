@@ -16,9 +16,9 @@ TEST_GROUP(BatchPlan) {
         {RecordType::kEntry, EntryKind::kCommand, index, 1, make_payload(index, 1, size), index});
   }
   // Returns the plan as text, with the size of each new segment, and which records go into which segment.
-  std::string plan(uint64_t end) {
+  std::string plan(uint64_t end, uint64_t full_bytes = kSize) {
     std::string text;
-    for (const BatchPart& part : plan_batches(records, {end, kSize}, kSize)) {
+    for (const BatchPart& part : plan_batches(records, {end, kSize}, kSize, full_bytes)) {
       if (!text.empty()) text += "; ";
       if (part.segment_bytes != 0) text += "new " + std::to_string(part.segment_bytes) + ": ";
       if (part.begins) text += "begin at " + std::to_string(part.next) + ", ";
@@ -40,6 +40,15 @@ TEST(BatchPlan, a_batch_that_crosses_becomes_two_and_the_first_is_sealed) {
   for (Index i = 1; i <= 4; i++) entry(i, 3500);
   STRCMP_EQUAL("begin at 1, 3 from 0, footer before 4; new 16384: begin at 4, 1 from 3",
                plan(kSegmentHeaderBytes).c_str());
+}
+
+TEST(BatchPlan, new_segments_double_up_to_the_full_size) {
+  for (Index i = 1; i <= 8; i++) entry(i, 12000);
+  STRCMP_EQUAL(
+      "begin at 1, 1 from 0, footer before 2; new 16384: begin at 2, 1 from 1, footer before 3; "
+      "new 32768: begin at 3, 2 from 2, footer before 5; new 49152: begin at 5, 3 from 4, footer before 8; "
+      "new 49152: begin at 8, 1 from 7",
+      plan(kSegmentHeaderBytes, 3 * kSize).c_str());
 }
 
 TEST(BatchPlan, there_is_always_room_for_the_footer) {

@@ -18,6 +18,14 @@ using Survival = FaultDisk::Survival;
 
 namespace {
 
+// Segments of 8, 16 and 32 KiB, so that crashes also interrupt the growth.
+LogOptions growing_segments() {
+  LogOptions options = LogFixture().options;
+  options.segment_bytes = 32 << 10;
+  options.growth_steps = 2;
+  return options;
+}
+
 // The content of a log, as far as the log promises to keep it.
 struct Model {
   EntryId start;
@@ -65,7 +73,7 @@ class Workload {
  private:
   bool open() {
     return works([this] {
-      Result<std::unique_ptr<Log>> opened = Log::open(disk_, kDirectory, LogFixture().options);
+      Result<std::unique_ptr<Log>> opened = Log::open(disk_, kDirectory, growing_segments());
       if (opened) log_ = std::move(*opened);
       return opened.status();
     });
@@ -209,7 +217,7 @@ TEST_GROUP(LogCrash) {
 
   // Opens the log, compares it with the allowed states, and returns its text.
   std::string check(FaultDisk & disk, const Workload& work) {
-    Result<std::unique_ptr<Log>> log = Log::open(disk, kDirectory, LogFixture().options);
+    Result<std::unique_ptr<Log>> log = Log::open(disk, kDirectory, growing_segments());
     CHECK_TEXT(log.is_ok(), (where + ": " + log.status().message()).c_str());
     std::string found = describe(**log);
     bool is_allowed = std::find(work.allowed().begin(), work.allowed().end(), found) != work.allowed().end();
@@ -224,7 +232,7 @@ TEST_GROUP(LogCrash) {
 
   void check_it_stays(FaultDisk & disk, const std::string& found) {
     disk.power_loss(Survival::kNothing);
-    Result<std::unique_ptr<Log>> log = Log::open(disk, kDirectory, LogFixture().options);
+    Result<std::unique_ptr<Log>> log = Log::open(disk, kDirectory, growing_segments());
     CHECK_TEXT(log.is_ok(), (where + ": " + log.status().message()).c_str());
     STRCMP_EQUAL_TEXT(found.c_str(), describe(**log).c_str(), where.c_str());
     // The log takes new entries, and they stay.
@@ -234,7 +242,7 @@ TEST_GROUP(LogCrash) {
     std::string longer = describe(**log);
     log->reset();
     disk.power_loss(Survival::kNothing);
-    log = Log::open(disk, kDirectory, LogFixture().options);
+    log = Log::open(disk, kDirectory, growing_segments());
     CHECK_TEXT(log.is_ok(), (where + ": " + log.status().message()).c_str());
     STRCMP_EQUAL_TEXT(longer.c_str(), describe(**log).c_str(), where.c_str());
   }
@@ -321,7 +329,7 @@ TEST(LogCrash, D16_power_failure_at_every_call_of_recovery) {
       where = "call " + std::to_string(call) + ", call " + std::to_string(second) + " of recovery";
       std::unique_ptr<FaultDisk> disk = crashed.clone();
       disk->crash_at(second);
-      CHECK_FALSE(Log::open(*disk, kDirectory, LogFixture().options).is_ok());
+      CHECK_FALSE(Log::open(*disk, kDirectory, growing_segments()).is_ok());
       disk->power_loss(Survival::kRandom, call * 1000 + second);
       std::string found = check(*disk, work);
       check_it_stays(*disk, found);

@@ -40,6 +40,7 @@ std::string describe(Log& log) {
 
 LogFixture::LogFixture() {
   options.segment_bytes = 16 << 10;
+  options.growth_steps = 0;
   options.spare_segments = 0;  // without them the order of calls is the same in every run
   options.salt_seed = 1;
 }

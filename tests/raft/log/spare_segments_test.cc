@@ -14,28 +14,28 @@ TEST_GROUP(SpareSegments) {
   void setup() override {
     OK(disk.make_directory(kDirectory));
     options.segment_bytes = 16384;
+    options.growth_steps = 0;
     options.spare_segments = 2;
   }
   void begin(bool with_thread) {
     spares = std::make_unique<SpareSegments>(disk, kDirectory, options);
     if (with_thread) spares->start();
   }
-  static constexpr uint64_t kRoom = 16384 - kSegmentHeaderBytes - kBeginBytes - kFooterBytes;
-  void await_ready(uint64_t count) {
-    while (spares->ready_bytes() != count * kRoom) std::this_thread::yield();
+  void await_files(size_t count) {
+    while (disk.files().size() != count) std::this_thread::yield();
   }
 };
 
 TEST(SpareSegments, the_thread_keeps_the_asked_number_ready) {
   begin(true);
-  await_ready(2);
+  await_files(2);
   CHECK(spares->take(16384).is_ok());
-  await_ready(2);
+  await_files(3);
 }
 
 TEST(SpareSegments, without_the_thread_a_segment_is_made_when_taken) {
   begin(false);
-  LONGS_EQUAL(0, spares->ready_bytes());
+  LONGS_EQUAL(0, spares->largest_room());
   Result<std::unique_ptr<Segment>> segment = spares->take(100);
   OK(segment.status());
   LONGS_EQUAL(16384, (*segment)->header.size_bytes);
@@ -117,4 +117,87 @@ TEST(SpareSegments, a_spare_that_was_deleted_or_damaged_is_not_used) {
     spares->give_back(std::move(spare));
     OK(open_segment(disk, (*spares->take(16384))->path, 0, 0).status());
   }
+}
+
+TEST_GROUP(LogGrowth) {
+  LogFixture node;
+
+  void setup() override {
+    node.options.segment_bytes = 256 << 10;
+    node.options.growth_steps = 4;
+  }
+  void open_with_thread() {
+    node.options.spare_segments = 1;
+    OPENS(node.open());
+    node.log->wait_for_spare();
+  }
+  // Returns the sizes in KiB of the files that have this text in their names.
+  std::string sizes(const std::string& kind = "log-") {
+    std::string text;
+    for (const std::string& path : node.disk.files()) {
+      if (path.find(kind) != std::string::npos)
+        text += std::to_string(node.disk.content(path).size() >> 10) + " ";
+    }
+    return text;
+  }
+  void write_until(size_t segments) {
+    while (node.segments().size() < segments) OK(node.write(1, 3000));
+  }
+};
+
+TEST(LogGrowth, segments_double_up_to_the_full_size) {
+  OPENS(node.open());
+  write_until(6);
+  STRCMP_EQUAL("16 32 64 128 256 256 ", sizes().c_str());
+}
+
+TEST(LogGrowth, spares_grow_in_the_same_steps) {
+  open_with_thread();
+  STRCMP_EQUAL("32 ", sizes("spare-").c_str());
+  write_until(6);
+  STRCMP_EQUAL("16 32 64 128 256 256 ", sizes().c_str());
+}
+
+TEST(LogGrowth, a_restart_neither_enlarges_nor_shrinks_the_next_segment) {
+  for (size_t count = 1; count <= 6; count++) {
+    OPENS(node.reopen_after_power_loss());
+    OPENS(node.reopen_after_kill());
+    write_until(count);
+  }
+  STRCMP_EQUAL("16 32 64 128 256 256 ", sizes().c_str());
+
+  OK(node.compact_to(node.log->last_index()));
+  open_with_thread();
+  STRCMP_EQUAL("256 ", sizes("spare-").c_str());
+  CHECK_FALSE(node.log->maybe_grow(1 << 20));
+}
+
+TEST(LogGrowth, a_large_entry_skips_steps) {
+  OPENS(node.open());
+  OK(node.write(1, 90 << 10));
+  write_until(3);
+  STRCMP_EQUAL("16 96 256 ", sizes().c_str());
+}
+
+TEST(LogGrowth, B5_a_larger_spare_replaces_a_small_one_and_takes_the_entries_on_a_full_disk) {
+  open_with_thread();
+  CHECK_FALSE(node.log->maybe_grow(20 << 10));
+  CHECK_TRUE(node.log->maybe_grow(100 << 10));
+  node.log->wait_for_spare();
+  STRCMP_EQUAL("128 ", sizes("spare-").c_str());
+
+  node.disk.set_space(node.disk.used());
+  OK(node.write(4, 25 << 10));
+  STRCMP_EQUAL("16 128 ", sizes().c_str());
+}
+
+TEST(LogGrowth, B5_the_small_spare_stays_usable_if_a_larger_one_finds_no_space) {
+  open_with_thread();
+  node.disk.set_space(node.disk.used());
+  CHECK_TRUE(node.log->maybe_grow(100 << 10));
+  node.log->wait_for_spare();
+  CHECK_TRUE(node.log->is_short_of_space());
+
+  OK(node.write(1, node.log->reserved_bytes() - kRecordHeaderBytes));
+  STRCMP_EQUAL("16 32 ", sizes().c_str());
 }

@@ -26,13 +26,14 @@ TEST_GROUP(DiskSpaceMonitor) {
     options.segment_bytes = 64 << 10;
     LogOptions with;
     with.segment_bytes = options.segment_bytes;
+    with.growth_steps = 0;
     with.leaves_free = [this] { return left_free.load(); };
     Result<std::unique_ptr<Log>> opened = Log::open(disk, "node", with);
     WORKS(opened.status());
     log = std::move(*opened);
     writer.begin(log);
     space = std::make_unique<DiskSpaceMonitor>(log, writer, options);
-    CHECK(eventually([this] { return log->reserved_bytes() > options.segment_bytes; }));
+    log->wait_for_spare();
   }
 
   void put(size_t bytes) {

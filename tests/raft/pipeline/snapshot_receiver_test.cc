@@ -37,6 +37,7 @@ CoreOptions options_of_receiver() {
 LogOptions small_log() {
   LogOptions options;
   options.segment_bytes = 1 << 16;
+  options.growth_steps = 0;
   options.spare_segments = 0;
   return options;
 }
