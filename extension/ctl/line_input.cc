@@ -22,6 +22,12 @@
 namespace dqlite::ctl {
 namespace {
 
+int unread_byte_count() {
+  int count = 0;
+  ::ioctl(STDIN_FILENO, FIONREAD, &count);
+  return count;
+}
+
 Status discarded_line(const std::string& cause) {
   return {Code::kInvalid, "the line was discarded: " + cause + "; use a script: dqlite-ctl sql < FILE"};
 }
@@ -168,7 +174,7 @@ class EditedInput : public LineInput {
     failure_ = Status::ok();
     mode_.reset();
     has_key_ = false;
-    was_waiting_ = wait_for_input({});
+    waiting_bytes_ = unread_byte_count();
     api_.resize(editor_);
 
     int length = 0;
@@ -180,7 +186,7 @@ class EditedInput : public LineInput {
     if (line.ends_with(L'\n')) line.pop_back();
     Libedit::Event event;
     if (!line.empty()) api_.history(history_, &event, Libedit::kEnter, line.c_str());
-    return checked_line({encode(line) + "\n", was_waiting_});
+    return checked_line({encode(line) + "\n", waiting_bytes_ > 0});
   }
 
  private:
@@ -212,7 +218,7 @@ class EditedInput : public LineInput {
   // Returns 1 for a key, and -1 to end the line.
   int read_key(wchar_t& key) {
     if (!mode_) ::tcgetattr(STDIN_FILENO, &mode_.emplace());
-    if (!early_bytes_) ::ioctl(STDIN_FILENO, FIONREAD, &early_bytes_.emplace());
+    if (!early_bytes_) early_bytes_ = unread_byte_count();
 
     while (!decode_key(key)) {
       const Result<char> byte = failure_.is_ok() ? read_byte() : failure_;
@@ -240,7 +246,7 @@ class EditedInput : public LineInput {
         return *byte;
       }
       // The mark at the end of a bracketed paste is not the beginning of the next line.
-      if (!has_key_) was_waiting_ = was_waiting_ && wait_for_input({});
+      if (!has_key_) waiting_bytes_ -= static_cast<int>(key.size());
     }
   }
 
@@ -286,8 +292,8 @@ class EditedInput : public LineInput {
   std::optional<termios> mode_;     // as libedit has set it for the present line
   std::optional<int> early_bytes_;  // how many unread bytes had arrived before the first prompt
   bool has_key_ = false;            // true if libedit has got a key of the present line
-  bool was_waiting_ = false;
-  Status failure_;  // why `read_key` has ended the present line
+  int waiting_bytes_ = 0;  // how many bytes of the present line and beyond had arrived before its prompt
+  Status failure_;         // why `read_key` has ended the present line
 };
 
 }  // namespace
