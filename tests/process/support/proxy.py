@@ -72,7 +72,9 @@ class End(asyncio.Protocol):
         self.transport = transport
         self.proxy.ends.add(self)
         peer = transport.get_extra_info("peername")  # None if the connection is already reset
-        self.client_port = self.other.client_port if self.other else peer and peer[1]
+        self.client_port = peer[1] if peer else 0
+        if self.other:
+            self.client_port = self.other.client_port
 
     def data_received(self, data):
         self._delayed.append(data)

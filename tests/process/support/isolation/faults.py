@@ -6,6 +6,7 @@ import os
 import pathlib
 import shutil
 from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
 
 from campaign import NAMES
 from processes import wait_until
@@ -14,10 +15,10 @@ from troubles import GuestTroubles
 Trouble = Callable[[str, list[str]], None]  # takes the name of the leader and those of the other machines
 
 
-def has_port(pids: list[int], port: int) -> bool:
-    """Returns true if one of these processes has a TCP socket with this local port."""
+def has_connection(pids: list[int], remote_port: int, local_port: int) -> bool:
+    """Returns true if one of these processes has a TCP socket with these ports."""
     rows = map(str.split, pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:])
-    sockets = {f"socket:[{row[9]}]" for row in rows if int(row[1].partition(":")[2], 16) == port}
+    sockets = {f"socket:[{row[9]}]" for row in rows if row[1].endswith(f":{local_port:04X}") and row[2].endswith(f":{remote_port:04X}")}
     for pid in pids:
         for descriptor in os.listdir(f"/proc/{pid}/fd"):
             with contextlib.suppress(FileNotFoundError):  # it was closed meanwhile
@@ -26,15 +27,31 @@ def has_port(pids: list[int], port: int) -> bool:
     return False
 
 
+def holder(pool: ThreadPoolExecutor, pids: list[int], proxy_port: int) -> Callable[[int], bool]:
+    """Returns a function for `Proxy.hold` that selects the connections of these processes, and those that are not identified yet.
+    On a busy machine, a lookup in the proxy's thread would delay the other connections for as long as an election timeout."""
+    @functools.cache
+    def look_up(client_port: int) -> Future[bool]:
+        return pool.submit(has_connection, pids, proxy_port, client_port)
+
+    return lambda client_port: not look_up(client_port).done() or look_up(client_port).result()
+
+
 class Faults(GuestTroubles):
     """The processes of a machine continue their transactions during each of these troubles."""
+
+    def setUp(self) -> None:
+        self._pool = ThreadPoolExecutor()
+        self.addCleanup(self._pool.shutdown)  # after the proxies have ended
+        super().setUp()
 
     @contextlib.contextmanager
     def partition(self, name: str, others: list[str]) -> Iterator[None]:
         """Lets no byte pass between a machine and these others."""
         for target, sources in [(name, others), *((other, [name]) for other in others)]:
             pids = [process.pid for process in self.processes(sources)]
-            self.proxies[target].hold(functools.cache(functools.partial(has_port, pids)))
+            proxy = self.proxies[target]
+            proxy.hold(holder(self._pool, pids, proxy.port))
         try:
             yield
             if self.dice.random() < 0.5:  # otherwise the old messages arrive late

@@ -93,7 +93,17 @@ class IsolationCampaign(Faults):
             self._check_processes()
             self.history.update()
             return all(any(map(has_committed, group)) for group in groups)
-        wait_until(have_all_committed, f"a commit in each of {[[process.history.name for process in group] for group in groups]}")
+        try:
+            wait_until(have_all_committed, "commits")
+        except TimeoutError as error:
+            stalled = [process for group in groups if not any(map(has_committed, group)) for process in group]
+            raise TimeoutError("\n".join([f"{error} of these processes:", *map(self._describe, stalled)])) from None
+
+    def _describe(self, process: Application) -> str:
+        status = process.ask("SELECT name, value FROM dqlite_status WHERE name IN ('state', 'term', 'warning', 'fault') OR name LIKE '%waits_for'")
+        writes = [each for each in self.history.transactions() if each.process == process.history.name and each.is_write]
+        last = max(writes, key=lambda each: each.begin_ns, default=None)
+        return f"  {process.history.name}: {', '.join(status)}; its last write: {last}"
 
     def wait_for_commits(self, processes: Iterable[Application]) -> None:
         self._wait_for_commit_in_each([[process] for process in processes])
