@@ -85,4 +85,13 @@ uint64_t read_memory_limit(const std::string& root) {
   return std::min(machine_memory(root), cgroup_limit(root));
 }
 
+uint64_t read_task_limit(const std::string& root) {
+  const std::string lines = "\n" + read_text(root + "/proc/self/cgroup");
+  const std::string mount = root + "/sys/fs/cgroup";
+  if (const std::string_view v1_group = group_after(lines, ":pids:"); !v1_group.empty())
+    return lowest_limit(mount + "/pids", v1_group, "/pids.max");
+
+  return lowest_limit(mount, group_after(lines, "\n0::"), "/pids.max");
+}
+
 }  // namespace dqlite::base

@@ -18,6 +18,8 @@ constexpr uint64_t kScarceMemory = 64 << 20;
 // Returns the lowest of the machine's memory and the limits of this process's cgroup (v1 or v2) and its ancestors, in
 // bytes, or UINT64_MAX if none can be read. `root` is put before /proc and /sys.
 uint64_t read_memory_limit(const std::string& root = "");
+// Returns the lowest limit on processes and threads in the same cgroups, or UINT64_MAX.
+uint64_t read_task_limit(const std::string& root = "");
 
 // The limit in bytes. The extension sets it before the process opens a node.
 inline std::atomic<uint64_t> memory_limit{UINT64_MAX};

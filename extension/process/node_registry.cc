@@ -1,7 +1,5 @@
 #include "extension/process/node_registry.h"
 
-#include <sys/resource.h>
-
 #include <algorithm>
 #include <cerrno>
 #include <climits>
@@ -29,6 +27,7 @@
 #include "extension/gateway/guest_session.h"
 #include "extension/process/process_handlers.h"
 #include "extension/process/signal_watch.h"
+#include "extension/process/unused_node_limit.h"
 #include "extension/start/backoff.h"
 #include "extension/start/start_inspection.h"
 #include "raft/log/directory_lock.h"
@@ -122,20 +121,9 @@ void stop_each(const std::vector<std::shared_ptr<NodeEntry>>& entries, Deadline 
 }
 
 constexpr std::chrono::seconds kSweepInterval{1};
-// So many unused nodes stay. With fewer, a program that opens a connection for each request would start them again.
-constexpr size_t kUnusedNodes = 3;
 // The thread that has closed a node last may be removing its directory for this long. The stop deletes the guest
 // socket, and would make that removal fail.
 constexpr std::chrono::seconds kRemovalTime{1};
-
-// Each restart lets one more node stay, until they would have half of the process's file descriptors.
-size_t unused_node_limit(size_t restarts) {
-  rlimit files{};
-  if (restarts == 0 || ::getrlimit(RLIMIT_NOFILE, &files) != 0) return kUnusedNodes;
-
-  const rlim_t affordable = files.rlim_cur / 2 / kDescriptors;
-  return std::max<size_t>(kUnusedNodes, std::min<rlim_t>(kUnusedNodes + restarts, affordable));
-}
 
 std::optional<uint64_t> instance_in(const std::string& directory) {
   const auto stored = raft::IdentityFile::inspect(raft::posix_disk(), directory + "/dqlite-node");
@@ -547,17 +535,14 @@ NodeRegistry& node_registry() {
   return registry;
 }
 
-// Ends the nodes whose directory is gone [G33], and those that are unused.
+// Ends the nodes whose directory is gone [G33], and the unused nodes for which resources are short.
 //
 // Such a node is first retired, so that no open finds it, and then stopped without a checkpoint. It is destroyed when
 // its last user has left and its threads have ended. An open in this process waits for the stop, and starts another
 // node. To other processes, the stop is like an exit.
 
-// Retires the nodes that are idle or stopped, except the most recent.
-void NodeRegistry::retire_unused(bool lacks_descriptors) {
-  const size_t limit = lacks_descriptors ? 0 : unused_node_limit(ended_.restarts());
-  if (is_exiting_ || entries_.size() <= limit) return;
-
+// Returns the unused and the stopped nodes, the most recently used first.
+std::vector<NodeEntry*> NodeRegistry::unused_entries() {
   std::vector<NodeEntry*> unused;
   for (const std::shared_ptr<NodeEntry>& entry : entries_) {
     if (entry->is_retired() || is_used(entry) || entry->is_guest() || entry->server() == nullptr) continue;
@@ -565,9 +550,31 @@ void NodeRegistry::retire_unused(bool lacks_descriptors) {
       unused.push_back(entry.get());
   }
   std::ranges::sort(unused, std::greater(), &NodeEntry::last_use);
+  return unused;
+}
 
-  for (size_t i = limit; i < unused.size(); i++) {
+size_t NodeRegistry::affordable_unused_nodes() {
+  size_t unused = 0;
+  size_t restarts = 0;
+  {
+    const MutexLock lock(mutex_);
+    unused = unused_entries().size();
+    restarts = ended_.restarts();
+  }
+  if (unused <= kFewestUnusedNodes) return SIZE_MAX;
+  return unused_node_limit(read_process_resources(), unused, restarts);
+}
+
+// Retires the oldest idle nodes beyond `limit`. A stopped node serves nobody, so it is retired as soon as it is not among the
+// most recent.
+void NodeRegistry::retire_unused(size_t limit, bool lacks_descriptors) {
+  if (is_exiting_) return;
+
+  const std::vector<NodeEntry*> unused = unused_entries();
+  for (size_t i = std::min(limit, kFewestUnusedNodes); i < unused.size(); i++) {
     NodeEntry& entry = *unused[i];
+    if (i < limit && !entry.has_left()) continue;
+
     const bool may_be_in_removal =
         entry.last_user() != std::this_thread::get_id() && Clock::now() < entry.last_use() + kRemovalTime;
     if (may_be_in_removal && !lacks_descriptors) continue;
@@ -576,7 +583,10 @@ void NodeRegistry::retire_unused(bool lacks_descriptors) {
     if (!entry.has_left()) {
       if (!entry.is_in_place() || !node.is_idle()) continue;
 
-      base::queue_log("stopping the unused node of " + entry.directory(), base::Level::kInfo);
+      base::queue_log("stopping the unused node of " + entry.directory() +
+                          ": this process has resources for " + std::to_string(limit) +
+                          " unused nodes; to keep one running, call dqlite_start()",
+                      base::Level::kInfo);
       ended_.note_idle_end(entry.directory());
       node.expect_idle_stop();
     }
@@ -607,10 +617,11 @@ Status NodeRegistry::free_path(const std::string& directory, const std::string& 
 }
 
 void NodeRegistry::sweep(bool lacks_descriptors) {
+  const size_t limit = lacks_descriptors ? 0 : affordable_unused_nodes();
   Entries retired;
   {
     const MutexLock lock(mutex_);
-    retire_unused(lacks_descriptors);
+    retire_unused(limit, lacks_descriptors);
     for (const std::shared_ptr<NodeEntry>& entry : entries_) {
       if (!entry->is_retired() && entry->is_deleted()) {
         if (!is_used(entry) && !entry->is_serving()) {

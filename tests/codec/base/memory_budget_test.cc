@@ -42,6 +42,19 @@ TEST(MemoryBudget, the_lowest_limit_of_a_v2_group_and_its_ancestors_counts) {
   CHECK_EQUAL(4000, limit());
 }
 
+TEST(MemoryBudget, the_limit_on_tasks_comes_from_a_v1_or_a_v2_group) {
+  CHECK_EQUAL(UINT64_MAX, base::read_task_limit(root.path()));
+
+  write("/proc/self/cgroup", "0::/app.slice/web.service");
+  write("/sys/fs/cgroup/app.slice/web.service/pids.max", "max");
+  write("/sys/fs/cgroup/app.slice/pids.max", "4915");
+  CHECK_EQUAL(4915, base::read_task_limit(root.path()));
+
+  write("/proc/self/cgroup", "4:pids:/docker/abc\n0::/");
+  write("/sys/fs/cgroup/pids/pids.max", "2048");
+  CHECK_EQUAL(2048, base::read_task_limit(root.path()));
+}
+
 TEST(MemoryBudget, a_v2_container_has_its_limit_at_the_root) {
   write("/proc/self/cgroup", "0::/");
   write("/sys/fs/cgroup/memory.max", "5000");

@@ -1,17 +1,20 @@
-"""A node without an address, an archive, guests or connections creates no files and ends, and a stopped node starts on request."""
+"""A node without an address, an archive, guests or connections creates no files, and ends if resources are short. A stopped node
+starts on request."""
 
 import os
 import random
 import resource
 import shutil
 import sqlite3
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import child
+from controlling import CTL
 from processes import IS_LONG, free_port, wait_until
 from sharing import URI, SharingTest
 
-KEPT = 3  # the unused nodes that stay
+KEPT = 3  # the unused nodes that stay if descriptors are short
 
 
 def uri_of(name):
@@ -42,6 +45,10 @@ def limit_descriptors(count):
     resource.setrlimit(resource.RLIMIT_NOFILE, (count, count))
 
 
+def make_descriptors_short():
+    limit_descriptors(len(os.listdir("/proc/self/fd")) + 120)
+
+
 def write_in_threads(first, threads, rounds, directories):
     """Returns the values that were committed in each directory."""
     def work(thread):
@@ -62,7 +69,31 @@ class UnusedNodesTest(SharingTest):
     def runs(self, name):
         return (self.directory / name / "dqlite-node" / "door").exists()
 
-    def test_only_the_most_recent_nodes_stay(self):
+    def test_other_processes_can_use_every_directory_that_the_program_has_opened(self):
+        count = 4 * KEPT
+        program = self.idle()
+        program.run(limit_descriptors, 1024)
+        program.run(write_others, count)
+
+        for number in range(count):
+            done = subprocess.run([CTL, "backup", f"{number}.db", "--database", f"other-{number}/app.db"], cwd=self.directory,
+                                  capture_output=True, text=True)
+            self.assertEqual(0, done.returncode, done.stderr)
+            self.assertEqual(["0"], self.stock(f"{number}.db", "SELECT x FROM t"))
+
+        self.idle().run(write, "other-0", 1, "&may_host=0")
+        self.assertEqual([0, 1], program.run(read, "other-0"))
+
+    def test_nodes_end_when_the_program_needs_their_descriptors(self):
+        program = self.idle()
+        program.run(limit_descriptors, 400)
+        program.run(write_others, 8)
+        self.assertTrue(self.runs("other-0"))
+
+        program.run(lambda: [os.open("/dev/null", os.O_RDONLY) for _ in range(200)])
+        wait_until(lambda: [n for n in range(8) if self.runs(f"other-{n}")] == [5, 6, 7], "the older nodes to end")
+
+    def test_only_the_most_recent_nodes_stay_if_descriptors_are_short(self):
         program = self.idle()
         program.run(limit_descriptors, 128)
         program.run(write_others, 12)
@@ -80,21 +111,11 @@ class UnusedNodesTest(SharingTest):
             return connection.execute("PRAGMA ended.journal_mode").fetchone()[0]
 
         program = self.idle()
+        program.run(make_descriptors_short)
         program.run(write_others)
         wait_until(lambda: not self.runs("other-0"), "the oldest unused node to end")
         self.assertEqual("wal", program.run(attach_and_write))
         self.assertEqual([0, 1], program.run(read, "other-0"))
-
-    def test_nodes_stay_if_the_program_returns_to_them_in_turn(self):
-        program = self.idle()
-        for _ in range(3):
-            program.run(write_others, 2 * KEPT)
-
-        def generations():
-            return [(self.directory / f"other-{n}/dqlite-node/life").read_bytes() for n in range(2 * KEPT)]
-        before = generations()
-        program.run(write_others, 2 * KEPT)
-        self.assertEqual(before, generations())
 
     def test_nodes_with_a_purpose_stay(self):
         program = self.enter(":memory:")
@@ -106,6 +127,7 @@ class UnusedNodesTest(SharingTest):
         program.run(write, "dropping", 0, "&on_delete=drop")
         program.run(write, "n1")
         guest = self.enter()
+        program.run(make_descriptors_short)
         program.run(write_others)
 
         wait_until(lambda: not self.runs("other-0"), "the oldest unused node to end")
@@ -117,6 +139,7 @@ class UnusedNodesTest(SharingTest):
         host.end()
         self.host_among(guest).insert(1)
         guest.run(child.close)
+        guest.run(make_descriptors_short)
         guest.run(write_others)
         wait_until(lambda: not self.runs("n1"), "the node to end", 60)
         self.assertEqual([1], guest.run(read, "n1"))
@@ -155,6 +178,7 @@ class UnusedNodesTest(SharingTest):
         program = self.idle()
         program.run(write, "n1", 7)
         (self.directory / "n1/app.db").unlink()
+        program.run(make_descriptors_short)
         program.run(write_others)
         wait_until(lambda: not self.runs("n1"), "the node to end", 60)
         self.assertEqual(["7"], self.stock("n1/app.db", "SELECT x FROM t"))
