@@ -77,7 +77,7 @@ Status check_first_data(LocalNode& node, const std::string& name, bool was_membe
 Result<SqlRows> describe_start_obstacle(LocalNode& node, const CommandCall& call) {
   const HealthFacts facts = node.health_facts();
   const raft::NodeState state = facts.status.node_state;
-  if (state == raft::NodeState::kNew || state >= raft::NodeState::kRemoved) return SqlRows{};
+  if (state >= raft::NodeState::kRemoved) return SqlRows{};
   if (state == raft::NodeState::kJoining && !facts.membership_obstacle.empty())
     return one_value(facts.membership_obstacle);
 
@@ -85,6 +85,9 @@ Result<SqlRows> describe_start_obstacle(LocalNode& node, const CommandCall& call
 
   const auto* member_flag = value_at<int64_t>(call.arguments, 1);
   const bool was_member = member_flag != nullptr && *member_flag == 1;
+  // A new node with join= has given up, and only an operator can end that.
+  if (state == raft::NodeState::kNew && (was_member || facts.is_meant_to_join)) return SqlRows{};
+
   const auto* name = value_at<std::string>(call.arguments, 2);
   // Only an operator can end this, so statements keep their timeouts.
   if (name != nullptr && !other_cluster_warning(facts.status).empty()) return SqlRows{};
@@ -93,6 +96,7 @@ Result<SqlRows> describe_start_obstacle(LocalNode& node, const CommandCall& call
   const bool may_commit = node.formation().admit(FormationDriver::Kind::kCommit).cause.is_ok();
   if (was_member && data.is_ok() && may_commit) return SqlRows{};
 
+  if (facts.is_adopting && may_commit && !data.is_ok()) return one_value(data.message());  // names the cause
   if (const Health health = assess_health(facts); !health.is_ready) return one_value(health.summary);
   if (!data.is_ok()) return one_value(data.message());
 

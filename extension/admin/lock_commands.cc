@@ -31,7 +31,7 @@ Status become_member(LocalNode& node, Deadline deadline) {
 
 // A program would take a database that is still a plain file on another machine for its first start.
 bool is_ready_for_program(LocalNode& node, const std::string& database) {
-  if (!assess_health(node.health_facts(true)).is_ready) return false;
+  if (!assess_health(node.health_facts(LocalNode::HealthUse::kPeriodic)).is_ready) return false;
   return database.empty() || node.existing_data().reserved_files().check(database).is_ok();
 }
 

@@ -139,7 +139,7 @@ void add_archive(Rows& rows, LocalNode& node) {
 }
 
 Result<SqlRows> describe_node(LocalNode& node, const CommandCall&) {
-  const HealthFacts facts = node.health_facts();
+  const HealthFacts facts = node.health_facts(LocalNode::HealthUse::kWarnings);
   return status_rows(node, facts.status, assess_health(facts));
 }
 

@@ -216,13 +216,13 @@ Result<std::string> Target::why_stale() {
   return problem_unless("ifnull(is_current, is_ready)");
 }
 
-// A new node is ready to create a cluster. But if it has a warning, it may be a member that has lost its directory.
+// The node decides. But an older one calls itself ready if it is a member that has lost its directory, and only warns of that.
 Result<std::string> Target::problem_unless(const std::string& condition) {
   DQLITE_TRY_VALUE(
       const Table reason,
       query_health("SELECT ifnull(problem, 'it is a ' || role) AS reason FROM dqlite_ctl_health(?, ?) "
                    "WHERE is_self AND (NOT " +
-                   condition + " OR (state = 'new' AND problem IS NOT NULL))"));
+                   condition + " OR (state = 'new' AND problem LIKE '%but this node is new%'))"));
   return reason.at(0, "reason").text;
 }
 

@@ -173,6 +173,16 @@ Status FormationDriver::run(Request request, Deadline deadline, const Update& up
   return result;
 }
 
+Status FormationDriver::found(Deadline deadline) {
+  struct Counted {
+    explicit Counted(std::atomic<int>& requests) : count(requests) { count++; }
+    ~Counted() { count--; }
+    std::atomic<int>& count;
+  };
+  const Counted counted(founding_requests_);
+  return run({.kind = Kind::kFound}, deadline);
+}
+
 Status FormationDriver::repeat(Request& request, Deadline deadline, const Update& update) {
   formation::Verdict verdict;
   for (;;) {

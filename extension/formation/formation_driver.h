@@ -47,7 +47,7 @@ class FormationDriver : public raft::FirstState {
   Status run(Request request, Deadline deadline, const Update& update = {});
   // Founds a cluster of one, and returns when this node may write. Ok on a member. kNotLeader: another cluster has a
   // member at this address, or the archive has a cluster.
-  Status found(Deadline deadline) { return run({.kind = Kind::kFound}, deadline); }
+  Status found(Deadline deadline);
   // Joins the cluster at the addresses that the user has typed (raft::Node::join), and waits until a leader is known.
   Status join(const std::string& typed, Deadline deadline, bool is_parameter = false);
   // Takes `restore=` and `restore_from=` of an open.
@@ -57,6 +57,8 @@ class FormationDriver : public raft::FirstState {
   [[nodiscard]] formation::Verdict admit(Kind kind);
   [[nodiscard]] bool is_serving() const { return summary().is_serving; }
   [[nodiscard]] Formation::Summary summary() const { return summary_; }
+  // True while a caller, such as the first write, waits for this node to found a cluster.
+  [[nodiscard]] bool has_founding_request() const { return founding_requests_ > 0; }
   // Returns why this node leads and does not commit, or an empty text.
   [[nodiscard]] std::string commit_obstacle();
   void note(formation::Event event);
@@ -93,6 +95,7 @@ class FormationDriver : public raft::FirstState {
 
   const Parts parts_;
   std::atomic<Formation::Summary> summary_{};
+  std::atomic<int> founding_requests_{0};
   Mutex mutex_;  // never held over a disk or network call; taken after LogApplier::applying
   Condition changed_;
   Formation formation_ DQLITE_GUARDED_BY(mutex_);

@@ -44,8 +44,8 @@ std::string joined_texts(const Findings& findings) {
   return joined(texts);
 }
 
-// Returns why the node does not serve in a state that needs no attention of its own, or an empty text.
-std::string normal_obstacle(const HealthFacts& facts) {
+// Returns why the node does not serve in its state of the consensus, or an empty text.
+std::string state_obstacle(const HealthFacts& facts) {
   const raft::NodeStatus& status = facts.status;
   if (status.node_state == NodeState::kNew) return status.replica.is_standby ? condition_of(status) : "";
   if (status.node_state == NodeState::kJoining)
@@ -55,6 +55,17 @@ std::string normal_obstacle(const HealthFacts& facts) {
     return facts.is_caught_up && !lacks_leader(status) ? "" : condition_of(status);
   if (status.copy.is_copying) return "this node is catching up: " + copy_text(status.copy);
   return facts.is_caught_up && status.snapshot_size == 0 ? "" : "this node is catching up";
+}
+
+// Returns why the node does not serve in a state that needs no attention of its own, or an empty text.
+std::string normal_obstacle(const HealthFacts& facts) {
+  if (std::string obstacle = state_obstacle(facts); !obstacle.empty()) return obstacle;
+  if (facts.is_adopting) return "this node is adopting its existing database files";
+
+  const bool is_new = facts.status.node_state == NodeState::kNew;
+  if (is_new && facts.is_founding && facts.membership_obstacle.empty())
+    return "this node is creating a cluster";
+  return "";
 }
 
 // Returns a condition that is worth telling although it needs no attention, or an empty text.

@@ -20,6 +20,8 @@ struct HealthFacts {
   bool is_caught_up = false;      // see NodeStatus::has_synced, and Node::is_caught_up and replays_history
   bool is_empty = false;          // no database was ever created
   bool is_meant_to_join = false;  // the URI has join=
+  bool is_adopting = false;       // true if the node is about to get its first databases from plain files
+  bool is_founding = false;       // true if a caller waits for the node to create its cluster
   // Says that this node's certificate has expired. Open connections continue, but no new one can be made.
   std::string expired_certificate;
   // The cause that opens and writes get, too. Empty on a member, and if the first write may found a cluster.

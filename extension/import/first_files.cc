@@ -1,6 +1,7 @@
 #include "extension/import/first_files.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "codec/base/log_queue.h"
@@ -92,9 +93,14 @@ void FirstFiles::offer_for(const vfs::OpenRequest& request) {
   const bool offers_all = std::exchange(must_offer_all_, false);
   mutex_.unlock();
 
+  std::optional<FirstAdoption::Step> step;
+  if (offers_all) step.emplace(adoption_);
+
   vfs::Selection selection = offers_all ? vfs::selection_of(directory, name) : vfs::Selection{directory};
   if (is_joining && name != vfs::kNodeOnly) selection.names.insert(name);
-  offer(vfs::find_unreplicated_files(selection), request.may_call_sqlite);
+  const std::vector<vfs::UnreplicatedFile> files = vfs::find_unreplicated_files(selection);
+  offer(files, request.may_call_sqlite);
+  if (step && !files.empty()) step->expect_successor();  // the import
 }
 
 void FirstFiles::offer(const std::vector<vfs::UnreplicatedFile>& files, bool may_call_sqlite,

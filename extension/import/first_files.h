@@ -20,6 +20,7 @@
 #include "codec/base/mutex.h"
 #include "codec/base/worker.h"
 #include "extension/formation/formation_driver.h"
+#include "extension/import/first_adoption.h"
 #include "extension/import/import_progress.h"
 #include "raft/log/identity.h"
 #include "raft/recovery/first_state.h"
@@ -62,6 +63,7 @@ class FirstFiles : public raft::FirstState {
   Status install() override;
 
   [[nodiscard]] ImportProgress& progress() { return progress_; }
+  [[nodiscard]] FirstAdoption& adoption() { return adoption_; }
   // Interrupts the work, because the node is stopping.
   void cancel() { is_cancelled_ = true; }
 
@@ -91,6 +93,7 @@ class FirstFiles : public raft::FirstState {
   FormationDriver& formation_;
   std::function<bool(const std::string&)> is_excluded_;
   ImportProgress progress_;
+  FirstAdoption adoption_{databases_};
   std::atomic<bool> is_cancelled_{false};
   Mutex working_;  // held while files are checked or adopted; taken before LogApplier::applying
   Mutex mutex_;

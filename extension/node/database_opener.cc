@@ -56,6 +56,16 @@ Deadline DatabaseOpener::deadline_for(const vfs::OpenParameters& parameters) con
 }
 
 Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
+  const std::string& name = request.path.name;
+  if (name == vfs::kNodeOnly || !adopter_.is_needed(name)) return prepare_and_open(request, create);
+
+  FirstAdoption::Step step(node_.first_files().adoption());
+  Status opened = prepare_and_open(request, create);
+  if (opened.code() == kWaits) step.expect_successor();
+  return opened;
+}
+
+Status DatabaseOpener::prepare_and_open(const vfs::OpenRequest& request, bool create) {
   const int timeout_ms = request.parameters.timeout_ms.value_or(node_.timeout_ms());
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
   DQLITE_TRY(node_.file_survey().before_open(request.path.name));

@@ -20,6 +20,7 @@ class FileImport {
   FileImport(LocalNode& node, const ImportOrder& order) : node_(node), order_(order) {}
 
   Result<ImportReport> run() {
+    const FirstAdoption::Step step(node_.first_files().adoption());
     vfs::complete_moved_files(node_.databases());
     std::vector<Status> failures;
     const std::vector<vfs::UnreplicatedFile> files =

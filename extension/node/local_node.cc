@@ -24,6 +24,7 @@
 #include "vfs/sqlite/open_mark.h"
 #include "vfs/sqlite/plain_files.h"
 #include "vfs/sqlite/unchecked_commit.h"
+#include "vfs/sqlite/unreplicated_files.h"
 
 namespace dqlite::extension {
 namespace {
@@ -147,6 +148,7 @@ Status LocalNode::assemble(PreparedStart start, const vfs::OpenParameters& param
   log_start();
 
   start_access(plan, opened.refusal);
+  if (!takes_over && will_adopt(start.caller.database)) first_files_->adoption().expect_step();
   existing_data_->set_restores(formation_->get(&Formation::restore).wants_data());
   existing_data_->begin({consensus_.get(), &opener_->adopter(), timeout_ms_, hooks_.may_call_sqlite},
                         !takes_over);
@@ -224,6 +226,12 @@ void LocalNode::start_access(const StartPlan& plan, const std::string& adoption_
   opener_ = std::make_unique<DatabaseOpener>(*this, plan, adoption_refusal);
   lease_server_ = std::make_unique<vfs::LeaseServer>(*access_, hooks_.lease_service);
   leader_balancer_ = std::make_unique<LeaderBalancer>(*consensus_, *lease_server_);
+}
+
+// True if the open that starts this node continues with an adoption or an import. `name` may be empty.
+bool LocalNode::will_adopt(const std::string& name) {
+  if (!name.empty() && opener_->adopter().is_needed(name)) return true;
+  return consensus_->node_state() <= raft::NodeState::kJoining && vfs::is_import_ordered(directory());
 }
 
 void LocalNode::log_start() {
@@ -338,11 +346,26 @@ void LocalNode::note_parameter_error(const std::string& error) {
   parameter_error_ = std::move(message);
 }
 
+// Makes the check that precedes a founding, so that a member which has lost its directory is not ready. Returns the refusal.
+std::string LocalNode::address_conflict() {
+  if (listen_.empty() || consensus_->node_state() != raft::NodeState::kNew) return "";
+  if (formation_->get(&Formation::phase) == formation::Phase::kFounding)
+    return "";  // may block the consensus
+
+  const Status unclaimed = consensus_->check_unclaimed(false);
+  return unclaimed.code() == Code::kNotLeader ? unclaimed.message() : "";
+}
+
 // A part of the node reports a condition with one line here: see HealthFacts for the lists.
-HealthFacts LocalNode::health_facts(bool is_periodic) {
+HealthFacts LocalNode::health_facts(HealthUse use) {
   HealthFacts facts;
   facts.membership_obstacle = formation_->admit(FormationDriver::Kind::kMembership).cause.message();
-  facts.status = is_periodic ? consensus_->recent_status() : consensus_->status();
+  if (facts.membership_obstacle.empty() && use == HealthUse::kReadiness)
+    facts.membership_obstacle = address_conflict();
+  // These two precede the status, which then shows the result of work that has just ended.
+  facts.is_adopting = first_files_->adoption().is_pending();
+  facts.is_founding = formation_->has_founding_request();
+  facts.status = use == HealthUse::kPeriodic ? consensus_->recent_status() : consensus_->status();
   facts.directory = directory();
   facts.is_caught_up =
       facts.status.has_synced && consensus_->is_caught_up() && !consensus_->replays_history();
@@ -401,7 +424,7 @@ void LocalNode::check_health() {
     if (!is_unused() || !removal_watch_.has_changed(directory())) monitor_.check_files(*databases_);
     formation_->tick();
     remember_archiving_member();
-    const HealthFacts facts = health_facts(true);
+    const HealthFacts facts = health_facts(HealthUse::kPeriodic);
     const Health health = assess_health(facts);
     consensus_->set_fitness(health.fitness);
     monitor_.report_removal(facts.status);

@@ -130,9 +130,13 @@ class LocalNode {
 
   // Logs an event of this start. The first one stays a warning of the node.
   void add_notice(const std::string& notice);
+  enum class HealthUse : uint8_t {
+    kReadiness,  // a new node first listens for an address conflict, until 300 ms after its start
+    kWarnings,   // omits that wait, because a conflict is also among the warnings of the consensus
+    kPeriodic,   // as kWarnings, but the consensus is not woken, and its status may be one tick old
+  };
   // Never waits for a disk or for another member.
-  // With `is_periodic`, the consensus is not woken, and its status may be one tick old.
-  [[nodiscard]] HealthFacts health_facts(bool is_periodic = false);
+  [[nodiscard]] HealthFacts health_facts(HealthUse use = HealthUse::kReadiness);
   // Checks the node's files, tells the consensus whether the node is fit to lead, logs new warnings, and begins a
   // leadership transfer if another member should lead.
   void check_health();
@@ -186,6 +190,8 @@ class LocalNode {
   Status expect_new_cluster(const raft::ClusterId& former);
   Status start_consensus(std::unique_ptr<raft::IdentityFile> file, const StartPlan& plan);
   void start_access(const StartPlan& plan, const std::string& adoption_refusal);
+  [[nodiscard]] bool will_adopt(const std::string& name);
+  [[nodiscard]] std::string address_conflict();
   void log_start();
   void report_risky_options(const vfs::OpenParameters& parameters);
   void remember_archiving_member();
