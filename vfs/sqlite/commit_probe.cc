@@ -45,11 +45,10 @@ constexpr std::array<ProbeTransaction, 7> kProbeTransactions = {{
      ProbeVfs::kSuperJournal, true},
 }};
 
-Status incompatible_sqlite(const std::string& cause) {
+Status untested_sqlite(Code code, const std::string& cause) {
   const std::string tested = "3." + std::to_string(kNewestTestedSqlite / 1000 % 1000);
-  return {Code::kRefused, std::string("cannot write with SQLite ") + sqlite3_libversion() +
-                              ", because transactions could be lost: " + cause +
-                              "; upgrade dqlite, or use SQLite " + tested};
+  return {code, std::string("cannot write with SQLite ") + sqlite3_libversion() + ", because " + cause +
+                    "; upgrade dqlite, or use SQLite " + tested};
 }
 
 class CommitProbe {
@@ -82,13 +81,15 @@ class CommitProbe {
   };
 
   static Status violation(const ProbeTransaction& transaction, const char* behavior) {
-    return incompatible_sqlite(std::string("in the commit of ") + transaction.kind + ", it " + behavior);
+    return untested_sqlite(Code::kRefused, std::string("transactions could be lost: in the commit of ") +
+                                               transaction.kind + ", it " + behavior);
   }
 
   [[nodiscard]] Status failure(int rc) const {
     if ((rc & 0xff) == SQLITE_NOMEM) return {Code::kFull, "out of memory"};
 
-    return incompatible_sqlite(std::string("a test of its commits failed with: ") +
+    return untested_sqlite(Code::kIo,
+                           std::string("its commits could not be checked in a database in memory: ") +
                                sqlite3_errmsg(handle_.get()));
   }
 
@@ -107,6 +108,8 @@ class CommitProbe {
       return violation(transaction, "notifies the VFS in another order");
     if (points.front().wal_state != files_.wal_state())
       return violation(transaction, "notifies the VFS before it has written all pages");
+    if (points.front().follows_read_lock)
+      return violation(transaction, "ends its snapshot before it notifies the VFS");
     return Status::ok();
   }
 
@@ -129,7 +132,7 @@ class CommitProbe {
   std::unique_ptr<sqlite3, Close> handle_;
 };
 
-// Null until a probe has ended. It is never freed, because other threads may write while the process exits.
+// Null until a probe has reached a verdict. It is never freed, because other threads may write while the process exits.
 constinit std::atomic<const Status*> probe_result{nullptr};
 
 }  // namespace
@@ -144,7 +147,7 @@ Status check_sqlite_commits() {
 
   // Threads that get here together all run the probe, so that none holds a lock during a call of SQLite.
   Status probed = probe_commits();
-  if (probed.code() != Code::kFull) probe_result = new Status(probed);
+  if (probed.is_ok() || probed.code() == Code::kRefused) probe_result = new Status(probed);
   return probed;
 }
 

@@ -11,7 +11,7 @@ namespace dqlite::vfs {
 // The newest SQLite that tests/integration/versions runs. Every later one is probed.
 constexpr int kNewestTestedSqlite = 3055000;
 
-// Returns kRefused if SQLite violates an assumption, and kFull if it is out of memory.
+// Returns kRefused if SQLite violates an assumption, kFull if it is out of memory, and kIo if the probe cannot run.
 Status probe_commits();
 
 // Returns an error if this process must not write. It probes an untested SQLite at the first call.

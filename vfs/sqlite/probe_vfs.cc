@@ -9,6 +9,7 @@ namespace dqlite::vfs {
 namespace {
 
 constexpr size_t kWalIndexHeaderBytes = 48;
+constexpr int kProbeWriteLock = 0;  // wal.c, WAL_WRITE_LOCK
 
 thread_local ProbeVfs* probe_of_thread = nullptr;
 
@@ -19,6 +20,7 @@ struct ProbeVfs::File {
   int open_flags = 0;
   std::string content{};
   std::string wal_index{};  // empty unless this is a database in WAL mode
+  bool has_released_write = false;
 };
 
 // The functions that SQLite calls.
@@ -100,6 +102,14 @@ struct ProbeMethods {
     return SQLITE_OK;
   }
 
+  // Read locks are the only shared ones.
+  static int shm_lock(sqlite3_file* file, int offset, int, int flags) {
+    if (offset == kProbeWriteLock) of(file).has_released_write = (flags & SQLITE_SHM_UNLOCK) != 0;
+    if ((flags & SQLITE_SHM_SHARED) != 0 && of(file).has_released_write)
+      probe_of_thread->has_changed_read_lock_ = true;
+    return SQLITE_OK;
+  }
+
   static const sqlite3_io_methods* io_methods() {
     static constexpr sqlite3_io_methods kMethods = {2,
                                                     close,
@@ -115,7 +125,7 @@ struct ProbeMethods {
                                                     returns<4096>,
                                                     returns<SQLITE_IOCAP_POWERSAFE_OVERWRITE>,
                                                     guarded<shm_map>,
-                                                    returns<SQLITE_OK>,
+                                                    shm_lock,
                                                     [](sqlite3_file*) {},
                                                     returns<SQLITE_OK>,
                                                     nullptr,
@@ -156,6 +166,13 @@ struct ProbeMethods {
     return std::snprintf(out, static_cast<size_t>(size), "%s", name) < size ? SQLITE_OK : SQLITE_CANTOPEN;
   }
 
+  // An automatic extension of the application may load a library.
+  template <auto kMethod, typename Return, typename... Arguments>
+  static Return call_default(sqlite3_vfs*, Arguments... arguments) {
+    sqlite3_vfs* default_vfs = sqlite3_vfs_find(nullptr);
+    return (default_vfs->*kMethod)(default_vfs, arguments...);
+  }
+
   static sqlite3_vfs make_vfs() {
     sqlite3_vfs made{};
     made.iVersion = 1;
@@ -166,6 +183,10 @@ struct ProbeMethods {
     made.xDelete = guarded<delete_file>;
     made.xAccess = guarded<access>;
     made.xFullPathname = full_pathname;
+    made.xDlOpen = call_default<&sqlite3_vfs::xDlOpen>;
+    made.xDlError = call_default<&sqlite3_vfs::xDlError>;
+    made.xDlSym = call_default<&sqlite3_vfs::xDlSym>;
+    made.xDlClose = call_default<&sqlite3_vfs::xDlClose>;
     made.xRandomness = returns<0>;
     made.xSleep = returns<0>;
     made.xCurrentTime = returns<SQLITE_ERROR>;
@@ -186,6 +207,8 @@ ProbeVfs::~ProbeVfs() {
 void ProbeVfs::begin_recording(bool refuses) {
   commit_points_.clear();
   refuses_ = refuses;
+  has_changed_read_lock_ = false;
+  for (const auto& [name, file] : files_) file->has_released_write = false;
 }
 
 std::string ProbeVfs::wal_state() const {
@@ -198,7 +221,7 @@ std::string ProbeVfs::wal_state() const {
 }
 
 int ProbeVfs::reach_commit_point(const std::string& name) {
-  commit_points_.push_back({name, wal_state()});
+  commit_points_.push_back({name, wal_state(), has_changed_read_lock_});
   return refuses_ ? kRefusal : SQLITE_OK;
 }
 

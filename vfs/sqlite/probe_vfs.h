@@ -24,6 +24,7 @@ class ProbeVfs {
   struct CommitPoint {
     std::string name;
     std::string wal_state;
+    bool follows_read_lock = false;  // true if a database has changed its read lock since it released WRITE
   };
 
   // Registers the VFS, which then stays registered, because another thread may be using it.
@@ -47,6 +48,7 @@ class ProbeVfs {
   std::map<std::string, std::shared_ptr<File>> files_;
   std::vector<CommitPoint> commit_points_;
   bool refuses_ = false;
+  bool has_changed_read_lock_ = false;
 };
 
 }  // namespace dqlite::vfs

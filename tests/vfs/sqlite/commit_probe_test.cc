@@ -12,9 +12,18 @@ using namespace dqlite::vfs::test;
 
 namespace {
 
-enum class Change { kNone, kNoPhaseTwo, kIgnoredError, kEarlyPhaseTwo, kNeverSyncs, kAlwaysSyncs };
+enum class Change {
+  kNone,
+  kNoPhaseTwo,
+  kIgnoredError,
+  kEarlyPhaseTwo,
+  kLatePhaseTwo,
+  kNeverSyncs,
+  kAlwaysSyncs
+};
 
 struct ChangedSqlite {
+  static constexpr int kFirstReadLock = 3;
   static inline Change change = Change::kNone;
   static inline const sqlite3_api_routines* real_api = nullptr;
   static inline sqlite3_vfs* inner_vfs = nullptr;
@@ -25,16 +34,18 @@ struct ChangedSqlite {
   static int file_control(sqlite3_file* file, int operation, void* argument) {
     const bool is_phase_two = operation == SQLITE_FCNTL_COMMIT_PHASETWO;
     if (is_phase_two && change == Change::kNoPhaseTwo) return SQLITE_OK;
+    if (is_phase_two && change == Change::kLatePhaseTwo)
+      inner_methods->xShmLock(file, kFirstReadLock, 1, SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED);
 
     const int rc = inner_methods->xFileControl(file, operation, argument);
     return is_phase_two && change == Change::kIgnoredError ? SQLITE_OK : rc;
   }
 
-  static int shm_lock(sqlite3_file* file, int offset, int, int flags) {
+  static int shm_lock(sqlite3_file* file, int offset, int count, int flags) {
     const bool begins_write = offset == 0 && (flags & SQLITE_SHM_LOCK) != 0;
     if (begins_write && change == Change::kEarlyPhaseTwo)
       inner_methods->xFileControl(file, SQLITE_FCNTL_COMMIT_PHASETWO, nullptr);
-    return SQLITE_OK;
+    return inner_methods->xShmLock(file, offset, count, flags);
   }
 
   static int open_file(sqlite3_vfs*, const char* name, sqlite3_file* file, int flags, int* out_flags) {
@@ -99,6 +110,7 @@ TEST(CommitProbe, each_violated_assumption_is_noticed) {
   check_noticed(Change::kNoPhaseTwo, "does not notify");
   check_noticed(Change::kIgnoredError, "ignores an error");
   check_noticed(Change::kEarlyPhaseTwo, "before it has written all pages");
+  check_noticed(Change::kLatePhaseTwo, "ends its snapshot");
   check_noticed(Change::kNeverSyncs, "another order");
   check_noticed(Change::kAlwaysSyncs, "rollback");
 }
@@ -108,4 +120,17 @@ TEST(CommitProbe, its_vfs_opens_nothing_outside_a_probe) {
   sqlite3* handle = nullptr;
   LONGS_EQUAL(SQLITE_CANTOPEN, sqlite3_open_v2("x.db", &handle, SQLITE_OPEN_READWRITE, ProbeVfs::kName));
   sqlite3_close(handle);
+}
+
+TEST(CommitProbe, an_automatic_extension_may_load_a_library) {
+  const sqlite3_loadext_entry load_library = [](sqlite3* handle, char**, const sqlite3_api_routines*) {
+    sqlite3_db_config(handle, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 1, nullptr);
+    return sqlite3_load_extension(handle, "/dev/null/missing", nullptr, nullptr) == SQLITE_ERROR
+               ? SQLITE_OK
+               : SQLITE_ERROR;
+  };
+  sqlite3_auto_extension(reinterpret_cast<void (*)()>(load_library));
+  const Status result = probe_commits();
+  sqlite3_cancel_auto_extension(reinterpret_cast<void (*)()>(load_library));
+  CHECK(result.is_ok());
 }
