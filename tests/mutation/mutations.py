@@ -519,7 +519,7 @@ mutation("a ROLLBACK tells of rows that may never be", WRITE, "  view_.wait_unti
 mutation("a replicated database has a shared cache", "vfs/sqlite/sqlite_vfs.cc", "mark_path(resolved, size);", "")
 mutation("an attached plain file loses its shared cache", "vfs/sqlite/sqlite_vfs.cc", "if (!is_plain || !wants_shared_cache) ", "")
 mutation("every deferred transaction waits long for the lock before it reads", "vfs/sqlite/lock_client.cc",
-         "return predictor().nearly_always_writes(prediction_.fingerprint);", "return true;")
+         "return predictor().nearly_always_writes(kind);", "return true;")
 mutation("a kind that mostly reads takes the write lock", "vfs/lock/write_predictor.cc", " && !mostly_reads(fingerprint);", ";")
 LIMIT = "vfs/lock/wait_limit.cc"
 mutation("a write gives up on a slow process", LIMIT, "return is_write || holder.held_for", "return holder.held_for")

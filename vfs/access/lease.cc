@@ -154,7 +154,12 @@ void Lease::maintain() {
     call(&LeaseState::end);
   }
   if (phase() >= LeasePhase::kGranted && was_active_ && was_active_()) touch();
-  send(call(&LeaseState::tick, has_writer, now));
+
+  // A writer that will retry stays in this process's queue. Without one, the grant would block others until the next check.
+  const bool is_abandoned = phase() == LeasePhase::kRequested &&
+                            !call(&LeaseState::is_wanted, has_writer, now) &&
+                            access_->write_lock().queue_size().owners == 0;
+  send(is_abandoned ? call(&LeaseState::end) : call(&LeaseState::tick, has_writer, now));
 }
 
 }  // namespace dqlite::vfs

@@ -38,6 +38,10 @@ class WritePredictor {
   [[nodiscard]] bool nearly_always_writes(size_t fingerprint) const;
   // True if more than two thirds of the recent transactions of this kind have only read.
   [[nodiscard]] bool mostly_reads(size_t fingerprint) const;
+  // True during a pessimistic period.
+  [[nodiscard]] bool is_pessimistic(size_t fingerprint) const {
+    return stats_[fingerprint].pessimistic_left != 0;
+  }
   // Notes that a transaction begins. True: it is the first of its kind.
   bool is_first(size_t fingerprint) {
     std::atomic<bool>& was_seen = stats_[fingerprint].was_seen;

@@ -103,6 +103,7 @@ bool LockClient::lock_deferred(sqlite3_stmt* first_statement) {
   // conflicts [P8]. They stay for a kind that has never written, and for a transaction that has locked first.
   const size_t kind = prediction_.fingerprint;
   const bool has_locked = locks_first && state_ == State::kReserved;
+  prediction_.has_missed_lock = locks_first && !has_locked;
   return predictor().is_first(kind) || prediction_.is_retry || (predictor().has_written(kind) && !has_locked);
 }
 
@@ -111,9 +112,11 @@ bool LockClient::may_wait_long() const {
   // After a single refusal, the application may have gone on to another request instead of retrying.
   if (refusals_in_a_row_ > 1) return true;
   if (!prediction_.writes_later) return false;
-  if (refusals_in_a_row_ == 1) return !predictor().mostly_reads(prediction_.fingerprint);
 
-  return predictor().nearly_always_writes(prediction_.fingerprint);
+  const size_t kind = prediction_.fingerprint;
+  if (refusals_in_a_row_ == 1 || predictor().is_pessimistic(kind)) return !predictor().mostly_reads(kind);
+
+  return predictor().nearly_always_writes(kind);
 }
 
 // Returns true if the lock is reserved for the snapshot that follows.
@@ -127,15 +130,16 @@ bool LockClient::lock_early(bool is_deferred) {
   const bool is_granted = wait_for_grant(limit, end).is_ok();
   renew();
   if (is_granted) return true;
-  if (is_deferred) release();
+  if (is_deferred) write_lock().requeue(this);  // its write can use the pending request for a lease
   return false;
 }
 
 void LockClient::predict_write(sqlite3_stmt* first_statement) {
   const size_t kind = WritePredictor::fingerprint(sqlite3_sql(first_statement));
-  if (std::exchange(prediction_.fingerprint, kind) != kind) refusals_in_a_row_ = 0;
   prediction_.only_reads = true;
   prediction_.is_retry = write_lock().state(this) == LockState::kSkipped;
+  if (!prediction_.is_retry || prediction_.fingerprint != kind) refusals_in_a_row_ = 0;
+  prediction_.fingerprint = kind;
 
   // A new leader becomes writable only after a moment (FailoverGrace).
   prediction_.writes_later =
@@ -143,6 +147,11 @@ void LockClient::predict_write(sqlite3_stmt* first_statement) {
       (access_.node->is_writable(may_lease_) || (access_.node->leads_here() && become_writable()));
   prediction_.is_optimistic =
       !prediction_.is_retry && !write_lock().is_holder(this) && !predictor().wants_lock(kind, timings());
+}
+
+// True if the deferred transaction did not want the lock before it read, or has waited for it in vain.
+bool LockClient::has_read_without_lock() const {
+  return prediction_.is_optimistic || prediction_.has_missed_lock;
 }
 
 bool LockClient::is_about_to_write() const {
@@ -182,7 +191,6 @@ void LockClient::end_snapshot() {
 
   predictor().only_read(prediction_.fingerprint);
   prediction_.only_reads = prediction_.writes_later = false;
-  refusals_in_a_row_ = 0;
   if (state_ == State::kReserved) state_ = State::kReading;
   if (was_expected || prediction_.is_retry) release();
 }
@@ -247,21 +255,18 @@ LockClient::Attempt LockClient::acquire_after_reading() {
 void LockClient::record_first_write(const Attempt& attempt, bool may_write) {
   if (!handle_.has_explicit_transaction()) return;
   predictor().wrote(prediction_.fingerprint, attempt.think_time, timings());
-  if (!prediction_.is_optimistic) {
-    predictor().had_lock(prediction_.fingerprint, timings());
-  } else if (attempt.has_lock) {
+  if (!prediction_.is_optimistic) predictor().had_lock(prediction_.fingerprint, timings());
+  if (attempt.has_lock && has_read_without_lock())
     predictor().went_without(prediction_.fingerprint, !may_write);
-  }
 }
 
 void LockClient::record_conflict_at_commit() {
-  if (prediction_.is_optimistic) predictor().went_without(prediction_.fingerprint, true);
+  if (has_read_without_lock()) predictor().went_without(prediction_.fingerprint, true);
 }
 
 void LockClient::begin_write(const WriteGrant& grant) {
   access_.write->claim(grant);
   was_refused_ = prediction_.writes_later = false;
-  refusals_in_a_row_ = 0;
 }
 
 // --- refusals ---

@@ -5,8 +5,8 @@
 //   ----------------------  -----------------  -----------------------  ----------------------------------------
 //   statement that writes   at WRITE           SQLite's busy handler,   the busy timeout
 //   at once                                    after SQLITE_BUSY
-//   deferred transaction    at READ            busy handler, called     optional_wait; if its kind nearly always
-//   that locks first                           from here                writes, long_hold or long_remote_hold
+//   deferred transaction    at READ            busy handler, called     optional_wait; if it is likely to write,
+//   that locks first                           from here                long_hold or long_remote_hold
 //   deferred transaction    at WRITE           busy handler, called     the busy timeout, or until a deadlock
 //   that read without it                       from here
 //   retry of a statement    at READ            inside the call          brief_wait
@@ -124,11 +124,12 @@ class LockClient : public LockOwner {
   };
   // What WritePredictor has said about the present deferred transaction.
   struct Prediction {
-    size_t fingerprint = 0;      // of its first statement; 0 if unknown
-    bool writes_later = false;   // false once it asks for WRITE
-    bool only_reads = false;     // true until it asks for WRITE or ends
-    bool is_retry = false;       // true if the connection's last transaction was refused its write
-    bool is_optimistic = false;  // true if it reads without the lock, because it may take long
+    size_t fingerprint = 0;        // of its first statement; 0 if unknown
+    bool writes_later = false;     // false once it asks for WRITE
+    bool only_reads = false;       // true until it asks for WRITE or ends
+    bool is_retry = false;         // true if the connection's last transaction was refused its write
+    bool is_optimistic = false;    // true if it reads without the lock, because it may take long
+    bool has_missed_lock = false;  // true if it reads without the lock, because its wait has ended
     Deadline reads_since;
   };
 
@@ -141,6 +142,7 @@ class LockClient : public LockOwner {
   bool lock_deferred(sqlite3_stmt* first_statement);
   void predict_write(sqlite3_stmt* first_statement);
   [[nodiscard]] bool may_wait_long() const;
+  [[nodiscard]] bool has_read_without_lock() const;
   void expect_lock();
   Status become_writable();
   Result<WriteGrant> request_grant();

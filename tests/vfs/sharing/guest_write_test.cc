@@ -190,6 +190,19 @@ TEST(GuestWrite, G57_the_host_keeps_the_place_of_a_guest_whose_busy_handler_slee
   LONGS_EQUAL(SQLITE_OK, code.get());
 }
 
+TEST(GuestWrite, a_reader_that_has_stopped_waiting_leaves_no_request_in_the_queue) {
+  cluster.timings->lease_linger = kLongTime;
+  cluster.timings->short_think_time = kLongTime;
+  const std::string reads = "BEGIN; SELECT v FROM counter;";
+  sql.run(reads + kRaise + "; COMMIT");
+  own.run("BEGIN IMMEDIATE");
+
+  sql.run(reads);
+  eventually([&] { return host.write_lock().queue_size().owners == 1; });
+  sql.run("COMMIT");
+  eventually([&] { return host.write_lock().queue_size().owners == 0; });
+}
+
 TEST(GuestWrite, B1_a_transaction_that_has_read_writes_unless_what_it_read_has_changed) {
   sql.run("BEGIN; SELECT v FROM counter");
   own.run(kRaiseAll);

@@ -106,9 +106,10 @@ TEST_GROUP(Waiting) {
       sql.run(reads + (i % 10 == 0 ? "; INSERT INTO t(x) VALUES(1); COMMIT" : "; COMMIT"));
   }
   // Runs `reads` while another connection writes. True if it waits for that one for longer than `optional_wait`.
-  bool waits_long(Sql & sql, const std::string& reads) {
+  bool waits_long(Sql & sql, const std::string& reads,
+                  const std::string& others_write = "INSERT INTO t(x) VALUES(1)") {
     Sql holder(*node);
-    run_elsewhere(holder, "BEGIN IMMEDIATE; INSERT INTO t(x) VALUES(1)");
+    run_elsewhere(holder, "BEGIN IMMEDIATE; " + others_write);
     Application application;
     application.others = [&] { run_elsewhere(holder, "COMMIT"); };
     application.at_call = 2;
@@ -497,6 +498,36 @@ TEST(Waiting, a_retry_waits_for_a_slow_writer_and_then_succeeds) {
 
   show_that_it_mostly_reads("BEGIN; SELECT count(*) FROM t");
   LONGS_EQUAL(2, count_refusals("BEGIN; SELECT count(*) FROM t"));
+}
+
+TEST(Waiting, refusals_at_commit_make_a_retry_wait_too) {
+  const std::string reads = "BEGIN; SELECT count(*) FROM t";
+  const std::string grows = "INSERT INTO t(x) VALUES(zeroblob(20000)); COMMIT";
+  Sql sql(*node);
+  sql.run("CREATE TABLE large(x)");
+  show_that_it_mostly_reads(reads);
+
+  int refusals = 0;
+  for (; refusals < 5 && !waits_long(sql, reads, "INSERT INTO large VALUES(zeroblob(20000))"); refusals++) {
+    LONGS_EQUAL(SQLITE_BUSY_SNAPSHOT, sql.attempt(grows));
+    CHECK_TRUE(sqlite3_get_autocommit(sql.handle()));
+  }
+  LONGS_EQUAL(2, refusals);
+  sql.run(grows);
+}
+
+TEST(Waiting, a_kind_that_often_writes_waits_long_after_many_conflicts) {
+  const std::string reads = "BEGIN; SELECT count(*) FROM t";
+  int refusals = 0;
+  for (; refusals < 100; refusals++) {
+    Sql sql(*node);
+    sql.run(reads + "; COMMIT");
+    if (waits_long(sql, reads)) break;
+
+    LONGS_EQUAL(SQLITE_BUSY_SNAPSHOT, sql.attempt("INSERT INTO t(x) VALUES(2)"));
+  }
+  CHECK_COMPARE(refusals, >, 10);
+  CHECK_COMPARE(refusals, <, 100);
 }
 
 TEST(Waiting, B1_two_who_read_both_databases_and_write_to_one_each_do_not_take_the_lock_from_each_other) {
