@@ -114,10 +114,21 @@ void stop_each(const std::vector<std::shared_ptr<NodeEntry>>& entries, Deadline 
       each->leave(begin + kLastTakeOver);
   }
   deadline += Clock::now() - begin;
-  const std::vector<NodeServer*> servers = servers_in(entries);
-  for (NodeServer* server : servers) server->gateway().freeze();
-  int left = static_cast<int>(servers.size());
-  for (NodeServer* server : servers) deadline += server->stop(part_of_time(deadline, 1, left--));
+  for (NodeServer* server : servers_in(entries)) server->gateway().freeze();
+
+  // Unused nodes may be hundreds, and have little to write. So they stop last, and have one share of the time together.
+  std::vector<NodeServer*> used;
+  std::vector<NodeServer*> unused;
+  for (const std::shared_ptr<NodeEntry>& entry : entries) {
+    const bool is_unused = entry->may_idle() && !entry->has_uses();
+    if (NodeServer* server = entry->server()) (is_unused ? unused : used).push_back(server);
+  }
+
+  int left = static_cast<int>(used.size()) + (unused.empty() ? 0 : 1);
+  for (NodeServer* server : used) deadline += server->stop(part_of_time(deadline, 1, left--));
+
+  left = static_cast<int>(unused.size());
+  for (NodeServer* server : unused) deadline += server->stop(part_of_time(deadline, 1, left--));
 }
 
 constexpr std::chrono::seconds kSweepInterval{1};

@@ -42,7 +42,7 @@ class NodeRegistry : public vfs::NodeProvider {
   // until the node itself is opened (vfs::open_node).
   void stop(const vfs::NodeAccess& access, Deadline deadline);
 
-  // Does what `stop` does for all nodes, when the process exits. Each gets an equal share of the time that is left.
+  // Does what `stop` does for all nodes, when the process exits. Each node in use gets an equal share of the time.
   void stop_all(Deadline deadline);
   // Closes the descriptors of all nodes in a forked child. Takes no lock.
   void close_after_fork();
