@@ -84,8 +84,7 @@ void open_database(void* library, const std::string& database, NodeUse use,
                    const std::shared_ptr<BackgroundOpen>& outcome,
                    const std::function<void(NodeProgress)>& report) {
   maybe_import(library, database);
-  const bool has_join = !vfs::settings_in(environ)["join"].empty();
-  const bool awaits_readiness = use == NodeUse::kBesideProgram && has_join && loaded_planner() != nullptr;
+  const bool awaits_readiness = use == NodeUse::kBesideProgram && loaded_planner() != nullptr;
   const bool was_member = awaits_readiness && loaded_planner()->is_member();
 
   const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));

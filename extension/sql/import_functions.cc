@@ -16,7 +16,6 @@
 #include "extension/sql/start_wait.h"
 #include "vfs/options/environment.h"
 #include "vfs/options/path_values.h"
-#include "vfs/options/settings.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 
@@ -113,7 +112,7 @@ Status import_at_start(const std::string& directory) {
   const bool was_member = is_stored_member(node.directory);
 
   Status imported = import_selected_files(node.directory);
-  if (!vfs::settings_in(environ)["join"].empty()) DQLITE_TRY(await_first_readiness(directory, was_member));
+  DQLITE_TRY(await_first_readiness(directory, was_member));
   return imported;
 }
 

@@ -11,7 +11,7 @@ struct sqlite3;
 namespace dqlite::extension {
 
 // dqlite_start(directory, 'import'): imports what the environment selects. Starts the node only if there is such a file.
-// A file that cannot be imported is a warning. With `join`, it then calls await_first_readiness (start_wait.h).
+// A file that cannot be imported is a warning. It then calls await_first_readiness (start_wait.h).
 Status import_at_start(const std::string& directory);
 
 // dqlite_ctl_import(directory, scope, name): returns {"imported": 2, "problems": ["..."]}.

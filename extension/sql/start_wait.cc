@@ -116,6 +116,8 @@ bool is_stored_member(const std::string& directory) {
 Status await_first_readiness(const std::string& directory, bool was_member,
                              const std::optional<std::string>& served) {
   const std::string join = vfs::settings_in(environ)["join"];
+  if (join.empty()) return Status::ok();
+
   const int64_t machines = std::ranges::count(join, ',') + 1;
   SqlRow arguments{machines, int64_t{was_member ? 1 : 0}};
   if (served) arguments.emplace_back(*served);

@@ -19,8 +19,9 @@ constexpr const char* kStartLockVariable = "DQLITE_RUN_START";
 // True if the stored identity of the node is that of a member.
 bool is_stored_member(const std::string& directory);
 
-// Starts the node, waits until it is ready, and prints the obstacle. A restarted member of a complete cluster does not wait.
-// `served` is the database of --serve, or empty for a directory; it is unset for --import.
+// Starts the node, waits until it is ready, and prints the obstacle. Does nothing without `join` in the environment. A
+// restarted member of a complete cluster does not wait. `served` is the database of --serve, or empty for a directory; it is
+// unset for --import.
 Status await_first_readiness(const std::string& directory, bool was_member,
                              const std::optional<std::string>& served = std::nullopt);
 

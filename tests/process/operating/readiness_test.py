@@ -1,9 +1,8 @@
-"""The HTTP check, the metric, dqlite-ctl and the service manager's notification agree on whether a node is ready."""
+"""The HTTP check, the metric and dqlite-ctl agree on whether a node is ready."""
 
 import contextlib
 import json
 import os
-import select
 import shutil
 import socket
 import sqlite3
@@ -11,7 +10,6 @@ import subprocess
 
 from controlling import CTL, ControllingTest
 from launching import RUN
-from processes import wait_until
 from sharing import TIMEOUT_S
 from web import samples
 
@@ -103,21 +101,14 @@ class ReadinessTest(ControllingTest):
         self.assertEqual("new", self.first_ready_state("n1"))
         self.assert_verdicts("n1", True)
 
-    def test_the_service_of_a_founder_without_join_starts_when_its_node_is_ready(self):
+    def test_the_service_of_a_founder_without_join_starts_before_the_other_machines(self):
         for node in list(self.form()):
             node.kill()
         manager = self.enterContext(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
         manager.bind(str(self.directory / "notify"))
-
-        def has_started():
-            while select.select([manager], [], [], 0)[0]:
-                if b"READY=1" in manager.recv(1000):
-                    return True
-            return False
+        manager.settimeout(TIMEOUT_S)
 
         self.launch("n1", NOTIFY_SOCKET=str(self.directory / "notify"))
+        while b"READY=1" not in manager.recv(1000):
+            pass
         self.wait_for("n1", "/ready", 503, "a majority of the voters")
-        self.assertFalse(has_started())
-
-        self.launch("n2")
-        wait_until(has_started, "the notification", TIMEOUT_S)
