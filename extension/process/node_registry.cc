@@ -8,6 +8,7 @@
 #include <cstring>
 #include <exception>
 #include <list>
+#include <map>
 #include <optional>
 #include <set>
 #include <system_error>
@@ -116,19 +117,22 @@ void stop_each(const std::vector<std::shared_ptr<NodeEntry>>& entries, Deadline 
   deadline += Clock::now() - begin;
   for (NodeServer* server : servers_in(entries)) server->gateway().freeze();
 
-  // Unused nodes may be hundreds, and have little to write. So they stop last, and have one share of the time together.
-  std::vector<NodeServer*> used;
-  std::vector<NodeServer*> unused;
+  // The nodes in use stop first, and then the others in the order of their last use.
+  std::multimap<Deadline, NodeServer*, std::greater<>> servers;
   for (const std::shared_ptr<NodeEntry>& entry : entries) {
-    const bool is_unused = entry->may_idle() && !entry->has_uses();
-    if (NodeServer* server = entry->server()) (is_unused ? unused : used).push_back(server);
+    const bool is_unused = entry->may_idle() && !entry->has_uses() && !entry->has_guests();
+    if (NodeServer* server = entry->server())
+      servers.emplace(is_unused ? entry->last_use() : Deadline::max(), server);
   }
 
-  int left = static_cast<int>(used.size()) + (unused.empty() ? 0 : 1);
-  for (NodeServer* server : used) deadline += server->stop(part_of_time(deadline, 1, left--));
-
-  left = static_cast<int>(unused.size());
-  for (NodeServer* server : unused) deadline += server->stop(part_of_time(deadline, 1, left--));
+  // Unused nodes may be hundreds, of which only the most recent have anything to write. So the others get no share of the time.
+  size_t left = servers.size();
+  size_t used = servers.count(Deadline::max());
+  for (const auto& [last_use, server] : servers) {
+    const size_t shares = std::min(left--, used + kFewestUnusedNodes);
+    deadline += server->stop(part_of_time(deadline, 1, static_cast<int>(shares)));
+    if (used != 0) used--;
+  }
 }
 
 constexpr std::chrono::seconds kSweepInterval{1};

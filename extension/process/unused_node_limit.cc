@@ -1,12 +1,13 @@
 #include "extension/process/unused_node_limit.h"
 
-#include <dirent.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <cerrno>
 
 #include "codec/base/memory_budget.h"
+#include "codec/base/posix_io.h"
 
 namespace dqlite::extension {
 namespace {
@@ -35,14 +36,10 @@ std::optional<uint64_t> count_open_descriptors() {
   struct stat found {};
   if (::stat(kDescriptorDirectory, &found) == 0 && found.st_size > 0) return found.st_size;
 
-  DIR* const listing = ::opendir(kDescriptorDirectory);
-  if (listing == nullptr) return std::nullopt;
-
-  uint64_t count = 0;
-  while (const dirent* entry = ::readdir(listing)) {
-    if (entry->d_name[0] != '.') count++;
-  }
-  ::closedir(listing);
+  int error = 0;
+  const size_t count = base::names_in(kDescriptorDirectory, error).size();
+  if (error == EMFILE || error == ENFILE) return soft_limit_of(RLIMIT_NOFILE);
+  if (error != 0) return std::nullopt;
   return count;
 }
 

@@ -8,7 +8,7 @@
 
 namespace dqlite::extension {
 
-// So many unused nodes stay even if resources are short. With fewer, a program that opens a connection for each request would
+// This many unused nodes stay even if resources are short. With fewer, a program that opens a connection for each request would
 // start them again.
 constexpr size_t kFewestUnusedNodes = 3;
 
