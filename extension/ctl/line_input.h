@@ -15,8 +15,8 @@ class LineInput {
  public:
   struct Line {
     std::string text;  // with its line feed
-    bool was_waiting =
-        false;  // true if it had begun to arrive before its prompt, so it is no answer to earlier output
+    // True if the line began to arrive before its prompt, so it cannot be a reaction to earlier output.
+    bool was_waiting = false;
   };
 
   static std::unique_ptr<LineInput> open();

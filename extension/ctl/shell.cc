@@ -29,7 +29,8 @@ constexpr const char* kShellHelp =
     "  Ctrl-C           cancel the running statement, or discard the typed text\n"
     "\n"
     "The prompt has a * while a transaction is open, and a ! after it has failed, until you enter ROLLBACK;\n"
-    "After an error, the rest of a pasted text is not run, and the transaction is committed only if you repeat the COMMIT.\n";
+    "After an error in pasted text, the rest is not run, and its transaction is rolled back.\n"
+    "After an error in a typed statement, enter COMMIT twice to keep the other changes.\n";
 
 // Input that arrives within this time after an error counts as waiting, because nobody reacts so quickly.
 constexpr std::chrono::milliseconds kPauseAfterError{100};

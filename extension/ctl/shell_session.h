@@ -84,8 +84,8 @@ class ShellSession {
   bool lacks_settings_ = false;      // true from a new connection until it has the setting of foreign keys
   bool has_explained_idle_ = false;
   bool has_error_ = false;  // true if the open transaction has had an error
-  std::string
-      tried_commit_;  // the words of the previous statement, if that was a COMMIT or RELEASE that has failed
+  // The words of the previous statement, if that was a COMMIT or RELEASE that has failed.
+  std::string tried_commit_;
 };
 
 }  // namespace dqlite::ctl

@@ -216,7 +216,7 @@ Result<std::string> Target::why_stale() {
   return problem_unless("ifnull(is_current, is_ready)");
 }
 
-// The node decides. But an older one calls itself ready if it is a member that has lost its directory, and only warns of that.
+// The node decides whether it is ready. An older node that has lost its directory reports ready, and only warns.
 Result<std::string> Target::problem_unless(const std::string& condition) {
   DQLITE_TRY_VALUE(
       const Table reason,

@@ -236,8 +236,9 @@ int check(const Options& options) {
                                  options.advice_on_program);
     }
     std::cout << base::one_line(launcher::explanation_of(*found)) << "\n";
-    code = found->reach == kReachable || found->reach == kOtherProcessor || found->reach == kIfRegistered ? 0
-                                                                                                          : 1;
+    const bool is_usable =
+        found->reach == kReachable || found->reach == kOtherProcessor || found->reach == kIfRegistered;
+    code = is_usable ? 0 : 1;
   }
   if (options.database.empty()) return code;
   const int refused = options.judges_only_program ? code : 1;

@@ -117,7 +117,7 @@ static void with_own_sqlite(struct Reachability* found, struct ElfFile* elf) {
   } else if (!is_loadable && !relies_on_link) {
     conclude(found, kUnreachable,
              UNREACHABLE "its SQLite has no recognizable support for extensions; use a build without "
-             "SQLITE_OMIT_LOAD_EXTENSION, or one that uses the system's SQLite");
+             "SQLITE_OMIT_LOAD_EXTENSION, or one that uses the system's SQLite or links libsqlite-quorum.a");
   } else if (table.address && table.version < kOldestReachableSqlite) {
     conclude(found, kUnreachable, UNREACHABLE "it contains %s, but dqlite requires 3.%d or later; use a newer build", sqlite,
              kOldestReachableSqlite / 1000 % 1000);

@@ -37,8 +37,8 @@ struct SqliteInstance {
   _Atomic int cipher_load_pid; /* the process that is redirecting the cipher VFS now, or 0 */
 
   _Atomic int has_extension; /* 1 once the launcher or the program has loaded it */
-  VfsFind* _Atomic
-      vfs_find; /* set with has_extension; a SQLite that cannot load extensions has no `routines` */
+  /* Set with has_extension, because a SQLite that cannot load extensions has no `routines`. */
+  VfsFind* _Atomic vfs_find;
   _Atomic enum InstanceState state;
   /* These are written before the state leaves kWithoutExtension. */
   const sqlite3_api_routines* routines;

@@ -349,8 +349,8 @@ void LocalNode::note_parameter_error(const std::string& error) {
 // Makes the check that precedes a founding, so that a member which has lost its directory is not ready. Returns the refusal.
 std::string LocalNode::address_conflict() {
   if (listen_.empty() || consensus_->node_state() != raft::NodeState::kNew) return "";
-  if (formation_->get(&Formation::phase) == formation::Phase::kFounding)
-    return "";  // may block the consensus
+  // A founding may block the consensus, so the check would wait.
+  if (formation_->get(&Formation::phase) == formation::Phase::kFounding) return "";
 
   const Status unclaimed = consensus_->check_unclaimed(false);
   return unclaimed.code() == Code::kNotLeader ? unclaimed.message() : "";

@@ -135,7 +135,7 @@ class LocalNode {
     kWarnings,   // omits that wait, because a conflict is also among the warnings of the consensus
     kPeriodic,   // as kWarnings, but the consensus is not woken, and its status may be one tick old
   };
-  // Never waits for a disk or for another member.
+  // Never waits for a disk or for a reply of another member. With kReadiness, a new node may wait as stated there.
   [[nodiscard]] HealthFacts health_facts(HealthUse use = HealthUse::kReadiness);
   // Checks the node's files, tells the consensus whether the node is fit to lead, logs new warnings, and begins a
   // leadership transfer if another member should lead.

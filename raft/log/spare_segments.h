@@ -41,7 +41,7 @@ class SpareSegments {
   void give_back(std::unique_ptr<Segment> segment);
   // Returns the size that the next segment should be planned with: that of the smallest spare, if one is ready.
   [[nodiscard]] uint64_t next_bytes() const;
-  // Tells the size of the newest segment of a recovered log.
+  // Makes later segments grow from one of this size.
   void continue_after(uint64_t size_bytes);
   // Raises the wanted size to at least `size_bytes`, or to the full size.
   void grow_to(uint64_t size_bytes);

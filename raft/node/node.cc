@@ -31,7 +31,7 @@ void give_way() {
   if (!base::has_syscall_filter()) (void)!::nice(kSteps);  // on Linux, of this thread alone
 }
 
-// Segments have their full size from the start, which a limit of the file size (RLIMIT_FSIZE) must allow.
+// Segments are preallocated, so a limit of the file size (RLIMIT_FSIZE) must allow their full size.
 NodeOptions within_file_size_limit(NodeOptions options) {
   rlimit limit{};
   if (::getrlimit(RLIMIT_FSIZE, &limit) == 0 && limit.rlim_cur < options.segment_bytes)

@@ -55,7 +55,7 @@ class WaitLimit {
 
   // Returns the time beyond which xSleep must not sleep.
   [[nodiscard]] Deadline sleep_end() const;
-  // True if the transaction may well only read.
+  // True if the wait ends after optional_wait, because the transaction may only read.
   [[nodiscard]] bool is_optional() const { return purpose_ == Purpose::kRead; }
   // Returns why the wait was ended, for an error message; null if it was not.
   [[nodiscard]] const char* deadlock() const { return deadlock_; }

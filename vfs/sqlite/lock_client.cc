@@ -149,7 +149,7 @@ void LockClient::predict_write(sqlite3_stmt* first_statement) {
       !prediction_.is_retry && !write_lock().is_holder(this) && !predictor().wants_lock(kind, timings());
 }
 
-// True if the deferred transaction did not want the lock before it read, or has waited for it in vain.
+// True if the deferred transaction did not want the lock before it read, or its wait for the lock timed out.
 bool LockClient::has_read_without_lock() const {
   return prediction_.is_optimistic || prediction_.has_missed_lock;
 }

@@ -12,7 +12,7 @@
 //   retry of a statement    at READ            inside the call          brief_wait
 //   that was skipped
 //   retry of a deferred     at READ            busy handler, called     long_hold or long_remote_hold, but
-//   transaction                                from here                optional_wait if it may be no retry
+//   transaction                                from here                optional_wait if it may not be a retry
 //
 // wait_limit.h says when a wait from here ends early. A woken statement has the lock reserved for retry_reservation, and
 // a transaction for deferred_reservation or longer.

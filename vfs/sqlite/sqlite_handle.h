@@ -21,7 +21,7 @@ struct RunningStatements {
   sqlite3_stmt* first = nullptr;
   sqlite3_stmt* only_writer = nullptr;  // null if several may write, because any may be the caller
 };
-// Returns both from one pass over the statements of a handle.
+// Returns the first running statement and the only writer, from one pass over the handle's statements.
 RunningStatements running_statements(sqlite3* handle);
 // Returns the first word of a statement in upper case. Skips blanks, semicolons and comments.
 std::string first_word(const char* sql);

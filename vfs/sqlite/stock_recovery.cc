@@ -19,7 +19,7 @@ constexpr uint64_t kEmptyWalBytes = 32;
 constexpr int kBusyTimeoutMs = 500;  // how long to wait for programs that have the file open
 
 thread_local bool opens_stock_database = false;
-// No field of DamageSearch, because the connection and its substitutes outlive that.
+// Not a field of DamageSearch, because the connection and its substitutes outlive that object.
 thread_local bool has_used_substitute = false;
 
 // Begins the result of an integrity check that is about pages, and not about the values of a row. Pages are checked first.

@@ -36,8 +36,8 @@ void give_up_descriptors(std::initializer_list<int> kept) {
 }
 
 rlim_t raise_descriptor_limit() {
-  constexpr rlim_t kMax =
-      rlim_t{1} << 20;  // Linux's usual maximum; containers may have a hard limit of a billion
+  // Linux's usual maximum. Containers may have a hard limit of a billion.
+  constexpr rlim_t kMax = rlim_t{1} << 20;
 
   rlimit limit{};
   ::getrlimit(RLIMIT_NOFILE, &limit);

@@ -1,4 +1,4 @@
-"""The analysis of the isolation checker finds each anomaly in a hand-made history, and accepts what the guarantees allow."""
+"""The analysis of the isolation checker finds each anomaly in a synthetic history, and accepts what the guarantees allow."""
 
 import itertools
 import pathlib
