@@ -23,7 +23,7 @@ constexpr int kRecentTransactions = 64;
 constexpr int kLeastEvidence = 4;
 // The writers in a pessimistic period of a kind that mostly reads. If higher, one burst of conflicts slows its readers
 // down for longer. If lower, more writes are refused between the periods.
-constexpr int kShortPeriod = 512;
+constexpr int kShortPeriod = 4096;
 
 }  // namespace
 

@@ -167,7 +167,7 @@ TEST(WritePredictor, a_kind_that_mostly_reads_locks_first_only_for_a_short_perio
   };
   LONGS_EQUAL(0, count_locks(1000, false));
   CHECK_COMPARE(count_locks(5000, true), >=, 4950);
-  CHECK_COMPARE(count_locks(5000, false), <=, 1000);
+  CHECK_COMPARE(count_locks(20000, false), <=, 4096);
 }
 
 TEST(WritePredictor, time_to_write_is_twice_the_longest_of_late_and_bounded) {
