@@ -22,6 +22,9 @@
 namespace dqlite::ctl {
 namespace {
 
+// In the canonical mode, Linux silently drops the rest of a line that reaches this length.
+constexpr size_t kMaxLineBytes = 4096;
+
 int unread_byte_count() {
   int count = 0;
   ::ioctl(STDIN_FILENO, FIONREAD, &count);
@@ -40,9 +43,6 @@ Result<LineInput::Line> checked_line(LineInput::Line line) {
 class PlainInput : public LineInput {
  public:
   Result<Line> read(const std::string& prompt) override {
-    // Linux silently drops the rest of a line that reaches this length.
-    constexpr size_t kMaxLineBytes = 4096;
-
     Line line{"", wait_for_input({})};
     std::cerr << prompt;
     size_t typed_bytes = 0;
@@ -173,7 +173,7 @@ class EditedInput : public LineInput {
     prompt_ = prompt;
     failure_ = Status::ok();
     mode_.reset();
-    has_key_ = false;
+    has_key_ = may_be_truncated_ = false;
     waiting_bytes_ = unread_byte_count();
     api_.resize(editor_);
 
@@ -186,7 +186,11 @@ class EditedInput : public LineInput {
     if (line.ends_with(L'\n')) line.pop_back();
     Libedit::Event event;
     if (!line.empty()) api_.history(history_, &event, Libedit::kEnter, line.c_str());
-    return checked_line({encode(line) + "\n", waiting_bytes_ > 0});
+
+    const std::string encoded = encode(line) + "\n";
+    if (may_be_truncated_ && encoded.size() >= kMaxLineBytes)
+      return discarded_line("it is too long for the terminal");
+    return checked_line({encoded, waiting_bytes_ > 0});
   }
 
  private:
@@ -218,7 +222,10 @@ class EditedInput : public LineInput {
   // Returns 1 for a key, and -1 to end the line.
   int read_key(wchar_t& key) {
     if (!mode_) ::tcgetattr(STDIN_FILENO, &mode_.emplace());
-    if (!early_bytes_) early_bytes_ = unread_byte_count();
+    if (!early_bytes_) {
+      early_bytes_ = unread_byte_count();
+      may_be_truncated_ = static_cast<size_t>(*early_bytes_) + 1 >= kMaxLineBytes;
+    }
 
     while (!decode_key(key)) {
       const Result<char> byte = failure_.is_ok() ? read_byte() : failure_;
@@ -292,6 +299,7 @@ class EditedInput : public LineInput {
   std::optional<termios> mode_;     // as libedit has set it for the present line
   std::optional<int> early_bytes_;  // how many unread bytes had arrived before the first prompt
   bool has_key_ = false;            // true if libedit has got a key of the present line
+  bool may_be_truncated_ = false;   // true for the first line if the buffer was full in the canonical mode
   int waiting_bytes_ = 0;  // how many bytes of the present line and beyond had arrived before its prompt
   Status failure_;         // why `read_key` has ended the present line
 };

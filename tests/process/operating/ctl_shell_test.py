@@ -213,6 +213,12 @@ class OneNodeTest(ShellTest):
             shell = self.open_shell(*self.here("n1"), typed="\n".join(lines) + "\n\x04")
             self.assertEqual((status, [1]), (shell.process.wait(), self.host.rows()), lines)
 
+    def test_a_line_that_the_terminal_has_truncated_before_the_first_prompt_is_not_run(self):
+        shell = self.open_shell(*self.here("n1"), typed=f"INSERT INTO t VALUES({'0 + ' * 1500}1\n0);\n")
+        shell.expect("too long for the terminal")
+        shell.type("\x03")
+        self.assertEqual([], self.host.rows())
+
     def test_the_user_continues_after_a_stopped_paste(self):
         shell = self.open_shell(*self.here("n1"))
         for number, key in enumerate("\n\x03"):
