@@ -59,7 +59,7 @@ Status check_running(SqlConnection& connection, const Location& location) {
   DQLITE_TRY_VALUE(const Table found,
                    connection.query("SELECT dqlite_ctl_is_running(?) AS runs", {location.directory}));
   if (found.at(0, "runs").text == "1") return Status::ok();
-  return {Code::kRefused, "the node is not running: no process has opened " + location.directory.string() +
+  return {Code::kRefused, "the node is not running: no process is using " + location.directory.string() +
                               "; start the application, or run the node alone with: dqlite-run " +
                               location.options() + "/"};
 }
