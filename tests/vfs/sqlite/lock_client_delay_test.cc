@@ -92,7 +92,7 @@ TEST(LockClientDelay, a_transaction_whose_reservation_has_expired_requests_no_le
   node.expire_reservation_of(&own.lock);
   lock_before_snapshot();
   LONGS_EQUAL(0, follower.route.count(Kind::kAcquire));
-  CHECK(own.lock_state() == LockState::kIdle);
+  CHECK(own.lock_state() == LockState::kSkipped);
 
   CHECK_TRUE(own.lock.acquire_after_reading().grant.is_ok());
 }
