@@ -222,7 +222,7 @@ void SpareSegments::wait_for_next() {
   worker_.wake();
   // An attempt that is under way may have begun before there was space.
   const uint64_t enough = attempts_ + (making_ ? 2 : 1);
-  while (!worker_.is_stopping() && !has_enough() && attempts_ < enough &&
+  while (!worker_.is_stopping() && (making_ || !has_enough()) && attempts_ < enough &&
          changed_.wait_until(mutex_, deadline))
     continue;
 }

@@ -154,7 +154,11 @@ TEST(LogGrowth, segments_double_up_to_the_full_size) {
 TEST(LogGrowth, spares_grow_in_the_same_steps) {
   open_with_thread();
   STRCMP_EQUAL("32 ", sizes("spare-").c_str());
-  write_until(6);
+  // A writer that overtakes the thread makes its own segment, and that size then occurs twice.
+  for (size_t count = 2; count <= 6; count++) {
+    write_until(count);
+    node.log->wait_for_spare();
+  }
   STRCMP_EQUAL("16 32 64 128 256 256 ", sizes().c_str());
 }
 
