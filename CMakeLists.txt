@@ -43,33 +43,32 @@ include(packaging/static/libraries.cmake)  # the targets uv, lz4, expat, openssl
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash>=0.8)
 pkg_check_modules(SQLITE REQUIRED IMPORTED_TARGET sqlite3>=3.35)  # only tests link it
 
-# dqlite_find_sources(VARIABLE DIRECTORY): the C++ sources of a directory, and of its subdirectories that have no build file.
-function(dqlite_find_sources variable directory)
-  file(GLOB sources CONFIGURE_DEPENDS ${directory}/*.cc)
-  file(GLOB entries CONFIGURE_DEPENDS ${directory}/*)
-  foreach(entry IN LISTS entries)
-    if(IS_DIRECTORY ${entry} AND NOT EXISTS ${entry}/CMakeLists.txt)
-      file(GLOB_RECURSE nested CONFIGURE_DEPENDS ${entry}/*.cc)
-      list(APPEND sources ${nested})
-    endif()
-  endforeach()
-  list(SORT sources)
+# dqlite_find_sources(VARIABLE PATH...): the C++ sources in these directories, without their subdirectories. A path may also be a source.
+function(dqlite_find_sources variable)
+  set(patterns ${ARGN})
+  list(TRANSFORM patterns APPEND /*.cc REGEX "^[^.]*$")
+  file(GLOB sources CONFIGURE_DEPENDS ${patterns})
   set(${variable} ${sources} PARENT_SCOPE)
 endfunction()
 
-# dqlite_module(NAME FOLDER TYPE [LIBRARY...]): a module as a STATIC or OBJECT library. It may include only the modules that it links,
-# which tests/lib/layers.py checks.
-function(dqlite_module name folder type)
-  dqlite_find_sources(sources ${CMAKE_SOURCE_DIR}/${folder})
-  list(FILTER sources EXCLUDE REGEX "/${folder}/(base/|operator_new\\.cc|small_footprint\\.cc)")
-  set(cold_sources ${sources})
-  foreach(directory IN LISTS DQLITE_COLD_DIRECTORIES)
-    list(FILTER sources EXCLUDE REGEX "/${directory}/[^/]*$")
-  endforeach()
-  list(REMOVE_ITEM cold_sources ${sources})
+# dqlite_module(NAME TYPE HOT PATH... [COLD PATH...] [LINK LIBRARY...]): a module as a STATIC or OBJECT library. It may include only the
+# modules that it links, which tests/lib/layers.py checks.
+#
+# COLD has the code that does not run for each row or page, or spends its time in system calls. The quick build optimizes it less.
+# tests/bench/counts.py notices if a commit becomes more expensive.
+function(dqlite_module name type)
+  cmake_parse_arguments(PARSE_ARGV 2 module "" "" "HOT;COLD;LINK")
+  set(cold_sources "")
+  if(module_COLD AND (DQLITE_QUICK_BUILD OR DQLITE_SANITIZE))
+    dqlite_find_sources(sources ${module_HOT})
+    dqlite_find_sources(cold_sources ${module_COLD})
+  else()
+    dqlite_find_sources(sources ${module_HOT} ${module_COLD})  # fewer units compile faster
+  endif()
+
   add_library(${name} ${type} ${sources})
   target_include_directories(${name} PUBLIC ${CMAKE_SOURCE_DIR})
-  target_link_libraries(${name} PUBLIC Threads::Threads ${ARGN})
+  target_link_libraries(${name} PUBLIC Threads::Threads ${module_LINK})
   dqlite_use_headers(${name} product_headers)
   if(NOT cold_sources)
     return()
@@ -87,22 +86,39 @@ function(dqlite_module name folder type)
   endif()
 endfunction()
 
-dqlite_module(base codec/base STATIC)
-dqlite_module(codec codec STATIC base lz4)
+dqlite_module(base STATIC HOT codec/base)
+dqlite_module(codec STATIC HOT codec LINK base lz4)
 target_include_directories(codec PRIVATE ${XXHASH_INCLUDE_DIRS})
 set_source_files_properties(codec/checksum_avx2.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   set_source_files_properties(codec/checksum_avx2.cc PROPERTIES COMPILE_OPTIONS -mavx2)
   target_compile_definitions(codec PRIVATE DQLITE_HAS_AVX2_FILE)
 endif()
-dqlite_module(raft raft STATIC codec uv openssl)
+dqlite_module(raft STATIC
+  HOT raft/core raft/log raft/loop raft/node raft/pipeline
+  COLD raft/bootstrap raft/locks raft/membership raft/net raft/recovery raft/tls
+  LINK codec uv openssl)
 target_compile_definitions(raft PRIVATE DQLITE_VERSION="${PROJECT_VERSION}")
-dqlite_module(vfs vfs STATIC codec)
+dqlite_module(vfs STATIC
+  HOT vfs/access vfs/commit vfs/database vfs/file vfs/lock vfs/options vfs/os vfs/pages vfs/sharing vfs/sqlite
+  COLD vfs/link vfs/replica
+  LINK codec)
 target_include_directories(vfs PUBLIC ${SQLITE_INCLUDE_DIRS})
+
+# The part of the extension that the programs link too. It depends on neither vfs nor raft.
+dqlite_find_sources(support_sources extension/archive/settings extension/node/advice)
+add_library(extension_support STATIC ${support_sources})
+target_link_libraries(extension_support PUBLIC codec)
+dqlite_cold(extension_support)
 
 # The loadable library and test_extension link the same objects. Only the library replaces `new` and pthread_create, and only
 # without a sanitizer.
-dqlite_module(extension extension OBJECT vfs raft expat)
+dqlite_module(extension OBJECT
+  HOT extension/archive/history extension/server/gateway
+  COLD extension/dqlite.cc extension/application_sqlite.cc extension/sql extension/client extension/archive extension/archive/store
+    extension/node extension/node/formation extension/node/health extension/node/import extension/node/start
+    extension/server/admin extension/server/http extension/server/process extension/server/sharing
+  LINK extension_support vfs raft expat)
 target_compile_definitions(extension PRIVATE DQLITE_VERSION="${PROJECT_VERSION}")
 # The linker keeps the first copy of each template, so the objects that are fully optimized come before the cold ones.
 add_library(dqlite MODULE $<TARGET_OBJECTS:codec> $<TARGET_OBJECTS:vfs> $<TARGET_OBJECTS:raft>)
@@ -124,6 +140,12 @@ else()
   target_link_options(dqlite PRIVATE -Wl,--undefined-version -Wl,--unresolved-symbols=ignore-all)
 endif()
 
+# The part of `dqlite-run --check` that runs in the library. libsqlite-quorum.a and the tests do not have it.
+add_library(open_plan OBJECT extension/open_plan.cc)
+target_link_libraries(open_plan PRIVATE vfs raft)
+dqlite_cold(open_plan)
+target_link_libraries(dqlite PRIVATE open_plan)
+
 # `.load dqlite` finds the library by its name only in /usr/lib/<triplet>: in /usr/local/lib the loader expects names
 # that begin with "lib".
 if(CMAKE_INSTALL_PREFIX_INITIALIZED_TO_DEFAULT)
@@ -131,9 +153,7 @@ if(CMAKE_INSTALL_PREFIX_INITIALIZED_TO_DEFAULT)
 endif()
 include(GNUInstallDirs)
 
-add_subdirectory(extension/launcher)
-add_subdirectory(extension/ctl)
-target_link_libraries(dqlite PRIVATE open_plan)
+add_subdirectory(extension/programs)
 
 include(packaging/link/archive.cmake)
 include(packaging/hardening.cmake)

@@ -59,7 +59,7 @@ enum class RequestType : uint8_t {
   kTransfer = 17,
   kDescribe = 18,
   kWeight = 19,
-  kHealth = 200,  // not in Canonical's dqlite: see extension/admin/health_rows.h
+  kHealth = 200,  // not in Canonical's dqlite: see extension/server/admin/health_rows.h
 };
 
 struct ClientRequest {

@@ -9,17 +9,6 @@ set(CMAKE_UNITY_BUILD_BATCH_SIZE 36 CACHE STRING "The number of sources in a tra
 # examples/cluster.sh and tests/run.sh make the quick build. All other builds, and so the packages, use -O2 throughout.
 option(DQLITE_QUICK_BUILD "Compile the directories that have little effect on speed with -Og, in half the time" OFF)
 
-# The directories whose code does not run for each row or page, or spends its time in system calls. Subdirectories are not
-# included. tests/bench/counts.py notices if a commit becomes more expensive.
-set(DQLITE_COLD_DIRECTORIES
-  extension extension/admin extension/archive extension/archive/store extension/client extension/http
-  extension/health extension/start extension/formation extension/import
-  extension/node extension/process extension/sharing extension/sql
-  raft/bootstrap raft/locks raft/membership raft/net raft/recovery raft/tls
-  vfs/link vfs/replica)
-if(NOT DQLITE_QUICK_BUILD AND NOT DQLITE_SANITIZE)
-  set(DQLITE_COLD_DIRECTORIES "")  # fewer units compile faster
-endif()
 set(DQLITE_COLD_OPTIONS $<$<CONFIG:Release,RelWithDebInfo>:-Og>
   $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)  # it is wrong about std::optional at this level
 
@@ -65,7 +54,7 @@ function(dqlite_unoptimized target)
   dqlite_use_headers(${target} unoptimized_headers)
 endfunction()
 
-# dqlite_cold(TARGET): compiles a target of DQLITE_COLD_DIRECTORIES. To optimize the checks of a sanitizer takes longer than to run them.
+# dqlite_cold(TARGET): compiles code that has little effect on speed. To optimize the checks of a sanitizer takes longer than to run them.
 function(dqlite_cold target)
   if(DQLITE_SANITIZE)
     dqlite_unoptimized(${target})

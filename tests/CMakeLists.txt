@@ -6,22 +6,34 @@ pkg_check_modules(CPPUTEST REQUIRED IMPORTED_TARGET cpputest)
 # spend their time there.
 dqlite_add_headers(helper_headers <future> <random>)
 
+# dqlite_classify(SOURCE...): sorts the sources into the variables `tests` and `helpers`.
+function(dqlite_classify)
+  # The tests of Raft's core, of the start plan and of files on simulated disks have a single thread, so the thread sanitizer has
+  # nothing to check.
+  set(single_threaded
+    "/(core/[a-z_]*_test|core/simulation|transcripts/[a-z_]*|log/log_crash_test|file/database_file_crash_test|start/start_plan_test)\\.cc$")
+  set(tests "")
+  set(helpers "")
+  foreach(source IN LISTS ARGN)
+    if(DQLITE_SANITIZE STREQUAL "thread" AND source MATCHES "${single_threaded}")
+      continue()
+    elseif(source MATCHES "(_test|/transcripts/[a-z_]*)\\.cc$")
+      list(APPEND tests ${source})
+    else()
+      list(APPEND helpers ${source})
+    endif()
+  endforeach()
+  return(PROPAGATE tests helpers)
+endfunction()
+
 function(dqlite_tests module)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${module}/*.cc)
-  if(DQLITE_SANITIZE STREQUAL "thread")
-    # The tests of Raft's core, of the start plan and of files on simulated disks have a single thread, so there is nothing to check.
-    list(FILTER sources EXCLUDE REGEX
-      "/(core/[a-z_]*_test|core/simulation|transcripts/[a-z_]*|log/log_crash_test|file/database_file_crash_test|start/start_plan_test)\\.cc$")
-  endif()
-  if(sources)
-    # The helpers are a library, because sources with options of their own are left out of unity builds.
-    set(helpers ${sources})
-    list(FILTER helpers EXCLUDE REGEX "(_test|/transcripts/[a-z_]*)\\.cc$")
-    list(REMOVE_ITEM sources ${helpers})
-    add_executable(test_${module} ${sources} ${CMAKE_CURRENT_SOURCE_DIR}/main.cc)
+  dqlite_classify(${sources})
+  if(tests)
+    add_executable(test_${module} ${tests} ${CMAKE_CURRENT_SOURCE_DIR}/main.cc)
     dqlite_unoptimized(test_${module})
     set(parts test_${module})
-    if(helpers)
+    if(helpers)  # a library, because sources with options of their own are left out of unity builds
       add_library(${module}_helpers OBJECT ${helpers})
       target_link_libraries(test_${module} PRIVATE ${module}_helpers)
       target_compile_options(${module}_helpers PRIVATE $<$<CONFIG:Release,RelWithDebInfo>:-O1>)
@@ -57,21 +69,16 @@ target_compile_definitions(test_raft PRIVATE DQLITE_TRANSCRIPTS="${CMAKE_CURRENT
   DQLITE_RELEASED="${CMAKE_CURRENT_SOURCE_DIR}/released")
 dqlite_tests(vfs vfs fault_file_system PkgConfig::SQLITE)
 set_tests_properties(raft vfs PROPERTIES COST 2)  # the longest ones begin first
-dqlite_tests(extension extension fault_file_system PkgConfig::SQLITE)
-target_sources(test_extension PRIVATE ${CMAKE_SOURCE_DIR}/extension/launcher/supervisor/rules.cc
-  ${CMAKE_SOURCE_DIR}/extension/launcher/single/forward_route.cc ${CMAKE_SOURCE_DIR}/extension/ctl/setup/token.cc
-  ${CMAKE_SOURCE_DIR}/extension/ctl/setup/unit_syntax.cc)
+dqlite_tests(extension extension run ctl fault_file_system PkgConfig::SQLITE)
 dqlite_tests(files replicated_files)
 
 # tests/sim: the simulation of whole nodes. Its two programs share everything but tests and main functions.
-file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cc)
-set(sim_tests ${sim_sources})
-list(FILTER sim_tests INCLUDE REGEX "_test\\.cc$")
-list(FILTER sim_sources EXCLUDE REGEX "(_test|simulate)\\.cc$")
-add_library(sim STATIC ${sim_sources} ${CMAKE_SOURCE_DIR}/extension/launcher/single/claimant.cc)
-target_link_libraries(sim PUBLIC raft vfs fault_file_system)
+dqlite_find_sources(sim_sources sim)
+dqlite_classify(${sim_sources})
+add_library(sim STATIC ${helpers})
+target_link_libraries(sim PUBLIC run raft vfs fault_file_system)
 dqlite_use_headers(sim helper_headers)
-add_executable(test_sim ${sim_tests} main.cc)
+add_executable(test_sim ${tests} main.cc)
 target_link_libraries(test_sim PRIVATE sim PkgConfig::CPPUTEST)
 target_compile_definitions(test_sim PRIVATE CPPUTEST_MEM_LEAK_DETECTION_DISABLED)
 dqlite_unoptimized(test_sim)
@@ -82,7 +89,7 @@ target_sources(test_sim PRIVATE sim/formation/world.cc sim/formation/consensus.c
 target_link_libraries(test_sim PRIVATE extension)
 add_test(NAME sim COMMAND test_sim)
 set_tests_properties(sim PROPERTIES COST 1)
-add_executable(simulate sim/simulate.cc)
+add_executable(simulate sim/program/simulate.cc)
 target_link_libraries(simulate PRIVATE sim)
 
 # tests/fuzz: the fuzzers, which need clang's libFuzzer.

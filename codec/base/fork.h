@@ -1,7 +1,7 @@
 // What code needs to keep working in a forked child [B6, G17, G19].
 //
 // A child has one thread, and a copy of every mutex and container in whatever state another thread had it. So
-// it uses none of its parent's objects, and does not destroy them either. extension/process/process_handlers.h calls the
+// it uses none of its parent's objects, and does not destroy them either. extension/server/process/process_handlers.h calls the
 // three functions around fork(); any thread may use the classes.
 #pragma once
 

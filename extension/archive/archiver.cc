@@ -8,7 +8,7 @@
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
 #include "extension/archive/archive_writer.h"
-#include "extension/archive/store/variable_names.h"
+#include "extension/archive/settings/variable_names.h"
 #include "vfs/options/environment.h"
 
 namespace dqlite::extension::archive {

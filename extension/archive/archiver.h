@@ -13,7 +13,7 @@
 #include "codec/base/worker.h"
 #include "extension/archive/archive_monitor.h"
 #include "extension/archive/log_source.h"
-#include "extension/archive/store/settings.h"
+#include "extension/archive/settings/settings.h"
 #include "extension/archive/store/store.h"
 #include "raft/loop/completion.h"
 

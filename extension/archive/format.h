@@ -42,7 +42,7 @@
 #include <vector>
 
 #include "codec/base/status.h"
-#include "extension/archive/utc_time.h"
+#include "extension/archive/settings/utc_time.h"
 #include "raft/core/types.h"
 #include "vfs/replica/snapshot_header.h"
 

@@ -4,7 +4,7 @@
 #include <functional>
 
 #include "codec/command.h"
-#include "extension/health/node_condition.h"
+#include "extension/node/health/node_condition.h"
 #include "raft/node.h"
 #include "raft/recovery/force_new_cluster.h"
 #include "raft/recovery/member_files.h"

@@ -5,13 +5,13 @@
 
 #include "codec/base/log_queue.h"
 #include "codec/base/node_files.h"
-#include "extension/health/node_condition.h"
-#include "extension/import/guessed_directory.h"
 #include "extension/node/drop_database.h"
+#include "extension/node/health/node_condition.h"
+#include "extension/node/import/guessed_directory.h"
 #include "extension/node/local_node.h"
-#include "extension/start/backoff.h"
-#include "extension/start/provisional_restore.h"
-#include "extension/start/start_inspection.h"
+#include "extension/node/start/backoff.h"
+#include "extension/node/start/provisional_restore.h"
+#include "extension/node/start/start_inspection.h"
 #include "vfs/os/launcher.h"
 #include "vfs/sqlite/sqlite_vfs.h"
 

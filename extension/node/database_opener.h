@@ -8,9 +8,9 @@
 #include <string>
 
 #include "codec/base/mutex.h"
-#include "extension/formation/formation_driver.h"
 #include "extension/node/deleted_files.h"
-#include "extension/start/start_plan.h"
+#include "extension/node/formation/formation_driver.h"
+#include "extension/node/start/start_plan.h"
 #include "vfs/sqlite/adopter.h"
 
 namespace dqlite::extension {

@@ -3,7 +3,7 @@
 #include "codec/command.h"
 #include "extension/node/database_opener.h"
 #include "extension/node/local_node.h"
-#include "extension/start/backoff.h"
+#include "extension/node/start/backoff.h"
 #include "vfs/os/mount_point.h"
 #include "vfs/sqlite/adopter.h"
 

@@ -8,7 +8,7 @@
 
 #include "codec/base/worker.h"
 #include "extension/client/secure_connector.h"
-#include "extension/health/node_condition.h"
+#include "extension/node/health/node_condition.h"
 #include "vfs/commit/replicator.h"
 
 namespace dqlite::extension {

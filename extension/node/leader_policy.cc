@@ -9,7 +9,7 @@
 #include "codec/base/log_queue.h"
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
-#include "extension/health/node_condition.h"
+#include "extension/node/health/node_condition.h"
 
 namespace dqlite::extension {
 namespace {

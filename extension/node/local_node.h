@@ -1,7 +1,7 @@
 // The node of one directory in this process: its databases, its consensus, and the lease server through which other
 // processes write.
 //
-// It listens for nothing but other members. extension/process/node_server.h owns it, adds HTTP, clients and guests, and
+// It listens for nothing but other members. extension/server/process/node_server.h owns it, adds HTTP, clients and guests, and
 // decides how it stops. Any thread, after `start` has returned true.
 #pragma once
 
@@ -14,11 +14,11 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
-#include "extension/formation/formation_driver.h"
-#include "extension/import/existing_data.h"
-#include "extension/import/file_survey.h"
-#include "extension/import/first_files.h"
 #include "extension/node/database_opener.h"
+#include "extension/node/formation/formation_driver.h"
+#include "extension/node/import/existing_data.h"
+#include "extension/node/import/file_survey.h"
+#include "extension/node/import/first_files.h"
 #include "extension/node/leader_dialer.h"
 #include "extension/node/leader_policy.h"
 #include "extension/node/member_versions.h"
@@ -26,9 +26,9 @@
 #include "extension/node/node_monitor.h"
 #include "extension/node/node_replicator.h"
 #include "extension/node/replicated_databases.h"
+#include "extension/node/start/node_start.h"
+#include "extension/node/start/remembered_parameters.h"
 #include "extension/node/stored_lock_history.h"
-#include "extension/start/node_start.h"
-#include "extension/start/remembered_parameters.h"
 #include "raft/node.h"
 #include "vfs/access/host_access.h"
 #include "vfs/replica/database_set.h"

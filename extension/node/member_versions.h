@@ -11,7 +11,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
-#include "extension/start/remembered_parameters.h"
+#include "extension/node/start/remembered_parameters.h"
 #include "raft/node.h"
 
 namespace dqlite::extension {

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "codec/command.h"
-#include "extension/archive/store/variable_names.h"
-#include "extension/health/node_condition.h"
-#include "extension/start/backoff.h"
+#include "extension/archive/settings/variable_names.h"
+#include "extension/node/health/node_condition.h"
+#include "extension/node/start/backoff.h"
 #include "vfs/options/environment.h"
 
 namespace dqlite::extension {

@@ -7,8 +7,8 @@
 
 #include "extension/archive/archiver.h"
 #include "extension/node/replicated_databases.h"
-#include "extension/start/descent_file.h"
-#include "extension/start/remembered_parameters.h"
+#include "extension/node/start/descent_file.h"
+#include "extension/node/start/remembered_parameters.h"
 #include "raft/node.h"
 
 namespace dqlite::extension {

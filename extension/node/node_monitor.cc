@@ -7,8 +7,8 @@
 #include "codec/base/event_log.h"
 #include "codec/base/node_files.h"
 #include "codec/base/quoting.h"
-#include "extension/health/advisor.h"
-#include "extension/health/node_condition.h"
+#include "extension/node/health/advisor.h"
+#include "extension/node/health/node_condition.h"
 #include "vfs/os/launcher.h"
 
 namespace dqlite::extension {

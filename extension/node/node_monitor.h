@@ -13,9 +13,9 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
-#include "extension/health/health.h"
-#include "extension/health/warning_delay.h"
 #include "extension/node/deleted_files.h"
+#include "extension/node/health/health.h"
+#include "extension/node/health/warning_delay.h"
 #include "vfs/access/host_access.h"
 #include "vfs/replica/database_set.h"
 

@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "codec/command.h"
-#include "extension/archive/utc_time.h"
-#include "extension/health/node_condition.h"
-#include "extension/import/reserved_files.h"
+#include "extension/archive/settings/utc_time.h"
+#include "extension/node/health/node_condition.h"
+#include "extension/node/import/reserved_files.h"
 
 namespace dqlite::extension {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "codec/base/clock.h"
 #include "codec/base/mutex.h"
-#include "extension/formation/formation_driver.h"
+#include "extension/node/formation/formation_driver.h"
 #include "raft/node.h"
 #include "vfs/commit/replicator.h"
 

@@ -2,7 +2,7 @@
 
 #include "codec/base/log_queue.h"
 #include "codec/command.h"
-#include "extension/import/reserved_files.h"
+#include "extension/node/import/reserved_files.h"
 #include "vfs/replica/snapshot.h"
 
 namespace dqlite::extension {

@@ -9,7 +9,7 @@
 #include <atomic>
 #include <memory>
 
-#include "extension/formation/formation_driver.h"
+#include "extension/node/formation/formation_driver.h"
 #include "raft/state_machine.h"
 #include "vfs/replica/database_set.h"
 

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "codec/base/mutex.h"
-#include "extension/start/remembered_parameters.h"
+#include "extension/node/start/remembered_parameters.h"
 #include "raft/locks/lock_history.h"
 
 namespace dqlite::extension {

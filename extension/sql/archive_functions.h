@@ -9,8 +9,8 @@
 #include <string>
 
 #include "codec/base/worker.h"
-#include "extension/admin/admin_command.h"
 #include "extension/archive/store/store.h"
+#include "extension/server/admin/admin_command.h"
 #include "vfs/os/sqlite_api.h"
 
 namespace dqlite::extension {

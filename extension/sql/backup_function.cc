@@ -9,9 +9,9 @@
 #include "codec/base/worker.h"
 #include "codec/page.h"
 #include "codec/sharing.h"
-#include "extension/admin/export_commands.h"
 #include "extension/client/remote_node.h"
-#include "extension/gateway/database_dump.h"
+#include "extension/server/admin/export_commands.h"
+#include "extension/server/gateway/database_dump.h"
 #include "extension/sql/backup_directory.h"
 #include "extension/sql/key_functions.h"
 #include "vfs/access/database_identity.h"
@@ -174,7 +174,7 @@ class FilesAnswer {
 // Writes the database `location` of a node in another process to `target`, and returns its size in bytes.
 // `is_cancelled` is called now and then, and its failure ends the backup. After any failure no file is left.
 //
-// The node writes and checks the copy before it sends the first byte (extension/gateway/database_dump.h).
+// The node writes and checks the copy before it sends the first byte (extension/server/gateway/database_dump.h).
 // What arrives is written to the disk at once, so memory is bounded.
 Result<uint64_t> fetch_backup(const std::string& location, const raft::tls::Security& security,
                               const BackupTarget& target, const Cancel& is_cancelled) {

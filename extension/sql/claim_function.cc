@@ -4,10 +4,10 @@
 
 #include "codec/cluster_lock.h"
 #include "codec/fields.h"
-#include "extension/admin/files_commands.h"
-#include "extension/admin/lock_commands.h"
-#include "extension/gateway/client_rights.h"
-#include "extension/process/node_registry.h"
+#include "extension/server/admin/files_commands.h"
+#include "extension/server/admin/lock_commands.h"
+#include "extension/server/gateway/client_rights.h"
+#include "extension/server/process/node_registry.h"
 #include "extension/sql/connection_node.h"
 
 namespace dqlite::extension {

@@ -1,7 +1,7 @@
 #include "extension/sql/connection_node.h"
 
-#include "extension/process/node_registry.h"
-#include "extension/sharing/remote_call.h"
+#include "extension/server/process/node_registry.h"
+#include "extension/server/sharing/remote_call.h"
 #include "vfs/sqlite/connection_registry.h"
 
 namespace dqlite::extension {

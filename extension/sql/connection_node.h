@@ -5,8 +5,8 @@
 #pragma once
 
 #include "codec/base/status.h"
-#include "extension/admin/admin_command.h"
-#include "extension/process/host_watcher.h"
+#include "extension/server/admin/admin_command.h"
+#include "extension/server/process/host_watcher.h"
 #include "vfs/sqlite/connection.h"
 
 namespace dqlite::extension {

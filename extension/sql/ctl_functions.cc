@@ -9,14 +9,14 @@
 #include <memory>
 #include <string>
 
-#include "extension/admin/health_rows.h"
-#include "extension/admin/import_commands.h"
-#include "extension/admin/leader_commands.h"
-#include "extension/admin/lock_commands.h"
-#include "extension/admin/node_commands.h"
 #include "extension/client/port_probe.h"
-#include "extension/gateway/client_rights.h"
-#include "extension/sharing/generation_file.h"
+#include "extension/server/admin/health_rows.h"
+#include "extension/server/admin/import_commands.h"
+#include "extension/server/admin/leader_commands.h"
+#include "extension/server/admin/lock_commands.h"
+#include "extension/server/admin/node_commands.h"
+#include "extension/server/gateway/client_rights.h"
+#include "extension/server/sharing/generation_file.h"
 #include "extension/sql/backup_function.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/import_functions.h"

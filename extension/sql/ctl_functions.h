@@ -16,9 +16,9 @@
 //   dqlite_ctl_restore(path, version)    see restore_file.h
 //   dqlite_ctl_locks(node, ms)           the rows of dqlite_single as JSON, on a node that need not have a database or a leader
 //   dqlite_ctl_health(node, ms)          the table dqlite_health, which waits `ms` for the node and then fails with
-//                                        SQLITE_BUSY; it also has the column is_current (extension/health/health.h)
+//                                        SQLITE_BUSY; it also has the column is_current (extension/node/health/health.h)
 //
-// script_table.h describes the tables dqlite_ctl_script and dqlite_ctl_shell, and extension/gateway/client_rights.h describes
+// script_table.h describes the tables dqlite_ctl_script and dqlite_ctl_shell, and extension/server/gateway/client_rights.h describes
 // dqlite_ctl_foreign_keys().
 #pragma once
 

@@ -7,10 +7,10 @@
 
 #include "codec/base/log_queue.h"
 #include "codec/base/utf8.h"
-#include "extension/admin/import_commands.h"
 #include "extension/node/file_import.h"
 #include "extension/node/json_text.h"
-#include "extension/process/node_registry.h"
+#include "extension/server/admin/import_commands.h"
+#include "extension/server/process/node_registry.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/interrupt_probe.h"
 #include "extension/sql/start_wait.h"
@@ -24,7 +24,7 @@ namespace {
 
 using PrintLine = void (*)(const std::string&);
 
-// A guest asks for the progress while it waits. A host prints its own (extension/import/import_progress.h).
+// A guest asks for the progress while it waits. A host prints its own (extension/node/import/import_progress.h).
 Result<ImportReport> order_import(const std::string& directory, SqlRow arguments, PrintLine print,
                                   const Cancel& is_cancelled) {
   DQLITE_TRY_VALUE(const vfs::OpenedNode opened, vfs::open_node(directory));

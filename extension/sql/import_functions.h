@@ -1,10 +1,10 @@
-// The calls with which the two commands order an import (extension/admin/import_commands.h). Both print its progress to
+// The calls with which the two commands order an import (extension/server/admin/import_commands.h). Both print its progress to
 // standard error. Application threads.
 #pragma once
 
 #include <string>
 
-#include "extension/admin/admin_command.h"
+#include "extension/server/admin/admin_command.h"
 
 struct sqlite3;
 

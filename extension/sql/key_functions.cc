@@ -4,7 +4,7 @@
 
 #include "codec/base/fork.h"
 #include "codec/base/mutex.h"
-#include "extension/admin/node_commands.h"
+#include "extension/server/admin/node_commands.h"
 #include "vfs/options/path_values.h"
 
 namespace dqlite::extension {

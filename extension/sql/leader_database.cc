@@ -8,12 +8,12 @@
 #include <thread>
 #include <utility>
 
-#include "extension/admin/leader_commands.h"
-#include "extension/admin/lock_commands.h"
-#include "extension/gateway/client_socket.h"
-#include "extension/gateway/failure.h"
-#include "extension/gateway/sql_text.h"
-#include "extension/process/node_registry.h"
+#include "extension/server/admin/leader_commands.h"
+#include "extension/server/admin/lock_commands.h"
+#include "extension/server/gateway/client_socket.h"
+#include "extension/server/gateway/failure.h"
+#include "extension/server/gateway/sql_text.h"
+#include "extension/server/process/node_registry.h"
 #include "extension/sql/ctl_functions.h"
 #include "extension/sql/key_functions.h"
 #include "vfs/options/environment.h"

@@ -15,7 +15,7 @@
 #include "codec/base/worker.h"
 #include "codec/tuple.h"
 #include "extension/client/remote_node.h"
-#include "extension/gateway/guest_session.h"
+#include "extension/server/gateway/guest_session.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/interrupt_probe.h"
 #include "vfs/os/sqlite_api.h"

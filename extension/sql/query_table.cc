@@ -5,8 +5,8 @@
 #include <optional>
 #include <utility>
 
-#include "extension/gateway/client_rights.h"
 #include "extension/node/json_text.h"
+#include "extension/server/gateway/client_rights.h"
 #include "extension/sql/leader_database.h"
 #include "extension/sql/read_only_table.h"
 

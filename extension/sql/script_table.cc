@@ -7,8 +7,8 @@
 #include <utility>
 #include <vector>
 
-#include "extension/gateway/client_rights.h"
-#include "extension/gateway/sql_text.h"
+#include "extension/server/gateway/client_rights.h"
+#include "extension/server/gateway/sql_text.h"
 #include "extension/sql/leader_database.h"
 #include "extension/sql/progress_function.h"
 #include "extension/sql/read_only_table.h"

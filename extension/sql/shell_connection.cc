@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "extension/gateway/failure.h"
-#include "extension/gateway/sql_text.h"
+#include "extension/server/gateway/failure.h"
+#include "extension/server/gateway/sql_text.h"
 #include "extension/sql/key_functions.h"
 #include "vfs/sqlite/error_codes.h"
 

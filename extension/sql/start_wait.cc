@@ -10,8 +10,8 @@
 #include <list>
 #include <thread>
 
-#include "extension/admin/import_commands.h"
-#include "extension/process/signal_watch.h"
+#include "extension/server/admin/import_commands.h"
+#include "extension/server/process/signal_watch.h"
 #include "extension/sql/connection_node.h"
 #include "raft/log/identity.h"
 #include "vfs/options/environment.h"

@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <utility>
 
-#include "extension/admin/health_rows.h"
-#include "extension/admin/lock_commands.h"
-#include "extension/admin/table_rows.h"
-#include "extension/gateway/client_rights.h"
-#include "extension/gateway/failure.h"
-#include "extension/health/node_condition.h"
-#include "extension/process/node_registry.h"
+#include "extension/node/health/node_condition.h"
+#include "extension/server/admin/health_rows.h"
+#include "extension/server/admin/lock_commands.h"
+#include "extension/server/admin/table_rows.h"
+#include "extension/server/gateway/client_rights.h"
+#include "extension/server/gateway/failure.h"
+#include "extension/server/process/node_registry.h"
 #include "extension/sql/connection_node.h"
 #include "extension/sql/ctl_functions.h"
 #include "extension/sql/interrupt_probe.h"
@@ -196,7 +196,7 @@ struct Cursor : RowCursor {
   }
 };
 
-// The table dqlite_health shows what each member says about itself (extension/admin/health_rows.h). Its optional
+// The table dqlite_health shows what each member says about itself (extension/server/admin/health_rows.h). Its optional
 // argument names the node that collects the rows.
 constexpr const char* kHealthHead =
     "CREATE TABLE dqlite_health(id INTEGER, address TEXT, role TEXT, state TEXT, lag INTEGER, version TEXT, "

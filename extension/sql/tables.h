@@ -1,11 +1,11 @@
 // The tables dqlite_cluster, dqlite_databases, dqlite_status, dqlite_verify and dqlite_health. Each gets all its rows
-// from an admin command (extension/admin/table_rows.h) when a statement begins to read it. SQLite calls them on
+// from an admin command (extension/server/admin/table_rows.h) when a statement begins to read it. SQLite calls them on
 // application threads.
 #pragma once
 
 #include <utility>
 
-#include "extension/admin/admin_command.h"
+#include "extension/server/admin/admin_command.h"
 #include "vfs/os/sqlite_api.h"
 
 namespace dqlite::extension {

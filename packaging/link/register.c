@@ -70,7 +70,7 @@ __attribute__((visibility("default"))) int dqlite_register(void) {
 
   char* cause = NULL;
   const int code = sqlite3_dqlite_init(NULL, &cause, NULL);
-  /* dqlite-run recognizes the library in a program by this text (extension/launcher/reachability.c). */
+  /* dqlite-run recognizes the library in a program by this text (extension/programs/common/binaries/reachability.c). */
   if (cause != NULL) sqlite3_log(code, "dqlite_register failed: %s", cause);
   sqlite3_free(cause);
   return code;

@@ -51,7 +51,7 @@ bool may_be_named(const char* name) {
   return !vfs::read_environment().is_ok() || vfs::environment_names(name);
 }
 
-// Returns true if the file may be opened. dqlite-run recognizes this check by its reason (extension/launcher/reachability.c).
+// Returns true if the file may be opened. dqlite-run recognizes this check by its reason (extension/programs/common/binaries/reachability.c).
 bool report_unreplicated(const char* name) {
   const char* reason = "dqlite_register() has not been called; call it before the open";
   const std::string path = base::one_line(name);

@@ -7,8 +7,8 @@
 #include <set>
 #include <string>
 
-#include "extension/launcher/files/mirror.h"
-#include "extension/launcher/files/recorder.h"
+#include "extension/programs/run/files/mirror.h"
+#include "extension/programs/run/files/recorder.h"
 
 namespace dqlite::launcher::files::test {
 

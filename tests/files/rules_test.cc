@@ -1,4 +1,4 @@
-// Each rule of extension/launcher/files/README.md that needs no cluster.
+// Each rule of extension/programs/run/files/README.md that needs no cluster.
 #include <CppUTest/TestHarness.h>
 #include <unistd.h>
 

@@ -4,14 +4,14 @@
 
 #include "codec/archive_object.h"
 #include "extension/archive/format.h"
+#include "extension/archive/settings/settings.h"
+#include "extension/archive/settings/utc_time.h"
 #include "extension/archive/store/aws_environment.h"
 #include "extension/archive/store/credentials.h"
 #include "extension/archive/store/http_client.h"
 #include "extension/archive/store/s3_request.h"
-#include "extension/archive/store/settings.h"
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/url.h"
-#include "extension/archive/utc_time.h"
 
 namespace {
 

@@ -4,7 +4,7 @@
 #include <string_view>
 
 #include "codec/base/utf8.h"
-#include "extension/http/message.h"
+#include "extension/server/http/message.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace dqlite;

@@ -2,8 +2,9 @@
 """Checks that includes lead in one direction only, between the modules and inside each of them.
 
 A folder may include itself, the folders before it in its module, and the modules that its module uses. Admin commands run
-on threads that must not call SQLite, so extension/admin must not include SQLite's API, not even through another header.
-In extension/launcher and its subfolders, the units (a header and the source of the same name) must not include each other in a circle.
+on threads that must not call SQLite, so extension/server/admin must not include SQLite's API, not even through another header.
+The programs load the library at run time, so they may include only the listed headers of raft, vfs and extension.
+In the programs, the units (a header and the source of the same name) must not include each other in a circle.
 """
 
 import functools
@@ -19,11 +20,49 @@ FOLDERS = {
     "vfs": ("vfs/os", "vfs/pages", "vfs/file", "vfs/lock", "vfs/database", "vfs/commit", "vfs/replica", "vfs/link", "vfs/access",
             "vfs/sharing", "vfs/options", "vfs/sqlite"),
     "extension": ("extension/client", "extension/archive/store", "extension/archive", "extension/archive/history",
-                  "extension/health", "extension/start", "extension/formation", "extension/import", "extension/node",
-                  "extension/admin", "extension/gateway", "extension/http", "extension/sharing",
-                  "extension/process", "extension/sql", "extension", "extension/launcher", "extension/ctl"),
+                  "extension/node/advice", "extension/node/health", "extension/node/start", "extension/node/formation",
+                  "extension/node/import", "extension/node",
+                  "extension/server/admin", "extension/server/gateway", "extension/server/http", "extension/server/sharing",
+                  "extension/server/process", "extension/sql", "extension",
+                  "extension/programs/common/binaries", "extension/programs/common", "extension/programs/preload",
+                  "extension/programs/run", "extension/programs/ctl", "extension/programs"),
 }
 USES = {"codec": (), "raft": ("codec",), "vfs": ("codec",), "extension": ("codec", "raft", "vfs")}
+# These folders count as a part of another one.
+PART_OF = {
+    "extension/archive/settings": "extension/archive/store",
+    "extension/programs/ctl/setup": "extension/programs/ctl",
+    **{f"extension/programs/run/{part}": "extension/programs/run" for part in ("supervisor", "single", "files", "files/keeper")},
+}
+# The programs link only codec and extension_support, so they can use only what is inline in the other headers.
+HEADERS_FOR_PROGRAMS = {
+    "extension/application_sqlite.h",
+    "extension/archive/settings/settings.h",
+    "extension/archive/settings/utc_time.h",
+    "extension/archive/settings/variable_names.h",
+    "extension/client/port_probe.h",
+    "extension/node/advice/advice.h",
+    "extension/node/advice/files_status.h",
+    "extension/node/json_text.h",
+    "extension/open_plan.h",
+    "extension/server/admin/lock_columns.h",
+    "extension/sql/claim_function.h",
+    "extension/sql/ctl_functions.h",
+    "extension/sql/restore_file.h",
+    "extension/sql/script_foreign_keys.h",
+    "extension/sql/start_wait.h",
+    "raft/net/address.h",
+    "vfs/file/move_aside.h",
+    "vfs/options/amounts.h",
+    "vfs/options/ctl_timeout.h",
+    "vfs/options/parameter_names.h",
+    "vfs/options/path_values.h",
+    "vfs/options/settings.h",
+    "vfs/options/similar_names.h",
+    "vfs/os/database_path.h",
+    "vfs/os/scratch_directory.h",
+    "vfs/sqlite/result_codes.h",
+}
 
 
 def allowed_for(folder: str) -> set[str]:
@@ -34,8 +73,8 @@ def allowed_for(folder: str) -> set[str]:
 
 
 def folder_of(name: str) -> str:
-    """The subfolders of a command are a part of it, and `circle_in` checks the launcher's units."""
-    return name.rpartition("/")[0].removesuffix("/supervisor").removesuffix("/single").removesuffix("/setup").removesuffix("/files")
+    folder = name.rpartition("/")[0]
+    return PART_OF.get(folder, folder)
 
 
 def includes(path: pathlib.Path) -> list[str]:
@@ -55,7 +94,10 @@ def violations(path: pathlib.Path) -> list[str]:
         return [f"{path}: {folder} is missing from the order of {__file__}"]
     own = [name for name in includes(path) if re.match(r"(\.\.?|codec|raft|vfs|extension|tests)/", name)]
     found = [f"{path} must not include {name}" for name in own if folder_of(name) not in allowed_for(folder)]
-    if folder == "extension/admin":
+    if folder.startswith("extension/programs"):
+        library = [name for name in own if not name.startswith(("codec/", "extension/programs/"))]
+        found += [f"{path} must not include {name}, which is not in HEADERS_FOR_PROGRAMS" for name in library if name not in HEADERS_FOR_PROGRAMS]
+    if folder == "extension/server/admin":
         found += [f"{path} must not include SQLite's API, but {name} does" for name in includes(path) if reaches_sqlite(name)]
     return found
 
@@ -75,7 +117,7 @@ def circle_in(folder: str) -> list[str]:
 
 def main() -> None:
     sources = (path for module in FOLDERS for path in sorted(pathlib.Path(module).rglob("*")) if path.suffix in (".h", ".cc", ".c"))
-    found = [line for path in sources for line in violations(path)] + circle_in("extension/launcher")
+    found = [line for path in sources for line in violations(path)] + circle_in("extension/programs")
     print("\n".join(found) or "all includes lead in one direction")
     sys.exit(bool(found))
 

@@ -50,7 +50,7 @@ mutation("a recovery truncates a file whose journal may come back", "vfs/file/da
          "  DQLITE_TRY(remove_journal());  // a killed", "  // a killed")
 
 # --- the supervisor of dqlite-run ---
-SUPERVISOR = "extension/launcher/supervisor/"
+SUPERVISOR = "extension/programs/run/supervisor/"
 mutation("workers survive a killed supervisor", SUPERVISOR + "node_child.cc", "::kill(-program.pid, SIGKILL);", "",
          process_test="test_fatal_signal_to_the_group_ends_the_workers_and_loses_nothing")
 mutation("the node stops before the server of a script", SUPERVISOR + "leftovers.cc", "if (awaited.empty()) return true;", "return true;",
@@ -646,17 +646,17 @@ mutation("the base of the oldest retained states expires", EXPIRY, "    bases_.i
 mutation("old pieces expire although a retained base needs them", EXPIRY, " && !pieces_.contains(key_of({listing.cluster, piece}))", "")
 
 # --- extension: the rights of clients ---
-CLIENT_RIGHTS = "extension/gateway/client_rights.cc"
+CLIENT_RIGHTS = "extension/server/gateway/client_rights.cc"
 mutation("a client may attach any file", CLIENT_RIGHTS, "first != nullptr && *first == '\\0' ? SQLITE_OK : SQLITE_DENY", "SQLITE_OK")
 mutation("a read-only key may drop a database", CLIENT_RIGHTS, "return rights != Rights::kReader;", "return true;",
          process_test="test_drop_asks_first_and_needs_the_right_to_write")
-mutation("a read-only key may write", "extension/gateway/client_database.cc", "socket_.rights() == raft::tls::Rights::kReader;", "false;",
+mutation("a read-only key may write", "extension/server/gateway/client_database.cc", "socket_.rights() == raft::tls::Rights::kReader;", "false;",
          process_test="test_a_client_key_has_only_its_rights")
 
 # --- extension: founding a cluster, and deleting data ---
-FORMATION = "extension/formation/formation.cc"
-VERDICTS = "extension/formation/formation_verdicts.cc"
-START_PLAN = "extension/start/start_plan.cc"
+FORMATION = "extension/node/formation/formation.cc"
+VERDICTS = "extension/node/formation/formation_verdicts.cc"
+START_PLAN = "extension/node/start/start_plan.cc"
 
 
 def formation_mutation(name, file, *texts):
@@ -678,10 +678,10 @@ formation_mutation("a write founds a cluster after a failed join", VERDICTS,
                    "if (is_join_pending()) return {kRefuse", "if (is_join_pending() && !has_failed_join()) return {kRefuse")
 formation_mutation("the founder of a list does not ask the archive", VERDICTS,
                    "ask_archive(request.began < archive_.valid_until)", "ask_archive(!request.has_timed_out)")
-mutation("an empty cluster is founded beside an archive with data", "extension/start/start_plan.cc",
+mutation("an empty cluster is founded beside an archive with data", "extension/node/start/start_plan.cc",
          "return *has_data ? plan_beside_data()", "return *has_data && !plan_.restore.at.empty() ? plan_beside_data()",
          process_test="test_no_way_of_founding_creates_an_empty_cluster")
-mutation("a restore is undone after a later start has committed", "extension/start/provisional_restore.cc",
+mutation("a restore is undone after a later start has committed", "extension/node/start/provisional_restore.cc",
          "record.boot_counter == identity.boot_counter", "record.boot_counter <= identity.boot_counter",
          process_test="test_a_restore_is_not_undone_after_another_start_even_if_that_left_its_marker")
 mutation("deleting a member's directory drops its databases in the cluster", "extension/node/deleted_files.cc",
@@ -703,12 +703,12 @@ mutation("a machine without the file chooses between different files", FOUNDING,
 mutation("a cluster is founded before the checksums are known", FOUNDING, ": comparison_.unfinished;", ': "";', sim_group="FoundingSimulation")
 mutation("a cluster is founded although an opened file differs", FOUNDING, "comparison_.differing.contains(name)", "false",
          sim_group="FoundingSimulation")
-mutation("different files are adopted at their first use", "extension/import/reserved_files.cc", "if (comparison.conflict.empty()) return true;",
+mutation("different files are adopted at their first use", "extension/node/import/reserved_files.cc", "if (comparison.conflict.empty()) return true;",
          "if (!machines.empty()) return true;", process_test="test_size_does_not_decide_between_unselected_files")
-mutation("reserved names are forgotten with the process", "extension/import/reservation_sync.cc",
+mutation("reserved names are forgotten with the process", "extension/node/import/reservation_sync.cc",
          "  DQLITE_TRY(reservations_.replace(std::make_shared<const Bytes>(copies.front().body)));\n", "",
          process_test="test_a_reservation_survives_a_restart_of_all_members")
-RESERVATIONS = "extension/import/reservations.cc"
+RESERVATIONS = "extension/node/import/reservations.cc"
 mutation("a returning leader creates a database before it has learned the reservations", RESERVATIONS,
          "heard > voters / 2", "heard > 0", sim_group="ReservationSimulation")
 mutation("a reservation outlasts the drop of its database", RESERVATIONS,
@@ -719,7 +719,7 @@ mutation("a stale list keeps an ended reservation", RESERVATIONS,
          "stamp.is_amended |= copy.stamp.is_amended;", "stamp.is_amended = true;", sim_group="ReservationSimulation")
 
 # --- the plan of a start ---
-PLAN = "extension/start/start_plan.cc"
+PLAN = "extension/node/start/start_plan.cc"
 mutation("a store that does not answer counts as empty", PLAN, "return refuse_unanswered(has_data.status());", "return plan_beside_empty_archive();")
 mutation("an unfinished restore ends with an empty cluster", PLAN, '!= "latest" || plan_.continues_restore)', '!= "latest")')
 mutation("a restore under another file name is silent", PLAN, "if (std::ranges::count(names, wanted) != 0)", "if (!names.empty())")
@@ -733,14 +733,14 @@ mutation("a refusal advises deleting the databases", PLAN, "move its remaining d
 mutation("join in the program's URI is ignored after a restore", PLAN, "may_join = parameters_.join || parameters_.listen;", "may_join = false;")
 
 # --- the routes of --forward ---
-FORWARD_ROUTE = "extension/launcher/single/forward_route.cc"
+FORWARD_ROUTE = "extension/programs/common/forward_route.cc"
 mutation("a waiter looks the holder's name up", FORWARD_ROUTE, "  add_target_host(target, holder_endpoint_host_);\n", "")
 mutation("a port is forwarded to another service", FORWARD_ROUTE, "!has_common_port && offered", "(has_common_port || true) && offered")
 mutation("a holder frees its mapped ports", FORWARD_ROUTE, "    if (!rules_[index].shares_port()) continue;\n", "")
 
 # --- the seven rules of dqlite-run --single, in their order (raft/locks/README.md) ---
 ARBITER = "raft/locks/lock_arbiter.cc"
-CLAIMANT = "extension/launcher/single/claimant.cc"
+CLAIMANT = "extension/programs/run/single/claimant.cc"
 mutation("a forwarded command loses its fence", "raft/pipeline/proposer.cc", "  request.fence = command.proposal.fence;\n", "",
          sim_group="SimLocks")
 mutation("a fence is current until the next grant is committed", "raft/core/proposals.cc",
@@ -806,7 +806,7 @@ mutation("a client key opens a store that is being created", "extension/node/fil
          process_test="test_a_client_key_cannot_take_the_name_of_a_future_store")
 
 # --- replicated files ---
-FILES = "extension/launcher/files/"
+FILES = "extension/programs/run/files/"
 mutation("files: a write counts only when its file is closed", FILES + "change_watch.cc", "kWatchedEvents = IN_MODIFY | ", "kWatchedEvents = ")
 mutation("files: a change of attributes is not stored", FILES + "change_watch.cc", "kWatchedEvents = IN_MODIFY | IN_ATTRIB | ",
          "kWatchedEvents = IN_MODIFY | ")
@@ -815,7 +815,7 @@ mutation("files: what has changed while it was read is published", FILES + "reco
 mutation("files: an overflow is ignored", FILES + "change_watch.cc", "if ((event->mask & IN_Q_OVERFLOW) != 0) handle_overflow(changes);", "")
 mutation("files: a COMMIT does not wait", "vfs/sqlite/commit_group.cc", "fence_.is_set() ? await_files(timeout_ms_) : Status::ok()", "Status::ok()",
          process_test="test_a_commit_waits_for_earlier_files_and_a_dead_watcher_ends_the_run")
-mutation("files: an answer does not wait", "extension/launcher/single/relay_connection.cc", " || !may_pass_on(flow)", "",
+mutation("files: an answer does not wait", "extension/programs/run/single/relay_connection.cc", " || !may_pass_on(flow)", "",
          process_test="test_an_answer_waits_for_earlier_files")
 mutation("files: only changes are compared before the start", FILES + "planner.cc", "comparison != Comparison::kChanges ||", "")
 mutation("files: what the comparison has left is not stored", FILES + "recorder.cc", "if (!is_as_compared(key)) changes_.keys.insert(key);", "")
@@ -848,6 +848,6 @@ mutation("files: a held file is rolled back on its own machine", FILES + "record
 mutation("files: a held file is published after a run elsewhere", FILES + "planner.cc", "if (plan_.is_last_holder) DQLITE_TRY(keep_held",
          "DQLITE_TRY(keep_held")
 mutation("files: a database is moved aside without its WAL", FILES + "planner.cc", "  move_databases_whole();", "")
-mutation("files: a waiter compares its directory only once", FILES + "waiter_process.cc", " || began >= compare_at_", "",
+mutation("files: a waiter compares its directory only once", FILES + "keeper/waiter_process.cc", " || began >= compare_at_", "",
          process_test="test_a_waiter_finds_what_would_stop_a_takeover")
 mutation("files: a deleted file is not kept", FILES + "mirror.cc", "deleted_.keep(key, found.place, found.info)", "delete_file(found.place)")

@@ -36,7 +36,7 @@ class LinkTest(LinkedTest):
         header = self.output("cc", "-E", "-dM", "-include", "sqlite3ext.h", "-")
         routines = set(re.findall(r"#define sqlite3_(\w+) sqlite3_api->", header))
         sources = [path for module in ("vfs", "extension") for path in (REPOSITORY / module).rglob("*")
-                   if path.suffix in (".h", ".cc") and path.relative_to(REPOSITORY).parts[1] not in ("launcher", "ctl")]
+                   if path.suffix in (".h", ".cc") and path.relative_to(REPOSITORY).parts[1] not in ("programs", "open_plan.cc")]
         used = routines & set().union(*(routines_in(path.read_text()) for path in sources))
         self.assertIn("txn_state", used)
         self.assertEqual(set(), used - set(re.findall(r"LINK\((\w+)\)", (REPOSITORY / "packaging/link/register.c").read_text())))

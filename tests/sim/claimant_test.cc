@@ -1,5 +1,5 @@
 // The launcher's side of a lock, without a cluster: its table and its timing.
-#include "extension/launcher/single/claimant.h"
+#include "extension/programs/run/single/claimant.h"
 
 #include <CppUTest/TestHarness.h>
 

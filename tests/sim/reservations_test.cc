@@ -1,11 +1,11 @@
-// Simulation of extension/import/reservations.h in a running cluster. Each seed has its own announcements, adoptions, drops,
+// Simulation of extension/node/import/reservations.h in a running cluster. Each seed has its own announcements, adoptions, drops,
 // deleted files, removal, crashes, partitions, leaders, and lost or late messages. Members apply a shared Raft log with any lag,
-// or skip it as with a snapshot. The callers of the class are models of those in extension/import.
+// or skip it as with a snapshot. The callers of the class are models of those in extension/node/import.
 //
 // Safety: no creation of an empty database begins and succeeds after a majority has stored the reservation of a file.
 // Liveness: a drop that a running member has seen ends the reservation everywhere, even if the holder stays down. Once all members
 // run, the use of a name ends every wait for it. DQLITE_SEEDS sets how many seeds are tried.
-#include "extension/import/reservations.h"
+#include "extension/node/import/reservations.h"
 
 // clang-format off
 #include <algorithm>

@@ -7,7 +7,7 @@
 #include <memory>
 #include <optional>
 
-#include "extension/launcher/single/claimant.h"
+#include "extension/programs/run/single/claimant.h"
 #include "tests/sim/sim_host.h"
 
 namespace dqlite::raft::sim {

@@ -93,7 +93,7 @@ class SimProcess final : public EventLoop, public net::Network, public BootMemor
   // `raises_level`: false for a caller that omits that step, which the leader must notice.
   void drop(uint64_t name, bool raises_level, Micros timeout, const codec::Fence& fence = {});
   void write_anywhere(size_t padding, Micros timeout, const codec::Fence& fence = {});
-  // Does what extension/admin/lock_commands.cc does for a launcher. `done` is not called if the process ends first.
+  // Does what extension/server/admin/lock_commands.cc does for a launcher. `done` is not called if the process ends first.
   void ask_about_lock(const codec::LockRequest& request, Micros timeout, LockCallback done);
   void confirm_leadership();
   void hand_over();

@@ -1,7 +1,7 @@
 // Finds the node to which the path of a database belongs, and the name of the database on that node.
 //
 // The nearest `dqlite-node` at or above the file decides. One in a higher directory counts only if it has a marker file for
-// `subdirectories=1`, so that a node in a home directory captures nothing. extension/launcher/kept_variables.c follows the
+// `subdirectories=1`, so that a node in a home directory captures nothing. extension/programs/preload/kept_variables.c follows the
 // same rule. Inline, because the commands use it without linking this module. Any thread; calls block on the disk.
 #pragma once
 

@@ -1,4 +1,4 @@
-// The extension's side of dqlite-preload.so (extension/launcher), which is in the process if dqlite-run started it.
+// The extension's side of dqlite-preload.so (extension/programs/run), which is in the process if dqlite-run started it.
 // Without that library, the reports do nothing. Any thread.
 #pragma once
 

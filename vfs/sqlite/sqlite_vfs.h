@@ -28,7 +28,7 @@ struct OpenedNode {
   std::shared_ptr<void> owner{};             // keeps the node from being destroyed
 };
 
-// Finds and starts nodes. The extension implements this (extension/process/node_registry.h). Any thread.
+// Finds and starts nodes. The extension implements this (extension/server/process/node_registry.h). Any thread.
 class NodeProvider {
  public:
   virtual ~NodeProvider() = default;

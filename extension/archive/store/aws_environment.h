@@ -10,7 +10,7 @@
 #include <string_view>
 
 #include "codec/base/status.h"
-#include "extension/archive/store/settings.h"
+#include "extension/archive/settings/settings.h"
 
 namespace dqlite::extension::archive {
 

@@ -11,8 +11,8 @@
 #include "codec/base/mutex.h"
 #include "codec/base/status.h"
 #include "codec/base/worker.h"
+#include "extension/archive/settings/settings.h"
 #include "extension/archive/store/s3_request.h"
-#include "extension/archive/store/settings.h"
 
 namespace dqlite::extension::archive {
 

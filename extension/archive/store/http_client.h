@@ -16,7 +16,7 @@
 #include "codec/base/status.h"
 #include "codec/base/worker.h"
 #include "codec/bytes.h"
-#include "extension/archive/store/settings.h"
+#include "extension/archive/settings/settings.h"
 #include "extension/archive/store/store.h"
 #include "extension/archive/store/url.h"
 #include "raft/net/address.h"

@@ -11,11 +11,11 @@
 
 #include "codec/archive_object.h"
 #include "codec/base/random.h"
+#include "extension/archive/settings/variable_names.h"
 #include "extension/archive/store/aws_environment.h"
 #include "extension/archive/store/directory_store.h"
 #include "extension/archive/store/s3_store.h"
 #include "extension/archive/store/store.h"
-#include "extension/archive/store/variable_names.h"
 #include "extension/archive/store/whole_file.h"
 #include "raft/tls/symmetric.h"
 #include "vfs/options/ctl_timeout.h"

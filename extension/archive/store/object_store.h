@@ -8,7 +8,7 @@
 #include <string>
 
 #include "codec/base/worker.h"
-#include "extension/archive/store/settings.h"
+#include "extension/archive/settings/settings.h"
 #include "extension/archive/store/store.h"
 
 namespace dqlite::extension::archive {

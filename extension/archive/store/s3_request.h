@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "codec/base/status.h"
-#include "extension/archive/store/settings.h"
+#include "extension/archive/settings/settings.h"
 #include "extension/archive/store/url.h"
 
 namespace dqlite::extension::archive {

@@ -13,10 +13,10 @@
 #include <string>
 
 #include "codec/base/worker.h"
+#include "extension/archive/settings/settings.h"
 #include "extension/archive/store/credentials.h"
 #include "extension/archive/store/http_client.h"
 #include "extension/archive/store/s3_request.h"
-#include "extension/archive/store/settings.h"
 #include "extension/archive/store/store.h"
 
 namespace dqlite::extension::archive {

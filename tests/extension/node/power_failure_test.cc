@@ -11,7 +11,7 @@
 
 #include "extension/node/node_replicator.h"
 #include "extension/node/replicated_databases.h"
-#include "extension/process/node_registry.h"
+#include "extension/server/process/node_registry.h"
 #include "tests/extension/fixture.h"
 #include "tests/lib/fault_file_system.h"
 #include "vfs/access/host_access.h"

@@ -36,7 +36,8 @@ class DqliteRunPageTest(LaunchingTest):
         self.assertEqual(set(re.findall(option, self.output(RUN, "--help"))) | {"--help", "--version"}, first_column("Options", option))
 
     def test_the_variables_are_those_of_the_code(self):
-        read = variables_in("extension/launcher/*.c*", "vfs/options/*.cc") - INTERNAL
+        sources = ("dqlite_run.cc", "common/**/*.c*", "preload/*.c", "run/*.cc")
+        read = variables_in(*(f"extension/programs/{pattern}" for pattern in sources), "extension/open_plan.cc", "vfs/options/*.cc") - INTERNAL
         read.remove("DQLITE_ARCHIVE_")  # a prefix, for which the page has DQLITE_ARCHIVE_KEY
         self.assertEqual(read - self.parameters, first_column("Environment", r"DQLITE_\w+") - self.parameters)
 

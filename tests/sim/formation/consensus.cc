@@ -1,5 +1,5 @@
 // A model of raft/bootstrap/joiner.h, around the real Founding.
-#include "extension/formation/formation_driver.h"
+#include "extension/node/formation/formation_driver.h"
 #include "tests/sim/formation/world.h"
 
 namespace dqlite::extension::formation::sim {

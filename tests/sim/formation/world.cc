@@ -1,6 +1,6 @@
 #include "tests/sim/formation/world.h"
 
-#include "extension/formation/formation_driver.h"
+#include "extension/node/formation/formation_driver.h"
 
 namespace dqlite::extension::formation::sim {
 

@@ -10,8 +10,8 @@
 #include <memory>
 #include <set>
 
-#include "extension/formation/formation.h"
-#include "extension/import/reservations.h"
+#include "extension/node/formation/formation.h"
+#include "extension/node/import/reservations.h"
 #include "raft/bootstrap/founding.h"
 #include "raft/core/random.h"
 #include "tests/sim/timeline.h"

@@ -1,8 +1,8 @@
-#include "extension/archive/store/settings.h"
+#include "extension/archive/settings/settings.h"
 
 #include <CppUTest/TestHarness.h>
 
-#include "extension/archive/store/variable_names.h"
+#include "extension/archive/settings/variable_names.h"
 
 using namespace dqlite;
 using namespace dqlite::extension;

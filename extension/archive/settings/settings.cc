@@ -1,0 +1,191 @@
+#include "extension/archive/settings/settings.h"
+
+#include <algorithm>
+#include <charconv>
+#include <climits>
+#include <filesystem>
+
+#include "extension/archive/settings/variable_names.h"
+#include "vfs/options/amounts.h"
+#include "vfs/options/settings.h"
+
+namespace dqlite::extension::archive {
+namespace {
+
+constexpr size_t kArchiveKeyBytes = 32;
+constexpr int kLeastEveryMs = 10;
+constexpr int kMostEveryMs = 86400000;
+// In seconds. There is no "m": six months that are read as six minutes would delete the archive.
+constexpr vfs::Unit kKeepUnits[] = {{"s", 1},     {"sec", 1},     {"min", 60},     {"h", 3600},
+                                    {"d", 86400}, {"day", 86400}, {"days", 86400}, {"w", 604800}};
+
+struct TextSetting {
+  std::string_view name;
+  const char* variable;  // also accepted as a name in the file
+  std::string Settings::*field;
+};
+
+constexpr TextSetting kTextSettings[] = {{"store", "", &Settings::store},
+                                         {"ca", "AWS_CA_BUNDLE", &Settings::ca},
+                                         {"region", "AWS_REGION", &Settings::region},
+                                         {"region", "AWS_DEFAULT_REGION", &Settings::region},
+                                         {"id", "AWS_ACCESS_KEY_ID", &Settings::id},
+                                         {"secret", "AWS_SECRET_ACCESS_KEY", &Settings::secret},
+                                         {"token", "AWS_SESSION_TOKEN", &Settings::token},
+                                         {"profile", "AWS_PROFILE", &Settings::profile},
+                                         {"endpoint", "AWS_ENDPOINT_URL_S3", &Settings::endpoint},
+                                         {"aws_endpoint_url", "AWS_ENDPOINT_URL", &Settings::endpoint}};
+
+Status bad_setting(std::string message) {
+  return {Code::kInvalid, std::move(message)};
+}
+
+// Removes a comment, which begins with white space and '#' outside quotes; then spaces and quotes.
+Result<std::string> setting_value(std::string_view typed) {
+  const size_t first = typed.find_first_not_of(" \t");
+  const bool is_quoted = first != std::string_view::npos && (typed[first] == '"' || typed[first] == '\'');
+  const size_t from = is_quoted ? typed.find(typed[first], first + 1) : 0;
+  if (from == std::string_view::npos) return bad_setting("a quote is not closed");
+  return vfs::clean_value(typed.substr(0, std::min(typed.find(" #", from), typed.find("\t#", from))));
+}
+
+Status add_archive_key(const std::string& value, Settings& settings) {
+  if (settings.given.insert("key").second) settings.keys.clear();
+  Bytes& key = settings.keys.emplace_back();
+  if (vfs::lower_case(value) == "none") return Status::ok();
+  if (value.size() != 2 * kArchiveKeyBytes ||
+      value.find_first_not_of("0123456789abcdefABCDEF") != std::string::npos)
+    return bad_setting("key= must be 64 hexadecimal digits, or none; make a key with openssl rand -hex 32");
+  for (size_t i = 0; i < value.size(); i += 2)
+    std::from_chars(&value[i], &value[i + 2], key.emplace_back(), 16);
+  return Status::ok();
+}
+
+Status set_every(const std::string& value, Settings& settings) {
+  const std::optional<int> ms =
+      vfs::amount_of(value, kLeastEveryMs, kMostEveryMs, std::span(vfs::kTimeUnits).subspan(1));
+  if (!ms) return bad_setting("every= must be from 10ms to 1d, with its unit, such as 10s");
+  settings.every = std::chrono::milliseconds(*ms);
+  return Status::ok();
+}
+
+Status set_exit_wait(const std::string& value, Settings& settings) {
+  const std::optional<int> ms = vfs::amount_of(value, 0, kMostEveryMs, std::span(vfs::kTimeUnits).subspan(1));
+  if (!ms) return bad_setting("exit_wait= must be from 0s to 1d, with its unit, such as 10s");
+  settings.exit_wait = std::chrono::milliseconds(*ms);
+  return Status::ok();
+}
+
+Status set_overlap(const std::string& value, Settings& settings) {
+  settings.prefers_successor = vfs::lower_case(value) == "successor";
+  if (settings.prefers_successor || vfs::lower_case(value) == "refuse") return Status::ok();
+  return bad_setting("overlap= must be refuse or successor");
+}
+
+Status set_addressing_style(const std::string& value, Settings& settings) {
+  settings.addressing_style = vfs::lower_case(value);
+  const std::string& style = settings.addressing_style;
+  if (style == "auto" || style == "path" || style == "virtual") return Status::ok();
+  return bad_setting("addressing_style= must be auto, path or virtual");
+}
+
+Status set_instance_role(const std::string& value, Settings& settings) {
+  settings.allows_instance_role = vfs::means_on(vfs::lower_case(value));
+  if (settings.allows_instance_role || vfs::means_off(vfs::lower_case(value))) return Status::ok();
+  return bad_setting("instance_role= must be on or off");
+}
+
+Status set_keep(const std::string& value, Settings& settings) {
+  settings.keep.reset();
+  if (const std::optional<int> seconds = vfs::amount_of(value, 1, INT_MAX, kKeepUnits))
+    settings.keep = std::chrono::seconds(*seconds);
+  if (settings.keep || vfs::lower_case(value) == "forever") return Status::ok();
+  return bad_setting("keep= must be forever, or a whole number with the unit s, min, h, d or w, such as 7d");
+}
+
+Status apply_setting(std::string name, const std::string& value, Settings& settings) {
+  std::set<std::string>& given = settings.given;
+  if (name == "key") return add_archive_key(value, settings);
+  const auto* text =
+      std::find_if(std::begin(kTextSettings), std::end(kTextSettings), [&](const TextSetting& each) {
+        return !name.empty() && (name == each.name || name == vfs::lower_case(each.variable));
+      });
+  if (text != std::end(kTextSettings)) name = text->name;
+  if (!given.insert(name).second) return bad_setting(name + "= is given twice; remove one");
+  if (name == "every") return set_every(value, settings);
+  if (name == "keep") return set_keep(value, settings);
+  if (name == "exit_wait") return set_exit_wait(value, settings);
+  if (name == "overlap") return set_overlap(value, settings);
+  if (name == "addressing_style") return set_addressing_style(value, settings);
+  if (name == "instance_role") return set_instance_role(value, settings);
+  if (text == std::end(kTextSettings))
+    return bad_setting(
+        "unknown name; use store, endpoint, addressing_style, region, id, secret, token, profile, "
+        "instance_role, ca, key, every, keep, exit_wait or overlap");
+  if (name == "aws_endpoint_url" && given.contains("endpoint")) return Status::ok();  // that of S3 wins
+  settings.*text->field = value;
+  return Status::ok();
+}
+
+Status read_setting(std::string_view line, Settings& settings) {
+  constexpr std::string_view kExport = "export ";
+  if (line.starts_with(kExport)) line.remove_prefix(kExport.size());
+  const size_t equals = line.find('=');
+  if (equals == std::string_view::npos || equals == 0) return bad_setting("expected name=value");
+
+  DQLITE_TRY_VALUE(const std::string value, setting_value(line.substr(equals + 1)));
+  return apply_setting(vfs::lower_case(std::string(vfs::trimmed(line.substr(0, equals)))), value, settings);
+}
+
+// A variable cannot be repeated, so its keys are separated by commas.
+Status add_archive_keys(std::string_view list, Settings& settings) {
+  while (!list.empty()) {
+    const std::string_view key = list.substr(0, list.find(','));
+    DQLITE_TRY(add_archive_key(vfs::clean_value(key), settings));
+    list.remove_prefix(std::min(key.size() + 1, list.size()));
+  }
+  return Status::ok();
+}
+
+}  // namespace
+
+Result<Settings> parse_settings(std::string_view text, const std::string& folder) {
+  if (text.find('\0') != std::string_view::npos)
+    return bad_setting("the file is binary or UTF-16; save the settings as UTF-8 text");
+  Settings settings;
+  for (int number = 1; !text.empty(); number++) {
+    const size_t end = std::min(text.find_first_of("\r\n"), text.size());
+    const std::string_view line = vfs::trimmed(text.substr(0, end));
+    text.remove_prefix(std::min(text.size(), end + (text.substr(end).starts_with("\r\n") ? 2 : 1)));
+    if (line.empty() || line.starts_with('#') || line.starts_with(';')) continue;
+    if (Status read = read_setting(line, settings); !read) return read.in("line " + std::to_string(number));
+  }
+  if (settings.store.empty())
+    return bad_setting("store= is missing; give a directory or the URL of a bucket");
+  for (std::string* path : {&settings.store, &settings.ca}) {
+    if (!path->empty() && !is_url(*path)) *path = std::filesystem::path(folder) / vfs::with_home(*path);
+  }
+  return settings;
+}
+
+Status add_variables(const vfs::Settings& variables, Settings& settings) {
+  std::set<std::string> ignored = settings.given;
+  if (!settings.endpoint.empty()) ignored.insert("endpoint");  // under the name of its AWS_ variable
+  // The file has chosen the account. Only the secret of its id= may come from a variable.
+  if (!settings.id.empty() || !settings.profile.empty()) ignored.insert({"id", "token", "profile"});
+  if (settings.id.empty() && !settings.profile.empty()) ignored.insert("secret");
+
+  for (const auto& [variable, value] : variables) {
+    if (!is_setting_variable(variable)) continue;
+    const std::string name = variable.substr(kSettingPrefix.size());
+    if (ignored.contains(name)) continue;
+
+    const Status applied =
+        name == "key" ? add_archive_keys(value, settings) : apply_setting(name, value, settings);
+    DQLITE_TRY(applied.in(vfs::variable_of(variable)));
+  }
+  settings.ca = vfs::with_home(settings.ca);
+  return Status::ok();
+}
+
+}  // namespace dqlite::extension::archive

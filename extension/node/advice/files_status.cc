@@ -1,0 +1,177 @@
+#include "extension/node/advice/files_status.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <set>
+
+#include "codec/base/amount_text.h"
+#include "codec/base/node_files.h"
+#include "codec/base/posix_io.h"
+#include "codec/base/utf8.h"
+#include "codec/fields.h"
+#include "codec/unprotected_path_text.h"
+#include "extension/archive/settings/utc_time.h"
+
+namespace dqlite::extension {
+namespace {
+
+using codec::UnprotectedPath;
+
+constexpr size_t kMaxWarnedPaths = 10;
+// If this were smaller, a list of FilesRisks::kMaxPaths long paths could not be read.
+constexpr off_t kMaxRisksBytes = off_t{16} << 20;
+
+// When a switchover leaves the data of a path behind, in ascending severity.
+enum class LeftBehind : uint8_t { kNever, kIfKilled, kAlways };
+
+LeftBehind when_left_behind(UnprotectedPath::Cause cause) {
+  using enum UnprotectedPath::Cause;
+  if (cause == kStoredKey || cause == kUnwritable) return LeftBehind::kNever;
+  if (cause == kMapped || cause == kLargeOpenFile || cause == kLargeOpenDatabase)
+    return LeftBehind::kIfKilled;
+  return LeftBehind::kAlways;
+}
+
+Advice unprotected_warning(const std::string& text, const std::string& lock, LeftBehind when) {
+  return {.text = base::one_line(text),
+          .left_by_lock = when == LeftBehind::kNever ? "" : lock,
+          .is_stored_at_exit = when == LeftBehind::kIfKilled};
+}
+
+// Names the first path of every cause, and further paths up to kMaxWarnedPaths in total.
+void warn_of_unprotected_paths(const codec::FilesRisks& risks, const std::string& lock,
+                               std::vector<Advice>& warnings) {
+  std::set<UnprotectedPath::Cause> unnamed_causes;
+  for (const UnprotectedPath& path : risks.unprotected) unnamed_causes.insert(path.cause);
+
+  size_t named_count = 0;
+  LeftBehind worst_omitted = LeftBehind::kNever;
+  for (const UnprotectedPath& path : risks.unprotected) {
+    const LeftBehind when = when_left_behind(path.cause);
+    const bool is_new_cause = unnamed_causes.erase(path.cause) != 0;
+    if (!is_new_cause && named_count + unnamed_causes.size() >= kMaxWarnedPaths) {
+      worst_omitted = std::max(worst_omitted, when);
+      continue;
+    }
+
+    warnings.push_back(unprotected_warning(codec::unprotected_path_text(path), lock, when));
+    named_count++;
+  }
+  if (risks.unprotected_count <= named_count) return;
+
+  const uint64_t omitted_count = risks.unprotected_count - named_count;
+  const std::string omitted =
+      std::to_string(omitted_count) + (omitted_count == 1 ? " more path is" : " more paths are");
+  Advice rest = unprotected_warning(omitted + " not protected; to list all, run", lock, worst_omitted);
+  rest.command = files_command("unprotected", lock);
+  rest.is_local = true;
+  warnings.push_back(std::move(rest));
+}
+
+}  // namespace
+
+bool has_files_launcher(const std::string& directory, const std::string& lock) {
+  const int file =
+      base::open_file(codec::files_state_path(directory, lock, ".lock"), O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+  if (file < 0) return false;
+
+  struct flock holder {};
+  holder.l_type = F_RDLCK;
+  const bool is_locked = ::fcntl(file, F_OFD_GETLK, &holder) == 0 && holder.l_type != F_UNLCK;
+  base::close_file(file);
+  return is_locked;
+}
+
+std::vector<codec::FilesStatus> read_files_status(const std::string& directory) {
+  int ignored = 0;
+  const std::string state = directory + codec::kFilesStateDirectory + "/";
+  std::vector<codec::FilesStatus> all;
+  for (const std::string& name : base::names_in(state, ignored)) {
+    if (!name.ends_with(".status")) continue;
+
+    // The rest of a longer status may follow.
+    const std::string note = base::read_note(state + name);
+    const Bytes bytes(note.begin(), note.end());
+    FieldReader reader(bytes);
+    codec::FilesStatus status;
+    reader(status);
+    if (reader.is_valid() && codec::is_lock_name(status.lock) && has_files_launcher(directory, status.lock))
+      all.push_back(std::move(status));
+  }
+  std::ranges::sort(all, {}, &codec::FilesStatus::lock);
+  return all;
+}
+
+codec::FilesRisks read_files_risks(const std::string& directory, const std::string& lock) {
+  const std::string path = codec::files_state_path(directory, lock, ".risks");
+  struct stat found {};
+  if (::lstat(path.c_str(), &found) != 0) return {};
+
+  Bytes bytes(static_cast<size_t>(std::min(found.st_size, kMaxRisksBytes)));
+  const int file = base::open_file(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
+  if (file < 0) return {};
+  bytes.resize(base::read_at(file, 0, bytes).bytes);
+  base::close_file(file);
+
+  FieldReader reader(bytes);
+  codec::FilesRisks risks;
+  reader(risks);
+  if (!reader.is_valid()) return {};
+  return risks;
+}
+
+bool has_files_aside(const std::string& directory) {
+  return base::inode_at(directory + codec::kFilesAsideDirectory) != 0;
+}
+
+uint64_t files_lag_ms(const codec::FilesStatus& status) {
+  const auto now = static_cast<uint64_t>(archive::utc_now().time_since_epoch().count());
+  return status.behind_since_unix_ms == 0 ? 0 : now - std::min(now - 1, status.behind_since_unix_ms);
+}
+
+std::string files_summary(const std::string& directory) {
+  std::string text;
+  for (const codec::FilesStatus& status : read_files_status(directory)) {
+    const uint64_t lag_ms = files_lag_ms(status);
+    text += (text.empty() ? "lock " : "; lock ") + status.lock + ": " + std::to_string(status.count) +
+            " files, " + base::amount_text(status.bytes);
+    text += lag_ms == 0 ? ", current" : ", behind for " + std::to_string(lag_ms / 1000) + " s";
+
+    if (const uint64_t count = read_files_risks(directory, status.lock).unprotected_count; count != 0) {
+      text += lag_ms == 0 ? " except for " : ", with ";
+      text += std::to_string(count) + (count == 1 ? " unprotected path" : " unprotected paths");
+    }
+    if (!status.notice.empty()) text += "; " + status.notice;
+  }
+  return text;
+}
+
+std::vector<Advice> files_warnings(const std::string& directory) {
+  std::vector<Advice> warnings;
+  for (const codec::FilesStatus& status : read_files_status(directory)) {
+    const codec::FilesRisks risks = read_files_risks(directory, status.lock);
+    if (!status.problem.empty()) {
+      warnings.push_back({.text = "the files of the lock '" + status.lock + "': " + status.problem,
+                          .is_failure = risks.is_blocked});
+    }
+    warn_of_unprotected_paths(risks, status.lock, warnings);
+  }
+
+  if (has_files_aside(directory)) {
+    warnings.push_back(
+        {"files that the cluster has not stored were moved to " + directory + codec::kFilesAsideDirectory +
+         ": they are edits made while this machine was not running the program, or changes lost in a crash; "
+         "keep what you need, and then delete that directory; edit files on the active machine, or after a clean "
+         "stop on the machine that ran the program last"});
+  }
+  return warnings;
+}
+
+std::string files_command(const std::string& action, const std::string& lock) {
+  if (lock == codec::kDefaultLockName) return "files " + action;
+  return "files " + action + " --single=" + base::shell_word(lock);
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,27 @@
+// What the launchers with `--files` on this machine say about their files (codec/file_store.h). Any thread; calls block on the disk.
+// dqlite-ctl links this directory too, so it must not depend on the node.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "codec/file_store.h"
+#include "extension/node/advice/advice.h"
+
+namespace dqlite::extension {
+
+bool has_files_launcher(const std::string& directory, const std::string& lock);
+// Returns the status of each lock that has a running launcher, in the order of their names.
+std::vector<codec::FilesStatus> read_files_status(const std::string& directory);
+// The result counts only while the lock has a launcher. It is empty if that launcher is older than 0.25.
+codec::FilesRisks read_files_risks(const std::string& directory, const std::string& lock);
+bool has_files_aside(const std::string& directory);
+
+uint64_t files_lag_ms(const codec::FilesStatus& status);
+// Returns a text such as "lock default: 120 files, 3 MB, current" for each of them, or an empty text.
+std::string files_summary(const std::string& directory);
+std::vector<Advice> files_warnings(const std::string& directory);
+// Returns the arguments of dqlite-ctl for an action of its subcommand `files`.
+std::string files_command(const std::string& action, const std::string& lock);
+
+}  // namespace dqlite::extension

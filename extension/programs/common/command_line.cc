@@ -1,0 +1,102 @@
+#include "extension/programs/common/command_line.h"
+
+#include <algorithm>
+
+#include "vfs/options/settings.h"
+
+namespace dqlite::launcher {
+namespace {
+
+// Returns an empty text if `option` does not begin with two hyphens.
+std::string name_of(std::string option) {
+  if (!option.starts_with("--")) return "";
+  option.erase(0, 2);
+  std::ranges::replace(option, '-', '_');
+  return option;
+}
+
+bool contains(const std::vector<std::string_view>& names, std::string_view name) {
+  return std::ranges::find(names, name) != names.end();
+}
+
+Status unknown_option(const std::string& option, const CommandSyntax& syntax) {
+  if (syntax.advise) return {Code::kInvalid, "unknown option " + option + "; " + syntax.advise(option)};
+  std::string list;
+  for (const auto& names : {syntax.options, syntax.flags}) {
+    for (const std::string_view name : names) {
+      if (list.find(option_text(name) + ",") == std::string::npos)
+        list += (list.empty() ? "" : ", ") + option_text(name);
+    }
+  }
+  return {Code::kInvalid, "unknown option " + option + "; the options are " + list};
+}
+
+Status add_value(const std::string& option, const std::string& value, const CommandSyntax& syntax,
+                 CommandLine& line) {
+  const auto [known, is_new] = line.values.emplace(name_of(option), value);
+  if (contains(syntax.repeatable, known->first)) {
+    std::vector<std::string>& list = line.lists[known->first];
+    if (std::ranges::count(list, value) == 0) list.push_back(value);
+    return Status::ok();
+  }
+  if (is_new || known->second == value) return Status::ok();
+
+  const bool is_list = known->first == "join" || known->first == "node";
+  return {Code::kInvalid, option + " is given twice, as '" + known->second + "' and as '" + value +
+                              "'; give it once" +
+                              (is_list ? ", and separate the addresses with commas" : "")};
+}
+
+// A word may begin with a hyphen if it is `-` alone, or has white space where an option has its name, as an SQL comment
+// does.
+bool is_word(const std::string& argument) {
+  const std::string_view name = vfs::trimmed(std::string_view(argument).substr(0, argument.find('=')));
+  return !argument.starts_with('-') || name == "-" || name.find_first_of(" \n") != std::string_view::npos;
+}
+
+}  // namespace
+
+std::string option_text(std::string_view name) {
+  std::string text = "--" + std::string(name);
+  std::ranges::replace(text, '_', '-');
+  return text;
+}
+
+Result<CommandLine> read_command_line(const std::vector<std::string>& arguments,
+                                      const CommandSyntax& syntax) {
+  CommandLine line;
+  auto next = arguments.begin();
+  while (next != arguments.end()) {
+    if (syntax.stops_at_first_word && !next->starts_with('-')) break;
+    if (!syntax.stops_at_first_word && is_word(*next)) {
+      line.words.push_back(*next++);
+      continue;
+    }
+    const std::string argument(vfs::trimmed(*next++));
+    line.last_option = name_of(argument);
+    if (argument == "--") break;
+    line.wants_help = argument == "--help" || argument == "-h";
+    line.wants_version = argument == "--version";
+    if (line.wants_help || line.wants_version) return line;
+    const size_t equals = argument.find('=');
+    const bool has_value = equals != std::string::npos;
+    const std::string option = argument.substr(0, equals);
+    const bool is_switched =
+        has_value || (next != arguments.end() && (vfs::means_on(*next) || vfs::means_off(*next)));
+    if (contains(syntax.flags, name_of(option)) &&
+        !(is_switched && contains(syntax.options, name_of(option)))) {
+      if (has_value) return Status(Code::kInvalid, option + " takes no value");
+      line.flags.insert(name_of(option));
+      continue;
+    }
+    if (!contains(syntax.options, name_of(option))) return unknown_option(option, syntax);
+    if (!has_value && (next == arguments.end() || next->starts_with("--")))
+      return Status(Code::kInvalid, option + " requires a value");
+    const std::string value = has_value ? argument.substr(equals + 1) : *next++;
+    DQLITE_TRY(add_value(option, vfs::clean_value(value), syntax, line));
+  }
+  line.words.insert(line.words.end(), next, arguments.end());
+  return line;
+}
+
+}  // namespace dqlite::launcher

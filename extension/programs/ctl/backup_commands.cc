@@ -1,0 +1,126 @@
+// The subcommand that copies databases to plain SQLite files.
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <iostream>
+
+#include "codec/file_store.h"
+#include "extension/programs/ctl/spool_file.h"
+#include "extension/programs/ctl/subcommand.h"
+#include "extension/programs/ctl/terminal.h"
+#include "vfs/os/database_path.h"
+
+namespace dqlite::ctl {
+namespace {
+
+void warn_if_stale(const Result<std::string>& why_stale) {
+  if (why_stale && !why_stale->empty())
+    std::cerr << "warning: the backup may lack recent transactions: " << one_line(*why_stale) << "\n";
+}
+
+void note_omitted_files(Target& target) {
+  const Result<std::vector<std::string>> names = target.database_names();
+  if (names.is_ok() && std::ranges::any_of(*names, codec::is_file_store) &&
+      !codec::is_file_store(target.location().database))
+    std::cerr << "note: this backup lacks the files of --files; 'backup --all' has them\n";
+}
+
+Status back_up_all(const Invocation& invocation) {
+  Target& target = invocation.target;
+  if (!target.location().is_local())
+    return {Code::kInvalid,
+            "'backup --all' does not work with --node; run it on a machine of the cluster, with --database"};
+  const std::string path = vfs::with_home(invocation.arguments[0]);
+  if (path == "-" || path.find_first_not_of('/') == std::string::npos || path.starts_with("file:"))
+    return {Code::kRefused, "cannot write the backup to '" + path +
+                                "': expected the path of a new directory, such as /backup/monday"};
+  warn_of_unreplicated(target);
+  if (Status opened = target.query_any_database("SELECT 1").status(); !opened) {
+    const bool is_empty = opened.code() == Code::kNotFound && target.has_no_database();
+    return is_empty ? Status(Code::kNotFound, "backup not written: the node has no database") : opened;
+  }
+  const Result<std::string> why_stale = target.why_stale();
+  DQLITE_TRY(check_not_stopped());
+  const Result<Table> json = with_progress(
+      "writing " + one_line(path), [&target] { target.interrupt(); },
+      [&] { return target.connection().query("SELECT dqlite_backup_all(?) AS json", {path}); });
+  DQLITE_TRY(json);
+  DQLITE_TRY_VALUE(const Table result,
+                   target.connection().query(
+                       "SELECT ?1 AS directory, json_extract(?2, '$.position') AS position, "
+                       "json_extract(?2, '$.databases') AS databases, json_extract(?2, '$.bytes') AS bytes",
+                       {path, json->at(0, "json").text}));
+  warn_if_stale(why_stale);
+  const std::string count = result.at(0, "databases").text;
+  invocation.report(result, "wrote " + path + " (" + count + (count == "1" ? " database, " : " databases, ") +
+                                size_text(std::stoull(result.at(0, "bytes").text)) + "), the state at " +
+                                result.at(0, "position").text);
+  return Status::ok();
+}
+
+// The copy is complete and checked before its first byte is written, and a slow reader holds no snapshot of the node.
+Status back_up_to_output(const Invocation& invocation) {
+  if (::isatty(STDOUT_FILENO) == 1)
+    return {Code::kInvalid,
+            "cannot write the backup: standard output is a terminal; redirect it to a file or a program"};
+  SpoolFile spool;
+  DQLITE_TRY(spool.open_unnamed());
+  DQLITE_TRY(
+      write_backup(invocation.target, "in " + spool.parent() + " (TMPDIR chooses the directory)", &spool));
+  DQLITE_TRY(spool.copy_to(STDOUT_FILENO).in("the backup on standard output is incomplete"));
+
+  const uint64_t size = spool.size_bytes();
+  Table result = file_result("-");
+  result.rows[0][1].text = std::to_string(size);
+  std::cerr << (invocation.wants_json() ? json_object(result, 0)
+                                        : "wrote the backup to standard output (" + size_text(size) + ")")
+            << "\n";
+  return Status::ok();
+}
+
+}  // namespace
+
+Status write_backup(Target& target, const std::string& path, const SpoolFile* spool) {
+  const std::string activity = "writing " + (spool != nullptr ? "the backup" : one_line(path));
+  DQLITE_TRY(
+      with_progress(activity, {}, [&target] { return target.open_database(Target::Database::kOnly); }));
+  const Result<std::string> why_stale = target.why_stale();  // a node before 0.3.0 cannot tell
+  DQLITE_TRY(check_not_stopped());
+  {
+    const Progress progress(
+        activity, [&target] { target.interrupt(); },
+        [&] { return size_text(spool != nullptr ? spool->size_bytes() : size_of_file(path + ".part")); });
+    std::string sql = "SELECT dqlite_backup(?, ?)";
+    if (spool != nullptr) sql = "SELECT dqlite_ctl_backup(?, ?, " + std::to_string(spool->descriptor()) + ")";
+    DQLITE_TRY(target.connection().query(sql, {path, target.backup_source()}));
+  }
+  warn_if_stale(why_stale);
+  return Status::ok();
+}
+
+uint64_t size_of_file(const std::string& path) {
+  std::error_code failure;
+  const uint64_t size = std::filesystem::file_size(path, failure);
+  return failure ? 0 : size;
+}
+
+Table file_result(const std::string& path) {
+  return {{"file", "bytes"},
+          {{{Cell::Type::kText, path}, {Cell::Type::kNumber, std::to_string(size_of_file(path))}}}};
+}
+
+Status back_up(const Invocation& invocation) {
+  if (invocation.line.flags.contains("all")) return back_up_all(invocation);
+  const std::string& typed = invocation.arguments[0];
+  if (typed == "-" || typed == "/dev/stdout") return back_up_to_output(invocation);
+  const std::string name = std::filesystem::path(invocation.target.location().database).filename();
+  DQLITE_TRY_VALUE(const std::string path,
+                   new_file_path(typed, "the backup", name.empty() ? "app.db" : name));
+  DQLITE_TRY(write_backup(invocation.target, path));
+  note_omitted_files(invocation.target);
+  invocation.report(file_result(path), "wrote " + path + " (" + size_text(size_of_file(path)) + ")");
+  return Status::ok();
+}
+
+}  // namespace dqlite::ctl

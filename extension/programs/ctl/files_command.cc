@@ -1,0 +1,219 @@
+// The subcommand for the files of `dqlite-run --files`: it lists and extracts them, and chooses their first content.
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <filesystem>
+#include <iostream>
+
+#include "codec/base/node_files.h"
+#include "codec/file_store.h"
+#include "extension/archive/settings/utc_time.h"
+#include "extension/programs/ctl/local_files.h"
+#include "extension/programs/ctl/spool_file.h"
+#include "extension/programs/ctl/subcommand.h"
+#include "extension/programs/ctl/terminal.h"
+#include "extension/programs/ctl/wording.h"
+#include "extension/programs/run/files/placement.h"
+#include "extension/programs/run/files/selection.h"
+
+namespace dqlite::ctl {
+namespace {
+
+namespace files = launcher::files;
+using StoredEntries = std::vector<std::pair<std::string, files::Entry>>;
+
+Status no_stored_files(const std::string& where) {
+  return {Code::kNotFound,
+          "no files are stored in " + where +
+              "; they need dqlite-run --single --files, and --single NAME here for a named lock"};
+}
+
+// `spool` keeps a copy of a store that is not on this machine.
+Result<files::SqlDatabase> open_store(const Invocation& invocation, const std::string& name,
+                                      SpoolFile& spool) {
+  Target& target = invocation.target;
+  std::error_code ignored;
+  if (std::string backup = vfs::with_home(invocation.option("backup")); !backup.empty()) {
+    if (std::filesystem::is_directory(backup, ignored)) backup += "/" + name;
+    if (!base::has_sqlite_header(backup)) return no_stored_files(backup);
+    return files::SqlDatabase::open(backup, "vfs=unix&mode=ro&immutable=1");
+  }
+
+  target.set_database(name);
+  const bool is_past = invocation.line.values.contains("at") || invocation.line.values.contains("archive");
+  if (!is_past) {
+    DQLITE_TRY_VALUE(const bool has_store, target.has_database(name));
+    if (!has_store) return no_stored_files("this cluster");
+  }
+  if (!is_past && target.location().is_local()) {
+    DQLITE_TRY(target.open_database(Target::Database::kOnly));
+    return files::SqlDatabase::open(target.location().directory / name, "vfs=dqlite&may_host=0&mode=ro");
+  }
+
+  DQLITE_TRY(spool.prepare());
+  DQLITE_TRY(is_past ? write_past_state(target, invocation.option("at", "latest"), spool.path()).status()
+                     : write_backup(target, spool.path()));
+  return files::SqlDatabase::open(spool.path(), "vfs=unix&mode=ro&immutable=1");
+}
+
+// Returns the entries at and below `path`, which is as in the list, or empty.
+Result<StoredEntries> entries_below(files::Store& store, std::string path) {
+  DQLITE_TRY_VALUE(const std::optional<files::Head> head, store.head());
+  if (!head) return no_stored_files("that database");
+
+  if (path.starts_with("./")) path.erase(0, 2);
+  path.erase(path.find_last_not_of('/') + 1);
+  const std::string key = path.starts_with('/') ? path : "./" + path;
+
+  StoredEntries entries;
+  DQLITE_TRY(store.list("", [&](const std::string& each, std::optional<files::Entry> entry) {
+    const bool is_selected = path.empty() || path == "." || each == key || each.starts_with(key + "/");
+    if (is_selected && entry) entries.emplace_back(each, std::move(*entry));
+  }));
+  if (entries.empty() && !path.empty())
+    return Status(Code::kNotFound, "no stored file has the path " + path + "; 'dqlite-ctl files' lists them");
+  return entries;
+}
+
+std::string mode_text(const files::Entry& entry) {
+  std::string text = entry.is_directory() ? "d" : entry.is_link() ? "l" : "-";
+  for (int bit = 0; bit < 9; bit++) text += (entry.mode & (S_IRUSR >> bit)) != 0 ? "rwx"[bit % 3] : '-';
+  return text;
+}
+
+void print_entries(const Invocation& invocation, const StoredEntries& entries) {
+  const auto text = [](const std::string& value) {
+    return value.empty() ? Cell() : Cell{Cell::Type::kText, value};
+  };
+  Table table{{"mode", "owner", "bytes", "modified", "path", "target"}};
+  for (const auto& [key, entry] : entries) {
+    const auto modified =
+        std::chrono::floor<std::chrono::milliseconds>(std::chrono::nanoseconds(entry.mtime_ns));
+    table.rows.push_back(
+        {text(mode_text(entry)),
+         text(entry.owner),
+         {Cell::Type::kNumber, std::to_string(entry.size)},
+         text(entry.is_directory() ? ""
+                                   : extension::archive::time_text(extension::archive::UtcTime(modified))),
+         text(key.starts_with("./") ? key.substr(2) : key),
+         text(entry.target)});
+  }
+  if (invocation.wants_json()) {
+    std::cout << json_array(table) << "\n";
+    return;
+  }
+
+  table.columns = {"MODE", "OWNER", "BYTES", "MODIFIED (UTC)", "PATH", "LINK TO"};
+  std::cout << aligned_text(table);
+}
+
+Result<files::Directory> new_directory(const std::string& path) {
+  if (::mkdir(path.c_str(), S_IRWXU) != 0 && errno != EEXIST) return files::failed_to("create", path);
+
+  DQLITE_TRY_VALUE(files::Directory directory, files::Directory::open(path));
+  if (base::is_empty_directory(directory.descriptor())) return directory;
+  return Status(Code::kRefused, "cannot extract the files: " + path + " is not empty; name a new directory");
+}
+
+Status extract_entries(const Invocation& invocation, files::Store& store, const StoredEntries& entries) {
+  const std::string path = vfs::with_home(invocation.arguments[1]);
+  DQLITE_TRY_VALUE(const files::Directory directory, new_directory(path));
+
+  uint64_t bytes = 0;
+  for (const auto& [key, entry] : entries) {
+    DQLITE_TRY(check_not_stopped());
+    const std::string context = path + " is incomplete";
+    const Result<files::Place> place =
+        directory.locate(files::relative_path_of(key), S_IRWXU | S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH);
+    if (!place.is_ok() || !entry.is_valid())
+      return {Code::kRefused,
+              context + ": " +
+                  (place.is_ok() ? "the stored entry " + key + " is invalid" : place.status().message())};
+
+    DQLITE_TRY(files::create_entry(*place, entry, store).in(context));
+    bytes += entry.size;
+  }
+
+  const std::string count = std::to_string(entries.size());
+  invocation.report(
+      {{"directory", "files", "bytes"},
+       {{{Cell::Type::kText, path},
+         {Cell::Type::kNumber, count},
+         {Cell::Type::kNumber, std::to_string(bytes)}}}},
+      "wrote " + count + (entries.size() == 1 ? " file (" : " files (") + size_text(bytes) + ") to " + path);
+  return Status::ok();
+}
+
+bool is_about_this_machine(const Invocation& invocation) {
+  return invocation.target.location().is_local() && !invocation.line.values.contains("at");
+}
+
+Status choose_files(const Invocation& invocation, const std::string& lock) {
+  const Location& location = invocation.target.location();
+  if (!is_about_this_machine(invocation))
+    return {Code::kInvalid,
+            "'files choose' takes only --database; run it on the machine whose files should be used"};
+
+  const std::string marker = codec::files_state_path(location.directory, lock, ".chosen");
+  if (base::inode_at(codec::files_state_path(location.directory, lock, ".lock")) == 0)
+    return {Code::kRefused, "no launcher with --files has waited for the lock '" + lock +
+                                "' on this machine; start it first"};
+
+  DQLITE_TRY(invocation.confirm(
+      "If the cluster has no files yet, or was started with other --files options, it will store those of this "
+      "machine. Other machines then move their differing files aside. Continue?"));
+  if (!files::Descriptor(base::create_node_file(marker, O_WRONLY)).is_open() && errno != EEXIST)
+    return files::failed_to("create", marker);
+
+  invocation.report(
+      {{"lock"}, {{{Cell::Type::kText, lock}}}},
+      "chose the files of this machine; this has no effect if the cluster already stores files with the same options");
+  return Status::ok();
+}
+
+Status check_files_arguments(const std::string& action, size_t count) {
+  const std::vector<std::string> actions = {"list", "extract", "choose", "deleted", "unprotected"};
+  if (std::ranges::count(actions, action) == 0)
+    return {Code::kInvalid, "unknown action '" + action + "'; " + suggestion(action, actions)};
+  if (action == "extract" && count < 2)
+    return {Code::kInvalid, "DIRECTORY is missing, as in: dqlite-ctl files extract /tmp/files"};
+  if (action != "extract" && count > (action == "list" ? 2 : 1))
+    return {Code::kInvalid, "too many arguments for 'files " + action + "'; see 'dqlite-ctl files --help'"};
+  return Status::ok();
+}
+
+}  // namespace
+
+Status run_files(const Invocation& invocation) {
+  const std::vector<std::string>& arguments = invocation.arguments;
+  const std::string action = arguments.empty() ? "list" : arguments[0];
+  DQLITE_TRY(check_files_arguments(action, arguments.size()));
+
+  const std::string lock = invocation.option("single", codec::kDefaultLockName);
+  if (!codec::is_lock_name(lock))
+    return {Code::kInvalid, "invalid --single '" + lock + "': " + codec::kLockNameRule};
+  if (action == "choose") return choose_files(invocation, lock);
+
+  const bool is_local = is_about_this_machine(invocation);
+  if (!is_local && (action == "deleted" || action == "unprotected"))
+    return {Code::kInvalid, "'files " + action +
+                                "' takes only --database; run it on the machine whose files you want to see"};
+  if (action == "deleted") return list_deleted_files(invocation);
+  if (action == "unprotected") return list_unprotected_paths(invocation, lock);
+
+  SpoolFile spool;
+  DQLITE_TRY_VALUE(files::SqlDatabase database, open_store(invocation, codec::file_store_name(lock), spool));
+  files::Store store(database);
+  return database.read([&] {
+    const size_t path_index = action == "extract" ? 2 : 1;
+    DQLITE_TRY_VALUE(const StoredEntries entries,
+                     entries_below(store, arguments.size() > path_index ? arguments[path_index] : ""));
+    if (action == "extract") return extract_entries(invocation, store, entries);
+
+    print_entries(invocation, entries);
+    if (is_local) print_local_files_notes(invocation, lock);
+    return Status::ok();
+  });
+}
+
+}  // namespace dqlite::ctl

@@ -1,0 +1,87 @@
+#include "extension/programs/ctl/setup/listed_machines.h"
+
+#include <netdb.h>
+#include <poll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cerrno>
+
+#include "codec/base/key_text.h"
+#include "extension/programs/ctl/target.h"
+
+namespace dqlite::ctl {
+namespace {
+
+// Longer than the first retransmission of a lost packet.
+constexpr int kConnectTimeoutMs = 2000;
+
+bool accepts_connection(const addrinfo& address) {
+  const int socket = ::socket(address.ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  if (socket < 0) return false;
+
+  pollfd event{socket, POLLOUT, 0};
+  const bool has_begun = ::connect(socket, address.ai_addr, address.ai_addrlen) == 0 || errno == EINPROGRESS;
+  const bool is_connected =
+      has_begun && ::poll(&event, 1, kConnectTimeoutMs) == 1 && event.revents == POLLOUT;
+  ::close(socket);
+  return is_connected;
+}
+
+bool is_own_address(const addrinfo& address) {
+  const int socket = ::socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  if (socket < 0) return false;
+
+  const bool is_own = ::bind(socket, address.ai_addr, address.ai_addrlen) == 0 || errno == EADDRINUSE;
+  ::close(socket);
+  return is_own;
+}
+
+bool has_address(const launcher::HostAndPort& machine, bool (*matches)(const addrinfo&)) {
+  addrinfo hints{};
+  hints.ai_socktype = SOCK_STREAM;
+  addrinfo* addresses = nullptr;
+  if (::getaddrinfo(machine.host.c_str(), std::to_string(machine.port).c_str(), &hints, &addresses) != 0)
+    return false;
+
+  const addrinfo* each = addresses;
+  while (each != nullptr && !matches(*each)) each = each->ai_next;
+  const bool is_found = each != nullptr;
+  ::freeaddrinfo(addresses);
+  return is_found;
+}
+
+std::string first_machine_with(const std::vector<launcher::HostAndPort>& machines,
+                               bool (*matches)(const addrinfo&)) {
+  for (const launcher::HostAndPort& machine : machines) {
+    if (has_address(machine, matches)) return machine.text();
+  }
+  return "";
+}
+
+}  // namespace
+
+std::string own_machine(const std::vector<launcher::HostAndPort>& machines) {
+  return first_machine_with(machines, is_own_address);
+}
+
+std::string first_running_machine(const std::vector<launcher::HostAndPort>& machines) {
+  return first_machine_with(machines, accepts_connection);
+}
+
+bool cluster_has_database(const std::vector<launcher::HostAndPort>& machines, const std::string& key,
+                          const std::string& key_path) {
+  Location location{.key = key.empty() ? key_path : base::kKeyInVariable};
+  for (const launcher::HostAndPort& machine : machines) location.addresses.push_back(machine.text());
+
+  // The library copies the key when it is loaded.
+  ::setenv(base::kSavedKeyVariable, key.c_str(), 1);
+  Result<Target> target = Target::open(std::move(location), {}, false);
+  ::unsetenv(base::kSavedKeyVariable);
+  if (!target.is_ok()) return false;
+
+  const Result<std::vector<std::string>> names = target->database_names();
+  return names.is_ok() && !names->empty();
+}
+
+}  // namespace dqlite::ctl

@@ -1,0 +1,209 @@
+#include "extension/programs/ctl/setup/service_data.h"
+
+#include <grp.h>
+#include <pwd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <set>
+
+#include "codec/base/node_files.h"
+#include "codec/base/posix_io.h"
+#include "extension/programs/ctl/setup/setup_files.h"
+#include "vfs/options/path_values.h"
+
+namespace dqlite::ctl {
+namespace {
+
+namespace fs = std::filesystem;
+
+// The node imports no file with this ending (vfs/sqlite/unreplicated_files.h).
+constexpr const char* kKeptSuffix = ".orig";
+// The database comes last, so that a second attempt after an interruption finds it, and chooses the same suffix.
+constexpr const char* kDatabaseParts[] = {"-wal", "-shm", "-journal", ""};
+
+bool path_exists(const std::string& path) {
+  struct stat found {};
+  return ::lstat(path.c_str(), &found) == 0;
+}
+
+bool is_empty_file(const std::string& path) {
+  std::error_code failure;
+  return fs::file_size(path, failure) == 0;
+}
+
+bool was_moved_aside(const std::string& path) {
+  return path.substr(0, path.find_last_not_of("0123456789") + 1).ends_with(kKeptSuffix);
+}
+
+Status rename_durably(const std::string& from, const std::string& to) {
+  if (::rename(from.c_str(), to.c_str()) == 0) return sync_directory_of(to);
+  return {base::code_of(errno), "cannot rename " + from + " to " + to + ": " + std::strerror(errno)};
+}
+
+Status rename_database(const std::string& from, const std::string& to) {
+  for (const char* part : kDatabaseParts) {
+    if (path_exists(from + part)) DQLITE_TRY(rename_durably(from + part, to + part));
+  }
+  return Status::ok();
+}
+
+bool can_rename_database(const std::string& from, const std::string& to) {
+  return std::ranges::none_of(
+      kDatabaseParts, [&](const char* part) { return path_exists(from + part) && path_exists(to + part); });
+}
+
+std::string numbered(const std::string& name, int number) {
+  return number == 1 ? name : name + std::to_string(number);
+}
+
+// Returns the one of `files` that the process has open, or an empty text.
+std::string file_opened_by(const std::string& process, const std::set<std::string>& files) {
+  int ignored = 0;
+  for (const std::string& descriptor : base::names_in(process + "/fd", ignored)) {
+    std::error_code failure;
+    std::string target = fs::read_symlink(fs::path(process) / "fd" / descriptor, failure);
+    if (files.contains(target)) return target;
+  }
+  return "";
+}
+
+bool is_process_of(const std::string& process, const std::string& unit) {
+  const std::string groups = read_text_file(process + "/cgroup").value_or("");
+  return groups.find("/" + unit + "\n") != std::string::npos ||
+         groups.find("/" + unit + "/") != std::string::npos;
+}
+
+}  // namespace
+
+ServiceData::ServiceData(const RunOptions& options)
+    : selected_(vfs::without_links(options.value("database"))),
+      has_subdirectories_(options.has("subdirectories") && !vfs::means_off(options.value("subdirectories"))) {
+}
+
+std::vector<std::string> ServiceData::files_in_scope() const {
+  std::vector<std::string> files;
+  std::error_code failure;
+  for (fs::recursive_directory_iterator each(directory(), failure), end; !failure && each != end;
+       each.increment(failure)) {
+    if (!has_subdirectories_ || each->path().filename().string().starts_with("dqlite-node"))
+      each.disable_recursion_pending();
+
+    std::error_code ignored;
+    if (fs::is_regular_file(each->symlink_status(ignored))) files.push_back(each->path());
+  }
+  std::ranges::sort(files);
+  return files;
+}
+
+// SQLite creates a database as an empty file.
+std::vector<std::string> ServiceData::databases() const {
+  if (selects_one_file()) {
+    if (base::has_sqlite_header(selected_) || is_empty_file(selected_)) return {selected_};
+    return {};
+  }
+
+  std::vector<std::string> files = files_in_scope();
+  std::erase_if(
+      files, [](const std::string& path) { return was_moved_aside(path) || !base::has_sqlite_header(path); });
+  return files;
+}
+
+bool ServiceData::has_cluster_data() const {
+  int ignored = 0;
+  return std::ranges::any_of(base::names_in(directory() + "/dqlite-node", ignored),
+                             [](const std::string& name) { return name.starts_with("db-"); });
+}
+
+Result<Account> ServiceData::account(const Service& service) const {
+  const std::string user = service.property("User");
+  if (!user.empty() && user != "root" && user != "0") {
+    if (user.find_first_not_of("0123456789") == std::string::npos)
+      return Account{user, service.property("Group"), static_cast<uid_t>(std::stoul(user))};
+    if (const passwd* found = ::getpwnam(user.c_str()))
+      return Account{user, service.property("Group"), found->pw_uid};
+    return Status(Code::kRefused,
+                  "cannot set up " + service.name + ": its user " + user + " does not exist; create it");
+  }
+
+  struct stat data {};
+  if (::stat(selected_.c_str(), &data) != 0) ::stat(directory().c_str(), &data);
+  const passwd* owner = ::getpwuid(data.st_uid);
+  const group* owning_group = ::getgrgid(data.st_gid);
+  return Account{owner != nullptr ? owner->pw_name : std::to_string(data.st_uid),
+                 owning_group != nullptr ? owning_group->gr_name : std::to_string(data.st_gid), data.st_uid};
+}
+
+Status ServiceData::check_other_users(const Setup& setup) const {
+  const std::vector<std::string> paths = databases();
+  const std::set<std::string> files(paths.begin(), paths.end());
+
+  int ignored = 0;
+  for (const std::string& id : base::names_in("/proc", ignored)) {
+    if (id.find_first_not_of("0123456789") != std::string::npos || id == std::to_string(::getpid())) continue;
+
+    const std::string process = "/proc/" + id;
+    const std::string file = file_opened_by(process, files);
+    if (file.empty() || is_process_of(process, setup.service) || is_process_of(process, setup.node_unit()))
+      continue;
+
+    std::string message = file;
+    message.append(" is in use by process ").append(id).append(" (");
+    message.append(vfs::trimmed(read_text_file(process + "/comm").value_or("")));
+    return {
+        Code::kRefused,
+        message + "), which is not part of " + setup.service +
+            "; stop it first. While the database is replicated, other programs must run under dqlite-run"};
+  }
+  return Status::ok();
+}
+
+std::string ServiceData::free_suffix() const {
+  const std::vector<std::string> paths = databases();
+  for (int number = 1;; number++) {
+    std::string suffix = numbered(kKeptSuffix, number);
+    const auto can_rename = [&](const std::string& path) { return can_rename_database(path, path + suffix); };
+    if (std::ranges::all_of(paths, can_rename)) return suffix;
+  }
+}
+
+Status ServiceData::rename_databases(const std::string& suffix) const {
+  for (const std::string& path : databases()) {
+    const std::string kept = path + suffix;
+    if (!can_rename_database(path, kept))
+      return {Code::kRefused, "cannot rename a database: " + kept + " exists"};
+    DQLITE_TRY(rename_database(path, kept));
+  }
+  return Status::ok();
+}
+
+Status ServiceData::restore_databases(const std::string& suffix) const {
+  for (const std::string& kept : files_in_scope()) {
+    if (!kept.ends_with(suffix)) continue;
+
+    const std::string path = kept.substr(0, kept.size() - suffix.size());
+    const bool is_selected = selects_one_file() ? path == selected_ : base::has_sqlite_header(kept);
+    const bool is_unused = !path_exists(path) || is_empty_file(path);
+    if (is_selected && is_unused && !path_exists(path + "-wal")) DQLITE_TRY(rename_database(kept, path));
+  }
+  return Status::ok();
+}
+
+Result<std::string> ServiceData::rename_node_directory() const {
+  const std::string node = directory() + "/dqlite-node";
+  int number = 1;
+  while (path_exists(numbered(node + ".old", number))) number++;
+
+  const std::string renamed = numbered(node + ".old", number);
+  DQLITE_TRY(rename_durably(node, renamed));
+  return renamed;
+}
+
+Status ServiceData::move_database(const std::string& name, const std::string& destination) const {
+  return rename_database(directory() + "/" + name, destination + "/" + name);
+}
+
+}  // namespace dqlite::ctl

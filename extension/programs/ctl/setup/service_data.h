@@ -1,0 +1,51 @@
+// The databases of a service on this machine: which there are, whose they are, and who uses them. Calls block on the disk.
+//
+// Files are only ever renamed here, and never over a file with content.
+#pragma once
+
+#include <filesystem>
+#include <string>
+#include <vector>
+
+#include "extension/programs/ctl/setup/unit_texts.h"
+
+namespace dqlite::ctl {
+
+class ServiceData {
+ public:
+  explicit ServiceData(const RunOptions& options);
+
+  // Returns the directory of the node, without symbolic links.
+  [[nodiscard]] std::string directory() const { return selected_.parent_path(); }
+  // Returns an empty name if the options select a directory.
+  [[nodiscard]] std::string file_name() const { return selected_.filename(); }
+  // Returns the paths of the selected databases that exist.
+  [[nodiscard]] std::vector<std::string> databases() const;
+  // True if the node has ever had one of the cluster's databases.
+  [[nodiscard]] bool has_cluster_data() const;
+
+  // Returns the service's account or, if the service starts as root, the owner of the data.
+  [[nodiscard]] Result<Account> account(const Service& service) const;
+  // Fails if a process outside the service and its node has a database open.
+  [[nodiscard]] Status check_other_users(const Setup& setup) const;
+
+  // Returns a suffix such as ".orig" with which `rename_databases` replaces no file.
+  [[nodiscard]] std::string free_suffix() const;
+  // Appends the suffix to the name of each database. Its journal and its WAL follow it.
+  [[nodiscard]] Status rename_databases(const std::string& suffix) const;
+  // Reverses `rename_databases` wherever the original name is unused.
+  [[nodiscard]] Status restore_databases(const std::string& suffix) const;
+  // Renames dqlite-node, and returns its new path.
+  [[nodiscard]] Result<std::string> rename_node_directory() const;
+  // Moves a closed database into `destination`, which has no file of that name.
+  [[nodiscard]] Status move_database(const std::string& name, const std::string& destination) const;
+
+ private:
+  [[nodiscard]] bool selects_one_file() const { return selected_.has_filename() && !has_subdirectories_; }
+  [[nodiscard]] std::vector<std::string> files_in_scope() const;
+
+  const std::filesystem::path selected_;  // a directory ends with a slash
+  const bool has_subdirectories_;
+};
+
+}  // namespace dqlite::ctl

@@ -1,0 +1,13 @@
+// The two directions of `dqlite-ctl setup`. Plans and progress go to standard error, and only the token to standard output.
+#pragma once
+
+#include "extension/programs/ctl/setup/setup_options.h"
+
+namespace dqlite::ctl {
+
+// setup_command.cc
+Status set_up_service(const SetupRequest& request);
+// undo_command.cc
+Status undo_setup(const SetupRequest& request);
+
+}  // namespace dqlite::ctl

@@ -1,0 +1,35 @@
+// Reads and writes the files of the setups on this machine. Calls block on the disk.
+#pragma once
+
+#include <sys/types.h>
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "extension/programs/ctl/setup/unit_texts.h"
+
+namespace dqlite::ctl {
+
+struct SetupFile {
+  std::string path;
+  std::string content;
+  std::optional<uid_t> reader{};  // of a secret; unset if everybody may read the file
+};
+
+// Returns nothing if the file cannot be read. Unlike base::read_whole_file, it also reads files in /proc, whose size is 0.
+std::optional<std::string> read_text_file(const std::string& path);
+bool is_installed(const SetupFile& file);
+// Creates or replaces the file atomically and durably, and creates its directory.
+Status install_file(const SetupFile& file);
+// Also removes the file's directory if that is empty afterwards. A missing file is no error.
+Status uninstall_file(const std::string& path);
+// Makes the creation, renaming or removal of `path` durable.
+Status sync_directory_of(const std::string& path);
+
+bool has_drop_in(const Setup& setup);
+// Returns the setups in the order of their node units.
+std::vector<Setup> installed_setups();
+std::optional<Setup> installed_setup(const std::string& service);
+
+}  // namespace dqlite::ctl

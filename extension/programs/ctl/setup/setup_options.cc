@@ -1,0 +1,247 @@
+#include "extension/programs/ctl/setup/setup_options.h"
+
+#include <algorithm>
+
+#include "codec/base/utf8.h"
+#include "extension/programs/ctl/setup/token.h"
+#include "extension/programs/ctl/wording.h"
+#include "extension/programs/run/single/single_options.h"
+#include "raft/net/address.h"
+#include "vfs/options/path_values.h"
+
+namespace dqlite::ctl {
+namespace {
+
+using launcher::option_text;
+
+constexpr std::string_view kSetupFlags[] = {"undo", "token", "yes", "json"};
+constexpr std::string_view kRunFlags[] = {"serve", "single", "subdirectories", "import",
+                                          "allow_unreplicated"};
+constexpr std::string_view kConnectionOptions[] = {"database",  "subdirectories",  "timeout",
+                                                   "read",      "commit_timeout",  "idle",
+                                                   "page_size", "max_transaction", "allow_unreplicated"};
+constexpr std::string_view kMachineOptions[] = {"listen", "http",           "advertise", "url",
+                                                "weight", "failure_domain", "role",      "remove_after"};
+
+bool is_one_of(const std::string& name, const auto& names) {
+  return std::ranges::count(names, name) != 0;
+}
+
+launcher::CommandSyntax setup_syntax() {
+  launcher::CommandSyntax syntax{.flags = {},
+                                 .options = {"database"},
+                                 .repeatable = {std::begin(launcher::kRepeatableOptionNames),
+                                                std::end(launcher::kRepeatableOptionNames)}};
+  std::ranges::copy(kSetupFlags, std::back_inserter(syntax.flags));
+  std::ranges::copy(kRunFlags, std::back_inserter(syntax.flags));
+  std::ranges::copy(vfs::kParameterNames, std::back_inserter(syntax.options));
+  std::ranges::copy(launcher::kSingleOptionNames, std::back_inserter(syntax.options));
+
+  std::vector<std::string> names;
+  for (const auto& list : {syntax.flags, syntax.options}) {
+    for (const std::string_view name : list) names.push_back(option_text(name));
+  }
+  syntax.advise = [names](const std::string& typed) {
+    const std::string meant = nearest_name(typed, names);
+    return meant.empty() ? "see 'dqlite-ctl setup --help'" : "did you mean " + meant + "?";
+  };
+  return syntax;
+}
+
+// The units do not run in the operator's working directory.
+Result<std::string> with_absolute_path(const std::string& name, const std::string& value) {
+  if (name == "database") {
+    DQLITE_TRY_VALUE(const std::string path, vfs::absolute_database_path(value));
+    std::error_code ignored;
+    const bool lacks_slash = !path.ends_with('/') && std::filesystem::is_directory(path, ignored);
+    return vfs::normal_path(path) + (lacks_slash ? "/" : "");
+  }
+
+  Result<std::string> path = value;
+  if (name == "tls") path = vfs::key_path_of(value);
+  if (name == "archive" || name == "restore_from") path = vfs::archive_location_of(value);
+  if (name == "files") path = vfs::normal_path(vfs::with_home(value));
+  if (name == "log") path = vfs::log_destination_of(value);
+  if (path.is_ok() && path->empty()) return std::string("off");
+  return path;
+}
+
+Status add_run_option(const std::string& name, const std::string& typed, RunOptions& options) {
+  const std::string invalid = "invalid " + option_text(name);
+  if (name == "may_host")
+    return {Code::kInvalid, invalid + ": the node gets a unit of its own; omit the option"};
+  if (typed.empty()) return {Code::kInvalid, invalid + ": the value is empty"};
+
+  const Result<std::string> value = with_absolute_path(name, typed);
+  if (!value.is_ok()) return {Code::kInvalid, value.status().in(invalid).message()};
+  if (base::one_line(*value) != *value)
+    return {Code::kInvalid, invalid + ": a unit cannot contain control characters or invalid UTF-8"};
+
+  options.add(name, *value);
+  return Status::ok();
+}
+
+Result<std::string> service_named(const std::vector<std::string>& words) {
+  constexpr std::string_view kUnitCharacters =
+      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:_.-@\\";
+  if (words.empty()) return std::string();
+  if (words.size() > 1) {
+    return Status(
+        Code::kInvalid,
+        "wrong number of arguments: '" + words[1] +
+            "' is one too many; name one service, whose unit has the program, and write lists with commas only");
+  }
+
+  const std::string name = vfs::clean_value(words[0]);
+  if (name.empty() || name.find_first_not_of(kUnitCharacters) != std::string::npos)
+    return Status(Code::kInvalid,
+                  "'" + name + "' is not the name of a unit; expected a name such as wiki.service");
+  return name.ends_with(".service") ? name : name + ".service";
+}
+
+Status check_combination(const SetupRequest& request) {
+  if (request.undoes && (request.reads_token || !request.options.empty()))
+    return {Code::kInvalid, "--undo takes no other option but --yes"};
+
+  if (!request.reads_token) return Status::ok();
+  const RunOptions::Words shared = request.options.without({"listen", "http"}).shared().words();
+  if (shared.empty()) return Status::ok();
+  return {Code::kInvalid,
+          shared.front().substr(0, shared.front().find('=')) +
+              " cannot be combined with --token, which has the options of all machines; omit it"};
+}
+
+}  // namespace
+
+template <typename Predicate>
+RunOptions RunOptions::selected(const Predicate& is_selected) const {
+  RunOptions part;
+  for (const auto& [name, value] : values_) {
+    if (is_selected(name)) part.add(name, value);
+  }
+  return part;
+}
+
+void RunOptions::add_word(const std::string& word) {
+  const size_t equals = std::min(word.find('='), word.size());
+  std::string name = word.substr(0, equals);
+  name.erase(0, name.find_first_not_of('-'));
+  std::ranges::replace(name, '-', '_');
+  add(name, word.substr(std::min(equals + 1, word.size())));
+}
+
+std::string RunOptions::value(const std::string& name) const {
+  const auto found = values_.find(name);
+  return found == values_.end() ? "" : found->second;
+}
+
+RunOptions RunOptions::without(std::initializer_list<std::string> names) const {
+  return selected([&](const std::string& name) { return !is_one_of(name, names); });
+}
+
+RunOptions RunOptions::with(const RunOptions& others) const {
+  RunOptions all = selected([&](const std::string& name) { return !others.has(name); });
+  all.values_.insert(others.values_.begin(), others.values_.end());
+  return all;
+}
+
+RunOptions RunOptions::for_node() const {
+  return selected([](const std::string& name) {
+    return name != "allow_unreplicated" && !is_one_of(name, launcher::kSingleOptionNames);
+  });
+}
+
+RunOptions RunOptions::for_connections() const {
+  return selected([](const std::string& name) { return is_one_of(name, kConnectionOptions); });
+}
+
+RunOptions RunOptions::for_single() const {
+  return selected([](const std::string& name) { return is_one_of(name, launcher::kSingleOptionNames); });
+}
+
+// An address without a host suits every machine.
+RunOptions RunOptions::shared() const {
+  return selected([this](const std::string& name) {
+    const bool is_address = name == "listen" || name == "http";
+    if (is_address && (value(name).starts_with(':') || vfs::is_switch_word(value(name)))) return true;
+    return !is_one_of(name, kMachineOptions);
+  });
+}
+
+RunOptions RunOptions::local() const {
+  return selected([others = shared()](const std::string& name) { return !others.has(name); });
+}
+
+std::vector<launcher::HostAndPort> RunOptions::machines() const {
+  std::vector<launcher::HostAndPort> addresses;
+  for (const std::string& item : parts_of(value("join"), ", ")) {
+    const std::string host = item.starts_with('[') ? item.substr(1, item.find(']') - 1) : item;
+    addresses.push_back(
+        launcher::parse_host_and_port(item).value_or(launcher::HostAndPort{host, raft::net::kDefaultPort}));
+  }
+  return addresses;
+}
+
+RunOptions::Words RunOptions::words() const {
+  Words words;
+  for (const auto& [name, value] : values_)
+    words.push_back(option_text(name) + (value.empty() ? "" : "=" + value));
+  return words;
+}
+
+Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments) {
+  if (std::ranges::any_of(arguments, contains_token)) {
+    return Status(
+        Code::kInvalid,
+        "the token must not be an argument, because other users can see those; run 'dqlite-ctl setup --token', "
+        "which reads it from the terminal or from standard input");
+  }
+
+  DQLITE_TRY_VALUE(const launcher::CommandLine line, launcher::read_command_line(arguments, setup_syntax()));
+  if (line.wants_help || line.wants_version)
+    return SetupRequest{.service = {}, .options = {}, .wants_help = true};
+
+  SetupRequest request;
+  DQLITE_TRY_VALUE(request.service, service_named(line.words));
+  request.undoes = line.flags.contains("undo");
+  request.reads_token = line.flags.contains("token");
+  request.wants_json = line.flags.contains("json");
+  request.is_confirmed = line.flags.contains("yes");
+
+  // Every setup has a separate node, which imports the selected files.
+  for (const std::string& flag : line.flags) {
+    if (is_one_of(flag, kRunFlags) && flag != "serve" && flag != "import") request.options.add(flag);
+  }
+  for (const auto& [name, first] : line.values) {
+    for (const std::string& value : line.lists.contains(name) ? line.lists.at(name) : std::vector{first})
+      DQLITE_TRY(add_run_option(name, value, request.options));
+  }
+  DQLITE_TRY(check_combination(request));
+  return request;
+}
+
+Result<RunOptions> complete_options(RunOptions options) {
+  if (!options.has("database"))
+    return Status(
+        Code::kInvalid,
+        "no database was specified; give the service's file, as in --database /var/lib/wiki/wiki.db");
+
+  const std::vector<launcher::HostAndPort> machines = options.machines();
+  if (machines.empty() && (options.has("listen") || !options.has("archive"))) {
+    return Status(
+        Code::kInvalid,
+        "no machines were specified; list all of them, as in --join 10.0.0.1,10.0.0.2,10.0.0.3, or give only "
+        "--archive for a single machine");
+  }
+  if (machines.empty() || options.has("listen")) return options;
+
+  const uint16_t port = machines.front().port;
+  if (std::ranges::count(machines, port, &launcher::HostAndPort::port) != std::ssize(machines))
+    return Status(Code::kInvalid,
+                  "the addresses in --join have different ports; add --listen with this machine's address");
+
+  options.add("listen", ":" + std::to_string(port));
+  return options;
+}
+
+}  // namespace dqlite::ctl

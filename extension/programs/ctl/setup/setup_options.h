@@ -1,0 +1,67 @@
+// The command line of `dqlite-ctl setup`, and which of its options go to the node, to the service and into the token.
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "codec/base/status.h"
+#include "extension/programs/common/forward_route.h"
+
+namespace dqlite::ctl {
+
+// Options of dqlite-run, in a canonical order.
+class RunOptions {
+ public:
+  using Words = std::vector<std::string>;
+
+  // A flag has an empty value.
+  void add(const std::string& name, const std::string& value = "") { values_.emplace(name, value); }
+  // Adds one of the results of `words`.
+  void add_word(const std::string& word);
+  [[nodiscard]] bool empty() const { return values_.empty(); }
+  [[nodiscard]] bool has(const std::string& name) const { return values_.contains(name); }
+  // Returns an empty text if the option is missing.
+  [[nodiscard]] std::string value(const std::string& name) const;
+  [[nodiscard]] RunOptions without(std::initializer_list<std::string> names) const;
+  // Returns these options, of which `others` replace those of the same name.
+  [[nodiscard]] RunOptions with(const RunOptions& others) const;
+
+  // The parts of the options.
+  [[nodiscard]] RunOptions for_node() const;
+  [[nodiscard]] RunOptions for_connections() const;
+  [[nodiscard]] RunOptions for_single() const;
+  // Returns those that must not differ between the machines.
+  [[nodiscard]] RunOptions shared() const;
+  [[nodiscard]] RunOptions local() const;
+
+  // True if the setup has to provide the cluster key.
+  [[nodiscard]] bool needs_key() const { return has("join") && !has("tls"); }
+  // Returns the addresses in `join`, each with a port.
+  [[nodiscard]] std::vector<launcher::HostAndPort> machines() const;
+  // Returns a word such as "--join=a,b,c" for each option.
+  [[nodiscard]] Words words() const;
+
+ private:
+  template <typename Predicate>
+  RunOptions selected(const Predicate& is_selected) const;
+
+  std::multimap<std::string, std::string> values_;
+};
+
+struct SetupRequest {
+  std::string service;  // with ".service"; empty if none was named
+  RunOptions options;   // paths are absolute
+  bool wants_help = false;
+  bool wants_json = false;
+  bool undoes = false;
+  bool reads_token = false;
+  bool is_confirmed = false;
+};
+
+// Reads the words after "setup". Returns kInvalid for wrong usage.
+Result<SetupRequest> read_setup_request(const RunOptions::Words& arguments);
+// Checks that the options describe a setup, and adds the default of `listen`.
+Result<RunOptions> complete_options(RunOptions options);
+
+}  // namespace dqlite::ctl

@@ -1,0 +1,19 @@
+// Tries a setup in temporary units before anything is changed.
+//
+// Only systemd can tell what a unit's hardening allows. So a unit with the service's own settings runs dqlite-run on a scratch
+// database in the directory of the real one. The service's programs are examined, but not started.
+#pragma once
+
+#include "extension/programs/ctl/setup/service_data.h"
+
+namespace dqlite::ctl {
+
+// What the node will find in its directory.
+enum class NodeStart : uint8_t { kWithOwnData, kEmpty, kAsBefore };
+
+// Returns the warnings about --files.
+// Returns kRefused, with the output of the trial, if the node or the service would not work.
+Result<std::vector<std::string>> run_trials(const Setup& setup, const Service& service,
+                                            const Machine& machine, NodeStart start);
+
+}  // namespace dqlite::ctl

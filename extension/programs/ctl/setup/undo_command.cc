@@ -1,0 +1,236 @@
+// Returns a machine to plain SQLite. Each step can be repeated, and the record of the setup is removed last.
+#include <unistd.h>
+
+#include <iostream>
+
+#include "codec/base/node_files.h"
+#include "codec/base/quoting.h"
+#include "codec/file_store.h"
+#include "extension/programs/ctl/setup/node_unit.h"
+#include "extension/programs/ctl/setup/service_data.h"
+#include "extension/programs/ctl/setup/setup_command.h"
+#include "extension/programs/ctl/setup/setup_files.h"
+#include "extension/programs/ctl/setup/systemd.h"
+#include "extension/programs/ctl/subcommand.h"
+#include "extension/programs/ctl/terminal.h"
+#include "extension/programs/ctl/wording.h"
+#include "extension/programs/run/files/applied_state.h"
+#include "vfs/os/database_path.h"
+
+namespace dqlite::ctl {
+namespace {
+
+// A checkpoint of a large database may take this long.
+constexpr int kUndoTimeoutMs = 600000;
+
+// An interrupted setup may have written only its first files, and then has no options.
+Result<Setup> setup_to_undo(const std::string& typed) {
+  const std::vector<Setup> setups = installed_setups();
+  if (typed.empty() && setups.size() == 1) return setups.front();
+  if (typed.empty() && !setups.empty())
+    return Status(Code::kInvalid, "several services are set up; name one, as in: dqlite-ctl setup --undo " +
+                                      setups[0].service);
+  if (typed.empty())
+    return Status(Code::kNotFound, "no service is set up on this machine; nothing was changed");
+
+  const std::string name = unit_properties(typed)["Id"];
+  const Setup setup = installed_setup(name).value_or(Setup{name});
+  if (!setup.options.empty() || has_drop_in(setup)) return setup;
+  return Status(Code::kNotFound, typed + " is not set up on this machine; nothing was changed");
+}
+
+// Returns true if this machine's files of --files are those in the plain file `store_path`. The node must have stopped.
+Result<bool> has_stored_files(const std::string& store_path, const std::string& state_path) {
+  namespace files = launcher::files;
+  DQLITE_TRY_VALUE(files::SqlDatabase database,
+                   files::SqlDatabase::open(store_path, "vfs=unix&mode=ro&immutable=1"));
+  DQLITE_TRY_VALUE(const std::optional<files::Head> head, files::Store(database).head());
+  if (!head) return true;
+
+  DQLITE_TRY_VALUE(files::AppliedState applied, files::AppliedState::open(state_path));
+  DQLITE_TRY_VALUE(const files::Position position, applied.position());
+  return position == head->position;
+}
+
+class Undo {
+ public:
+  explicit Undo(Setup setup) : setup_(std::move(setup)), service_(load_service(setup_.service)) {
+    if (!setup_.options.empty()) data_.emplace(setup_.options);
+  }
+
+  Status run(bool is_confirmed);
+
+ private:
+  [[nodiscard]] bool has_node() const { return data_ && vfs::has_node(data_->directory()); }
+  [[nodiscard]] bool is_member() const { return !own_id_.empty(); }
+  // An operator stops the service on a machine that is given up, so that it does not serve a separate copy.
+  [[nodiscard]] bool restarts_service() const {
+    return service_.is_ok() && !(service_->is_stopped() && had_cluster_data_) && !lacks_files_;
+  }
+
+  Status examine_node();
+  void show_plan() const;
+  Status leave_cluster();
+  Status stop_node();
+  Status retire_node_directory();
+  Status remove_files();
+
+  const Setup setup_;
+  const Result<Service> service_;  // a failure if the service has been uninstalled
+  std::optional<ServiceData> data_;
+  std::optional<Target> node_;
+  bool had_cluster_data_ = false;
+  bool lacks_files_ = false;
+  std::string own_id_;  // empty unless the node is a member
+  size_t other_members_ = 0;
+};
+
+Status Undo::run(bool is_confirmed) {
+  DQLITE_TRY(examine_node());
+  show_plan();
+  DQLITE_TRY(confirm(is_confirmed, "Make these changes?"));
+
+  if (service_.is_ok()) DQLITE_TRY(stop_service(*service_));
+  if (const Status left = leave_cluster(); !left.is_ok()) {
+    if (restarts_service()) (void)start_service(*service_);
+    return {Code::kRefused, "cannot leave the cluster, so the service stays replicated: " +
+                                in_command_words(left.message(), "")};
+  }
+
+  DQLITE_TRY(stop_node());
+  DQLITE_TRY(remove_files());
+  if (restarts_service()) DQLITE_TRY(start_service(*service_));
+  std::cerr << setup_.service << " now uses plain SQLite"
+            << (restarts_service() ? "" : ", and is not running") << ".\n";
+  return Status::ok();
+}
+
+// Without the drop-in, the service may have written to the plain file, so a stopped node must not start again.
+Status Undo::examine_node() {
+  if (!has_node()) return Status::ok();
+  DQLITE_TRY(data_->check_other_users(setup_));
+
+  had_cluster_data_ = data_->has_cluster_data();
+  if (!is_unit_started(setup_.node_unit()) && !(had_cluster_data_ && has_drop_in(setup_)))
+    return Status::ok();
+
+  DQLITE_TRY_VALUE(Target node, start_node_unit(setup_));
+  node_.emplace(std::move(node));
+  DQLITE_TRY_VALUE(const Table health, node_->health());
+  for (size_t row = 0; row < health.rows.size(); row++) {
+    const std::string state = health.at(row, "state").text;
+    if (health.at(row, "is_self").text != "1") {
+      other_members_++;
+    } else if (state != "removed" && (had_cluster_data_ || (state != "new" && state != "joining"))) {
+      own_id_ = health.at(row, "id").text;
+    }
+  }
+  if (!is_member()) return Status::ok();
+
+  const Status ready = node_->call("catch_up", "result").status();
+  if (ready.is_ok()) return Status::ok();
+  return {Code::kRefused, "cannot undo the setup, because this machine may lack committed data: " +
+                              in_command_words(ready.message(), "") + kNextLine +
+                              "If the other machines are permanently lost, run 'dqlite-ctl recover' first."};
+}
+
+void Undo::show_plan() const {
+  std::cerr << setup_.service << (restarts_service() ? " will be restarted on" : " will use")
+            << " plain SQLite files.\n";
+  if (is_member()) std::cerr << "They will have every transaction that the cluster has committed.\n";
+  if (!is_member() && had_cluster_data_)
+    std::cerr << "This machine has left the cluster already, so they lack the transactions since then.\n";
+  if (is_member() && other_members_ > 0) {
+    std::cerr
+        << "This machine will leave the cluster, and its data will then change independently. To return to one server, "
+           "first stop and disable the service on the other machines.\n";
+  }
+
+  std::cerr << "These files will be removed:\n";
+  for (const std::string& path : {setup_.drop_in_path(), setup_.key_path(), setup_.node_unit_path()}) {
+    if (::access(path.c_str(), F_OK) == 0) std::cerr << "  " << path << "\n";
+  }
+}
+
+// The checkpoint is an entry of the Raft log, so this node's files then have all that was committed before.
+Status Undo::leave_cluster() {
+  if (!is_member()) return Status::ok();
+
+  const Progress progress("leaving the cluster");
+  node_->set_default_timeout(kUndoTimeoutMs);
+  DQLITE_TRY(node_->call("dqlite_checkpoint", "json"));
+  if (other_members_ == 0) return Status::ok();
+  return node_->call("dqlite_remove", "members", {own_id_}).status();
+}
+
+Status Undo::stop_node() {
+  if (setup_.options.empty()) return Status::ok();
+
+  const Progress progress("stopping " + setup_.node_unit());
+  DQLITE_TRY(systemctl({"disable", "--now"}, {setup_.node_unit()}));
+  (void)systemctl({"reset-failed"}, {setup_.node_unit()});
+  if (!has_node()) return Status::ok();
+
+  if (!is_member() && !had_cluster_data_ && data_->has_cluster_data())
+    return {Code::kRefused, "this machine has joined the cluster meanwhile; repeat the command"};
+  if (!node_) return Status::ok();
+
+  DQLITE_TRY_VALUE(const bool is_stopped, node_->is_node_stopped());
+  if (is_stopped) return Status::ok();
+  return {
+      Code::kRefused,
+      "another process has taken the node over; stop all programs under dqlite-run, and repeat the command"};
+}
+
+// The store of --files moves too, because a later setup would take it for the current files.
+Status Undo::retire_node_directory() {
+  const std::string directory = data_->directory();
+  const std::string named = setup_.options.value("single");
+  const std::string lock = named.empty() ? codec::kDefaultLockName : named;
+  const std::string store = codec::file_store_name(lock);
+  const bool has_store = setup_.options.has("files") && base::has_sqlite_header(directory + "/" + store);
+  const bool has_files_aside = base::inode_at(directory + codec::kFilesAsideDirectory) != 0;
+
+  // The node has followed the cluster even while the service was stopped, but the files have not.
+  const Result<bool> is_current =
+      has_store
+          ? has_stored_files(directory + "/" + store, codec::files_state_path(directory, lock, ".state"))
+          : true;
+  lacks_files_ = !is_current.is_ok() || !*is_current;
+
+  DQLITE_TRY_VALUE(const std::string renamed, data_->rename_node_directory());
+  if (has_store) DQLITE_TRY(data_->move_database(store, renamed));
+  std::cerr << "The node's own files are now in " << one_line(renamed) << ", which you can delete.\n";
+  if (has_files_aside)
+    std::cerr
+        << "Look into its directory files-aside first: it has the only copies of files that were moved aside.\n";
+  if (lacks_files_) {
+    std::cerr
+        << "warning: this machine's files of --files may be older than its databases. Before you delete that directory or start "
+           "the service, get the current files with: dqlite-ctl files extract NEW_DIRECTORY --backup "
+        << one_line(base::shell_word(renamed + "/" + store)) << "\n";
+  }
+  return Status::ok();
+}
+
+Status Undo::remove_files() {
+  if (data_ && !had_cluster_data_ && !setup_.kept_suffix.empty())
+    DQLITE_TRY(data_->restore_databases(setup_.kept_suffix));
+  DQLITE_TRY(uninstall_file(setup_.drop_in_path()));
+
+  if (has_node()) DQLITE_TRY(retire_node_directory());
+
+  DQLITE_TRY(uninstall_file(setup_.key_path()));
+  if (!setup_.options.empty()) DQLITE_TRY(uninstall_file(setup_.node_unit_path()));
+  return systemctl({"daemon-reload"}).status();
+}
+
+}  // namespace
+
+Status undo_setup(const SetupRequest& request) {
+  DQLITE_TRY(begin_managing_units());
+  DQLITE_TRY_VALUE(Setup setup, setup_to_undo(request.service));
+  return Undo(std::move(setup)).run(request.is_confirmed);
+}
+
+}  // namespace dqlite::ctl

@@ -1,0 +1,84 @@
+#include "extension/programs/ctl/standard_streams.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <termios.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+
+#include "codec/base/descriptors.h"
+#include "extension/programs/ctl/terminal.h"
+
+namespace dqlite::ctl {
+namespace {
+
+constexpr int kSignalCheckMs = 100;
+
+// Ctrl-C discards input that poll() has already reported, so a read of the controlling terminal must not block. The
+// terminal is opened again for that, because other processes share the flags of standard input.
+int open_input() {
+  if (::tcgetsid(STDIN_FILENO) != ::getsid(0)) return STDIN_FILENO;
+
+  const int terminal = base::above_standard_streams(::open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+  return terminal >= 0 ? terminal : STDIN_FILENO;
+}
+
+// Reads parts of up to `part_bytes`, until one contains `last` or the input ends.
+Result<std::string> read_input_until(char last, size_t part_bytes) {
+  std::string text;
+  while (true) {
+    const Result<std::string> part = poll_input(part_bytes);
+    if (part.status().code() == Code::kNotFound) return text;
+    DQLITE_TRY(part);
+
+    text += *part;
+    if (part->find(last) != std::string::npos) return text;
+  }
+}
+
+}  // namespace
+
+Result<std::string> poll_input(size_t max_bytes) {
+  static const int descriptor = open_input();
+
+  pollfd input{descriptor, POLLIN, 0};
+  const int ready = ::poll(&input, 1, kSignalCheckMs);
+  if (stop_signal() != 0) return Status::unexplained(Code::kBusy);
+  if (ready <= 0) return std::string();
+
+  std::string bytes(max_bytes, '\0');
+  const ssize_t count = ::read(descriptor, bytes.data(), bytes.size());
+  if (count == 0) return Status::unexplained(Code::kNotFound);
+  if (count < 0 && errno != EINTR && errno != EAGAIN)
+    return Status(Code::kInvalid, std::string("cannot read standard input: ") + std::strerror(errno));
+
+  bytes.resize(count > 0 ? static_cast<size_t>(count) : 0);
+  return bytes;
+}
+
+bool wait_for_input(std::chrono::milliseconds limit) {
+  pollfd input{STDIN_FILENO, POLLIN, 0};
+  return ::poll(&input, 1, static_cast<int>(limit.count())) > 0;
+}
+
+// Reads single bytes, so that the next line stays for the next question.
+Result<std::string> read_input_line() {
+  return read_input_until('\n', 1);
+}
+
+Result<std::string> read_input_text() {
+  constexpr size_t kPartBytes = 64 << 10;
+  return read_input_until('\0', kPartBytes);
+}
+
+bool wait_until_writable(int descriptor) {
+  while (stop_signal() == 0) {
+    pollfd output{descriptor, POLLOUT, 0};
+    if (::poll(&output, 1, kSignalCheckMs) > 0) return true;
+  }
+  return false;
+}
+
+}  // namespace dqlite::ctl

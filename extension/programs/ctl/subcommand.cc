@@ -1,0 +1,322 @@
+#include "extension/programs/ctl/subcommand.h"
+
+#include <iostream>
+
+#include "codec/base/quoting.h"
+#include "codec/base/utf8.h"
+#include "extension/programs/ctl/standard_streams.h"
+#include "extension/programs/ctl/terminal.h"
+#include "vfs/options/settings.h"
+
+namespace dqlite::ctl {
+namespace {
+
+using Node = Subcommand::Node;
+
+constexpr Subcommand kSubcommands[] = {
+    {.name = "setup",
+     .arguments = "[SERVICE]",
+     .summary = "replicate the database of a systemd service",
+     .details =
+         "Run it as root on the machine that has the data. It creates a cluster key, and writes a unit for the node and a\n"
+         "drop-in that runs the service's commands under dqlite-run. It shows these files, and asks first.\n\n"
+         "It then prints a token with the key and the options. On each other machine, run 'dqlite-ctl setup --token'.\n"
+         "A database that the service has created there is renamed to NAME.orig. The service starts when all machines\n"
+         "are set up. Its ExecStartPre= commands, such as migrations, run on one machine at a time.\n\n"
+         "Most options of dqlite-run apply. These are not in the token, and may be added to --token: --weight,\n"
+         "--failure-domain, --role, --remove-after, --advertise, --url, and a --listen or --http with a host.\n"
+         "With --tls PATH, no key is created, and you provide that path on each machine.\n\n"
+         "Repeat the command on each machine to add or change options; the others stay. With only SERVICE, it adapts to\n"
+         "a changed unit, and prints the token again.",
+     .example = "wiki.service --database /var/lib/wiki/wiki.db --join 10.0.0.1,10.0.0.2,10.0.0.3 --single",
+     .own_options =
+         "  --database FILE           the service's database, or a directory of databases\n"
+         "  --join HOST[:PORT],...    all machines, including this one; the default port is 9001\n"
+         "  --single                  run the service on one machine at a time\n"
+         "  --forward PORT:PROGRAM_PORT\n"
+         "                            with --single, accept the service's connections on every machine\n"
+         "  --files DIR               with --single, replicate the ordinary files in this directory too\n"
+         "  --archive LOCATION        also copy the transactions to a directory or a bucket\n"
+         "  --timeout TIME            how long the service's writes wait for the cluster, such as 30s\n"
+         "  --json                    print the token as JSON\n"
+         "  --token                   read the first machine's token from the terminal or from standard input\n"
+         "  --undo                    leave the cluster, and return to plain SQLite with all committed data\n"
+         "  --yes                     do not ask for confirmation\n"},
+    {.name = "status",
+     .arguments = "",
+     .summary = "show the members and their problems",
+     .details =
+         "Works without a leader or a majority. LAG is the number of committed Raft log entries that a member\n"
+         "lacks. The exit status is 0 if every voter and standby is ready, even with warnings, and otherwise 1.\n"
+         "It is also 1 if the network drops large packets on the way to a voter, or if a problem with --files\n"
+         "makes COMMITs fail or keeps the program from starting.\n"
+         "A member that runs but cannot report, because it accepts no clients, counts as ready.\n"
+         "The locks of dqlite-run --single follow the members, and do not affect the exit status.",
+     .example = "--node 10.0.0.1:9001 --tls /etc/app/cluster.key",
+     .run = show_status},
+    {.name = "wait",
+     .arguments = "",
+     .summary = "wait until the node is ready to read and write",
+     .details = "The node need not be running yet. Fails after --timeout, which is 60s by default.",
+     .example = "--database /var/lib/app/app.db --timeout 2min",
+     .run = wait_until_ready},
+    {.name = "transfer",
+     .arguments = "[MEMBER]",
+     .most_arguments = 1,
+     .summary = "transfer leadership to another member",
+     .details =
+         "MEMBER is an id or an address. Without it, the up-to-date voter with the lowest weight becomes the leader.\n"
+         "If the leader is the only voter, its vote moves too.",
+     .example = "10.0.0.2:9001 --database /var/lib/app/app.db",
+     .run = transfer_leadership},
+    {.name = "switchover",
+     .arguments = "[MEMBER]",
+     .most_arguments = 1,
+     .options = {"single", "force"},
+     .summary = "move a program under dqlite-run --single to another machine",
+     .details =
+         "The program gets SIGTERM, and starts on MEMBER when it has exited. MEMBER is an id or an address. Without it,\n"
+         "the first waiting launcher takes over. The switchover is refused if no launcher waits there.\n"
+         "The program is killed after the --stop-timeout of its launcher, or at once with --force.\n\n"
+         "Waits until the program has started, for 60s by default. With --node, the leader's own timeout applies\n"
+         "instead, and the answer can be lost if leadership follows the program. After a timeout, a lost answer or\n"
+         "Ctrl-C the switchover continues, and 'dqlite-ctl status' shows its outcome.",
+     .example = "10.0.0.2:9001 --single scheduler --database /var/lib/app/app.db",
+     .run = switch_over},
+    {.name = "remove",
+     .arguments = "MEMBER",
+     .least_arguments = 1,
+     .most_arguments = 1,
+     .summary = "remove a member, running or not, from the cluster",
+     .details =
+         "MEMBER is an id or an address. It can rejoin only with an empty directory. Asks for confirmation.",
+     .example = "10.0.0.2:9001 --database /var/lib/app/app.db",
+     .run = remove_member},
+    {.name = "role",
+     .arguments = "MEMBER voter|standby|spare",
+     .least_arguments = 2,
+     .most_arguments = 2,
+     .summary = "change the role of a member",
+     .details =
+         "A voter receives the data and votes. A standby only receives the data. A spare does neither.",
+     .example = "10.0.0.4:9001 standby --database /var/lib/app/app.db",
+     .run = set_role},
+    {.name = "found",
+     .arguments = "",
+     .node = Node::kLocal,
+     .summary = "create a new cluster without waiting for missing machines",
+     .details =
+         "First make sure that no missing machine has data, because it would continue as a second cluster.\n"
+         "If the machines have different files of one name, those of this machine are used.\n"
+         "Asks for confirmation.",
+     .example = "--database /var/lib/app/app.db",
+     .run = found_cluster},
+    {.name = "recover",
+     .arguments = "",
+     .node = Node::kLocalOrOwn,
+     .summary = "make this node a new cluster after a majority is permanently lost",
+     .details =
+         "Shows what would be kept and what may be lost, and asks for confirmation. Stop the application here first.\n"
+         "Keep other surviving machines running: the command refuses if one of them has newer data.\n"
+         "The other machines can rejoin only with empty directories. The command starts the node\n"
+         "if it is not running. Without --timeout, the node's own timeout applies.",
+     .example = "--database /var/lib/app/app.db",
+     .run = recover_cluster},
+    {.name = "databases",
+     .arguments = "",
+     .summary = "list the databases with their sizes and problems",
+     .details =
+         "Shows them as this node has them, or with --node as the leader has. The exit status is 0 if every state\n"
+         "is ok, and otherwise 1. Scripts should use --json, because a name may contain spaces.",
+     .example = "--database /var/lib/app",
+     .run = list_databases},
+    {.name = "files",
+     .arguments = "[list [PATH] | extract DIRECTORY [PATH] | choose | deleted | unprotected]",
+     .most_arguments = 3,
+     .options = {"single", "backup", "archive", "at"},
+     .summary = "list or extract the files of dqlite-run --files",
+     .details =
+         "  list (the default)        show the stored files, or those below PATH\n"
+         "  extract                   write them to the new DIRECTORY\n"
+         "  choose                    let the cluster store this machine's files, if it has none yet or has other --files\n"
+         "                            options; asks for confirmation\n"
+         "  deleted                   show the deleted files that this machine keeps for a day\n"
+         "  unprotected               show this machine's paths that are not protected, with cause and remedy\n\n"
+         "Stored files come from the cluster, with --backup from a backup, and with --at from a past moment of the archive.\n"
+         "With --node or --at, all of them are first copied to TMPDIR or /var/tmp.",
+     .example = "extract /tmp/recovered uploads --at 1h --database /var/lib/app",
+     .run = run_files},
+    {.name = "import",
+     .arguments = "[NAME]",
+     .most_arguments = 1,
+     .node = Node::kLocal,
+     .summary = "replicate the existing SQLite files in the node's directory",
+     .details =
+         "Imports the file NAME, or all files that the node's --database and --subdirectories select, except copies\n"
+         "such as app.db.bak and files that the program has opened with vfs=unix. A corrupt or busy file is named and\n"
+         "left unchanged, and the exit status is then 1. After an interruption, run the command again.",
+     .example = "--database /var/lib/app",
+     .run = import_files},
+    {.name = "checkpoint",
+     .arguments = "",
+     .summary = "write all committed transactions to the database files",
+     .details =
+         "Returns when this node has finished, or with --node when the leader has. The other members follow.",
+     .example = "--database /var/lib/app/app.db",
+     .run = checkpoint},
+    {.name = "backup",
+     .arguments = "FILE | --all DIRECTORY",
+     .least_arguments = 1,
+     .most_arguments = 1,
+     .options = {"all"},
+     .summary = "copy one database, or all at one position, to plain SQLite files",
+     .details =
+         "Reads and writes continue meanwhile. FILE must not exist. After a failure or Ctrl-C no file is left.\n"
+         "Needs no leader, and warns if the node may lack recent transactions.\n\n"
+         "If FILE is -, the database goes to standard output and the result to standard error. The copy is first made\n"
+         "in TMPDIR or /var/tmp, which must have room for it, or in dqlite-node if no such directory is writable.\n\n"
+         "With --all it copies every database to the new DIRECTORY, as of one position of the Raft log, and prints\n"
+         "that position. It fails if any database is unavailable. --all does not work with --node.",
+     .example = "/backup/app.db --database /var/lib/app/app.db",
+     .run = back_up},
+    {.name = "restore",
+     .arguments = "FILE | --at MOMENT --to FILE",
+     .most_arguments = 1,
+     .node = Node::kLocal,
+     .options = {"archive", "at", "to"},
+     .summary = "replace a database with a file, or write a past state from the archive to a file",
+     .details =
+         "Checks FILE, asks for confirmation, and copies it in one transaction. A dropped database is created again.\n"
+         "FILE is a backup, or a file that the node has kept: dqlite-node/dropped/*, *.aside-N or *.changed-N.\n"
+         "A stopped node is started for the restore, which needs a majority of the voters.\n"
+         "After Ctrl-C the database is unchanged, unless the commit had begun.\n\n"
+         "With --at it changes no database, but writes the state at MOMENT to the new file of --to. MOMENT is latest,\n"
+         "a position, an age such as 10m, or a time such as '2026-12-26 14:02', which is UTC unless it has an offset.\n"
+         "On a machine without the node's directory, give a database in a subdirectory by its relative name.",
+     .example = "/backup/app.db --database /var/lib/app/app.db",
+     .run = restore},
+    {.name = "history",
+     .arguments = "",
+     .node = Node::kArchive,
+     .options = {"archive", "since", "until", "most", "limit", "table"},
+     .summary = "show how many rows each archived transaction changed",
+     .details =
+         "BEFORE is the position that 'restore --at' takes for the state before a transaction. Times are UTC.",
+     .example = "--since 1h --most deleted --database /var/lib/app/app.db",
+     .run = show_history},
+    {.name = "archive",
+     .arguments = "[check|list|base|prune|choose] [CLUSTER]",
+     .most_arguments = 2,
+     .node = Node::kArchive,
+     .options = {"archive"},
+     .summary = "show and check what can be restored from the archive, or maintain it",
+     .details =
+         "  check (the default)       list, and read all that a restore needs; the exit status is 0 only if the newest\n"
+         "                            transactions can be restored and the last drill had no problem\n"
+         "  list                      only show what can be restored; times are UTC\n"
+         "  base                      write a base now; needs the node\n"
+         "  prune                     delete now what has expired by keep=\n"
+         "  prune CLUSTER             delete a history that never expires; asks for confirmation\n"
+         "  choose                    end a fork: make the node's cluster the latest, and abandon the others",
+     .example = "--archive /etc/app/archive.conf",
+     .run = run_archive},
+    {.name = "drop",
+     .arguments = "NAME",
+     .least_arguments = 1,
+     .most_arguments = 1,
+     .summary = "delete a database on all members",
+     .details =
+         "Asks for confirmation, and deletes the database NAME with its files. The name can be used again at once.\n"
+         "After the first drop, the cluster cannot be downgraded below version 0.6.0.",
+     .example = "tenant.db --database /var/lib/app",
+     .run = drop_database},
+    {.name = "verify",
+     .arguments = "",
+     .summary = "check every member's copy of every database for corruption",
+     .details =
+         "Each member reads all of its pages. The exit status is 0 if every result is ok, and otherwise 1.",
+     .example = "--database /var/lib/app/app.db",
+     .run = verify},
+    {.name = "key",
+     .arguments = "FILE [--client NAME [--read-only]]",
+     .least_arguments = 1,
+     .most_arguments = 1,
+     .node = Node::kOptional,
+     .options = {"client", "read_only"},
+     .summary = "create a cluster key, or a key for a client",
+     .details =
+         "FILE must not exist. A cluster key needs no node. A client key is signed with the key of the node that\n"
+         "--database names; with --read-only the client cannot write.\n\n"
+         "With - for FILE, a cluster key is printed as one line, which DQLITE_TLS may contain instead of a path.",
+     .example = "report.pem --client report --read-only --database /var/lib/app/app.db",
+     .run = create_key},
+    {.name = "sql",
+     .arguments = "[STATEMENT]",
+     .most_arguments = 1,
+     .summary = "run SQL and print the result",
+     .details =
+         "At a terminal and without STATEMENT, this is a shell; enter .help there. Ctrl-C cancels a statement, and\n"
+         "Ctrl-D exits and rolls back an open transaction. A write transaction blocks the other writers. With --node,\n"
+         "the leader rolls a transaction back if it is idle for 10s (the node's idle=). No history file is kept.\n"
+         "After an error, input that is already waiting is not run, and its transaction is rolled back. After an error\n"
+         "in a typed statement, enter COMMIT twice to commit. The exit status is 1 if the last statement failed or was\n"
+         "not run, or if an unfinished script or a transaction that had an error is rolled back.\n\n"
+         "Otherwise it runs STATEMENT, or standard input if that is missing or -. The statements run on one connection,\n"
+         "with --node on the leader, until one fails. A transaction that is left open is rolled back. Only the first\n"
+         "database of a cluster can be created in this way.\n\n"
+         "Foreign keys are enforced, except in DROP TABLE and RENAME TO, which change no rows of other tables.\n"
+         "PRAGMA foreign_keys = OFF, or ON outside a transaction, overrides this for all later statements.\n\n"
+         "NULL is printed as -, and in the shell as NULL. A blob, or a text that contains NUL, is printed in hexadecimal.\n"
+         "--json prints one array for each statement that returns rows, or [] if none does. The whole result is held in\n"
+         "memory.\n\n"
+         "With --node, ATTACH, VACUUM INTO and the functions that write files do not work, a client key cannot use\n"
+         "PRAGMA writable_schema, and an integer in a column of the type BOOLEAN is printed as 0 or 1.",
+     .example = "'SELECT count(*) FROM orders' --database /var/lib/app/app.db",
+     .run = run_sql},
+};
+
+}  // namespace
+
+std::span<const Subcommand> subcommands() {
+  return kSubcommands;
+}
+
+Result<std::string> new_file_path(const std::string& typed, const std::string& what,
+                                  const std::string& example) {
+  const std::filesystem::path path = vfs::with_home(typed);
+  const std::string refusal = "cannot write " + what + " to ";
+  if (typed == "-")
+    return Status(Code::kRefused, refusal + "standard output; name a new file, such as " + example);
+  if (typed.starts_with("file:"))
+    return Status(Code::kRefused,
+                  refusal + typed + ": it is a URI; give the path of a new file, such as " + example);
+  if (std::error_code ignored; path.has_filename() && !std::filesystem::is_directory(path, ignored))
+    return path.string();
+  return Status(Code::kRefused, refusal + typed + ": it is a directory; name a new file, such as " +
+                                    base::shell_word((path / example).string()));
+}
+
+void Invocation::report(const Table& result, const std::string& sentence) const {
+  std::cout << (wants_json() ? json_object(result, 0) : one_line(sentence)) << "\n";
+}
+
+Status Invocation::confirm(const std::string& question) const {
+  return ctl::confirm(line.flags.contains("yes"), question);
+}
+
+Status confirm(bool is_confirmed, const std::string& question) {
+  DQLITE_TRY(check_not_stopped());
+  if (is_confirmed) return Status::ok();
+  if (!can_ask())
+    return {Code::kInvalid, "confirmation required: standard input is not a terminal; add --yes to proceed"};
+
+  std::cerr << one_line(question) << " [y/N] ";
+  const Result<std::string> typed = read_input_line();
+  if (!typed || !typed->ends_with('\n')) std::cerr << "\n";
+
+  const std::string answer = typed ? vfs::lower_case(vfs::clean_value(*typed)) : "";
+  if (stop_signal() == 0 && (answer == "y" || answer == "yes")) return Status::ok();
+  return {Code::kRefused, "not confirmed; the command was cancelled"};
+}
+
+}  // namespace dqlite::ctl

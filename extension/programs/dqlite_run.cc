@@ -1,0 +1,301 @@
+// dqlite-run: starts a program, whose databases are then replicated without a change in it; or runs a node alone.
+//
+// It sets the variables of vfs/options/environment.h, lets the dynamic linker load dqlite-preload.so into the program
+// and its children, and becomes the program. With --serve or an archive it starts a supervisor first
+// (run/supervisor/README.md).
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdlib>
+#include <cstring>
+#include <filesystem>
+#include <iostream>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "codec/base/standard_streams.h"
+#include "codec/base/status.h"
+#include "codec/base/utf8.h"
+#include "extension/programs/common/installed_files.h"
+#include "extension/programs/run/archive_variables.h"
+#include "extension/programs/run/check.h"
+#include "extension/programs/run/files/unprotected.h"
+#include "extension/programs/run/first_import.h"
+#include "extension/programs/run/first_restore.h"
+#include "extension/programs/run/messages.h"
+#include "extension/programs/run/node_calls.h"
+#include "extension/programs/run/node_process.h"
+#include "extension/programs/run/run_options.h"
+#include "extension/programs/run/single/single_supervisor.h"
+#include "extension/programs/run/supervisor/supervisor.h"
+#include "vfs/options/parameter_names.h"
+#include "vfs/options/path_values.h"
+#include "vfs/options/settings.h"
+#include "vfs/os/database_path.h"
+#include "vfs/os/scratch_directory.h"
+
+namespace {
+
+using namespace dqlite;
+using launcher::Options;
+
+constexpr int kUsage = 2;
+constexpr int kCannotRun = 126;
+constexpr int kNotFound = 127;
+
+constexpr const char* kHelp =
+    "usage: dqlite-run --database FILE [OPTION...] [-- PROGRAM [ARGUMENT...]]\n"
+    "\n"
+    "Runs PROGRAM, and replicates the database FILE when the program opens it by its plain path.\n"
+    "\n"
+    "Example, on each of three machines, with its own address in --listen:\n"
+    "  dqlite-run --serve --database /var/lib/app/app.db --listen 10.0.0.1 --join 10.0.0.1,10.0.0.2,10.0.0.3 \\\n"
+    "    --tls /etc/app/cluster.key -- gunicorn app:application\n"
+    "For a systemd service, 'dqlite-ctl setup' does all of this.\n"
+    "\n"
+    "Options:\n"
+    "  --database FILE           the database; DIR/ selects every database in that directory\n"
+    "  --listen HOST[:PORT]      this machine's address for the other machines; the default port is 9001\n"
+    "  --join HOST[:PORT],...    all machines, including this one; the same list everywhere\n"
+    "  --tls KEY                 the file from 'dqlite-ctl key'; without it, anyone who can reach the port has full access\n"
+    "  --serve                   run the node as long as the program, even while the database is closed; on a new\n"
+    "                            machine, the program's queries wait for the cluster's data\n"
+    "  --archive LOCATION        copy all transactions to a directory or a bucket, however the program ends\n"
+    "  --subdirectories          select every database below DIR/\n"
+    "  --import                  replicate all existing databases first, instead of each when it is opened\n"
+    "  --check                   start and change nothing, but report whether the SQLite in a program or a library can\n"
+    "                            be reached, and what an open would do\n"
+    "  --allow-unreplicated      start a program whose SQLite cannot be reached, with a plain file\n"
+    "\n"
+    "For a program that must run on one machine at a time:\n"
+    "  --single[=NAME]           run the program only while this machine holds the lock NAME\n"
+    "  --takeover TIME           start it on another machine this long after a failure; 10s by default\n"
+    "  --stop-timeout TIME       kill it this long after a stop or a move; by default only after an automatic move, 30s\n"
+    "  --forward [HOST:]PORT:PROGRAM_PORT\n"
+    "                            pass TCP connections from every machine to the program; may be repeated\n"
+    "  --forward [HOST:]PORT [--forward-to [HOST:]PORT]\n"
+    "                            listen only while waiting, on the program's port, unless --forward-to names another\n"
+    "  --files DIR               replicate the ordinary files in this directory too; may be repeated\n"
+    "  --files-exclude PATTERN   leave out names such as logs, or paths such as data/cache; may be repeated\n"
+    "\n"
+    "Without a program, only the node runs, until SIGTERM. A new node without --join then creates a cluster.\n"
+    "\n"
+    "Each URI parameter is also an option, such as --timeout, --voters or --read (see docs/reference.md), and an\n"
+    "environment variable, such as DQLITE_DATABASE, DQLITE_LISTEN or DQLITE_JOIN.\n";
+
+int fail(int code, const std::string& message) {
+  launcher::print_problem(LOG_ERR, message);
+  return code;
+}
+
+std::string variable(const char* name) {
+  const char* value = std::getenv(name);
+  return value != nullptr ? value : "";
+}
+
+std::string joined(const std::string& first, const std::string& second) {
+  return first + (first.empty() || second.empty() ? "" : ":") + second;
+}
+
+// The library comes first, since another one that is preloaded may be an SQLite. LD_PRELOAD is split at spaces
+// and colons, and LD_LIBRARY_PATH at semicolons and colons; neither has an escape.
+Status preload(std::filesystem::path library) {
+  const std::string folder = library.parent_path().string();
+  if (folder.find_first_of(" :") != std::string::npos) {
+    if (folder.find_first_of(";:") != std::string::npos) {
+      return {Code::kInvalid, "cannot preload a library from " + folder +
+                                  ": the path contains ':' or ';'; install dqlite-run elsewhere"};
+    }
+    ::setenv("LD_LIBRARY_PATH", joined(variable("LD_LIBRARY_PATH"), folder).c_str(), 1);
+    library = library.filename();
+  }
+  ::setenv("LD_PRELOAD", joined(library.string(), variable("LD_PRELOAD")).c_str(), 1);
+  return Status::ok();
+}
+
+void warn(const std::string& message) {
+  launcher::print_problem(LOG_WARNING, "warning: " + message);
+}
+
+// Fails if the program would write to a plain file, unless that is allowed.
+Status admit(const Reachability& found) {
+  if (found.reach == kUnreachable && variable("DQLITE_ALLOW_UNREPLICATED") != "1") {
+    return {Code::kRefused, launcher::explanation_of(found) +
+                                ". The program was not started; --allow-unreplicated starts it "
+                                "with a plain file"};
+  }
+  if (found.reach != kReachable && found.reach != kUnknown) warn(launcher::explanation_of(found));
+  return Status::ok();
+}
+
+std::string node_directory_of(const Options& options) {
+  return vfs::locate_database(vfs::without_links(options.database)).directory;
+}
+
+// An archive needs a process that outlives the program, which a signal or _exit() may end at any time.
+Status start_node_processes(const Options& options, const std::string& extension, Reach reach) {
+  // With --serve the node process imports, so that the node does not restart before the program.
+  if (reach != kUnreachable && !options.serves)
+    DQLITE_TRY(launcher::maybe_import_first(options.database, extension));
+
+  const bool may_host = !vfs::means_off(vfs::lower_case(vfs::settings_in(environ)["may_host"]));
+  const bool archives = launcher::names_archive("archive") && may_host && reach != kUnreachable;
+  if (!options.serves && !archives) return Status::ok();
+
+  const std::string directory = node_directory_of(options);
+  const bool joins = !vfs::settings_in(environ)["join"].empty();
+  const launcher::NodeTask task{.database = options.database,
+                                .directory = directory,
+                                .extension = extension,
+                                .serves = options.serves,
+                                .may_be_script = launcher::may_run_shell(options.program),
+                                .delays_statements = options.serves && joins};
+  if (options.serves) {
+    DQLITE_TRY(launcher::start_supervisor(task, Status::ok));
+    launcher::note_archive_compared(directory);
+    launcher::note_import_done();
+    return Status::ok();
+  }
+
+  if (const Status found = launcher::open_system_sqlite().status(); !found.is_ok()) {
+    warn("the last transactions are archived only if the program calls exit(): " + found.message());
+    return Status::ok();
+  }
+  return launcher::start_supervisor(task, [&] { return launcher::restore_first(directory, extension); });
+}
+
+// Returns only if the program cannot be run.
+int become(const Options& options) {
+  const std::vector<char*> arguments = launcher::pointers_to(options.program);
+  ::execvp(arguments[0], arguments.data());
+  const int error = errno;
+  return fail(error == ENOENT ? kNotFound : kCannotRun,
+              "cannot run " + options.program[0] + ": " + std::strerror(error) + options.advice_on_program);
+}
+
+// Returns only if the program cannot be run.
+int become_with_preload(const Options& options, const std::string& library, bool accepts_preload) {
+  if (!accepts_preload) return become(options);
+
+  if (const Status set = preload(library); !set) return fail(1, set.message());
+  ::setenv("DQLITE_WATCHED", vfs::without_links(options.database).c_str(), 1);
+  return become(options);
+}
+
+// Does not try the exec, which would run the program without its lock if it succeeded.
+int refuse_program(const Options& options) {
+  const std::string& program = options.program[0];
+  const bool is_path = program.find('/') != std::string::npos;
+  if (is_path && ::access(program.c_str(), X_OK) != 0 && errno == EACCES)
+    return fail(kCannotRun, "cannot run " + program + ": " + std::strerror(EACCES));
+
+  return fail(kNotFound, "cannot run " + program + ": the program or its interpreter was not found" +
+                             options.advice_on_program);
+}
+
+// Returns only if the supervisor cannot begin.
+int run_single(const Options& options, const std::string& extension, const std::string& library,
+               const std::optional<Reachability>& reach) {
+  if (!reach) return refuse_program(options);
+  if (const Status admitted = admit(*reach); !admitted.is_ok()) return fail(1, admitted.message());
+
+  const launcher::NodeTask task{.database = options.database,
+                                .directory = node_directory_of(options),
+                                .extension = extension,
+                                .serves = true,
+                                .claims = true,
+                                .may_be_script = launcher::may_run_shell(options.program)};
+  const auto execute = [&] { return become_with_preload(options, library, reach->accepts_preload != 0); };
+  return fail(1, launcher::supervise_single(task, *options.single, options.files, execute).message());
+}
+
+// Variables with untidy names get their exact ones, since shells do not pass the others on.
+void export_settings(const Options& options, const std::string& extension) {
+  const vfs::Settings inherited = vfs::settings_in(environ);
+  for (const std::string_view name : vfs::kParameterNames) {
+    if (const auto found = inherited.find(std::string(name)); found != inherited.end())
+      ::setenv(vfs::variable_of(name).c_str(), found->second.c_str(), 0);
+  }
+  for (const auto& [name, value] : options.variables) {
+    if (value != base::kKeyInVariable) ::setenv(name.c_str(), value.c_str(), 1);
+  }
+  ::setenv("DQLITE_DATABASE", options.database.c_str(), 1);
+  ::setenv("DQLITE_EXTENSION", extension.c_str(), 1);
+  vfs::provide_scratch_directory(node_directory_of(options) + "/dqlite-node");
+  for (const std::string& warning : launcher::export_archive_variables()) warn(warning);
+}
+
+int check(const Options& options) {
+  int code = 0;
+  if (!options.program.empty()) {
+    const std::optional<Reachability> found = launcher::examine_command(options.program, true);
+    if (!found) {
+      return fail(kNotFound, "cannot check " + options.program[0] +
+                                 ": it is not a program or a regular file, or its interpreter is missing" +
+                                 options.advice_on_program);
+    }
+    std::cout << base::one_line(launcher::explanation_of(*found)) << "\n";
+    const bool is_usable =
+        found->reach == kReachable || found->reach == kOtherProcessor || found->reach == kIfRegistered;
+    code = is_usable ? 0 : 1;
+  }
+  if (options.database.empty()) return code;
+  const int refused = options.judges_only_program ? code : 1;
+  const Result<std::string> extension = launcher::find_library("dqlite.so");
+  if (!extension) return fail(refused, extension.status().message());
+  export_settings(options, *extension);
+  if (code != 0) std::cout << "The next lines hold only for a program that can be reached.\n";
+  if (!launcher::print_open_plan(*extension, !options.program.empty())) return refused;
+  if (options.files && !options.program.empty()) {
+    const Result<std::vector<std::string>> warnings =
+        launcher::files::check_directories(*options.files, node_directory_of(options));
+    if (!warnings.is_ok()) return fail(refused, warnings.status().message());
+    for (const std::string& warning : *warnings) warn(warning);
+  }
+  if (options.single) std::cout << base::one_line(launcher::describe(*options.single)) << "\n";
+  return code;
+}
+
+int run(const std::vector<std::string>& words) {
+  const Result<Options> options = launcher::read_options(words, vfs::settings_in(environ));
+  if (!options) return fail(kUsage, options.status().message());
+  if (options->wants_help) return std::cout << kHelp, 0;
+  if (options->wants_version) return std::cout << "dqlite-run " DQLITE_VERSION "\n", 0;
+  for (const std::string& warning : options->warnings) warn(warning);
+  if (options->checks) return check(*options);
+
+  const Result<std::string> found = launcher::find_library("dqlite.so");
+  const Result<std::string> preloaded = launcher::find_library("dqlite-preload.so");
+  if (!found || !preloaded) return fail(1, (found ? preloaded : found).status().message());
+  const std::string& extension = *found;
+  export_settings(*options, extension);
+  if (options->program.empty()) {
+    base::fill_standard_streams();
+    launcher::warn_if_hidden_behind_shell();
+    const Status ended = launcher::run_node(options->database, extension);
+    return ended ? 0 : fail(1, ended.message());
+  }
+
+  if (options->allows_unreplicated) ::setenv("DQLITE_ALLOW_UNREPLICATED", "1", 1);
+  const std::optional<Reachability> reach = launcher::examine_command(options->program, false);
+  if (options->single) return run_single(*options, extension, *preloaded, reach);
+
+  // Otherwise the exec will fail, and a node would remember the options of a command line that may be cut off.
+  if (reach) {
+    if (const Status admitted = admit(*reach); !admitted) return fail(1, admitted.message());
+    if (const Status started = start_node_processes(*options, extension, reach->reach); !started)
+      return fail(1, started.message());
+  }
+  return become_with_preload(*options, *preloaded, !reach || reach->accepts_preload != 0);
+}
+
+}  // namespace
+
+int main(int count, char** words) {
+  try {
+    return run({words + 1, words + count});
+  } catch (const std::exception& error) {
+    return fail(1, error.what());
+  }
+}

@@ -1,0 +1,318 @@
+#include "extension/programs/run/files/keeper/holder_process.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+
+#include "codec/base/large_blocks.h"
+#include "codec/fields.h"
+#include "extension/programs/run/files/barrier_server.h"
+#include "extension/programs/run/files/keeper/status_file.h"
+#include "extension/programs/run/files/mapped_files.h"
+#include "extension/programs/run/files/mounts.h"
+#include "extension/programs/run/files/recorder.h"
+#include "extension/programs/run/messages.h"
+#include "extension/programs/run/supervisor/process_setup.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+using std::chrono::milliseconds;
+
+// Changes that nobody waits for are gathered for this long.
+constexpr milliseconds kFlushDelay{50};
+// A flush of files that keep changing is interrupted after this time, to accept further requests.
+constexpr milliseconds kFlushSlice{500};
+// A request fails if a temporary obstacle lasts this long.
+constexpr std::chrono::seconds kBarrierTimeout{10};
+// A problem that no request meets is reported after this time.
+constexpr std::chrono::seconds kProblemDelay{2};
+constexpr std::chrono::seconds kCheckInterval{1};
+constexpr std::chrono::seconds kReviewInterval{10};
+// Deleting the files that were kept delays a barrier by at most this time.
+constexpr milliseconds kExpirySlice{10};
+constexpr size_t kMaxNamedPaths = 3;
+
+bool is_temporary(const Status& failure) {
+  return failure.code() == Code::kBusy || failure.code() == Code::kTimeout;
+}
+
+class Holder {
+ public:
+  Holder(const FilesTask& task, int supervisor, Session& session, StoreWriter& writer, ChangeWatch& watch,
+         BarrierServer& barrier)
+      : supervisor_(supervisor),
+        session_(session),
+        writer_(writer),
+        watch_(watch),
+        barrier_(barrier),
+        recorder_(session.tree(), session.store(), writer, watch, session.applied()),
+        status_(task),
+        deleted_(task.deleted_files()) {}
+
+  // Without a `plan`, this machine's files replace the stored ones.
+  Status prepare(const std::optional<Plan>& plan) {
+    DQLITE_TRY(plan ? recorder_.begin(plan->kept) : recorder_.begin_with_own_files());
+    DQLITE_TRY(review_secrets());
+    DQLITE_TRY(flush_with_retries());
+    session_.forget_choice();
+    mounts_of_tree_ = mounts_of(session_.tree());
+    return Status::ok();
+  }
+
+  // Returns when the program has ended, or must end.
+  Status run() {
+    for (;;) {
+      barrier_.set_state(recorder_.has_changes() ? base::BarrierState::kBusy : base::BarrierState::kIdle);
+      std::array<pollfd, 4> watched{pollfd{supervisor_, POLLIN, 0}, pollfd{watch_.descriptor(), POLLIN, 0},
+                                    pollfd{barrier_.descriptor(), POLLIN, 0},
+                                    pollfd{mounts_.get(), POLLPRI, 0}};
+      ::poll(watched.data(), watched.size(), static_cast<int>(wait_time().count()));
+      if (watched[0].revents != 0) return finish();
+
+      if (watched[1].revents != 0 || watched[3].revents != 0) barrier_.set_state(base::BarrierState::kBusy);
+      if (watched[3].revents != 0) DQLITE_TRY(watch_.check_mounts());
+      if (watched[1].revents != 0) recorder_.notice_changes();
+      if (watched[2].revents != 0) barrier_.accept_requests();
+
+      Status outcome = step();
+      if (outcome.code() == Code::kPoisoned) return outcome;
+    }
+  }
+
+ private:
+  [[nodiscard]] milliseconds wait_time() const {
+    Deadline next = std::min(check_at_, flush_at_);
+    if (flush_at_ == Deadline::max() && has_background_work_) next = Clock::now();
+    return std::max(std::chrono::ceil<milliseconds>(next - Clock::now()), milliseconds(0));
+  }
+
+  Status step() {
+    const Deadline now = Clock::now();
+    if (now >= check_at_) DQLITE_TRY(check(now));
+    if (recorder_.has_changes() && flush_at_ == Deadline::max()) flush_at_ = now + kFlushDelay;
+    if (now >= flush_at_ || barrier_.has_requests()) return flush();
+    if (!has_background_work_) return Status::ok();
+
+    // A failure is not reported here, because the flush meets it too if it matters.
+    if (!recorder_.has_changes()) barrier_.set_state(base::BarrierState::kIdle);
+    const Result<bool> has_more = recorder_.do_background_work();
+    has_background_work_ = has_more.is_ok() && *has_more;
+    return has_more.status();
+  }
+
+  Status flush() {
+    barrier_.set_state(base::BarrierState::kBusy);
+    const Deadline began = Clock::now();
+    Status outcome = recorder_.flush(began + kFlushSlice);
+    const Deadline now = Clock::now();
+    has_background_work_ = true;
+
+    const bool may_pass = is_temporary(outcome);
+    if (!outcome.is_ok()) failing_since_ = std::min(failing_since_, began);
+    if (outcome.is_ok()) failing_since_ = Deadline::max();
+    set_problem(outcome.is_ok() || (may_pass && now < failing_since_ + kProblemDelay) ? ""
+                                                                                      : outcome.message());
+
+    barrier_.answer(outcome, may_pass ? now - kBarrierTimeout : Deadline::max());
+    flush_at_ = recorder_.has_changes() ? now + (outcome.is_ok() || may_pass ? kFlushDelay : kCheckInterval)
+                                        : Deadline::max();
+    return outcome;
+  }
+
+  Status flush_with_retries() {
+    for (const Deadline deadline = Clock::now() + kBarrierTimeout;; ::poll(nullptr, 0, kFlushDelay.count())) {
+      Status outcome = recorder_.flush(deadline);
+      if (!is_temporary(outcome) || Clock::now() >= deadline) return outcome;
+    }
+  }
+
+  Status finish() {
+    barrier_.set_state(base::BarrierState::kBusy);
+    const int64_t stopped_ns = file_clock_ns();
+    recorder_.close_files();
+    DQLITE_TRY(flush_with_retries().in("the last changes of the files are not stored"));
+
+    barrier_.set_state(base::BarrierState::kFinished);
+    barrier_.accept_requests();
+    barrier_.answer(Status::ok());
+    warn_of_data_left_behind();
+
+    // The successor need not wait for the sync.
+    const Result<StoreHistory> history =
+        StoreHistory::of(session_.store(), writer_.head(), session_.details().lineage);
+    send_packet(supervisor_, write_fields(FilesReport{true}));
+    const Result<CleanStop> stop =
+        history.is_ok() ? CleanStop::create(session_.tree(), *history, stopped_ns) : history.status();
+    const Status marked = stop.is_ok() ? RunRecord(session_.applied()).set_clean_stop(*stop) : stop.status();
+    if (!marked.is_ok())
+      print_problem(LOG_WARNING, "warning: edits of the files before the next run will be moved aside: " +
+                                     marked.message() + "; edit them while the program runs");
+    return Status::ok();
+  }
+
+  void warn_of_data_left_behind() {
+    status_.set_unprotected(unprotected());
+
+    const UnprotectedList list = recorder_.unprotected(Clock::now());
+    std::vector<std::string> paths;
+    for (const auto& [key, each] : list.by_key()) paths.push_back(each.path);
+    if (!paths.empty())
+      print_problem(LOG_WARNING,
+                    "warning: the run has ended, and unprotected data is left behind on this machine: " +
+                        some_of(paths, kMaxNamedPaths));
+  }
+
+  // An upgraded node hides its key from an older launcher, but only within its own directory.
+  Result<bool> has_older_launchers() {
+    if (session_.details().has_older_members) return true;
+
+    for (const std::string& key : session_.tree().secrets()) {
+      DQLITE_TRY_VALUE(const std::optional<Entry> stored, session_.store().find(key));
+      if (!stored || key.starts_with("./")) continue;
+
+      DQLITE_TRY_VALUE(const codec::FilesFacts facts, session_.facts());
+      DQLITE_TRY_VALUE(const int64_t others, session_.store().other_launcher_count(facts.member));
+      return static_cast<uint64_t>(others) + 1 < facts.member_count;
+    }
+    return false;
+  }
+
+  // A launcher before 0.25 would remove its node's key if the store lacked it. Called after each `refresh_details`.
+  Status review_secrets() {
+    Tree& tree = session_.tree();
+    DQLITE_TRY_VALUE(const bool must_store, has_older_launchers());
+    stored_secrets_.clear();
+    if (!must_store) {
+      if (may_have_stored_secrets_) DQLITE_TRY(recorder_.erase_secrets());
+      may_have_stored_secrets_ = false;
+      return Status::ok();
+    }
+
+    may_have_stored_secrets_ = true;
+    DQLITE_TRY_VALUE(stored_secrets_, recorder_.secrets_with_stored_copies());
+    tree.set_secrets({});
+    for (const std::string& key : stored_secrets_) recorder_.read_again(key);
+    return Status::ok();
+  }
+
+  void set_problem(const std::string& problem) {
+    if (std::exchange(problem_, problem) == problem) return;
+
+    print_problem(problem.empty() ? LOG_INFO : LOG_WARNING,
+                  problem.empty() ? "the files are stored again"
+                                  : "warning: COMMITs and answers are blocked: " + problem);
+    check_at_ = Clock::now();
+  }
+
+  // Called about once a second.
+  Status check(Deadline now) {
+    check_at_ = now + kCheckInterval;
+    session_.forget_choice();  // so that it cannot apply to later options
+    base::trim_heap();         // because the heap keeps the size of the largest batch
+    deleted_.expire(::time(nullptr), now + kExpirySlice);
+    if (now >= review_at_) {
+      review_at_ = now + kReviewInterval;
+      // The next review retries.
+      const bool has_secrets = !session_.details().key_paths.empty();
+      if (has_secrets && session_.refresh_details().is_ok()) (void)review_secrets();
+      recorder_.review(mapped_files(session_.tree(), ::getppid()));
+    }
+    if (std::exchange(overflows_, watch_.overflows()) != watch_.overflows())
+      print_problem(
+          LOG_WARNING,
+          "warning: the queue of inotify has overflowed, so all files are read again; raise the sysctl fs.inotify.max_queued_events");
+
+    status_.set_head(writer_.head());
+    status_.set_behind(failing_since_ != Deadline::max());
+    status_.set_problem(problem_, true);
+    status_.set_unprotected(unprotected());
+    status_.set_notice(notice());
+    status_.save();
+
+    DQLITE_TRY(session_.tree().check_in_place());
+    const Status unchanged = writer_.check_unchanged();
+    return unchanged.code() == Code::kPoisoned ? unchanged : Status::ok();
+  }
+
+  [[nodiscard]] std::string notice() const {
+    const std::vector<std::string> paths = recorder_.delayed_paths();
+    return paths.empty()
+               ? ""
+               : "changes of large open files may not be stored yet: " + some_of(paths, kMaxNamedPaths);
+  }
+
+  [[nodiscard]] UnprotectedList unprotected() const {
+    UnprotectedList list = recorder_.unprotected(Clock::now());
+    list.add_network_mounts(session_.tree(), mounts_of_tree_);
+    for (const std::string& key : stored_secrets_) list.add(session_.tree(), key, Cause::kStoredKey);
+    for (const std::string& key : session_.omitted_databases())
+      list.add(session_.tree(), key, Cause::kReservedDatabase);
+    return list;
+  }
+
+  const int supervisor_;
+  Session& session_;
+  StoreWriter& writer_;
+  ChangeWatch& watch_;
+  BarrierServer& barrier_;
+  Recorder recorder_;
+  StatusFile status_;
+  const DeletedFiles deleted_;
+  const Descriptor mounts_{::open("/proc/self/mounts", O_RDONLY | O_CLOEXEC)};
+
+  Deadline flush_at_ = Deadline::max();
+  Deadline check_at_{};
+  Deadline review_at_{};
+  Deadline failing_since_ = Deadline::max();
+  bool has_background_work_ = true;
+  std::string problem_;
+  std::vector<Mount> mounts_of_tree_;  // any change ends the run
+  std::set<std::string> stored_secrets_;
+  bool may_have_stored_secrets_ = true;
+  size_t overflows_ = 0;
+};
+
+Status hold_files(const FilesTask& task, const codec::Fence& fence, int supervisor) {
+  DQLITE_TRY(load_extension_for_files(task, fence));
+  DQLITE_TRY_VALUE(const std::unique_ptr<Session> session, Session::open(task));
+  DQLITE_TRY_VALUE(const std::optional<Head> head, session->store().head());
+
+  const bool has_stored_state = head && session->check_selection(*head).is_ok();
+  if (head && !has_stored_state) DQLITE_TRY(session->check_replacement(*head));
+
+  std::optional<Plan> plan;
+  RunRecord record(session->applied());
+  if (has_stored_state) {
+    DQLITE_TRY_VALUE(plan, session->update_files(Comparison::kTakeover));
+  } else {
+    print_problem(LOG_INFO, "storing the files of this machine in the cluster");
+    DQLITE_TRY(record.clear());
+  }
+
+  DQLITE_TRY_VALUE(const RunId run, record.begin_run(fence.epoch));
+  DQLITE_TRY_VALUE(StoreWriter writer, StoreWriter::open(session->store(), task.selection.text(), run));
+  DQLITE_TRY_VALUE(ChangeWatch watch, ChangeWatch::open(session->tree()));
+  DQLITE_TRY_VALUE(BarrierServer barrier,
+                   BarrierServer::open(task.state_path(".socket"), watch.descriptor()));
+  Holder holder(task, supervisor, *session, writer, watch, barrier);
+  DQLITE_TRY(holder.prepare(std::exchange(plan, {})));
+
+  send_packet(supervisor, write_fields(FilesReport{true}));
+  Status outcome = holder.run();
+  if (!outcome.is_ok()) barrier.set_state(base::BarrierState::kBusy);
+  return outcome;
+}
+
+}  // namespace
+
+void run_holder_process(const FilesTask& task, const codec::Fence& fence, int supervisor) {
+  const Status outcome = hold_files(task, fence, supervisor);
+  if (!outcome.is_ok()) send_packet(supervisor, write_fields(FilesReport{false, outcome.message()}));
+  ::_exit(outcome.is_ok() ? 0 : 1);
+}
+
+}  // namespace dqlite::launcher::files

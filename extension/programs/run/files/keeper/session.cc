@@ -1,0 +1,250 @@
+#include "extension/programs/run/files/keeper/session.h"
+
+#include <unistd.h>
+
+#include <cstdio>
+#include <cstdlib>
+
+#include "codec/base/node_files.h"
+#include "codec/base/quoting.h"
+#include "codec/fields.h"
+#include "extension/programs/common/installed_files.h"
+#include "extension/programs/run/messages.h"
+#include "extension/sql/claim_function.h"
+#include "vfs/options/path_values.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+constexpr size_t kMaxLoggedPaths = 20;
+constexpr const char* kEditRemedy =
+    "; edit files on the active machine or, after a clean stop of all launchers, on the machine that ran the program last, and start that one first";
+
+// A failed update is retried every second, and meets the same conditions again.
+void warn_unless_repeated(const std::string& message) {
+  static std::map<std::string, Deadline> printed_at;
+  const Deadline now = Clock::now();
+  std::erase_if(printed_at, [now](const auto& each) { return now > each.second + std::chrono::seconds(5); });
+  if (printed_at.insert_or_assign(message, now).second) print_problem(LOG_WARNING, "warning: " + message);
+}
+
+// Removes the reserved names from `facts`, and returns them. A node before 0.25 does not tell them from its databases.
+std::vector<std::string> take_reserved_names(codec::FilesFacts& facts) {
+  const auto end = std::ranges::find(facts.databases, codec::FilesFacts::kEndOfReserved);
+  if (end == facts.databases.end()) return {};
+
+  std::vector<std::string> names(facts.databases.begin(), end);
+  facts.databases.erase(facts.databases.begin(), end + 1);
+  return names;
+}
+
+Status malformed_answer() {
+  return {Code::kRefused,
+          "malformed answer from the node: use the same version of dqlite in all its processes"};
+}
+
+std::string store_path_of(const FilesTask& task) {
+  return task.directory + "/" + codec::file_store_name(task.lock);
+}
+
+Status selection_differs(const FilesTask& task, const Head& head, const std::string& alternative) {
+  return {Code::kRefused, "this launcher has " + task.selection.text() + ", but the cluster stores " +
+                              head.selection + "; use those options" + alternative};
+}
+
+}  // namespace
+
+std::string some_of(const std::vector<std::string>& paths, size_t max_count) {
+  std::string text;
+  for (size_t i = 0; i < std::min(paths.size(), max_count); i++) text += (i == 0 ? "" : ", ") + paths[i];
+  if (paths.size() > max_count) text += " and " + std::to_string(paths.size() - max_count) + " more";
+  return text;
+}
+
+Status load_extension_for_files(const FilesTask& task, const codec::Fence& fence) {
+  // The variables describe the program's databases. With DQLITE_DATABASE, the file of AppliedState might be replicated.
+  std::vector<std::string> names;
+  for (char** each = environ; *each != nullptr; each++) {
+    const std::string name(*each, std::string_view(*each).find('='));
+    if (vfs::lower_case(std::string(vfs::trimmed(name))).starts_with("dqlite_")) names.push_back(name);
+  }
+  for (const std::string& name : names) ::unsetenv(name.c_str());
+
+  ::setenv(extension::kClaimVariable, "1", 1);
+  if (fence.is_set()) export_fence(task.directory, fence);
+  silence_node_warnings();
+  return load_system_sqlite(task.extension).status();
+}
+
+Result<std::unique_ptr<Session>> Session::open(const FilesTask& task) {
+  DQLITE_TRY_VALUE(SqlDatabase database, SqlDatabase::open(store_path_of(task), "vfs=dqlite&may_host=0"));
+  DQLITE_TRY_VALUE(AppliedState applied, AppliedState::open(task.state_path(".state")));
+  std::unique_ptr<Session> session(new Session(task, std::move(database), std::move(applied)));
+
+  const std::string named = vfs::without_links(task.database);
+  session->named_database_ = named.substr(std::min(named.size(), task.directory.size() + 1));
+
+  const auto list_databases = [own = session.get()] { return own->list_databases(); };
+  DQLITE_TRY_VALUE(Tree tree, Tree::open(task.selection, task.directory, list_databases));
+  for (const Root& root : tree.selection().roots()) {
+    if (tree.directory_of(root).reserve()) continue;
+    return Status(Code::kRefused, "another launcher replicates " + root.path +
+                                      "; give each lock and each node its own directory");
+  }
+
+  session->tree_.emplace(std::move(tree));
+  DQLITE_TRY(session->refresh_details());
+  DQLITE_TRY(session->classify_reserved_names());
+  return session;
+}
+
+Result<std::vector<std::string>> Session::list_databases() {
+  DQLITE_TRY_VALUE(codec::FilesFacts known, facts());
+  for (const std::string& name : take_reserved_names(known)) {
+    // The node renames a file while it imports it.
+    const bool is_file = stores_reserved_names_ || stored_reserved_names_.contains(name);
+    known.databases.push_back(is_file ? name + ".dqlite-adopting" : name);
+  }
+
+  // The program may not have opened its database yet.
+  if (!named_database_.empty()) known.databases.push_back(named_database_);
+  return known.databases;
+}
+
+// A node reserves the name of each SQLite file in its directory. If --database names one file, the program uses the others as plain files,
+// so they must be stored. A file that is stored already stays a file until it is imported. All files must be compared after this call.
+Status Session::classify_reserved_names() {
+  stores_reserved_names_ = !named_database_.empty() && !details_.has_older_members;
+  stored_reserved_names_.clear();
+  omitted_databases_.clear();
+
+  DQLITE_TRY_VALUE(codec::FilesFacts known, facts());
+  DQLITE_TRY_VALUE(const std::optional<Head> head, store_.head());
+  for (const std::string& name : take_reserved_names(known)) {
+    const std::optional<std::string> key = tree_->key_of(task_.directory + "/" + name);
+    if (stores_reserved_names_ || !key || !task_.selection.contains(*key) || name == named_database_)
+      continue;
+
+    DQLITE_TRY_VALUE(const std::optional<Entry> stored, head ? store_.find(*key) : std::optional<Entry>());
+    DQLITE_TRY_VALUE(const std::optional<AppliedVersion> applied, applied_.find(*key));
+    if (stored || applied) {
+      stored_reserved_names_.insert(name);
+    } else if (!named_database_.empty()) {
+      omitted_databases_.insert(*key);
+    }
+  }
+  return tree_->refresh_databases();
+}
+
+Result<Bytes> Session::ask_node(const char* sql) {
+  Bytes answer;
+  const Status asked = database_.run(sql, {task_.directory, task_.lock}, [&answer](const SqlRow& row) {
+    const ByteView bytes = row.bytes(0);
+    answer.assign(bytes.begin(), bytes.end());
+  });
+
+  // The node's process may be restarting.
+  if (!asked.is_ok()) return Status(Code::kBusy, asked.message());
+  return answer;
+}
+
+Result<codec::FilesFacts> Session::facts() {
+  codec::FilesFacts facts;
+  DQLITE_TRY_VALUE(const Bytes answer, ask_node("SELECT dqlite_run_files(?, ?)"));
+  if (!read_fields(answer, facts)) return malformed_answer();
+  return facts;
+}
+
+// A node before 0.25 answers with NULL, and a later one may append fields.
+Status Session::refresh_details() {
+  DQLITE_TRY_VALUE(const Bytes answer, ask_node("SELECT dqlite_run_files_details(?, ?)"));
+  codec::FilesDetails details{.has_older_members = true};
+  FieldReader reader(answer);
+  if (!answer.empty()) reader(details);
+  if (!reader.is_valid()) return malformed_answer();
+
+  details_ = std::move(details);
+  tree_->set_secrets(details_.key_paths);
+  return Status::ok();
+}
+
+Status Session::await_current() const {
+  DQLITE_TRY_VALUE(SqlDatabase current,
+                   SqlDatabase::open(store_path_of(task_), "vfs=dqlite&may_host=0&read=linearizable"));
+  return current.run("SELECT count(*) FROM sqlite_schema");
+}
+
+std::string Session::paths_text(const std::vector<std::string>& keys) const {
+  std::vector<std::string> paths(keys.size());
+  std::ranges::transform(keys, paths.begin(), std::bind_front(&Tree::path_of, &*tree_));
+  return some_of(paths, kMaxLoggedPaths);
+}
+
+void Session::announce(const Plan& plan) const {
+  if (!plan.edited.empty())
+    print_problem(LOG_INFO, "storing the edits since the last run: " + paths_text(plan.edited));
+  if (!plan.undone.empty())
+    warn_unless_repeated(
+        "restoring " + paths_text(plan.undone) +
+        ": deleted or changed on this machine by an edit or a crash, which the cluster has not stored" +
+        kEditRemedy);
+  if (!plan.invalid_key.empty())
+    warn_unless_repeated("ignored the stored entry '" + plan.invalid_key +
+                         "': it is invalid, so a client has written to " +
+                         codec::file_store_name(task_.lock));
+}
+
+Result<Plan> Session::update_files(Comparison comparison, const std::function<void()>& before_long_work) {
+  if (comparison == Comparison::kAll) DQLITE_TRY(classify_reserved_names());
+
+  Mirror mirror(
+      *tree_, store_, applied_,
+      {task_.directory + codec::kFilesAsideDirectory, task_.deleted_files().path(), {details_.lineage}});
+  Result<Plan> done = mirror.update(comparison, [&](const Plan& plan) {
+    announce(plan);
+    if (before_long_work && is_long_work(plan)) before_long_work();
+  });
+
+  const MirrorReport& report = mirror.report();
+  if (const size_t count = report.moved_aside.size(); count != 0) {
+    print_problem(LOG_WARNING, "warning: moved " + std::to_string(count) + (count == 1 ? " file" : " files") +
+                                   " to " + report.aside_directory +
+                                   ": the cluster has not stored this machine's edits or last changes of " +
+                                   paths_text(report.moved_aside) + kEditRemedy);
+  }
+  if (!report.why_not_kept.empty())
+    warn_unless_repeated("deleted files are not kept: " + report.why_not_kept);
+  return done;
+}
+
+bool Session::is_chosen() const {
+  return base::inode_at(task_.state_path(".chosen")) != 0;
+}
+
+void Session::forget_choice() const {
+  ::unlink(task_.state_path(".chosen").c_str());
+}
+
+std::string Session::choose_command() const {
+  const std::string lock = task_.lock == codec::kDefaultLockName ? "" : " --single " + task_.lock;
+  return "dqlite-ctl files choose" + lock + " --database " + base::shell_word(task_.directory);
+}
+
+Status Session::check_selection(const Head& head) const {
+  if (head.selection == task_.selection.text()) return Status::ok();
+  return selection_differs(task_, head,
+                           " or, to store this machine's files instead, run: " + choose_command());
+}
+
+// A launcher with other options does not follow the store, so its files may be much older.
+Status Session::check_replacement(const Head& head) {
+  DQLITE_TRY_VALUE(const Position applied, applied_.position());
+  if (applied == head.position) return is_chosen() ? Status::ok() : check_selection(head);
+
+  forget_choice();
+  return selection_differs(
+      task_, head,
+      "; to change them, stop the program on all machines, and begin with the one that ran it last");
+}
+
+}  // namespace dqlite::launcher::files

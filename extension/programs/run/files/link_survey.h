@@ -1,0 +1,35 @@
+// The holder's links through which the program can change data that is not stored. One thread; calls block on the disk.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+
+#include "extension/programs/run/files/unprotected.h"
+
+namespace dqlite::launcher::files {
+
+class LinkSurvey {
+ public:
+  explicit LinkSurvey(const Tree& tree) : tree_(tree) {}
+
+  void note_symbolic_link(const std::string& key);
+  void forget_symbolic_link(const std::string& key);
+  // Called for a file that was changed in place. inotify reports that for only one of its hard links.
+  void note_write(const std::string& key, const FileInfo& file);
+  // Notices new targets of dangling links, and files that have lost their other hard links.
+  void review();
+
+  [[nodiscard]] bool leads_outside(const std::string& key) const { return outside_.contains(key); }
+  // Returns all keys of the files that `note_write` has found to have several. Scans the directories if there is such a file.
+  [[nodiscard]] std::set<std::string> other_hard_links() const;
+  void add_to(UnprotectedList& list) const;
+
+ private:
+  const Tree& tree_;
+  std::set<std::string> dangling_;
+  std::map<std::string, std::string> outside_;  // by key: the target
+  std::set<std::string> hard_linked_;
+};
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,21 @@
+// Takes the changes that only the last holder's disk has out of its Plan, so that they are published instead of being undone. One thread;
+// calls block on the disk.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "extension/programs/run/files/plan.h"
+#include "extension/programs/run/files/run_record.h"
+
+namespace dqlite::launcher::files {
+
+// Removes the items at and below a key, and returns their keys.
+std::vector<std::string> drop_tree(Plan& plan, const std::string& key);
+
+// Keeps those of `held` that are still the same files, and whose stored versions are unchanged. Called before the items are examined.
+Status keep_held_files(Plan& plan, const Tree& tree, Store& store, const HeldFiles& held);
+// Keeps the differences for which `is_edit` holds.
+void keep_edits(Plan& plan, const Tree& tree, const CleanStop& stop, const HeldFiles& held);
+
+}  // namespace dqlite::launcher::files

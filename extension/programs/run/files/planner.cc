@@ -1,0 +1,311 @@
+#include "extension/programs/run/files/planner.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "codec/checksum.h"
+#include "codec/fields.h"
+#include "extension/programs/run/files/mounts.h"
+#include "extension/programs/run/files/own_changes.h"
+#include "extension/programs/run/files/placement.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+LocalVersion::Type type_of(const FileInfo& file) {
+  if (S_ISDIR(file.st_mode)) return LocalVersion::Type::kDirectory;
+  return S_ISREG(file.st_mode) || S_ISLNK(file.st_mode) ? LocalVersion::Type::kFileOrLink
+                                                        : LocalVersion::Type::kSpecial;
+}
+
+bool is_unwritable(int directory, const char* name) {
+  return ::faccessat(directory, name, W_OK, 0) != 0 && errno == EACCES;
+}
+
+}  // namespace
+
+uint64_t identity_of(const FileInfo& file) {
+  return codec::checksum(write_fields(uint64_t{file.st_ino}, int64_t{file.st_size}, mtime_ns_of(file)));
+}
+
+std::optional<uint64_t> read_digest(const Place& place, const FileInfo& info) {
+  Entry entry{info.st_mode};
+  if (entry.is_link()) {
+    const Result<std::string> target = place.read_link();
+    if (!target.is_ok()) return std::nullopt;
+    entry.target = *target;
+  }
+  if (!entry.is_file()) return entry.digest();
+
+  FileInfo opened{};
+  const Result<Descriptor> file = place.open_file(opened);
+  if (!file.is_ok() || ::fsync(file->get()) != 0) return std::nullopt;
+
+  const Result<uint64_t> size =
+      read_chunks(*file, place.path, 0, static_cast<uint64_t>(opened.st_size), [&entry](ByteView chunk) {
+        entry.chunks.push_back({0, codec::checksum(chunk)});
+        return Status::ok();
+      });
+  if (!size.is_ok()) return std::nullopt;
+
+  entry.size = *size;
+  return entry.digest();
+}
+
+Result<Plan> Planner::make(Comparison comparison) {
+  DQLITE_TRY(read_position());
+  DQLITE_TRY(read_record());
+
+  // The administrator may still be editing.
+  is_waiter_ = comparison != Comparison::kTakeover;
+  if (stop_ && is_waiter_) return std::move(plan_);
+
+  plan_.is_complete = comparison != Comparison::kChanges || ancestry_ != Store::Ancestry::kRecent ||
+                      plan_.is_last_holder || plan_.has_stale_record;
+  DQLITE_TRY(compare());
+
+  // Somebody has changed a file here, and perhaps its side files too.
+  const auto is_unknown = [](const auto& each) { return each.second.disposal == Disposal::kMoveAside; };
+  if (!plan_.is_complete && std::ranges::any_of(plan_.items, is_unknown)) {
+    plan_.is_complete = true;
+    DQLITE_TRY(compare());
+  }
+
+  DQLITE_TRY(leave_local_files());
+  if (stop_) keep_edits(plan_, tree_, *stop_, held_);
+  move_databases_whole();
+  list_undone_changes();
+  return std::move(plan_);
+}
+
+// --- comparing ---
+
+Status Planner::read_position() {
+  DQLITE_TRY_VALUE(const std::optional<Head> head, store_.head());
+  if (!head || head->selection != tree_.selection().text())
+    return {Code::kRefused, "the stored files have just been replaced"};
+  plan_.head = *head;
+
+  DQLITE_TRY_VALUE(const Position position, applied_.position());
+  DQLITE_TRY_VALUE(ancestry_, store_.ancestry_of(position, *head));
+  applied_version_ = position.version;
+  if (ancestry_ != Store::Ancestry::kUnrelated) return Status::ok();
+
+  // Version 0 is in no batch, so the comparison is repeated after a crash.
+  DQLITE_TRY(record_.invalidate());
+  return applied_.database().write([&] {
+    DQLITE_TRY(applied_.forget_files());
+    return applied_.set_position({head->position.store_id});
+  });
+}
+
+Status Planner::read_record() {
+  DQLITE_TRY_VALUE(const uint64_t tenure, record_.tenure());
+  if (tenure == 0) return Status::ok();
+
+  plan_.is_last_holder = tenure == plan_.head.run.tenure;
+  plan_.has_stale_record = !plan_.is_last_holder;
+  DQLITE_TRY_VALUE(held_, record_.held_files());
+  if (!plan_.is_last_holder) return Status::ok();
+
+  DQLITE_TRY_VALUE(const StoreHistory history, StoreHistory::of(store_, plan_.head, settings_.lineage));
+  DQLITE_TRY_VALUE(stop_, record_.clean_stop());
+  if (stop_ && !stop_->applies_to(tree_, history)) stop_.reset();
+  return Status::ok();
+}
+
+Status Planner::compare() {
+  plan_.items.clear();
+  DQLITE_TRY(plan_.is_complete ? collect_all() : collect_changes());
+  DQLITE_TRY(tree_.refresh_databases());
+  std::erase_if(plan_.items, [this](const auto& each) { return !tree_.is_tracked(each.first); });
+
+  for (const Mount& mount : mounts_of(tree_)) {
+    if (!is_waiter_ || !mount.is_network()) continue;
+
+    plan_.unprotected.add(tree_, mount.key, Cause::kNetworkMount, mount.type);
+    // The holder may be writing to the same storage.
+    if (!mount.is_selected_directory()) drop_tree(plan_, mount.key);
+  }
+  if (plan_.is_last_holder) DQLITE_TRY(keep_held_files(plan_, tree_, store_, held_));
+
+  for (auto each = plan_.items.begin(); each != plan_.items.end();) {
+    const std::string key = each->first;
+    DQLITE_TRY(examine(key, each->second));
+    if (each->second.is_directory() && each->second.unstorable) DQLITE_TRY(skip_unreadable_directory(key));
+    each = plan_.items.upper_bound(key);
+  }
+  return Status::ok();
+}
+
+// If `has_all_parents`, the entries come in the order of their keys, and none is left out.
+void Planner::take_entry(const std::string& key, std::optional<Entry> entry, bool has_all_parents) {
+  bool is_valid = tree_.selection().contains(key) && (!entry || entry->is_valid());
+  if (const std::string above = tree_.selection().parent_of(key);
+      is_valid && has_all_parents && !above.empty()) {
+    const auto parent = plan_.items.find(above);
+    is_valid = parent != plan_.items.end() && parent->second.stored && parent->second.stored->is_directory();
+  }
+
+  if (!is_valid && entry) plan_.invalid_key = key;
+  if (!is_valid) return;
+
+  Item& item = plan_.items[key];
+  item.stored = std::move(entry);
+  item.is_new_in_store = !has_all_parents;
+}
+
+Status Planner::collect_changes() {
+  return store_.changes_since(applied_version_, [this](const std::string& key, std::optional<Entry> entry) {
+    take_entry(key, std::move(entry), false);
+  });
+}
+
+Status Planner::collect_all() {
+  const auto add = [this](const std::string& key) { plan_.items.try_emplace(key); };
+  const auto delete_temporary = [this](const std::string& key) {
+    if (const Result<Place> place = tree_.locate(key); place.is_ok()) (void)delete_file(*place);
+  };
+
+  DQLITE_TRY(applied_.check_mounts(tree_));
+  DQLITE_TRY(store_.list("", [this](const std::string& key, std::optional<Entry> entry) {
+    take_entry(key, std::move(entry), true);
+  }));
+  DQLITE_TRY(
+      store_.changes_since(applied_version_, [this](const std::string& key, const std::optional<Entry>&) {
+        if (const auto item = plan_.items.find(key); item != plan_.items.end())
+          item->second.is_new_in_store = true;
+      }));
+  DQLITE_TRY(applied_.for_each_key(add));
+
+  for (const Root& root : tree_.selection().roots()) {
+    DQLITE_TRY(tree_.walk(root.prefix, {.key = add, .temporary = delete_temporary}));
+    if (is_unwritable(tree_.directory_of(root).descriptor(), "."))
+      plan_.unprotected.add(tree_, root.prefix, Cause::kUnwritable);
+  }
+  return Status::ok();
+}
+
+Status Planner::examine(const std::string& key, Item& item) {
+  DQLITE_TRY_VALUE(item.applied, applied_.find(key));
+  DQLITE_TRY_VALUE(const std::optional<Tree::Found> found, tree_.examine(key));
+  if (!found) return Status::ok();
+
+  const auto& [place, info] = *found;
+  item.signature = signature_of(info);
+  item.local_identity = identity_of(info);
+  item.needs_attributes = item.stored && !has_attributes(info, *item.stored);
+  item.has_other_mode =
+      item.stored && !has_mode(info, *item.stored) && (::geteuid() == 0 || info.st_uid == ::geteuid());
+  item.is_older = item.stored && mtime_ns_of(info) < item.stored->mtime_ns;
+  item.local = {type_of(info), std::nullopt,
+                item.needs_attributes && !S_ISDIR(info.st_mode) && info.st_nlink > 1};
+
+  // A machine with held files must be ready before its lock expires. So only its takeover reads the files that its program has written.
+  const bool was_written_here =
+      item.applied && item.applied->signature == 0 && item.is_file_or_link() && !item.is_new_in_store;
+  if (is_waiter_ && !plan_.kept.empty() && was_written_here && item.stored && !item.needs_attributes)
+    item.signature = 0;
+
+  const bool is_unchanged = item.applied && item.applied->signature == item.signature;
+  if (!is_unchanged || !item.stored)
+    item.unstorable = why_unstorable(tree_, *found, settings_.max_file_bytes);
+
+  // The content of a file matters only if there is a version to compare it with. Edits are read to sync them.
+  const bool needs_digest = item.stored || item.applied || stop_ || !S_ISREG(info.st_mode);
+  if (is_unchanged) item.local.digest = item.applied->digest;
+  if (!is_unchanged && needs_digest && item.unstorable != Cause::kTooLarge)
+    item.local.digest = read_digest(place, info);
+
+  item.disposal = dispose_of(item.local, item.stored ? std::optional(item.stored->digest()) : std::nullopt,
+                             item.applied ? std::optional(item.applied->digest) : std::nullopt);
+
+  const bool is_foreign_directory =
+      item.is_directory() && item.stored && !item.unstorable && has_foreign_owner(info, *item.stored);
+  if (is_foreign_directory && is_unwritable(place.parent.get(), place.name.c_str()))
+    plan_.unprotected.add(tree_, key, Cause::kUnwritable);
+  return Status::ok();
+}
+
+// Only after a clean stop is the directory known to have the stored content. It might be an empty mount point otherwise.
+Status Planner::skip_unreadable_directory(const std::string& key) {
+  if (plan_.items.at(key).stored && !stop_)
+    return {
+        Code::kRefused,
+        "cannot compare the directory " + tree_.path_of(key) +
+            " with the stored files: it is unreadable for the user of dqlite-run; change its owner or permissions"};
+
+  plan_.unprotected.add(tree_, key, Cause::kUnreadable);
+  drop_tree(plan_, key);
+  return Status::ok();
+}
+
+// --- deciding ---
+
+// True for a file that is not stored, but that this machine may need: one that cannot be stored, or a database that the node may still
+// import. A stale journal must not stay beside a stored database.
+Result<bool> Planner::must_stay(const std::string& key) {
+  if (plan_.items.at(key).unstorable == Cause::kCopyOfKey) return true;
+
+  const auto has_changes = [this](const std::string& each) {
+    return held_.contains(each) && held_.at(each).has_changes;
+  };
+  if (has_changes(key) || has_changes(main_file_of(key))) return false;
+
+  const bool is_unstorable = std::ranges::any_of(database_files_of(key), [this](const std::string& member) {
+    const auto item = plan_.items.find(member);
+    return item != plan_.items.end() && item->second.unstorable;
+  });
+  const std::optional<std::string> database =
+      is_unstorable ? main_file_of(key) : tree_.plain_database_of(key);
+  if (!database) return false;
+
+  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(*database));
+  DQLITE_TRY_VALUE(const std::optional<AppliedVersion> applied, applied_.find(*database));
+  return !stored && !applied;
+}
+
+Status Planner::leave_local_files() {
+  for (auto& [key, item] : plan_.items) {
+    const bool is_candidate = item.disposal == Disposal::kMoveAside || item.unstorable;
+    if (item.stored || !item.is_file_or_link() || !is_candidate) continue;
+
+    DQLITE_TRY_VALUE(const bool stays, must_stay(key));
+    if (!stays || (stop_ && stop_->has_changed(tree_, key))) continue;
+
+    item.disposal = Disposal::kNone;
+    if (item.unstorable || main_file_of(key) == key)
+      plan_.unprotected.add(tree_, key, item.unstorable.value_or(Cause::kLocalDatabase));
+  }
+  return Status::ok();
+}
+
+// A main file is of no use without its WAL or journal, nor the reverse. SQLite rebuilds a -shm file.
+void Planner::move_databases_whole() {
+  for (const auto& [key, item] : plan_.items) {
+    if (item.disposal != Disposal::kMoveAside || key.ends_with("-shm")) continue;
+
+    for (const std::string& member : database_files_of(key)) {
+      const auto other = plan_.items.find(member);
+      if (other != plan_.items.end() && other->second.is_file_or_link())
+        other->second.disposal = Disposal::kMoveAside;
+    }
+  }
+}
+
+void Planner::list_undone_changes() {
+  for (const auto& [key, item] : plan_.items) {
+    if (!item.stored || !item.applied) continue;
+
+    // An interrupted update has recorded the version that it was about to write.
+    const bool was_intended = item.is_new_in_store && *item.applied == AppliedVersion{item.stored->digest()};
+    const bool was_deleted = !item.exists() && !was_intended;
+    const bool has_new_mode =
+        item.disposal == Disposal::kKeep && item.has_other_mode && !item.is_new_in_store;
+    if (was_deleted || has_new_mode) plan_.undone.push_back(key);
+  }
+}
+
+}  // namespace dqlite::launcher::files

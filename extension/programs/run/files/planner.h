@@ -1,0 +1,70 @@
+// Compares the directories of this machine with the newest stored state. It changes none of the user's files. One thread; calls block on
+// the disk.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "extension/programs/run/files/plan.h"
+#include "extension/programs/run/files/run_record.h"
+#include "extension/programs/run/files/store_writer.h"
+
+namespace dqlite::launcher::files {
+
+enum class Comparison : uint8_t {
+  kChanges,  // only what the store has changed since the last update, if that is enough
+  kAll,
+  kTakeover,  // like kAll, but the program is about to start
+};
+
+struct PlanSettings {
+  uint64_t lineage = 0;  // codec::FilesDetails::lineage
+  uint64_t max_file_bytes = Limits().file_bytes;
+};
+
+// One object makes one plan, within a read transaction of the store.
+class Planner {
+ public:
+  Planner(Tree& tree, Store& store, AppliedState& applied, const PlanSettings& settings)
+      : tree_(tree), store_(store), applied_(applied), record_(applied), settings_(settings) {}
+
+  // Returns kRefused if the store has no content, or another selection.
+  Result<Plan> make(Comparison comparison);
+
+ private:
+  using Item = Plan::Item;
+
+  Status read_position();
+  Status read_record();
+  Status compare();
+  Status collect_changes();
+  Status collect_all();
+  void take_entry(const std::string& key, std::optional<Entry> entry, bool has_all_parents);
+  Status examine(const std::string& key, Item& item);
+  Status skip_unreadable_directory(const std::string& key);
+
+  Result<bool> must_stay(const std::string& key);
+  Status leave_local_files();
+  void move_databases_whole();
+  void list_undone_changes();
+
+  Tree& tree_;
+  Store& store_;
+  AppliedState& applied_;
+  RunRecord record_;
+  const PlanSettings settings_;
+
+  Plan plan_;
+  bool is_waiter_ = false;
+  int64_t applied_version_ = 0;
+  Store::Ancestry ancestry_ = Store::Ancestry::kUnrelated;
+  std::optional<CleanStop> stop_;  // set if it applies
+  HeldFiles held_;
+};
+
+// Unlike a signature, this survives the deletion of another hard link.
+uint64_t identity_of(const FileInfo& file);
+// Returns the digest of what is at `place`, and syncs a file. Returns nothing if it cannot be read.
+std::optional<uint64_t> read_digest(const Place& place, const FileInfo& info);
+
+}  // namespace dqlite::launcher::files

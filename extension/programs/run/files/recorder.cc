@@ -1,0 +1,450 @@
+#include "extension/programs/run/files/recorder.h"
+
+#include <fcntl.h>
+
+#include <algorithm>
+
+#include "codec/checksum.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+// The kernel queues an event just after its change is visible. A round without any event is right in spite of that, so the first
+// rounds wait for one. Later rounds accept events of other keys, because a busy program always changes some file.
+constexpr int kSilentRounds = 3;
+constexpr uint64_t kAheadBytesAtOnce = 2 << 20;
+
+// truncate() and utimensat() cause the event of a write, but none of a close. The kernel refuses a lease if the file has a writer,
+// and also to other users than its owner.
+bool may_have_writer(const Place& place) {
+  FileInfo info{};
+  const Result<Descriptor> file = place.open_file(info);
+  if (!file.is_ok() || ::fcntl(file->get(), F_SETLEASE, F_RDLCK) != 0) return true;
+  ::fcntl(file->get(), F_SETLEASE, F_UNLCK);
+  return false;
+}
+
+}  // namespace
+
+Status Recorder::watch(const std::string& prefix, const std::function<void(const std::string&)>& take) {
+  const auto hold = [this](const std::string& key) { hold_back(key, Cause::kUnreadable, Scope::kTree); };
+  return watch_.watch(prefix, {.key = take, .unreadable = hold});
+}
+
+// Something may have changed since the comparison, which also keeps unknown directories with excluded content.
+Status Recorder::begin(const std::set<std::string>& kept) {
+  DQLITE_TRY(held_.load());
+  changes_.keys = kept;
+
+  const auto check = [this](const std::string& key) {
+    if (!is_as_compared(key)) changes_.keys.insert(key);
+  };
+  for (const Root& root : tree_.selection().roots()) DQLITE_TRY(watch(root.prefix, check));
+  return Status::ok();
+}
+
+bool Recorder::is_as_compared(const std::string& key) {
+  const Result<std::optional<AppliedVersion>> applied = applied_.find(key);
+  const std::optional<Tree::Found> found = tree_.find(key);
+  if (!applied.is_ok() || !found) return false;
+
+  if (S_ISLNK(found->info.st_mode)) links_.note_symbolic_link(key);
+  if (*applied)
+    return (*applied)->signature == (S_ISDIR(found->info.st_mode) ? 0 : signature_of(found->info));
+
+  // The comparison has left this database, because the node may still import it.
+  const std::optional<std::string> database = tree_.plain_database_of(key);
+  if (!database || !S_ISREG(found->info.st_mode)) return false;
+
+  const Result<std::optional<Entry>> stored = store_.find(*database);
+  if (!stored.is_ok() || *stored) return false;
+
+  hold_back(main_file_of(key), Cause::kLocalDatabase, Scope::kFile);
+  return true;
+}
+
+Status Recorder::begin_with_own_files() {
+  DQLITE_TRY(held_.load());
+  for (const Root& root : tree_.selection().roots()) changes_.trees.insert(root.prefix);
+  DQLITE_TRY(applied_.check_mounts(tree_));
+  DQLITE_TRY(applied_.forget_files());
+  return store_.list(
+      "", [this](const std::string& key, const std::optional<Entry>&) { changes_.keys.insert(key); });
+}
+
+void Recorder::close_files() {
+  notice_changes();
+  changes_.keys.merge(watch_.take_written());
+  changes_.keys.merge(links_.other_hard_links());
+  review({});
+}
+
+Status Recorder::flush(Deadline deadline) {
+  notice_changes();
+  if (!has_changes()) return Status::ok();
+
+  for (int round = 0;; round++) {
+    DQLITE_TRY_VALUE(const bool is_consistent, read_round(round < kSilentRounds));
+    if (is_consistent) return publish();
+    if (round < kSilentRounds || Clock::now() < deadline) continue;
+
+    return {
+        Code::kTimeout,
+        "cannot store " + tree_.path_of(restless_key_) +
+            ": it changes faster than it can be read; if it is a log or a cache, leave it out with --files-exclude"};
+  }
+}
+
+// True if a change of the key does not affect the batch.
+bool Recorder::is_left_out(const std::string& key) const {
+  const bool was_closed = growing_.contains(key) && !watch_.is_being_written(key);
+  return held_.covers(key) && !was_closed;
+}
+
+// Returns true if the batch is a state that the directories had.
+Result<bool> Recorder::read_round(bool wants_silence) {
+  Changes taken = std::exchange(changes_, {});
+  Status outcome = read_changes(taken);
+  if (!outcome.is_ok()) {
+    changes_.keys.merge(taken.keys);
+    changes_.trees.merge(taken.trees);
+    return outcome;
+  }
+
+  notice_changes();
+  if (changes_.empty()) return true;
+
+  const auto changed = std::ranges::find_if(
+      changes_.keys, [&](const std::string& key) { return taken.keys.contains(key) && !is_left_out(key); });
+  if (changes_.trees.empty() &&
+      std::ranges::all_of(changes_.keys, std::bind_front(&Recorder::is_left_out, this)))
+    return true;
+
+  restless_key_ = changed != changes_.keys.end()
+                      ? *changed
+                      : *(changes_.keys.empty() ? changes_.trees : changes_.keys).begin();
+  return !wants_silence && changed == changes_.keys.end() && changes_.trees.empty() && taken.trees.empty();
+}
+
+// Adds the keys below the changed trees. A directory stays held back only if the scan fails again.
+Status Recorder::scan_trees(Changes& taken) {
+  for (const std::string& key : taken.keys) {
+    const auto hold = held_.holds().find(key);
+    if (hold == held_.holds().end() || !hold->second.is_directory) continue;
+
+    held_.release(key);
+    taken.trees.insert(key + "/");
+  }
+
+  const auto add = [&taken](const std::string& key) { taken.keys.insert(key); };
+  for (const std::string& prefix : taken.trees) {
+    for (const std::string& key : keys_below(batch_, prefix)) add(key);
+    for (const std::string& key : keys_below(held_.holds(), prefix)) {
+      add(key);
+      if (held_.holds().at(key).is_directory) held_.release(key);
+    }
+
+    DQLITE_TRY(watch(prefix, add));
+    DQLITE_TRY(
+        store_.list(prefix, [&add](const std::string& key, const std::optional<Entry>&) { add(key); }));
+  }
+  return Status::ok();
+}
+
+Status Recorder::read_changes(Changes& taken) {
+  DQLITE_TRY(tree_.check_in_place());
+  DQLITE_TRY(scan_trees(taken));
+  DQLITE_TRY(tree_.refresh_databases());
+  if (!taken.trees.empty()) DQLITE_TRY(check_volume(taken.keys));
+
+  review_held_files(taken.keys);
+  for (const std::string& key : taken.keys) {
+    if (!held_.covers(key)) DQLITE_TRY(read_key(key));
+    notice_changes();  // so that the kernel's queue does not overflow
+  }
+  return Status::ok();
+}
+
+// Refuses a directory that is far beyond the limits before any of it is stored.
+Status Recorder::check_volume(const std::set<std::string>& keys) const {
+  Head totals;
+  for (const std::string& key : keys) {
+    const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
+    if (!found) continue;
+
+    const auto size = static_cast<uint64_t>(S_ISREG(found->info.st_mode) ? found->info.st_size : 0);
+    if (size > kLargeFileBytes && why_unstorable(tree_, *found, writer_.limits().file_bytes)) continue;
+
+    totals.count++;
+    totals.bytes += size;
+  }
+  return writer_.limits().check_totals(totals, {});
+}
+
+// A key that has vanished meanwhile counts as deleted. Its event makes the next round read it again.
+Status Recorder::read_key(const std::string& key) {
+  links_.forget_symbolic_link(key);
+  const Result<std::optional<Tree::Found>> examined =
+      tree_.is_tracked(key) ? tree_.examine(key) : std::optional<Tree::Found>();
+  if (const std::string parent = tree_.selection().parent_of(key);
+      is_unreadable(examined.status()) && !parent.empty()) {
+    hold_back(parent, Cause::kUnreadable, Scope::kTree);
+    return Status::ok();
+  }
+  DQLITE_TRY(examined);
+
+  const std::optional<Tree::Found>& found = *examined;
+  if (found && maybe_hold_back(key, *found)) return Status::ok();
+  if (found && S_ISREG(found->info.st_mode)) return read_file(key, found->place);
+  if (found && S_ISLNK(found->info.st_mode)) return read_link(key, *found);
+
+  // The node's key may be in the store, but its deletion must not be published.
+  if (tree_.secrets().contains(key)) return Status::ok();
+
+  const bool is_directory = found && S_ISDIR(found->info.st_mode);
+  batch_[key] = is_directory ? std::optional(attributes_of(found->info)) : std::nullopt;
+  return Status::ok();
+}
+
+Status Recorder::read_link(const std::string& key, const Tree::Found& found) {
+  // A directory that was moved to another disk keeps its stored files.
+  links_.note_symbolic_link(key);
+  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
+  if (stored && stored->is_directory() && links_.leads_outside(key)) {
+    hold_back(key, Cause::kOutsideLink, Scope::kTree);
+    return Status::ok();
+  }
+
+  Result<std::string> target = found.place.read_link();
+  batch_[key] = std::nullopt;
+  if (target.status().code() == Code::kNotFound) return Status::ok();
+
+  Entry entry = attributes_of(found.info);
+  DQLITE_TRY_VALUE(entry.target, std::move(target));
+  batch_[key] = std::move(entry);
+  return Status::ok();
+}
+
+Status Recorder::read_file(const std::string& key, const Place& place) {
+  FileInfo info{};
+  const Result<Descriptor> file = place.open_file(info);
+  if (file.status().code() == Code::kNotFound) {
+    batch_[key] = std::nullopt;
+    return Status::ok();
+  }
+
+  DQLITE_TRY_VALUE(const std::vector<ChunkRef> likely, likely_chunks(key, info.st_ino));
+  Entry entry = attributes_of(info);
+  Status stored;
+  const auto store_chunk = [&](ByteView data) {
+    const size_t index = entry.chunks.size();
+    const uint64_t checksum = codec::checksum(data);
+    const bool is_unchanged = index < likely.size() && likely[index].checksum == checksum;
+    const Result<ChunkRef> chunk = is_unchanged ? likely[index] : writer_.add_chunk(data, checksum);
+    if (chunk.is_ok()) writer_.keep_chunk(entry.chunks.emplace_back(*chunk));
+    stored = chunk.status();
+    return stored;
+  };
+
+  // The file may have changed since it was examined.
+  const auto size = static_cast<uint64_t>(info.st_size);
+  const uint64_t wanted = size > writer_.limits().file_bytes ? 0 : size;
+  const Result<uint64_t> read =
+      file.is_ok() ? read_chunks(*file, place.path, 0, wanted, store_chunk) : file.status();
+  DQLITE_TRY(stored);
+  if (is_unreadable(read.status()) || wanted != size) {
+    hold_back(key, wanted != size ? Cause::kTooLarge : Cause::kUnreadable, Scope::kFile);
+    return Status::ok();
+  }
+  DQLITE_TRY(read);
+
+  // Linking or renaming a file changes only its ctime.
+  const bool was_rewritten =
+      !likely.empty() && entry.chunks != likely && mtime_ns_of(info) == ctime_ns_of(info);
+  if (was_rewritten || watch_.is_being_written(key)) links_.note_write(key, info);
+
+  entry.size = *read;
+  batch_[key] = std::move(entry);
+  return Status::ok();
+}
+
+// Returns the chunks that the same file had last. At the same offset, an equal checksum is taken for equal content.
+Result<std::vector<ChunkRef>> Recorder::likely_chunks(const std::string& key, ino_t inode) {
+  if (const auto grown = grown_.find(inode); grown != grown_.end()) return grown->second;
+  if (const auto read = batch_.find(key); read != batch_.end() && read->second) return read->second->chunks;
+
+  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
+  return stored ? stored->chunks : std::vector<ChunkRef>();
+}
+
+Status Recorder::publish() {
+  // All that was read would look deleted.
+  DQLITE_TRY(tree_.check_in_place());
+  must_publish_ = true;
+  DQLITE_TRY(writer_.publish(batch_));
+  if (!has_published_) DQLITE_TRY(RunRecord(applied_).remove_clean_stop());
+  has_published_ = true;
+  must_publish_ = false;
+
+  grown_.clear();
+  writer_.release_chunks();
+  for (const auto& [key, growing] : growing_) {
+    for (const ChunkRef& chunk : growing.chunks) writer_.keep_chunk(chunk);
+  }
+  const Batch published = std::exchange(batch_, {});
+  may_have_garbage_ |= !published.empty() || growing_.empty();
+
+  // Without this record, the files would later be moved aside instead of being deleted. The program has not synced them, so
+  // they get no signature.
+  (void)applied_.database().write([&] {
+    for (const auto& [key, entry] : published)
+      DQLITE_TRY(applied_.set(key, entry ? std::optional(AppliedVersion{entry->digest()}) : std::nullopt));
+    return applied_.set_position(writer_.head().position);
+  });
+  // The next publication retries. Without this record, a restart would move the held files aside.
+  (void)held_.save(published);
+  return Status::ok();
+}
+
+// --- files that are held back ---
+
+void Recorder::hold_back(const std::string& key, Cause cause, Scope scope) {
+  held_.hold(key, cause, scope);
+  if (cause != Cause::kLargeOpenFile) growing_.erase(key);
+
+  for (const std::string& each : keys_below(batch_, main_file_of(key))) {
+    if (held_.covers(each)) batch_.erase(each);
+  }
+}
+
+// Returns true if the key is held back now.
+bool Recorder::maybe_hold_back(const std::string& key, const Tree::Found& found) {
+  if (const std::optional<Cause> cause = why_unstorable(tree_, found, writer_.limits().file_bytes)) {
+    hold_back(key, *cause, S_ISDIR(found.info.st_mode) ? Scope::kTree : Scope::kFile);
+    return true;
+  }
+
+  const bool is_large =
+      S_ISREG(found.info.st_mode) && static_cast<uint64_t>(found.info.st_size) > kLargeFileBytes;
+  if (!is_large || !watch_.is_being_written(key) || !may_have_writer(found.place)) return false;
+
+  GrowingFile& growing = growing_[key];
+  if (growing.inode != found.info.st_ino) growing = {found.info.st_ino};
+  hold_back(key, Cause::kLargeOpenFile, Scope::kFile);
+  return true;
+}
+
+// Releases the files that can be stored again, and adds them and their side files to the changed `keys`.
+void Recorder::review_held_files(std::set<std::string>& keys) {
+  if (held_.holds().empty()) return;
+
+  std::set<std::string> affected;
+  for (const std::string& key : keys) {
+    for (const std::string& member : database_files_of(key)) {
+      const auto hold = held_.holds().find(member);
+      if (hold != held_.holds().end() && !hold->second.is_directory) affected.insert(member);
+    }
+  }
+
+  for (const std::string& key : affected) {
+    const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
+    if (found && S_ISREG(found->info.st_mode) && maybe_hold_back(key, *found)) continue;
+
+    // A file that has stopped growing may have a new name, which may be read first.
+    if (auto ended = growing_.extract(key)) grown_[ended.mapped().inode] = std::move(ended.mapped().chunks);
+    held_.release(key);
+    for (const std::string& member : database_files_of(key)) keys.insert(member);
+  }
+}
+
+// --- between the flushes ---
+
+void Recorder::review(const std::set<std::string>& mapped) {
+  for (const std::string& key : held_.mapped()) {
+    if (!mapped.contains(key)) read_again(key);
+  }
+  must_publish_ |= mapped != held_.mapped();
+  held_.set_mapped(mapped);
+
+  for (const auto& [key, hold] : held_.holds()) {
+    if (hold.cause != Cause::kUnreadable && hold.cause != Cause::kCopyOfKey) continue;
+
+    const std::optional<Tree::Found> found = tree_.find(key);
+    if (!found || !why_unstorable(tree_, *found, writer_.limits().file_bytes)) read_again(key);
+  }
+  links_.review();
+}
+
+Result<std::set<std::string>> Recorder::secrets_with_stored_copies() {
+  std::set<std::string> keys = tree_.secrets();
+  const auto add_copy = [&](const std::string& key, const std::optional<Entry>&) {
+    const std::optional<Tree::Found> found = tree_.is_tracked(key) ? tree_.find(key) : std::nullopt;
+    if (found && why_unstorable(tree_, *found, writer_.limits().file_bytes) == Cause::kCopyOfKey)
+      keys.insert(key);
+  };
+  for (const std::string& secret : tree_.secret_contents())
+    DQLITE_TRY(store_.list_with_size(secret.size(), add_copy));
+  return keys;
+}
+
+Status Recorder::erase_secrets() {
+  DQLITE_TRY_VALUE(const std::set<std::string> keys, secrets_with_stored_copies());
+  for (const std::string& key : keys) {
+    batch_.erase(key);
+    DQLITE_TRY(applied_.set(key, std::nullopt));
+    DQLITE_TRY(writer_.erase(key));
+    read_again(key);
+  }
+  return Status::ok();
+}
+
+Result<bool> Recorder::do_background_work() {
+  for (auto& [key, growing] : growing_) {
+    Result<bool> has_written = write_ahead(key, growing);
+    if (has_written.status().code() != Code::kNotFound && (!has_written.is_ok() || *has_written))
+      return has_written;
+  }
+  if (!may_have_garbage_) return false;
+
+  DQLITE_TRY_VALUE(const bool has_more_garbage, writer_.collect_garbage());
+  if (has_more_garbage) return true;
+
+  DQLITE_TRY_VALUE(may_have_garbage_, writer_.shrink());
+  return may_have_garbage_;
+}
+
+// Returns false if the file has not grown enough.
+Result<bool> Recorder::write_ahead(const std::string& key, GrowingFile& growing) {
+  FileInfo info{};
+  DQLITE_TRY_VALUE(const Place place, tree_.locate(key));
+  DQLITE_TRY_VALUE(const Descriptor file, place.open_file(info));
+  const uint64_t offset = growing.chunks.size() * kChunkBytes;
+  const uint64_t end = offset + kAheadBytesAtOnce;
+  const auto size = static_cast<uint64_t>(info.st_size);
+  if (end > size || size > writer_.limits().file_bytes) return false;
+
+  DQLITE_TRY(read_chunks(file, place.path, offset, end, [&](ByteView data) {
+    DQLITE_TRY_VALUE(const ChunkRef chunk, writer_.add_chunk(data, codec::checksum(data)));
+    growing.chunks.push_back(chunk);
+    return Status::ok();
+  }));
+  DQLITE_TRY(writer_.write_chunks());
+  return true;
+}
+
+std::vector<std::string> Recorder::delayed_paths() const {
+  std::vector<std::string> paths;
+  for (const auto& [key, growing] : growing_) {
+    if (watch_.is_being_written(key)) paths.push_back(tree_.path_of(key));
+  }
+  return paths;
+}
+
+UnprotectedList Recorder::unprotected(Deadline now) const {
+  UnprotectedList list;
+  links_.add_to(list);
+  held_.add_to(list, now);
+  return list;
+}
+
+}  // namespace dqlite::launcher::files

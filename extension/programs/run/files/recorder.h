@@ -1,0 +1,101 @@
+// Stores the changes of the holder's directories, and publishes only states that the directories really had. One thread.
+//
+// A *round* takes the keys that have changed so far, and reads them. If none of them has changed again by its end, the batch is the
+// state at its beginning. Otherwise the next round reads what has changed. A directory that was not watched yet may have changed
+// unseen, so a round that has scanned one counts only if nothing at all has changed.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+
+#include "codec/base/clock.h"
+#include "extension/programs/run/files/applied_state.h"
+#include "extension/programs/run/files/change_watch.h"
+#include "extension/programs/run/files/held_back.h"
+#include "extension/programs/run/files/link_survey.h"
+#include "extension/programs/run/files/store_writer.h"
+
+namespace dqlite::launcher::files {
+
+// A larger file is published only when it is closed. Otherwise each COMMIT during an upload would read all of it again.
+inline constexpr uint64_t kLargeFileBytes = 8 << 20;
+
+class Recorder {
+ public:
+  Recorder(Tree& tree, Store& store, StoreWriter& writer, ChangeWatch& watch, AppliedState& applied)
+      : tree_(tree), store_(store), writer_(writer), watch_(watch), applied_(applied) {}
+
+  // One of these two is called first: the directories have the stored state except for the keys `kept`, or are to replace it.
+  Status begin(const std::set<std::string>& kept);
+  Status begin_with_own_files();
+
+  // Takes the queued events.
+  void notice_changes() { watch_.drain(changes_); }
+  [[nodiscard]] bool has_changes() const { return !changes_.empty() || !batch_.empty() || must_publish_; }
+  // Returns when all changes before the call are published, except those that are held back. Returns kTimeout if files are still
+  // changing at `deadline`. After a failure, the next call continues.
+  Status flush(Deadline deadline);
+  // Called when the program has ended, so that no file is open any more.
+  void close_files();
+  // Makes the next flush read a key.
+  void read_again(const std::string& key) { changes_.keys.insert(key); }
+  // Called every few seconds with the keys of the mapped files. Notices the changes of unprotected paths that cause no event.
+  void review(const std::set<std::string>& mapped);
+  // Returns the keys of the node's secrets, and of their copies in the store.
+  Result<std::set<std::string>> secrets_with_stored_copies();
+  // Removes those keys from the store. No machine deletes its own for that.
+  Status erase_secrets();
+
+  // Writes some chunks of large open files ahead, deletes some garbage, or shrinks the store. Returns true if more of that is left.
+  Result<bool> do_background_work();
+
+  // Returns the paths of the large open files, including those that are not listed as unprotected yet.
+  [[nodiscard]] std::vector<std::string> delayed_paths() const;
+  [[nodiscard]] UnprotectedList unprotected(Deadline now) const;
+
+ private:
+  using Scope = HeldBack::Scope;
+  struct GrowingFile {
+    ino_t inode = 0;
+    std::vector<ChunkRef> chunks{};
+  };
+
+  Status watch(const std::string& prefix, const std::function<void(const std::string&)>& take);
+  bool is_as_compared(const std::string& key);
+  [[nodiscard]] bool is_left_out(const std::string& key) const;
+  Result<bool> read_round(bool wants_silence);
+  Status read_changes(Changes& taken);
+  Status scan_trees(Changes& taken);
+  Status check_volume(const std::set<std::string>& keys) const;
+  Status read_key(const std::string& key);
+  Status read_link(const std::string& key, const Tree::Found& found);
+  Status read_file(const std::string& key, const Place& place);
+  Result<std::vector<ChunkRef>> likely_chunks(const std::string& key, ino_t inode);
+  Status publish();
+
+  void hold_back(const std::string& key, Cause cause, Scope scope);
+  bool maybe_hold_back(const std::string& key, const Tree::Found& found);
+  void review_held_files(std::set<std::string>& keys);
+  Result<bool> write_ahead(const std::string& key, GrowingFile& growing);
+
+  Tree& tree_;
+  Store& store_;
+  StoreWriter& writer_;
+  ChangeWatch& watch_;
+  AppliedState& applied_;
+
+  HeldBack held_{tree_, store_, applied_};
+  LinkSurvey links_{tree_};
+  Changes changes_;
+  Batch batch_;
+  bool must_publish_ = true;
+  bool has_published_ = false;
+  std::string restless_key_;                    // the last that has changed while it was read
+  std::map<std::string, GrowingFile> growing_;  // by key
+  // The chunks of the files that have left `growing_` since the last publication.
+  std::map<ino_t, std::vector<ChunkRef>> grown_;
+  bool may_have_garbage_ = true;
+};
+
+}  // namespace dqlite::launcher::files

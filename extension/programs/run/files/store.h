@@ -1,0 +1,94 @@
+// Reads the database that stores the files. store.cc has its format. One thread.
+//
+// The content is untrusted input, because any client that may write can change it.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "extension/programs/run/files/decisions.h"
+#include "extension/programs/run/files/entry.h"
+#include "extension/programs/run/files/sql_database.h"
+
+namespace dqlite::launcher::files {
+
+// One published state. A restore may bring a version back, but never with the same nonce and other content.
+struct Position {
+  uint64_t store_id = 0;  // changes when a machine's files replace the whole content
+  int64_t version = 0;
+  uint64_t nonce = 0;
+
+  static void fields(auto& m, auto& each) { each(m.store_id, m.version, m.nonce); }
+  bool operator==(const Position&) const = default;
+};
+
+// A run of the program. Both numbers are 0 after a launcher before 0.25 has published.
+struct RunId {
+  uint64_t tenure = 0;  // random, and the same for all runs in a row on one machine
+  uint64_t epoch = 0;   // of the lock
+
+  static void fields(auto& m, auto& each) { each(m.tenure, m.epoch); }
+  bool operator==(const RunId&) const = default;
+};
+
+struct Head {
+  Position position;
+  std::string selection{};  // Selection::text()
+  uint64_t count = 0;
+  uint64_t bytes = 0;
+  RunId run{};  // the newest
+
+  bool operator==(const Head&) const = default;
+};
+
+class Store {
+ public:
+  // The entry is unset if the key was deleted.
+  using TakeEntry = std::function<void(const std::string& key, std::optional<Entry>)>;
+  enum class Ancestry : uint8_t {
+    kRecent,     // `changes_since` works
+    kOld,        // its deletions are forgotten
+    kUnrelated,  // the store may never have had this state
+  };
+
+  explicit Store(SqlDatabase& database) : database_(database) {}
+
+  [[nodiscard]] SqlDatabase& database() const { return database_; }
+  Result<bool> exists();
+  // Does nothing if the store exists. Must be called outside a transaction.
+  Status create();
+  // Adds what a holder from 0.25 on needs. Must be called within a write transaction.
+  Status extend_for_runs();
+  // Returns nothing until the first content is published. The functions below need a head.
+  Result<std::optional<Head>> head();
+  Result<Ancestry> ancestry_of(const Position& position, const Head& head);
+
+  Result<std::optional<Entry>> find(const std::string& key);
+  // `prefix` is empty, or ends with a slash. In the order of the keys.
+  Status list(const std::string& prefix, const TakeEntry& take);
+  // Reads all entries.
+  Status list_with_size(uint64_t size, const TakeEntry& take);
+  Status changes_since(int64_t version, const TakeEntry& take);
+  // Returns kCorrupt if the chunk is missing, or has another checksum.
+  Result<Bytes> read_chunk(const ChunkRef& chunk);
+
+  // These four are for the time before the first content. A write creates the store.
+  Status offer(uint64_t member, const Offer& offer);
+  Result<Offers> offers();
+  Status report_last_run(uint64_t member, uint64_t epoch);
+  Result<LastRuns> last_runs();
+
+  // A node may be newer than its launcher, so launchers from 0.25 on register. These two need `extend_for_runs`.
+  Status register_launcher(uint64_t member);
+  Result<int64_t> other_launcher_count(uint64_t own_member);
+
+ private:
+  SqlDatabase& database_;
+};
+
+// Returns the column `content` of an entry.
+Bytes content_of(const Entry& entry);
+
+}  // namespace dqlite::launcher::files

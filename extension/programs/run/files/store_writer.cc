@@ -1,0 +1,268 @@
+#include "extension/programs/run/files/store_writer.h"
+
+#include <algorithm>
+
+#include "codec/base/megabytes.h"
+#include "codec/base/random.h"
+
+namespace dqlite::launcher::files {
+namespace {
+
+// A larger transaction would delay the COMMITs of the program for longer.
+constexpr size_t kTransactionBytes = 2 << 20;
+constexpr size_t kGarbageChunksAtOnce = 256;
+// Less free space is not worth shrinking the store.
+constexpr uint64_t kSpareBytes = 16 << 20;
+// A barrier waits for the current step, in which SQLite searches the free list once for each page.
+constexpr const char* kShrinkStep = "PRAGMA incremental_vacuum(32)";
+// A waiter that has missed more batches compares all of its files.
+constexpr int64_t kRememberedBatches = 4096;
+
+}  // namespace
+
+Status Limits::check_totals(const Head& next, const Head& before) const {
+  const std::string remedy = "; delete some, or leave them out with --files-exclude";
+  if (next.count > count && next.count > before.count)
+    return {Code::kRefused, "too many files for --files: the limit is " + std::to_string(count) + remedy};
+  if (next.bytes > total_bytes && next.bytes > before.bytes)
+    return {Code::kRefused, "the files are too large for --files: the limit is " +
+                                base::megabytes_text(total_bytes) + remedy};
+  return Status::ok();
+}
+
+Result<StoreWriter> StoreWriter::open(Store& store, std::string selection, const RunId& run,
+                                      const Limits& limits) {
+  StoreWriter writer(store, std::move(selection), run, limits);
+  DQLITE_TRY(store.database().run("PRAGMA secure_delete = OFF"));
+  DQLITE_TRY(store.create());
+  DQLITE_TRY(store.database().write([&] {
+    DQLITE_TRY(store.extend_for_runs());
+    DQLITE_TRY_VALUE(const std::optional<Head> head, store.head());
+    writer.head_ = head.value_or(Head());
+    DQLITE_TRY_VALUE(writer.last_chunk_id_, store.database().number("SELECT max(id) FROM chunk_use"));
+    return Status::ok();
+  }));
+  return writer;
+}
+
+Result<Head> StoreWriter::stored_head() {
+  DQLITE_TRY_VALUE(const std::optional<Head> stored, store_.head());
+  const Head head = stored.value_or(Head());
+  if (head.position == head_.position || attempts_.contains(head.position.nonce)) return head;
+  return Status(Code::kPoisoned, "the stored files were restored or changed while the program was running");
+}
+
+Status StoreWriter::check_unchanged() {
+  return stored_head().status();
+}
+
+// --- chunks ---
+
+// The bytes are compared, because the checksum does not resist an attacker who uploads files.
+Result<ChunkRef> StoreWriter::add_chunk(ByteView data, uint64_t checksum) {
+  if (pending_bytes_ >= kTransactionBytes) DQLITE_TRY(write_chunks());
+
+  const char* find_equal =
+      "SELECT id FROM chunk_use JOIN chunk USING(id) WHERE checksum = ? AND data = ? LIMIT 1";
+  DQLITE_TRY_VALUE(const int64_t equal, store_.database().number(find_equal, {checksum, data}));
+  const ChunkRef chunk{equal != 0 ? equal : ++last_chunk_id_, checksum};
+  keep_chunk(chunk);
+  if (equal != 0) return chunk;
+
+  pending_.push_back({chunk, Bytes(data.begin(), data.end())});
+  pending_bytes_ += data.size();
+  return chunk;
+}
+
+// Deletes first, so that the database reuses its pages even if the holder is never idle.
+Status StoreWriter::insert_pending() {
+  if (!pending_.empty()) DQLITE_TRY(delete_unused(pending_.size()));
+  for (const PendingChunk& chunk : pending_) {
+    DQLITE_TRY(store_.database().run("INSERT OR IGNORE INTO chunk VALUES(?, ?)",
+                                     {chunk.ref.id, ByteView(chunk.data)}));
+    DQLITE_TRY(store_.database().run("INSERT OR IGNORE INTO chunk_use VALUES(?, ?, 0)",
+                                     {chunk.ref.id, chunk.ref.checksum}));
+  }
+  return Status::ok();
+}
+
+Status StoreWriter::write_chunks() {
+  if (pending_.empty()) return Status::ok();
+
+  DQLITE_TRY(store_.database().write([this] {
+    DQLITE_TRY(check_unchanged());
+    return insert_pending();
+  }));
+  pending_.clear();
+  pending_bytes_ = 0;
+  return Status::ok();
+}
+
+Result<size_t> StoreWriter::delete_unused(size_t max_count) {
+  std::vector<int64_t> unused;
+  const auto take = [&](const SqlRow& row) {
+    if (unused.size() < max_count && !kept_.contains(row.number(0))) unused.push_back(row.number(0));
+  };
+  DQLITE_TRY(store_.database().run("SELECT id FROM chunk_use WHERE uses = 0 LIMIT ?",
+                                   {uint64_t{max_count + kept_.size()}}, take));
+
+  for (const int64_t id : unused) {
+    DQLITE_TRY(store_.database().run("DELETE FROM chunk WHERE id = ?", {id}));
+    DQLITE_TRY(store_.database().run("DELETE FROM chunk_use WHERE id = ?", {id}));
+  }
+  return unused.size();
+}
+
+Result<bool> StoreWriter::collect_garbage() {
+  DQLITE_TRY_VALUE(const int64_t has_unused,
+                   store_.database().number("SELECT 1 FROM chunk_use WHERE uses = 0 LIMIT 1"));
+  size_t count = 0;
+  if (has_unused == 0) return false;
+
+  DQLITE_TRY(store_.database().write([&] {
+    DQLITE_TRY(check_unchanged());
+    DQLITE_TRY_VALUE(count, delete_unused(kGarbageChunksAtOnce));
+    return Status::ok();
+  }));
+  return count == kGarbageChunksAtOnce;
+}
+
+// Each step moves chunks from the end of the file, so they pass through the Raft log again. The free pages that stay serve later changes.
+Result<bool> StoreWriter::shrink() {
+  const char* is_worthwhile =
+      "SELECT auto_vacuum AND freelist_count * page_size > max(?, page_count * page_size / 5) "
+      "FROM pragma_auto_vacuum, pragma_freelist_count, pragma_page_count, pragma_page_size";
+  DQLITE_TRY_VALUE(const int64_t has_much_free_space, store_.database().number(is_worthwhile, {kSpareBytes}));
+  if (has_much_free_space == 0) return false;
+
+  DQLITE_TRY(store_.database().run_script(kShrinkStep));
+  return true;
+}
+
+// --- names ---
+
+Status StoreWriter::drop_unchanged(Batch& batch) {
+  return store_.database().read([&] {
+    DQLITE_TRY(check_unchanged());
+    for (auto each = batch.begin(); each != batch.end();) {
+      DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(each->first));
+      each = stored == each->second ? batch.erase(each) : std::next(each);
+    }
+    return Status::ok();
+  });
+}
+
+Status StoreWriter::write_entry(const std::string& key, const std::optional<Entry>& entry, Head& head,
+                                std::map<int64_t, int64_t>& uses) {
+  DQLITE_TRY_VALUE(const std::optional<Entry> former, store_.find(key));
+  if (former == entry) return Status::ok();
+
+  const Entry deleted;
+  const Entry& before = former ? *former : deleted;
+  const Entry& after = entry ? *entry : deleted;
+  head.count = head.count + (entry ? 1 : 0) - (former ? 1 : 0);
+  head.bytes = head.bytes + after.size - before.size;
+  for (const ChunkRef& chunk : before.chunks) uses[chunk.id]--;
+  for (const ChunkRef& chunk : after.chunks) uses[chunk.id]++;
+
+  const Bytes content = content_of(after);
+  return store_.database().run("REPLACE INTO entry VALUES(?, ?, ?, ?, ?, ?, ?, ?)",
+                               {key, head.position.version, int64_t{after.mode}, after.owner, after.group,
+                                after.mtime_ns, after.size, ByteView(content)});
+}
+
+Result<Head> StoreWriter::write_batch(const Batch& batch, uint64_t nonce) {
+  SqlDatabase& database = store_.database();
+  DQLITE_TRY_VALUE(const Head before, stored_head());
+  Head head = before;
+  head.selection = selection_;
+  head.run = run_;
+  head.position = {before.selection == selection_ ? before.position.store_id : nonce,
+                   before.position.version + 1, nonce};
+
+  DQLITE_TRY(insert_pending());
+  std::map<int64_t, int64_t> uses;
+  for (const auto& [key, entry] : batch) DQLITE_TRY(write_entry(key, entry, head, uses));
+  DQLITE_TRY(limits_.check_totals(head, before));
+  for (const auto& [id, change] : uses) {
+    if (change != 0)
+      DQLITE_TRY(database.run("UPDATE chunk_use SET uses = uses + ? WHERE id = ?", {change, id}));
+  }
+
+  const Position& position = head.position;
+  DQLITE_TRY(database.run("DELETE FROM entry WHERE mode = 0 AND version <= ?",
+                          {position.version - kRememberedBatches}));
+  DQLITE_TRY(database.run("DELETE FROM batch WHERE version <= ?", {position.version - kRememberedBatches}));
+  DQLITE_TRY(database.run("INSERT INTO batch VALUES(?, ?)", {position.version, nonce}));
+  DQLITE_TRY(database.run(
+      "REPLACE INTO head(rowid, store_id, version, nonce, selection, count, bytes, tenure, epoch) VALUES(1, ?, ?, ?, ?, ?, ?, ?, ?)",
+      {position.store_id, position.version, nonce, head.selection, head.count, head.bytes, run_.tenure,
+       run_.epoch}));
+  return head;
+}
+
+// The position stays, because a machine that has it still has all files.
+Status StoreWriter::record_run() {
+  if (head_.run == run_) return Status::ok();
+
+  DQLITE_TRY(store_.database().write([this] {
+    DQLITE_TRY(check_unchanged());
+    return store_.database().run("UPDATE head SET tenure = ?, epoch = ?", {run_.tenure, run_.epoch});
+  }));
+  head_.run = run_;
+  return Status::ok();
+}
+
+Status StoreWriter::publish(Batch& batch) {
+  // Only a write shows whether an earlier attempt was committed.
+  if (attempts_.empty() && head_.selection == selection_) {
+    DQLITE_TRY(drop_unchanged(batch));
+    if (batch.empty()) {
+      DQLITE_TRY(record_run());
+      return write_chunks();
+    }
+  }
+
+  DQLITE_TRY_VALUE(const uint64_t nonce, base::random_number());
+  Head published;
+  DQLITE_TRY(store_.database().write([&] {
+    DQLITE_TRY_VALUE(published, write_batch(batch, nonce));
+    attempts_.insert(nonce);
+    return Status::ok();
+  }));
+
+  head_ = published;
+  attempts_.clear();
+  pending_.clear();
+  pending_bytes_ = 0;
+  return Status::ok();
+}
+
+Status StoreWriter::erase_entry(const std::string& key, const Entry& entry) {
+  SqlDatabase& database = store_.database();
+  DQLITE_TRY(check_unchanged());
+  DQLITE_TRY(database.run("DELETE FROM entry WHERE key = ?", {key}));
+  DQLITE_TRY(database.run("UPDATE head SET count = count - 1, bytes = bytes - ?", {entry.size}));
+  for (const ChunkRef& chunk : entry.chunks)
+    DQLITE_TRY(database.run("UPDATE chunk_use SET uses = uses - 1 WHERE id = ?", {chunk.id}));
+  return delete_unused(kGarbageChunksAtOnce).status();
+}
+
+Status StoreWriter::erase(const std::string& key) {
+  DQLITE_TRY_VALUE(const std::optional<Entry> stored, store_.find(key));
+  if (!stored) return Status::ok();
+
+  DQLITE_TRY(store_.database().run_script("PRAGMA secure_delete = ON"));
+  const Status erased = store_.database().write([&] {
+    // An earlier attempt may have been committed meanwhile.
+    DQLITE_TRY_VALUE(const std::optional<Entry> entry, store_.find(key));
+    return entry ? erase_entry(key, *entry) : Status::ok();
+  });
+  DQLITE_TRY(store_.database().run_script("PRAGMA secure_delete = OFF"));
+  DQLITE_TRY(erased);
+
+  DQLITE_TRY_VALUE(head_, stored_head());
+  return Status::ok();
+}
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,84 @@
+// The holder's changes of the store. Chunks are written first, and stay invisible until `publish` names them. One thread.
+//
+// Any call may be repeated after a failure, also if its outcome is unknown. kPoisoned: somebody else has changed the store.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <unordered_set>
+
+#include "extension/programs/run/files/store.h"
+
+namespace dqlite::launcher::files {
+
+// By key. The entry is unset for a deletion.
+using Batch = std::map<std::string, std::optional<Entry>>;
+
+struct Limits {
+  uint64_t file_bytes = uint64_t{4} << 30;
+  uint64_t total_bytes = uint64_t{32} << 30;
+  uint64_t count = 500000;
+
+  // Fails if the store would grow beyond a limit.
+  [[nodiscard]] Status check_totals(const Head& next, const Head& before) const;
+};
+
+class StoreWriter {
+ public:
+  // The first `publish` records `run`. If the store has no content or another `selection`, it also gives the store a new ID.
+  static Result<StoreWriter> open(Store& store, std::string selection, const RunId& run,
+                                  const Limits& limits = {});
+
+  [[nodiscard]] const Head& head() const { return head_; }
+  [[nodiscard]] const Limits& limits() const { return limits_; }
+  Status check_unchanged();
+
+  // Returns a chunk with that content, which is kept until `release_chunks`.
+  Result<ChunkRef> add_chunk(ByteView data, uint64_t checksum);
+  void keep_chunk(const ChunkRef& chunk) { kept_.insert(chunk.id); }
+  void release_chunks() { kept_.clear(); }
+  Status write_chunks();
+
+  // Makes all of `batch` visible at once, and removes from it the entries that the store had already.
+  Status publish(Batch& batch);
+  // Removes a key and overwrites its content, but publishes no deletion.
+  Status erase(const std::string& key);
+  // Deletes some chunks that no file uses. Returns true if more may be left.
+  Result<bool> collect_garbage();
+  // Truncates the store a little if more than a fifth of it, and more than 16 MiB, is free. Returns true if it has.
+  Result<bool> shrink();
+
+ private:
+  struct PendingChunk {
+    ChunkRef ref;
+    Bytes data;
+  };
+
+  StoreWriter(Store& store, std::string selection, const RunId& run, const Limits& limits)
+      : store_(store), selection_(std::move(selection)), run_(run), limits_(limits) {}
+
+  Result<Head> stored_head();
+  Status insert_pending();
+  Result<size_t> delete_unused(size_t max_count);
+  Status drop_unchanged(Batch& batch);
+  Status write_entry(const std::string& key, const std::optional<Entry>& entry, Head& head,
+                     std::map<int64_t, int64_t>& uses);
+  Status record_run();
+  Status erase_entry(const std::string& key, const Entry& entry);
+  Result<Head> write_batch(const Batch& batch, uint64_t nonce);
+
+  Store& store_;
+  const std::string selection_;
+  const RunId run_;
+  const Limits limits_;
+  Head head_;
+  // The nonces of the attempts since the last success. Each may have been committed.
+  std::unordered_set<uint64_t> attempts_;
+  int64_t last_chunk_id_ = 0;
+  std::vector<PendingChunk> pending_;
+  size_t pending_bytes_ = 0;
+  std::unordered_set<int64_t> kept_;
+};
+
+}  // namespace dqlite::launcher::files

@@ -1,0 +1,67 @@
+#include "extension/programs/run/first_restore.h"
+
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <csignal>
+#include <cstdlib>
+
+#include "extension/programs/run/check.h"
+#include "extension/programs/run/messages.h"
+#include "extension/programs/run/node_calls.h"
+#include "extension/programs/run/supervisor/process_setup.h"
+#include "vfs/options/settings.h"
+
+namespace dqlite::launcher {
+namespace {
+
+// The exit status of the child process.
+enum class PlanOutcome : uint8_t { kFollowed, kRefused, kUnavailable };
+
+// No database is opened, because a program may take a missing file as the sign of its first start.
+PlanOutcome follow_plan(const std::string& directory, const std::string& extension) {
+  const Result<void*> library = load_with_only(
+      extension,
+      {"archive", "restore", "restore_from", "join", "subdirectories", "timeout", "commit_timeout", "log"});
+  // The program may have another SQLite, and its own open follows the plan.
+  if (!library.is_ok() || loaded_planner() == nullptr) return PlanOutcome::kUnavailable;
+
+  const FirstStep step = loaded_planner()->first_step([](const char* line) { print_problem(LOG_ERR, line); });
+  if (step == FirstStep::kRunProgram) return PlanOutcome::kFollowed;
+  if (step == FirstStep::kRefuse) return PlanOutcome::kRefused;
+
+  const Status restored = start_loaded(*library, directory, "restore");
+  if (!restored.is_ok()) print_problem(LOG_ERR, restored.message());
+  return restored.is_ok() ? PlanOutcome::kFollowed : PlanOutcome::kRefused;
+}
+
+}  // namespace
+
+Status restore_first(const std::string& directory, const std::string& extension) {
+  const auto first_action = std::signal(SIGCHLD, SIG_DFL);  // while it is ignored, no exit status is kept
+  const pid_t parent = ::getpid();
+  const pid_t child = ::fork();
+  if (child < 0) return cannot_supervise();
+  if (child == 0) {
+    die_with_parent(parent);
+    std::exit(static_cast<int>(follow_plan(directory, extension)));
+  }
+  int outcome = 1;
+  ::waitpid(child, &outcome, 0);
+  std::signal(SIGCHLD, first_action);
+
+  if (WIFEXITED(outcome) && WEXITSTATUS(outcome) == static_cast<int>(PlanOutcome::kUnavailable))
+    return Status::ok();
+  if (outcome != 0) return program_not_started();
+
+  note_archive_compared(directory);
+  return Status::ok();
+}
+
+void note_archive_compared(const std::string& directory) {
+  const vfs::Settings settings = vfs::settings_in(environ);
+  if (settings.contains("restore") || settings.contains("restore_from"))
+    ::setenv("DQLITE_RUN_COMPARED", directory.c_str(), 1);
+}
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,194 @@
+#include "extension/programs/run/node_process.h"
+
+#include <dlfcn.h>
+#include <poll.h>
+#include <sys/eventfd.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
+
+#include <atomic>
+#include <cerrno>
+#include <csignal>
+#include <cstdlib>
+#include <cstring>
+#include <filesystem>
+#include <iostream>
+#include <memory>
+#include <thread>
+
+#include "codec/base/clock.h"
+#include "codec/base/utf8.h"
+#include "extension/programs/common/installed_files.h"
+#include "extension/programs/run/check.h"
+#include "extension/programs/run/first_import.h"
+#include "extension/programs/run/messages.h"
+#include "extension/programs/run/node_calls.h"
+#include "extension/programs/run/supervisor/process_setup.h"
+#include "extension/programs/run/supervisor/service_program.h"
+#include "extension/sql/claim_function.h"
+#include "vfs/options/path_values.h"
+#include "vfs/options/settings.h"
+
+namespace dqlite::launcher {
+namespace {
+
+// An open that takes longer is probably waiting for other machines, and no longer delays the program.
+constexpr std::chrono::seconds kQuickOpenTime{1};
+constexpr int kFilePollMs = 20;
+
+enum class NodeUse : uint8_t { kAlone, kBesideProgram, kClaims };
+
+// The open has its own thread, because it waits for other machines without a limit.
+struct BackgroundOpen {
+  const int done = ::eventfd(0, EFD_CLOEXEC);
+  std::atomic<bool> has_failed{false};
+  std::string failure;  // written before `has_failed`
+};
+
+// Returns a descriptor that is readable after a signal that ends the node. An ignored signal, as under nohup, stays ignored.
+int watch_ending_signals() {
+  sigset_t ends;
+  sigemptyset(&ends);
+  sigaddset(&ends, SIGTERM);
+  for (const int signal : {SIGINT, SIGQUIT, SIGHUP}) {
+    struct sigaction action {};
+    if (::sigaction(signal, nullptr, &action) == 0 && action.sa_handler != SIG_IGN) sigaddset(&ends, signal);
+  }
+
+  pthread_sigmask(SIG_BLOCK, &ends, nullptr);
+  return ::signalfd(-1, &ends, SFD_CLOEXEC);
+}
+
+// A new node that joins nobody founds a cluster with its first write, and serves no client before. There is
+// no program to make that write. dqlite_found() would not ask whether another cluster misses this node.
+bool found_if_new(void* library, void* handle) {
+  const auto state = run_sql(library, handle, "SELECT value FROM dqlite_status WHERE name = 'state'");
+  if (state != "new" || vfs::settings_in(environ).contains("join")) return true;
+  return run_sql(library, handle, "BEGIN IMMEDIATE; COMMIT").has_value();
+}
+
+// Only a node without a cluster adopts an existing database without copying it, when a program first opens it.
+bool awaits_adoption() {
+  return loaded_planner() != nullptr && loaded_planner()->has_file_to_adopt();
+}
+
+// With Type=notify, the units that follow the node's start when they can write, also after a reboot.
+void notify_when_ready() {
+  if (std::getenv("NOTIFY_SOCKET") == nullptr) return;
+
+  if (loaded_planner() != nullptr) loaded_planner()->await_readiness(/*was_member=*/false);
+  notify_service_manager("READY=1\nSTATUS=");
+}
+
+void open_database(void* library, const std::string& database, NodeUse use,
+                   const std::shared_ptr<BackgroundOpen>& outcome,
+                   const std::function<void(NodeProgress)>& report) {
+  maybe_import(library, database);
+  const bool awaits_readiness = use == NodeUse::kBesideProgram && loaded_planner() != nullptr;
+  const bool was_member = awaits_readiness && loaded_planner()->is_member();
+
+  const auto open = reinterpret_cast<int (*)(const char*, void**)>(::dlsym(library, "sqlite3_open"));
+  const std::filesystem::path path = vfs::without_links(database);
+  const bool founds = use == NodeUse::kAlone;
+  // A program under --single may take a missing file as the sign of its first start.
+  const bool is_file = path.has_filename() && (use != NodeUse::kClaims || awaits_adoption());
+  const std::string directory = path.has_filename() ? path.parent_path().string() : database;
+  void* handle = nullptr;
+  const bool is_open = open(is_file ? database.c_str() : ":memory:", &handle) == 0;
+  if (is_open &&
+      (is_file ? !founds || found_if_new(library, handle)
+               : start_directory(library, handle, directory, founds && !awaits_adoption() ? "found" : ""))) {
+    std::cerr << "dqlite-run: the node of " + base::one_line(database) + " is running\n";
+    ::eventfd_write(outcome->done, 1);
+    if (awaits_readiness) loaded_planner()->await_readiness(was_member);
+    if (use == NodeUse::kBesideProgram) report(NodeProgress::kReady);
+    if (use == NodeUse::kAlone) notify_when_ready();
+
+    // If another process runs the node, this one is next. The signals stay blocked.
+    if (is_file) run_sql(library, handle, "SELECT dqlite_serve()");
+    return;
+  }
+
+  // After a failed open, SQLite itself says only "unable to open database file".
+  if (is_open || open(":memory:", &handle) == 0)
+    outcome->failure = run_sql(library, handle, "SELECT dqlite_last_error()").value_or("");
+  if (outcome->failure.empty()) outcome->failure = "cannot open " + database;
+  outcome->has_failed = true;
+  ::eventfd_write(outcome->done, 1);
+}
+
+bool has_created_files(const std::filesystem::path& database) {
+  std::error_code ignored;
+  return std::filesystem::exists(database.has_filename() ? database : database / "dqlite-node", ignored);
+}
+
+bool may_program_precede_open(const std::string& database) {
+  // With an archive, the files may exist while a restore is under way that can still be refused.
+  if (names_archive("archive") || names_archive("restore_from") || wants_import()) return false;
+
+  // The program's open of an existing file would wait too, and an interpreter handles no signal meanwhile.
+  const bool joins = !vfs::settings_in(environ)["join"].empty();
+  return !joins || !vfs::without_links(database).has_filename() || !awaits_adoption();
+}
+
+Status serve(const std::string& database, const std::string& extension, NodeUse use, int until,
+             const std::function<void(NodeProgress)>& report) {
+  const auto open = std::make_shared<BackgroundOpen>();
+  if (until < 0 || open->done < 0)
+    return {Code::kFull, std::string("cannot start the node: ") + std::strerror(errno)};
+
+  DQLITE_TRY_VALUE(void* const library, load_system_sqlite(extension));
+  bool watches_files = use != NodeUse::kClaims && may_program_precede_open(database);
+  std::thread(open_database, library, database, use, open, report).detach();
+
+  const Deadline quick_end = Clock::now() + kQuickOpenTime;
+  pollfd watched[] = {{until, POLLIN, 0}, {open->done, POLLIN, 0}};
+  while (::poll(watched, 2, watches_files ? kFilePollMs : -1) <= 0) {
+    if (!watches_files || Clock::now() < quick_end || !has_created_files(vfs::without_links(database)))
+      continue;
+    watches_files = false;
+    report(NodeProgress::kWaiting);
+  }
+  if (open->has_failed) return {Code::kRefused, open->failure};
+  warn_if_importing();
+
+  if (watched[1].revents != 0) report(NodeProgress::kRunning);
+  while (::poll(watched, 1, -1) <= 0) {
+  }
+  return Status::ok();
+}
+
+}  // namespace
+
+Status run_node(const std::string& database, const std::string& extension) {
+  raise_descriptor_limit();
+  notify_service_manager("STATUS=waiting for the cluster; see dqlite-ctl status");
+  return serve(database, extension, NodeUse::kAlone, watch_ending_signals(), [](NodeProgress) {});
+}
+
+Status run_node_beside_program(const std::string& database, const std::string& extension, int until,
+                               const std::function<void(NodeProgress)>& report) {
+  return serve(database, extension, NodeUse::kBesideProgram, until, report);
+}
+
+Status run_node_for_claims(const std::string& database, const std::string& extension, int until,
+                           const std::function<void(NodeProgress)>& report) {
+  ::setenv(extension::kClaimVariable, "1", 1);
+  return serve(database, extension, NodeUse::kClaims, until, report);
+}
+
+void flush_archive(const std::string& directory, const std::string& extension) {
+  // The last process of a node removes the guest socket after it has waited for the archive.
+  if (!names_archive("archive") || !has_node_file(directory, "door") || has_node_file(directory, "restoring"))
+    return;
+
+  const Status flushed = start_briefly(directory, extension, "flush", {"plaintext", "log"});
+  if (flushed.is_ok()) return;
+
+  print_problem(LOG_ERR,
+                "the archive may lack the last transactions of " + directory + ": " + flushed.message() +
+                    "; keep that directory, and run its node until SELECT dqlite_archive_now() succeeds");
+  ::_exit(0);  // exit() would wait for the store again
+}
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,309 @@
+#include "extension/programs/run/run_options.h"
+
+#include <algorithm>
+#include <cstring>
+#include <filesystem>
+#include <sstream>
+#include <string_view>
+
+#include "codec/base/quoting.h"
+#include "extension/programs/common/command_line.h"
+#include "extension/programs/run/files/pattern_advice.h"
+#include "vfs/options/parameter_names.h"
+#include "vfs/options/path_values.h"
+#include "vfs/options/similar_names.h"
+#include "vfs/os/database_path.h"
+
+namespace dqlite::launcher {
+namespace {
+
+using Words = std::vector<std::string>;
+
+// --- mistakes in the order of the words ---
+
+// Returns the name of the option that `word` is, or is without its hyphens: `join` for `--join=db1` and `join=db1`.
+std::string option_name_in(const std::string& word, const CommandSyntax& syntax) {
+  const size_t begin = std::min(word.find_first_not_of('-'), word.size());
+  std::string name = vfs::lower_case(word.substr(begin, word.find('=') - begin));
+  if (name.starts_with("dqlite_")) name.erase(0, name.find('_') + 1);
+  std::ranges::replace(name, '-', '_');
+  return std::ranges::count(syntax.options, name) + std::ranges::count(syntax.flags, name) != 0 ? name : "";
+}
+
+std::string advice_on_option(const std::string& typed, const CommandSyntax& syntax) {
+  std::vector<std::string_view> names = syntax.options;
+  names.insert(names.end(), syntax.flags.begin(), syntax.flags.end());
+  std::string name = vfs::lower_case(typed.substr(std::min(typed.find_first_not_of('-'), typed.size())));
+  std::ranges::replace(name, '-', '_');
+  if (name == "db" || name == "d") name = "database";
+  const auto distance = [&name](std::string_view known) { return vfs::edit_distance(name, known); };
+  std::string_view meant = std::ranges::min(names, {}, distance);
+  if (distance(meant) > std::min<size_t>(2, name.size() / 3)) meant = vfs::nearest_parameter(name);
+  std::string list;
+  for (const std::string_view each : names) {
+    if (list.find(option_text(each) + ",") == std::string::npos)
+      list += (list.empty() ? "" : ", ") + option_text(each);
+  }
+  return meant.empty() ? "the options are " + list : "did you mean " + option_text(meant) + "?";
+}
+
+// `before` are the words in front of the program.
+std::string advice_on_program(const Words& before, const Words& program, const CommandSyntax& syntax) {
+  const std::string& word = program[0];
+  if (word.find(' ') != std::string::npos)
+    return "; give the program and each argument as separate words, or use: -- sh -c " +
+           base::shell_word(word);
+  if (const std::string name = option_name_in(word, syntax); !name.empty()) {
+    const size_t equals = word.find('=');
+    return "; if it is an option, write " + option_text(name) +
+           (equals == std::string::npos ? "" : " " + base::shell_word(word.substr(equals + 1))) +
+           " before --";
+  }
+  if (before.empty() || before.back() == "--") return "";
+  const bool is_joined = before.back().starts_with("--");
+  const std::string option = is_joined || before.size() < 2 ? before.back() : before[before.size() - 2];
+  const std::string name = option_name_in(option, syntax);
+  const bool is_cut_off = std::ranges::count(program, "--") != 0;
+  if (name == "join" &&
+      (is_cut_off || before.back().ends_with(',') || word.find_first_of(",:.") != word.npos))
+    return "; if it is an address, write the list without spaces, as in: --join db1,db2,db3";
+  if (name == "listen" && word.find_first_not_of(":0123456789") == word.npos)
+    return "; if it is a port, write --listen HOST:PORT without spaces";
+  if (!is_cut_off && !name.empty() && !is_joined && word.find('/') == word.npos)
+    return "; '" + before.back() + "' is taken as the value of " + option +
+           ", so put -- before the program if that is wrong";
+  if (!is_cut_off) return "";
+  return "; it is taken as the program because it is neither an option nor the value of one. An option has one value, and "
+         "begins with two hyphens";
+}
+
+// Without `--`, an option after the program may be meant for dqlite-run. Many programs have a --listen or a --tls of their own.
+void warn_of_late_options(const CommandSyntax& syntax, const vfs::Settings& inherited, Options& options) {
+  for (const std::string& word : options.program) {
+    const std::string name = word.starts_with("--") ? option_name_in(word, syntax) : "";
+    const bool is_late_single = name == "single" && !options.single;
+    if (name != "listen" && name != "join" && name != "tls" && name != "archive" && !is_late_single) continue;
+    if (inherited.contains(name) || options.variables.contains(vfs::variable_of(name))) continue;
+    options.warnings.push_back(option_text(name) + " follows the program, so it is passed to " +
+                               options.program[0] +
+                               "; put the options of dqlite-run first, and -- before the program");
+    return;
+  }
+}
+
+// --- values ---
+
+// `origin`: the option or variable that `typed` comes from.
+Status set_database(const std::string& typed, const char* origin, Options& options) {
+  if (typed.empty()) {
+    return {
+        Code::kInvalid,
+        "no database was specified; name it before the program, as in: dqlite-run --database /path/to/app.db -- PROGRAM"};
+  }
+  const Result<std::string> absolute = vfs::absolute_database_path(typed);
+  if (!absolute) return absolute.status().in(origin);
+  const std::filesystem::path path = vfs::without_links(*absolute);
+  if (Status usable = vfs::check_directory_of(path); !usable) return usable.in(origin);
+  options.database = *absolute;
+  return Status::ok();
+}
+
+// Refuses the values that the library would ignore.
+Status check_keywords(const CommandLine& line) {
+  if (const auto given = line.values.find("subdirectories"); given != line.values.end()) {
+    if (const std::string word = vfs::lower_case(given->second);
+        !vfs::means_on(word) && !vfs::means_off(word))
+      return Status(Code::kInvalid,
+                    "invalid --subdirectories '" + given->second + "': expected 1, 0 or no value");
+  }
+  if (const auto role = line.values.find("role");
+      role != line.values.end() && !role->second.empty() && vfs::lower_case(role->second) != "standby")
+    return Status(Code::kInvalid, "invalid --role '" + role->second +
+                                      "': expected standby; omit the option for a member that may vote");
+  return Status::ok();
+}
+
+Status make_paths_absolute(Options& options) {
+  // The program may change its directory before it opens the database.
+  if (const auto tls = options.variables.find("DQLITE_TLS"); tls != options.variables.end()) {
+    const Result<std::string> path = vfs::key_path_of(tls->second);
+    if (!path) return path.status().in("--tls");
+    if (!path->empty()) tls->second = *path;
+  }
+  for (const std::string_view name : {"archive", "restore_from"}) {
+    const auto archive = options.variables.find(vfs::variable_of(name));
+    if (archive == options.variables.end()) continue;
+    const Result<std::string> location = vfs::archive_location_of(archive->second);
+    if (!location) return location.status().in(option_text(name));
+    if (!location->empty()) archive->second = *location;
+  }
+  return Status::ok();
+}
+
+// The library gets a valid destination, so that it does not repeat the warning in each process.
+void choose_log(const vfs::Settings& inherited, Options& options) {
+  const bool is_option = options.variables.contains("DQLITE_LOG");
+  if (!is_option && !inherited.contains("log")) return;
+  const std::string typed = is_option ? options.variables["DQLITE_LOG"] : inherited.at("log");
+  const std::string origin = (is_option ? "--log " : "DQLITE_LOG=") + typed + ": ";
+  const std::string destination = vfs::log_destination_of(typed);
+  const std::string mistake = vfs::mistake_in_log(typed);
+  if (is_option || !mistake.empty()) options.variables["DQLITE_LOG"] = destination;
+  const Status directory = destination.starts_with('/') ? vfs::check_directory_of(destination) : Status::ok();
+  if (!mistake.empty() || !directory)
+    options.warnings.push_back(origin + (directory ? mistake : directory.message()));
+}
+
+// Returns addresses without the scheme and the path of a URL, and with commas between them.
+std::string tidy_addresses(std::string typed) {
+  std::ranges::replace_if(
+      typed, [](char c) { return c == ',' || c == ';'; }, ' ');
+  std::istringstream words(typed);
+  std::string list;
+  for (std::string word; words >> word;) {
+    if (const size_t scheme = word.find("://"); scheme != word.npos)
+      word.erase(0, scheme + std::strlen("://"));
+    list += (list.empty() ? "" : ",") + word.substr(0, word.find('/'));
+  }
+  return list;
+}
+
+// A database has the name of its file, so a machine without the link would open another, empty database.
+void warn_of_renaming_link(Options& options) {
+  const std::filesystem::path target = vfs::without_links(options.database);
+  const std::string name = std::filesystem::path(options.database).filename();
+  if (!target.has_filename() || target.filename() == name) return;
+
+  options.warnings.push_back(options.database + " is a symbolic link, so the cluster knows the database as " +
+                             target.filename().string() +
+                             "; create the same link on every machine, because " + name +
+                             " is another database without it");
+}
+
+// The library refuses these values only at an open, and in the words of a URI. They are not refused here, because the
+// program may create the key, or override an option in its URI.
+void warn_of_values(const CommandLine& line, const vfs::Settings& inherited, Options& options) {
+  for (const auto& [name, value] : line.values) {
+    if (name != "listen" && name != "join" && name != "advertise" && name != "http") continue;
+    if (name != "http" && vfs::is_switch_word(vfs::lower_case(value)))
+      options.warnings.push_back(option_text(name) + " takes HOST:PORT, not '" + value +
+                                 "'; give an address, or omit the option");
+
+    const std::string tidy = tidy_addresses(value);
+    const bool lacks_commas =
+        name == "join" && std::ranges::count(tidy, ',') > std::ranges::count(value, ',');
+    if (!lacks_commas && value.find("://") == value.npos) continue;
+    options.warnings.push_back(option_text(name) + " takes " +
+                               (name == "join" ? "HOST:PORT,..." : "HOST:PORT") + "; did you mean " +
+                               option_text(name) + " " + base::shell_word(tidy) + "?");
+  }
+  std::error_code failure;
+  const std::string key = line.values.contains("tls") ? options.variables.at("DQLITE_TLS") : "";
+  if (key.starts_with('/') && !std::filesystem::exists(key, failure) && !failure) {
+    options.warnings.push_back(
+        "--tls names a missing file; copy the cluster's key to it, or create the first key with: dqlite-ctl key " +
+        base::shell_word(key));
+  }
+  const std::string directory = vfs::locate_database(vfs::without_links(options.database)).directory;
+  if (line.values.contains("join") && !line.values.contains("listen") && !inherited.contains("listen") &&
+      !vfs::has_node(directory))
+    options.warnings.emplace_back("--join requires an address for this node; add --listen HOST:PORT");
+  if ((line.values.contains("join") || inherited.contains("join")) && !vfs::has_node(directory))
+    warn_of_renaming_link(options);
+}
+
+// An option comes before the environment.
+Status set_variables(const CommandLine& line, const vfs::Settings& inherited, Options& options) {
+  std::string given;  // see vfs::source_of
+  for (const auto& [name, value] : line.values) {
+    if (name == "database" || std::ranges::count(kSingleOptionNames, name) != 0) continue;
+    options.variables.emplace(vfs::variable_of(name), value);
+    given += (given.empty() ? "" : " ") + option_text(name);
+  }
+  options.variables.emplace("DQLITE_RUN_OPTIONS", given);
+  if (line.flags.contains("subdirectories")) options.variables.emplace("DQLITE_SUBDIRECTORIES", "1");
+  if (line.flags.contains("import")) options.variables.emplace("DQLITE_IMPORT", "1");
+  DQLITE_TRY(check_keywords(line));
+  // The environment may have the parameter's other name.
+  if (options.variables.contains("DQLITE_TIMEOUT")) options.variables.emplace("DQLITE_COMMIT_TIMEOUT", "");
+  choose_log(inherited, options);
+  return make_paths_absolute(options);
+}
+
+// A stored archive or log would grow with each of its own changes, and a node's key would be replaced by the holder's.
+Status select_files(const vfs::Settings& inherited, Options& options) {
+  const std::string directory = vfs::locate_database(vfs::without_links(options.database)).directory;
+  DQLITE_TRY_VALUE(const files::Selection selection,
+                   files::Selection::of(options.single->files, options.single->files_exclude, directory));
+
+  for (const std::string name : {"archive", "log", "tls"}) {
+    const auto given = options.variables.find(vfs::variable_of(name));
+    std::string path = inherited.contains(name) ? inherited.at(name) : "";
+    if (given != options.variables.end()) path = given->second;
+    if (!path.starts_with('/') || !selection.contains_path(path)) continue;
+
+    return {Code::kInvalid, "the path of " + option_text(name) +
+                                " is in a directory of --files; move it elsewhere, or add --files-exclude " +
+                                base::shell_word(path)};
+  }
+
+  for (const std::string& pattern : options.single->files_exclude) {
+    std::string warning = files::pattern_warning(pattern, selection.roots());
+    if (!warning.empty()) options.warnings.push_back(std::move(warning));
+  }
+  options.files = selection;
+  return Status::ok();
+}
+
+}  // namespace
+
+Result<Options> read_options(const Words& arguments, vfs::Settings inherited) {
+  CommandSyntax syntax{
+      .flags = {"serve", "check", "allow_unreplicated", "subdirectories", "import", "single"},
+      .options = {"database"},
+      .stops_at_first_word = true,
+      .repeatable = {std::begin(kRepeatableOptionNames), std::end(kRepeatableOptionNames)}};
+  syntax.options.insert(syntax.options.end(), vfs::kParameterNames.begin(), vfs::kParameterNames.end());
+  syntax.options.insert(syntax.options.end(), std::begin(kSingleOptionNames), std::end(kSingleOptionNames));
+  syntax.advise = [&syntax](const std::string& typed) { return advice_on_option(typed, syntax); };
+  DQLITE_TRY_VALUE(const CommandLine line, read_command_line(arguments, syntax));
+  Options options;
+  options.wants_help = line.wants_help;
+  options.wants_version = line.wants_version;
+  if (options.wants_help || options.wants_version) return options;
+  options.serves = line.flags.contains("serve");
+  options.checks = line.flags.contains("check");
+  options.allows_unreplicated = line.flags.contains("allow_unreplicated");
+  DQLITE_TRY_VALUE(options.single, read_single_options(line));
+  options.program = line.words;
+  const Words before(arguments.begin(), arguments.end() - std::ssize(options.program));
+  if (!options.program.empty())
+    options.advice_on_program = advice_on_program(before, options.program, syntax);
+
+  const bool is_option = line.values.contains("database");
+  const std::string database = is_option ? line.values.at("database") : inherited["database"];
+  if (options.checks && database.empty()) {
+    if (options.program.empty()) {
+      return Status(
+          Code::kInvalid,
+          "--check requires a program, a library or a database, as in: dqlite-run --check --database FILE -- PROGRAM");
+    }
+    if (!line.values.empty()) options.warnings.emplace_back("the options are not checked without --database");
+    return options;
+  }
+  // An image may set DQLITE_DATABASE, and check its program long before the directory or the key exists.
+  options.judges_only_program = options.checks && !is_option && !options.program.empty();
+  Status usable = set_variables(line, inherited, options);
+  if (usable) usable = set_database(database, is_option ? "--database" : "DQLITE_DATABASE", options);
+  if (!usable && !options.judges_only_program) return usable;
+  if (!usable) {
+    options.warnings.push_back(usable.message());
+    return options;
+  }
+  if (options.single && !options.single->files.empty()) DQLITE_TRY(select_files(inherited, options));
+  warn_of_values(line, inherited, options);
+  if (before.empty() || before.back() != "--") warn_of_late_options(syntax, inherited, options);
+  return options;
+}
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,35 @@
+// The command line of dqlite-run, and the advice for the mistakes that people make in it.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "codec/base/status.h"
+#include "extension/programs/run/files/selection.h"
+#include "extension/programs/run/single/single_options.h"
+#include "vfs/options/settings.h"
+
+namespace dqlite::launcher {
+
+struct Options {
+  bool wants_help = false;
+  bool wants_version = false;
+  bool serves = false;               // --serve
+  bool checks = false;               // --check
+  bool judges_only_program = false;  // true if the exit status of --check ignores the database
+  bool allows_unreplicated = false;  // --allow-unreplicated
+  std::optional<SingleOptions> single;
+  std::optional<files::Selection> files;
+  std::map<std::string, std::string> variables;  // to be set: DQLITE_LISTEN, db1:9001
+  std::string database;                          // absolute; empty only with --check
+  std::vector<std::string> program;              // with its arguments; empty: only the node runs
+  std::vector<std::string> warnings;
+  std::string advice_on_program;  // continues the error if the program cannot be run; may be empty
+};
+
+// Reads `--name value` and `--name=value` up to `--` or the first word that is no option, which is the program.
+Result<Options> read_options(const std::vector<std::string>& arguments, vfs::Settings inherited);
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,149 @@
+#include "extension/programs/run/single/port_forwarder.h"
+
+#include <poll.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <utility>
+
+#include "codec/fields.h"
+#include "extension/programs/run/messages.h"
+#include "extension/programs/run/single/relay_process.h"
+#include "extension/programs/run/single/relay_sockets.h"
+#include "extension/programs/run/supervisor/process_setup.h"
+
+namespace dqlite::launcher {
+namespace {
+
+// The launcher does not renew its lock meanwhile, so this time must be short.
+constexpr std::chrono::milliseconds kYieldPortTimeout{1000};
+constexpr int kPortProbeIntervalMs = 10;
+
+// For a name, all addresses are probed, because a lookup could block.
+bool is_port_taken(const HostAndPort& address) {
+  std::vector<TcpAddress> addresses = numeric_tcp_addresses(address);
+  if (addresses.empty()) addresses = numeric_tcp_addresses({.port = address.port});
+
+  const int probe = bind_tcp_socket(addresses);
+  if (probe < 0) return errno == EADDRINUSE;
+  ::close(probe);
+  return false;
+}
+
+}  // namespace
+
+void PortForwarder::follow(const codec::LockAnswer& answer, uint64_t claim, bool is_waiting) {
+  const std::vector<ForwardRule>& rules = router_.rules();
+  if (rules.empty()) return;
+
+  read_reports(Clock::now());
+  if (!is_waiting && std::ranges::all_of(rules, &ForwardRule::shares_port)) return;
+
+  if (pid_ == 0) start_relay();
+  router_.follow(answer, claim, is_waiting);
+  if (router_.is_program_unreachable() && !std::exchange(has_warned_of_loopback_, true)) {
+    print_problem(
+        LOG_WARNING,
+        "warning: the host of --forward-to is ignored: other members cannot reach a loopback address; replace both options with " +
+            mapped_option(rules[0], rules[0].listen.port, rules[0].program.port));
+  }
+
+  // If this command is lost, the next one replaces it.
+  (void)send_command({RelayCommand::Action::kFollow, router_.routes()});
+}
+
+void PortForwarder::yield_port() {
+  const std::vector<HostAndPort> shared = router_.yield_shared_ports();
+  if (shared.empty()) return;
+
+  const Deadline deadline = Clock::now() + kYieldPortTimeout;
+  const bool has_yielded =
+      send_command({RelayCommand::Action::kYield, router_.routes()}) && read_reports(deadline);
+  if (!has_yielded) kill_relay();
+
+  // Another launcher on this machine frees the port only when it is notified of the grant.
+  while (std::ranges::any_of(shared, is_port_taken) && Clock::now() < deadline)
+    ::poll(nullptr, 0, kPortProbeIntervalMs);
+}
+
+void PortForwarder::end_run() {
+  router_.expect_closed_targets();
+  (void)send_command({RelayCommand::Action::kFollow, router_.routes()});
+}
+
+void PortForwarder::stop() {
+  if (send_command({RelayCommand::Action::kStop})) read_reports(Clock::now() + kRelayDrainTime);
+  kill_relay();
+}
+
+// Returns true when the relay confirms kYield, and false when it exits or the deadline passes.
+bool PortForwarder::read_reports(Deadline deadline) {
+  while (pid_ != 0) {
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now());
+    if (!is_readable(socket_, std::max(static_cast<int>(left.count()), 0))) return false;
+
+    RelayReport report;
+    if (!read_fields(receive_packet(socket_), report)) return false;
+
+    problem_ = report.problem;
+    if (report.has_yielded) return true;
+  }
+  return false;
+}
+
+bool PortForwarder::handle_exit(pid_t child, int status) {
+  if (pid_ == 0 || child != pid_) return false;
+  if (WIFSTOPPED(status)) return true;
+
+  std::string end = "has failed";
+  if (WIFSIGNALED(status)) end = "was killed by signal " + std::to_string(WTERMSIG(status));
+  print_problem(LOG_WARNING, "warning: the relay process of --forward " + end +
+                                 ": its connections are lost; it is restarted when it is needed");
+  forget_relay();
+  return true;
+}
+
+void PortForwarder::start_relay() {
+  const pid_t supervisor = ::getpid();
+  const Result<Forked> forked = fork_with_socket();
+  if (!forked.is_ok()) {
+    if (!std::exchange(has_warned_of_fork_, true))
+      print_problem(LOG_WARNING, "warning: --forward is delayed: " + forked.status().message());
+    return;
+  }
+
+  if (forked->child == 0) {
+    die_with_parent(supervisor);
+    give_up_descriptors({forked->socket});
+    run_relay_process(forked->socket, router_.rules(), barrier_path_);
+  }
+  pid_ = forked->child;
+  socket_ = forked->socket;
+}
+
+bool PortForwarder::send_command(const RelayCommand& command) const {
+  if (pid_ == 0) return false;
+
+  const Bytes packet = write_fields(command);
+  return ::send(socket_, packet.data(), packet.size(), MSG_DONTWAIT | MSG_NOSIGNAL) > 0;
+}
+
+void PortForwarder::kill_relay() {
+  if (pid_ == 0) return;
+
+  ::kill(pid_, SIGKILL);
+  ::waitpid(pid_, nullptr, 0);
+  forget_relay();
+}
+
+void PortForwarder::forget_relay() {
+  pid_ = 0;
+  problem_.clear();
+  ::close(std::exchange(socket_, -1));
+}
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,60 @@
+// The supervisor's side of `--forward`: a child process listens on the ports, and passes connections on to the program,
+// wherever it runs. forward_route.h has the decisions, and relay_process.h that process.
+#pragma once
+
+#include <sys/types.h>
+
+#include <string>
+#include <vector>
+
+#include "codec/base/clock.h"
+#include "codec/cluster_lock.h"
+#include "extension/programs/common/forward_route.h"
+
+namespace dqlite::launcher {
+
+struct RelayCommand;
+
+class PortForwarder {
+ public:
+  // Without rules, no call has an effect.
+  // `barrier_path` is as for run_relay_process.
+  PortForwarder(std::vector<ForwardRule> rules, std::string barrier_path)
+      : router_(std::move(rules)), barrier_path_(std::move(barrier_path)) {}
+
+  // Returns where other launchers forward to while this one runs the program, or an empty text.
+  [[nodiscard]] std::string program_address() const { return advertise_forward_rules(router_.rules()); }
+  // Returns why connections could not be passed on at the last call of `follow`, or an empty text.
+  [[nodiscard]] const std::string& problem() const { return problem_; }
+  // Returns the child process, or 0.
+  [[nodiscard]] pid_t relay() const { return pid_; }
+
+  // Called with each confirmed answer. Never blocks. `claim` is this launcher's.
+  void follow(const codec::LockAnswer& answer, uint64_t claim, bool is_waiting);
+  // Called before the program starts. Returns when the shared ports are free, or after a second if another process keeps one.
+  // Connections that are held then go to that program.
+  void yield_port();
+  // Called when the program has ended, so that its closed port is not reported.
+  void end_run();
+  // Called before the launcher exits. Returns when the child process has exited.
+  void stop();
+  // Returns true if `child`, which has exited with `status`, was the child process.
+  bool handle_exit(pid_t child, int status);
+
+ private:
+  void start_relay();
+  [[nodiscard]] bool send_command(const RelayCommand& command) const;
+  bool read_reports(Deadline deadline);
+  void kill_relay();
+  void forget_relay();
+
+  ForwardRouter router_;
+  const std::string barrier_path_;
+  pid_t pid_ = 0;
+  int socket_ = -1;
+  std::string problem_;
+  bool has_warned_of_fork_ = false;
+  bool has_warned_of_loopback_ = false;
+};
+
+}  // namespace dqlite::launcher

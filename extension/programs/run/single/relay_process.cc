@@ -1,0 +1,125 @@
+#include "extension/programs/run/single/relay_process.h"
+
+#include <sys/epoll.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <list>
+#include <span>
+#include <utility>
+
+#include "codec/fields.h"
+#include "extension/programs/run/single/relay_port.h"
+#include "extension/programs/run/supervisor/process_setup.h"
+
+namespace dqlite::launcher {
+namespace {
+
+// Held connections are retried, and timeouts are checked, this often.
+constexpr std::chrono::milliseconds kRelayTick{100};
+
+// Returns how many connections fit on each port. Each needs two descriptors; otherwise held connections could take them all.
+size_t raise_relay_descriptor_limit(size_t ports) {
+  const rlim_t reserved = 12 + 4 * ports;
+  const rlim_t limit = raise_descriptor_limit();
+  return static_cast<size_t>((std::max(limit, reserved + 2 * ports) - reserved) / (2 * ports));
+}
+
+class RelayLoop {
+ public:
+  RelayLoop(int supervisor, int epoll, const std::vector<ForwardRule>& rules, const std::string& barrier_path)
+      : supervisor_(supervisor), context_{epoll, raise_relay_descriptor_limit(rules.size()), barrier_path} {
+    watch_socket(epoll, supervisor_, EPOLLIN, supervisor_);
+    for (const ForwardRule& rule : rules) ports_.emplace_back(rule, context_);
+  }
+
+  void run() {
+    while (!has_finished()) {
+      std::array<epoll_event, 64> events{};
+      const bool needs_ticks = std::ranges::any_of(ports_, &RelayPort::needs_ticks);
+      const int timeout_ms = needs_ticks ? static_cast<int>(kRelayTick.count()) : -1;
+      const int count = ::epoll_wait(context_.epoll, events.data(), events.size(), timeout_ms);
+      context_.now = Clock::now();
+
+      for (const epoll_event& event : std::span(events.data(), static_cast<size_t>(std::max(count, 0))))
+        handle_event(event.data.fd);
+      if (context_.now >= next_tick_at_) tick();
+      for (RelayPort& port : ports_) port.accept_connections();
+      send_report(false);
+    }
+  }
+
+ private:
+  [[nodiscard]] bool is_stopping() const { return exit_at_ != Deadline::max(); }
+
+  [[nodiscard]] bool has_finished() const {
+    if (!is_stopping()) return false;
+    return context_.now >= exit_at_ || std::ranges::none_of(ports_, &RelayPort::has_connections);
+  }
+
+  void handle_event(int socket) {
+    if (socket == supervisor_) return read_commands();
+    for (RelayPort& port : ports_) port.handle_event(socket);
+  }
+
+  void tick() {
+    next_tick_at_ = context_.now + kRelayTick;
+    for (RelayPort& port : ports_) port.tick();
+  }
+
+  // Only the newest command counts. An older one could take the port from a program that has started since.
+  void read_commands() {
+    std::optional<RelayCommand> newest;
+    while (is_readable(supervisor_, 0)) {
+      // An empty packet means that the supervisor has exited.
+      if (!read_fields(receive_packet(supervisor_), newest.emplace())) ::_exit(0);
+    }
+    if (newest) execute(*newest);
+  }
+
+  void execute(const RelayCommand& command) {
+    if (command.action == RelayCommand::Action::kStop) {
+      exit_at_ = context_.now + kRelayDrainTime;
+      for (RelayPort& port : ports_) port.stop();
+      return;
+    }
+
+    size_t index = 0;
+    for (RelayPort& port : ports_) port.follow(command.routes.at(index++));
+    if (command.action == RelayCommand::Action::kYield) send_report(true);
+  }
+
+  void send_report(bool has_yielded) {
+    const auto failed =
+        std::ranges::find_if(ports_, [](const RelayPort& port) { return !port.problem().empty(); });
+    const RelayReport report{has_yielded, failed == ports_.end() ? "" : failed->problem()};
+    if (!has_yielded && report.problem == reported_problem_) return;
+
+    const Bytes packet = write_fields(report);
+    if (::send(supervisor_, packet.data(), packet.size(), MSG_DONTWAIT | MSG_NOSIGNAL) > 0)
+      reported_problem_ = report.problem;
+  }
+
+  const int supervisor_;
+  RelayContext context_;
+  std::list<RelayPort> ports_;
+  std::string reported_problem_;
+  Deadline next_tick_at_{};
+  Deadline exit_at_ = Deadline::max();
+};
+
+}  // namespace
+
+void run_relay_process(int supervisor, const std::vector<ForwardRule>& rules,
+                       const std::string& barrier_path) {
+  ::prctl(PR_SET_NAME, "dqlite-forward");
+  const int epoll = ::epoll_create1(EPOLL_CLOEXEC);
+  if (epoll < 0) ::_exit(1);
+
+  RelayLoop(supervisor, epoll, rules, barrier_path).run();
+  ::_exit(0);
+}
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,114 @@
+#include "extension/programs/run/single/relay_target.h"
+
+#include <sys/epoll.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <utility>
+
+namespace dqlite::launcher {
+namespace {
+
+// If this were longer, held clients would reach a program later after its start.
+constexpr std::chrono::milliseconds kProbeInterval{50};
+constexpr std::chrono::milliseconds kProbeIntervalWithoutClients{1000};
+// If this were shorter, the ordinary start of a program would be reported.
+constexpr std::chrono::seconds kUnreachableReportDelay{10};
+// Without this limit, clients of many addresses would make each round of probes long.
+constexpr size_t kMaxTargetHosts = 16;
+
+void add_distinct_address(std::vector<TcpAddress>& addresses, const TcpAddress& address) {
+  if (std::ranges::count(addresses, address) == 0) addresses.push_back(address);
+}
+
+}  // namespace
+
+void RelayTarget::reset(const ForwardTarget& target) {
+  target_ = target;
+  lookups_.clear();
+  for (const std::string& host : target.hosts) lookups_.emplace_back(HostAndPort{host, target.port});
+
+  open_address_.reset();
+  closed_since_.reset();
+  failure_.reset();
+  round_began_at_ = {};
+  untried_.clear();
+  probe_.reset();
+}
+
+void RelayTarget::note_client(int client) {
+  if (!target_.is_local || target_.hosts.size() >= kMaxTargetHosts) return;
+
+  const std::string host = TcpAddress::local_end(client).numeric().host;
+  if (std::ranges::count(target_.hosts, host) != 0) return;
+
+  target_.hosts.push_back(host);
+  lookups_.emplace_back(HostAndPort{host, target_.port});
+}
+
+void RelayTarget::note_failure(Deadline began_at) {
+  open_address_.reset();
+  if (!closed_since_) closed_since_ = began_at;
+}
+
+std::optional<OutgoingSocket> RelayTarget::probe(bool has_clients, Deadline now) {
+  if (open_address_ || !target_.is_set()) return std::nullopt;
+
+  const auto interval = has_clients ? kProbeInterval : kProbeIntervalWithoutClients;
+  if (untried_.empty() && now >= round_began_at_ + interval) begin_round(now);
+
+  for (; !untried_.empty(); untried_.erase(untried_.begin())) {
+    if (!probe_) {
+      probe_.emplace(untried_.front(), now);
+      watch_socket(epoll_, probe_->descriptor(), EPOLLOUT | EPOLLET, probe_->descriptor());
+    }
+
+    const int error = probe_->connect_result(now);
+    if (error == EINPROGRESS) return std::nullopt;
+    if (error == 0) {
+      open_address_ = untried_.front();
+      closed_since_.reset();
+      failure_.reset();
+      untried_.clear();
+      return std::exchange(probe_, std::nullopt);
+    }
+
+    note_error(untried_.front().text(), error);
+    probe_.reset();
+  }
+  return std::nullopt;
+}
+
+void RelayTarget::begin_round(Deadline now) {
+  note_failure(now);
+  round_began_at_ = now;
+  has_round_failed_ = false;
+
+  for (HostLookup& lookup : lookups_) {
+    for (const TcpAddress& address : lookup.addresses()) add_distinct_address(untried_, address);
+    lookup.refresh();
+  }
+
+  // A member's own address may be that of a NAT gateway, or a name with a stale record.
+  if (target_.is_local) std::erase_if(untried_, [](const TcpAddress& each) { return !each.is_local(); });
+
+  const size_t loops = std::erase_if(untried_, [this](const TcpAddress& each) {
+    return std::ranges::any_of(listeners_,
+                               [&](const TcpAddress& listener) { return each.leads_to(listener); });
+  });
+  if (untried_.empty())
+    note_error(target_.text(), loops > 0 ? ForwardFailure::kLoop : ForwardFailure::kUnresolved);
+}
+
+void RelayTarget::note_error(std::string address, int error) {
+  if (!std::exchange(has_round_failed_, true)) failure_ = ForwardFailure{std::move(address), error};
+}
+
+std::optional<ForwardFailure> RelayTarget::lasting_failure(Deadline now) const {
+  if (!failure_ || !closed_since_) return std::nullopt;
+  if (failure_->error == ForwardFailure::kLoop || now >= *closed_since_ + kUnreachableReportDelay)
+    return failure_;
+  return std::nullopt;
+}
+
+}  // namespace dqlite::launcher

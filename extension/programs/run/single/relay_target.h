@@ -1,0 +1,54 @@
+// The target of one forwarded port, in the relay process. While the target is closed, one connection probes its addresses in
+// turn, however many clients are held. No function blocks.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "extension/programs/run/single/relay_sockets.h"
+
+namespace dqlite::launcher {
+
+class RelayTarget {
+ public:
+  // The probe reports its events to `epoll`. `listeners` are the addresses of this process, to which it must not connect.
+  RelayTarget(int epoll, const std::vector<TcpAddress>& listeners) : epoll_(epoll), listeners_(listeners) {}
+
+  void reset(const ForwardTarget& target);
+  // Notes the address at which `client` has arrived, because a local program may listen only there.
+  void note_client(int client);
+
+  // Returns the address that has accepted the last probe, or nothing if the target must be probed.
+  [[nodiscard]] const std::optional<TcpAddress>& open_address() const { return open_address_; }
+  // Called when a connection to that address, which began at `began_at`, has failed.
+  void note_failure(Deadline began_at);
+  // Continues to probe. Returns the probe once it is connected, so that a held client can use it.
+  std::optional<OutgoingSocket> probe(bool has_clients, Deadline now);
+  [[nodiscard]] bool is_probe(int socket) const { return probe_ && probe_->descriptor() == socket; }
+  [[nodiscard]] bool is_probing() const { return closed_since_.has_value(); }
+
+  // Returns the failure of the first address, if the target has been unreachable for long enough to report it.
+  [[nodiscard]] std::optional<ForwardFailure> lasting_failure(Deadline now) const;
+
+ private:
+  void begin_round(Deadline now);
+  void note_error(std::string address, int error);
+
+  const int epoll_;
+  const std::vector<TcpAddress>& listeners_;
+
+  ForwardTarget target_;
+  std::vector<HostLookup> lookups_;
+  std::optional<TcpAddress> open_address_;
+  std::optional<Deadline> closed_since_;
+  std::optional<ForwardFailure> failure_;
+
+  // A round tries each address once.
+  Deadline round_began_at_{};
+  bool has_round_failed_ = false;
+  std::vector<TcpAddress> untried_;  // begins with the address of the probe
+  std::optional<OutgoingSocket> probe_;
+};
+
+}  // namespace dqlite::launcher

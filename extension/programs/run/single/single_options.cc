@@ -1,0 +1,223 @@
+#include "extension/programs/run/single/single_options.h"
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "codec/cluster_lock.h"
+#include "raft/net/address.h"
+#include "vfs/options/amounts.h"
+
+namespace dqlite::launcher {
+namespace {
+
+constexpr int kHourMs = 3600 * 1000;
+constexpr int kMaxStopTimeoutHours = 24;
+
+Result<uint32_t> read_duration(const CommandLine& line, const char* option, int max_hours) {
+  const std::string& typed = line.values.at(option);
+  // A number alone would count as milliseconds, where most users mean seconds.
+  const bool has_unit = typed.find_first_not_of("0123456789 ") != std::string::npos;
+  const std::optional<int> milliseconds =
+      vfs::amount_of(typed, codec::kMinTakeoverMs, max_hours * kHourMs, vfs::kTimeUnits);
+  if (milliseconds && has_unit) return static_cast<uint32_t>(*milliseconds);
+  return Status(Code::kInvalid, "invalid " + option_text(option) + " '" + typed +
+                                    "': expected a whole number with a unit from 1s to " +
+                                    std::to_string(max_hours) + "h, as in " + option_text(option) + " 10s");
+}
+
+// Returns the options that `typed` may mean: "--forward 80:8000" for "80:localhost:8000" or "80->8000/tcp".
+std::string suggest_forward(std::string_view typed) {
+  std::vector<std::string> ports;
+  while (!typed.empty()) {
+    const std::string_view word = typed.substr(0, typed.find_first_of(":,;=->/ "));
+    if (parse_host_and_port(word)) ports.emplace_back(word);
+    typed.remove_prefix(std::min(word.size() + 1, typed.size()));
+  }
+  if (ports.empty() || ports.size() % 2 != 0 || ports[0] == ports[1]) ports = {"8080", "8000"};
+
+  std::string options;
+  for (size_t index = 0; index < ports.size(); index += 2)
+    options += (index == 0 ? "--forward " : " --forward ") + ports[index] + ":" + ports[index + 1];
+  return options;
+}
+
+bool do_addresses_overlap(const HostAndPort& one, const HostAndPort& other) {
+  return one.port == other.port && (one.is_wildcard() || other.is_wildcard() || one.host == other.host);
+}
+
+// True if the relay of `rule` would take the port of the program of `other`.
+bool takes_program_port(const ForwardRule& rule, const ForwardRule& other) {
+  if (!rule.is_mapped() || !other.is_mapped() || rule.listen.port != other.program.port) return false;
+  return rule.listen.is_wildcard() || rule.listen.is_loopback();
+}
+
+// The node and the relay of --forward, or the program, would take the port from each other.
+Status check_port_of_node(const CommandLine& line, const HostAndPort& address, const std::string& invalid) {
+  for (const char* name : {"listen", "http"}) {
+    if (!line.values.contains(name)) continue;
+
+    const std::string& typed = line.values.at(name);
+    HostAndPort node = parse_host_and_port(typed).value_or(HostAndPort{});
+    if (!node.is_set() && std::string_view(name) == "listen") node = {typed, raft::net::kDefaultPort};
+
+    const bool is_other_host = !address.host.empty() && !node.host.empty() && address.host != node.host;
+    if (node.port != address.port || is_other_host) continue;
+    return {Code::kInvalid, invalid + "the node uses that port for " + option_text(name) +
+                                "; give a free port and then the program's, as in --forward 8080:8000"};
+  }
+  return Status::ok();
+}
+
+Result<ForwardRule> read_forward_rule(const CommandLine& line, const std::string& typed,
+                                      const std::vector<ForwardRule>& earlier) {
+  const std::string invalid = "invalid --forward '" + typed + "': ";
+  const std::optional<ForwardRule> rule = parse_forward_rule(typed);
+  if (!rule) {
+    return Status(Code::kInvalid, invalid +
+                                      "expected [HOST:]PORT:PROGRAM_PORT, once for each TCP port, as in " +
+                                      suggest_forward(typed));
+  }
+  DQLITE_TRY(check_port_of_node(line, rule->listen, invalid));
+  DQLITE_TRY(check_port_of_node(line, rule->program, invalid));
+
+  if (takes_program_port(*rule, *rule)) {
+    const std::string port = std::to_string(rule->program.port);
+    return Status(
+        Code::kInvalid,
+        invalid +
+            "dqlite-run and the program cannot both listen on that port; use two ports, as in --forward " +
+            (port == "8080" ? "8000:" : "8080:") + port + ", or let them take turns with --forward " + port);
+  }
+  for (const ForwardRule& other : earlier) {
+    if (do_addresses_overlap(rule->listen, other.listen) || takes_program_port(*rule, other) ||
+        takes_program_port(other, *rule)) {
+      return Status(
+          Code::kInvalid,
+          invalid +
+              "another --forward uses that port; give each its own ports, as in --forward 8080:8000 --forward 2525:2500");
+    }
+  }
+  return *rule;
+}
+
+Result<std::vector<ForwardRule>> read_forward(const CommandLine& line) {
+  // The list of the ports is part of each lock request.
+  constexpr size_t kMaxPorts = 32;
+
+  const std::vector<std::string>& values = line.lists.at("forward");
+  if (values.size() > kMaxPorts)
+    return Status(Code::kInvalid,
+                  "too many --forward options: the limit is 32; use a load balancer that checks /active");
+  if (line.last_option == "forward" && !line.words.empty() && parse_forward_rule(line.words[0])) {
+    return Status(Code::kInvalid, "'" + line.words[0] + "' follows the value of --forward; write " +
+                                      suggest_forward(values.back() + " " + line.words[0]));
+  }
+
+  std::vector<ForwardRule> rules;
+  for (const std::string& typed : values) {
+    DQLITE_TRY_VALUE(ForwardRule rule, read_forward_rule(line, typed, rules));
+    rules.push_back(std::move(rule));
+  }
+  return rules;
+}
+
+Status apply_forward_to(const CommandLine& line, std::vector<ForwardRule>& rules) {
+  if (rules.size() != 1 || !rules[0].shares_port()) {
+    return {
+        Code::kInvalid,
+        "--forward-to requires --forward with a single port; omit it, and put the program's port last, as in --forward 8080:8000"};
+  }
+
+  const std::string& typed = line.values.at("forward_to");
+  const std::string invalid = "invalid --forward-to '" + typed + "': ";
+  const std::optional<ForwardRule> parsed = parse_forward_rule(typed);
+  if (!parsed || parsed->is_mapped())
+    return {Code::kInvalid, invalid + "expected PORT or HOST:PORT, as in --forward-to 3000"};
+  DQLITE_TRY(check_port_of_node(line, parsed->program, invalid));
+  if (parsed->program.port == rules[0].listen.port) {
+    return {
+        Code::kInvalid,
+        "--forward and --forward-to have the same port; give --forward another one, or omit --forward-to"};
+  }
+
+  rules[0].form = ForwardRule::Form::kDirect;
+  rules[0].program = parsed->program;
+  return Status::ok();
+}
+
+Status check_single_program(const CommandLine& line) {
+  // A process has one fence, so the child of a replaced instance could commit with that of a second lock.
+  if (std::getenv("DQLITE_RUN_FENCE") != nullptr && !line.flags.contains("check")) {
+    return {
+        Code::kInvalid,
+        "--single cannot be nested: this command already runs under --single, and so on one machine at a time; omit "
+        "the option here"};
+  }
+
+  if (line.words.empty() && !line.flags.contains("check")) {
+    return {
+        Code::kInvalid,
+        "--single requires a program, as in: dqlite-run --single --database FILE -- PROGRAM; omit it to run only the node"};
+  }
+
+  // The name has ended the options, and so is the first word.
+  const bool has_separate_name = line.flags.contains("single") && line.words.size() > 1 &&
+                                 codec::is_lock_name(line.words[0]) && line.last_option == "single" &&
+                                 std::ranges::count(line.words, "--") != 0 && line.words[1].starts_with("--");
+  if (!has_separate_name) return Status::ok();
+  return {Code::kInvalid, "'" + line.words[0] +
+                              "' follows --single; if it is the lock's name, write --single=" +
+                              line.words[0] + "; if it is the program, put -- before it"};
+}
+
+}  // namespace
+
+Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line) {
+  const bool has_name = line.values.contains("single");
+  if (!has_name && !line.flags.contains("single")) {
+    for (const char* name : {"takeover", "stop_timeout", "forward", "forward_to", "files", "files_exclude"}) {
+      if (line.values.contains(name))
+        return Status(Code::kInvalid, option_text(name) + " requires --single; add that option");
+    }
+    return std::optional<SingleOptions>();
+  }
+  DQLITE_TRY(check_single_program(line));
+
+  SingleOptions options{has_name ? line.values.at("single") : codec::kDefaultLockName};
+  if (!codec::is_lock_name(options.name)) {
+    return Status(Code::kInvalid, "invalid --single '" + options.name + "': " + codec::kLockNameRule +
+                                      ", as in --single=scheduler");
+  }
+  if (line.values.contains("takeover")) {
+    DQLITE_TRY_VALUE(options.takeover_ms, read_duration(line, "takeover", codec::kMaxTakeoverMs / kHourMs));
+  }
+  if (line.values.contains("stop_timeout")) {
+    DQLITE_TRY_VALUE(const uint32_t timeout_ms, read_duration(line, "stop_timeout", kMaxStopTimeoutHours));
+    options.stop_timeout = std::chrono::milliseconds(timeout_ms);
+  }
+  if (line.values.contains("forward")) {
+    DQLITE_TRY_VALUE(options.forward, read_forward(line));
+  }
+  if (line.values.contains("forward_to")) {
+    DQLITE_TRY(apply_forward_to(line, options.forward));
+  }
+  if (line.lists.contains("files")) options.files = line.lists.at("files");
+  if (line.lists.contains("files_exclude")) options.files_exclude = line.lists.at("files_exclude");
+  if (options.files.empty() && !options.files_exclude.empty())
+    return Status(Code::kInvalid, "--files-exclude requires --files; add that option");
+  return std::optional(options);
+}
+
+std::string describe(const SingleOptions& options) {
+  std::string text = "The program would run only while this machine holds the lock '" + options.name + "'.";
+  for (const ForwardRule& rule : options.forward) {
+    text += " Connections to " + rule.listen.text() + " would be forwarded to its port " +
+            std::to_string(rule.program.port);
+    text += rule.shares_port() ? " while it runs elsewhere." : ", wherever it runs.";
+  }
+  for (const std::string& directory : options.files)
+    text += " The files in " + directory + " would be replicated.";
+  return text;
+}
+
+}  // namespace dqlite::launcher

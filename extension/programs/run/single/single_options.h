@@ -1,0 +1,33 @@
+// The options of dqlite-run for a program that must run once. They are no URI parameters, and are not passed on as variables.
+#pragma once
+
+#include <chrono>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "codec/base/status.h"
+#include "extension/programs/common/command_line.h"
+#include "extension/programs/common/forward_route.h"
+
+namespace dqlite::launcher {
+
+struct SingleOptions {
+  std::string name;
+  uint32_t takeover_ms = 10000;
+  std::vector<ForwardRule> forward{};
+  std::optional<std::chrono::milliseconds> stop_timeout{};
+  std::vector<std::string> files{};  // these two are as typed
+  std::vector<std::string> files_exclude{};
+};
+
+inline constexpr std::string_view kSingleOptionNames[] = {"single",     "takeover", "stop_timeout", "forward",
+                                                          "forward_to", "files",    "files_exclude"};
+inline constexpr std::string_view kRepeatableOptionNames[] = {"forward", "files", "files_exclude"};
+
+// Returns nothing without --single.
+Result<std::optional<SingleOptions>> read_single_options(const CommandLine& line);
+// Returns the line for --check.
+std::string describe(const SingleOptions& options);
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,308 @@
+#include "extension/programs/run/single/single_program.h"
+
+#include <fcntl.h>
+#include <sys/timerfd.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <ctime>
+#include <utility>
+
+#include "codec/base/random.h"
+#include "extension/archive/settings/utc_time.h"
+#include "extension/programs/run/messages.h"
+#include "extension/programs/run/supervisor/process_setup.h"
+#include "extension/programs/run/supervisor/service_program.h"
+
+namespace dqlite::launcher {
+namespace {
+
+// The interval at which the supervisor checks what no descriptor reports.
+constexpr std::chrono::milliseconds kShortWait{100};
+static_assert(codec::kIdleClaimInterval < std::chrono::seconds(1), "next_wait() sets only nanoseconds");
+
+// Unlike Clock, this clock runs while the machine is suspended.
+Deadline boot_time() {
+  timespec now{};
+  ::clock_gettime(CLOCK_BOOTTIME, &now);
+  return Deadline(std::chrono::seconds(now.tv_sec) + std::chrono::nanoseconds(now.tv_nsec));
+}
+
+// A container's stop signal comes from outside, which appears as process 0, or through its init.
+bool shares_terminal_with(pid_t sender) {
+  if (sender <= 1 || ::getsid(sender) != ::getsid(0)) return false;
+
+  const int terminal = ::open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+  if (terminal >= 0) ::close(terminal);
+  return terminal >= 0;
+}
+
+// An ignored signal, as under nohup, stays ignored.
+bool ends_the_wait(const signalfd_siginfo& signal) {
+  const int number = static_cast<int>(signal.ssi_signo);
+  struct sigaction action {};
+  if (::sigaction(number, nullptr, &action) != 0 || action.sa_handler == SIG_IGN) return false;
+  if (signal.ssi_code > 0) return stops_launcher(number, Sender::kKernel, false);
+  return stops_launcher(number, Sender::kProcess, shares_terminal_with(static_cast<pid_t>(signal.ssi_pid)));
+}
+
+}  // namespace
+
+SingleProgram::SingleProgram(SingleOptions options, const std::optional<files::FilesTask>& files,
+                             NodeKeeper& node, bool may_be_script, Execute execute)
+    : options_(std::move(options)),
+      node_(node),
+      may_be_script_(may_be_script),
+      execute_(std::move(execute)),
+      forwarder_(options_.forward, files ? files->state_path(".socket") : ""),
+      report_(options_.name),
+      timer_(::timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC)) {
+  if (files) files_.emplace(*files);
+  begin_claim();
+}
+
+void SingleProgram::begin_claim() {
+  const Result<uint64_t> claim = base::random_number();
+  claimant_.emplace(codec::LockRequest{.name = options_.name,
+                                       .fence = {0, claim.is_ok() ? *claim : 0},
+                                       .takeover_ms = options_.takeover_ms,
+                                       .forward = forwarder_.program_address()},
+                    boot_time(), options_.stop_timeout);
+  if (!claim.is_ok()) fail(claim.status().message());
+}
+
+// --- inputs ---
+
+void SingleProgram::handle_signal(const signalfd_siginfo& signal) {
+  const int number = static_cast<int>(signal.ssi_signo);
+  if (child_) {
+    if (ends_the_wait(signal)) {
+      begin_exit();
+      if (number == SIGTERM || number == SIGINT) claimant_->program_stopping(boot_time());
+    }
+    return child_->handle_signal(signal);
+  }
+
+  if (number == SIGTSTP) {
+    ::raise(SIGTSTP);
+    return deliver_pending(SIGTSTP);
+  }
+  if (!ends_the_wait(signal) || must_exit_) return;
+
+  // An exit status of 0 would tell a script that the program has run.
+  exit_status_ = number;  // the wait status of a process that this signal has killed
+  begin_exit();
+}
+
+void SingleProgram::handle_child(pid_t child, int status) {
+  if (!WIFSTOPPED(status) && forwarder_.handle_exit(child, status)) return;
+  if (files_ && files_->handle_exit(child, status)) return;
+  if (!child_) return;
+
+  // After a pause of this process, the program may have exited because it was fenced.
+  carry_out(claimant_->advance(boot_time()));
+  child_->handle_child(child, status);
+  if (child != child_->pid() || WIFSTOPPED(status)) return;
+
+  exit_status_ = status;
+  must_exit_ |= !claimant_->has_ended_program();
+  claimant_->program_exited(status == 0, boot_time());
+}
+
+void SingleProgram::handle_answer(const codec::LockAnswer& answer) {
+  if (is_waiting() && failure_class(answer.status.code()) == FailureClass::kCaller)
+    fail(answer.status.message());
+
+  const uint64_t claim = claimant_->fence().claim;
+  report_.note_answer(answer);
+  carry_out(claimant_->handle_answer(answer, boot_time()));
+
+  if (is_waiting()) report_.report_wait(answer, claim, files_ ? files_->obstacle() : "");
+  if (is_waiting() && files_ && answer.status.is_ok()) files_->keep_current();
+  if (answer.status.is_ok()) forwarder_.follow(answer, claim, is_waiting());
+}
+
+void SingleProgram::end_as_failed() {
+  fail((child_ ? node_not_restarted() : program_not_started()).message());
+}
+
+void SingleProgram::fail(const std::string& message) {
+  if (std::exchange(has_failed_, true)) return;
+
+  print_problem(LOG_ERR, message);
+  if (child_) child_->end_as_failed();
+  begin_exit();
+}
+
+void SingleProgram::begin_exit() {
+  must_exit_ = true;
+  claimant_->withdraw(boot_time());
+  claimant_->program_may_stop(boot_time());
+}
+
+// --- steps ---
+
+bool SingleProgram::has_ended(pid_t node) {
+  carry_out(claimant_->advance(boot_time()));
+  if (const std::optional<codec::LockAnswer> answer = node_.take_answer()) handle_answer(*answer);
+  if (node_.has_failed()) end_as_failed();
+  if (child_ && child_->has_ended_except({node, forwarder_.relay(), files_ ? files_->pid() : 0}))
+    end_program();
+  if (files_) advance_files();
+
+  const bool is_done = claimant_->state() == Claimant::State::kDone;
+  if (must_exit_ && (is_done || !has_claimed_)) {
+    if (is_syncing_files()) return false;
+    if (files_) files_->close();
+    forwarder_.stop();
+    return true;
+  }
+
+  if (is_done) begin_claim();
+  send_request();
+  return false;
+}
+
+void SingleProgram::send_request() {
+  if (!node_.takes_claim()) return;
+
+  std::optional<codec::LockRequest> request = claimant_->take_request(boot_time());
+  if (!request) return;
+
+  request->unix_time_ms = static_cast<uint64_t>(extension::archive::utc_now().time_since_epoch().count());
+  request->forward_problem = forwarder_.problem();
+
+  using Readiness = codec::FilesReadiness;
+  Readiness files = files_ ? files_->readiness() : Readiness::kUnused;
+  // This machine may have the only copy of a large open file, so it should get the lock again after an outage.
+  const bool is_release = request->action == codec::LockRequest::Action::kRelease;
+  if (files_ && is_release && has_lost_contact_ && !must_exit_) files = Readiness::kReturning;
+  node_.send_claim(*request, claimant_->request_timeout(), files);
+  if (!std::exchange(has_claimed_, true)) notify_service_manager("READY=1");
+}
+
+void SingleProgram::carry_out(Claimant::Action action) {
+  switch (action) {
+    case Claimant::Action::kNone:
+      return;
+    case Claimant::Action::kStartProgram:
+      return begin_run();
+    case Claimant::Action::kTerminateProgram:
+      has_lost_contact_ = claimant_->state() == Claimant::State::kExpiring;
+      report_.report_stop(claimant_->state() == Claimant::State::kSwitching);
+      if (child_) return child_->terminate();
+      if (files_ && files_->phase() != files::FilesKeeper::Phase::kFinishing) end_run();
+      return;
+    case Claimant::Action::kKillProgram:
+      if (!child_) return end_run();
+      child_->kill();
+      return report_.report_kill(claimant_->was_overdue());
+  }
+}
+
+void SingleProgram::begin_run() {
+  is_in_run_ = true;
+  has_lost_contact_ = false;
+  forwarder_.yield_port();
+  if (!files_) return start_program();
+  files_->prepare(claimant_->fence());
+}
+
+void SingleProgram::advance_files() {
+  using Phase = files::FilesKeeper::Phase;
+  const Phase before = files_->phase();
+  files_->read_reports();
+  const Phase phase = files_->phase();
+  if (!is_in_run_) return;
+
+  if (phase == Phase::kIdle && child_) {
+    if (claimant_->abandon(boot_time()) != Claimant::Action::kKillProgram) return;
+
+    child_->kill();
+    return print_problem(LOG_WARNING, "killed the program: its files can no longer be stored");
+  }
+
+  const bool has_started = before != Phase::kPreparing;
+  if (phase == Phase::kIdle || phase == Phase::kSyncing || (must_exit_ && !has_started)) return end_run();
+  if (phase == Phase::kPrepared && !has_started) start_program();
+}
+
+void SingleProgram::start_program() {
+  report_.report_start(claimant_->fence().epoch);
+
+  const pid_t supervisor = ::getpid();
+  const std::vector<ProcessInfo> lineage = own_lineage();
+  std::vector<ProcessInfo> inherited = own_children().value_or(std::vector<ProcessInfo>());
+
+  // This process may have been paused since the renewal.
+  const bool has_lock = claimant_->advance(boot_time()) == Claimant::Action::kNone;
+  const pid_t child = has_lock ? ::fork() : -1;
+  if (child < 0) {
+    if (has_lock) fail(cannot_supervise().message());
+    return end_run();
+  }
+
+  ::setpgid(child, child);  // in both processes, because either may run first
+  if (child == 0) {
+    begin_as_child_program(supervisor);
+    ::_exit(execute_(claimant_->fence()));
+  }
+
+  child_.emplace(child, lineage, std::move(inherited), true, may_be_script_);
+  node_.set_program(child);
+}
+
+// The lock is kept until the last changes of the files are stored, unless it is lost already.
+void SingleProgram::end_program() {
+  child_.reset();
+  node_.set_program(0);
+  forwarder_.end_run();
+
+  const bool may_store = files_ && files_->phase() == files::FilesKeeper::Phase::kPrepared &&
+                         claimant_->state() != Claimant::State::kKilled;
+  if (!may_store) return end_run();
+  files_->finish();
+}
+
+void SingleProgram::end_run() {
+  if (std::exchange(is_in_run_, false) && files_ && files_->lacks_last_changes()) {
+    print_problem(
+        LOG_ERR,
+        "the last changes of the files may not be stored; this machine will keep them, in place or in dqlite-node/files-aside");
+    has_failed_ |= must_exit_;
+  }
+
+  if (files_ && !is_syncing_files()) files_->kill();
+  claimant_->program_ended(boot_time());
+}
+
+bool SingleProgram::is_syncing_files() const {
+  return files_ && files_->phase() == files::FilesKeeper::Phase::kSyncing;
+}
+
+Program::Wait SingleProgram::next_wait() const {
+  const Deadline now = boot_time();
+  const Deadline next = claimant_->next_deadline();
+
+  // A request that is overdue waits for the node, whose report ends the wait.
+  const bool awaits_node = next <= now && !node_.takes_claim();
+  const bool is_ending = child_ && child_->next_wait().timeout_ms >= 0;
+  std::chrono::milliseconds wait =
+      awaits_node || is_ending || timer_ < 0 ? kShortWait : codec::kIdleClaimInterval;
+  if (!awaits_node)
+    wait =
+        std::clamp(std::chrono::ceil<std::chrono::milliseconds>(std::min(next, now + wait) - now), {}, wait);
+
+  // poll() does not count the time of a suspend, but the timer does.
+  const itimerspec expiry{{}, {0, std::chrono::nanoseconds(wait).count()}};
+  ::timerfd_settime(timer_, 0, &expiry, nullptr);
+  return {timer_, static_cast<int>(wait.count()), files_ ? files_->descriptor() : -1};
+}
+
+void SingleProgram::exit_like_program() const {
+  if (has_failed_) ::_exit(1);
+  exit_like(exit_status_);
+}
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,81 @@
+#include "extension/programs/run/supervisor/leftovers.h"
+
+#include <algorithm>
+#include <csignal>
+#include <cstdlib>
+#include <utility>
+
+#include "extension/programs/run/messages.h"
+
+namespace dqlite::launcher {
+namespace {
+
+// A process of another user cannot be killed, and a process whose disk hangs does not exit.
+constexpr std::chrono::seconds kKilledExitTimeout{1};
+
+void warn_of_leftover(pid_t process, bool is_killed) {
+  print_problem(LOG_WARNING, "warning: process " + std::to_string(std::abs(process)) + " is still running " +
+                                 std::to_string(kLeftoverTimeout.count()) +
+                                 " s after the program has exited: " +
+                                 (is_killed ? "it is killed" : "the node stops without it") +
+                                 "; if a script starts the server, use exec there");
+}
+
+}  // namespace
+
+Leftovers::Leftovers(pid_t program, std::vector<ProcessInfo> inherited)
+    : program_(program), inherited_(std::move(inherited)) {}
+
+bool Leftovers::advance(const ProgramEnd& end, Clock::duration since_exit, const LauncherProcesses& own) {
+  if (end.signal == 0 && !end.ends_container) return true;
+
+  std::vector<pid_t> awaited;
+  for (const ProcessInfo& process : find(own)) {
+    const LeftoverPlan plan = plan_leftover(end, process, process.group == program_);
+    const bool was_signaled = has_sent(process.pid, end.signal) || has_sent(process.pid, SIGTERM);
+    // A server may ignore the signal once its shutdown has begun.
+    if (plan.is_awaited || was_signaled) awaited.push_back(process.pid);
+
+    const bool is_due = plan.signal != 0 && since_exit >= plan.delay;
+    if (is_due && !was_signaled) send(process.pid, plan.signal);
+  }
+  if (awaited.empty()) return true;
+  if (since_exit < kLeftoverTimeout) return false;
+
+  if (!std::exchange(has_warned_, true)) warn_of_leftover(awaited.front(), end.ends_container);
+  if (!end.ends_container) return true;
+
+  // They would die with the container anyway, and must not commit after the last upload.
+  for (const pid_t process : awaited) ::kill(process, SIGKILL);
+  return since_exit >= kLeftoverTimeout + kKilledExitTimeout;
+}
+
+void Leftovers::kill_all(const LauncherProcesses& own) const {
+  for (const ProcessInfo& process : find(own)) ::kill(process.pid, SIGKILL);
+}
+
+void Leftovers::send(pid_t process, int signal) {
+  if (asks_to_end(signal)) signaled_[process] = signal;
+  ::kill(process, signal);
+}
+
+bool Leftovers::has_sent(pid_t process, int signal) const {
+  const auto found = signaled_.find(process);
+  return found != signaled_.end() && found->second == signal;
+}
+
+std::vector<ProcessInfo> Leftovers::find(const LauncherProcesses& own) const {
+  std::optional<std::vector<ProcessInfo>> children = own_children();
+  if (!children) {
+    if (::kill(-program_, 0) != 0) return {};
+    return {ProcessInfo{.pid = -program_, .group = program_}};
+  }
+
+  std::erase_if(*children, [&](const ProcessInfo& child) {
+    return child.pid == own.node || child.pid == own.relay || child.pid == own.files ||
+           std::ranges::count(inherited_, child.pid, &ProcessInfo::pid) != 0;
+  });
+  return *children;
+}
+
+}  // namespace dqlite::launcher

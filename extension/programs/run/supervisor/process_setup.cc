@@ -1,0 +1,133 @@
+#include "extension/programs/run/supervisor/process_setup.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <filesystem>
+#include <numeric>
+#include <string>
+#include <vector>
+
+#include "extension/programs/run/messages.h"
+
+namespace dqlite::launcher {
+
+void give_up_descriptors(std::initializer_list<int> kept) {
+  const int nothing = ::open("/dev/null", O_RDWR);
+  ::dup2(nothing, STDIN_FILENO);
+  ::dup2(STDERR_FILENO, STDOUT_FILENO);
+  std::vector<int> inherited;
+  std::error_code ignored;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", ignored))
+    inherited.push_back(std::stoi(entry.path().filename()));
+  if (inherited.empty()) {  // there is no /proc
+    inherited.resize(static_cast<size_t>(std::clamp(::sysconf(_SC_OPEN_MAX), 0L, 65536L)));
+    std::iota(inherited.begin(), inherited.end(), 0);
+  }
+  for (const int descriptor : inherited) {
+    if (descriptor > STDERR_FILENO && std::ranges::count(kept, descriptor) == 0) ::close(descriptor);
+  }
+}
+
+rlim_t raise_descriptor_limit() {
+  // Linux's usual maximum. Containers may have a hard limit of a billion.
+  constexpr rlim_t kMax = rlim_t{1} << 20;
+
+  rlimit limit{};
+  ::getrlimit(RLIMIT_NOFILE, &limit);
+  const rlimit raised{std::min(limit.rlim_max, kMax), limit.rlim_max};
+  const bool is_raised = raised.rlim_cur > limit.rlim_cur && ::setrlimit(RLIMIT_NOFILE, &raised) == 0;
+  return is_raised ? raised.rlim_cur : limit.rlim_cur;
+}
+
+sigset_t signal_set(std::initializer_list<int> signals) {
+  sigset_t set;
+  sigemptyset(&set);
+  for (const int signal : signals) sigaddset(&set, signal);
+  return set;
+}
+
+sigset_t all_signals() {
+  sigset_t set;
+  sigfillset(&set);
+  return set;
+}
+
+void deliver_pending(int signal) {
+  const sigset_t only = signal_set({signal});
+  ::sigprocmask(SIG_UNBLOCK, &only, nullptr);
+  ::sigprocmask(SIG_BLOCK, &only, nullptr);
+}
+
+void die_with_parent(pid_t parent) {
+  ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+  if (::getppid() != parent) ::_exit(1);
+}
+
+BlockedSignals::BlockedSignals() {
+  const sigset_t all = all_signals();
+  ::sigprocmask(SIG_BLOCK, &all, &first_mask_);
+  first_child_action_ = std::signal(SIGCHLD, SIG_DFL);  // while it is ignored, no exit status is kept
+  descriptor_ = ::signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
+}
+
+void BlockedSignals::restore() const {
+  ::close(descriptor_);
+  std::signal(SIGCHLD, first_child_action_);
+  ::sigprocmask(SIG_SETMASK, &first_mask_, nullptr);
+}
+
+Result<Forked> fork_with_socket() {
+  int ends[2];
+  if (::socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) return cannot_supervise();
+
+  const pid_t child = ::fork();
+  if (child < 0) {
+    const Status failure = cannot_supervise();
+    for (const int end : ends) ::close(end);
+    return failure;
+  }
+
+  if (child == 0) std::swap(ends[0], ends[1]);
+  ::close(ends[1]);
+  return Forked{child, ends[0]};
+}
+
+void send_byte(int socket, char byte) {
+  ::send(socket, &byte, 1, MSG_NOSIGNAL);
+}
+
+char receive_byte(int socket) {
+  char byte = 0;
+  while (::read(socket, &byte, 1) < 0 && errno == EINTR) {
+  }
+  return byte;
+}
+
+void send_packet(int socket, ByteView packet) {
+  ::send(socket, packet.data(), packet.size(), MSG_NOSIGNAL);
+}
+
+Bytes receive_packet(int socket) {
+  ssize_t size = -1;
+  do {
+    size = ::recv(socket, nullptr, 0, MSG_PEEK | MSG_TRUNC);
+  } while (size < 0 && errno == EINTR);
+  if (size <= 0) return {};
+
+  Bytes packet(static_cast<size_t>(size));
+  return ::recv(socket, packet.data(), packet.size(), 0) == size ? packet : Bytes();
+}
+
+bool is_readable(int descriptor, int timeout_ms) {
+  pollfd watched{descriptor, POLLIN, 0};
+  return ::poll(&watched, 1, timeout_ms) > 0;
+}
+
+}  // namespace dqlite::launcher

@@ -1,0 +1,101 @@
+#include "extension/programs/run/supervisor/supervisor.h"
+
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cstdlib>
+#include <utility>
+
+#include "codec/base/standard_streams.h"
+#include "extension/programs/run/messages.h"
+#include "extension/programs/run/supervisor/child_program.h"
+#include "extension/programs/run/supervisor/process_setup.h"
+#include "extension/programs/run/supervisor/service_program.h"
+#include "extension/programs/run/supervisor/supervisor_loop.h"
+#include "extension/sql/start_wait.h"
+
+namespace dqlite::launcher {
+namespace {
+
+// Both functions return only in the future program, with its socket to the supervisor.
+
+Result<int> supervise_as_parent(const NodeTask& task, int signals) {
+  const pid_t supervisor = ::getpid();
+  const std::vector<ProcessInfo> lineage = own_lineage();
+  std::vector<ProcessInfo> inherited = own_children().value_or(std::vector<ProcessInfo>());
+  ::prctl(PR_SET_CHILD_SUBREAPER, 1);
+
+  DQLITE_TRY_VALUE(const Forked forked, fork_with_socket());
+  ::setpgid(forked.child, forked.child);  // in both processes, because either may run first
+  if (forked.child == 0) {
+    begin_as_child_program(supervisor);
+    return forked.socket;
+  }
+
+  ChildProgram program(forked.child, lineage, std::move(inherited), is_main_process_of_container(lineage),
+                       task.may_be_script);
+  give_up_descriptors({signals, forked.socket, program.terminal_descriptor(), program.witness_descriptor()});
+  NodeKeeper node(task, {.pid = forked.child, .owns_group = true, .dies_with_supervisor = true});
+  run_supervisor_loop(program, node, signals, forked.socket);
+  program.exit_like_program();
+}
+
+// Forks twice, because the program must not meet a child that it has not started.
+Result<int> supervise_beside_service(const NodeTask& task, int signals) {
+  const WatchedProgram service{.pid = ::getpid(), .owns_group = ::getsid(0) == ::getpid()};
+  DQLITE_TRY_VALUE(const Forked forked, fork_with_socket());
+  if (forked.child != 0) {
+    ::waitpid(forked.child, nullptr, 0);
+    return forked.socket;
+  }
+
+  ::setsid();
+  const pid_t supervisor = ::fork();
+  if (supervisor < 0) print_problem(LOG_ERR, cannot_supervise().message());
+  if (supervisor != 0) ::_exit(0);
+
+  give_up_descriptors({signals, forked.socket});
+  ServiceProgram program(service);
+  NodeKeeper node(task, service);
+  run_supervisor_loop(program, node, signals, forked.socket);
+  ::_exit(0);
+}
+
+Result<int> fork_supervisor(const NodeTask& task) {
+  const BlockedSignals blocked;
+  const int signals = blocked.descriptor();
+  if (signals < 0) return cannot_supervise();
+
+  Result<int> gate =
+      is_started_as_service() ? supervise_beside_service(task, signals) : supervise_as_parent(task, signals);
+  blocked.restore();
+  return gate;
+}
+
+}  // namespace
+
+Status start_supervisor(const NodeTask& task, const std::function<Status()>& prepare) {
+  base::fill_standard_streams();
+  warn_if_hidden_behind_shell();
+  DQLITE_TRY_VALUE(const int gate, fork_supervisor(task));
+  DQLITE_TRY(prepare());
+
+  send_byte(gate);
+  if (receive_byte(gate) == 0) return program_not_started();
+
+  if (task.delays_statements) ::setenv(extension::kStartLockVariable, std::to_string(::getpid()).c_str(), 1);
+  return Status::ok();
+}
+
+void warn_if_hidden_behind_shell() {
+  if (!is_hidden_behind_shell(own_lineage())) return;
+
+  print_problem(
+      LOG_WARNING,
+      "warning: SIGTERM will not reach dqlite-run: this container's shell does not forward it, so a stop "
+      "kills the node before its handover and its last upload to an archive; write 'exec dqlite-run ...', "
+      "or CMD [\"dqlite-run\", ...] with brackets");
+}
+
+}  // namespace dqlite::launcher

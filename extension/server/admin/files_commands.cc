@@ -1,0 +1,140 @@
+#include "extension/server/admin/files_commands.h"
+
+#include <algorithm>
+#include <filesystem>
+
+#include "codec/checksum.h"
+#include "codec/fields.h"
+#include "extension/node/file_stores.h"
+#include "vfs/options/path_values.h"
+
+namespace dqlite::extension {
+namespace {
+
+using codec::LockRequest;
+
+bool is_written_store(const vfs::SharedDatabase& database) {
+  return database != nullptr && database->id() != 0 && codec::is_file_store(database->name());
+}
+
+// Machines without any data create the store of --files to compare their files.
+bool has_only_file_stores(LocalNode& node) {
+  std::vector<vfs::SharedDatabase> databases = node.databases().databases();
+  std::erase_if(databases, [](const vfs::SharedDatabase& each) { return each->id() == 0; });
+  return !databases.empty() && std::ranges::all_of(databases, is_written_store);
+}
+
+Result<raft::NodeStatus> status_for_files(LocalNode& node) {
+  raft::NodeStatus status = node.consensus().recent_status();
+  if (node.consensus().replays_history() || status.identity.node_id == 0)
+    return Status(Code::kBusy, "this node is catching up");
+  return status;
+}
+
+bool counts_for_files(const raft::MemberStatus& each) {
+  return each.member.role != raft::MemberRole::kSpare && !raft::is_replica(each.member, each.replica);
+}
+
+// Returns the path without links of the cluster key, or those of the key and the certificate in a directory.
+// The certificate of another machine would not match the key.
+std::vector<std::string> tls_paths(LocalNode& node) {
+  const std::string path = node.security().path();
+  if (path.empty()) return {};
+  if (std::error_code ignored; !std::filesystem::is_directory(path, ignored))
+    return {vfs::resolved_path(path)};
+
+  return {vfs::resolved_path(path + "/tls.key"), vfs::resolved_path(path + "/tls.crt")};
+}
+
+// Returns the files that a launcher before 0.25 must take for databases, so that it neither stores nor deletes them.
+Result<std::vector<std::string>> hidden_key_names(LocalNode& node, const raft::NodeStatus& status) {
+  const std::string prefix = node.directory() + "/";
+  std::vector<std::string> names;
+  for (const std::string& path : tls_paths(node)) {
+    if (path.starts_with(prefix)) names.push_back(path.substr(prefix.size()));
+  }
+  if (names.empty()) return names;
+
+  DQLITE_TRY_VALUE(const bool has_older, node.member_versions().has_older_members(status, Clock::now()));
+  if (has_older) names.clear();
+  return names;
+}
+
+Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
+  DQLITE_TRY_VALUE(const raft::NodeStatus status, status_for_files(node));
+
+  LockRequest history{.name = text_at(call.arguments, 0)};
+  node.lock_history().handle_request(history, status.identity.node_id);
+  const raft::NodeId home = history.last_run.member != 0 ? history.last_run.member : origin_of_data(node);
+
+  codec::FilesFacts facts{.member = status.identity.node_id,
+                          .home_member = home,
+                          .home_address = "member " + std::to_string(home),
+                          .home_epoch = history.last_run.epoch,
+                          .listed_count = node.formation().get(&formation::Formation::listed_machines)};
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.member.id == home) facts.home_address = each.member.address;
+    if (counts_for_files(each)) facts.member_count++;
+  }
+
+  // An import turns a reserved name into a database, so this order misses none.
+  facts.databases = node.existing_data().reserved_names().names();
+  facts.databases.emplace_back(codec::FilesFacts::kEndOfReserved);
+  for (const vfs::SharedDatabase& database : node.databases().databases())
+    facts.databases.push_back(database->name());
+
+  DQLITE_TRY_VALUE(const std::vector<std::string> keys, hidden_key_names(node, status));
+  facts.databases.insert(facts.databases.end(), keys.begin(), keys.end());
+
+  const Bytes bytes = write_fields(facts);
+  return one_value(std::string(bytes.begin(), bytes.end()));
+}
+
+Result<SqlRows> detail_for_files(LocalNode& node, const CommandCall&) {
+  DQLITE_TRY_VALUE(const raft::NodeStatus status, status_for_files(node));
+  const raft::Identity& own = status.identity;
+
+  codec::FilesDetails details;
+  // A forced recovery and a start from an archive change the cluster's ID, and each join changes the member's.
+  details.lineage = codec::checksum(write_fields(own.cluster_id, own.node_id), own.instance);
+  details.has_brought_data = node.has_brought_data().value_or(origin_of_data(node) == own.node_id);
+  details.key_paths = tls_paths(node);
+
+  // The versions decide whether the key and reserved names are stored. If there are any, the launcher must retry until they are known.
+  const Result<bool> has_older = node.member_versions().has_older_members(status, Clock::now());
+  if (!details.key_paths.empty() || !node.existing_data().reserved_names().is_empty()) DQLITE_TRY(has_older);
+  details.has_older_members = !has_older.is_ok() || *has_older;
+
+  const Bytes bytes = write_fields(details);
+  return one_value(std::string(bytes.begin(), bytes.end()));
+}
+
+}  // namespace
+
+// Without its files, the program would run on a stale directory.
+Status check_uses_files(LocalNode& node, const std::string& lock, codec::FilesReadiness files) {
+  const std::string store = codec::file_store_name(lock);
+  const vfs::SharedDatabase database = node.databases().find_name(store);
+  if (files != codec::FilesReadiness::kUnused || !is_written_store(database) ||
+      belongs_to_application(*database))
+    return Status::ok();
+  return {
+      Code::kBusy,
+      "the cluster stores files for this lock, but this launcher has no --files; add that option or, to stop replicating "
+      "the files, run: dqlite-ctl drop " +
+          store};
+}
+
+// A machine with data founds the cluster (raft/bootstrap/founding.h).
+raft::NodeId origin_of_data(LocalNode& node) {
+  const bool has_data = (node.databases().has_data() && !has_only_file_stores(node)) ||
+                        !node.existing_data().reserved_names().is_empty();
+  const bool is_member = std::ranges::count(node.consensus().recent_status().members, formation::kFounderId,
+                                            [](const auto& each) { return each.member.id; }) != 0;
+  return has_data && is_member ? formation::kFounderId : 0;
+}
+
+const AdminCommand kFilesFactsCommand = {"files_facts", describe_for_files};
+const AdminCommand kFilesDetailsCommand = {"files_details", detail_for_files};
+
+}  // namespace dqlite::extension

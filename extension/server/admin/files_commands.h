@@ -1,0 +1,18 @@
+// The admin commands for `dqlite-run --files` (extension/programs/run/files/README.md). They never wait for another member.
+#pragma once
+
+#include "codec/file_store.h"
+#include "extension/server/admin/admin_command.h"
+
+namespace dqlite::extension {
+
+// These two take the name of a lock, and return encoded codec::FilesFacts and codec::FilesDetails. kBusy: ask again.
+extern const AdminCommand kFilesFactsCommand;
+extern const AdminCommand kFilesDetailsCommand;
+
+// Fails if the cluster stores files for the lock, and its launcher has no --files.
+Status check_uses_files(LocalNode& node, const std::string& lock, codec::FilesReadiness files);
+// Returns the member that has brought the data, or 0.
+raft::NodeId origin_of_data(LocalNode& node);
+
+}  // namespace dqlite::extension

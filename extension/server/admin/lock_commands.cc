@@ -1,0 +1,328 @@
+#include "extension/server/admin/lock_commands.h"
+
+#include <algorithm>
+
+#include "codec/cluster_lock.h"
+#include "codec/fields.h"
+#include "codec/file_store.h"
+#include "extension/archive/settings/utc_time.h"
+#include "extension/node/json_text.h"
+#include "extension/node/start/backoff.h"
+#include "extension/server/admin/files_commands.h"
+#include "extension/server/admin/node_commands.h"
+
+namespace dqlite::extension {
+namespace {
+
+using codec::LockRequest;
+using codec::LockView;
+
+// Without a leader, the table shows the holders that this node knows.
+constexpr std::chrono::milliseconds kLockListTimeout{500};
+
+// --- a launcher's request ---
+
+// No program will make the first write, because it starts only when it has the lock.
+Status become_member(LocalNode& node, Deadline deadline) {
+  if (node.consensus().node_state() > raft::NodeState::kJoining) return Status::ok();
+  if (!node.is_standby()) return node.formation().found(deadline);
+  return {Code::kNoQuorum, assess_health(node.health_facts()).summary};
+}
+
+// A program would take a database that is still a plain file on another machine for its first start.
+bool is_ready_for_program(LocalNode& node, const std::string& database) {
+  if (!assess_health(node.health_facts(LocalNode::HealthUse::kPeriodic)).is_ready) return false;
+  return database.empty() || node.existing_data().reserved_files().check(database).is_ok();
+}
+
+// A program that lists its directory would miss the databases that are still plain files on other machines.
+Status request_remote_files(LocalNode& node) {
+  const raft::NodeStatus status = node.consensus().recent_status();
+  Reservations& reservations = node.existing_data().reserved_names();
+  Status outcome;
+  for (const std::string& name : reservations.names()) {
+    if (std::ranges::count(reservations.holders_of(name), status.identity.instance,
+                           &Reservations::Machine::instance) != 0)
+      continue;
+
+    Status arrived = node.existing_data().reserved_files().check_arriving(name, status);
+    if (outcome.is_ok()) outcome = std::move(arrived);
+  }
+  return outcome;
+}
+
+// Programs look at the size of a file to decide whether to create their tables. `database` is empty for a directory.
+raft::Index catch_up_with_grant(LocalNode& node, const LockView& lock, const std::string& database,
+                                Deadline deadline) {
+  node.consensus().expect_entry(lock.fence.epoch);
+  if (!node.consensus().wait_applied(lock.fence.epoch, deadline).is_ok()) return 0;
+
+  for (const vfs::SharedDatabase& each : node.databases().databases()) {
+    const bool is_selected = database.empty() || each->name() == database;
+    if (!is_selected || each->committed().file_page_count != 0) continue;
+    node.databases().checkpointer().update_file(each->name(), vfs::FileUpdate::kFirstContent,
+                                                deadline - Clock::now());
+  }
+  return Clock::now() < deadline ? node.consensus().status().applied_index : 0;
+}
+
+// Ends the leader's waits at a first start and after a restart (raft/locks/lock_arbiter.h), in terms that older leaders know.
+void await_no_other_member(LockRequest& claim, raft::NodeId self) {
+  claim.successor = self;
+  claim.last_run.is_witnessed = true;
+}
+
+Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string& database,
+                        codec::FilesReadiness files, Deadline deadline, codec::LockAnswer& answer) {
+  raft::Node& consensus = node.consensus();
+  const bool waits = request.action == LockRequest::Action::kClaim && !request.fence.is_set();
+  const uint32_t level = consensus.recent_status().feature_level;
+  if (waits) {
+    DQLITE_TRY(become_member(node, deadline));
+    const bool has_files = files != codec::FilesReadiness::kUnused;
+    if (const uint32_t needed = has_files ? raft::kFeatureLevelFiles : raft::kFeatureLevelLocks;
+        level < needed)
+      DQLITE_TRY(consensus.raise_feature_level(needed, deadline)
+                     .in(has_files ? "cannot use --files" : "cannot use --single"));
+    DQLITE_TRY(check_uses_files(node, request.name, files));
+    request.successor = origin_of_data(node);
+  } else if (!request.fence.is_set() && level < raft::kFeatureLevelLocks) {
+    return Status::ok();  // no claim has reached a leader
+  }
+
+  if (request.action == LockRequest::Action::kClaim)
+    answer.is_ready = request.is_ready =
+        files != codec::FilesReadiness::kNotReady && is_ready_for_program(node, database);
+
+  const raft::NodeStatus status = consensus.recent_status();
+  node.lock_history().handle_request(request, status.identity.node_id);
+  if (request.action == LockRequest::Action::kRelease && files == codec::FilesReadiness::kReturning)
+    return Status::ok();  // LockHistory sends the release when the launcher is ready again
+  if (waits && files == codec::FilesReadiness::kSource)
+    await_no_other_member(request, status.identity.node_id);
+
+  DQLITE_TRY_VALUE(const std::vector<LockView> locks, consensus.ask_locks(request, deadline));
+  answer.lock = codec::lock_named(locks, request.name);
+
+  // This machine may have the only copy of large open files, so it keeps its former lock until it can take the next one.
+  const bool defers_release = waits && files != codec::FilesReadiness::kUnused && !request.is_ready;
+  const std::optional<LockRequest> release = node.lock_history().handle_view(request, answer.lock);
+  if (release && !defers_release) (void)consensus.ask_locks(*release, deadline);  // the next claim retries
+
+  answer.own_address = status.address;
+  answer.holder_endpoint = endpoint_for(status, answer.lock.address);
+  if (!waits || answer.lock.fence.claim != request.fence.claim) return Status::ok();
+
+  if (database.empty()) DQLITE_TRY(request_remote_files(node));
+  answer.applied_index = catch_up_with_grant(node, answer.lock, database, deadline);
+  return Status::ok();
+}
+
+Result<SqlRows> answer_launcher(LocalNode& node, const CommandCall& call) {
+  const std::string encoded = text_at(call.arguments, call.arguments.size() > 2 ? 2 : 0);
+  LockRequest request;
+  if (!read_fields(Bytes(encoded.begin(), encoded.end()), request))
+    return Status(Code::kInvalid, "malformed lock request: dqlite-run and the node have different versions");
+
+  codec::LockAnswer answer{.has_details = request.has_details};
+  const auto* readiness = value_at<int64_t>(call.arguments, 3);
+  const auto files = static_cast<codec::FilesReadiness>(readiness != nullptr ? *readiness : 0);
+  const Status asked =
+      ask_for_launcher(node, request, text_at(call.arguments, 1), files, call.deadline(), answer);
+  answer.status = with_refusal(asked, node.consensus());
+  // Another process takes over from a host that stops, so the launcher must not give up.
+  if (!asked.is_ok() && node.is_stopped()) answer.status = {Code::kBusy, asked.message()};
+
+  const Bytes bytes = write_fields(answer);
+  return one_value(std::string(bytes.begin(), bytes.end()));
+}
+
+Result<SqlRows> check_caller_fence(LocalNode& node, const CommandCall& call) {
+  const Status checked = node.consensus().check_fence(call.fence);
+  if (checked.is_ok()) return SqlRows{};
+  return Status(Code::kNotCommitted, "transaction not committed: " + checked.message());
+}
+
+// --- the table ---
+
+Result<SqlRows> list_locks(LocalNode& node, const CommandCall&) {
+  raft::Node& consensus = node.consensus();
+  if (consensus.status().feature_level >= raft::kFeatureLevelLocks)
+    (void)consensus.ask_locks({}, Clock::now() + kLockListTimeout);  // the status keeps the reply
+
+  SqlRows rows;
+  for (const raft::LockStatus& lock : consensus.status().locks) rows.push_back(lock_row(lock));
+  return rows;
+}
+
+SqlValue program_state(const LockView& lock) {
+  if (lock.is_program_stopping()) return "stopping";
+  if (lock.is_running) return "running";
+  return nullptr;
+}
+
+void append_lock_json(std::string& json, const SqlRow& row) {
+  for (size_t i = 0; i < std::size(kLockColumns); i++) {
+    json += i == 0 ? "{" : ", ";
+    append_json_text(json, kLockColumns[i]);
+    json += ": ";
+
+    if (const auto* text = value_at<std::string>(row, i)) {
+      append_json_text(json, *text);
+    } else {
+      const auto* number = value_at<int64_t>(row, i);
+      json += number == nullptr ? "null" : std::to_string(*number);
+    }
+  }
+  json += '}';
+}
+
+// --- switchover ---
+
+// Returns an empty text if the second argument is missing or NULL.
+Result<std::string> lock_name_in(const SqlRow& arguments) {
+  if (arguments.size() < 2 || value_at<std::nullptr_t>(arguments, 1) != nullptr) return std::string();
+
+  std::string name = text_at(arguments, 1);
+  if (codec::is_lock_name(name)) return name;
+  return Status(
+      Code::kInvalid,
+      std::string("invalid argument to dqlite_switchover(): expected the name of a lock as text; ") +
+          codec::kLockNameRule);
+}
+
+Result<bool> wants_forced_switchover(const SqlRow& arguments) {
+  if (arguments.size() < 3 || value_at<std::nullptr_t>(arguments, 2) != nullptr) return false;
+  if (text_at(arguments, 2) == "force") return true;
+  return Status(
+      Code::kInvalid,
+      "invalid argument to dqlite_switchover(): expected 'force' or NULL after the name of the lock");
+}
+
+Result<LockView> choose_lock(std::vector<LockView> locks, const std::string& name) {
+  std::erase_if(locks, [](const LockView& lock) { return !lock.fence.is_set(); });
+  if (locks.empty())
+    return Status(Code::kRefused, "switchover refused: no program runs under dqlite-run --single");
+  if (name.empty() && locks.size() == 1) return locks.front();
+  if (const LockView named = codec::lock_named(locks, name); named.fence.is_set()) return named;
+
+  std::string names;
+  for (const LockView& lock : locks) names += (names.empty() ? "" : ", ") + lock.name;
+  const std::string cause = name.empty() ? "several locks are held" : "nobody holds the lock '" + name + "'";
+  return Status(Code::kRefused, "switchover refused: " + cause + "; name one of these locks: " + names);
+}
+
+// Returns 0 if the first argument names no member.
+Result<raft::NodeId> choose_successor(const SqlRow& arguments, const raft::NodeStatus& status) {
+  if (arguments.empty() || value_at<std::nullptr_t>(arguments, 0) != nullptr) return raft::NodeId{0};
+
+  raft::MemberChange named;
+  DQLITE_TRY(name_member(arguments, "dqlite_switchover", named));
+  raft::Configuration members;
+  for (const raft::MemberStatus& each : status.members) {
+    if (named.id != 0 ? each.member.id == named.id : each.member.address == named.address)
+      return each.member.id;
+    members.members.push_back(each.member);
+  }
+  return Status(Code::kNotFound, "there is no member " +
+                                     (named.id != 0 ? std::to_string(named.id) : "at " + named.address) +
+                                     "; the members are " + raft::text(members));
+}
+
+Status switchover_timed_out(const LockRequest& order, const LockView& lock) {
+  if (lock.fence != order.fence)
+    return {Code::kTimeout, "timed out: the program has stopped, and has not started on another machine yet"};
+
+  const std::string program = "timed out: the program on " + lock.address;
+  if (order.is_forced)
+    return {
+        Code::kTimeout,
+        program +
+            " is not known to have ended yet; the switchover continues when it has, or when its lock expires"};
+  return {
+      Code::kTimeout,
+      program +
+          " has not exited after SIGTERM yet; the switchover continues when it does; to kill the program, repeat the switchover with 'force'"};
+}
+
+// The order is repeated, because a new leader does not know it.
+Result<LockView> await_successor(LocalNode& node, const LockRequest& order, const CommandCall& call) {
+  const Deadline deadline = call.deadline();
+  for (Backoff backoff;;) {
+    DQLITE_TRY_VALUE(const std::vector<LockView> locks, node.consensus().ask_locks(order, call.deadline()));
+    const LockView lock = codec::lock_named(locks, order.name);
+    if (lock.fence != order.fence && lock.is_running) return lock;
+    if (order.is_forced && lock.is_running && !lock.is_forced) {
+      return Status(
+          Code::kRefused,
+          "cannot force the switchover: the leader or the holder runs a version before 0.21, so the program gets only SIGTERM; if it does not exit, kill it on " +
+              lock.address);
+    }
+
+    if (call.is_cancelled()) return interrupted();
+    if (!backoff.pause(deadline)) return switchover_timed_out(order, lock);
+  }
+}
+
+Result<SqlRows> switch_over(LocalNode& node, const CommandCall& call) {
+  raft::Node& consensus = node.consensus();
+  const raft::NodeStatus status = consensus.status();
+  DQLITE_TRY_VALUE(const std::string name, lock_name_in(call.arguments));
+  DQLITE_TRY_VALUE(const bool is_forced, wants_forced_switchover(call.arguments));
+  DQLITE_TRY_VALUE(const raft::NodeId successor, choose_successor(call.arguments, status));
+
+  std::vector<LockView> locks;
+  if (status.feature_level >= raft::kFeatureLevelLocks) {
+    DQLITE_TRY_VALUE(locks, consensus.ask_locks({}, call.deadline()));
+  }
+  DQLITE_TRY_VALUE(const LockView before, choose_lock(std::move(locks), name));
+  if (before.member == successor) return one_value(before.address);
+
+  LockRequest order{LockRequest::Action::kSwitchover, before.name, before.fence, successor};
+  order.is_forced = is_forced;
+  DQLITE_TRY_VALUE(const LockView after, await_successor(node, order, call));
+  if (successor == 0 || after.member == successor) return one_value(after.address);
+  return Status(Code::kRefused,
+                "switchover failed: the program runs on " + after.address +
+                    " instead, because the chosen launcher has stopped waiting or its node is not ready");
+}
+
+}  // namespace
+
+SqlRow lock_row(const raft::LockStatus& lock) {
+  const LockView& view = lock.view;
+  const bool is_held = view.fence.is_set();
+  const archive::UtcTime since{std::chrono::milliseconds(view.since_unix_ms)};
+
+  std::string waiting_on;
+  for (const LockView::Waiter& waiter : view.waiters) {
+    if (waiter.is_ready) waiting_on += (waiting_on.empty() ? "" : ",") + waiter.address;
+  }
+  return {view.name,
+          number_if(is_held, view.member),
+          text_or_null(view.address),
+          int64_t{lock.is_active_here ? 1 : 0},
+          text_or_null(is_held ? archive::time_text(since) : ""),
+          number_if(is_held, view.fence.epoch),
+          number_if(is_held, view.takeover_ms),
+          number_if(lock.is_from_leader, view.ready_waiters()),
+          text_or_null(waiting_on),
+          program_state(view),
+          text_or_null(view.forward_problem)};
+}
+
+std::string lock_rows_json(const SqlRows& rows) {
+  std::string json = "[";
+  for (const SqlRow& row : rows) {
+    if (json.size() > 1) json += ", ";
+    append_lock_json(json, row);
+  }
+  return json + "]";
+}
+
+const AdminCommand kClaimCommand = {"claim", answer_launcher};
+const AdminCommand kFenceCommand = {"check_fence", check_caller_fence};
+const AdminCommand kLocksCommand = {"dqlite_single", list_locks};
+const AdminCommand kSwitchoverCommand = {"dqlite_switchover", switch_over, AdminCommand::Effect::kOnce};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,293 @@
+#include "extension/server/admin/node_commands.h"
+
+#include <algorithm>
+#include <chrono>
+#include <filesystem>
+#include <list>
+
+#include "codec/base/name_list.h"
+#include "codec/command.h"
+#include "extension/archive/archiver.h"
+#include "extension/archive/restore_plan.h"
+#include "extension/node/drop_database.h"
+#include "extension/node/file_stores.h"
+#include "extension/node/json_text.h"
+#include "extension/node/local_node.h"
+#include "raft/core/configuration.h"
+#include "raft/net/address.h"
+#include "vfs/file/move_aside.h"
+#include "vfs/replica/verification.h"
+
+namespace dqlite::extension {
+namespace {
+
+using raft::MemberAction;
+using raft::MemberChange;
+using raft::MemberRole;
+
+Result<SqlRows> join_cluster(LocalNode& node, const CommandCall& call) {
+  const auto* address = value_at<std::string>(call.arguments, 0);
+  if (address == nullptr) {
+    return Status(Code::kInvalid,
+                  "invalid argument to dqlite_join(): expected the address of a member as text, as in "
+                  "dqlite_join('db1.example:9001')");
+  }
+  DQLITE_TRY(node.formation().join(*address, call.deadline()));
+  return one_value(node.consensus().status().leader_address);
+}
+
+Result<SqlRows> found_without_missing(LocalNode& node, const CommandCall& call) {
+  const Status founded = node.formation().run(
+      {.kind = FormationDriver::Kind::kForce, .has_shared_names = node.existing_data().has_shared_names()},
+      call.deadline());
+  if (founded.code() != Code::kRefused) DQLITE_TRY(founded);
+
+  // A member of a running cluster may still wait for the files of a machine that has never joined, or else for a choice.
+  if (!founded.is_ok() && !node.existing_data().release_missing_machines()) {
+    DQLITE_TRY_VALUE(const bool has_chosen, node.existing_data().reserved_files().choose_own_files());
+    if (!has_chosen) return founded;
+  }
+  return one_value(node.consensus().status().leader_address);
+}
+
+// Returns an empty text if this node leads without network, since it has no address, and NULL on a node that
+// has stopped, since it does not hear of leaders.
+Result<SqlRows> name_leader(LocalNode& node, const CommandCall&) {
+  raft::NodeStatus status = node.consensus().status();
+  const bool hears =
+      status.node_state != raft::NodeState::kPoisoned && status.node_state != raft::NodeState::kStopped;
+  if (status.leader != 0 && hears) return one_value(status.leader_address);
+  return SqlRows{};
+}
+
+Result<SqlRows> checkpoint_cluster(LocalNode& node, const CommandCall& call) {
+  const auto begin = std::chrono::steady_clock::now();
+  const uint64_t before = node.consensus().status().log_bytes_dropped;
+  DQLITE_TRY_VALUE(vfs::CheckpointReport report,
+                   node.databases().checkpoint_cluster(call.deadline(), call.busy_handler));
+  // The checkpoint is done. A part of the log that cannot be dropped in time is dropped later.
+  const Result<uint64_t> dropped = node.consensus().drop_log_prefix(call.deadline());
+  const uint64_t after = dropped ? *dropped : before;
+  const auto tenths_ms = (std::chrono::steady_clock::now() - begin) / std::chrono::microseconds(100);
+  // Not printf, whose decimal point depends on the application's locale.
+  return one_value("{\"index\":" + std::to_string(report.index) +
+                   ",\"pages\":" + std::to_string(report.pages) +
+                   ",\"log_bytes_dropped\":" + std::to_string(after - std::min(before, after)) +
+                   ",\"milliseconds\":" + real_text(static_cast<double>(tenths_ms) / 10) + "}");
+}
+
+// Takes the name of a database, or its absolute path. A relative path could be that of another process.
+Result<SqlRows> drop_named_database(LocalNode& node, const CommandCall& call) {
+  const std::filesystem::path given = text_at(call.arguments, 0);
+  std::error_code ignored;
+  const vfs::Path path = vfs::split_at_nearest(given, [&](const std::string& directory) {
+    return given.is_absolute() && std::filesystem::equivalent(directory, node.directory(), ignored);
+  });
+  const std::string name = path.directory.empty() ? given.string() : path.name;
+  if (!codec::is_database_name(name)) {
+    return Status(Code::kInvalid,
+                  "invalid argument to dqlite_drop(): expected the name of a database file in " +
+                      node.directory() + ", as in dqlite_drop('tenant.db')");
+  }
+  if (text_at(call.arguments, 1) == kWithClientKey) DQLITE_TRY(check_client_access(node.databases(), name));
+
+  DQLITE_TRY_VALUE(const uint64_t index, drop_database(node, name, call.deadline(), call.fence));
+  return one_value(static_cast<int64_t>(index));
+}
+
+// True if the database is lost, or has corrupt pages that no other member can repair. A transaction cannot replace
+// such pages, because it needs their content.
+bool is_beyond_repair(LocalNode& node, vfs::Database& database, const CommandCall& call) {
+  if (is_lost(node.databases(), database, node.consensus().status())) return true;
+  if (database.id() == 0 || node.members() != vfs::Members::kAlone) return false;
+
+  const vfs::CopyFinding finding = vfs::verify_copy(database, call.is_cancelled);
+  return finding.wrong_pages != 0 || database.versions().file().state() == vfs::FileState::kOverwritten;
+}
+
+Result<SqlRows> tell_if_lost(LocalNode& node, const CommandCall& call) {
+  const vfs::SharedDatabase database = node.databases().find_name(text_at(call.arguments, 0));
+  const bool has_no_copy = database != nullptr && is_beyond_repair(node, *database, call);
+  return one_value(static_cast<int64_t>(has_no_copy));
+}
+
+// The drop counts as inferred, so that a member that has not answered keeps its copy, which may be the last intact one.
+Result<SqlRows> drop_lost_database(LocalNode& node, const CommandCall& call) {
+  const std::string name = text_at(call.arguments, 0);
+  const vfs::SharedDatabase database = node.databases().find_name(name);
+  if (database == nullptr || !is_beyond_repair(node, *database, call))
+    return Status(Code::kRefused,
+                  "nothing was changed: a member may have a copy of " + name + " now; see dqlite_status");
+
+  // The drop leaves a file that the node has not recognized, and the next open would try to adopt it.
+  const vfs::DatabaseFile& file = database->versions().file();
+  vfs::Files& files = node.databases().files();
+  if (is_unusable(file.state()) && vfs::is_occupied(files, file.path())) {
+    DQLITE_TRY(node.access().read_barrier(call.deadline()));  // without a majority, nothing may change
+    DQLITE_TRY(vfs::move_aside(files, file.path(), file.path() + ".changed-"));
+  }
+
+  DQLITE_TRY_VALUE(const uint64_t index,
+                   drop_database(node, *database, DropCause::kInferred, call.deadline()));
+  return one_value(static_cast<int64_t>(index));
+}
+
+// Reads all databases of this node. Returns sentences about the damaged ones, or an empty text.
+Result<std::string> describe_damage(LocalNode& node, const CommandCall& call) {
+  constexpr size_t kMaxDamagedNames = 20;
+  std::vector<std::string> names;
+  for (const vfs::SharedDatabase& database : node.databases().databases()) {
+    if (database->id() == 0) continue;
+
+    const vfs::CopyFinding finding = vfs::verify_copy(*database, call.is_cancelled);
+    if (call.is_cancelled()) return interrupted();
+    if (!finding.status.is_ok() && !database->is_dropped()) names.push_back(database->name());
+  }
+  if (!node.databases().catalog().check_complete().is_ok())
+    names.emplace_back("a database whose name is lost");
+  if (names.empty()) return std::string();
+
+  return "Missing or corrupt on this node: " + base::name_list(names, kMaxDamagedNames) +
+         ". Another member may have the last intact copy, so keep its directory until 'dqlite-ctl verify' succeeds here. "
+         "Save each such database there with 'dqlite-ctl backup FILE', and load it here after the recovery with "
+         "'dqlite-ctl restore FILE'.";
+}
+
+// A damaged database does not prevent the recovery, because the other databases need it.
+Result<SqlRows> recover_node(LocalNode& node, const CommandCall& call) {
+  const bool force = text_at(call.arguments, 0) == "force";
+  DQLITE_TRY_VALUE(const std::string damage, describe_damage(node, call));
+  DQLITE_TRY_VALUE(const std::string text, node.recover(force, call.deadline(), damage));
+  return one_value(text);
+}
+
+Result<SqlRows> transfer_leadership(LocalNode& node, const CommandCall& call) {
+  MemberChange change;
+  change.action = MemberAction::kTransfer;
+  if (!call.arguments.empty()) DQLITE_TRY(name_member(call.arguments, "dqlite_transfer", change));
+  DQLITE_TRY_VALUE(raft::MemberAnswer answer,
+                   transfer_between_transactions(node, change, call.timeout_ms, call.deadline()));
+  return one_value(answer.leader_address);
+}
+
+Result<SqlRows> remove_member(LocalNode& node, const CommandCall& call) {
+  MemberChange change;
+  change.action = MemberAction::kRemove;
+  DQLITE_TRY(name_member(call.arguments, "dqlite_remove", change));
+  DQLITE_TRY_VALUE(raft::MemberAnswer answer, node.consensus().change_members(change, call.deadline()));
+  return one_value(static_cast<int64_t>(answer.member_count));
+}
+
+Result<SqlRows> set_role(LocalNode& node, const CommandCall& call) {
+  MemberChange change;
+  change.action = MemberAction::kSetRole;
+  DQLITE_TRY(name_member(call.arguments, "dqlite_role", change));
+  const std::string wanted = text_at(call.arguments, 1);
+  bool is_known = false;
+  for (MemberRole role : {MemberRole::kVoter, MemberRole::kStandby, MemberRole::kSpare}) {
+    if (wanted != raft::role_name(role)) continue;
+    change.role = role;
+    is_known = true;
+  }
+  if (!is_known)
+    return Status(Code::kInvalid,
+                  "invalid argument to dqlite_role(): expected the role 'voter', 'standby' or 'spare'");
+  DQLITE_TRY(node.consensus().change_members(change, call.deadline()));
+  return one_value(wanted);
+}
+
+Result<SqlRows> describe_security(LocalNode& node, const CommandCall&) {
+  const raft::tls::Security& security = node.security().settings();
+  if (!security.keyring) return SqlRows{};
+  return SqlRows{SqlRow{security.keyring->path(), int64_t{security.allows_plaintext ? 1 : 0}}};
+}
+
+Result<SqlRows> locate_archive(LocalNode& node, const CommandCall&) {
+  if (node.archiver() == nullptr) return SqlRows{};
+  const std::string& location = node.archiver()->location();
+  const Result<std::unique_ptr<archive::ObjectStore>> objects = archive::ObjectStore::open(location);
+  return SqlRows{SqlRow{location, objects ? (*objects)->store().description() : SqlValue(),
+                        node.consensus().status().identity.cluster_id.text()}};
+}
+
+Result<SqlRows> check_store_answers(LocalNode& node, const CommandCall& call) {
+  if (node.archiver() == nullptr) return SqlRows{};
+  DQLITE_TRY_VALUE(
+      const std::unique_ptr<archive::ObjectStore> objects,
+      archive::ObjectStore::open(node.archiver()->location(), archive::ObjectStore::kBriefRetries));
+
+  const auto is_late = [deadline = call.deadline()] { return Clock::now() >= deadline; };
+  const auto ignore = [](const std::string&, uint64_t) { return Status::ok(); };
+  // No object has this prefix.
+  const Status listed =
+      objects->store().list("0/", "", ignore, [&] { return is_late() || call.is_cancelled(); });
+  if (listed.is_ok() || (listed.code() != Code::kTimeout && !is_late())) return SqlRows{};
+  return one_value(objects->store().description());
+}
+
+Result<SqlRows> flush_applied(LocalNode& node, const CommandCall&) {
+  const bool has_data =
+      node.consensus().node_state() > raft::NodeState::kJoining && !node.consensus().is_spare();
+  if (node.archiver() != nullptr && has_data) DQLITE_TRY(node.archiver()->flush(Clock::now()));
+  return SqlRows{};
+}
+
+template <archive::Archiver::Order order>
+Result<SqlRows> archive_applied(LocalNode& node, const CommandCall& call) {
+  if (node.archiver() == nullptr) return SqlRows{};
+  DQLITE_TRY_VALUE(const raft::Index index, node.archiver()->archive_now(call.is_cancelled, order));
+  if (const std::optional<archive::Position> parent = node.archiver()->state().inherited)
+    return one_value(position_text(parent->cluster, parent->entry.index));
+  return one_value(position_text(node.consensus().status().identity.cluster_id, index));
+}
+
+}  // namespace
+
+Status name_member(const SqlRow& arguments, const char* function, MemberChange& change) {
+  if (const auto* id = value_at<int64_t>(arguments, 0); id != nullptr && *id > 0) {
+    change.id = static_cast<raft::NodeId>(*id);
+    return Status::ok();
+  }
+  if (const std::string address = text_at(arguments, 0); !address.empty()) {
+    const Result<std::string> whole = raft::net::complete_address(address);
+    change.address = whole ? *whole : address;
+    return Status::ok();
+  }
+  return {Code::kInvalid,
+          std::string("invalid argument to ") + function +
+              "(): expected a member's ID as a number or its address as text; see dqlite_cluster for both"};
+}
+
+Result<raft::MemberAnswer> transfer_between_transactions(LocalNode& node, const MemberChange& change,
+                                                         int timeout_ms, Deadline deadline) {
+  constexpr int kShare = 5;
+  std::list<vfs::LeasedLock> locks;
+  (void)node.lease_server().hold_write_locks(locks,
+                                             Clock::now() + std::chrono::milliseconds(timeout_ms / kShare));
+  return node.consensus().change_members(change, deadline);
+}
+
+const AdminCommand kJoinCommand = {"dqlite_join", join_cluster};
+const AdminCommand kFoundCommand = {"dqlite_found", found_without_missing, AdminCommand::Effect::kOnce};
+const AdminCommand kLeaderCommand = {"dqlite_leader", name_leader};
+const AdminCommand kCheckpointCommand = {"dqlite_checkpoint", checkpoint_cluster};
+const AdminCommand kDropCommand = {"dqlite_drop", drop_named_database, AdminCommand::Effect::kOnce};
+const AdminCommand kIsLostCommand = {"is_lost", tell_if_lost};
+const AdminCommand kDropLostCommand = {"drop_lost", drop_lost_database, AdminCommand::Effect::kOnce};
+const AdminCommand kRecoverCommand = {"dqlite_recover", recover_node, AdminCommand::Effect::kOnce};
+const AdminCommand kTransferCommand = {"dqlite_transfer", transfer_leadership, AdminCommand::Effect::kOnce};
+const AdminCommand kRemoveCommand = {"dqlite_remove", remove_member, AdminCommand::Effect::kOnce};
+const AdminCommand kSecurityCommand = {"security", describe_security};
+const AdminCommand kRoleCommand = {"dqlite_role", set_role, AdminCommand::Effect::kOnce};
+
+const AdminCommand kArchiveLocationCommand = {"archive", locate_archive};
+const AdminCommand kArchiveProbeCommand = {"archive_probe", check_store_answers};
+const AdminCommand kArchiveNowCommand = {"dqlite_archive_now",
+                                         archive_applied<archive::Archiver::Order::kCheck>};
+const AdminCommand kArchiveBaseCommand = {"dqlite_archive_base",
+                                          archive_applied<archive::Archiver::Order::kBase>};
+const AdminCommand kArchiveChooseCommand = {"dqlite_archive_choose",
+                                            archive_applied<archive::Archiver::Order::kChoose>};
+const AdminCommand kArchiveFlushCommand = {"archive_flush", flush_applied};
+
+}  // namespace dqlite::extension

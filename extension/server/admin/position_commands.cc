@@ -1,0 +1,229 @@
+#include "extension/server/admin/position_commands.h"
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "codec/base/clock.h"
+#include "codec/command.h"
+#include "extension/node/health/node_condition.h"
+#include "extension/node/local_node.h"
+#include "vfs/commit/outcomes.h"
+
+namespace dqlite::extension {
+namespace {
+
+// Finds out whether a named transaction is committed, and sees to it that the answer stays true.
+//
+// What the node does not remember (vfs/commit/outcomes.h) is read from its log. If neither has the transaction
+// or its abort record, the name is fenced, and the leader's next entries decide. Runs on the thread of an admin command.
+class OutcomeSearch {
+ public:
+  // The node has applied the entry `named.after`.
+  OutcomeSearch(LocalNode& node, const vfs::TransactionName& named, Cancel is_cancelled, Deadline deadline)
+      : node_(node),
+        name_(named.name),
+        after_(named.after),
+        is_cancelled_(std::move(is_cancelled)),
+        deadline_(deadline) {}
+
+  // True: it is committed, and applied here. False: it never will be. A failure says why nobody knows.
+  Result<bool> decide();
+
+ private:
+  using Outcome = vfs::Outcomes::Outcome;
+
+  Status search();
+  Status read_log();
+  Status ask_cluster();
+  void take(const vfs::Outcomes::Finding& found);
+  [[nodiscard]] bool is_decided() const {
+    return outcome_ == Outcome::kCommitted || (outcome_ == Outcome::kClosed && !has_gap_);
+  }
+  [[nodiscard]] bool is_over() const { return Clock::now() >= deadline_ || is_cancelled_(); }
+
+  LocalNode& node_;
+  const uint64_t name_;
+  uint64_t after_;  // what the entries up to here say is in `outcome_`
+  const Cancel is_cancelled_;
+  const Deadline deadline_;
+  Outcome outcome_ = Outcome::kOpen;
+  uint64_t index_ = 0;         // of the entry that says so
+  bool has_gap_ = false;       // the log has dropped entries that may have been the transaction
+  bool is_caught_up_ = false;  // with what was committed when the search began
+};
+
+constexpr size_t kSearchedBytes = 1 << 20;  // of the log at a time
+constexpr size_t kLongestNameEntry = 16;    // longer commands are not decoded
+// Limit for one question to the cluster, after which an interrupt is noticed.
+constexpr std::chrono::seconds kQuestionTime{1};
+// Time for the abort record that follows a fence. None follows if the transaction was under way, or the leader changed.
+constexpr std::chrono::milliseconds kAbortRecordTime{250};
+
+// Tells `outcomes` of an entry as the applier would, but of no other name: so it forgets nothing.
+void replay_name(vfs::Outcomes& outcomes, const raft::Entry& entry, uint64_t name) {
+  if (entry.kind != raft::EntryKind::kCommand || entry.payload == nullptr) return;
+  outcomes.applying(entry.index, entry.term);
+  if (entry.payload->size() > kLongestNameEntry) return;
+  const Result<codec::Command> command = codec::decode(*entry.payload);
+  const auto* abort = command ? std::get_if<codec::TransactionAbort>(&*command) : nullptr;
+  if (abort != nullptr && (abort->set == name || abort->set == vfs::Outcomes::abort_record_of(name)))
+    outcomes.announced(abort->set, entry.index, entry.term);
+}
+
+Result<bool> OutcomeSearch::decide() {
+  Status obstacle(Code::kTimeout, "timed out waiting for the leader to decide the outcome");
+  for (Deadline ask_at = Clock::now();;) {
+    const uint64_t applied_before = node_.consensus().status().applied_index;
+    DQLITE_TRY(search());
+    if (outcome_ == Outcome::kCommitted) DQLITE_TRY(node_.consensus().wait_applied(index_, deadline_));
+    if (is_decided()) return outcome_ == Outcome::kCommitted;
+    if (has_gap_ && is_caught_up_)
+      return Status(Code::kNotFound, "the transaction is older than this node's Raft log; try another node");
+    if (is_over()) return obstacle;
+    if (Clock::now() < ask_at) {
+      const Status next = node_.consensus().wait_applied(applied_before + 1, std::min(ask_at, deadline_));
+      if (!next && next.code() != Code::kTimeout) return next;
+      continue;
+    }
+    const bool sends_fence = is_caught_up_;
+    const Status asked = ask_cluster();
+    if (failure_class(asked.code()) == FailureClass::kFatal) return asked;
+    if (!asked) obstacle = {Code::kTimeout, asked.message()};
+    if (sends_fence || !asked) ask_at = Clock::now() + kAbortRecordTime;
+  }
+}
+
+// Catches up first: a transaction that is committed needs no entry.
+Status OutcomeSearch::ask_cluster() {
+  raft::Node& node = node_.consensus();
+  const Deadline end = std::min(deadline_, Clock::now() + kQuestionTime);
+  if (!is_caught_up_) {
+    Status barrier = node.read_barrier(end);
+    is_caught_up_ = barrier.is_ok();
+    return barrier;
+  }
+  const codec::Command fence(codec::TransactionAbort{vfs::Outcomes::fence_of(name_)});
+  return node.propose_anywhere(std::make_shared<const Bytes>(codec::encode(fence)), end).status();
+}
+
+void OutcomeSearch::take(const vfs::Outcomes::Finding& found) {
+  if (found.outcome <= outcome_) return;
+  outcome_ = found.outcome;
+  index_ = found.index;
+}
+
+// An abort record in memory counts only if nothing is missing before it.
+Status OutcomeSearch::search() {
+  vfs::Outcomes& memory = node_.databases().applier().outcomes();
+  vfs::Outcomes::Finding found = memory.look_up(name_, after_);
+  if (!found.is_complete && found.outcome != Outcome::kCommitted) {
+    DQLITE_TRY(read_log());
+    found = memory.look_up(name_, after_);
+  }
+  if (found.is_complete || found.outcome == Outcome::kCommitted) take(found);
+  return Status::ok();
+}
+
+// Reads to the end of what is committed. The last entry is read again next time, since it may be the preface.
+Status OutcomeSearch::read_log() {
+  vfs::Outcomes read;
+  for (uint64_t from = after_ + 1; !is_decided();) {
+    const Result<std::vector<raft::Entry>> entries =
+        node_.consensus().read_committed(from, kSearchedBytes, deadline_);
+    if (entries.status().code() == Code::kNotFound) {
+      has_gap_ = true;
+      from = std::max(from + 1, node_.consensus().status().log_start + 1);
+    } else if (!entries || entries->empty()) {
+      return entries.status();
+    } else {
+      for (const raft::Entry& entry : *entries) replay_name(read, entry, name_);
+      take(read.look_up(name_, after_));
+      after_ = entries->back().index - 1;
+      from = entries->back().index + 1;
+    }
+    if (is_over()) return {Code::kTimeout, "timed out searching the Raft log"};
+  }
+  return Status::ok();
+}
+
+// How soon a wait notices an interrupt.
+constexpr std::chrono::milliseconds kWaitStep{50};
+
+std::optional<uint32_t> cluster_of(const raft::NodeStatus& status) {
+  if (!status.identity.cluster_id.is_set()) return std::nullopt;
+  return LogPosition::prefix_of(status.identity.cluster_id);
+}
+
+// Waits until the node has applied the entry of `position`. kTimeout: it has not in time.
+Status reach(LocalNode& node, const LogPosition& position, const CommandCall& call, Deadline deadline) {
+  for (;;) {
+    // A node that joins learns its cluster, and dqlite_recover() changes it.
+    const raft::NodeStatus status = node.consensus().status();
+    const std::optional<uint32_t> cluster = cluster_of(status);
+    if (cluster ? cluster != position.cluster : status.node_state == raft::NodeState::kNew) {
+      return {Code::kInvalid,
+              position.text() + " belongs to a different cluster: this node's cluster_id in dqlite_status " +
+                  (cluster ? "has a different prefix" : "is empty")};
+    }
+    if (cluster && status.applied_index >= position.index) return Status::ok();
+    if (call.is_cancelled()) return interrupted();
+    if (Clock::now() >= deadline) {
+      return {Code::kTimeout, "timed out waiting for position " + position.text() +
+                                  ": this node has applied entry " + std::to_string(status.applied_index) +
+                                  " of " + std::to_string(position.index) +
+                                  "; see state and warning in dqlite_status"};
+    }
+    node.consensus().expect_entry(std::min(position.index, status.last_index + 1));
+    Status waited = node.consensus().wait_applied(std::max<uint64_t>(position.index, 1),
+                                                  std::min(deadline, Clock::now() + kWaitStep));
+    if (!waited && waited.code() != Code::kTimeout) return waited;
+  }
+}
+
+Result<SqlRows> applied_position(LocalNode& node, const CommandCall&) {
+  const raft::NodeStatus status = node.consensus().status();
+  if (is_spare(status)) {
+    return Status(Code::kRefused,
+                  "this node has no position: it is a spare and stores no data; ask the leader with "
+                  "dqlite_query(NULL, 'SELECT dqlite_position()')");
+  }
+  const std::optional<uint32_t> cluster = cluster_of(status);
+  return cluster ? one_value(LogPosition{*cluster, status.applied_index}.text()) : SqlRows{};
+}
+
+Result<SqlRows> wait_until_applied(LocalNode& node, const CommandCall& call) {
+  const std::optional<LogPosition> position = LogPosition::parse(text_at(call.arguments, 0));
+  if (!position || position->name != 0)
+    return Status(
+        Code::kInvalid,
+        "invalid argument to dqlite_wait(): expected a value returned by dqlite_position(), or NULL");
+  DQLITE_TRY(reach(node, *position, call, call.deadline()));
+  return one_value(int64_t{1});
+}
+
+Result<SqlRows> tell_outcome(LocalNode& node, const CommandCall& call) {
+  const std::optional<LogPosition> position = LogPosition::parse(text_at(call.arguments, 0));
+  if (!position || position->name == 0)
+    return Status(Code::kInvalid,
+                  "invalid argument to dqlite_outcome(): expected a value returned by dqlite_transaction()");
+  const Deadline deadline = call.deadline();
+  Status status = reach(node, *position, call, deadline);
+  if (status) {
+    const Result<bool> is_committed =
+        OutcomeSearch(node, position->transaction(), call.is_cancelled, deadline).decide();
+    if (is_committed) return one_value(*is_committed ? "committed" : "not committed");
+    status = is_committed.status();
+  }
+  if (call.is_cancelled()) return interrupted();
+  if (status.code() == Code::kInvalid || failure_class(status.code()) == FailureClass::kFatal) return status;
+  return SqlRows{SqlRow{"unknown", "the outcome is unknown: " + status.message()}};
+}
+
+}  // namespace
+
+const AdminCommand kPositionCommand = {"place", applied_position};
+const AdminCommand kWaitCommand = {"dqlite_wait", wait_until_applied};
+const AdminCommand kOutcomeCommand = {"dqlite_outcome", tell_outcome};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,29 @@
+// Sends one database to a client as a plain SQLite file.
+//
+// The file is first written into the node's own directory, as dqlite_backup() does it
+// (vfs/database/backup.h), and is unlinked before it is sent. So it is whole and checked before its first
+// byte leaves, needs no memory whatever its size, and a slow client delays neither commits nor checkpoints.
+// Runs on the client's thread; any member answers.
+#pragma once
+
+#include <string>
+
+#include "codec/base/status.h"
+#include "extension/node/local_node.h"
+#include "extension/server/gateway/client_socket.h"
+#include "extension/server/gateway/failure.h"
+
+namespace dqlite::extension {
+
+// Deletes files that a killed process left behind.
+void remove_old_dumps(const std::string& node_directory);
+
+Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name);
+
+// The refusal to back up a database that was never written. An empty backup would hide a misspelt name.
+
+// Returns kNotFound, with the names of the databases in the node's `directory`. Blocks on the disk; a guest may
+// call it, too.
+Status refuse_unwritten(const std::string& directory, const std::string& name);
+
+}  // namespace dqlite::extension

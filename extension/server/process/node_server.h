@@ -1,0 +1,81 @@
+// A node with everything that serves it to the outside: HTTP, the gateway for clients, and the listener for guests.
+// Starts and stops them in the right order, and gives the node to a guest that can run it better
+// (extension/server/sharing/resignation.h).
+//
+// The registry creates it at the first open of a database of the directory, and destroys it only if it is
+// retired and `has_ended`. Any thread.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "extension/node/local_node.h"
+#include "extension/server/gateway/gateway.h"
+#include "extension/server/http/endpoints.h"
+#include "extension/server/http/server.h"
+#include "extension/server/sharing/generation_file.h"
+#include "extension/server/sharing/guest_socket.h"
+#include "extension/server/sharing/lease_service.h"
+
+namespace dqlite::extension {
+
+class NodeServer {
+ public:
+  // The part of a resignation that concerns the whole process.
+  struct Resigner {
+    std::function<bool(LocalNode&, ResignationCause)> may_resign;
+    std::function<void(NodeServer&, ResignationCause)> resign;  // has a thread of its own, and may throw
+  };
+
+  // Starts the node of `directory`, a canonical path. Returns null if another process has the directory's lock. After a
+  // failure nothing is open, locked or stored.
+  static Result<std::unique_ptr<NodeServer>> open(const std::string& directory,
+                                                  const vfs::OpenParameters& parameters,
+                                                  const StartCaller& caller, Resigner resigner);
+  ~NodeServer();
+
+  [[nodiscard]] const std::string& directory() const { return node_.directory(); }
+  [[nodiscard]] LocalNode& node() { return node_; }
+  [[nodiscard]] Gateway& gateway() { return gateway_; }
+
+  // Stops the node in this process by `deadline`: lets transactions of other processes finish, stops the
+  // consensus, unlocks the directory, and sends clients to other members. Does nothing when called again.
+  // The waits for the archive and for the other members postpone `deadline`. Returns their length.
+  Clock::duration stop(Deadline deadline);
+  // True if `stop` has succeeded, and no thread that it or a resignation has started uses this object any more.
+  [[nodiscard]] bool has_ended() const { return is_released_ && !is_resigning_; }
+  // Closes the node's descriptors in a forked child. Takes no lock.
+  void close_after_fork();
+
+  NodeServer* next = nullptr;  // the list of its NodeEntry; set before the server can be found
+
+ private:
+  NodeServer(const std::string& directory, Resigner resigner);
+
+  Status begin_serving();
+  Status open_guest_listener();
+  void connection_arrived(raft::net::ClientArrival arrival);
+  void each_second();
+  void consider_resigning() noexcept;
+  [[nodiscard]] bool is_last_process();
+  Clock::duration stop_sharing(Deadline deadline);
+  Clock::duration stop_as_last(Deadline deadline, LocalNode::ArchiveFlush& flush);
+  void release_locks(Deadline deadline);
+
+  const Resigner resigner_;
+  NodeLeaseService lease_service_{node_};
+  Gateway gateway_{node_};
+  http::Endpoints endpoints_{node_};
+  http::Server http_{[this](const http::Request& request) { return endpoints_.answer(request); }};
+  std::unique_ptr<GuestListener> guest_listener_;  // null if guests cannot connect
+  std::atomic<bool> has_started_{false};           // the node's threads call the hooks before that, too
+  std::optional<Presence> resignation_;            // the announcement; belongs to the thread of `each_second`
+  std::atomic<bool> is_resigning_{false};
+  std::atomic<bool> is_released_{false};
+  LocalNode node_;  // is destroyed first, because its threads use the members above
+};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,236 @@
+#include "extension/server/sharing/guest_socket.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/select.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+#include <string_view>
+#include <system_error>
+
+#include "codec/base/descriptors.h"
+#include "codec/base/file_error.h"
+#include "codec/base/fork.h"
+#include "codec/base/memory_retry.h"
+#include "codec/base/node_files.h"
+#include "codec/base/thread.h"
+#include "codec/base/unix_socket.h"
+#include "raft/log/directory_lock.h"
+
+namespace dqlite::extension {
+namespace {
+
+constexpr int kGuestSocketFlags = SOCK_CLOEXEC | SOCK_NONBLOCK;
+// How often the thread checks whether the program has closed the socket [G43].
+constexpr int kSocketCheckMs = 1000;
+constexpr int kShortagePauseMs = 50;
+
+std::string socket_path(const std::string& node_directory) {
+  return node_directory + "/door";
+}
+
+Status socket_failure(const std::string& node_directory, int error) {
+  const std::string what = socket_path(node_directory) + ": " + base::file_error_text(error, node_directory);
+  if (error != EMFILE && error != ENFILE) return {Code::kBusy, what};
+  return {Code::kFull, what + "; close some files, or raise the limit (ulimit -n)"};
+}
+
+// Returns a socket on which `call`, bind or connect, has succeeded.
+template <typename Call>
+Result<vfs::HeldDescriptor> open_socket(const std::string& node_directory, Call call) {
+  const base::NoFork no_fork;
+  const int descriptor = ::socket(AF_UNIX, SOCK_STREAM | kGuestSocketFlags, 0);
+  if (descriptor < 0) return socket_failure(node_directory, errno);
+  vfs::HeldDescriptor socket(descriptor);
+  if (base::address_socket(descriptor, socket_path(node_directory), call) != 0)
+    return socket_failure(node_directory, errno);
+  return socket;
+}
+
+// Programs that use select() need the low numbers for themselves.
+int above_select(int descriptor) {
+  const int high = ::fcntl(descriptor, F_DUPFD_CLOEXEC, FD_SETSIZE);
+  if (high < 0) return descriptor;
+  ::close(descriptor);
+  return high;
+}
+
+bool accept_guest(int listener, vfs::LeaseServer& lease_server) {
+  const base::NoFork no_fork;  // a child with this socket would hide the exit of the host from the guest
+  const int guest = ::accept4(listener, nullptr, nullptr, kGuestSocketFlags);
+  if (guest < 0) return false;
+  const bool is_own = GuestListener::process_of(guest) == ::getpid();
+  lease_server.admit(above_select(guest), {}, is_own ? vfs::Origin::kOwnProcess : vfs::Origin::kGuest);
+  return true;
+}
+
+using base::inode_at;
+
+// True if a signal or a debugger has stopped it: see proc(5).
+bool is_process_stopped(pid_t process) {
+  const int descriptor = base::open_file("/proc/" + std::to_string(process) + "/stat", O_RDONLY);
+  if (descriptor < 0) return false;
+  char line[64] = {};
+  (void)!::read(descriptor, line, sizeof(line) - 1);
+  base::close_file(descriptor);
+  const std::string_view text = line;
+  const std::string_view state = text.substr(text.rfind(')') + 1);
+  return state.starts_with(" T") || state.starts_with(" t");
+}
+
+}  // namespace
+
+Result<std::unique_ptr<GuestListener>> GuestListener::open(const std::string& node_directory) {
+  remove(node_directory);
+  DQLITE_TRY_VALUE(vfs::HeldDescriptor socket, open_socket(node_directory, ::bind));
+  base::settle_socket(socket_path(node_directory));
+  return std::make_unique<GuestListener>(std::move(socket));
+}
+
+bool GuestListener::exists(const std::string& node_directory) {
+  return base::inode_at(socket_path(node_directory)) != 0;
+}
+
+void GuestListener::remove(const std::string& node_directory) {
+  ::unlink(socket_path(node_directory).c_str());
+}
+
+Result<vfs::HeldDescriptor> GuestListener::connect_to_host(const std::string& node_directory) {
+  return open_socket(node_directory, ::connect);
+}
+
+pid_t GuestListener::process_of(int socket) {
+  ucred other{};
+  socklen_t size = sizeof(other);
+  ::getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &other, &size);
+  return other.pid;
+}
+
+GuestListener::~GuestListener() {
+  is_closing_ = true;
+  if (socket_.is_ours()) ::shutdown(socket_.number(), SHUT_RDWR);
+  if (thread_.joinable()) thread_.join();
+}
+
+// The kernel enlarges a process's table of descriptors only after a grace period, of some 20 ms.
+void GuestListener::enlarge_descriptor_table() const {
+  const base::NoFork no_fork;
+  const int high = ::fcntl(socket_.number(), F_DUPFD_CLOEXEC, FD_SETSIZE);
+  if (high >= 0) ::close(high);
+}
+
+Status GuestListener::serve(vfs::LeaseServer& lease_server) {
+  if (::listen(socket_.number(), SOMAXCONN) != 0)
+    return {Code::kIo, std::string("cannot listen on the guest socket: ") + std::strerror(errno)};
+  try {
+    thread_ = base::start_thread("dqlite-door", [this, &lease_server] { accept_all(lease_server); });
+    return Status::ok();
+  } catch (const std::system_error& error) {
+    return {Code::kFull, std::string("cannot start a thread: ") + error.what()};
+  }
+}
+
+// Waits in poll(), since a waiting accept() would occupy a descriptor number of the program.
+void GuestListener::accept_all(vfs::LeaseServer& lease_server) {
+  for (;;) {
+    pollfd watched{socket_.number(), POLLIN, 0};
+    const int ready = ::poll(&watched, 1, kSocketCheckMs);
+    if (is_closing_ || !socket_.is_ours()) return;
+    if (ready == 0) continue;
+    base::have_thread_data();
+    if (!accept_guest(socket_.number(), lease_server) && !refuse_guest(lease_server))
+      ::poll(nullptr, 0, kShortagePauseMs);
+  }
+}
+
+// Tells one guest that there is no descriptor for it, by one of the reserve [G44]. False: that failed, too.
+bool GuestListener::refuse_guest(vfs::LeaseServer& lease_server) noexcept {
+  if (!base::give_from_reserve()) return false;
+  const int guest = ::accept4(socket_.number(), nullptr, nullptr, kGuestSocketFlags);
+  if (guest < 0) return false;
+  try {
+    const std::string reason = "too many open files: process " + std::to_string(::getpid()) +
+                               ", which runs the node, has no file descriptor left for another process; "
+                               "raise its limit (ulimit -n)";
+    lease_server.refusals().note_refusal(reason, Clock::now());
+    Bytes answer;
+    codec::sharing::append_frame(answer, codec::sharing::Failure{static_cast<uint32_t>(Code::kBusy), reason});
+    pollfd request{guest, POLLIN, 0};  // a guest that cannot send reads no answer
+    ::poll(&request, 1, kShortagePauseMs);
+    (void)!::send(guest, answer.data(), answer.size(), MSG_NOSIGNAL);
+  } catch (const std::bad_alloc&) {
+    // The guest tries again.
+  }
+  base::close_file(guest);
+  return true;
+}
+
+HostDialer::HostDialer(vfs::NodePaths paths, std::optional<vfs::HeldDescriptor> first)
+    : paths_(std::move(paths)),
+      directory_inode_(inode_at(paths_.node_directory)),
+      generation_(paths_.node_directory),
+      first_(std::move(first)) {
+  (void)generation_.refresh();  // `dial` reports a failure
+}
+
+Status HostDialer::check_directory() const {
+  if (inode_at(paths_.node_directory) == directory_inode_ &&
+      inode_at(paths_.node_directory + "/identity") != 0)
+    return Status::ok();
+  return {Code::kPoisoned, paths_.node_directory +
+                               " was deleted or replaced while this process was using it; move it back, or "
+                               "restart the program"};
+}
+
+Result<vfs::HeldDescriptor> HostDialer::connect_to_host() {
+  if (const MutexLock lock(mutex_); first_) {
+    vfs::HeldDescriptor first = std::move(*first_);
+    first_.reset();
+    return first;
+  }
+  return GuestListener::connect_to_host(paths_.node_directory);
+}
+
+Result<std::unique_ptr<vfs::Link>> HostDialer::dial(Deadline) {
+  DQLITE_TRY(check_directory());
+  Result<vfs::HeldDescriptor> socket = connect_to_host();
+  if (socket.status().code() == Code::kFull) return socket.status();
+  listener_ = socket ? GuestListener::process_of(socket->number()) : -1;
+  if (!socket) return Status(Code::kBusy, silence());
+  // A host raises the host generation before it listens.
+  DQLITE_TRY(generation_.refresh());
+  const codec::sharing::Hello hello{.who = "process " + std::to_string(::getpid()), .sends_fence = 1};
+  return std::make_unique<vfs::Link>(std::move(*socket), hello);
+}
+
+pid_t HostDialer::host_pid() const {
+  return raft::DirectoryLock::holder(paths_.node_directory).value_or(0);
+}
+
+std::string HostDialer::silence() {
+  const pid_t listener = listener_;
+  const pid_t host = listener > 0 ? listener : host_pid();
+  if (std::string reason = fault(); listener < 0 && !reason.empty()) return reason;
+  if (host == 0)
+    return "the process that ran the node of " + paths_.directory +
+           " has exited, and no other process has taken over yet";
+  const std::string who = "process " + std::to_string(host) + ", which runs the node of " + paths_.directory;
+  if (listener != 0 && is_process_stopped(host))
+    return who + ", is suspended; resume it (SIGCONT) or terminate it";
+  return who + (listener < 0 ? ", is starting or stopping the node" : ", is not responding");
+}
+
+std::string HostDialer::fault() {
+  const MutexLock lock(mutex_);
+  return fault_;
+}
+
+void HostDialer::set_fault(std::string fault) {
+  const MutexLock lock(mutex_);
+  fault_ = std::move(fault);
+}
+
+}  // namespace dqlite::extension

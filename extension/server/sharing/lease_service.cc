@@ -1,0 +1,137 @@
+#include "extension/server/sharing/lease_service.h"
+
+#include <algorithm>
+
+#include "codec/command.h"
+#include "codec/sharing.h"
+#include "extension/server/gateway/gateway.h"
+#include "extension/server/sharing/remote_call.h"
+#include "vfs/options/ctl_timeout.h"
+
+namespace dqlite::extension {
+namespace {
+
+// The other parameters count only at the start of a node. A list has one item, or none if that is unset.
+struct OpenCall {
+  std::string name;
+  uint32_t create = 0;
+  std::string parameter_error;
+  std::vector<std::string> listen{};
+  std::vector<std::string> join{};
+  std::vector<uint32_t> timeout_ms{};
+  std::vector<std::string> tls{};
+  uint32_t is_read_only = 0;
+  uint32_t is_standby = 0;
+  std::vector<int32_t> remove_after_ms{};
+  codec::Fence fence{};
+  uint32_t only_attaches =
+      0;  // 1 if the guest must not wait for the start of the node, because it reports on it
+  static void fields(auto& m, auto& each) {
+    each(m.name, m.create, m.parameter_error, m.listen, m.join, m.timeout_ms, m.tls, m.is_read_only,
+         m.is_standby, m.remove_after_ms, m.fence, m.only_attaches);
+  }
+};
+
+// Returns why archive= or file_delay= has no effect, or an empty text. The call has no fields for them, but the host
+// remembers their values.
+std::string remembered_mismatch(const std::string& directory, const vfs::OpenParameters& parameters) {
+  if (!parameters.archive && !parameters.file_delay_ms) return "";
+  const auto remembered = RememberedParameters::read(directory + "/dqlite-node");
+  if (!remembered) return "";
+
+  std::string mismatch = archive_mismatch(parameters.archive, remembered->value(kArchiveParameter));
+  if (!mismatch.empty()) return mismatch;
+  return file_delay_mismatch(parameters, remembered_file_delay_ms(*remembered));
+}
+
+}  // namespace
+
+Status NodeLeaseService::admit_member(const codec::sharing::Hello& hello) {
+  const raft::NodeStatus status = node_.consensus().status();
+  const auto is_it = [&](const raft::MemberStatus& member) { return member.member.id == hello.member; };
+  const bool is_member = hello.cluster == status.identity.cluster_id.text() &&
+                         std::any_of(status.members.begin(), status.members.end(), is_it);
+  if (is_member) return Status::ok();
+  return {Code::kBusy,
+          node_.consensus().status().address + " does not recognize this node as a member of its cluster"};
+}
+
+// The host cannot tell whether an older guest belongs to a program under --single, whose writes must be fenced.
+Status NodeLeaseService::admit_guest(const codec::sharing::Hello& hello) {
+  if (hello.sends_fence != 0 || node_.consensus().status().feature_level < raft::kFeatureLevelLocks)
+    return Status::ok();
+  return {Code::kRefused,
+          "cannot use the node of " + node_.directory() +
+              ": its cluster uses dqlite-run --single, and this program has loaded a dqlite library before "
+              "0.15.0; upgrade that library"};
+}
+
+Result<Bytes> NodeLeaseService::call(ByteView request, const Cancel& is_cancelled) {
+  const uint8_t kind = request.empty() ? 0 : request.front();
+  if (kind == kOpenCall) return answer_open(node_, request.subspan(1));
+  if (kind == kCommandRequest) return answer_call(node_, request.subspan(1), is_cancelled);
+  return Status(Code::kUnsupported, "unknown request: the process that runs the node does not support it");
+}
+
+Result<HostSettings> open_at_host(vfs::GuestNode& guest, const vfs::OpenRequest& request, bool create,
+                                  Deadline deadline, const Cancel& is_cancelled) {
+  const vfs::OpenParameters& parameters = request.parameters;
+  OpenCall call{request.path.name, create ? 1U : 0U, parameters.parameter_error};
+  if (call.parameter_error.empty()) call.parameter_error = remembered_mismatch(guest.directory(), parameters);
+  if (parameters.listen) call.listen.push_back(*parameters.listen);
+  if (parameters.join) call.join.push_back(*parameters.join);
+  if (parameters.timeout_ms) call.timeout_ms.push_back(static_cast<uint32_t>(*parameters.timeout_ms));
+  if (parameters.tls) call.tls.push_back(*parameters.tls);
+  call.fence = request.fence;
+  call.only_attaches = vfs::kCtlTimeout && call.name == vfs::kNodeOnly ? 1 : 0;
+  call.is_read_only = request.is_read_only ? 1 : 0;
+  call.is_standby = parameters.is_standby ? 1 : 0;
+  if (parameters.remove_after_ms) call.remove_after_ms.push_back(*parameters.remove_after_ms);
+  const Bytes bytes = write_fields(kOpenCall, call);
+  const Result<Bytes> answer = guest.call(bytes, deadline, is_cancelled);
+  if (answer.status().code() == Code::kInvalid && codec::is_in_subdirectory(call.name)) {
+    return Status(
+        Code::kInvalid,
+        answer.status().message() +
+            "; if a version before 0.11.0 runs the node, restart that process with the newer library");
+  }
+  DQLITE_TRY(answer);
+  return codec::sharing::decode_fields<HostSettings>(*answer);
+}
+
+Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
+  const Result<OpenCall> decoded = codec::sharing::decode_fields<OpenCall>(rest);
+  if (!decoded || (decoded->name != vfs::kNodeOnly && !codec::is_database_name(decoded->name)))
+    return Status(Code::kInvalid, "the request to open a database is malformed");
+  const OpenCall& call = *decoded;
+  vfs::OpenRequest request;
+  request.path = {node.directory(), call.name};
+  request.parameters.parameter_error = call.parameter_error;
+  if (!call.listen.empty()) request.parameters.listen = call.listen.front();
+  if (!call.join.empty()) request.parameters.join = call.join.front();
+  if (!call.timeout_ms.empty()) request.parameters.timeout_ms = static_cast<int>(call.timeout_ms.front());
+  if (!call.tls.empty()) request.parameters.tls = call.tls.front();
+  request.fence = call.fence;
+  request.is_read_only = call.is_read_only != 0;
+  request.parameters.is_standby = call.is_standby != 0;
+  if (!call.remove_after_ms.empty()) request.parameters.remove_after_ms = call.remove_after_ms.front();
+  request.may_call_sqlite = Gateway::may_call_sqlite();
+  Status status = node.check_parameters(request.parameters, vfs::Origin::kGuest);
+  if (status && call.only_attaches == 0) status = node.opener().open(request, call.create != 0);
+  if (!status) return status;
+
+  HostSettings answer = settings_of(node);
+  const vfs::SharedDatabase database = node.databases().find_name(call.name);
+  answer.was_never_recreated = database == nullptr || database->file_watcher().notice().empty() ? 1 : 0;
+  answer.warning = node.opener().warning_about(call.name);
+  return write_fields(answer);
+}
+
+HostSettings settings_of(LocalNode& node) {
+  const ClientLimits& limits = node.client_limits();
+  return {static_cast<uint32_t>(node.timeout_ms()), static_cast<uint32_t>(limits.clients),
+          static_cast<uint32_t>(limits.idle_ms), node.security().settings().allows_plaintext ? 1U : 0U,
+          node.listen()};
+}
+
+}  // namespace dqlite::extension
