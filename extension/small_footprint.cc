@@ -75,7 +75,7 @@ std::optional<size_t> prepare_thread() {
 
 }  // namespace
 
-// NOLINTBEGIN(bugprone-reserved-identifier, cert-dcl37-c, cert-dcl51-cpp, readability-identifier-naming): the
+// NOLINTBEGIN(clang-diagnostic-reserved-identifier, readability-identifier-naming): the
 // linker's names
 extern "C" int __real_pthread_create(pthread_t* thread, const pthread_attr_t* attributes, void* (*run)(void*),
                                      void* argument);
@@ -91,6 +91,6 @@ extern "C" int __wrap_pthread_create(pthread_t* thread, const pthread_attr_t* at
   ::pthread_attr_destroy(&sized);
   return error;
 }
-// NOLINTEND(bugprone-reserved-identifier, cert-dcl37-c, cert-dcl51-cpp, readability-identifier-naming)
+// NOLINTEND(clang-diagnostic-reserved-identifier, readability-identifier-naming)
 
 }  // namespace dqlite::extension
