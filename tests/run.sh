@@ -1,9 +1,9 @@
 #!/bin/bash
 # Runs the tests; installs what is missing and builds first. The last line is 'N passed, N failed'.
 #
-#   tests/run.sh                unit tests, SQL scripts, real processes, the simulator and the released formats
+#   tests/run.sh [--full]       unit tests, SQL scripts, real processes, the simulator and the released formats
 #   tests/run.sh --quick        only the build, the unit tests and the SQL scripts
-#   tests/run.sh --ci           also the thread sanitizer, clang-tidy, the packages and clusters with the previous release
+#   tests/run.sh --ci           also the linters, the thread sanitizer, the packages and clusters with the previous release
 #   tests/run.sh --release      also the address sanitizer, other languages, servers, real systems and all releases
 #   tests/run.sh --long         all steps, one after the other, with many more seeds and crashes; takes hours
 #
@@ -19,11 +19,11 @@ source "$ROOT/tests/released/history.sh"
 
 while [ $# -gt 0 ]; do
   case $1 in
-    --quick | --ci | --release | --long) level=${1#--} ;;
+    --quick | --full | --ci | --release | --long) level=${1#--} ;;
     --list) is_listing=yes ;;
     --only) only+=("${2:?--only needs a name}") && shift ;;
     --resume) is_resumed=yes ;;
-    *) fail "unknown option $1: --quick, --ci, --release, --long, --list, --only NAME or --resume" ;;
+    *) fail "unknown option $1: --quick, --full, --ci, --release, --long, --list, --only NAME or --resume" ;;
   esac
   shift
 done
@@ -72,9 +72,10 @@ check_style() {
   install_missing clang-tidy
   configure build-tidy -DCMAKE_UNITY_BUILD_BATCH_SIZE=0 -DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON  # for the commands; nothing is built there
   sources=$(sed -n 's/^ *"file": "\(.*\)",*$/\1/p' build-tidy/compile_commands.json)
-  grep -vE "$tests" <<<"$sources" | xargs -n 1 -P "$(nproc)" clang-tidy --quiet -p build-tidy || code=1
-  grep -E "$tests" <<<"$sources" |
-    xargs -n 1 -P "$(nproc)" clang-tidy --quiet --config-file=tests/.clang-tidy -p build-tidy || code=1
+  # Most of the time goes into the standard library. The option skips the templates that a unit does not use.
+  local tidy=(xargs -n 1 -P "$(nproc)" clang-tidy --quiet -p build-tidy --extra-arg=-fdelayed-template-parsing)
+  grep -vE "$tests" <<<"$sources" | "${tidy[@]}" || code=1
+  grep -E "$tests" <<<"$sources" | "${tidy[@]}" --config-file=tests/.clang-tidy || code=1
   return $code
 }
 
@@ -90,11 +91,18 @@ check_workflow() {
 
 # with_product COMMAND...: builds the library and the commands first, so that a step can run alone in a fresh clone.
 with_product() {
-  build build dqlite dqlite_preload dqlite-run dqlite-ctl && "$@"
+  [ -n "${DQLITE_IS_BUILT:-}" ] || build_product || return
+  "$@"
 }
 
-build_all() {
-  configure_default && build build all measure pipeline_node
+build_product() {
+  configure_default && build build dqlite dqlite_preload dqlite-run dqlite-ctl pipeline_node
+}
+
+# The process tests run meanwhile. The lower priority lets their nodes answer in time.
+build_tests() {
+  renice -n 3 "$BASHPID" >/dev/null
+  build build all measure
 }
 
 # unit_tests DIRECTORY [ctest argument...]: the programs by ctest, their cases counted.
@@ -171,8 +179,7 @@ released_tests() {
 
 # mixed_tests SELECTION COMMIT...
 mixed_tests() {
-  when_idle tests/released/build "${@:2}" && build build pipeline_node &&
-    with_product tests/pytest "${mixed_files[@]}" --no-skips -k "$1" -n 2
+  when_idle tests/released/build "${@:2}" && with_product tests/pytest "${mixed_files[@]}" --no-skips -k "$1" -n 2
 }
 
 example() {
@@ -202,19 +209,21 @@ fi
 if [ -z "$is_listing" ]; then
   # In one call, because on a system without apt it prints the command that installs them.
   packages=("${BUILD_PACKAGES[@]}" valgrind python3-pytest python3-pytest-xdist)
-  [ "$level" = quick ] || packages+=("${CHECK_PACKAGES[@]}" "${PROCESS_PACKAGES[@]}")
+  [ "$level" = quick ] || packages+=("${PROCESS_PACKAGES[@]}")
+  [ "${RANK[$level]}" -lt "${RANK[ci]}" ] && [ ${#only[@]} -eq 0 ] || packages+=("${CHECK_PACKAGES[@]}")
   [ "$level" != long ] || packages+=("${SANITIZER_PACKAGES[@]}")
   install_missing "${packages[@]}"
 fi
 begin_run
-step build quick checks "the library and its tests, with warnings as errors" build_all
+step build quick checks "the library and the programs, with warnings as errors" build_product
 wait_for_steps || end_run
-step counts quick checks "syncs, messages, instructions of a commit" count_costs
-wait_for_steps  # load would change the counts
+# From here on, steps that need only the product must not wait for the build of the tests.
+! wanted build quick || export DQLITE_IS_BUILT=1
 step old-tests release repeats "the process tests of the previous release on these binaries" tests/released/old_tests
 wait_for_steps  # some of those tests measure latency
 
 # The queue. The longest steps come first, so that no processor is idle at the end.
+step build-tests quick checks "the unit tests and the simulator, with warnings as errors" build_tests
 step bare-12 release repeats "the README's commands and the packages on a bare Debian 12" tests/lib/bare_machine.sh bookworm
 step bare-13 release repeats "the README's commands and the packages on a bare Debian 13" tests/lib/bare_machine.sh trixie
 step kubernetes release tests "the manifests on a real Kubernetes, under load" tests/integration/containers/run kubernetes
@@ -225,10 +234,10 @@ step vm-power release tests "power cuts on ext4, xfs and btrfs" tests/vm/run pow
 step address release repeats "unit tests with the address and undefined behavior sanitizers" address
 if [ "$level" = long ]; then
   for folder in archive cluster files launcher operating processes security; do
-    step "process-$folder" long tests "real processes: tests/process/$folder" process_tests "tests/process/$folder"
+    step "process-$folder" long tests "real processes: tests/process/$folder" with_product process_tests "tests/process/$folder"
   done
 else
-  step process full tests "real processes: kills, forks, full disks, restores" process_tests tests/process
+  step process full tests "real processes: kills, forks, full disks, restores" with_product process_tests tests/process
 fi
 step thread ci repeats "thread sanitizer: ${thread_modules[*]}" thread
 step tidy ci checks "clang-tidy" when_idle check_style
@@ -239,22 +248,23 @@ step languages release tests "nodes in PHP, Go, Ruby, Perl, Node.js and Bun" wit
 step servers release tests "gunicorn, PHP-FPM, Puma and Node.js under load and faults" with_product tests/integration/servers/run
 step apps-single release tests "Buildbot under --single, behind HAProxy" with_product tests/integration/applications/run --buildbot
 step apps-files release tests "Gitea, MediaWiki and MLflow under --single --files" with_product tests/integration/applications/run --files
+# These steps need only the product, so they run while the tests are compiled.
+step released full tests "what released nodes stored, say and offer to programs" released_tests
+step sql quick tests "scripts for the sqlite3 shell" tests/pytest sql-tests/scripts_test.py::test_script -n 3
+step sql-settings quick repeats "those scripts in guests and on followers" tests/pytest sql-tests/scripts_test.py::test_other_setting -n 3
+step conditions full tests "the consistency conditions of the benchmarks notice planted errors" tests/pytest tests/bench
+step clients full tests "Go's driver, dqlite's shell and its benchmark as clients" tests/integration/clients/run --rounds $rounds
+step runner quick tests "the queue and the totals of this script" tests/pytest tests/lib
+step names quick checks "named tests and files exist; the README lists every page" check_names
 step unit quick tests "unit tests" unit
 step sim full seeds "whole nodes in virtual time, $sim_seeds seeds" nice -n 5 tests/sim/run --seeds $sim_seeds
 step mixed-short ci tests "clusters with members of the previous release" mixed_tests "$with_previous" "$PREVIOUS_RELEASE"
 step packages ci tests "the wheel, the npm package and the .deb, installed" tests/packages/run
-step released full tests "what released nodes stored, say and offer to programs" released_tests
-step clients full tests "Go's driver, dqlite's shell and its benchmark as clients" tests/integration/clients/run --rounds $rounds
 step corpus release checks "the fuzzers' corpus and seeded mutations of it" when_idle tests/fuzz/run --replay
-step scripts full checks "flake8, mypy and shellcheck" check_scripts
-step sql quick tests "scripts for the sqlite3 shell" tests/pytest sql-tests/scripts_test.py::test_script -n 3
-step sql-settings quick repeats "those scripts in guests and on followers" tests/pytest sql-tests/scripts_test.py::test_other_setting -n 3
-step conditions full tests "the consistency conditions of the benchmarks notice planted errors" tests/pytest tests/bench
+step scripts ci checks "flake8, mypy and shellcheck" check_scripts
 step example full checks "examples/cluster.sh, twice in a row" example
-step format full checks "clang-format" check_format
+step format ci checks "clang-format" check_format
 step workflow release checks "actionlint" check_workflow
-step runner quick tests "the queue and the totals of this script" tests/pytest tests/lib
-step names quick checks "named tests and files exist; the README lists every page" check_names
 
 # A long run has one step at a time, so the order of its own steps does not matter.
 step deploy long tests "HAProxy, nginx and Prometheus while the leader is killed" tests/integration/deploy/run
@@ -267,4 +277,7 @@ step musl long tests "the packages for musl, in programs that use musl" tests/mu
 for part in {1..6}; do
   step "mutation-$part" long checks "a test notices each planted fault, part $part of 6" tests/mutation/run --part "$part/6"
 done
+
+wait  # load would change the counts
+step counts quick checks "syncs, messages, instructions of a commit" count_costs
 end_run

@@ -16,12 +16,12 @@ EXAMPLE_PACKAGES=(g++ cmake ninja-build pkg-config libuv1-dev liblz4-dev libexpa
   libsqlite3-dev sqlite3 python3 unicode-data util-linux)
 # Packages that also build and run the unit tests.
 BUILD_PACKAGES=("${EXAMPLE_PACKAGES[@]}" libcpputest-dev openssl)
-# Packages for the other checks of tests/run.sh.
-CHECK_PACKAGES=(clang-format flake8 mypy shellcheck git)
+# Packages for the linters.
+CHECK_PACKAGES=(clang-format flake8 mypy shellcheck)
 # Packages for builds with a sanitizer. Without the symbolizer of llvm no suppression by name matches.
 SANITIZER_PACKAGES=(clang libclang-rt-dev llvm lld)
 # Packages for the networks, file systems and filters that the tests of real processes create, and for the manual's commands.
-PROCESS_PACKAGES=(iproute2 btrfs-progs e2fsprogs xfsprogs systemd libseccomp2 python3-django gunicorn curl tini libedit2)
+PROCESS_PACKAGES=(iproute2 btrfs-progs e2fsprogs xfsprogs systemd libseccomp2 python3-django gunicorn curl tini libedit2 git)
 
 fail() {
   echo "$*" >&2

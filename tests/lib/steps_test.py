@@ -57,8 +57,24 @@ def test_resume_repeats_only_failed_steps(run):
     assert (code, lines[-1]) == (0, "2 passed, 0 failed"), lines
 
 
-def test_the_workflow_has_a_job_for_each_release_step():
-    listing = subprocess.check_output([REPOSITORY / "tests/run.sh", "--release", "--list"], text=True)
-    steps = re.findall(r"^(\S+) +release ", listing, re.MULTILINE)
-    jobs = re.search(r"step: \[(.*)\]", (REPOSITORY / ".github/workflows/tests.yml").read_text())[1].split(", ")
-    assert jobs == sorted([*steps, "packages"]), steps  # .ci/run packages only the quick build
+def steps_of(level):
+    listing = subprocess.check_output([REPOSITORY / "tests/run.sh", f"--{level}", "--list"], text=True)
+    return re.findall(rf"^(\S+) +{level} ", listing, re.MULTILINE)
+
+
+def workflow_job(name):
+    return re.search(rf"^  {name}:\n(    .*\n)+", (REPOSITORY / ".github/workflows/tests.yml").read_text(), re.MULTILINE)[0]
+
+
+@pytest.mark.parametrize("level, repeated", [
+    ("release", ["packages"]),  # .ci/run packages only the quick build
+    ("long", ["sim", "thread", "unit"])])  # with more seeds and more groups
+def test_the_workflow_has_a_job_for_each_step(level, repeated):
+    jobs = re.search(r"step: \[(.*)\]", workflow_job(level))[1].split(", ")
+    assert jobs == sorted(steps_of(level) + repeated)
+
+
+def test_the_jobs_of_each_change_have_all_steps_of_ci():
+    job = workflow_job("ci")
+    assert "- --full\n" in job
+    assert sorted(re.findall(r"--only (\S+)", job)) == sorted(steps_of("ci"))

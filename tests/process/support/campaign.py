@@ -31,7 +31,8 @@ class Node:
 
     @staticmethod
     def build():
-        subprocess.run(["cmake", "--build", BUILD, "--target", "pipeline_node"], check=True, stdout=subprocess.DEVNULL)
+        if "DQLITE_IS_BUILT" not in os.environ:  # tests/run.sh has built it, and may be compiling other targets now
+            subprocess.run(["flock", BUILD, "cmake", "--build", BUILD, "--target", "pipeline_node"], check=True, stdout=subprocess.DEVNULL)
 
     def __init__(self, directory, name, generation, parameters, load, extension):
         (directory / name).mkdir(exist_ok=True)
