@@ -34,7 +34,7 @@ DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::stri
       adopter_(
           node.access(),
           [this](const vfs::OpenRequest& request) {
-            return node_.first_files().found_for(request, node_.timeout_ms());
+            return node_.first_files().found_for(request, node_.settings().timeout_ms);
           },
           [this](const std::string& name) { node_.existing_data().reserve_for_adoption(name); }) {
   if (databases_.on_delete() != vfs::OnDelete::kDrop) return;
@@ -42,7 +42,7 @@ DatabaseOpener::DatabaseOpener(LocalNode& node, const StartPlan& plan, std::stri
   deleted_files_ = std::make_unique<DeletedFiles>(
       databases_, [this] { return node_.has_original_directory(); },
       [this](vfs::Database& database) {
-        return drop_database(node_, database, DropCause::kInferred, node_.deadline()).status();
+        return drop_database(node_, database, DropCause::kInferred, node_.settings().deadline()).status();
       });
 }
 
@@ -51,7 +51,8 @@ void DatabaseOpener::stop() {
 }
 
 Deadline DatabaseOpener::deadline_for(const vfs::OpenParameters& parameters) const {
-  const int timeout_ms = std::min(parameters.timeout_ms.value_or(node_.timeout_ms()), node_.timeout_ms());
+  const int timeout_ms =
+      std::min(parameters.timeout_ms.value_or(node_.settings().timeout_ms), node_.settings().timeout_ms);
   return Clock::now() + std::chrono::milliseconds(timeout_ms);
 }
 
@@ -66,11 +67,11 @@ Status DatabaseOpener::open(const vfs::OpenRequest& request, bool create) {
 }
 
 Status DatabaseOpener::prepare_and_open(const vfs::OpenRequest& request, bool create) {
-  const int timeout_ms = request.parameters.timeout_ms.value_or(node_.timeout_ms());
+  const int timeout_ms = request.parameters.timeout_ms.value_or(node_.settings().timeout_ms);
   const auto prepare = [&](vfs::Database& database) { return database_opened(database, request.parameters); };
   DQLITE_TRY(node_.file_survey().before_open(request.path.name));
   if (consensus_.node_state() <= raft::NodeState::kJoining) DQLITE_TRY(prepare_new_node(request));
-  node_.existing_data().note_open(request, request.parameters.join || !node_.is_meant_to_join());
+  node_.existing_data().note_open(request, request.parameters.join || !node_.settings().is_meant_to_join);
   if (request.path.name == vfs::kNodeOnly) return find_cluster(request.parameters);
 
   DQLITE_TRY(make_restore_final());
@@ -100,7 +101,7 @@ Status DatabaseOpener::prepare_new_node(const vfs::OpenRequest& request) {
   // A process that exits without a transaction must have made its choice, too. After a failure the archiver retries.
   if (node_.archiver() != nullptr &&
       node_.descent().of(consensus_.status().identity).duty == archive::Descent::Duty::kAbandon)
-    (void)node_.archiver()->archive_now([this] { return node_.is_stopped(); },
+    (void)node_.archiver()->archive_now([this] { return node_.shutdown().has_begun(); },
                                         archive::Archiver::Order::kFlush);
 
   node_.first_files().offer_for(request);
@@ -187,10 +188,11 @@ Status DatabaseOpener::prepare_file(const std::string& name, Deadline deadline) 
   const bool is_missing = base::inode_at(node_.directory() + "/" + name) == 0;
   // Only the replayed Raft log shows whether the file had all commits.
   const bool is_stale =
-      (deleted_files_ && !consensus_.wait_caught_up(node_.deadline())) || database->file_lags();
+      (deleted_files_ && !consensus_.wait_caught_up(node_.settings().deadline())) || database->file_lags();
   const vfs::FileState missing = is_stale ? vfs::FileState::kMissingStale : vfs::FileState::kMissing;
   if (is_missing && decide(missing, node_.members(), databases_.on_delete()) == vfs::FileAction::kDrop) {
-    const Status dropped = drop_database(node_, *database, DropCause::kInferred, node_.deadline()).status();
+    const Status dropped =
+        drop_database(node_, *database, DropCause::kInferred, node_.settings().deadline()).status();
     if (database->is_dropped()) return Status::ok();
     base::queue_log(dropped.message());
   }
@@ -219,7 +221,7 @@ Status DatabaseOpener::database_opened(vfs::Database& database, const vfs::OpenP
                         backoff.pause(end);) {
   }
 
-  const int timeout_ms = parameters.timeout_ms.value_or(node_.timeout_ms());
+  const int timeout_ms = parameters.timeout_ms.value_or(node_.settings().timeout_ms);
   // After the timeout, statements wait in their busy handler.
   const Deadline limit = Clock::now() + std::chrono::milliseconds(timeout_ms);
   for (Backoff backoff; !warning_about(database.name()).empty() && backoff.pause(limit);) {
@@ -232,7 +234,7 @@ Status DatabaseOpener::find_cluster(const vfs::OpenParameters& parameters, bool 
   if (!parameters.join) return Status::ok();
   const bool has_joined = consensus_.node_state() > raft::NodeState::kJoining;
   // A replica may be removed before it knows any member.
-  if (has_joined || node_.is_standby()) consensus_.set_discovery_addresses(*parameters.join);
+  if (has_joined || node_.settings().replica.is_standby) consensus_.set_discovery_addresses(*parameters.join);
   if (has_joined) {
     if (!formation_.summary().has_checked_join)
       (void)formation_.run(

@@ -69,7 +69,7 @@ class FileImport {
   }
 
   bool is_member() { return node_.consensus().node_state() > raft::NodeState::kJoining; }
-  bool is_cancelled() { return order_.is_cancelled() || node_.is_stopped(); }
+  bool is_cancelled() { return order_.is_cancelled() || node_.shutdown().has_begun(); }
   [[nodiscard]] Deadline deadline() const {
     return Clock::now() + std::chrono::milliseconds(order_.timeout_ms);
   }

@@ -1,7 +1,6 @@
 #include "extension/node/node_archive.h"
 
 #include <algorithm>
-#include <cstdlib>
 #include <utility>
 
 #include "codec/command.h"
@@ -17,7 +16,6 @@ constexpr uint64_t kLeastHoldBytes = 1 << 30;
 constexpr std::chrono::seconds kLogReadTime{10};
 constexpr std::chrono::seconds kChoiceTime{10};
 
-constexpr const char* kArchivingMember = "archiving_member";
 constexpr const char* kGuardedVariables[] = {"archive_key", "archive_keep"};
 
 std::vector<std::string> required_archive_settings(const RememberedParameters& remembered) {
@@ -46,21 +44,6 @@ std::string archive_mismatch(const std::optional<std::string>& given, const std:
          " has no effect, because the node is already running " +
          (running.empty() ? "without an archive" : "with archive=" + running) +
          "; restart the process that runs the node with the new value";
-}
-
-void ArchivingMember::load(RememberedParameters& remembered, bool is_archive_given) {
-  if (is_archive_given) remembered.set(kArchivingMember, "");
-  id_ = std::strtoull(remembered.value(kArchivingMember).c_str(), nullptr, 10);
-}
-
-void ArchivingMember::update(const raft::NodeStatus& status, ParameterWriter& writer) {
-  raft::NodeId id = id_;
-  for (const raft::MemberStatus& each : status.members) {
-    if (each.has_archive == true) id = each.member.id;
-    if (each.has_archive == false && each.member.id == id) id = 0;
-  }
-
-  if (id != id_ && writer.store(kArchivingMember, id == 0 ? "" : std::to_string(id)).is_ok()) id_ = id;
 }
 
 NodeArchive::NodeArchive(const RememberedParameters& remembered, vfs::DatabaseSet& databases,

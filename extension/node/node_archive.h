@@ -20,21 +20,6 @@ void remember_archive(const std::string& location, RememberedParameters& remembe
 // Returns the warning for an open whose `archive=` is not that of the running node; empty if it is.
 std::string archive_mismatch(const std::optional<std::string>& given, const std::string& running);
 
-// Remembers, on a node without an archive, the ID of another member that has one. A member tells that only in its hello, so a
-// restarted node would otherwise not know that archiving has stopped with that member. Any thread.
-class ArchivingMember {
- public:
-  // Called at the start. If archive= is given, even as `off`, the member is forgotten.
-  void load(RememberedParameters& remembered, bool is_archive_given);
-  // Stores what `status` shows, if that is new. After a failure, the next call retries.
-  void update(const raft::NodeStatus& status, ParameterWriter& writer);
-  // Returns 0 if there is none. The member may have been removed since.
-  [[nodiscard]] raft::NodeId id() const { return id_; }
-
- private:
-  std::atomic<raft::NodeId> id_{0};
-};
-
 class NodeArchive final : private archive::LogSource {
  public:
   // The last three references, and the node of `begin`, must outlive this object.

@@ -30,8 +30,8 @@ HostWatcher* ConnectionNode::watcher() const {
 }
 
 bool ConnectionNode::is_stopped() const {
-  const LocalNode* node = local();
-  return node != nullptr ? node->has_left() : watcher()->is_stopped();
+  LocalNode* node = local();
+  return node != nullptr ? node->shutdown().has_left() : watcher()->is_stopped();
 }
 
 Result<SqlRows> ConnectionNode::run(const AdminCommand& command, CommandCall call) const {

@@ -73,7 +73,7 @@ Result<std::string> make_client_key(const ConnectionNode& node, const SqlRow& ar
 }
 
 Result<Security> security_of(const ConnectionNode& node) {
-  if (LocalNode* local = node.local()) return local->security().settings();
+  if (LocalNode* local = node.local()) return local->settings().security.settings();
   DQLITE_TRY_VALUE(const SqlRows rows, node.run(kSecurityCommand));
   if (rows.empty()) return Security{};
   const auto* allows_plaintext = value_at<int64_t>(rows.front(), 1);

@@ -48,7 +48,7 @@ struct HealthFacts {
   // The names of the first few databases of which no reachable member has a copy.
   std::vector<std::string> lost_databases;
   bool has_archive_fork = false;      // true if another cluster has also written to the archive
-  raft::NodeId archiving_member = 0;  // see ArchivingMember::id
+  raft::NodeId archiving_member = 0;  // see StoredFacts::archiving_member
 };
 
 struct Health {

@@ -1,5 +1,6 @@
 #include "extension/node/start/descent_file.h"
 
+#include "extension/archive/settings/utc_time.h"
 #include "raft/log/node_files.h"
 
 namespace dqlite::extension {
@@ -54,6 +55,10 @@ Status DescentFile::store(const archive::Descent& descent, const raft::ClusterId
   cluster_ = cluster;
   descent_ = descent;
   return Status::ok();
+}
+
+Status DescentFile::expect_new_cluster(const raft::ClusterId& former) {
+  return store({.duty = archive::Descent::Duty::kClose, .time = archive::utc_now(), .former = {former}});
 }
 
 Status DescentFile::end_duty() {

@@ -20,6 +20,8 @@ class DescentFile {
   Status load();
   // Without `cluster` it is for the next cluster that this node creates: the one after `descent.former`, or else its first.
   Status store(const archive::Descent& descent, const raft::ClusterId& cluster = {});
+  // Notes that the node's next cluster replaces `former` and the others in the archive.
+  Status expect_new_cluster(const raft::ClusterId& former);
   Status end_duty();
   // Returns an empty one if the file is for another cluster. Never waits for the disk.
   [[nodiscard]] archive::Descent of(const raft::Identity& identity);

@@ -210,7 +210,8 @@ Result<NodeAddresses> choose_addresses(const vfs::OpenParameters& parameters, co
     remembered.set("http", *parameters.http == "on" ? "" : *complete_http(*parameters.http));
 
   const std::string http = remembered.value("http") == listen ? "" : remembered.value("http");
-  NodeAddresses addresses{.advertise = remembered.value("advertise"),
+  NodeAddresses addresses{.listen = listen,
+                          .advertise = remembered.value("advertise"),
                           .url = remembered.value("url"),
                           .http_port = http == "off" ? "" : http,
                           .http_at_listen = http.empty()};

@@ -76,10 +76,11 @@ class ParameterWriter {
   Mutex mutex_;  // guards the files
 };
 
-// What a node is called by others: `advertise=`, `url=` and `http=`, from its URI or its directory.
+// Where a node listens, and what others call it: `listen=`, `advertise=`, `url=` and `http=`, from its URI or its directory.
 //
 // Called at the start of a node. Blocks as the resolver does.
 struct NodeAddresses {
+  std::string listen;     // complete; empty if the node uses no network
   std::string advertise;  // as raft::NodeOptions takes it
   bool is_guessed = false;
   std::string url;

@@ -38,7 +38,7 @@ bool counts_for_files(const raft::MemberStatus& each) {
 // Returns the path without links of the cluster key, or those of the key and the certificate in a directory.
 // The certificate of another machine would not match the key.
 std::vector<std::string> tls_paths(LocalNode& node) {
-  const std::string path = node.security().path();
+  const std::string path = node.settings().security.path();
   if (path.empty()) return {};
   if (std::error_code ignored; !std::filesystem::is_directory(path, ignored))
     return {vfs::resolved_path(path)};
@@ -55,7 +55,8 @@ Result<std::vector<std::string>> hidden_key_names(LocalNode& node, const raft::N
   }
   if (names.empty()) return names;
 
-  DQLITE_TRY_VALUE(const bool has_older, node.member_versions().has_older_members(status, Clock::now()));
+  DQLITE_TRY_VALUE(const bool has_older,
+                   node.stored_facts().member_versions().has_older_members(status, Clock::now()));
   if (has_older) names.clear();
   return names;
 }
@@ -64,7 +65,7 @@ Result<SqlRows> describe_for_files(LocalNode& node, const CommandCall& call) {
   DQLITE_TRY_VALUE(const raft::NodeStatus status, status_for_files(node));
 
   LockRequest history{.name = text_at(call.arguments, 0)};
-  node.lock_history().handle_request(history, status.identity.node_id);
+  node.stored_facts().lock_history().handle_request(history, status.identity.node_id);
   const raft::NodeId home = history.last_run.member != 0 ? history.last_run.member : origin_of_data(node);
 
   codec::FilesFacts facts{.member = status.identity.node_id,
@@ -97,11 +98,13 @@ Result<SqlRows> detail_for_files(LocalNode& node, const CommandCall&) {
   codec::FilesDetails details;
   // A forced recovery and a start from an archive change the cluster's ID, and each join changes the member's.
   details.lineage = codec::checksum(write_fields(own.cluster_id, own.node_id), own.instance);
-  details.has_brought_data = node.has_brought_data().value_or(origin_of_data(node) == own.node_id);
+  details.has_brought_data =
+      node.stored_facts().has_brought_data().value_or(origin_of_data(node) == own.node_id);
   details.key_paths = tls_paths(node);
 
   // The versions decide whether the key and reserved names are stored. If there are any, the launcher must retry until they are known.
-  const Result<bool> has_older = node.member_versions().has_older_members(status, Clock::now());
+  const Result<bool> has_older =
+      node.stored_facts().member_versions().has_older_members(status, Clock::now());
   if (!details.key_paths.empty() || !node.existing_data().reserved_names().is_empty()) DQLITE_TRY(has_older);
   details.has_older_members = !has_older.is_ok() || *has_older;
 

@@ -157,7 +157,7 @@ Result<SqlRows> view_of_member(LocalNode& node, const SqlRow& member, const Canc
   const std::string endpoint =
       endpoint_for(node.consensus().recent_status(), text_at(member, kMemberAddress));
   DQLITE_TRY_VALUE(RemoteNode remote,
-                   RemoteNode::connect(endpoint, node.security().settings(),
+                   RemoteNode::connect(endpoint, node.settings().security.settings(),
                                        is_known_silent ? kSilentMemberTimeout : kMemberTimeout, is_cancelled,
                                        PacketSize::kSmall));
   Result<SqlRows> view = request_health(remote, HealthScope::kOwnView);
@@ -244,7 +244,7 @@ SqlRows ask_member(LocalNode& node, SqlRow& member, const Cancel& is_cancelled) 
 }
 
 Result<SqlRows> health_rows(LocalNode& node, HealthScope scope, const Cancel& is_cancelled) {
-  const HealthFacts facts = node.health_facts();
+  const HealthFacts facts = node.health().facts();
   SqlRows rows = own_view(node, facts);
   std::vector<SqlValue> asked;
   const auto is_next = [&asked](const SqlRow& row) { return std::ranges::count(asked, row[kMemberId]) == 0; };

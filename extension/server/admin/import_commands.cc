@@ -75,7 +75,7 @@ Status check_first_data(LocalNode& node, const std::string& name, bool was_membe
 }
 
 Result<SqlRows> describe_start_obstacle(LocalNode& node, const CommandCall& call) {
-  const HealthFacts facts = node.health_facts();
+  const HealthFacts facts = node.health().facts();
   const raft::NodeState state = facts.status.node_state;
   if (state >= raft::NodeState::kRemoved) return SqlRows{};
   if (state == raft::NodeState::kJoining && !facts.membership_obstacle.empty())

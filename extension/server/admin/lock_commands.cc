@@ -25,13 +25,13 @@ constexpr std::chrono::milliseconds kLockListTimeout{500};
 // No program will make the first write, because it starts only when it has the lock.
 Status become_member(LocalNode& node, Deadline deadline) {
   if (node.consensus().node_state() > raft::NodeState::kJoining) return Status::ok();
-  if (!node.is_standby()) return node.formation().found(deadline);
-  return {Code::kNoQuorum, assess_health(node.health_facts()).summary};
+  if (!node.settings().replica.is_standby) return node.formation().found(deadline);
+  return {Code::kNoQuorum, assess_health(node.health().facts()).summary};
 }
 
 // A program would take a database that is still a plain file on another machine for its first start.
 bool is_ready_for_program(LocalNode& node, const std::string& database) {
-  if (!assess_health(node.health_facts(LocalNode::HealthUse::kPeriodic)).is_ready) return false;
+  if (!assess_health(node.health().facts(NodeHealth::Use::kPeriodic)).is_ready) return false;
   return database.empty() || node.existing_data().reserved_files().check(database).is_ok();
 }
 
@@ -95,7 +95,7 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
         files != codec::FilesReadiness::kNotReady && is_ready_for_program(node, database);
 
   const raft::NodeStatus status = consensus.recent_status();
-  node.lock_history().handle_request(request, status.identity.node_id);
+  node.stored_facts().lock_history().handle_request(request, status.identity.node_id);
   if (request.action == LockRequest::Action::kRelease && files == codec::FilesReadiness::kReturning)
     return Status::ok();  // LockHistory sends the release when the launcher is ready again
   if (waits && files == codec::FilesReadiness::kSource)
@@ -106,7 +106,8 @@ Status ask_for_launcher(LocalNode& node, LockRequest request, const std::string&
 
   // This machine may have the only copy of large open files, so it keeps its former lock until it can take the next one.
   const bool defers_release = waits && files != codec::FilesReadiness::kUnused && !request.is_ready;
-  const std::optional<LockRequest> release = node.lock_history().handle_view(request, answer.lock);
+  const std::optional<LockRequest> release =
+      node.stored_facts().lock_history().handle_view(request, answer.lock);
   if (release && !defers_release) (void)consensus.ask_locks(*release, deadline);  // the next claim retries
 
   answer.own_address = status.address;
@@ -131,7 +132,7 @@ Result<SqlRows> answer_launcher(LocalNode& node, const CommandCall& call) {
       ask_for_launcher(node, request, text_at(call.arguments, 1), files, call.deadline(), answer);
   answer.status = with_refusal(asked, node.consensus());
   // Another process takes over from a host that stops, so the launcher must not give up.
-  if (!asked.is_ok() && node.is_stopped()) answer.status = {Code::kBusy, asked.message()};
+  if (!asked.is_ok() && node.shutdown().has_begun()) answer.status = {Code::kBusy, asked.message()};
 
   const Bytes bytes = write_fields(answer);
   return one_value(std::string(bytes.begin(), bytes.end()));

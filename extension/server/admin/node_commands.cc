@@ -153,11 +153,31 @@ Result<std::string> describe_damage(LocalNode& node, const CommandCall& call) {
          "'dqlite-ctl restore FILE'.";
 }
 
+// Makes the node a cluster of one: see raft::Node::recover.
+Result<std::string> recover_cluster(LocalNode& node, bool force, Deadline deadline,
+                                    const std::string& damage) {
+  raft::Node& consensus = node.consensus();
+  // A failed node has what it could read of its damaged log in memory only, and the new log may have to begin
+  // after the files.
+  if (force && consensus.node_state() == raft::NodeState::kPoisoned) {
+    const Status saved = node.databases().checkpoint_locally(deadline);
+    DQLITE_TRY(saved.in("cannot checkpoint the readable part of the Raft log before the forced recovery"));
+  }
+
+  const raft::ClusterId former = consensus.status().identity.cluster_id;
+  DQLITE_TRY_VALUE(std::string text, consensus.recover(force, deadline, damage));
+  if (!force) return text;
+
+  DQLITE_TRY(node.formation().run({.kind = FormationDriver::Kind::kRelease}, deadline));
+  if (node.settings().has_archive) DQLITE_TRY(node.descent().expect_new_cluster(former));
+  return text;
+}
+
 // A damaged database does not prevent the recovery, because the other databases need it.
 Result<SqlRows> recover_node(LocalNode& node, const CommandCall& call) {
   const bool force = text_at(call.arguments, 0) == "force";
   DQLITE_TRY_VALUE(const std::string damage, describe_damage(node, call));
-  DQLITE_TRY_VALUE(const std::string text, node.recover(force, call.deadline(), damage));
+  DQLITE_TRY_VALUE(const std::string text, recover_cluster(node, force, call.deadline(), damage));
   return one_value(text);
 }
 
@@ -197,7 +217,7 @@ Result<SqlRows> set_role(LocalNode& node, const CommandCall& call) {
 }
 
 Result<SqlRows> describe_security(LocalNode& node, const CommandCall&) {
-  const raft::tls::Security& security = node.security().settings();
+  const raft::tls::Security& security = node.settings().security.settings();
   if (!security.keyring) return SqlRows{};
   return SqlRows{SqlRow{security.keyring->path(), int64_t{security.allows_plaintext ? 1 : 0}}};
 }

@@ -59,10 +59,10 @@ void add_identity(Rows& rows, LocalNode& node, const raft::NodeStatus& status) {
   rows.number("term", status.term);
   rows.add("leader", number_if(status.leader != 0, status.leader));
   rows.text("leader_address", status.leader_address);
-  rows.text("listen", node.listen());
+  rows.text("listen", node.settings().addresses.listen);
   rows.text("listening_on", status.listening_on);
   rows.text("join_target", identity.join_target);
-  rows.number("timeout_ms", static_cast<uint64_t>(node.timeout_ms()));
+  rows.number("timeout_ms", static_cast<uint64_t>(node.settings().timeout_ms));
   rows.number("boot_counter", identity.boot_counter);
 }
 
@@ -118,7 +118,7 @@ void add_databases(Rows& rows, vfs::DatabaseSet& databases) {
 }
 
 void add_processes(Rows& rows, LocalNode& node) {
-  rows.add("host_process", number_if(!node.is_stopped(), ::getpid()));
+  rows.add("host_process", number_if(!node.shutdown().has_begun(), ::getpid()));
   rows.number("guests", node.lease_server().guest_count());
   rows.text("writer", long_writers(node.databases()));
 }
@@ -139,7 +139,7 @@ void add_archive(Rows& rows, LocalNode& node) {
 }
 
 Result<SqlRows> describe_node(LocalNode& node, const CommandCall&) {
-  const HealthFacts facts = node.health_facts(LocalNode::HealthUse::kWarnings);
+  const HealthFacts facts = node.health().facts(NodeHealth::Use::kWarnings);
   return status_rows(node, facts.status, assess_health(facts));
 }
 
@@ -265,11 +265,11 @@ SqlRows status_rows(LocalNode& node, const raft::NodeStatus& status, const Healt
   add_identity(rows, node, status);
   add_log(rows, node, status);
   rows.text("warning", joined(health.warnings));
-  rows.number("clients", node.clients().connected());
-  rows.text("clients_problem", node.clients().problem());
+  rows.number("clients", node.health().clients().connected());
+  rows.text("clients_problem", node.health().clients().problem());
   add_databases(rows, node.databases());
   add_processes(rows, node);
-  add_encryption(rows, node.security(), status);
+  add_encryption(rows, node.settings().security, status);
   rows.text("advertise", status.address);
   rows.number("feature_level", status.feature_level);
   add_archive(rows, node);

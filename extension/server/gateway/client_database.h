@@ -54,7 +54,7 @@ class ClientDatabase {
   ClientDatabase(LocalNode& node, ClientSocket& socket, Service& service)
       : node_(&node),
         directory_(node.directory()),
-        timeout_ms_(node.timeout_ms()),
+        timeout_ms_(node.settings().timeout_ms),
         socket_(socket),
         service_(service) {}
   // For a guest, whose statements continue even if its node loses leadership (guest_session.h).

@@ -94,14 +94,16 @@ Failure ClusterRequests::add(const ClientRequest& request) {
   const std::string address(request.text);
   const raft::NodeStatus status = node_.consensus().status();
   if (status.node_state == raft::NodeState::kNew || status.node_state == raft::NodeState::kJoining) {
-    if (Status joined = node_.formation().join(address, node_.deadline()); !joined) return failure_of(joined);
+    if (Status joined = node_.formation().join(address, node_.settings().deadline()); !joined)
+      return failure_of(joined);
     socket_.send(codec::encode_empty());
     return {};
   }
   const auto is_there = [&](const raft::MemberStatus& each) { return each.member.address == address; };
   if (std::none_of(status.members.begin(), status.members.end(), is_there)) {
-    Result<RemoteNode> other = RemoteNode::connect(address, node_.security().settings(),
-                                                   std::chrono::milliseconds(node_.timeout_ms()) * 2);
+    Result<RemoteNode> other =
+        RemoteNode::connect(address, node_.settings().security.settings(),
+                            std::chrono::milliseconds(node_.settings().timeout_ms) * 2);
     if (!other) return failure_of(other.status());
     const Result<ByteView> joined =
         other->ask({.type = codec::RequestType::kAdd, .number = request.number, .text = status.address},
@@ -128,10 +130,10 @@ Failure ClusterRequests::change_members(raft::MemberAction action, uint64_t id, 
   change.role = role;
   change.address = address_of(id);
   if (change.address.empty()) change.id = id;
-  const Deadline end = std::max(node_.deadline(), Clock::now() + kLongestChange);
+  const Deadline end = std::max(node_.settings().deadline(), Clock::now() + kLongestChange);
   const Result<raft::MemberAnswer> answer =
       action == raft::MemberAction::kTransfer
-          ? transfer_between_transactions(node_, change, node_.timeout_ms(), end)
+          ? transfer_between_transactions(node_, change, node_.settings().timeout_ms, end)
           : node_.consensus().change_members(change, end);
   if (!answer) return failure_of(answer.status());
   socket_.send(codec::encode_empty());

@@ -59,7 +59,7 @@ void remove_old_dumps(const std::string& node_directory) {
 Failure send_dump(LocalNode& node, ClientSocket& socket, std::string_view name) {
   static std::atomic<uint64_t> count{0};
   // As any read after a start, this waits until the node shows what it had acknowledged before.
-  (void)node.databases().leadership().wait_timed_out(std::chrono::milliseconds(node.timeout_ms()));
+  (void)node.databases().leadership().wait_timed_out(std::chrono::milliseconds(node.settings().timeout_ms));
   const vfs::SharedDatabase database = node.databases().find_name(std::string(name));
   if (Status there = database == nullptr ? Status::ok() : node.databases().has_state(); !there)
     return failure_of(there);

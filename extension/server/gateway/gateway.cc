@@ -37,7 +37,7 @@ class ClientSession {
       : node_(node),
         socket_(socket),
         service_(service),
-        idle_ms_(node.client_limits().idle_ms),
+        idle_ms_(node.settings().client_limits.idle_ms),
         cluster_(node, socket, numbers),
         database_(node, socket, service) {}
 
@@ -221,9 +221,9 @@ bool Gateway::may_call_sqlite() {
 }
 
 void Gateway::begin() {
-  if (node_.client_limits().clients == 0) return;
+  if (node_.settings().client_limits.clients == 0) return;
   if (const std::string reason = why_no_service(); !reason.empty())
-    return node_.clients().set_problem("cannot serve clients: " + reason);
+    return node_.health().clients().set_problem("cannot serve clients: " + reason);
   remove_old_dumps(node_.databases().paths().node_directory);
   const MutexLock lock(mutex_);
   accepts_ = true;
@@ -232,17 +232,17 @@ void Gateway::begin() {
 void Gateway::client_arrived(raft::net::ClientArrival arrival) {
   const MutexLock lock(mutex_);
   if (!accepts_) return refuse(arrival);
-  if (threads_ >= node_.client_limits().clients) {
-    node_.clients().set_problem("too many clients: a connection was refused because the limit of " +
-                                std::to_string(threads_) +
-                                " was reached; raise clients= in the URI that starts the node");
+  if (threads_ >= node_.settings().client_limits.clients) {
+    node_.health().clients().set_problem("too many clients: a connection was refused because the limit of " +
+                                         std::to_string(threads_) +
+                                         " was reached; raise clients= in the URI that starts the node");
     return refuse(arrival);
   }
   try {
     start(arrival);
   } catch (const std::exception& error) {
-    node_.clients().set_problem(std::string("client connection refused: cannot start a thread: ") +
-                                error.what());
+    node_.health().clients().set_problem(std::string("client connection refused: cannot start a thread: ") +
+                                         error.what());
     refuse(arrival);
   }
 }
@@ -287,7 +287,7 @@ Result<int> Gateway::connect_own() {
 
 // Clients take whatever they find for the answer to their first request.
 void Gateway::refuse(raft::net::ClientArrival& arrival) {
-  if (const std::string reason = node_.clients().problem(); !reason.empty()) {
+  if (const std::string reason = node_.health().clients().problem(); !reason.empty()) {
     const Bytes answer = codec::encode_failure({SQLITE_BUSY, reason});
     (void)arrival.stream.send(arrival.descriptor, answer, [] { return false; });
   }
@@ -296,17 +296,17 @@ void Gateway::refuse(raft::net::ClientArrival& arrival) {
 
 void Gateway::serve(raft::net::ClientArrival arrival) {
   try {
-    ClientSocket socket(std::move(arrival), descriptors_, service_, node_.client_limits().idle_ms);
+    ClientSocket socket(std::move(arrival), descriptors_, service_, node_.settings().client_limits.idle_ms);
     {
       const MutexLock lock(mutex_);
       sockets_.insert(&socket);
-      node_.clients().set_connected(sockets_.size());
+      node_.health().clients().set_connected(sockets_.size());
     }
     struct Listed {
       ~Listed() {
         const MutexLock lock(gateway.mutex_);
         gateway.sockets_.erase(&socket);
-        gateway.node_.clients().set_connected(gateway.sockets_.size());
+        gateway.node_.health().clients().set_connected(gateway.sockets_.size());
       }
       Gateway& gateway;
       ClientSocket& socket;

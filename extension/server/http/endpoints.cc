@@ -119,7 +119,7 @@ Response check_active(const raft::NodeStatus& status, const std::string& name) {
 Response Endpoints::answer(const Request& request) {
   constexpr std::string_view kActivePrefix = "/active/";
   const std::string& path = request.path;
-  if (node_.is_stopped()) {
+  if (node_.shutdown().has_begun()) {
     const std::string obstacle = node_.consensus().status().stop_obstacle;
     return unavailable("the node is shutting down in this process" +
                        (obstacle.empty() ? "" : ": " + obstacle));
@@ -158,7 +158,7 @@ Response Endpoints::leader() {
 
 void Endpoints::refresh() {
   if (Clock::now() < status_until_ && status_.node_state == node_.consensus().node_state()) return;
-  HealthFacts facts = node_.health_facts();
+  HealthFacts facts = node_.health().facts();
   health_ = assess_health(facts);
   status_ = std::move(facts.status);
   status_until_ = Clock::now() + kRecent;

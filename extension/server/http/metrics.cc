@@ -112,7 +112,7 @@ void write_node(Exposition& out, LocalNode& node, const raft::NodeStatus& status
               status.leader_changes);
   out.gauge("warnings", "Number of active warnings. Their text is in the warning field of /status.",
             health.warnings.size());
-  out.gauge("clients", "Number of connected clients.", node.clients().connected());
+  out.gauge("clients", "Number of connected clients.", node.health().clients().connected());
   out.gauge("guests", "Number of guest processes that use this node.", node.lease_server().guest_count());
   out.family("errors", Type::kCounter,
              "Errors reported by the host process, by SQLite extended result code.");

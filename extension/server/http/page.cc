@@ -188,7 +188,7 @@ std::string plot(const char* title, const char* unit, const std::vector<std::opt
 std::string commits_html(LocalNode& node) {
   std::vector<std::optional<double>> rates;
   std::vector<std::optional<double>> durations;
-  for (const NodeMonitor::Sample& sample : node.monitor().history()) {
+  for (const NodeMonitor::Sample& sample : node.health().monitor().history()) {
     rates.emplace_back(sample.commits_per_second);
     durations.push_back(sample.commit_ms);
   }
@@ -259,11 +259,11 @@ Response page(LocalNode& node, const raft::NodeStatus& status, const Health& hea
   const std::string name = escaped(status.address.empty() ? node.directory() : status.address);
   std::string html = kPageHead;
   html += "<title>" + name + ": " + state_name(status.node_state) + "</title>\n<h1>" + name + "</h1>\n";
-  html +=
-      "<small>" + escaped(node.directory()) +
-      (node.addresses().is_guessed ? " &middot; address detected automatically; set advertise= to override it"
-                                   : "") +
-      "</small>\n";
+  html += "<small>" + escaped(node.directory()) +
+          (node.settings().addresses.is_guessed
+               ? " &middot; address detected automatically; set advertise= to override it"
+               : "") +
+          "</small>\n";
   html += summary_html(status, health) + members_html(status) + locks_html(status) +
           files_html(node.directory()) + commits_html(node) + archive_html(node) +
           databases_html(node, health.context);

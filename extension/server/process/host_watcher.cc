@@ -208,7 +208,7 @@ void HostWatcher::run() {
         node == nullptr ? watch() : move_in(*node);
         continue;
       }
-      if (own_node_.load()->is_stopped() || guest_.free_old_generations()) break;
+      if (own_node_.load()->shutdown().has_begun() || guest_.free_old_generations()) break;
       std::this_thread::sleep_for(kOpenReadStep);
     } catch (const std::exception&) {
       // Memory has run out, and may be there again later.

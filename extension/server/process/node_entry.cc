@@ -42,7 +42,7 @@ NodeEntry::~NodeEntry() {
 
 NodeServer* NodeEntry::add(std::unique_ptr<NodeServer> server) {
   // The node does not learn when the uses of a former guest end, so it counts as used from now on.
-  if (is_kept_ || has_uses()) server->node().add_user();
+  if (is_kept_ || has_uses()) server->node().usage().add_user();
   return push_front(servers_, std::move(server));
 }
 
@@ -65,7 +65,7 @@ bool NodeEntry::contains(const vfs::NodeAccess& access) const {
 }
 
 bool NodeEntry::has_left() const {
-  return is_guest() ? watcher()->is_stopped() : server() != nullptr && server()->node().has_left();
+  return is_guest() ? watcher()->is_stopped() : server() != nullptr && server()->node().shutdown().has_left();
 }
 
 bool NodeEntry::has_guests() const {
@@ -101,11 +101,11 @@ void NodeEntry::set_serving(bool is_serving) {
 }
 
 void NodeEntry::keep() {
-  if (!is_kept_.exchange(true) && server() != nullptr) server()->node().add_user();
+  if (!is_kept_.exchange(true) && server() != nullptr) server()->node().usage().add_user();
 }
 
 bool NodeEntry::may_idle() const {
-  return !is_kept_ && !is_guest() && server() != nullptr && server()->node().is_private();
+  return !is_kept_ && !is_guest() && server() != nullptr && server()->node().settings().is_private();
 }
 
 void NodeEntry::retire() {
@@ -121,11 +121,11 @@ bool NodeEntry::has_ended() const {
 NodeUse::NodeUse(std::shared_ptr<NodeEntry> entry)
     : entry_(std::move(entry)), server_(entry_->is_guest() ? nullptr : entry_->server()) {
   entry_->uses_++;
-  if (server_ != nullptr) server_->node().add_user();
+  if (server_ != nullptr) server_->node().usage().add_user();
 }
 
 NodeUse::~NodeUse() {
-  if (server_ != nullptr) server_->node().remove_user();
+  if (server_ != nullptr) server_->node().usage().remove_user();
   entry_->last_use_ = Clock::now();
   entry_->last_user_ = std::this_thread::get_id();
   entry_->uses_--;

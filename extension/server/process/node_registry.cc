@@ -226,7 +226,7 @@ Result<vfs::OpenedNode> NodeRegistry::open_once(const vfs::OpenRequest& request,
   const bool is_guest = entry->is_guest();
   HostWatcher* watcher = entry->watcher();
   NodeServer* server = entry->server();
-  if (is_guest ? watcher->is_stopped() : server->node().has_left()) return was_stopped(path);
+  if (is_guest ? watcher->is_stopped() : server->node().shutdown().has_left()) return was_stopped(path);
 
   const auto use = std::make_shared<NodeUse>(entry);
   if (is_for_node) entry->keep();
@@ -251,7 +251,7 @@ Result<vfs::OpenedNode> NodeRegistry::open_once(const vfs::OpenRequest& request,
   if (const std::string warning = node.opener().warning_about(request.path.name); !warning.empty())
     vfs::report_warning_to_launcher(warning);
   return vfs::OpenedNode{.node = &node.access(),
-                         .timeout_ms = request.parameters.timeout_ms.value_or(node.timeout_ms()),
+                         .timeout_ms = request.parameters.timeout_ms.value_or(node.settings().timeout_ms),
                          .owner = use};
 }
 
@@ -499,7 +499,7 @@ void NodeRegistry::stop(NodeEntry& entry, Deadline deadline) {
 void NodeRegistry::resign(NodeEntry& entry, NodeServer& server, ResignationCause cause) {
   const MutexLock lock(stopping_);
   LocalNode& node = server.node();
-  if (node.is_stopped()) return;
+  if (node.shutdown().has_begun()) return;
   base::queue_log("this process is transferring the node of " + node.directory() +
                   " to another process: " + describe(cause));
   HostWatcher* watcher = entry.watcher();
@@ -596,14 +596,14 @@ void NodeRegistry::retire_unused(size_t limit, bool lacks_descriptors) {
 
     LocalNode& node = entry.server()->node();
     if (!entry.has_left()) {
-      if (!entry.is_in_place() || !node.is_idle()) continue;
+      if (!entry.is_in_place() || !node.usage().is_idle()) continue;
 
       base::queue_log("stopping the unused node of " + entry.directory() +
                           ": this process has resources for " + std::to_string(limit) +
                           " unused nodes; to keep one running, call dqlite_start()",
                       base::Level::kInfo);
       ended_.note_idle_end(entry.directory());
-      node.expect_idle_stop();
+      node.shutdown().expect_idle();
     }
 
     for (const vfs::SharedDatabase& database : node.databases().databases())

@@ -2,39 +2,24 @@
 
 #include <unistd.h>
 
-#include <algorithm>
-#include <future>
-#include <list>
-#include <system_error>
+#include <exception>
 
 #include "codec/base/memory_retry.h"
 #include "codec/base/thread.h"
-#include "codec/base/worker.h"
-#include "extension/node/start/backoff.h"
+#include "extension/node/leader_dialer.h"
 
 namespace dqlite::extension {
-namespace {
-
-// A host that stops continues to serve for this long, because its guests may be exiting, too [G28].
-constexpr std::chrono::milliseconds kLinger{200};
-
-}  // namespace
 
 NodeServer::NodeServer(const std::string& directory, Resigner resigner)
     : resigner_(std::move(resigner)),
       node_(directory,
             {.lease_service = lease_service_,
+             .servers = *this,
              .listen_for_http = [this](const std::string& address) { return http_.listen(address); },
              .has_guests = [this] { return has_guests(node_.node_directory()); },
              .client_arrived = std::bind_front(&NodeServer::connection_arrived, this),
              .each_second = [this] { each_second(); },
              .may_call_sqlite = Gateway::may_call_sqlite()}) {}
-
-NodeServer::~NodeServer() {
-  http_.stop();
-  guest_listener_.reset();
-  gateway_.stop(Deadline::max());
-}
 
 Result<std::unique_ptr<NodeServer>> NodeServer::open(const std::string& directory,
                                                      const vfs::OpenParameters& parameters,
@@ -55,10 +40,10 @@ Status NodeServer::begin_serving() {
   if (Status opened = open_guest_listener().in("other processes cannot use this node"); !opened) {
     // A node runs without the listener, as on a file system without sockets, unless it has guests already.
     if (node_.inherits_guests()) return opened;
-    node_.add_notice(opened.message());
+    node_.health().add_notice(opened.message());
   }
   has_started_ = true;
-  if (!node_.listen().empty()) gateway_.begin();
+  if (!node_.settings().addresses.listen.empty()) gateway_.begin();
   http_.begin();
   return Status::ok();
 }
@@ -81,7 +66,7 @@ Status NodeServer::open_guest_listener() {
 // Followers are served whatever `clients` says. A follower that connects too early retries.
 void NodeServer::connection_arrived(raft::net::ClientArrival arrival) {
   const bool is_http = raft::net::is_http(arrival.first_bytes);
-  if (is_http && node_.addresses().http_at_listen && !arrival.stream.is_encrypted()) {
+  if (is_http && node_.settings().addresses.http_at_listen && !arrival.stream.is_encrypted()) {
     http_.take(arrival.descriptor, arrival.first_bytes);
   } else if (!is_http && !is_lease_client(arrival.first_bytes)) {
     gateway_.client_arrived(std::move(arrival));
@@ -95,8 +80,8 @@ void NodeServer::connection_arrived(raft::net::ClientArrival arrival) {
 }
 
 void NodeServer::each_second() {
-  if (has_started_ && !node_.is_stopped() && !is_resigning_) consider_resigning();
-  if (has_started_ && !node_.is_stopped()) node_.check_health();
+  if (has_started_ && !node_.shutdown().has_begun() && !is_resigning_) consider_resigning();
+  if (has_started_ && !node_.shutdown().has_begun()) node_.maintain();
 }
 
 // Announces why this process should not run the node, and resigns if a guest has volunteered.
@@ -128,78 +113,9 @@ void NodeServer::consider_resigning() noexcept {
   }
 }
 
-// The node still serves during the first flush. That flush is needed even if a guest takes over, because the guest may be
-// killed next, as when a container ends.
-Clock::duration NodeServer::stop(Deadline deadline) {
-  LocalNode::ArchiveFlush flush;
-  if (node_.is_stopped()) return {};
-
-  // The leader must know of the stop during the flush.
-  if (node_.archiver() != nullptr && is_last_process())
-    (void)node_.consensus().prepare_stop(raft::LeaveStep::kServe, Clock::now());
-  node_.flush_archive(flush);
-  if (!node_.begin_stop()) return flush.waited;
-  Clock::duration waited = stop_sharing(deadline + flush.waited);
-  // The list of guests is read after the listener is closed: see HostWatcher::is_left_to_this_process.
-  if (!is_last_process()) {
-    node_.end_archive(flush, true);
-    node_.stop_for_successor(deadline + flush.waited + waited);
-  } else {
-    waited += stop_as_last(deadline + waited, flush);
-  }
-  deadline += flush.waited + waited;
-  http_.stop();  // its port is free before the directory is
-  release_locks(deadline);
-  // The gateway stops last, so that it can name another member to clients for as long as possible.
-  gateway_.stop(deadline);
-  return flush.waited + waited;
-}
-
-// Without its directory the node makes no checkpoint, because the paths of its files may be another node's.
-bool NodeServer::is_last_process() {
-  return node_.has_original_directory() && !has_guests(node_.node_directory(), Rank::kUnable);
-}
-
-// The second flush archives what was committed since the first began. The write locks keep other threads of this process
-// from committing more.
-Clock::duration NodeServer::stop_as_last(Deadline deadline, LocalNode::ArchiveFlush& flush) {
-  std::list<vfs::LeasedLock> locks;
-  if (flush.outcome && flush.outcome->is_ok() && node_.access().leads_here())
-    (void)node_.lease_server().hold_write_locks(locks, part_of_time(deadline + flush.waited, 1, 8));
-  node_.flush_archive(flush);
-  node_.end_archive(flush, false);
-  GuestListener::remove(node_.node_directory());
-  return node_.stop_as_last(deadline + flush.waited);
-}
-
-// The links are closed before the consensus stops, so that no guest mistakes that for the answer to its request.
-Clock::duration NodeServer::stop_sharing(Deadline deadline) {
-  const Deadline linger = std::min(Clock::now() + kLinger, part_of_time(deadline, 1, 4));
-  for (Backoff backoff;
-       node_.has_original_directory() && has_guests(node_.node_directory()) && backoff.pause(linger);) {
-  }
-  gateway_.end_service(part_of_time(deadline, 1, 8));
-
-  const Clock::duration waited =
-      is_last_process() ? node_.await_cluster(raft::LeaveStep::kServe) : Clock::duration();
-  node_.lease_server().leave(part_of_time(deadline + waited, 1, 2));
-  guest_listener_.reset();
-  node_.lease_server().close(Clock::now());
-  return waited;
-}
-
-// A disk call may hang beyond `deadline`, so another thread waits for the node's threads.
-void NodeServer::release_locks(Deadline deadline) {
-  const auto release = [this](Deadline end) {
-    if (!node_.release_locks(end)) return;
-    resignation_.reset();
-    is_released_ = true;
-  };
-  try {
-    base::run_detached("dqlite-leave", [release] { release(Deadline::max()); }).wait_until(deadline);
-  } catch (const std::system_error&) {
-    release(deadline);  // there is no thread; if the time does not suffice, the locks are freed at exit
-  }
+void NodeServer::directory_released() {
+  resignation_.reset();
+  is_released_ = true;
 }
 
 void NodeServer::close_after_fork() {

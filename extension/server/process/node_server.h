@@ -1,5 +1,5 @@
 // A node with everything that serves it to the outside: HTTP, the gateway for clients, and the listener for guests.
-// Starts and stops them in the right order, and gives the node to a guest that can run it better
+// Starts them in the right order, stops them as extension/node/node_shutdown.h says, and gives the node to a guest that can run it better
 // (extension/server/sharing/resignation.h).
 //
 // The registry creates it at the first open of a database of the directory, and destroys it only if it is
@@ -22,7 +22,7 @@
 
 namespace dqlite::extension {
 
-class NodeServer {
+class NodeServer final : private NodeShutdown::Servers {
  public:
   // The part of a resignation that concerns the whole process.
   struct Resigner {
@@ -35,16 +35,13 @@ class NodeServer {
   static Result<std::unique_ptr<NodeServer>> open(const std::string& directory,
                                                   const vfs::OpenParameters& parameters,
                                                   const StartCaller& caller, Resigner resigner);
-  ~NodeServer();
 
   [[nodiscard]] const std::string& directory() const { return node_.directory(); }
   [[nodiscard]] LocalNode& node() { return node_; }
   [[nodiscard]] Gateway& gateway() { return gateway_; }
 
-  // Stops the node in this process by `deadline`: lets transactions of other processes finish, stops the
-  // consensus, unlocks the directory, and sends clients to other members. Does nothing when called again.
-  // The waits for the archive and for the other members postpone `deadline`. Returns their length.
-  Clock::duration stop(Deadline deadline);
+  // See NodeShutdown::run.
+  Clock::duration stop(Deadline deadline) { return node_.shutdown().run(deadline); }
   // True if `stop` has succeeded, and no thread that it or a resignation has started uses this object any more.
   [[nodiscard]] bool has_ended() const { return is_released_ && !is_resigning_; }
   // Closes the node's descriptors in a forked child. Takes no lock.
@@ -60,10 +57,15 @@ class NodeServer {
   void connection_arrived(raft::net::ClientArrival arrival);
   void each_second();
   void consider_resigning() noexcept;
-  [[nodiscard]] bool is_last_process();
-  Clock::duration stop_sharing(Deadline deadline);
-  Clock::duration stop_as_last(Deadline deadline, LocalNode::ArchiveFlush& flush);
-  void release_locks(Deadline deadline);
+
+  // --- NodeShutdown::Servers ---
+  bool has_successor() override { return has_guests(node_.node_directory(), Rank::kUnable); }
+  void end_client_service(Deadline deadline) override { gateway_.end_service(deadline); }
+  void close_guest_listener() override { guest_listener_.reset(); }
+  void remove_guest_socket() override { GuestListener::remove(node_.node_directory()); }
+  void stop_http() override { http_.stop(); }
+  void directory_released() override;
+  void stop_gateway(Deadline deadline) override { gateway_.stop(deadline); }
 
   const Resigner resigner_;
   NodeLeaseService lease_service_{node_};
@@ -75,7 +77,7 @@ class NodeServer {
   std::optional<Presence> resignation_;            // the announcement; belongs to the thread of `each_second`
   std::atomic<bool> is_resigning_{false};
   std::atomic<bool> is_released_{false};
-  LocalNode node_;  // is destroyed first, because its threads use the members above
+  LocalNode node_;  // is destroyed first, because its threads and its destructor use the members above
 };
 
 }  // namespace dqlite::extension

@@ -4,6 +4,7 @@
 
 #include "codec/command.h"
 #include "codec/sharing.h"
+#include "extension/node/node_archive.h"
 #include "extension/server/gateway/gateway.h"
 #include "extension/server/sharing/remote_call.h"
 #include "vfs/options/ctl_timeout.h"
@@ -128,10 +129,10 @@ Result<Bytes> answer_open(LocalNode& node, ByteView rest) {
 }
 
 HostSettings settings_of(LocalNode& node) {
-  const ClientLimits& limits = node.client_limits();
-  return {static_cast<uint32_t>(node.timeout_ms()), static_cast<uint32_t>(limits.clients),
-          static_cast<uint32_t>(limits.idle_ms), node.security().settings().allows_plaintext ? 1U : 0U,
-          node.listen()};
+  const ClientLimits& limits = node.settings().client_limits;
+  return {static_cast<uint32_t>(node.settings().timeout_ms), static_cast<uint32_t>(limits.clients),
+          static_cast<uint32_t>(limits.idle_ms),
+          node.settings().security.settings().allows_plaintext ? 1U : 0U, node.settings().addresses.listen};
 }
 
 }  // namespace dqlite::extension

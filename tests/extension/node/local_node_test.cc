@@ -3,7 +3,7 @@
 
 #include <filesystem>
 
-#include "tests/extension/fixture.h"
+#include "tests/extension/node/node_fixture.h"
 
 using namespace dqlite;
 using namespace dqlite::extension;
@@ -11,14 +11,9 @@ using namespace dqlite::extension::test;
 
 namespace {
 
-struct NoLeaseService : vfs::LeaseService {
-  Status admit_member(const codec::sharing::Hello&) override { return Status::ok(); }
-  Result<Bytes> call(ByteView, const Cancel&) override { return Bytes(); }
-};
-
 std::string warnings_of(LocalNode& node) {
   std::string all;
-  for (const std::string& warning : assess_health(node.health_facts()).warnings) all += warning + "\n";
+  for (const std::string& warning : assess_health(node.health().facts()).warnings) all += warning + "\n";
   return all;
 }
 
@@ -27,6 +22,7 @@ std::string warnings_of(LocalNode& node) {
 TEST_GROUP(LocalNode) {
   TemporaryDirectory directory{TemporaryDirectory::Place::kMemory};
   NoLeaseService service;
+  ObservedServers servers;
   vfs::OpenParameters parameters;
   Status http_outcome;
   bool has_guests = false;
@@ -34,6 +30,7 @@ TEST_GROUP(LocalNode) {
   std::unique_ptr<LocalNode> make() {
     return std::make_unique<LocalNode>(directory.path(),
                                        LocalNode::Hooks{service,
+                                                        servers,
                                                         [this](const std::string&) { return http_outcome; },
                                                         [this] { return has_guests; },
                                                         {},
@@ -67,17 +64,11 @@ TEST(LocalNode, a_severe_parameter_error_creates_no_node) {
   CHECK(std::filesystem::is_empty(directory.path()));
 }
 
-TEST(LocalNode, the_directory_stays_locked_until_the_last_step_of_stopping) {
+TEST(LocalNode, the_directory_is_locked_until_the_node_has_stopped) {
   const std::unique_ptr<LocalNode> node = started();
   CHECK_SUCCEEDS(node->formation().found(test_deadline()));
   CHECK_FALSE(can_take_lock());
-  CHECK(node->begin_stop());
-  CHECK_FALSE(node->begin_stop());
-  CHECK(node->has_left());
-  node->stop_as_last(test_deadline());
-  CHECK_FALSE(assess_health(node->health_facts()).is_live);
-  CHECK_FALSE(can_take_lock());
-  CHECK(node->release_locks(test_deadline()));
+  node->shutdown().run(test_deadline());
   CHECK(can_take_lock());
 }
 
@@ -87,8 +78,7 @@ TEST(LocalNode, only_a_stopped_member_reports_a_shutdown) {
   vfs::Replicator& replicator = node->databases().replicator();
   STRCMP_EQUAL("", replicator.fault().c_str());
 
-  CHECK(node->begin_stop());
-  node->stop_as_last(test_deadline());
+  node->shutdown().run(test_deadline());
   STRCMP_CONTAINS("was shut down", replicator.fault().c_str());
 }
 
@@ -98,10 +88,10 @@ TEST(LocalNode, parameters_are_remembered_and_can_be_restored) {
   parameters.timeout_ms = 4321;
   const raft::Identity before = started()->previous_identity().value_or(raft::Identity());
   parameters.timeout_ms.reset();
-  LONGS_EQUAL(4321, started()->timeout_ms());
+  LONGS_EQUAL(4321, started()->settings().timeout_ms);
   CHECK_FALSE(started()->previous_identity().has_value());
   restore_parameters(directory.path() + "/dqlite-node", before);
-  LONGS_EQUAL(1234, started()->timeout_ms());
+  LONGS_EQUAL(1234, started()->settings().timeout_ms);
 }
 
 TEST(LocalNode, nothing_is_stored_if_the_http_port_cannot_be_opened) {
@@ -111,8 +101,8 @@ TEST(LocalNode, nothing_is_stored_if_the_http_port_cannot_be_opened) {
   CHECK(make()->start(parameters, {StartCaller::Kind::kOpenOrCreate}).status().code() == Code::kBusy);
   parameters = {};
   const std::unique_ptr<LocalNode> node = started();
-  CHECK(node->timeout_ms() != 1234);
-  CHECK(node->addresses().http_port.empty());
+  CHECK(node->settings().timeout_ms != 1234);
+  CHECK(node->settings().addresses.http_port.empty());
 }
 
 TEST(LocalNode, a_further_open_must_fit_the_running_node) {
@@ -128,7 +118,7 @@ TEST(LocalNode, a_further_open_must_fit_the_running_node) {
 TEST(LocalNode, the_first_notice_and_the_newest_parameter_error_are_warnings) {
   const std::unique_ptr<LocalNode> node = started();
   for (const std::string number : {"1", "2"}) {
-    node->add_notice("notice " + number);
+    node->health().add_notice("notice " + number);
     parameters.parameter_error = "error " + number;
     CHECK_SUCCEEDS(node->check_parameters(parameters, vfs::Origin::kGuest));
   }
@@ -137,10 +127,10 @@ TEST(LocalNode, the_first_notice_and_the_newest_parameter_error_are_warnings) {
 
 TEST(LocalNode, the_health_check_notices_that_the_directory_was_moved) {
   const std::unique_ptr<LocalNode> node = started();
-  node->add_user();  // the directory of an unused node may be removed
+  node->usage().add_user();  // the directory of an unused node may be removed
   CHECK(node->has_original_directory());
   std::filesystem::rename(node->node_directory(), directory.path() + "/moved");
   CHECK_FALSE(node->has_original_directory());
-  node->check_health();
+  node->maintain();
   CHECK_HAS("was deleted or moved", warnings_of(*node));
 }

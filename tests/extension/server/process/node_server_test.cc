@@ -71,11 +71,11 @@ TEST(NodeServer, a_client_beyond_the_limit_is_refused_and_reported) {
   start();
   Result<RemoteNode> first = RemoteNode::connect(address, {}, kTestTimeout);
   CHECK_SUCCEEDS(first->ask({.type = codec::RequestType::kClient}, codec::ResponseType::kWelcome));
-  LONGS_EQUAL(1, server->node().clients().connected());
+  LONGS_EQUAL(1, server->node().health().clients().connected());
   CHECK_HAS("failed: ", ask_for_leader());
-  CHECK_HAS("too many clients", server->node().clients().problem());
+  CHECK_HAS("too many clients", server->node().health().clients().problem());
   server->stop(test_deadline());
-  LONGS_EQUAL(0, server->node().clients().connected());
+  LONGS_EQUAL(0, server->node().health().clients().connected());
 }
 
 TEST(NodeServer, a_guest_gets_the_settings_and_runs_admin_commands) {

@@ -1,0 +1,83 @@
+// Collects the facts about a node's health from all its parts, for health/health.h to assess, and reports what it finds.
+//
+// Any thread, unless a method says otherwise. Notices and errors can be added while the node starts; all else needs a started node.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "codec/base/mutex.h"
+#include "extension/node/health/health.h"
+#include "extension/node/node_monitor.h"
+
+namespace dqlite::extension {
+
+class LocalNode;
+
+// The figures that the gateway reports to dqlite_status and HTTP. Any thread.
+class ClientCounts {
+ public:
+  [[nodiscard]] size_t connected() const { return connected_; }
+  void set_connected(size_t count) { connected_ = count; }
+
+  // Returns why no clients are served, or why some were refused; otherwise an empty text.
+  [[nodiscard]] std::string problem() {
+    const MutexLock lock(mutex_);
+    return problem_;
+  }
+  void set_problem(std::string problem) {
+    const MutexLock lock(mutex_);
+    problem_ = std::move(problem);
+  }
+
+ private:
+  std::atomic<size_t> connected_{0};
+  Mutex mutex_;
+  std::string problem_ DQLITE_GUARDED_BY(mutex_);
+};
+
+class NodeHealth {
+ public:
+  enum class Use : uint8_t {
+    kReadiness,  // a new node first listens for an address conflict, until 300 ms after its start
+    kWarnings,   // omits that wait, because a conflict is also among the warnings of the consensus
+    kPeriodic,   // as kWarnings, but the consensus is not woken, and its status may be one tick old
+  };
+
+  // `node` owns this object.
+  explicit NodeHealth(LocalNode& node) : node_(node) {}
+
+  // Logs an event of this start. The first one stays a warning of the node.
+  void add_notice(const std::string& notice);
+  // Logs why a parameter of a URI has no effect, unless `error` is empty. The newest error stays a warning of the node.
+  void note_parameter_error(const std::string& error);
+  [[nodiscard]] ClientCounts& clients() { return clients_; }
+  [[nodiscard]] NodeMonitor& monitor() { return monitor_; }
+
+  // Never waits for a disk or for a reply of another member. With kReadiness, a new node may wait as stated there.
+  [[nodiscard]] HealthFacts facts(Use use = Use::kReadiness);
+
+  // One thread at a time calls these two, about once a second.
+  // Samples the rate of commits, and checks some of the node's files.
+  void observe();
+  // Tells the consensus whether the node is fit to lead, and reports new warnings. Returns the node's status if it is fit.
+  std::optional<raft::NodeStatus> report();
+
+ private:
+  [[nodiscard]] std::string address_conflict();
+  void add_warnings(HealthFacts& facts);
+
+  LocalNode& node_;
+  ClientCounts clients_;
+  NodeMonitor monitor_;
+  DirectoryWatch removal_watch_;  // belongs to the thread of `observe`
+
+  Mutex mutex_;
+  std::string notice_ DQLITE_GUARDED_BY(mutex_);
+  std::string parameter_error_ DQLITE_GUARDED_BY(mutex_);
+};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,64 @@
+#include "extension/node/stored_facts.h"
+
+#include <cstdlib>
+
+#include "codec/base/log_queue.h"
+#include "extension/node/local_node.h"
+
+namespace dqlite::extension {
+namespace {
+
+constexpr const char* kArchivingMember = "archiving_member";
+constexpr const char* kBroughtDataParameter = "brought_data";
+
+}  // namespace
+
+StoredFacts::StoredFacts(LocalNode& node) : node_(node), writer_(node.node_directory()) {}
+
+void StoredFacts::load(RememberedParameters& remembered, bool is_archive_given) {
+  if (is_archive_given) remembered.set(kArchivingMember, "");
+  archiving_member_ = std::strtoull(remembered.value(kArchivingMember).c_str(), nullptr, 10);
+  lock_history_.load(remembered);
+  member_versions_.load(remembered);
+
+  const MutexLock lock(mutex_);
+  brought_data_ = remembered.value(kBroughtDataParameter);
+}
+
+void StoredFacts::save_for_launchers() {
+  if (!node_.has_original_directory()) return;
+
+  lock_history_.save(writer_);
+  member_versions_.save(node_.consensus().recent_status(), writer_);
+}
+
+void StoredFacts::save_archiving_member() {
+  if (node_.settings().has_archive || !node_.has_original_directory()) return;
+
+  const raft::NodeStatus status = node_.consensus().recent_status();
+  raft::NodeId id = archiving_member_;
+  for (const raft::MemberStatus& each : status.members) {
+    if (each.has_archive == true) id = each.member.id;
+    if (each.has_archive == false && each.member.id == id) id = 0;
+  }
+  if (id == archiving_member_) return;
+
+  if (writer_.store(kArchivingMember, id == 0 ? "" : std::to_string(id)).is_ok()) archiving_member_ = id;
+}
+
+std::optional<bool> StoredFacts::has_brought_data() {
+  const MutexLock lock(mutex_);
+  if (brought_data_.empty()) return std::nullopt;
+  return brought_data_ == "1";
+}
+
+void StoredFacts::save_brought_data(bool has_data) {
+  const std::string value = has_data ? "1" : "0";
+  const Status stored = writer_.store(kBroughtDataParameter, value);
+  if (!stored.is_ok()) base::queue_log(stored.message());
+
+  const MutexLock lock(mutex_);
+  brought_data_ = value;
+}
+
+}  // namespace dqlite::extension

@@ -1,0 +1,55 @@
+// What a node learns while it runs, and keeps among its remembered parameters for later starts.
+//
+// Any thread. Only the `save_` methods wait for the disk. The periodic ones store nothing if the node's directory was removed, and
+// their next call retries after a failure.
+#pragma once
+
+#include <atomic>
+#include <optional>
+#include <string>
+
+#include "codec/base/mutex.h"
+#include "extension/node/member_versions.h"
+#include "extension/node/start/remembered_parameters.h"
+#include "extension/node/stored_lock_history.h"
+
+namespace dqlite::extension {
+
+class LocalNode;
+
+class StoredFacts {
+ public:
+  // `node` owns this object.
+  explicit StoredFacts(LocalNode& node);
+
+  // Called at the start. If archive= is given, even as `off`, the archiving member is forgotten.
+  void load(RememberedParameters& remembered, bool is_archive_given);
+  // All changes of the remembered parameters of a running node must use this writer, which orders them.
+  [[nodiscard]] ParameterWriter& writer() { return writer_; }
+
+  [[nodiscard]] StoredLockHistory& lock_history() { return lock_history_; }
+  [[nodiscard]] MemberVersions& member_versions() { return member_versions_; }
+  // Stores these two, which launchers ask for.
+  void save_for_launchers();
+
+  // Returns, on a node without an archive, the ID of another member that has one, or 0. The member may have been removed since.
+  // A member tells that only in its hello, so a restarted node would otherwise not know that archiving has stopped with it.
+  [[nodiscard]] raft::NodeId archiving_member() const { return archiving_member_; }
+  void save_archiving_member();
+
+  // True if this machine had a database of its own when it became a member. Unset if it has founded the cluster without a
+  // list of machines, or became a member before 0.25.
+  [[nodiscard]] std::optional<bool> has_brought_data();
+  void save_brought_data(bool has_data);
+
+ private:
+  LocalNode& node_;
+  ParameterWriter writer_;
+  StoredLockHistory lock_history_;
+  MemberVersions member_versions_;
+  std::atomic<raft::NodeId> archiving_member_{0};
+  Mutex mutex_;
+  std::string brought_data_ DQLITE_GUARDED_BY(mutex_);  // as it is remembered
+};
+
+}  // namespace dqlite::extension

@@ -1,0 +1,68 @@
+#include "extension/node/start/node_settings.h"
+
+#include "tests/extension/fixture.h"
+
+using namespace dqlite;
+using namespace dqlite::extension;
+
+TEST_GROUP(NodeSettings) {
+  vfs::OpenParameters parameters;
+  StartPlan plan;
+  raft::Identity stored;
+  NodeAddresses addresses;
+  RememberedParameters remembered;
+
+  NodeSettings chosen() {
+    return choose_settings(parameters, plan, stored, addresses, {}, remembered);
+  }
+};
+
+TEST(NodeSettings, a_later_start_keeps_the_remembered_settings_and_forgets_the_others) {
+  parameters.timeout_ms = 1234;
+  parameters.file_delay_ms = 7700;
+  parameters.on_delete = "drop";
+  parameters.is_standby = true;
+  parameters.clients = 3;
+  parameters.join = "127.0.0.1:9001";
+  const NodeSettings first = chosen();
+  LONGS_EQUAL(3, first.client_limits.clients);
+  CHECK(first.is_meant_to_join);
+
+  stored = with_parameters(stored, first, parameters);
+  parameters = {};
+  const NodeSettings second = chosen();
+  LONGS_EQUAL(1234, second.timeout_ms);
+  LONGS_EQUAL(7700, second.file_delay_ms);
+  CHECK(second.drops_deleted);
+  CHECK(second.replica.is_standby);
+  LONGS_EQUAL(ClientLimits().clients, second.client_limits.clients);
+  CHECK_FALSE(second.is_meant_to_join);
+
+  parameters.on_delete = "restore";
+  CHECK_FALSE(chosen().drops_deleted);
+}
+
+TEST(NodeSettings, only_a_node_without_addresses_and_archive_is_private) {
+  CHECK(chosen().is_private());
+  addresses.listen = "127.0.0.1:9001";
+  CHECK_FALSE(chosen().is_private());
+  addresses = {};
+  addresses.http_port = "127.0.0.1:8008";
+  CHECK_FALSE(chosen().is_private());
+  addresses = {};
+  plan.archive = "/archive";
+  CHECK_FALSE(chosen().is_private());
+}
+
+TEST(NodeSettings, the_consensus_gets_the_given_options_and_otherwise_the_stored_ones) {
+  stored.weight = 7;
+  stored.voters = 5;
+  parameters.voters = 1;
+  parameters.failure_domain = "east";
+  const NodeSettings settings = chosen();
+  const raft::NodeOptions options =
+      consensus_options(settings, with_parameters(stored, settings, parameters));
+  LONGS_EQUAL(7, options.weight);
+  LONGS_EQUAL(1, options.roles.voters);
+  CHECK_IS("east", options.failure_domain);
+}
